@@ -24,7 +24,7 @@ const untilSubscribed = (name = 'n') =>
   }, 'the waiter has subscribed')
 
 describe('the Redis layout of a count-down latch', () => {
-  test('stores the count, publishes 1 when set, and deletes the key and publishes 0 at zero', async () => {
+  test('stores the count and publishes 1 when the count is set, and deletes the key and publishes 0 when the count reaches zero', async () => {
     const latch = await ours()
     expect(await act(() => latch.countDown())).toEqual({ reply: 0, keys: {}, messages: [] })
     expect(await act(() => latch.trySetCount(2))).toEqual({

@@ -34,7 +34,7 @@ describe('the Redis layout of a fair lock', () => {
     { waitTime: undefined, wait: 300_000 },
     { waitTime: 50_000, wait: 50_000 },
   ])(
-    "sets a waiter's deadline to now + wait time + the remaining lease (waitTime $waitTime)",
+    "sets a waiter's deadline to the current time plus the wait time plus the holder's remaining lease (waitTime $waitTime)",
     async ({ waitTime, wait }) => {
       await peer(A).tryWaiting({ leaseMs: 60_000 })
       const before = Date.now()
@@ -55,7 +55,7 @@ describe('the Redis layout of a fair lock', () => {
     },
   )
 
-  test("adds a waiter's wait time to the deadline of the Redisson waiter ahead, and moves the result earlier when that waiter acquires", async () => {
+  test('queues a Holdfast waiter behind a Redisson waiter with a later deadline, which moves earlier when the Redisson waiter acquires the lock', async () => {
     const holder = await (await ours()).acquire({ leaseTime: LONG_MS })
     await peer(A).tryWaiting({ waitMs: 100_000 })
     const waiting = (await ours()).acquire()
@@ -91,7 +91,7 @@ describe('a fair lock with Redisson waiters', () => {
     expect(messages).toEqual([{ channel: `redisson_lock__channel:{n}:${A}`, payload: '0' }])
   })
 
-  test('removes an aborted Holdfast waiter and moves later deadlines earlier by its wait time', async () => {
+  test('removes an aborted Holdfast waiter from the queue, and subtracts its wait time from the deadlines of later waiters', async () => {
     await peer(C).tryWaiting({ leaseMs: LONG_MS })
     const abort = new AbortController()
     const waiting = (await ours()).acquire({ signal: abort.signal, waitTime: 100_000 })

@@ -119,7 +119,7 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
       })
     })
 
-  test("refuses a Redisson client and reports the remaining TTL, and ignores that client's unlock", async () => {
+  test('cannot be acquired or unlocked by a Redisson client while Holdfast holds it, and reports its remaining TTL to that client', async () => {
     const lease = await create(await openHoldfast(fixture), 'n').acquire({ leaseTime: 20_000 })
     const before = (await act(() => Promise.resolve())).keys
     const peer = new Peer(fixture.raw, 'n', A)

@@ -24,7 +24,7 @@ test('a multi-lock of two locks writes only their two hashes and publishes on bo
   )
 })
 
-test('a multi-lock leaves its other members free if Redisson holds one of them', async () => {
+test('a multi-lock acquires none of its member locks if Redisson holds one of them', async () => {
   const holdfast = await openHoldfast(fixture)
   const all = holdfast.multiLock([holdfast.lock('a'), holdfast.fairLock('b'), holdfast.spinLock('c')])
   const peer = new PeerLock(fixture.raw, 'c', A)

@@ -99,7 +99,7 @@ describe('the simulated Redisson fair lock', () => {
     { who: B, queue: [C], shifted: [C] },
     { who: C, queue: [B], shifted: [] },
   ])(
-    'moves only the deadlines of later waiters when a waiter gives up (case %#)',
+    'changes only the deadlines of the waiters behind a waiter that gives up (case %#)',
     async ({ who, queue, shifted }) => {
       await fair(A).tryWaiting({ now: NOW })
       await fair(B).tryWaiting({ now: NOW, waitMs: 5_000 })
@@ -139,7 +139,7 @@ describe('the simulated Redisson read/write lock', () => {
   const rw = (owner: string) => new PeerReadWriteLock(fixture.raw, 'n', owner)
   const holdOf = (owner: string, i: number) => `{n}:${owner}:rwlock_timeout:${i}`
 
-  test('adds the leases of a write re-entry together, and downgrades to read mode without publishing', async () => {
+  test('adds the new lease to the TTL when the writer re-enters, and downgrades to read mode without publishing', async () => {
     expect((await act(() => rw(A).write(20_000))).keys).toEqual({
       n: hash({ mode: 'write', [`${A}:write`]: 1 }, 20_000),
     })
@@ -198,7 +198,7 @@ describe('the simulated Redisson read/write lock', () => {
     })
   })
 
-  test("renews only the calling owner's hold keys", async () => {
+  test('renews the per-hold expiry keys of the calling owner only', async () => {
     await rw(A).read(10_000)
     await act(() => rw(B).read(20_000))
     const { reply, keys } = await act(() => rw(A).renewRead(60_000))

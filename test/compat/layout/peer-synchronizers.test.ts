@@ -103,7 +103,7 @@ describe('the simulated Redisson permit semaphore', () => {
     })
   })
 
-  test('takes back an expired permit on release, but returns false', async () => {
+  test('frees an expired permit when that permit is released, but returns false', async () => {
     const permits = new PeerPermits(fixture.raw, 'n')
     await permits.trySet(1)
     const [id = ''] = ODD
@@ -139,7 +139,7 @@ describe('the simulated Redisson permit semaphore', () => {
 describe('the simulated Redisson count-down latch', () => {
   const CHANNEL = 'redisson_countdownlatch__channel__{n}'
 
-  test('sets the count only once, and publishes 1 when set and 0 at zero', async () => {
+  test('sets the count only once, publishes 1 when the count is set, and publishes 0 when it reaches zero', async () => {
     const latch = new PeerLatch(fixture.raw, 'n')
     expect(await act(() => latch.countDown())).toEqual({ reply: undefined, keys: {}, messages: [] } as never)
     expect(await act(() => latch.trySetCount(2))).toEqual({

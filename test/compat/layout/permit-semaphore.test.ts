@@ -90,7 +90,7 @@ describe('a permit semaphore with permits acquired by Redisson', () => {
     expect((await act(() => Promise.resolve())).keys).toEqual({ n: text(4, 'none') })
   })
 
-  test('reclaims the expired permit that an acquire needs, and publishes the count before the grant', async () => {
+  test('reclaims an expired permit when an acquire needs one, and publishes the number of permits that were available before the grant', async () => {
     const semaphore = await ours()
     await semaphore.trySet(2)
     await peer().tryAcquire({ ids: [permitId(), permitId()], leaseMs: 1, now: Date.now() - 1_000 })

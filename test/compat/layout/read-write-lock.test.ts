@@ -38,7 +38,7 @@ describe('the Redis layout of a read/write lock', () => {
     })
   })
 
-  test('a read lock writes the mode, the owner and a hold key; the release publishes 0', async () => {
+  test('a read lock stores the mode, the owner and a per-hold expiry key, and its release publishes the message 0', async () => {
     const { read } = await ours()
     const { reply: lease, keys } = await act(() => read.acquire({ leaseTime: 20_000 }))
     expect(keys).toEqual({
@@ -53,7 +53,7 @@ describe('the Redis layout of a read/write lock', () => {
   })
 
   test.each(['{a}b', 'a{b}c{d}', 'with:colons', 'näme ☃'])(
-    "uses Redisson's hold key and channel for the name %s",
+    "uses Redisson's names for the per-hold expiry key and the channel of the lock %s",
     async (name) => {
       const { read } = await ours(name)
       const { reply: lease, keys } = await act(() => read.acquire({ leaseTime: 20_000 }))
@@ -147,7 +147,7 @@ describe('a read/write lock shared with Redisson', () => {
     })
   })
 
-  test("renews Holdfast's hold keys without changing Redisson's", async () => {
+  test("renews the expiry keys of Holdfast's readers and leaves those of Redisson's readers unchanged", async () => {
     const lock = (await openHoldfast(fixture, { lockWatchdogTimeout: 1_800 })).readWriteLock('n')
     const lease = await lock.read.acquire()
     await act(() => peer(A).read(60_000))

@@ -63,7 +63,7 @@ describe('the Redis layout of a semaphore', () => {
     expect(await act(() => semaphore.drain())).toEqual({ reply: 10, keys: count(0), messages: [] })
   })
 
-  test('has its missing counter created by release(), but not by releaseIfExists()', async () => {
+  test('creates a missing counter on release(), but not on releaseIfExists()', async () => {
     const semaphore = await ours()
     expect(await act(() => semaphore.releaseIfExists(2))).toEqual({ reply: false, keys: {}, messages: [] })
     expect(await act(() => semaphore.release(2))).toEqual({
@@ -73,7 +73,7 @@ describe('the Redis layout of a semaphore', () => {
     })
   })
 
-  test('gets its counter from the `permits` option on the first acquire, which publishes the number of permits left', async () => {
+  test('initialises the counter from the `permits` option on the first acquire, and publishes the number of permits left', async () => {
     const { keys, messages } = await act(async () => (await ours(4)).acquire())
     expect([keys, messages]).toEqual([count(3), published(3)])
     expect(await peer().tryAcquire(3)).toBe(true)
@@ -106,7 +106,7 @@ describe('the Redis layout of a semaphore', () => {
     ['a{b}c{d}', 'redisson_sc:a{b}c{d}', 'holdfast_request:a{b}c{d}:'],
     ['zwei Wörter:%d*', 'redisson_sc:{zwei Wörter:%d*}', 'holdfast_request:{zwei Wörter:%d*}:'],
   ])(
-    'derives the channel and the idempotency record key from the name %j',
+    'derives the names of the channel and of the idempotency record from the semaphore name %j',
     async (name, channel, recordPrefix) => {
       const semaphore = (await openHoldfast(fixture)).semaphore(name)
       const { keys, messages } = await fixture.recorder.act(() => semaphore.trySet(2))

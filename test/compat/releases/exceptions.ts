@@ -130,7 +130,7 @@ export function hideAddedFields(file: string): void {
   if (!file.startsWith('contract/')) return
   // This file has every contract test.
   if (file === 'contract/memory')
-    test('the release has every test listed in COMPARE_WHOLE', ({ task }) => {
+    test('every test named in the COMPARE_WHOLE list exists in the released test suite', ({ task }) => {
       const names = task.suite?.tasks.flatMap(testNames)
       expect(names).toEqual(expect.arrayContaining(Object.values(COMPARE_WHOLE).flat()))
     })

@@ -9,7 +9,7 @@ import { compileErrors } from '../../e2e/package/compiler.js'
 import { startRedis } from '../../support/server.js'
 import { programFolder, runProgram, SOURCE } from './run-program.js'
 
-test("a program written for c80bc81 compiles against today's declarations", () => {
+test('a program written for release c80bc81 compiles against the current type declarations', () => {
   const folder = programFolder()
   writeFileSync(join(folder, 'program.ts'), SOURCE)
   expect(compileErrors(folder, ['program.ts'], { module: 'nodenext', moduleResolution: 'nodenext' })).toEqual(
@@ -17,7 +17,7 @@ test("a program written for c80bc81 compiles against today's declarations", () =
   )
 })
 
-test("a program written for c80bc81 runs on today's build", async () => {
+test('a program written for release c80bc81 runs on the current build', async () => {
   await using server = await startRedis()
   expect(await runProgram(server.url)).toEqual([
     'leaders',

@@ -13,21 +13,25 @@ const COMPILER = createRequire(import.meta.url).resolve('typescript/bin/tsc')
 test.for([
   { commit: 'c336cac', project: 'tsconfig.esm.json' },
   { commit: 'c80bc81', project: 'tsconfig.build.json' },
-])('the API reports of $commit match its sources', { timeout: 300_000 }, ({ commit, project }) => {
-  const release = ensureRelease(commit)
-  const output = mkdtempSync(join(release, 'declarations-'))
-  onTestFinished(() => {
-    rmSync(output, { recursive: true, force: true })
-  })
-  const args = [COMPILER, '-p', project, '--emitDeclarationOnly', '--noCheck', '--outDir', output]
-  const { status, stdout } = spawnSync(process.execPath, args, { cwd: release, encoding: 'utf8' })
-  expect(status, stdout).toBe(0)
-  for (const { file, entry } of API_REPORTS.filter((report) => report.commit === commit)) {
-    // The release's build adds this directive to the compiler's output.
-    const recorded = readFileSync(join(import.meta.dirname, file), 'utf8').replace(
-      /^\/{3} <reference lib.*\n\n/m,
-      '',
-    )
-    expect(apiReport(join(output, entry)), file).toBe(recorded)
-  }
-})
+])(
+  'the stored API reports of release $commit match the sources of that release',
+  { timeout: 300_000 },
+  ({ commit, project }) => {
+    const release = ensureRelease(commit)
+    const output = mkdtempSync(join(release, 'declarations-'))
+    onTestFinished(() => {
+      rmSync(output, { recursive: true, force: true })
+    })
+    const args = [COMPILER, '-p', project, '--emitDeclarationOnly', '--noCheck', '--outDir', output]
+    const { status, stdout } = spawnSync(process.execPath, args, { cwd: release, encoding: 'utf8' })
+    expect(status, stdout).toBe(0)
+    for (const { file, entry } of API_REPORTS.filter((report) => report.commit === commit)) {
+      // The release's build adds this directive to the compiler's output.
+      const recorded = readFileSync(join(import.meta.dirname, file), 'utf8').replace(
+        /^\/{3} <reference lib.*\n\n/m,
+        '',
+      )
+      expect(apiReport(join(output, entry)), file).toBe(recorded)
+    }
+  },
+)

@@ -151,7 +151,7 @@ describe.each(LIBRARIES)('connecting by URL with %s', (library) => {
   })
 })
 
-it('sends the host name for SNI on every connection to a cluster', async () => {
+it('connect() sends the host name for TLS SNI on every connection to a cluster', async () => {
   const port = await freePort()
   const args = ['--cluster-enabled', 'yes', '--cluster-port', String(await freePort())]
   await using node = await startRedis({ args: [...args, '--cluster-announce-port', String(port)] })
@@ -176,7 +176,7 @@ it('sends the host name for SNI on every connection to a cluster', async () => {
   }
 })
 
-it('connects with ioredis to a cluster that is down at first', async () => {
+it('connect() with ioredis succeeds when the cluster is down at first and starts later', async () => {
   const args = ['--cluster-enabled', 'yes', '--cluster-announce-ip', '127.0.0.1']
   await using node = await startRedis({ args: [...args, '--cluster-port', String(await freePort())] })
   await node.send('CLUSTER', 'ADDSLOTSRANGE', 1, 16_383)
@@ -193,7 +193,7 @@ it('connects with ioredis to a cluster that is down at first', async () => {
   await connection.close()
 })
 
-it('rejects client certificates and Unix sockets with valkey-glide', async () => {
+it('connect() with valkey-glide rejects URLs that use a client certificate or a Unix socket', async () => {
   const certified = `rediss://127.0.0.1:${secure.port}?sslcert=${files.cert}&sslkey=${files.key}`
   await expect(connectTo(certified, LONG_TIMEOUT_MS, onlyInstalled(GLIDE))).rejects.toThrow(
     /does not support client certificates/,
@@ -203,7 +203,7 @@ it('rejects client certificates and Unix sockets with valkey-glide', async () =>
   ).rejects.toThrow(/Unix sockets/)
 })
 
-it('keeps a refused password out of the error and its causes', async () => {
+it('connect() omits the password from the error and its causes when the server refuses that password', async () => {
   const password = ['not', 'this'].join('-')
   const error = await Holdfast.connect(`redis://:${password}@127.0.0.1:${plain.port}`).catch(
     (thrown: unknown) => thrown,

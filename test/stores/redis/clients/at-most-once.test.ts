@@ -75,7 +75,7 @@ describe('a script whose reply is lost', () => {
   }
 
   it.each(LIBRARIES)(
-    'is not reported as sent at most once, in a cluster with %s',
+    'is reported as possibly sent more than once when the cluster client is %s',
     async (library) => {
       const count = await runWithLostReply(library, await clusterTarget())
       // The ioredis cluster client resends on its own.
@@ -85,7 +85,7 @@ describe('a script whose reply is lost', () => {
   )
 
   it.each(['node-redis 5', 'node-redis 6'] as const)(
-    'is not resent, behind Sentinel with %s',
+    'is not resent when the Sentinel client is %s',
     async (library) => {
       expect(await runWithLostReply(library, await sentinelTarget())).toBe(4)
     },

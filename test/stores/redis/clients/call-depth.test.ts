@@ -17,7 +17,7 @@ function ourFrames(): string[] {
 }
 
 it.each(['lock', 'mutex'] as const)(
-  'acquiring a free %s is at most ten calls deep when ioredis receives the command',
+  'acquiring a free %s reaches ioredis with at most ten Holdfast frames on the call stack',
   async (type) => {
     await using server = await startRedis()
     const redis = new Redis(server.port, '127.0.0.1')

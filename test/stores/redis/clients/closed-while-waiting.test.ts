@@ -35,7 +35,7 @@ const variants = [IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE
 
 describe('closing the client', () => {
   it.each(variants)(
-    'rejects the waiters of every kind of object with $name',
+    'rejects the waiters of every kind of lock, semaphore and latch when the client is $name',
     async (variant) => {
       const other = await open(variant, server.port)
       const holder = new Holdfast(other.raw as object)

@@ -50,7 +50,7 @@ describe.each(['ioredis', 'redis', '@valkey/valkey-glide', 'iovalkey', '@redis/c
   },
 )
 
-it('reports a client library that fails to load as a `TypeError`, not a connection error', async () => {
+it('connect() throws a `TypeError`, not a connection error, when the client library fails to load', async () => {
   const broken = (): Promise<never> =>
     Promise.reject(new Error('Dynamic require of "events" is not supported'))
   const connecting = connectTo('redis://127.0.0.1:1', LONG_TIMEOUT_MS, broken)

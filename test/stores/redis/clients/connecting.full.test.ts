@@ -21,7 +21,7 @@ afterAll(() => cluster[Symbol.asyncDispose]())
 test.each([
   ['node-redis 5', createCluster5 as unknown as typeof createCluster],
   ['node-redis 6', createCluster],
-])('acquires a lock with a %s cluster client that is still connecting', async (_name, create) => {
+])('Holdfast acquires a lock through a %s cluster client that is still connecting', async (_name, create) => {
   const client = create({ rootNodes: [{ socket: { host: '127.0.0.1', port: cluster.port } }] })
   client.on('error', () => undefined)
   const connecting = client.connect()

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { parseAddressOf } from '../../../../src/stores/address/address.js'
 import { diagnoseConnection } from '../../../../src/stores/redis/clients/diagnose.js'
 
-test('`diagnoseConnection` does not contact a host that a URL parameter may override', async () => {
+test("`diagnoseConnection` does not contact the URL's host when a `path` parameter names a Unix socket instead", async () => {
   let connections = 0
   const server = createServer((socket) => {
     connections++

@@ -67,7 +67,7 @@ describe('`toAdapterError`', () => {
       'not-applied',
     ],
     ['Connection in subscriber mode, only subscriber commands may be used', 'refused', 'not-applied'],
-  ])('classifies "%s" as %s, %s', (message, kind, outcome) => {
+  ])('classifies the error reply "%s" as kind %s with outcome %s', (message, kind, outcome) => {
     const error = classify(message)
     expect(error).toMatchObject({ kind, outcome, cause: { message } })
     expect(error.message).not.toBe('')
@@ -142,7 +142,7 @@ describe('`toWaitError`', () => {
     expect(classify(new Error(message))).toMatchObject({ kind: 'refused', message, cause: { message } })
   })
 
-  it('classifies the valkey-glide wording of WAIT errors the same way', () => {
+  it('classifies WAIT errors correctly when valkey-glide has reworded them', () => {
     const typeOf = (message: string) => classify(new RequestError(message)).kind
     expect(typeOf('UNBLOCKED: force unblock from blocking operation')).toBe('unavailable')
     expect(typeOf(`${GLIDE_PREFIX}ResponseError: WAIT cannot be used with replica instances.`)).toBe(
@@ -180,7 +180,7 @@ describe('`toAdapterError` with valkey-glide errors', () => {
     [`${GLIDE_PREFIX}SomethingNew: of later`, 'ERR', 'refused'],
     ["OOM: command not allowed when used memory > 'maxmemory'.", 'OOM', 'unavailable'],
     ['WRONGTYPE: Operation against a key holding the wrong kind of value', 'WRONGTYPE', 'wrong-type'],
-  ])('classifies the reply "%s" as %s, %s', (message, code, kind) => {
+  ])('classifies the error reply "%s" as code %s and kind %s', (message, code, kind) => {
     const error = new RequestError(message)
     expect(replyCode(error)).toBe(code)
     expect(classify(error)).toMatchObject({ kind, outcome: 'not-applied', cause: error })
@@ -209,7 +209,7 @@ describe('`toAdapterError` with valkey-glide errors', () => {
       'connection',
       'not-applied',
     ],
-  ])('classifies the client error "%s" as %s, %s', (error, kind, outcome) => {
+  ])('classifies the client error "%s" as kind %s with outcome %s', (error, kind, outcome) => {
     expect(replyCode(error)).toBeUndefined()
     expect(classify(error)).toMatchObject({ kind, outcome, cause: error })
   })

@@ -49,7 +49,7 @@ export function describeGlide(variant: Variant): void {
       }, 'waiting')
     }
 
-    it('is `waiting` from a connection failure until the server replies again', async () => {
+    it('has the readiness `waiting` after a connection failure, until the server replies again', async () => {
       await disconnect()
       let called = 0
       for (let i = 0; i < 3; i += 1)
@@ -63,7 +63,7 @@ export function describeGlide(variant: Variant): void {
       expect(called).toBe(3)
     })
 
-    it('does not call a withdrawn `onceReady` callback', async () => {
+    it('does not call an `onceReady` callback that was cancelled', async () => {
       await disconnect()
       const withdraw = [
         adapter.onceReady(() => expect.unreachable()),
@@ -148,7 +148,7 @@ export function describeGlide(variant: Variant): void {
       expect(await next).toBe('x')
     })
 
-    it('does not send a command that was abandoned while queued after another', async () => {
+    it('does not send a queued command if the caller abandons it while an earlier command is pending', async () => {
       const gate = proxy.holdReplies('SET')
       const first = adapter.command(['SET', 'key', '1'], 'key', delivery())
       const abandoned = delivery()

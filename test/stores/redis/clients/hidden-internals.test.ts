@@ -42,7 +42,7 @@ describe.each(VARIANTS)('$name with its internals hidden', (variant: Variant) =>
     proxy.close()
   })
 
-  it('reports `stolen` when releasing a lock that another owner has taken', async () => {
+  it('makes release() return `stolen` when another owner has taken the lock', async () => {
     const client = await open(variant, server.port)
     const holdfast = new Holdfast(withoutMembers(client.raw as object, CLIENT_INTERNALS[variant.library]))
     const lock = holdfast.lock(`stolen:${variant.name}`)
@@ -56,7 +56,7 @@ describe.each(VARIANTS)('$name with its internals hidden', (variant: Variant) =>
   })
 })
 
-it('valkey-glide with its internals hidden acquires locks, and reports a closed client', async () => {
+it('a valkey-glide client with hidden internal fields can acquire locks, and Holdfast detects when that client is closed', async () => {
   await using server = await startRedis()
   const client = await open(VALKEY_GLIDE_2, server.port)
   const view = withoutMembers(client.raw as object, CLIENT_INTERNALS['valkey-glide'])

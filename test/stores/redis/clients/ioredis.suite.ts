@@ -62,7 +62,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       },
     )
 
-    it('opens its unprefixed connection on demand, and closes it in `close()`', async () => {
+    it("opens a second connection without the client's `keyPrefix` on demand, and closes that connection in `close()`", async () => {
       const { client, adapter } = make({ keyPrefix: 'p:' })
       await client.ping()
       expect(adapter.readiness).toBe('waiting')
@@ -74,7 +74,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       expect(await client.ping()).toBe('PONG')
     })
 
-    it('closes its unprefixed connection when the user closes the client', async () => {
+    it('closes its own connection (opened to bypass `keyPrefix`) when the user closes the client', async () => {
       const { client, adapter } = make({ keyPrefix: 'p:' })
       await ready(adapter)
       await client.quit()
@@ -82,7 +82,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       expect(adapter.readiness).toBe('closed')
     })
 
-    it('never resends on its unprefixed connection, and reconnects it', async () => {
+    it('reconnects its own connection (opened to bypass `keyPrefix`) without resending the interrupted script', async () => {
       const { adapter } = make({ keyPrefix: 'p:' })
       await ready(adapter)
       await run(adapter, INCR)
@@ -100,7 +100,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       expect(await run(adapter, INCR)).toBe(3)
     })
 
-    it('works with a prefixed lazy client, and removes its `end` listener in `close()`', async () => {
+    it('works with a client that has `keyPrefix` and `lazyConnect`, and removes its `end` listener in `close()`', async () => {
       const { client, adapter } = make({ keyPrefix: 'p:', lazyConnect: true })
       await ready(adapter)
       expect(await run(adapter, INCR)).toBe(1)
@@ -123,7 +123,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       expect(await run(adapter, INCR)).toBe(1)
     })
 
-    it("is `waiting` during a forced reconnect although the client's status is still `ready`", async () => {
+    it('has the readiness `waiting` during a forced reconnect, although ioredis still reports the status `ready`', async () => {
       const { client, adapter } = make({})
       await ready(adapter)
       client.disconnect(true)
@@ -162,7 +162,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       expect(createAdapter(monitor).readiness).toBe('subscriber')
     })
 
-    it('reconnects once after a demotion if the host name may resolve to a new primary (fault tool P9)', async () => {
+    it('reconnects once when the server becomes a replica, because the host name may now resolve to the new primary (fault tool P9)', async () => {
       const successor = await startRedis()
       const { client, adapter } = make({ host: 'localhost', family: 4, retryStrategy: retryImmediately })
       await ready(adapter)
@@ -199,7 +199,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
           autoResendUnfulfilledCommands: false,
         },
       ],
-    ])('does not reconnect after a demotion with %s', async (_name, options) => {
+    ])('does not reconnect when the server becomes a replica, given %s', async (_name, options) => {
       const { client, adapter } = make(options)
       await ready(adapter)
       await run(adapter, INCR)
@@ -211,7 +211,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       await server.send('REPLICAOF', 'NO', 'ONE')
     })
 
-    it('uses lightweight commands unless the client needs full `Command` objects', () => {
+    it('uses a lightweight command class unless the client needs full ioredis `Command` objects', () => {
       const commandsOf = (client: object) => lightCommandClass(client as IoredisClient)
       const { client } = make({ lazyConnect: true })
       expect(commandsOf(client)).toBeDefined()

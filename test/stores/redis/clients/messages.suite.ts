@@ -97,17 +97,20 @@ export function describeMessages(variant: Variant): void {
     })
 
     const SETTINGS: readonly Settings[] = [{}, { resp: 2 }, { resp: 3 }, { unusualReplyTypes: true }]
-    it.each(SETTINGS)('delivers the messages of its channels, with %o', async (settings) => {
-      await start(settings)
-      await subscriber.subscribe('a')
-      await subscriber.subscribe('{ключ}🔒')
-      expect(await publish('a', '0')).toBe(1)
-      expect(await publish('other', '0')).toBe(0)
-      expect(await publish('{ключ}🔒', '')).toBe(1)
-      expect(await publish('a', 'ü')).toBe(1)
-      await log.until('a: ü')
-      expect(log.lines).toEqual(['a: 0', '{ключ}🔒: ', 'a: ü'])
-    })
+    it.each(SETTINGS)(
+      'delivers the messages of the subscribed channels when the client options are %o',
+      async (settings) => {
+        await start(settings)
+        await subscriber.subscribe('a')
+        await subscriber.subscribe('{ключ}🔒')
+        expect(await publish('a', '0')).toBe(1)
+        expect(await publish('other', '0')).toBe(0)
+        expect(await publish('{ключ}🔒', '')).toBe(1)
+        expect(await publish('a', 'ü')).toBe(1)
+        await log.until('a: ü')
+        expect(log.lines).toEqual(['a: 0', '{ключ}🔒: ', 'a: ü'])
+      },
+    )
 
     it.each(SETTINGS)('delivers messages from channels that match a pattern, with %o', async (settings) => {
       await start(settings)
@@ -140,18 +143,21 @@ export function describeMessages(variant: Variant): void {
       expect(await server.send('PUBSUB', 'NUMPAT')).toBe(0)
     })
 
-    it.each(SETTINGS)('has an adapter that can run CONFIG GET, with %o', async (settings) => {
-      await start(settings)
-      const adapter = createAdapter(client.raw)
-      const setting = 'notify-keyspace-events'
-      await server.send('CONFIG', 'SET', setting, 'Kg')
-      expect(await adapter.query(['CONFIG', 'GET', setting])).toEqual([setting, 'gK'])
-      await server.send('CONFIG', 'SET', 'notify-keyspace-events', '')
-      expect(await adapter.query(['CONFIG', 'GET', setting], 'any-key')).toEqual([setting, ''])
-      expect(await adapter.query(['CONFIG', 'GET', 'no-such-setting'])).toEqual([])
-    })
+    it.each(SETTINGS)(
+      'comes with an adapter that can run CONFIG GET when the client options are %o',
+      async (settings) => {
+        await start(settings)
+        const adapter = createAdapter(client.raw)
+        const setting = 'notify-keyspace-events'
+        await server.send('CONFIG', 'SET', setting, 'Kg')
+        expect(await adapter.query(['CONFIG', 'GET', setting])).toEqual([setting, 'gK'])
+        await server.send('CONFIG', 'SET', 'notify-keyspace-events', '')
+        expect(await adapter.query(['CONFIG', 'GET', setting], 'any-key')).toEqual([setting, ''])
+        expect(await adapter.query(['CONFIG', 'GET', 'no-such-setting'])).toEqual([])
+      },
+    )
 
-    it('has an adapter whose `query` rejects on an ACL refusal or a closed client', async () => {
+    it('comes with an adapter whose `query()` rejects when the ACL denies the command or the client is closed', async () => {
       await server.send('ACL', 'SETUSER', 'plain', 'on', '>pw', '~*', '&*', '+@all', '-config')
       await start({ username: 'plain', password: 'pw' })
       const adapter = createAdapter(client.raw)
@@ -223,7 +229,7 @@ export function describeMessages(variant: Variant): void {
       expect(log.lines).toHaveLength(3)
     })
 
-    it('skips a channel that was unsubscribed while the connection was opening', async () => {
+    it('does not subscribe to a channel that was unsubscribed while the connection was still opening', async () => {
       const subscribed = subscriber.subscribe('a')
       await subscriber.unsubscribe('a')
       await subscribed
@@ -237,7 +243,7 @@ export function describeMessages(variant: Variant): void {
       expect(proxy.accepted).toBe(2)
     })
 
-    it('reports `down` and then `resync` when the server kills its connection (fault 45, fault tool P6)', async () => {
+    it('emits `down` and then `resync` when the server kills the connection (fault 45, fault tool P6)', async () => {
       await subscriber.subscribe('a')
       await subscriber.subscribe('b')
       const gate = proxy.holdRequests('SUBSCRIBE')
@@ -253,7 +259,7 @@ export function describeMessages(variant: Variant): void {
       expect(log.lines).toEqual(['down', 'resync', 'a: 0'])
     })
 
-    it('reports `resync` only after every channel is confirmed (fault 46)', async () => {
+    it('emits `resync` only after the server has confirmed every subscription (fault 46)', async () => {
       await subscriber.subscribe('a')
       await subscriber.subscribe('b')
       const gate = proxy.holdReplies(/SUBSCRIBE.* b/i)
@@ -398,7 +404,7 @@ export function describeMessages(variant: Variant): void {
       expect(log.lines).toEqual(['mine:a: 0'])
     })
 
-    it('restores the allowed channels first, and a forbidden channel once it is allowed again', async () => {
+    it('resubscribes to the channels that the ACL allows, and to a denied channel once the ACL allows it again', async () => {
       await server.send('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', '~*', '&*', '+@all')
       await start({ username: 'app', password: 'secret' })
       await subscriber.subscribe('a')
@@ -481,7 +487,7 @@ export function describeMessages(variant: Variant): void {
           expect(log.lines).toEqual(['a: 0', 'b: 0'])
         })
 
-        it('follows the client through reconnects without duplicating messages', async () => {
+        it('keeps delivering each message once after the client reconnects', async () => {
           await subscriber.subscribe('a')
           await subscriber.subscribe('b')
           for (let i = 1; i <= 3; i += 1) {

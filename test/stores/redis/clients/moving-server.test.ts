@@ -81,7 +81,7 @@ class EventLog implements SubscriberEvents {
   }
 }
 
-describe('when the server sends MOVING', () => {
+describe('when the server announces a new address with a MOVING notification', () => {
   let server: RedisServer
   let before: Proxy
   let after: Proxy
@@ -99,7 +99,7 @@ describe('when the server sends MOVING', () => {
   afterAll(() => server.stop())
 
   it.each(CLIENTS)(
-    "Holdfast's own connections have not opted in, and the subscriber recovers, with %s",
+    "Holdfast's own connections do not request maintenance notifications, and the subscriber recovers after the move (%s)",
     async (_, open) => {
       const client = await open(before.port)
       const adapter = createAdapter(client.raw)

@@ -37,7 +37,7 @@ export function describeNoConnection(libraries: readonly string[]): void {
   })
 
   describe.each(libraries)('a failed connect with %s', (library) => {
-    it('names each address of a server or cluster where nothing is listening', async () => {
+    it('reports every address that it tried when no server or cluster node is listening', async () => {
       const [one = '', other = ''] = dead
       const refused = (at: string): string => `connect ECONNREFUSED ${at}`
       expect(await connectError(library, `redis://${one}`, SHORT_TIMEOUT_MS)).toMatch(
@@ -69,7 +69,7 @@ export function describeNoConnection(libraries: readonly string[]): void {
   })
 
   describe.each(sentinelLibraries)('a failed connect through Sentinel with %s', (library) => {
-    it('names each Sentinel where nothing is listening', async () => {
+    it('reports the address of every Sentinel that is not listening', async () => {
       const [one = '', other = ''] = dead
       const text = await connectError(
         library,

@@ -29,19 +29,22 @@ describe.each(VERSIONS)('a subscribed node-redis %s client', (_, createClient) =
   })
   afterAll(() => server.stop())
 
-  it.each(SETTINGS)('is `ready` only if it can still run commands, with %j', async (settings) => {
-    const client = createClient({ ...settings, url: server.url })
-    client.on('error', () => undefined)
-    await client.connect()
-    try {
-      await client.subscribe('channel', () => undefined)
-      const takesCommands = await client.sendCommand(['GET', 'key']).then(
-        () => true,
-        () => false,
-      )
-      expect(createAdapter(client).readiness).toBe(takesCommands ? 'ready' : 'subscriber')
-    } finally {
-      client.destroy()
-    }
-  })
+  it.each(SETTINGS)(
+    'has the readiness `ready` only if it can still run commands (client options %j)',
+    async (settings) => {
+      const client = createClient({ ...settings, url: server.url })
+      client.on('error', () => undefined)
+      await client.connect()
+      try {
+        await client.subscribe('channel', () => undefined)
+        const takesCommands = await client.sendCommand(['GET', 'key']).then(
+          () => true,
+          () => false,
+        )
+        expect(createAdapter(client).readiness).toBe(takesCommands ? 'ready' : 'subscriber')
+      } finally {
+        client.destroy()
+      }
+    },
+  )
 })

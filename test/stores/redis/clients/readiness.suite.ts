@@ -59,7 +59,7 @@ export function describeReadiness(variant: Variant): void {
     })
 
     if (variant.emitsConnectionEvents) {
-      it('is `waiting` while disconnected, and `ready` after reconnecting', async () => {
+      it('has the readiness `waiting` while disconnected, and `ready` after reconnecting', async () => {
         proxy.refuse()
         proxy.cutAll()
         await eventually(() => adapter.readiness === 'waiting', 'waiting')
@@ -114,7 +114,7 @@ export function describeReadiness(variant: Variant): void {
         noReconnect.destroy()
       })
 
-      it('shares its client listeners among 500 callbacks, and removes them afterwards', async () => {
+      it('uses one set of client listeners for 500 `onceReady` callbacks, and removes the listeners afterwards', async () => {
         const before = listeners()
         const handlers = client.listeners('error')
         proxy.refuse()
@@ -135,7 +135,7 @@ export function describeReadiness(variant: Variant): void {
         expect(listeners()).toBe(before)
       })
 
-      it('removes its listeners when all callbacks are withdrawn', async () => {
+      it('removes its listeners from the client when all `onceReady` callbacks are cancelled', async () => {
         const before = listeners()
         proxy.refuse()
         proxy.cutAll()

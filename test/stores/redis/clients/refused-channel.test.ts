@@ -9,7 +9,7 @@ import { startRedis } from '../../../support/server.js'
 import { IOREDIS_6, NODE_REDIS_6, open, VALKEY_GLIDE_2 } from './variants.js'
 
 test.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
-  'after a reconnect with $name, only listeners of a refused channel stay down',
+  'when the ACL denies one channel after a reconnect, the listeners of the other channels recover ($name)',
   async (variant) => {
     await using server = await startRedis()
     const allow = (...rules: readonly string[]) => server.send('ACL', 'SETUSER', 'app', ...rules)

@@ -10,20 +10,23 @@ import { freePort } from '../../../support/ports.js'
 test.for([
   ['redis', 'ioredis'],
   ['postgres', 'pg'],
-] as const)('a %s URL loads %s from the `resolveFrom` location', async ([scheme, name]) => {
-  const folder = mkdtempSync(join(tmpdir(), 'holdfast-resolve-'))
-  onTestFinished(() => {
-    rmSync(folder, { recursive: true })
-  })
-  mkdirSync(join(folder, 'node_modules', name), { recursive: true })
-  writeFileSync(join(folder, 'node_modules', name, 'index.js'), "throw new Error('a broken copy')")
-  const url = `${scheme}://127.0.0.1:${await freePort()}`
-  const tool = join(folder, 'tool.js')
-  for (const resolveFrom of [tool, pathToFileURL(tool).href])
-    await expect(Holdfast.connect(url, { resolveFrom })).rejects.toThrow('cannot load it: a broken copy')
-})
+] as const)(
+  'connect() with a %s URL loads the package %s from the `resolveFrom` location',
+  async ([scheme, name]) => {
+    const folder = mkdtempSync(join(tmpdir(), 'holdfast-resolve-'))
+    onTestFinished(() => {
+      rmSync(folder, { recursive: true })
+    })
+    mkdirSync(join(folder, 'node_modules', name), { recursive: true })
+    writeFileSync(join(folder, 'node_modules', name, 'index.js'), "throw new Error('a broken copy')")
+    const url = `${scheme}://127.0.0.1:${await freePort()}`
+    const tool = join(folder, 'tool.js')
+    for (const resolveFrom of [tool, pathToFileURL(tool).href])
+      await expect(Holdfast.connect(url, { resolveFrom })).rejects.toThrow('cannot load it: a broken copy')
+  },
+)
 
-test('rejects a relative path as `resolveFrom`', async () => {
+test('connect() rejects a relative path as `resolveFrom`', async () => {
   const connecting = Holdfast.connect(`redis://127.0.0.1:${await freePort()}`, { resolveFrom: './tool.js' })
   await expect(connecting).rejects.toThrow(
     new TypeError('resolveFrom must be an absolute path or a file URL, but is "./tool.js"'),

@@ -55,7 +55,7 @@ export function describeScripts(variant: Variant): void {
       expect(await commandCounts(server)).toMatchObject({ evalsha: 2, eval: 1, incr: 2 })
     })
 
-    it('records the send count and send times in the delivery', async () => {
+    it("records how often and when a script was sent in the call's `Delivery` record", async () => {
       const before = performance.now()
       const first = delivery()
       await adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(first))
@@ -68,14 +68,14 @@ export function describeScripts(variant: Variant): void {
       expect(times).toEqual([...times].sort((a, b) => a - b))
     })
 
-    it('clears `atMostOnce` when a delivery is reused', async () => {
+    it('sets `atMostOnce` to false when one `Delivery` record is used for two calls', async () => {
       const used = delivery()
       await adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(used))
       await adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(used))
       expect(used).toMatchObject({ sends: 3, atMostOnce: false })
     })
 
-    it('stamps deliveries with the clock that it is given', async () => {
+    it('reads the send times in a `Delivery` record from the injected clock', async () => {
       const { ManualClock } = await import('../../../../src/util/clock.js')
       const clock = new ManualClock()
       clock.block(12_345)
@@ -164,7 +164,7 @@ export function describeScripts(variant: Variant): void {
       expect(deliveries.every(({ atMostOnce: once }) => once)).toBe(true)
     })
 
-    it('sends nothing for a call that is already abandoned', async () => {
+    it('sends nothing for a call that the caller has already abandoned', async () => {
       const before = proxy.requests.length
       const abandoned = { ...delivery(), abandoned: true }
       const error = await failure(
@@ -190,7 +190,7 @@ export function describeScripts(variant: Variant): void {
       expect(await server.send('GET', 'key')).toBeNull()
     })
 
-    it('starts the next call with EVAL after an abandoned call received NOSCRIPT', async () => {
+    it('sends EVAL instead of EVALSHA for the next call when an abandoned call has received NOSCRIPT', async () => {
       const gate = proxy.holdReplies('EVALSHA')
       const abandoned = delivery()
       const result = failure(
@@ -228,7 +228,7 @@ export function describeScripts(variant: Variant): void {
       expect(proxy.count('EVAL')).toBe(0)
     })
 
-    it('clears `atMostOnce` if the connection breaks during a call', async () => {
+    it('sets `atMostOnce` to false if the connection breaks during a call', async () => {
       await run(adapter, INCR)
       proxy.dropReply('EVALSHA')
       const cut = delivery()
@@ -246,7 +246,7 @@ export function describeScripts(variant: Variant): void {
       expect(next.atMostOnce).toBe(true)
     })
 
-    it('clears `atMostOnce` for a call sent as the connection breaks, unless the client never resends', async () => {
+    it('sets `atMostOnce` to false for a call that is sent just as the connection breaks, unless the client library never resends commands', async () => {
       await run(adapter, INCR)
       proxy.cutAll()
       const late = delivery()

@@ -24,7 +24,7 @@ const CONNECTING = {
 }
 
 it.for(Object.entries(CONNECTING))(
-  'retries during a password rotation, even if %s was ready only before the first call',
+  "an acquire keeps retrying during a password rotation if %s had connected successfully before Holdfast's first call",
   async ([, connect], { onTestFinished }) => {
     await using server = await startRedis()
     const setPassword = (password: string) =>
@@ -51,7 +51,7 @@ it.for(Object.entries(CONNECTING))(
   },
 )
 
-it('reports a node-redis client that was never connected, with its address', async () => {
+it('an acquire reports the server address when the node-redis client was never connected', async () => {
   const holdfast = new Holdfast(createClient({ url: 'redis://localhost:6390' }))
   await expect(holdfast.lock('a').acquire()).rejects.toThrow(
     "Lock 'a': The node-redis client is closed, or its connect() was never called (localhost:6390)",

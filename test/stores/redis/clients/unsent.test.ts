@@ -15,7 +15,7 @@ test.each([
   ['5', (url: string) => createClient5({ url })],
   ['6', (url: string) => createClient({ url })],
 ])(
-  'withdraws all unwritten commands on a reconnect and keeps working, with node-redis %s',
+  'the adapter cancels all commands that are not yet written to the socket when node-redis %s reconnects, and later commands succeed',
   async (_, create) => {
     await using server = await startRedis()
     const client = create(server.url)

@@ -65,7 +65,7 @@ describe.each([
     return client
   }
 
-  it('uses a `sendCommand` that was replaced after the first call', async () => {
+  it("calls the client's current `sendCommand` method, even if that method was replaced after the first call", async () => {
     const client = await open()
     const adapter = createAdapter(client)
     expect(await run(adapter, INCR, ['spied'])).toBe(1)
@@ -91,7 +91,7 @@ describe.each([
     client.destroy()
   })
 
-  it('follows a forwarding proxy to a replacement client', async () => {
+  it('uses the new client when a JavaScript proxy starts forwarding to a different client', async () => {
     let client = await open()
     const adapter = createAdapter(forwarder(() => client))
     expect(await run(adapter, INCR, ['forwarded'])).toBe(1)

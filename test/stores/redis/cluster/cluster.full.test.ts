@@ -61,7 +61,7 @@ describe.each(NAMES)('Redis Cluster with %s', (client) => {
     }
   })
 
-  it("hands over in both directions between `shardedPubSub: 'on'` and auto-detection", async () => {
+  it("wakes waiters in both directions between an instance with `shardedPubSub: 'on'` and an instance that auto-detects the setting", async () => {
     const [explicit, detected] = [await start(client, { shardedPubSub: 'on' }), await start(client)]
     for (const [one, other] of [
       [explicit, detected],
@@ -155,7 +155,7 @@ describe.each(NAMES)('Redis Cluster with %s', (client) => {
 })
 
 it.each(NAMES.filter((name) => name.startsWith('ioredis')))(
-  'names the missing permission if %s may not run CLUSTER',
+  'the error names the missing permission when the ACL denies the CLUSTER command to %s',
   async (client) => {
     const setUser = (rule: string): Promise<unknown> =>
       Promise.all(cluster.nodes.map((node) => node.send('ACL', 'SETUSER', 'default', rule)))
@@ -169,7 +169,7 @@ it.each(NAMES.filter((name) => name.startsWith('ioredis')))(
   },
 )
 
-it.each(NAMES)('an acquire waits out CLUSTERDOWN with %s', async (client) => {
+it.each(NAMES)('an acquire with %s waits until the cluster stops replying CLUSTERDOWN', async (client) => {
   const name = `nobody:${client}`
   const primary = await cluster.primaryOf(slotOf(name))
   const ranges = await cluster.ranges()
@@ -191,7 +191,7 @@ it.each(NAMES)('an acquire waits out CLUSTERDOWN with %s', async (client) => {
 })
 
 it.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
-  'a standalone $name client acquires nothing on other cluster nodes, where it could not release it',
+  'a non-cluster $name client fails to acquire a lock that belongs to another cluster node, and leaves no key there',
   async (variant) => {
     await using one = await memberOfOne(variant, cluster.port)
     const names = ['a', 'b', 'c', 'd', 'e', 'f']

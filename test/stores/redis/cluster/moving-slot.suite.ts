@@ -157,7 +157,7 @@ export function describeSlotMigration(clients: readonly string[]): void {
       expect(await Promise.all(outcomes)).toEqual(expected)
     })
 
-    it('a release writes a tombstone that refuses a late acquire', async () => {
+    it('a release writes a tombstone, so that a delayed acquire by the same owner is refused', async () => {
       const engine = await engineOver(client)
       const tag = `{${client} late}`
       const types = Object.keys(LOCK_TYPES) as LockTypeName[]
@@ -185,7 +185,7 @@ export function describeSlotMigration(clients: readonly string[]): void {
       expect(await Promise.all(types.map(acquire))).toEqual(types.map(() => 'dead'))
     })
 
-    it("a read lock that moved before its hold keys survives one reader's release", async () => {
+    it("one reader's release keeps the other reader's hold when the lock key has migrated but the readers' expiry keys have not", async () => {
       const engine = await engineOver(client)
       const name = `{${client} torn}`
       const [one, two] = [OWNER, OWNER.replace(/1$/, '2')]
@@ -205,7 +205,7 @@ export function describeSlotMigration(clients: readonly string[]): void {
       expect(await executeWithRetry(engine, renewal)).toEqual({ results: ['renewed'] })
     })
 
-    it('leases in a split slot are renewed, except a read lock separated from its hold key', async () => {
+    it('leases in a partly migrated slot are renewed, except for a read lock whose expiry key is on a different node than its lock key', async () => {
       const holdfast = new Holdfast((await connect(client)).raw, {
         ...LONG_TIMEOUT,
         lockWatchdogTimeout: WATCHDOG_MS,

@@ -40,7 +40,7 @@ async function expectHandOver(one: Holdfast, other: Holdfast): Promise<void> {
 
 describe('with the ACL rules from docs/deploy.md', () => {
   it(
-    'a lock is handed over in a cluster with each client library',
+    'a released lock passes to a waiter in a cluster, with each client library',
     async () => {
       await using cluster = await startCluster({ noFailover: true })
       for (const node of cluster.nodes) await allow(node, rulesFor('lock', 'in a cluster'))

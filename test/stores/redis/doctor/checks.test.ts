@@ -143,7 +143,7 @@ function infoWithout(field: string): readonly (readonly [string, string])[] {
   return 'value' in info ? [...info.value].filter(([name]) => name !== field) : []
 }
 
-test('the doctor reports a denied WAIT as a warning under default replication, and does not report it if WAIT is unused', () => {
+test('the doctor warns that the ACL denies WAIT under the default replication settings, but not if Holdfast never sends WAIT', () => {
   const facts = { wait: refused }
   const soft = findingsFor({ facts, checkOptions: { replication: { ...any, acks: 'all' } } })
   expect(soft).toMatchObject([{ code: 'acl-wait', severity: 'warning' }])
@@ -203,7 +203,7 @@ test('the doctor ignores disabled keyspace events unless watches are used', () =
   expect(findingsFor({ settings, checkOptions: { objects: ['lock'] } })).toEqual([])
 })
 
-test('the doctor reports missing permissions per object, as an error if the object was listed explicitly', () => {
+test('the doctor reports missing permissions for each lock type, as an error if the caller asked for that type explicitly', () => {
   const lacking = {
     value: [{ object: 'mutex' as const, commands: ['get'], keys: ['<your names>'], channels: ['c:*'] }],
   }
@@ -226,7 +226,7 @@ test('the doctor reports missing permissions per object, as an error if the obje
   ])
 })
 
-test('the doctor names the objects (lock types) that need a missing command', () => {
+test('the doctor names the lock types that need a command that the server lacks', () => {
   const missing = { value: new Map([['zadd', ['fairLock', 'permitSemaphore'] as const]]) }
   expect(findingsFor({ facts: { missingCommands: missing } })).toMatchObject([
     { code: 'command-missing', consequence: 'these features do not work: fairLock, permitSemaphore.' },
@@ -250,7 +250,7 @@ describe("the doctor's client checks", () => {
     ])
   })
 
-  it('report each risky client setting, with a warning only for disabled reconnection', () => {
+  it('report each risky client setting, and use the severity `warning` only if reconnection is disabled', () => {
     expect(checkClient('ioredis', [])).toEqual([])
     const problems = [
       'offline-queue',
@@ -321,7 +321,7 @@ describe("the doctor's checks of red lock members", () => {
     ])
   })
 
-  it('allow the nodes of one cluster member to share a host', () => {
+  it('report nothing when a member is a cluster whose nodes share a host', () => {
     const [a] = member({ run_id: 'r7', master_replid: 'd7' }, '10.0.0.7:1').primaries
     const [b] = member({ run_id: 'r8', master_replid: 'd8' }, '10.0.0.7:2').primaries
     const primaries = [a, b].filter((one) => one !== undefined)
@@ -339,7 +339,7 @@ describe("the doctor's checks of red lock members", () => {
     expect(codes([first, second])).toEqual(['member-count'])
   })
 
-  it('report a member whose identity could not be read', () => {
+  it('report a member whose server identity could not be read', () => {
     const silent = { ...member(), primaries: [{ address: 'x:1', down: 'no answer' }] }
     expect(checkMembers([first, second, silent])).toMatchObject([
       { code: 'member-unknown', subject: 'member 2 (x:1)' },

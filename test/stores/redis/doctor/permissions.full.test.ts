@@ -48,7 +48,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('doctor() over $name', (variant) => {
     expect(await server.send('DBSIZE')).toBe(0)
   })
 
-  test('reports a denied command only for the objects that need it', async () => {
+  test('reports a denied command only for the lock types that need that command', async () => {
     const lacking = ['-hget', '-zscore', '-decrby']
     const report = await runDoctorAs([...everything, ...lacking], {}, variant)
     const reported = findingsWithCode(report, 'acl-object').map(({ what }) => what)
@@ -91,7 +91,7 @@ describe.each(OBJECT_KINDS)('doctor() checking the permissions for %s', (object)
     }
   })
 
-  test('reports a denied channel if the object needs one', async () => {
+  test('reports a denied pub/sub channel if the lock type needs a channel', async () => {
     const report = await runDoctorAs(['+@all', '~*', 'resetchannels'], { objects: [object] })
     const [channel] = channels
     if (channel === undefined) {
@@ -147,7 +147,7 @@ test('doctor() lists the missing permissions and the refused queries for a user 
   expect(what).not.toContain('COMMAND INFO')
 })
 
-test('doctor() only warns about lock types that the caller did not list, and suggests the `name` option for denied keys', async () => {
+test('doctor() reports missing permissions as warnings for lock types that the caller did not ask for, and suggests the `name` option when keys are denied', async () => {
   const report = await runDoctorAs(['+@all', '&*', '~other:*'])
   expect(new Set(findingsWithCode(report, 'acl-object').map(({ severity }) => severity))).toEqual(
     new Set(['warning']),
@@ -156,7 +156,7 @@ test('doctor() only warns about lock types that the caller did not list, and sug
   expect(findingsWithCode(report, 'acl-object').length).toBe(OBJECT_KINDS.length)
 })
 
-test("the doctor's probes create no key unless the probe is marked as creating a key", async () => {
+test("the doctor's permission probes create no key, except for the commands that `createsKey()` identifies", async () => {
   for (const command of requiredCommands(OBJECT_KINDS).filter((one) => !createsKey(one))) {
     await server.send(...probeCommand(command, 'app:nothing')).catch(() => undefined)
     expect(await server.send('DBSIZE'), command).toBe(0)

@@ -75,7 +75,7 @@ describe("the doctor's table of ACL requirements", () => {
     expect([...new Set([...folders, ...SHARED_FOLDERS])].sort()).toEqual(readdirSync(LUA).sort())
   })
 
-  it('covers every key and channel name that the handlers derive', () => {
+  it('covers every key and channel name that the Redis operation handlers derive from a lock name', () => {
     const derived = readdirSync(HANDLERS)
       .map((file) => readFileSync(HANDLERS + file, 'utf8'))
       .flatMap((text) => [...text.matchAll(/import \{([^}]*)\} from '\.\.\/names\.js'/g)])
@@ -104,7 +104,7 @@ describe("the doctor's table of ACL requirements", () => {
       }
   })
 
-  it('has a probe for each command, and only four probes create a key', () => {
+  it('has a permission probe for each command, and only four of the probes create a key', () => {
     const commands = [...new Set(Object.values(ACL_REQUIREMENTS).flatMap((needs) => needs.commands))]
     const probes = commands.map((command) => probeCommand(command, 'key'))
     expect(probes.map(([command]) => command)).toEqual(commands)

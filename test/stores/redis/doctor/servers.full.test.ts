@@ -57,7 +57,7 @@ describe.each(VARIANTS)('doctor() over $name', (variant) => {
     })
   })
 
-  test('gives the same findings with custom reply types and with RESP3', async () => {
+  test('gives the same findings when the client uses custom reply types or RESP3', async () => {
     await using one = await openInstance(variant, good.port, { client: { unusualReplyTypes: true } })
     const report = await one.holdfast.doctor()
     expect(codesIn(report).filter((code) => !code.startsWith('client-'))).toEqual(['no-replica'])
@@ -326,7 +326,7 @@ describe('doctor()', () => {
     await open.close()
   })
 
-  test('reports a single note for the memory store', async () => {
+  test('reports one finding of severity `note` for the memory store', async () => {
     const holdfast = await Holdfast.connect('memory:')
     const report = await holdfast.doctor()
     expect(report.findings.map(({ code, severity }) => [code, severity])).toEqual([['memory-engine', 'note']])

@@ -65,7 +65,7 @@ describe('doctor() on a primary with two replicas', () => {
     },
   )
 
-  test('reports an `acks` of 0, and an `acks` above the number of replicas', async () => {
+  test('reports a finding when `acks` is 0 or exceeds the number of replicas', async () => {
     await using none = await openInstance(IOREDIS_6, servers.primary.port, { replication: { acks: 0 } })
     expect(codesIn(await none.holdfast.doctor())).toContain('replication-off')
     await using many = await openInstance(IOREDIS_6, servers.primary.port, { replication: { acks: 3 } })
@@ -138,7 +138,7 @@ describe('doctor() with red lock members', () => {
     expect(codesIn(await one.holdfast.doctor()).filter((code) => code.startsWith('member-'))).toEqual([])
   })
 
-  test('reports only the shared host for three separate servers, and reports a member that is down', async () => {
+  test('reports only that three separate servers share a host, and reports a member that is down', async () => {
     await using servers = await startMasters({ count: 3 })
     const all = await Promise.all(servers.servers.map(({ port }) => openInstance(NODE_REDIS_6, port)))
     const [first] = all
@@ -216,12 +216,15 @@ describe('doctor() on a cluster', () => {
     for (const node of cluster.nodes) expect(await node.send('DBSIZE')).toBe(0)
   })
 
-  test.each(names)('reports `sharded-differs` over %s only if sharded pub/sub is off', async (name) => {
-    await using off = await clusterMember(name, cluster.port, { shardedPubSub: 'off' })
-    expect(findingsWithCode(await off.holdfast.doctor(), 'sharded-differs')).toHaveLength(3)
-    await using on = await clusterMember(name, cluster.port, { shardedPubSub: 'on' })
-    expect(findingsWithCode(await on.holdfast.doctor(), 'sharded-differs')).toEqual([])
-  })
+  test.each(names)(
+    'reports the finding `sharded-differs` only if sharded pub/sub is turned off (%s)',
+    async (name) => {
+      await using off = await clusterMember(name, cluster.port, { shardedPubSub: 'off' })
+      expect(findingsWithCode(await off.holdfast.doctor(), 'sharded-differs')).toHaveLength(3)
+      await using on = await clusterMember(name, cluster.port, { shardedPubSub: 'on' })
+      expect(findingsWithCode(await on.holdfast.doctor(), 'sharded-differs')).toEqual([])
+    },
+  )
 
   test.each(names)(
     'relies on the %s adapter to route a query to a node by key or by address',
@@ -240,7 +243,7 @@ describe('doctor() on a cluster', () => {
     },
   )
 
-  test('reports cluster nodes used as red lock members, which the red lock also rejects', async () => {
+  test('reports red lock members that are single nodes of a cluster, and the red lock rejects those members too', async () => {
     const members = await Promise.all(ports.map((port) => openInstance(IOREDIS_6, port)))
     const [one] = members
     const report = await one?.holdfast.doctor({ members: members.map(({ holdfast }) => holdfast) })

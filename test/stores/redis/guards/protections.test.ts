@@ -172,7 +172,7 @@ const PROTECTIONS = {
 describe('a read-modify-write whose first holder outlives its lease', () => {
   const orders = interleavings(FIRST, SECOND)
 
-  test('is safe from lost writes in every interleaving only if both reads and writes are fenced', async () => {
+  test('never loses a write, in any interleaving, only if both reads and writes check the fencing token', async () => {
     const losses: Record<string, number> = {}
     for (const [name, protect] of Object.entries(PROTECTIONS)) {
       losses[name] = 0
@@ -198,7 +198,7 @@ describe('a read-modify-write whose first holder outlives its lease', () => {
   // A writes after B has read but before B writes. If only writes are fenced, the store has not yet seen B's token.
   const losing: readonly Step[] = ['A reads', 'A checks', 'B acquires', 'B reads', 'A writes', 'B writes']
 
-  test("loses the stale holder's acknowledged write if only writes are fenced", async () => {
+  test("loses the expired holder's acknowledged write if only writes check the fencing token", async () => {
     expect(await play(losing, fencedOnWrite)).toEqual({
       acknowledged: ['a', 'b'],
       refused: [],
@@ -206,7 +206,7 @@ describe('a read-modify-write whose first holder outlives its lease', () => {
     })
   })
 
-  test("refuses the stale holder's write if reads are fenced too", async () => {
+  test("refuses the expired holder's write if reads also check the fencing token", async () => {
     expect(await play(losing, fencedOnReadAndWrite)).toEqual({
       acknowledged: ['b'],
       refused: ['a'],

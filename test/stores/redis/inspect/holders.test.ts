@@ -137,7 +137,7 @@ describe.each(Object.keys(STORES))('inspecting locks on the %s store', (store) =
     expect((await listLocks(other)).map(({ name }) => name)).toEqual(['one*:x', 'one: x'])
   })
 
-  it('locks() finds an exact name with escaped glob characters without scanning for locks', async () => {
+  it('locks() finds a lock without scanning the keyspace when the pattern is an exact name with escaped glob characters', async () => {
     const make = open()
     const holdfast = await make({ keyPrefix: 'a*:' })
     const name = 'orders[42]?*'
@@ -222,7 +222,7 @@ describe('holder information on Redis', () => {
     expect(await keys()).toEqual([])
   })
 
-  it('has only the owner ID, hold count and TTL for a Redisson holder', async () => {
+  it('consists of only the owner ID, hold count and TTL when the holder is a Redisson client', async () => {
     const open = STORES['redis']?.() as Open
     const holdfast = await open()
     await server.send('HSET', 'theirs', JAVA, 1)
@@ -235,7 +235,7 @@ describe('holder information on Redis', () => {
     })
   })
 
-  it('has control characters in an owner ID replaced in errors and warnings', async () => {
+  it('appears in errors and warnings with the control characters of the owner ID replaced', async () => {
     const open = STORES['redis']?.() as Open
     const holdfast = await open({ longWait: 100 })
     const reported: string[] = []
@@ -252,7 +252,7 @@ describe('holder information on Redis', () => {
     expect(reported).toContainEqual(expect.stringContaining('held by cron?[2J?ERROR ? (no TTL)'))
   })
 
-  it('is optional: locks work if the ACL denies access to the presence records', async () => {
+  it('is optional, so locks still work when the ACL denies access to the keys that store it', async () => {
     await server.send('ACL', 'SETUSER', 'old', 'reset', 'on', '>pw', ...rulesFor('lock'))
     const clients = [1, 2].map(
       () => new Redis({ host: '127.0.0.1', port: server.port, username: 'old', password: 'pw' }),
@@ -268,7 +268,7 @@ describe('holder information on Redis', () => {
 })
 
 describe('inspecting locks on Redis', () => {
-  it('an unchanged hold does not rewrite the presence record every second', async () => {
+  it("the record that describes a holder's process is not rewritten every second while its locks stay the same", async () => {
     const open = STORES['redis']?.() as Open
     const holdfast = await open(BILLING)
     await holdfast.lock('steady').acquire()
@@ -293,7 +293,7 @@ describe('inspecting locks on Redis', () => {
     }
   })
 
-  it('locks() needs SCAN permission only for a pattern, but TYPE permission even for an exact name', async () => {
+  it('locks() needs the SCAN permission only for a pattern, but needs the TYPE permission even for an exact name', async () => {
     const open = STORES['redis']?.() as Open
     const { owner } = await (await open(BILLING)).lock('app:x').acquire()
     const rules = rulesFor('lock', 'identity', 'locks').filter((rule) => rule !== '+scan')

@@ -25,7 +25,7 @@ async function supportsClusterDatabases(): Promise<boolean> {
 }
 
 test.each(['redis', '@valkey/valkey-glide'])(
-  '%s uses the cluster database named in the URL, or fails to connect if the server has only one',
+  '%s uses the cluster database named in the URL, or fails to connect if the cluster supports only database 0',
   async (library) => {
     const several = await supportsClusterDatabases()
     await using server = await startSingleNodeCluster(several ? ['--cluster-databases', '3'] : [])

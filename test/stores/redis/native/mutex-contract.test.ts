@@ -20,7 +20,7 @@ describe.each(PAIRS)('native mutex commands over %s (%s)', (client, topology) =>
   })
   SUITES.mutex(harness)
 
-  it('are the commands that release the mutexes of the contract suite', async () => {
+  it('are used to release mutexes while the contract suite runs', async () => {
     const infos = await harness.server.onAllPrimaries('INFO', 'commandstats')
     expect(infos.join('\n')).toMatch(/cmdstat_(?:delifeq|delex):calls=\d{2,}/)
   })

@@ -84,9 +84,9 @@ async function closeWaitConnection(server: RedisServer): Promise<void> {
   await server.send('CLIENT', 'KILL', 'ID', id)
 }
 
-describe.each(LIBRARIES)('after a switch-over, with %s', (library) => {
+describe.each(LIBRARIES)('after the primary and its replica swap roles, with %s', (library) => {
   test.each(ACKS)(
-    "with acks: %s, the application's client leaves no lock behind and stops granting",
+    'with acks: %s, acquires through a user-supplied client fail with READONLY and leave no lock behind',
     async (acks) => {
       const { name, holdfast } = userSupplied.get(`${library} ${acks}`) as Process
       const attempt = (): Promise<string> =>
@@ -116,12 +116,12 @@ describe.each(LIBRARIES)('after a switch-over, with %s', (library) => {
     },
   )
 
-  test('a lock from before the switch-over is released on the new primary', async () => {
+  test('a lock that was acquired before the swap is released on the new primary', async () => {
     expect(await held.get(library)?.release()).toBe('released')
   })
 })
 
-test("a grant on the new primary is undone when recounting replicas shows that the client's server is demoted", async () => {
+test('an acquire fails and is undone on the new primary when Holdfast finds that the client is connected to the demoted server', async () => {
   await using pair = await startReplicas({ replicas: 1 })
   using address = await startProxy({ port: pair.primary.port })
   const { name, holdfast } = await join('node-redis 6', address.port, {
@@ -138,7 +138,7 @@ test("a grant on the new primary is undone when recounting replicas shows that t
   await eventually(async () => (await pair.primary.send('EXISTS', name)) === 0, 'the grant is undone')
 })
 
-test('with a numeric acks, a demoted server that lags is noticed and no mutex is left behind', async () => {
+test('with a numeric `acks`, a mutex acquire fails and leaves no key when the client is connected to a demoted server that lags', async () => {
   await using trio = await startReplicas({ replicas: 2 })
   using address = await startProxy({ port: trio.primary.port })
   const options = { ...LONG_TIMEOUTS, replication: { acks: 1, timeout: 10_000 } }
@@ -156,7 +156,7 @@ test('with a numeric acks, a demoted server that lags is noticed and no mutex is
   await eventually(async () => (await trio.primary.send('EXISTS', name)) === 0, 'the grant is undone')
 })
 
-test('a client from Holdfast.connect() reconnects although its address is an IP address', async () => {
+test('a client from Holdfast.connect() reconnects to the new primary after a failover, even if its host is an IP address', async () => {
   await using pair = await startReplicas({ replicas: 1 })
   using address = await startProxy({ port: pair.primary.port })
   await using holdfast = await Holdfast.connect(address.url, { replication: { acks: 0 } })

@@ -9,7 +9,7 @@ import { startRedis } from '../../../support/server.js'
 
 const AN_HOUR_MS = 3_600_000
 
-test('repeats a grant on the new server if a failover happens before the replicas are counted', async () => {
+test('an acquire is repeated on the new primary if a failover happens before Holdfast has counted the replicas', async () => {
   await using old = await startRedis()
   await using next = await startRedis()
   const clients = [old, next].map(({ port }) => new Redis(port, '127.0.0.1'))

@@ -69,7 +69,7 @@ test(
 )
 
 test(
-  'grants stop waiting for a known replica once it needs a new full sync',
+  'an acquire does not wait for a previously synchronised replica that has restarted and is in a full sync',
   async () => {
     await using primary = await startPrimary()
     await using replica = await startReplica(primary)

@@ -4,7 +4,7 @@ import { IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2 } from '../clients/variants.js'
 import { connectInstance, commandCount, startReplicated } from './fixture.js'
 
 test.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
-  'with $name, a nested acquire waits for replicas only if it gets a token',
+  'with $name, a nested acquire waits for replicas only if it is issued a fencing token',
   async (variant) => {
     await using servers = await startReplicated()
     await using one = await connectInstance(variant, servers, {
@@ -22,7 +22,7 @@ test.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
   },
 )
 
-test('an unreplicated nested acquire keeps its token, so that the holder after a failover gets a higher one', async () => {
+test('the next holder after a failover gets a higher fencing token than a nested acquire that was not replicated', async () => {
   await using servers = await startReplicated()
   await using one = await connectInstance(IOREDIS_6, servers, { replication: { acks: 2 } })
   const lock = one.holdfast.fencedLock('orders')

@@ -47,7 +47,7 @@ async function addReplica(primary: RedisServer): Promise<RedisServer> {
 }
 
 test.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
-  'with $name, the first grant after a replica joins waits for it and is applied once',
+  'with $name, the first acquire after a replica joins waits for that replica and takes effect only once',
   async (variant) => {
     await using primary = await startRedis({ args: ['--repl-diskless-sync-delay', '0'] })
     const members = await Promise.all(Object.keys(OBJECTS).map(() => openInstance(variant, primary.port)))
@@ -89,7 +89,7 @@ test(
 )
 
 test(
-  'a grant waits for a newly joined replica even if the connection breaks during the recount',
+  'an acquire waits for a newly joined replica even if the connection breaks while Holdfast is counting the replicas',
   async () => {
     await using primary = await startRedis({ args: ['--repl-diskless-sync-delay', '0'] })
     const proxy = await startProxy({ port: primary.port })

@@ -93,7 +93,7 @@ test.each(CASES)(
   90_000,
 )
 
-test('does not reuse the replica count of a demoted primary for its successor', async () => {
+test('Holdfast counts the replicas again when it reconnects from a demoted primary to the new primary', async () => {
   await using servers = await startReplicas({ replicas: 1 })
   const { primary } = servers
   const [next = primary] = servers.replicas
@@ -122,18 +122,21 @@ test.each<readonly [what: string, variant: Variant, args: readonly string[]]>([
   ['a user who may not run WAIT', NODE_REDIS_6, []],
   ['a valkey-glide user who may not run WAIT', VALKEY_GLIDE_2, []],
   ['a server without WAIT', IOREDIS_6, ['--rename-command', 'WAIT', '']],
-])('for %s, grants succeed by default but fail with an explicit `acks`', async (_, variant, args) => {
-  await using primary = await startRedis({ args: ['--repl-diskless-sync-delay', '0', ...args] })
-  await using replica = await startRedis({ args: ['--replicaof', `127.0.0.1 ${String(primary.port)}`] })
-  const online = async (): Promise<boolean> =>
-    String(await primary.send('INFO', 'replication')).includes('state=online')
-  await eventually(online, `the replica on port ${String(replica.port)} is in sync`)
-  if (args.length === 0) await primary.send('ACL', 'SETUSER', 'default', '-wait')
-  await using lenient = await openInstance(variant, primary.port)
-  expect(await (await lenient.holdfast.lock('orders').acquire()).release()).toBe('released')
-  await using strict = await openInstance(variant, primary.port, { replication: { acks: 1 } })
-  await expect(strict.holdfast.lock('orders').acquire({ waitTime: 60_000 })).rejects.toMatchObject({
-    code: 'HOLDFAST_REPLICATION',
-    cause: { message: expect.stringMatching(/NOPERM|PermissionDenied|unknown command/i) as unknown },
-  })
-})
+])(
+  'given %s, an acquire succeeds with the default settings but fails if `acks` is set explicitly',
+  async (_, variant, args) => {
+    await using primary = await startRedis({ args: ['--repl-diskless-sync-delay', '0', ...args] })
+    await using replica = await startRedis({ args: ['--replicaof', `127.0.0.1 ${String(primary.port)}`] })
+    const online = async (): Promise<boolean> =>
+      String(await primary.send('INFO', 'replication')).includes('state=online')
+    await eventually(online, `the replica on port ${String(replica.port)} is in sync`)
+    if (args.length === 0) await primary.send('ACL', 'SETUSER', 'default', '-wait')
+    await using lenient = await openInstance(variant, primary.port)
+    expect(await (await lenient.holdfast.lock('orders').acquire()).release()).toBe('released')
+    await using strict = await openInstance(variant, primary.port, { replication: { acks: 1 } })
+    await expect(strict.holdfast.lock('orders').acquire({ waitTime: 60_000 })).rejects.toMatchObject({
+      code: 'HOLDFAST_REPLICATION',
+      cause: { message: expect.stringMatching(/NOPERM|PermissionDenied|unknown command/i) as unknown },
+    })
+  },
+)

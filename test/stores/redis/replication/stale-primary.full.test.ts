@@ -73,7 +73,7 @@ describe.each(Object.entries(OBJECTS))('a %s', (kind, acquire) => {
   // A semaphore keeps its counter.
   const free = kind === 'permitSemaphore' ? 1 : 0
 
-  test('is released on the new primary if the old one is a replica that lags', async () => {
+  test('is released on the new primary when the old primary has become a lagging replica', async () => {
     const { holdfast, name } = await join()
     const lease = await acquire(holdfast, name)
     expect(await holdsOf(name)).toBe(free + 1)
@@ -82,7 +82,7 @@ describe.each(Object.entries(OBJECTS))('a %s', (kind, acquire) => {
     expect(await holdsOf(name)).toBe(free)
   })
 
-  test('is renewed on the new primary if the old one is a replica that lags', async () => {
+  test('is renewed on the new primary when the old primary has become a lagging replica', async () => {
     const { holdfast, clock, name } = await join()
     const lease = await acquire(holdfast, name)
     await demote()
@@ -94,7 +94,7 @@ describe.each(Object.entries(OBJECTS))('a %s', (kind, acquire) => {
     expect(await lease.release()).toBe('released')
   })
 
-  test('is removed from the new primary if the old one still accepts writes', async () => {
+  test('is removed from the new primary on release when the old primary still accepts writes', async () => {
     const { holdfast, name } = await join()
     const lease = await acquire(holdfast, name)
     // Holdfast cannot know which of two primaries will remain, so it does not claim success.
@@ -103,7 +103,7 @@ describe.each(Object.entries(OBJECTS))('a %s', (kind, acquire) => {
   })
 })
 
-test('a nested use ends on the new primary if the old one is a replica that lags', async () => {
+test('a nested using() call restores the hold count on the new primary when the old primary has become a lagging replica', async () => {
   const { holdfast, name } = await join()
   const lock = holdfast.lock(name)
   await lock.using(async (lease) => {

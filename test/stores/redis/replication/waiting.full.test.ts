@@ -60,7 +60,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
     }
 
     it.each(Object.keys(OBJECTS))(
-      '%s: a grant is confirmed by every replica before the caller has it',
+      '%s: an acquire resolves only after every replica has acknowledged the grant',
       async (kind) => {
         const { holdfast } = await start({
           commandTimeout: 15_000,
@@ -79,31 +79,34 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
       },
     )
 
-    it.each(Object.keys(OBJECTS))('%s: an unacknowledged grant fails and is undone', async (kind) => {
-      const { holdfast } = await start({ replication: { timeout: 150 } })
-      const take = OBJECTS[kind] as Take
-      // Initialises the permit counter.
-      await (await take(holdfast, 'orders'))?.release()
-      const before = await servers.primary.send('GET', 'orders').catch(() => 'no string')
-      for (const replica of servers.replicas) replica.pause()
-      await expect(take(holdfast, 'orders')).rejects.toMatchObject({
-        code: 'HOLDFAST_REPLICATION',
-        acks: 0,
-        wanted: 1,
-      })
-      await eventually(() => holdfast.stats().compensating === 0, 'the grant is undone')
-      expect(await servers.primary.send('GET', 'orders').catch(() => 'no string')).toEqual(before)
-      for (const replica of servers.replicas) replica.resume()
-      // A paused replica may have to reconnect.
-      const taken = async (): Promise<boolean> => {
-        const lease = await take(holdfast, 'orders').catch(() => null)
-        await lease?.release()
-        return lease !== null
-      }
-      await eventually(taken, 'a grant after the replicas are back')
-    })
+    it.each(Object.keys(OBJECTS))(
+      '%s: an acquire fails and is undone if the replicas do not acknowledge the grant',
+      async (kind) => {
+        const { holdfast } = await start({ replication: { timeout: 150 } })
+        const take = OBJECTS[kind] as Take
+        // Initialises the permit counter.
+        await (await take(holdfast, 'orders'))?.release()
+        const before = await servers.primary.send('GET', 'orders').catch(() => 'no string')
+        for (const replica of servers.replicas) replica.pause()
+        await expect(take(holdfast, 'orders')).rejects.toMatchObject({
+          code: 'HOLDFAST_REPLICATION',
+          acks: 0,
+          wanted: 1,
+        })
+        await eventually(() => holdfast.stats().compensating === 0, 'the grant is undone')
+        expect(await servers.primary.send('GET', 'orders').catch(() => 'no string')).toEqual(before)
+        for (const replica of servers.replicas) replica.resume()
+        // A paused replica may have to reconnect.
+        const taken = async (): Promise<boolean> => {
+          const lease = await take(holdfast, 'orders').catch(() => null)
+          await lease?.release()
+          return lease !== null
+        }
+        await eventually(taken, 'a grant after the replicas are back')
+      },
+    )
 
-    it("'all' needs both replicas, 'majority' and 'any' need one, and a number needs that many", async () => {
+    it("`acks: 'all'` waits for both replicas, 'majority' and 'any' wait for one, and a number waits for that many replicas", async () => {
       const timeout = 300
       servers.replicas[0].pause()
       const all = await start({ replication: { acks: 'all', timeout } })
@@ -138,7 +141,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
       expect(await commandCount(servers.primary, 'wait')).toBe(before)
     })
 
-    it('a waiter retries under new owner ids, and acquires once a replica is back', async () => {
+    it('a waiter retries with a new owner ID each time, and acquires the lock once a replica is available again', async () => {
       const { holdfast } = await start({ replication: { timeout: 100 } })
       const first = await holdfast.lock('a').acquire()
       await first.release()
@@ -192,25 +195,28 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
   },
 )
 
-describe.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])('the replica count query with $name', (variant) => {
-  it('is repeated on the same connection if its reply does not arrive', async () => {
-    await using server = await startRedis()
-    using proxy = await startProxy({ port: server.port })
-    const client = await open(variant, proxy.port)
-    const holdfast = new Holdfast(client.raw as object, { commandTimeout: 300 })
-    const isCountQuery = ({ argv }: Request): boolean => argv.join(' ') === 'INFO replication'
-    const gate = proxy.holdReplies(({ request }) => request !== undefined && isCountQuery(request))
-    const waiting = holdfast.lock('a').acquire({ waitTime: 10_000 })
-    await eventually(() => proxy.count(isCountQuery) > 1, 'the query is repeated')
-    gate.release()
-    const lease = await waiting
-    expect(lease.held).toBe(true)
-    expect(proxy.connections).toBe(1)
-    await lease.release()
-    await holdfast.close()
-    client.destroy()
-  })
-})
+describe.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
+  'the INFO query that counts the replicas, with $name,',
+  (variant) => {
+    it('is repeated on the same connection if its reply does not arrive', async () => {
+      await using server = await startRedis()
+      using proxy = await startProxy({ port: server.port })
+      const client = await open(variant, proxy.port)
+      const holdfast = new Holdfast(client.raw as object, { commandTimeout: 300 })
+      const isCountQuery = ({ argv }: Request): boolean => argv.join(' ') === 'INFO replication'
+      const gate = proxy.holdReplies(({ request }) => request !== undefined && isCountQuery(request))
+      const waiting = holdfast.lock('a').acquire({ waitTime: 10_000 })
+      await eventually(() => proxy.count(isCountQuery) > 1, 'the query is repeated')
+      gate.release()
+      const lease = await waiting
+      expect(lease.held).toBe(true)
+      expect(proxy.connections).toBe(1)
+      await lease.release()
+      await holdfast.close()
+      client.destroy()
+    })
+  },
+)
 
 describe('the `replication` option', () => {
   it.each([

@@ -200,7 +200,7 @@ describe('lock and mutex scripts on a server that is out of memory', () => {
   })
 
   test.each([0, 5_000])(
-    'still write tombstones, also for an owner that holds nothing (keepMs %i)',
+    'still write a tombstone, even for an owner that does not hold the lock (keepMs %i)',
     async (keepMs) => {
       const ended = { keepMs, tombstoneMs: 60_000 }
       await exhaustMemory()

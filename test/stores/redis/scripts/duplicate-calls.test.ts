@@ -85,7 +85,7 @@ describe('a lock script that runs twice', () => {
     })
   })
 
-  test('`release` with a minimum hold is not undone by a late renewal or a late acquire', async () => {
+  test('`release` with a minimum hold time is not undone by a delayed renewal or a delayed acquire', async () => {
     await acquire(1)
     const minHoldKeys = { [lock]: hash({ [`${OWNER}:0`]: '1' }, 5_000) }
     await fixture.run(scripts.lockRelease, locks.release({ keepMs: 5_000 }), { mayShorten: true })
@@ -138,7 +138,7 @@ describe('a mutex script that runs twice', () => {
     })
   })
 
-  test('`release` with a minimum hold is not undone by a late renewal or a late acquire', async () => {
+  test('`release` with a minimum hold time is not undone by a delayed renewal or a delayed acquire', async () => {
     await fixture.run(scripts.mutexAcquire, mutexes.acquire())
     const minHoldKeys = { [mutex]: text(`${OWNER}:0`, 5_000) }
     await fixture.run(scripts.mutexRelease, mutexes.release({ keepMs: 5_000 }), { mayShorten: true })
@@ -181,7 +181,7 @@ describe('a duplicate script call that arrives late', () => {
     expect(late.keys).toEqual({ [lock]: hash({ [OWNER]: '1' }, 30_000) })
   })
 
-  test('a duplicate re-entry that inflates the hold count does not stop the release from freeing the lock', async () => {
+  test('the final release frees the lock even if a duplicate re-entry has left the hold count too high', async () => {
     await acquire(1)
     await acquire(2)
     await leave(1)

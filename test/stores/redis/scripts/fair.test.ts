@@ -153,7 +153,7 @@ describe("fair lock deadlines follow Redisson's rules", () => {
     })
   })
 
-  test("a lock without a TTL counts as -1 ms in a waiter's deadline", async () => {
+  test("a waiter's deadline is computed with a remaining lease of -1 ms when the lock has no TTL", async () => {
     await acquire(A)
     await freeze()
     expect((await acquire(B)).reply).toMatchObject({ untilMs: -1, ttlMs: -1 })
@@ -199,7 +199,7 @@ describe("fair lock deadlines follow Redisson's rules", () => {
     },
   )
 
-  test('a grant moves all remaining deadlines, even 10,000 of them', async () => {
+  test('a grant adjusts the deadlines of all remaining waiters, even if there are 10,000 waiters', async () => {
     const waiters = Array.from({ length: 10_001 }, (_, i) => `${CLIENT}:${i}`)
     for (let i = 0; i < waiters.length; i += 1_000) {
       const some = waiters.slice(i, i + 1_000)
@@ -257,7 +257,7 @@ describe('the fair/acquire script', () => {
     })
   })
 
-  test('neither queues a non-waiting attempt nor lets it overtake the first waiter', async () => {
+  test('does not queue a caller that is unwilling to wait, and does not grant that caller the lock ahead of the first waiter', async () => {
     await acquire(A)
     await acquire(B)
     await release(A)
@@ -267,7 +267,7 @@ describe('the fair/acquire script', () => {
     expect((await once(B)).reply).toEqual({ outcome: 'granted' })
   })
 
-  test('refuses a tombstoned owner and does not queue that owner', async () => {
+  test('refuses an owner that has a tombstone, and does not queue that owner', async () => {
     await acquire(A)
     await acquire(B)
     await abandon(B)
@@ -324,7 +324,7 @@ describe('the fair/acquire script', () => {
     }
   })
 
-  test('never evicts a live waiter when every other waiter is a Redisson client', async () => {
+  test('never evicts a live waiter when Holdfast and Redisson waiters share the queue', async () => {
     const owners = Array.from({ length: 80 }, (_, i) => `${CLIENT}:${i}`)
     const javaOf = (i: number) =>
       i % 2 === 0 ? undefined : new PeerFairLock(fixture.raw, lock, { owner: owners[i] ?? '' })
@@ -371,10 +371,10 @@ describe('the fair/acquire script', () => {
     expect((await once(D, { nowMs: ahead })).keys[queue]?.value).toEqual([B, C])
   })
 
-  describe('notifies a new first waiter only if its next poll would come too late', () => {
+  describe('when a different waiter reaches the front of the queue', () => {
     test.each([
-      { what: 'does not notify it if the new holder has a long lease', leaseMs: 30_000, messages: [] },
-      { what: 'notifies it if the new holder has a short lease', leaseMs: 10_000, messages: [toHead(C)] },
+      { what: 'notifies no waiter if the new holder has a long lease', leaseMs: 30_000, messages: [] },
+      { what: 'notifies that waiter if the new lease is short', leaseMs: 10_000, messages: [toHead(C)] },
     ])('$what', async ({ leaseMs, messages }) => {
       await acquire(A, { leaseMs: 10_000 })
       await acquire(B)
@@ -384,7 +384,7 @@ describe('the fair/acquire script', () => {
       expect(await acquire(B, { leaseMs, nowMs })).toMatchObject({ reply: { outcome: 'granted' }, messages })
     })
 
-    test("notifies the new first waiter if another client has moved that waiter's deadline too close", async () => {
+    test('notifies that waiter if another client has moved its deadline so early that its next poll would come too late', async () => {
       await acquire(A, { leaseMs: 10_000 })
       await acquire(B)
       await acquire(C)
@@ -395,7 +395,7 @@ describe('the fair/acquire script', () => {
       expect(await deadlineOf(C)).toBe(START + 15_000)
     })
 
-    test('notifies the new first waiter if the lock is free and the previous first waiter was evicted', async () => {
+    test('notifies that waiter if the lock is free and the previous first waiter was evicted', async () => {
       await acquire(A)
       await acquire(B)
       await acquire(C)
@@ -418,14 +418,14 @@ describe('fair lock scripts on an inconsistent queue', () => {
     expect((await acquire(E)).keys[queue]?.value).toEqual([C, D, E])
   })
 
-  test('discard deadlines whose queue is missing, and queue the caller again', async () => {
+  test('discard the stored deadlines when the queue key is missing, and queue the caller again', async () => {
     await fixture.raw.command('DEL', queue)
     const { keys: left } = await acquire(C)
     expect(left[queue]?.value).toEqual([C])
     expect(Object.keys(left[deadlines]?.value as object)).toEqual([C])
   })
 
-  test('discard a queue whose deadlines are missing', async () => {
+  test('discard the queue when the key that stores the deadlines is missing', async () => {
     await fixture.raw.command('DEL', deadlines)
     const { keys: left } = await acquire(C)
     expect(left[queue]?.value).toEqual([C])
@@ -438,7 +438,7 @@ describe('fair lock scripts on an inconsistent queue', () => {
     expect((await abandon(C)).keys[queue]?.value).toEqual([B, D, E])
   })
 
-  test('delete orphaned deadlines when they grant a free lock', async () => {
+  test('delete deadlines that belong to no queued waiter when the scripts grant a free lock', async () => {
     await fixture.raw.command('DEL', queue, lock)
     expect((await acquire(E)).keys).toEqual({ [lock]: hash({ [E]: '1' }, 30_000) })
   })
@@ -459,7 +459,7 @@ describe('fair lock scripts after the queue was deleted', () => {
     expect((await acquire(B, { wasQueued: 1 })).messages).toEqual([])
   })
 
-  test('delete the stale queue and deadlines when they skip an invalid first entry and grant the lock', async () => {
+  test('grant the lock and delete the leftover queue and deadline keys when the only queued waiter has no deadline', async () => {
     await fixture.raw.command('RPUSH', queue, B)
     await fixture.raw.command('ZADD', deadlines, START - 2_000, A)
     expect(await acquire(A)).toMatchObject({ reply: { outcome: 'granted' } })
@@ -485,7 +485,7 @@ describe('the fair/release script', () => {
     expect(step.keys[lock]).toBeUndefined()
   })
 
-  test("publishes on the plain lock's channel if the queue is empty, as do `force` and `abandon`", async () => {
+  test('publishes on the channel of the ordinary (non-fair) lock if the queue is empty, and so do the `force` and `abandon` scripts', async () => {
     await acquire(A)
     expect(await release(A)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: [toAll] })
     await acquire(A)
@@ -547,7 +547,7 @@ describe('the fair/release script', () => {
 })
 
 describe('the fair/force script', () => {
-  test('removes only the listed owners and notifies the first waiter', async () => {
+  test('removes only the owners named in the arguments, and notifies the first waiter', async () => {
     await acquire(A)
     await acquire(B)
     expect(await force([C])).toMatchObject({ reply: { outcome: 'none' }, messages: [] })
@@ -576,7 +576,7 @@ describe('the fair/skip script', () => {
 })
 
 describe('the fair/abandon script', () => {
-  test('moves later deadlines only once when run twice (fault 72)', async () => {
+  test('adjusts the deadlines of later waiters only once when the script runs twice (fault 72)', async () => {
     await acquire(A)
     await acquire(B)
     await acquire(C)

@@ -49,7 +49,7 @@ describe('the fenced/acquire script', () => {
   test.each([
     ['first acquire', 1],
     ['re-entry', 2],
-  ])('grants a duplicate %s with a higher token and the same hold count', async (_, count) => {
+  ])('grants a duplicate %s, issues a higher token, and keeps the hold count', async (_, count) => {
     await acquire()
     const first = await acquire({ count })
     const again = await acquire({ count })

@@ -61,7 +61,7 @@ const record = (value: number | string) => text(value, 60_000)
 const round = (value: Record<string, string>) => hash(value, 60_000)
 
 describe('the latch/set script', () => {
-  test('sets the count and publishes 1, keeps an existing count, and gives a duplicate request the same reply', async () => {
+  test('sets the count and publishes 1, does not overwrite an existing count, and gives a duplicate request the same reply', async () => {
     expect(await set(2)).toEqual({
       reply: { outcome: 'set' },
       keys: { [LATCH]: count(2), [RECORD_KEY]: record('set'), [ROUND]: round({ id: 'r1' }) },
@@ -124,7 +124,7 @@ describe('the latch/count-down script', () => {
     expect(await countDown()).toEqual(first)
   })
 
-  test('deletes the key and publishes 0 at zero; a duplicate request leaves a newly set latch alone', async () => {
+  test('deletes the key and publishes 0 when the count reaches zero, and a duplicate of that request does not affect a latch that was set again', async () => {
     await seed(1)
     expect(await countDown()).toEqual({
       reply: { outcome: 'counted', left: '0' },
@@ -139,7 +139,7 @@ describe('the latch/count-down script', () => {
     })
   })
 
-  test("stores the ID of the latch's current round in the idempotency record", async () => {
+  test("records which use (round) of the latch was counted down in the request's idempotency record", async () => {
     await set(3, connection, OTHER)
     const first = await countDown()
     expect(first).toMatchObject({
@@ -177,7 +177,7 @@ describe('the latch/cancel script', () => {
     expect(await cancel()).toMatchObject({ reply: { outcome: 'marked' }, keys: { [LATCH]: count(3) } })
   })
 
-  test('undoes several count-downs of the same round', async () => {
+  test('undoes several count-downs that were made since the latch was last set', async () => {
     await set(5, connection, OTHER)
     await connection.command('DEL', OTHER)
     await countDown()
@@ -189,20 +189,23 @@ describe('the latch/cancel script', () => {
     })
   })
 
-  test.each([1, 2, 9])('undoes nothing after the latch was deleted and set again to %i', async (value) => {
-    await seed(3)
-    await countDown()
-    await remove(connection, OTHER)
-    await seed(value)
-    const spared = { reply: { outcome: 'marked' }, keys: { [LATCH]: count(value) } }
-    expect(await cancel()).toMatchObject(spared)
-    await recorder.clear()
-    await set(3, connection, OTHER)
-    await countDown()
-    await connection.command('DEL', LATCH)
-    await set(value, connection, THIRD)
-    expect(await cancel()).toMatchObject(spared)
-  })
+  test.each([1, 2, 9])(
+    'leaves the count unchanged if the latch was deleted and set again to %i after the count-down',
+    async (value) => {
+      await seed(3)
+      await countDown()
+      await remove(connection, OTHER)
+      await seed(value)
+      const spared = { reply: { outcome: 'marked' }, keys: { [LATCH]: count(value) } }
+      expect(await cancel()).toMatchObject(spared)
+      await recorder.clear()
+      await set(3, connection, OTHER)
+      await countDown()
+      await connection.command('DEL', LATCH)
+      await set(value, connection, THIRD)
+      expect(await cancel()).toMatchObject(spared)
+    },
+  )
 
   test('undoes nothing after another client has set a higher count', async () => {
     await seed(3)
@@ -225,7 +228,7 @@ describe('the latch/cancel script', () => {
 })
 
 describe('the latch/delete script', () => {
-  test('deletes the latch and publishes 0; a duplicate request leaves a newly set latch alone', async () => {
+  test('deletes the latch and publishes 0, and a duplicate of that request does not affect a latch that was set again', async () => {
     await seed(3)
     expect(await remove()).toEqual({
       reply: { outcome: 'deleted' },

@@ -95,7 +95,7 @@ describe('the lock/acquire script', () => {
     expect(step.keys).toEqual(holder === undefined ? {} : { [lock]: hash({ [holder]: '1' }, 30_000) })
   })
 
-  test('returns `dead` to a tombstoned owner, whether the lock is free or held', async () => {
+  test('returns `dead` to an owner that has a tombstone, whether the lock is free or held', async () => {
     await fixture.raw.command('SET', TOMBSTONE_KEY, '1', 'PX', 60_000)
     const free = await fixture.run(scripts.lockAcquire, locks.acquire())
     expect(free.reply).toEqual({ outcome: 'dead' })
@@ -156,7 +156,7 @@ describe('the lock/leave script', () => {
 })
 
 describe('the lock/release script', () => {
-  test.each([1, 5])('deletes the key and publishes 0 once at hold count %i', async (count) => {
+  test.each([1, 5])('deletes the key and publishes 0 once when the hold count is %i', async (count) => {
     await fixture.run(scripts.lockAcquire, locks.acquire())
     await fixture.run(scripts.lockAcquire, locks.acquire({ count }))
     expect(await fixture.run(scripts.lockRelease, locks.release())).toEqual({
@@ -231,7 +231,7 @@ describe('the lock/release script', () => {
 })
 
 describe('the lock/renew script', () => {
-  test('extends held locks, reports missing and taken ones, and creates nothing', async () => {
+  test('extends the locks that the owner holds, reports locks that are missing or held by another owner, and creates no key', async () => {
     const held = [1, 2, 3].map((number) => `${lock}:${number}`)
     for (const name of held)
       await fixture.run(scripts.lockAcquire, locks.acquire({ lock: name, leaseMs: 20_000 }))
@@ -256,7 +256,7 @@ describe('the lock/renew script', () => {
     })
   })
 
-  test('checks each key against the owner at the same index', async () => {
+  test('checks each lock against its own owner argument when it renews several locks', async () => {
     await fixture.run(scripts.lockAcquire, locks.acquire({ lock: 'a', owner: OWNER, leaseMs: 20_000 }))
     await fixture.run(scripts.lockAcquire, locks.acquire({ lock: 'b', owner: OTHER, leaseMs: 20_000 }))
     const renew = (owners: string[]): Promise<unknown> =>
@@ -307,13 +307,13 @@ describe('the lock/inspect script', () => {
 })
 
 describe('the lock/force script', () => {
-  test('removes the listed owners and publishes once', async () => {
+  test('removes the owners named in the arguments and publishes once', async () => {
     await fixture.run(scripts.lockAcquire, locks.acquire())
     const step = await fixture.run(scripts.lockForce, locks.force([OTHER, OWNER]))
     expect(step).toEqual({ reply: { outcome: 'freed' }, keys: {}, messages: [unlocked] })
   })
 
-  test('returns `none` and publishes nothing if the holder is not listed', async () => {
+  test('returns `none` and publishes nothing if the arguments do not name the current holder', async () => {
     await fixture.run(scripts.lockAcquire, locks.acquire({ owner: OTHER, leaseMs: 30_000 }))
     for (const owners of [[OWNER], []]) {
       expect(await fixture.run(scripts.lockForce, locks.force(owners))).toEqual({
@@ -324,7 +324,7 @@ describe('the lock/force script', () => {
     }
   })
 
-  test('removes only the listed owner if the lock has two owners', async () => {
+  test('removes only the owner named in the arguments if the lock has two owners', async () => {
     await fixture.run(scripts.lockAcquire, locks.acquire({ leaseMs: 30_000 }))
     await fixture.raw.command('HSET', lock, OTHER, '1')
     const step = await fixture.run(scripts.lockForce, locks.force([OWNER]))

@@ -87,7 +87,7 @@ describe('the multi/release script', () => {
     })
   })
 
-  test('continues past missing, taken and wrong-type keys, and publishes only for freed locks', async () => {
+  test('skips locks that are missing, held by another owner or of the wrong type, and publishes only for the locks that it frees', async () => {
     await fixture.run(scripts.lockAcquire, locks.acquire({ lock: NAMES[1] }))
     await fixture.raw.command('RPUSH', NAMES[2], 'theirs')
     const step = await fixture.run(scripts.multiRelease, releaseArgs)

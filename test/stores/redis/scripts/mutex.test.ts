@@ -65,7 +65,7 @@ describe('the mutex/acquire script', () => {
     expect(reply).toEqual({ outcome: 'busy', ttlMs: -1, holder: '' })
   })
 
-  test('returns `dead` to a tombstoned owner, whether the mutex is free or held', async () => {
+  test('returns `dead` to an owner that has a tombstone, whether the mutex is free or held', async () => {
     await fixture.raw.command('SET', MUTEX_TOMBSTONE_KEY, '1', 'PX', 60_000)
     const free = await fixture.run(scripts.mutexAcquire, mutexes.acquire())
     expect(free.reply).toEqual({ outcome: 'dead' })
@@ -153,7 +153,7 @@ describe('the mutex/release script', () => {
 })
 
 describe('the mutex/renew script', () => {
-  test('extends held mutexes, reports missing and taken ones, and creates nothing', async () => {
+  test('extends the mutexes that the owner holds, reports mutexes that are missing or held by another owner, and creates no key', async () => {
     await fixture.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'short', leaseMs: 20_000 }))
     await fixture.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'long', leaseMs: 60_000 }))
     await fixture.run(
@@ -181,7 +181,7 @@ describe('the mutex/renew script', () => {
     })
   })
 
-  test('checks each key against the owner at the same index', async () => {
+  test('checks each mutex against its own owner argument when it renews several mutexes', async () => {
     await fixture.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'a', owner: OWNER, leaseMs: 20_000 }))
     await fixture.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'b', owner: OTHER, leaseMs: 20_000 }))
     const renew = (owners: string[]): Promise<unknown> =>

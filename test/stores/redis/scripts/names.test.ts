@@ -73,7 +73,7 @@ describe.each(NAMES)('with the lock name %j', (name, inside) => {
     expect(await peer.tryAcquire()).toBeUndefined()
   })
 
-  test("`inspect` sees a Redisson holder, whose unlock publishes on Holdfast's channel", async () => {
+  test("the `inspect` script reports a Redisson holder, and Redisson's unlock publishes on the channel that Holdfast uses", async () => {
     const peer = new PeerLock(fixture.raw, name, OTHER)
     await peer.tryAcquire(20_000)
     const seen = await fixture.run(scripts.lockInspect, { lock: name })

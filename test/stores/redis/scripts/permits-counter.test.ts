@@ -45,7 +45,7 @@ describe('the scripts that change the permit counter', () => {
     })
   })
 
-  test('`set` subtracts outstanding permits from the requested total', async () => {
+  test('`set` stores the requested total minus the permits that are currently held', async () => {
     expect(await set(5)).toMatchObject({ keys: { [COUNTER]: text(5, 'none') }, messages: published(5) })
     await recorder.clear()
     await seed(1, { [A]: FUTURE_MS, [B]: 1_000 })
@@ -147,7 +147,10 @@ describe('the scripts that change the permit counter', () => {
   test.each([
     [-1, 4],
     [10, 14],
-  ])("`add` starts a missing counter from the caller's configured total (%i)", async (total, sum) => {
-    expect((await addPermits(4, total)).keys).toMatchObject({ [COUNTER]: text(sum, 'none') })
-  })
+  ])(
+    "`add` initialises a missing counter from the caller's configured total (%i) before adding permits",
+    async (total, sum) => {
+      expect((await addPermits(4, total)).keys).toMatchObject({ [COUNTER]: text(sum, 'none') })
+    },
+  )
 })

@@ -120,7 +120,7 @@ describe('the permits/acquire script', () => {
     })
   })
 
-  test('initialises and publishes the total on the first call only', async () => {
+  test('initialises the counter and publishes the number of permits on the first call only', async () => {
     expect(await acquire([A], { total: 3 })).toEqual({
       reply: { outcome: 'granted', left: '2', total: '3', ttlMs: 0 },
       keys: { [COUNTER]: text(2, 'none'), [LEASES]: zset({ [A]: FUTURE_MS + 30_000 }) },
@@ -129,7 +129,7 @@ describe('the permits/acquire script', () => {
     expect((await acquire([B], { total: 7 })).keys).toMatchObject({ [COUNTER]: text(1, 'none') })
   })
 
-  test('recreates a deleted counter minus outstanding permits', async () => {
+  test('recreates a deleted counter as the total minus the permits that are currently held', async () => {
     await seed(0, { [A]: FUTURE_MS + 5_000, [B]: 1_000 })
     await connection.command('DEL', COUNTER)
     const step = await acquire([C], { total: 2 })
@@ -169,7 +169,7 @@ describe('the permits/acquire script', () => {
     })
   })
 
-  test('returns `dead` to a tombstoned owner and takes no permit', async () => {
+  test('returns `dead` and takes no permit if the owner has a tombstone', async () => {
     await seed(3)
     await connection.command('SET', TOMBSTONE_PREFIX + A, '1', 'PX', 60_000)
     const step = await acquire([A, B])
@@ -178,7 +178,7 @@ describe('the permits/acquire script', () => {
     expect(step.keys).not.toHaveProperty([LEASES])
   })
 
-  test('reclaims enough expired permits to cover a negative counter', async () => {
+  test('reclaims enough expired permits to grant a request when the counter is negative', async () => {
     await seed(-2, { [A]: 1_000, [B]: 1_001, [C]: 1_002, [D]: FUTURE_MS })
     const step = await acquire([flipped(A)])
     expect(step.reply).toMatchObject({ outcome: 'granted', left: '0' })
@@ -200,7 +200,7 @@ describe('the permits/acquire script', () => {
     expect([await ends(COUNTER), await ends(LEASES)]).toEqual([-1, -1])
   })
 
-  test("computes a lease's expiry from the later of the client and server clocks, and checks expiry against the earlier one", async () => {
+  test("uses the later of the client and server clocks to set a lease's expiry, and the earlier clock to decide whether a lease has expired", async () => {
     await seed(1)
     const nowMs = (await serverTime(connection)) - 60_000
     await acquire([A], { nowMs, leaseMs: 20_000 })
@@ -216,7 +216,7 @@ describe('the permits/acquire script', () => {
 })
 
 describe('the permits/release script', () => {
-  test('publishes the available count for one permit, and the released count for several', async () => {
+  test('publishes the number of available permits after releasing one permit, but the number of released permits after releasing several', async () => {
     await seed(2, { [A]: FUTURE_MS, [B]: FUTURE_MS, [C]: FUTURE_MS })
     expect(await release([A])).toEqual({
       reply: { outcome: 'released' },
@@ -290,7 +290,7 @@ describe('the permits/release-by-ids script', () => {
     },
   )
 
-  test('releases nothing if `all` is set and some permits have expired; without `all`, releases the unexpired permits', async () => {
+  test('releases no permit if some have expired and `all` is set, but releases the unexpired permits if `all` is not set', async () => {
     const ids = Array.from({ length: 5 }, permitId)
     const nowMs = await serverTime(connection)
     const out = Object.fromEntries(ids.map((id, i) => [id, i < 2 ? nowMs - 1_000 : FUTURE_MS]))
@@ -537,7 +537,7 @@ describe('permit semaphore scripts under adverse conditions', () => {
     await app[Symbol.asyncDispose]()
   })
 
-  test('still `release` and acquire if the user may not publish; release returns `unannounced`', async () => {
+  test('still acquire and release permits if the user may not publish, and the release returns `unannounced`', async () => {
     await connection.command('ACL', 'SETUSER', 'mute', 'on', 'nopass', '+@all', 'allkeys', 'resetchannels')
     const mute = await raw(server.port)
     await mute.command('AUTH', 'mute', 'x')

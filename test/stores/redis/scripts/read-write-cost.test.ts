@@ -83,7 +83,7 @@ test.for([
   ['in arrival order', (i: number) => i],
   ['in reverse order', (i: number, n: number) => n - 1 - i],
 ] as const)(
-  '500 readers that release %s free the lock with fewer than 15 commands each on average',
+  '500 readers need fewer than 15 Redis commands per release on average when they release %s',
   async ([, readerAt]) => {
     await fill(500)
     let total = 0
@@ -103,7 +103,7 @@ test('a read release runs under 15 commands when 200 other readers have slightly
   expect(await leave(9_999)).toBeLessThan(15)
 })
 
-test('releasing a much longer read lease scans all readers and shortens the lock TTL', async () => {
+test("the release of the reader with by far the longest lease scans all readers and shortens the lock's TTL", async () => {
   await fill(0)
   for (let i = 0; i < 200; i++) await enter(i, 30_000)
   await enter(9_999, 3_600_000)

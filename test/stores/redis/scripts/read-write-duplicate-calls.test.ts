@@ -103,7 +103,7 @@ describe('a duplicate read/write lock call that arrives late', () => {
     expect(await fieldsOf()).toBeUndefined()
   })
 
-  test('the final release removes a duplicate re-entry that arrived after its `leave`, including the hold key', async () => {
+  test('the final release frees the lock and deletes the per-hold expiry key when a duplicate re-entry arrived after the nested release', async () => {
     await read(OWNER)
     await read(OWNER, { count: 2 })
     await leaveRead(OWNER, 1)
@@ -111,7 +111,7 @@ describe('a duplicate read/write lock call that arrives late', () => {
     expect((await endRead(OWNER)).keys).toEqual({})
   })
 
-  test('a duplicate `leave` after a new re-entry keeps the lock held', async () => {
+  test('a duplicate `leave` (nested release) does not free the lock after the owner has re-entered it again', async () => {
     await read(OWNER)
     await read(OWNER, { count: 2 })
     await leaveRead(OWNER, 1)
@@ -122,7 +122,7 @@ describe('a duplicate read/write lock call that arrives late', () => {
     })
   })
 
-  test('a write release does not end the reads that were acquired inside the write', async () => {
+  test('releasing a write lock keeps the read locks that were acquired while it was held', async () => {
     await write(OWNER)
     await read(OWNER, { writer: OWNER })
     await endWrite(OWNER)

@@ -74,7 +74,7 @@ afterAll(() => fixture[Symbol.asyncDispose]())
 beforeEach(() => fixture.clear())
 
 describe('the read/acquire script', () => {
-  test('writes the mode, the owner and a hold key with the lease, and publishes nothing', async () => {
+  test('stores the mode and the owner, creates a per-hold key whose TTL is the lease, and publishes nothing', async () => {
     expect(await read(OWNER)).toEqual({
       reply: { outcome: 'granted' },
       keys: {
@@ -85,7 +85,7 @@ describe('the read/acquire script', () => {
     })
   })
 
-  test('gives each reader its own hold key, and the hash the longest TTL', async () => {
+  test("gives each reader its own expiry key, and sets the lock's TTL to the longest reader lease", async () => {
     await read(OWNER, 60_000)
     await read(OTHER, 10_000)
     const { keys, messages } = await read(THIRD, 90_000)
@@ -96,7 +96,7 @@ describe('the read/acquire script', () => {
     expect(messages).toEqual([])
   })
 
-  test('adds a hold key per re-entry, extends the first hold key to the new lease, and ignores a duplicate request', async () => {
+  test('creates one expiry key for each re-entry, extends the first expiry key to the new lease, and ignores a duplicate request', async () => {
     await read(OWNER, 30_000)
     await read(OWNER, 10_000, { count: 2 })
     const third = await read(OWNER, 60_000, { count: 3 })
@@ -109,7 +109,7 @@ describe('the read/acquire script', () => {
     expect((await read(OWNER, 20_000)).keys).toEqual(keys)
   })
 
-  test('grants a read during a write only if the caller names the current writer', async () => {
+  test('grants a read lock while the write lock is held only if the request names the current writer', async () => {
     await write(OWNER, 30_000)
     expect((await read(OTHER)).reply).toEqual(busyWith(OWNER))
     expect((await read(OTHER, 30_000, { writer: THIRD })).reply).toEqual(busyWith(OWNER))
@@ -138,7 +138,7 @@ describe('the read/acquire script', () => {
     expect((await read(OWNER, 30_000, { count: 2 })).reply).toEqual({ outcome: 'lost' })
   })
 
-  test('restarts an expired reader at hold count 1 while other readers remain', async () => {
+  test('resets the hold count to 1 when an expired reader acquires again while other readers hold the lock', async () => {
     await read(OTHER, 60_000)
     await read(OWNER)
     await read(OWNER, 30_000, { count: 3 })
@@ -150,7 +150,7 @@ describe('the read/acquire script', () => {
     })
   })
 
-  test('returns `dead` to a tombstoned owner, whether the lock is free or has readers', async () => {
+  test('returns `dead` to an owner that has a tombstone, whether the lock is free or has readers', async () => {
     await fixture.raw.command('SET', tombstoneOf(OWNER), '1', 'PX', 60_000)
     expect((await read(OWNER)).reply).toEqual({ outcome: 'dead' })
     await read(OTHER)
@@ -171,7 +171,7 @@ describe('the read/acquire script', () => {
       expect(step).toMatchObject({ reply: { outcome: 'foreign' }, keys: { [lock]: hash(fields, 'none') } })
   })
 
-  test('joins a read lock that has no TTL and sets a TTL', async () => {
+  test('adds a reader to a read lock that has no TTL, and sets a TTL on the lock', async () => {
     await fixture.raw.command('HSET', lock, 'mode', 'read', OTHER, '1')
     expect((await read(OWNER, 20_000)).keys[lock]).toEqual(
       hash({ mode: 'read', [OTHER]: '1', [OWNER]: '1' }, 20_000),
@@ -209,7 +209,7 @@ describe('a write lock held by a Redisson transaction', () => {
 })
 
 describe('the read/leave script', () => {
-  test('lowers the hold count, deletes the inner hold keys and keeps the TTL', async () => {
+  test("lowers the hold count, deletes the expiry keys of the nested holds, and keeps the lock's TTL", async () => {
     await read(OWNER, 10_000)
     await read(OWNER, 60_000, { count: 2 })
     await read(OWNER, 10_000, { count: 3 })
@@ -277,7 +277,7 @@ describe('the read/release script', () => {
     expect(await endRead(OWNER)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: [wakeOne] })
   })
 
-  test("keeps the writer's TTL and publishes nothing for a read inside a write", async () => {
+  test("keeps the writer's TTL and publishes nothing when the read lock was acquired while holding the write lock", async () => {
     await write(OWNER, 60_000)
     await read(OWNER, 10_000, { writer: OWNER })
     expect(await endRead(OWNER)).toEqual({
@@ -287,7 +287,7 @@ describe('the read/release script', () => {
     })
   })
 
-  test('removes an expired reader, and returns `taken` if other readers remain; otherwise returns `gone` and publishes 0', async () => {
+  test('removes an expired reader and returns `taken` if other readers remain, or returns `gone` and publishes 0 if none remain', async () => {
     expect((await endRead(OWNER)).reply).toEqual({ outcome: 'gone' })
     await read(OTHER)
     await read(OWNER)
@@ -325,7 +325,7 @@ describe('the read/release script', () => {
 })
 
 describe('the read/renew script', () => {
-  test("extends the hash and all of the owner's hold keys, but not other readers' keys", async () => {
+  test("extends the lock and all of the owner's per-hold expiry keys, but not the keys of other readers", async () => {
     await read(OWNER, 10_000)
     await read(OWNER, 20_000, { count: 2 })
     await read(OTHER, 10_000)
@@ -344,7 +344,7 @@ describe('the read/renew script', () => {
     })
   })
 
-  test('never shortens a hold key, and restores a hash TTL that another client shortened', async () => {
+  test("never shortens a reader's expiry key, and restores the lock's TTL if another client has shortened it", async () => {
     await read(OWNER, 90_000)
     await fixture.raw.command('PEXPIRE', lock, 10_000)
     const args = { locks: [lock], ttlMs: 80_000, owners: [OWNER] }
@@ -354,7 +354,7 @@ describe('the read/renew script', () => {
     })
   })
 
-  test('does not renew a reader whose hold key is gone, even if the hash exists', async () => {
+  test('does not renew a reader whose expiry key is missing, even if the lock key still exists', async () => {
     await read(OTHER, 10_000)
     await read(OWNER, 10_000)
     await fixture.raw.command('DEL', holdOf(OWNER))
@@ -398,7 +398,7 @@ describe('the read/inspect and write/inspect scripts', () => {
     expect(await inspectBoth()).toEqual([{ outcome: 'foreign' }, { outcome: 'foreign' }])
   })
 
-  test('report a lock kept for its minimum hold in the mode (read or write) that was released', async () => {
+  test('report the released mode (read or write) for a lock that is kept only until its minimum hold time ends', async () => {
     await write(OWNER)
     await endWrite(OWNER, { keepMs: 10_000 })
     expect(await inspectBoth()).toEqual([free, heldBy(`${OWNER}:00`, '1')])
@@ -417,7 +417,7 @@ describe('the read/force and write/force scripts', () => {
       { mayShorten: true },
     )
 
-  test('read/force removes the listed readers and publishes only when no reader remains', async () => {
+  test('read/force removes the readers named in the arguments, and publishes only when no reader remains', async () => {
     await read(OWNER, 60_000)
     await read(OTHER, 10_000)
     expect(await force('read', OWNER, THIRD)).toEqual({
@@ -431,7 +431,7 @@ describe('the read/force and write/force scripts', () => {
     expect(await force('read', OTHER)).toEqual({ reply: { outcome: 'freed' }, keys: {}, messages: [wakeOne] })
   })
 
-  test('write/force removes the listed writer and keeps its nested reads as ordinary readers', async () => {
+  test("write/force removes the writer named in the arguments, and keeps that writer's read locks as ordinary read locks", async () => {
     await write(OWNER, 60_000)
     expect(await force('write', OWNER)).toEqual({ reply: { outcome: 'freed' }, keys: {}, messages: wakeAll })
     await write(OWNER, 60_000)
@@ -446,7 +446,7 @@ describe('the read/force and write/force scripts', () => {
     })
   })
 
-  test('return `none` if the lock is held in the other mode or by owners that are not listed', async () => {
+  test('return `none` if the lock is held in the other mode, or by owners that the arguments do not name', async () => {
     await read(OWNER)
     const reading = { [lock]: hash({ mode: 'read', [OWNER]: '1' }, 30_000) }
     for (const step of [await force('write', OWNER), await force('read', OTHER), await force('read')])
@@ -458,7 +458,7 @@ describe('the read/force and write/force scripts', () => {
       expect(step).toMatchObject({ reply: { outcome: 'none' }, keys: writing, messages: [] })
   })
 
-  test('remove a minimum-hold placeholder by its owner ID', async () => {
+  test("remove the placeholder owner that keeps a released lock for its minimum hold time, given that placeholder's ID", async () => {
     await write(OWNER)
     await endWrite(OWNER, { keepMs: 10_000 })
     expect(await force('write', `${OWNER}:00`)).toMatchObject({ reply: { outcome: 'freed' }, keys: {} })
@@ -469,7 +469,7 @@ describe('the read/force and write/force scripts', () => {
 })
 
 describe('the write/acquire script', () => {
-  test('sets the requested hold count and extends the TTL without adding leases together', async () => {
+  test('sets the requested hold count, and extends the TTL to the new lease instead of adding the lease to it', async () => {
     expect(await write(OWNER, 30_000)).toEqual({
       reply: { outcome: 'granted' },
       keys: { [lock]: hash({ mode: 'write', [`${OWNER}:write`]: '1' }, 30_000) },
@@ -489,7 +489,7 @@ describe('the write/acquire script', () => {
     expect((await write(OWNER)).reply).toEqual({ ...busyWith(OWNER), outcome: 'reading' })
   })
 
-  test('returns `lost` for a re-entry without a hold, and `dead` for an owner with a write tombstone, which does not block reads', async () => {
+  test('returns `lost` for a re-entry into a lock that is not held, and `dead` if the owner has a write tombstone, although that owner can still read', async () => {
     expect((await write(OWNER, 30_000, 2)).reply).toEqual({ outcome: 'lost' })
     await fixture.raw.command('SET', tombstoneOf(`${OWNER}:write`), '1', 'PX', 60_000)
     expect((await write(OWNER)).reply).toEqual({ outcome: 'dead' })
@@ -526,7 +526,7 @@ describe('the write/release script', () => {
     expect(await endWrite(OWNER)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: wakeAll })
   })
 
-  test("returns `gone` or `taken` without a write hold, and keeps the same owner's read lock", async () => {
+  test("returns `gone` or `taken` if the owner does not hold the write lock, and keeps that owner's read lock", async () => {
     expect((await endWrite(OWNER)).reply).toEqual({ outcome: 'gone' })
     await read(OWNER)
     const step = await endWrite(OWNER, { tombstoneMs: 60_000 })
@@ -560,7 +560,7 @@ describe('the write/release script', () => {
   })
 })
 
-test('read hold keys reuse the hash tag of a lock name that contains braces', async () => {
+test("the expiry keys of readers use the lock's hash tag when the lock name contains braces", async () => {
   const name = 'a{b}c'
   const args = { lock: name, tombstone: `redisson_unlock_latch:${name}:${OWNER}`, owner: OWNER }
   await fixture.run(scripts.readAcquire, { ...UNRESERVED, ...args, writer: '', count: 1, leaseMs: 30_000 })

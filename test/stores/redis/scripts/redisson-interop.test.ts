@@ -110,7 +110,7 @@ describe('a lock held by Holdfast, as Redisson sees it', () => {
     expect(await subscription.take()).toEqual([{ channel: LOCK_CHANNEL, payload: '0' }])
   })
 
-  test("leaves a tombstone that Redisson does not mistake for Redisson's own unlock latch key", async () => {
+  test('leaves a tombstone key that Redisson does not mistake for the key that it uses to deduplicate unlocks', async () => {
     await fixture.run(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }))
     expect(await peer.tryAcquire(20_000)).toBeUndefined()
     expect(await peer.unlock('3f0c')).toBe(1)
@@ -150,7 +150,7 @@ describe("a lock shared with Redisson, as Holdfast's scripts see it", () => {
     expect(await acquire()).toEqual({ outcome: 'granted' })
   })
 
-  test("is granted even if Redisson's unlock latch key still exists", async () => {
+  test('is granted even if the key that Redisson uses to deduplicate unlocks still exists', async () => {
     await peer.tryAcquire()
     await peer.unlock('3f0c', { keepLatch: true })
     expect(await acquire()).toEqual({ outcome: 'granted' })

@@ -54,7 +54,7 @@ function objectOf(
 }
 
 test.concurrent.for(Object.keys(RULES) as Kind[])(
-  'with the ACL rules documented for the previous version, an overtaken waiter reserves a %s and is served before a newcomer',
+  "a waiter that was overtaken reserves a %s and acquires it before a new caller, even with the previous version's ACL rules",
   async (kind, { expect, onTestFinished }) => {
     await server.send('ACL', 'SETUSER', kind, 'on', '>secret', ...`${EVERY_USER} ${RULES[kind]}`.split(' '))
     const proxy = await startProxy({ port: server.port })

@@ -63,7 +63,7 @@ const count = (value: number) => text(value, 'none')
 const record = (value: number | string) => text(value, 60_000)
 
 describe('the semaphore/acquire script', () => {
-  test('decrements the counter, records the change, and publishes nothing', async () => {
+  test('decrements the counter, writes an idempotency record, and publishes nothing', async () => {
     await seed(3)
     expect(await acquire(2)).toEqual({
       reply: { outcome: 'granted', left: '1' },
@@ -111,7 +111,7 @@ describe('the semaphore/acquire script', () => {
     })
   })
 
-  test('initialises and publishes the counter even if the request exceeds it', async () => {
+  test('initialises the counter and publishes its value even if the caller requests more permits than exist', async () => {
     expect(await acquire(3, 2)).toEqual({
       reply: { outcome: 'busy', available: '2' },
       keys: { [COUNTER]: count(2) },
@@ -175,7 +175,7 @@ describe('the semaphore/end script', () => {
     expect(await end(2)).toMatchObject({ reply: { outcome: 'gone' }, keys: { [COUNTER]: count(3) } })
   })
 
-  test('undoes a cancelled acquire once if that acquire was applied, and otherwise only marks the request as ended', async () => {
+  test('returns the permits of a cancelled acquire once, and only marks the request as ended if that acquire never took effect', async () => {
     await seed(3)
     await acquire(2)
     expect(await end(0)).toMatchObject({
@@ -246,7 +246,7 @@ describe('the semaphore/add script', () => {
     expect((await add(2, -1)).reply).toEqual({ outcome: 'missing' })
   })
 
-  test('subtracts below zero, publishes 0 and keeps the TTL', async () => {
+  test('lets the counter go negative when permits are subtracted, publishes 0, and keeps the TTL', async () => {
     await seedFor(1, 50_000)
     expect(await add(-3)).toMatchObject({ keys: { [COUNTER]: text(-2, 50_000) }, messages: published(0) })
   })
@@ -292,7 +292,7 @@ describe('the semaphore/drain script', () => {
     expect((await drain()).reply).toEqual({ outcome: 'drained', permits: '0' })
   })
 
-  test('takes the initial permits if the counter is missing', async () => {
+  test('takes the initial number of permits from the arguments if the counter does not exist yet', async () => {
     expect(await drain(5)).toMatchObject({ reply: { permits: '5' }, keys: { [COUNTER]: count(0) } })
   })
 

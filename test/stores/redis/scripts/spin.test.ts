@@ -20,7 +20,7 @@ const release = (args: Partial<scripts.SpinReleaseArgs> = {}, mayShorten = false
 }
 
 describe('the spin/release script', () => {
-  test.each([1, 5])('deletes the key without publishing at hold count %i', async (count) => {
+  test.each([1, 5])('deletes the key and publishes nothing when the hold count is %i', async (count) => {
     await acquire()
     await acquire({ count })
     expect(await release()).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: [] })
@@ -90,13 +90,13 @@ describe('the spin/release script', () => {
 })
 
 describe('the spin/force script', () => {
-  test('removes the listed owners without publishing', async () => {
+  test('removes the owners named in the arguments without publishing', async () => {
     await acquire()
     const step = await fixture.run(scripts.spinForce, { lock, owners: [OTHER, OWNER] })
     expect(step).toEqual({ reply: { outcome: 'freed' }, keys: {}, messages: [] })
   })
 
-  test('returns `none` and keeps a holder that is not listed', async () => {
+  test('returns `none` and keeps the lock if the arguments do not name the current holder', async () => {
     await acquire({ owner: OTHER })
     for (const owners of [[OWNER], []])
       expect(await fixture.run(scripts.spinForce, { lock, owners })).toEqual({

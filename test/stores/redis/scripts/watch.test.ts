@@ -124,7 +124,7 @@ describe('the watch snapshot script', () => {
     expect(messages).toEqual([])
   })
 
-  test('fingerprints a large string by its length and both ends only', async () => {
+  test('computes the fingerprint of a large string from only its length and its first and last bytes', async () => {
     const big = 'x'.repeat(5_000)
     const ends: [change: readonly string[], detected: boolean][] = [
       [['SET', 'k', big], true],
@@ -186,7 +186,7 @@ describe('the watch snapshot script', () => {
       ['HSET', 'k', '8', 'x'],
     ],
   ] as const)(
-    'fingerprints a large %s from a sample, which detects a change of size',
+    'computes the fingerprint of a large %s from a sample of its elements, and still detects a change of size',
     async (type, make, detected, undetected) => {
       await fixture.raw.command(...make)
       const [first] = await snapshot(['k'], 1_000)
@@ -217,7 +217,7 @@ describe('the watch snapshot script', () => {
     expect((await snapshot(['k']))[0]?.fingerprint).not.toBe(second?.fingerprint)
   })
 
-  test('stops when the byte budget is used up, but always reads the first key', async () => {
+  test('stops reading keys when it reaches the byte limit for one call, but always reads the first key', async () => {
     for (const key of ['a', 'b', 'c']) await fixture.raw.command('SET', key, key.repeat(1_000))
     expect(await snapshot(['a', 'b', 'c'], 65_536, 1)).toHaveLength(1)
     expect(await snapshot(['none', 'a', 'b', 'c'], 65_536, 1_500)).toHaveLength(3)
@@ -242,7 +242,7 @@ describe('the watch scan script', () => {
 })
 
 describe('the watch checkpoint scripts', () => {
-  test('write, delete and read checkpoints, and only ever extend the TTL', async () => {
+  test("write, delete and read a watch's checkpoints, and never shorten the TTL of the checkpoint key", async () => {
     const write = (ttlMs: number, ...entries: string[]) =>
       fixture.run(watchWriteCheckpoints, { checkpoints: 'checkpoints', ttlMs, entries })
     const first = await write(60_000, 'a', '1', 'b', '2')

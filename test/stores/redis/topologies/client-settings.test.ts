@@ -125,7 +125,7 @@ async function handOver(
 }
 
 describe('in a cluster', () => {
-  test.each(IN_CLUSTER)('stores and hands over a lock using $what', (one) =>
+  test.each(IN_CLUSTER)('Holdfast acquires a lock and passes it to a waiter using $what', (one) =>
     handOver(one, async (key, database) =>
       (await cluster.primaryOf(slotOf(key))).send('EVAL', EXISTS_SCRIPT, 1, key, database),
     ),
@@ -133,7 +133,7 @@ describe('in a cluster', () => {
 })
 
 describe('behind Sentinels', () => {
-  test.each(BEHIND_SENTINELS)('stores and hands over a lock using $what', (one) =>
+  test.each(BEHIND_SENTINELS)('Holdfast acquires a lock and passes it to a waiter using $what', (one) =>
     handOver(one, async (key, database) =>
       (await group.primary()).send('EVAL', EXISTS_SCRIPT, 1, key, database),
     ),

@@ -17,7 +17,7 @@ async function stall(server: RedisServer): Promise<void> {
 
 // Most tests need a stable topology, even on a machine that stalls for seconds.
 it(
-  'a test topology with `noFailover` keeps a primary that is paused for several seconds',
+  'a test topology with `noFailover` does not replace a primary that is paused for several seconds',
   async () => {
     await using group = await startSentinelGroup({ noFailover: true })
     await using cluster = await startCluster({ noFailover: true })

@@ -24,7 +24,7 @@ afterAll(async () => {
 })
 
 describe.each(LIBRARIES)('a restricted server with %s', (library) => {
-  test('the error names the command that a script lacks', async () => {
+  test('an acquire fails with an error that names the command that the script needs and the server lacks', async () => {
     await using crowd = new HoldfastGroup()
     const holdfast = await crowd.open(library, { kind: 'server', port: lacking.port })
     await expect(holdfast.permitSemaphore(library, { permits: 1 }).acquire()).rejects.toThrow(/needs TIME\b/)
@@ -32,7 +32,7 @@ describe.each(LIBRARIES)('a restricted server with %s', (library) => {
   })
 
   test.each(['a}b', 'a{b', '{}x'])(
-    'the error explains why the braces in %s conflict with hash slots',
+    'an acquire fails with an error about hash slots when the name %s has unusable braces',
     async (name) => {
       await using crowd = new HoldfastGroup()
       const holdfast = await crowd.open(library, { kind: 'server', port: slots.port })
@@ -44,7 +44,7 @@ describe.each(LIBRARIES)('a restricted server with %s', (library) => {
     },
   )
 
-  test('a multiLock across slots works as the first call, and is listed', async () => {
+  test("a multiLock whose members are in different slots can be the instance's first acquire, and locks() lists its members", async () => {
     await using crowd = new HoldfastGroup()
     const holdfast = await crowd.open(library, { kind: 'server', port: slots.port })
     await holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')]).using(async () => {
@@ -55,7 +55,7 @@ describe.each(LIBRARIES)('a restricted server with %s', (library) => {
   })
 })
 
-test('without TIME, a fair lock drops a dead waiter', async () => {
+test('a fair lock evicts a waiter whose deadline has passed, even if the server lacks the TIME command', async () => {
   await lacking.command('RPUSH', 'redisson_lock_queue:{fair}', 'dead:1')
   await lacking.command('ZADD', 'redisson_lock_timeout:{fair}', Date.now() - 1_000, 'dead:1')
   expect(
@@ -66,14 +66,14 @@ test('without TIME, a fair lock drops a dead waiter', async () => {
   ).toBe('done')
 })
 
-test('listing through a plain client on one node of a cluster is refused', async () => {
+test('locks() rejects when a non-cluster client is connected to one node of a cluster', async () => {
   await using cluster = await startCluster({ primaries: 2, replicas: 0, noFailover: true })
   await using crowd = new HoldfastGroup()
   const holdfast = await crowd.open('ioredis 6', { kind: 'server', port: cluster.port })
   await expect(holdfast.locks().next()).rejects.toThrow(/one node of a cluster.*Use a cluster client/)
 })
 
-test("subscriber: 'off' polls without a diagnosis", async () => {
+test("a waiter with `subscriber: 'off'` polls and emits no `subscribe-failed` diagnostic event", async () => {
   const diagnoses = lacking.record('holdfast:diagnosis')
   const held = await lacking.holdfast().lock('polled').acquire()
   const waiter = lacking.holdfast({ subscriber: 'off' }).lock('polled')
@@ -85,15 +85,18 @@ test("subscriber: 'off' polls without a diagnosis", async () => {
 test.each([
   ['maxmemory', 'OOM'],
   ['min-replicas-to-write', 'NOREPLICAS'],
-])('without INFO, the doctor reports that %s blocks writes', async (setting, code) => {
-  await using fixture = await openFixture()
-  await fixture.command('ACL', 'SETUSER', 'app', 'on', '>secret', '~*', '&*', '+@all', '-@dangerous')
-  const holdfast = fixture.holdfast({}, fixture.ioredis({ username: 'app', password: 'secret' }))
-  const failedTrials = async () =>
-    (await holdfast.doctor()).findings.filter(({ code }) => code === 'trial-failed')
-  expect(await failedTrials()).toEqual([])
-  await fixture.command('CONFIG', 'SET', setting, 1)
-  expect(await failedTrials()).toMatchObject([
-    { severity: 'error', what: expect.stringContaining(code) as string },
-  ])
-})
+])(
+  'the doctor reports that the setting %s blocks writes, even if the ACL denies INFO',
+  async (setting, code) => {
+    await using fixture = await openFixture()
+    await fixture.command('ACL', 'SETUSER', 'app', 'on', '>secret', '~*', '&*', '+@all', '-@dangerous')
+    const holdfast = fixture.holdfast({}, fixture.ioredis({ username: 'app', password: 'secret' }))
+    const failedTrials = async () =>
+      (await holdfast.doctor()).findings.filter(({ code }) => code === 'trial-failed')
+    expect(await failedTrials()).toEqual([])
+    await fixture.command('CONFIG', 'SET', setting, 1)
+    expect(await failedTrials()).toMatchObject([
+      { severity: 'error', what: expect.stringContaining(code) as string },
+    ])
+  },
+)

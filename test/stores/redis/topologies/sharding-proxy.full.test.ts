@@ -83,7 +83,7 @@ async function freeAmong(holdfast: Holdfast, lockOf = (name: string): ExclusiveL
 
 describe.each(Object.keys(LIBRARIES) as Library[])('behind twemproxy with %s', (library) => {
   test.each(Object.entries(LOCKS))(
-    'each %s acquired in the same tick as others has only one holder',
+    'each %s excludes other instances when many are acquired in the same tick',
     async (_, lockOf) => {
       const [{ holdfast }, { holdfast: other }] = [await join(library), await join(library)]
       const leases = await Promise.all(NAMES.map((name) => lockOf(holdfast, name).acquire()))
@@ -94,7 +94,7 @@ describe.each(Object.keys(LIBRARIES) as Library[])('behind twemproxy with %s', (
     },
   )
 
-  test("the application's connection survives locks, waiting, listing and the doctor", async () => {
+  test("the application's connection stays open while Holdfast acquires, waits, lists locks and runs the doctor", async () => {
     using counter = await startProxy({ port: twemproxy.port })
     const { holdfast, client } = await join(library, {}, counter.port)
     const { holdfast: other } = await join(library)
@@ -116,7 +116,7 @@ describe.each(Object.keys(LIBRARIES) as Library[])('behind twemproxy with %s', (
 })
 
 test.concurrent.for(['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'valkey-glide 2'] as const)(
-  'over %s, the subscriber stops connecting after SUBSCRIBE has closed three connections',
+  'the %s subscriber stops reconnecting after the server has closed three connections in response to SUBSCRIBE',
   async (library, { expect }) => {
     await using server = await startRedis()
     using proxy = await startProxy({ port: server.port })
@@ -154,9 +154,9 @@ test('the subscriber recovers after an outage in which connections are accepted 
   expect(await waiting).toBe('done')
 })
 
-describe('connecting by address', () => {
+describe('connecting by URL', () => {
   test.each(['ioredis', 'ioredis5', 'iovalkey', 'redis', 'redis5', '@redis/client'])(
-    'passes the handshake of twemproxy with %s',
+    'succeeds through twemproxy with %s',
     async (library) => {
       const own = await connectTo(`redis://${host}:${twemproxy.port}`, 10_000, onlyInstalled(library))
       onTestFinished(() => own.close())
@@ -165,7 +165,7 @@ describe('connecting by address', () => {
     },
   )
 
-  test('lets the doctor report twemproxy', async () => {
+  test('lets Holdfast.doctor() report twemproxy as a sharding proxy', async () => {
     const { findings } = await Holdfast.doctor(`redis://${host}:${twemproxy.port}`)
     expect(findings[0]).toMatchObject({ code: 'sharding-proxy', severity: 'error' })
   })
@@ -191,7 +191,7 @@ describe('connecting by address', () => {
     expect(await holdfast.lock('job').using(() => 'done')).toBe('done')
   })
 
-  test('keeps the full handshake if only its first connection was dropped', async () => {
+  test('keeps the ioredis ready check enabled if only the first connection attempt was dropped', async () => {
     await using fixture = await openFixture()
     const proxy = await fixture.proxy()
     proxy.dropRequest('HELLO', 1)
@@ -203,7 +203,7 @@ describe('connecting by address', () => {
 })
 
 test.each([{}, { replication: { acks: 0 } }])(
-  'behind twemproxy, a multiLock as the first call takes all members or none, with %j',
+  "behind twemproxy, a multiLock acquires all of its members or none, even as the instance's first call (options %j)",
   async (options) => {
     const multiLock = async () => {
       const { holdfast } = await join('ioredis 6', options)
@@ -223,7 +223,7 @@ test.each([{}, { replication: { acks: 0 } }])(
   },
 )
 
-test('renewals reach the shard of each lock and permit', async () => {
+test('behind twemproxy, each lock and permit is renewed on the shard that stores it', async () => {
   await using fixture = await openFixture()
   const renewed = fixture.record('holdfast:renew:ok')
   const lost = fixture.record('holdfast:lost')
@@ -242,7 +242,7 @@ test('renewals reach the shard of each lock and permit', async () => {
   expect(lost).toEqual([])
 })
 
-test('scripts that use only auxiliary keys reach the shard of their lock name', async () => {
+test('behind twemproxy, token() and raiseToken() of a fenced lock use the same shard as the lock', async () => {
   const { holdfast } = await join('ioredis 6')
   for (const name of NAMES) {
     const lock = holdfast.fencedLock(name)
@@ -262,7 +262,7 @@ test('semaphores and latches keep their counts behind twemproxy', async () => {
   }
 })
 
-test('a watch sees keys on all shards, and refuses a pattern', async () => {
+test('behind twemproxy, a watch observes named keys on all shards, but rejects a key pattern', async () => {
   const { holdfast } = await join('ioredis 6')
   const changed = new Set<string>()
   const watch = holdfast.watch(NAMES, { interval: 20, onChange: ({ key }) => void changed.add(key) })
@@ -273,7 +273,7 @@ test('a watch sees keys on all shards, and refuses a pattern', async () => {
   expect(String(error)).toMatch(/cannot be listed/)
 })
 
-test('batching stops when a reconnect leads from a server to a proxy', async () => {
+test('Holdfast stops batching commands when the client reconnects to a sharding proxy instead of a single server', async () => {
   await using fixture = await openFixture()
   const address = await fixture.proxy()
   const { holdfast, client } = await join('ioredis 6', { replication: { acks: 0 } }, address.port)
@@ -291,35 +291,41 @@ test.each([
   { library: 'node-redis 5 pool', idleMs: 0 },
   { library: 'node-redis 6 pool', idleMs: 0 },
   { library: 'valkey-glide 2', idleMs: 5_000 },
-] as const)('over $library, batching stops when a reconnect leads to a cluster node', async (client) => {
-  await using fixture = await openFixture()
-  // Envoy reports the same mode. Unlike Envoy, the node counts each batch that it should not have received.
-  const clusterPort = String(await freePort())
-  await using node = await startRedis({ args: ['--cluster-enabled', 'yes', '--cluster-port', clusterPort] })
-  await node.send('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383)
-  const address = await fixture.proxy()
-  const opened = await CLIENTS[client.library].open({ kind: 'server', port: address.port })
-  fixture.defer(() => opened.destroy())
-  const clock = new ManualClock()
-  const holdfast = fixture.holdfast({ clock, replication: { acks: 0 } }, opened.raw)
-  await holdfast.lock('first').using(() => undefined)
-  address.retarget(node.port)
-  address.cutAll()
-  const send = (raw: Record<string, (words: string[]) => Promise<unknown>>) =>
-    raw['customCommand']?.(['PING']) ?? raw['sendCommand']?.(['PING'])
-  await eventually(() => address.connections > 0, 'the client reconnects')
-  await eventually(
-    async () => (await send(opened.raw as never)?.catch(String)) === 'PONG',
-    'the client is ready',
-  )
-  await eventually(async () => /state:ok/.test(String(await node.send('CLUSTER', 'INFO'))), 'the node is up')
-  await clock.advance(client.idleMs)
-  await Promise.all(NAMES.map((name) => holdfast.lock(name).using(() => undefined)))
-  expect(await node.send('INFO', 'errorstats')).not.toMatch(/CROSSSLOT/)
-})
+] as const)(
+  'Holdfast stops batching commands when the $library client reconnects to a cluster node instead of a standalone server',
+  async (client) => {
+    await using fixture = await openFixture()
+    // Envoy reports the same mode. Unlike Envoy, the node counts each batch that it should not have received.
+    const clusterPort = String(await freePort())
+    await using node = await startRedis({ args: ['--cluster-enabled', 'yes', '--cluster-port', clusterPort] })
+    await node.send('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383)
+    const address = await fixture.proxy()
+    const opened = await CLIENTS[client.library].open({ kind: 'server', port: address.port })
+    fixture.defer(() => opened.destroy())
+    const clock = new ManualClock()
+    const holdfast = fixture.holdfast({ clock, replication: { acks: 0 } }, opened.raw)
+    await holdfast.lock('first').using(() => undefined)
+    address.retarget(node.port)
+    address.cutAll()
+    const send = (raw: Record<string, (words: string[]) => Promise<unknown>>) =>
+      raw['customCommand']?.(['PING']) ?? raw['sendCommand']?.(['PING'])
+    await eventually(() => address.connections > 0, 'the client reconnects')
+    await eventually(
+      async () => (await send(opened.raw as never)?.catch(String)) === 'PONG',
+      'the client is ready',
+    )
+    await eventually(
+      async () => /state:ok/.test(String(await node.send('CLUSTER', 'INFO'))),
+      'the node is up',
+    )
+    await clock.advance(client.idleMs)
+    await Promise.all(NAMES.map((name) => holdfast.lock(name).using(() => undefined)))
+    expect(await node.send('INFO', 'errorstats')).not.toMatch(/CROSSSLOT/)
+  },
+)
 
 test.each(['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'valkey-glide 2'] as const)(
-  'over %s, a probe that closes the connection despite a full handshake is not repeated',
+  'Holdfast stops sending CONFIG over %s once it has confirmed that the command makes the server close the connection',
   async (library) => {
     await using fixture = await openFixture()
     const proxy = await fixture.proxy()
@@ -336,7 +342,7 @@ test.each(['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'valkey-gli
   },
 )
 
-describe('a server with a replica is not mistaken for a proxy', () => {
+describe('Holdfast does not mistake a server with a replica for a proxy', () => {
   let servers: Replicas
   beforeAll(async () => {
     servers = await startReplicas({ replicas: 1 })
@@ -358,14 +364,14 @@ describe('a server with a replica is not mistaken for a proxy', () => {
     return { proxy, grant }
   }
 
-  test('after one trial connection is cut', async () => {
+  test('when the connection breaks during one INFO query', async () => {
     const { proxy, grant } = await connect()
     proxy.dropRequest('INFO', 1)
     await grant()
     expect(proxy.count('WAIT')).toBeGreaterThan(0)
   })
 
-  test("after two replies exceed the client's commandTimeout", async () => {
+  test("when two replies take longer than the client's commandTimeout", async () => {
     const { proxy, grant } = await connect({ commandTimeout: 500 })
     proxy.delayReplies(800, ({ name }) => name === 'INFO' && proxy.count('INFO') <= 2)
     await grant()
@@ -379,7 +385,7 @@ test.each([
   { batching: 'on', info: '-info', batches: true },
   { batching: 'off', info: '+info', batches: false },
 ] as const)(
-  'on a single server, `batching: $batching` with the ACL rule $info enables batching: $batches',
+  'on a single server with `batching: $batching` and the ACL rule $info, whether commands are batched is $batches',
   async ({ batching, info, batches }) => {
     await using fixture = await openFixture()
     await fixture.command('ACL', 'SETUSER', 'app', 'on', '>secret', '~*', '&*', '+@all', info)

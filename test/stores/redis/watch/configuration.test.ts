@@ -128,7 +128,7 @@ describe("a watch's subscriber connection", () => {
     }
   })
 
-  test('is replaced by polling with `subscriber: off`', async () => {
+  test("is replaced by polling when the `subscriber` option is 'off'", async () => {
     await using scene = await openWatchServer('KEA')
     const recorded = await readyWatch(scene, scene.holdfast({ subscriber: 'off' }), {
       keys: 'a',

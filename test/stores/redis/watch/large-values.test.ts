@@ -5,7 +5,7 @@ import { HOUR_MS, readyWatch, openWatchServer } from './fixture.js'
 
 const BIG = 'x'.repeat(10_000)
 
-test('a watch with notifications reports a write to a large value even outside the part that is sampled for the fingerprint', async () => {
+test('a watch with keyspace notifications reports a write to a large value even if the write does not change the sampled fingerprint', async () => {
   await using scene = await openWatchServer('KEA')
   await scene.command('SET', 'a', BIG)
   const diagnoses = scene.record('holdfast:diagnosis')
@@ -23,7 +23,7 @@ test('a watch with notifications reports a write to a large value even outside t
   await recorded.until('change a', 'create b')
 })
 
-test('a polling watch misses a change outside the part that is sampled for the fingerprint unless the value is no larger than `exactUpTo`', async () => {
+test('a polling watch misses a change to the unsampled part of a large value, unless `exactUpTo` covers the whole value', async () => {
   await using scene = await openWatchServer('')
   await scene.command('SET', 'a', BIG)
   const holdfast = scene.holdfast()

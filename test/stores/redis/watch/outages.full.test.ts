@@ -99,7 +99,7 @@ describe.each(CLIENTS)('a watch over %s', (_name, client) => {
     await recorded.until('create a', 'change a')
   })
 
-  test('detects FLUSHALL, which sends no notification, with its periodic safety poll', async () => {
+  test('detects FLUSHALL through its periodic poll, although FLUSHALL sends no keyspace notification', async () => {
     await using fixture = await openWatchServer('KEA')
     const holdfast = fixture.holdfast({}, await client(fixture, fixture.port))
     await fixture.command('SET', 'a', '1')

@@ -10,7 +10,7 @@ const member = (fixture: RedisFixture, name: string, pace: 'slow' | 'quick'): Ch
   new Child('../../stores/redis/watch/member.program', [String(fixture.port), name, pace])
 
 test.each(['', 'KEA'] as const)(
-  'only the lock holder among two watching processes handles each change (keyspace events %j)',
+  'when two processes watch the same keys, only the process that holds the lock handles each change (keyspace events %j)',
   async (flags) => {
     await using fixture = await openWatchServer(flags)
     await fixture.command('SET', 'config', '0')
@@ -26,7 +26,7 @@ test.each(['', 'KEA'] as const)(
   },
 )
 
-test('another watching process handles a change again if the lock holder dies while handling that change', async () => {
+test('a second watching process handles a change again if the process that holds the lock dies while handling that change', async () => {
   await using fixture = await openWatchServer('KEA')
   await fixture.command('SET', 'config', '0')
   await using first = member(fixture, 'first', 'slow')
