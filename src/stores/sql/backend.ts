@@ -5,7 +5,8 @@ import type { ResolvedHoldfastOptions } from '../../options/options.js'
 import type { Backend } from '../../engine/backend.js'
 
 /**
- * Creates the backend for a SQL database. `userSupplied` is true if the driver copies the settings of a user's pool.
+ * Creates the backend for a SQL database. `userSupplied` is true if the user passed a pool instead of an
+ * address.
  */
 export function createSqlBackend(
   driver: SqlDriver,
@@ -21,7 +22,8 @@ export function createSqlBackend(
     timeoutMs: commandTimeout,
     listener: listenerDriver(driver, settings),
   })
-  // With a user's pool the engine is never ended, so work that finishes after close() can still release its locks.
+  // If the user supplied a pool, close() does not end the engine. Work that finishes after close() can then
+  // still release its locks.
   return { engine, userSupplied, close: () => (userSupplied ? Promise.resolve() : engine.end()) }
 }
 

@@ -172,13 +172,13 @@ export class SqlEngine implements Engine {
   }
 
   async *scanNames(pattern: string): AsyncGenerator<readonly string[], void, undefined> {
-    const matches = globMatcher(pattern)
+    const matchesPattern = globMatcher(pattern)
     for (let afterId = ZERO_ID; ;) {
       const page = await this.#table.listNames(afterId)
       const lastRow = page.at(-1)
       if (lastRow === undefined) return
       const names = page.flatMap(({ name }) => (name === undefined ? [] : (unescapeName(name) ?? [])))
-      yield names.filter((name) => matches(name))
+      yield names.filter((name) => matchesPattern(name))
       afterId = lastRow.id
     }
   }
@@ -188,7 +188,10 @@ export class SqlEngine implements Engine {
       yield names.map((name) => this.#metadata.clientIdOf(name))
   }
 
-  /** All names are in one table, so any holds can be renewed in one batch. */
+  /**
+   * Returns the key by which renewals are grouped into batches. It is constant, because all locks are in one
+   * table.
+   */
   batchKey(): string {
     return 'table'
   }
@@ -244,27 +247,31 @@ export class SqlEngine implements Engine {
         )
       default:
         if ('holds' in operation) return this.#rows.renew(operation, delivery)
-        return this.#rows.apply(operation, delivery, this.#preparationOf(operation))
+        return this.#rows.apply(operation, delivery, this.#createPrepareStep(operation))
     }
   }
 
-  /** Describes one lock for a listing. Bypasses the row's queue, because the operation only reads. */
+  /** Describes one lock for a lock listing. This only reads, so it does not queue behind pending writes. */
   async #describeLock(operation: ListLocksOperation): Promise<DescribeLockReply> {
     const { name } = operation
-    return objectHandlers[operation.op](operation, storeOf(name, await this.#table.readRow(rowIdOf(name))))
+    return objectHandlers[operation.op](
+      operation,
+      createSnapshotStore(name, await this.#table.readRow(rowIdOf(name))),
+    )
   }
 
   /**
-   * Returns the heartbeat step that precedes a fair-lock operation. A waiter writes its process's heartbeat before it
-   * joins the queue, and is skipped only if that heartbeat has expired.
+   * Returns the step to run before a fair-lock operation, or undefined if none is needed. Before a waiter
+   * joins the queue, the step writes this process's heartbeat. Before a waiter is skipped, the step checks
+   * whether the heartbeat of that waiter's process has expired.
    */
-  #preparationOf(operation: ObjectOperation): Prepare | undefined {
+  #createPrepareStep(operation: ObjectOperation): Prepare | undefined {
     if (operation.op === 'fair.skip') return () => this.#heartbeat.isAlive(operation.owner)
     if (operation.op !== 'fair.acquire' || !operation.join) return undefined
     return () => this.#heartbeat.write(operation.owner).then(() => true)
   }
 }
 
-function storeOf(name: string, { nowMs, row }: RowSnapshot): SnapshotStore {
+function createSnapshotStore(name: string, { nowMs, row }: RowSnapshot): SnapshotStore {
   return new SnapshotStore(nowMs, new Map([[name, row === undefined ? FREE : decode(row)]]))
 }

@@ -8,7 +8,10 @@ import type { Table } from './table.js'
 
 /** The name prefix of presence rows. Presence keys on Redis use the same prefix. */
 const PRESENCE_PREFIX = 'holdfast_process:'
-/** The row that stores the table's random id. No name is known to hash to this value. */
+/**
+ * The id of the row that stores the table's random identifier. Other row ids are SHA-256 hashes, so in
+ * practice none of them is all zeros.
+ */
 const IDENTITY_ROW_ID: RowId = '0'.repeat(64)
 
 /** Reads and writes the rows that are not locks: the presence records of processes, and the table's id. */

@@ -22,7 +22,10 @@ export interface TableLocation {
   readonly dialect: Dialect
   /** PostgreSQL: the database that has the table. On MySQL and MariaDB, the schema is the database. */
   readonly database?: string | undefined
-  /** Whether the catalog lists the table. Only checked on PostgreSQL, for a name without a schema. */
+  /**
+   * Whether PostgreSQL's catalog shows that the table exists. Always false on MySQL, and if the configured
+   * name includes a schema.
+   */
   readonly listed: boolean
   /** Tables of the same name in other schemas. Empty if the option `table` names a schema. */
   readonly sameNameTables: readonly string[]
@@ -69,7 +72,7 @@ export class TableLocator {
     this.#pendingResolve ??= this.inspect()
       .then((location) => {
         this.#location = location
-        this.#warnAbout(location)
+        this.#warnIfAmbiguous(location)
         return location
       })
       .finally(() => {
@@ -79,8 +82,10 @@ export class TableLocator {
   }
 
   /**
-   * Locates the table without side effects. Keeps the current schema as long as the table exists there. @throws
-   * EngineError
+   * Looks up which schema contains the lock table, without storing the result or warning. If the schema that
+   * is already in use still contains the table, that schema is returned.
+   *
+   * @throws EngineError
    */
   async inspect(): Promise<TableLocation> {
     if (this.#configuredName.schema !== undefined) return this.#location ?? this.#locateQualifiedTable()
@@ -124,17 +129,17 @@ export class TableLocator {
   #locationOf(table: TableName): TableLocation {
     const { quote, dialectFor } = DIALECTS[this.#driver.dialect]
     const parts = table.schema === undefined ? [table.name] : [table.schema, table.name]
-    const quoted = parts.map((part) => quote + part.replaceAll(quote, quote + quote) + quote)
+    const quotedParts = parts.map((part) => quote + part.replaceAll(quote, quote + quote) + quote)
     return {
       table,
-      dialect: dialectFor(quoted.join('.')),
+      dialect: dialectFor(quotedParts.join('.')),
       listed: false,
       sameNameTables: [],
       skippedHooks: [],
     }
   }
 
-  #warnAbout({ table, sameNameTables, skippedHooks }: TableLocation): void {
+  #warnIfAmbiguous({ table, sameNameTables, skippedHooks }: TableLocation): void {
     const tableName = formatTableName(table)
     if (table.schema === TEMPORARY_SCHEMA && this.#driver.dialect === 'postgres')
       this.#warnOnce(

@@ -36,7 +36,7 @@ export class Table {
   readonly #connections: Connections
   readonly #locator: TableLocator
   readonly #createTable: boolean
-  readonly #coalescer = new ReadCoalescer((ids) => this.readRows(ids))
+  readonly #readCoalescer = new ReadCoalescer((ids) => this.readRows(ids))
   #pendingRecovery: Promise<TableLocation> | undefined
 
   constructor(connections: Connections, driver: LocatorDriver, { table, createTable }: TableOptions) {
@@ -106,7 +106,7 @@ export class Table {
     )
   }
 
-  /** Writes a row that belongs to this process, retrying after write conflicts. */
+  /** Inserts or overwrites a heartbeat or presence row of this process. Retries after write conflicts. */
   async upsert(
     row: Parameters<Dialect['upsert']>[0],
     ttlMs: number,
@@ -123,7 +123,7 @@ export class Table {
 
   /** Reads one row. All rows requested in one turn of the event loop share a statement. */
   readRow(id: RowId): Promise<RowSnapshot> {
-    return this.#coalescer.read(id)
+    return this.#readCoalescer.read(id)
   }
 
   /** Runs `work` in one transaction, which is rolled back if it rejects. @throws SqlConflict after a write conflict; EngineError */
@@ -144,22 +144,27 @@ export class Table {
     return parse(await this.#connections.run({ ...options, text, values }))
   }
 
-  #readWithFallback<R>(statement: Statement<R>, ifMissing: Work<R>, options: StatementOptions): Promise<R> {
-    const work: Work<R> = (dialect) => this.#send(statement(dialect), options)
-    return retryRead(() => this.#withTable(work, this.#createTable ? undefined : ifMissing))
+  #readWithFallback<R>(
+    statement: Statement<R>,
+    onTableMissing: TableAction<R>,
+    options: StatementOptions,
+  ): Promise<R> {
+    const work: TableAction<R> = (dialect) => this.#send(statement(dialect), options)
+    return retryRead(() => this.#withTable(work, this.#createTable ? undefined : onTableMissing))
   }
 
   /**
-   * Runs `work`, synchronously if the table is already located. If the table is missing, recovers and runs it again.
+   * Runs `work` on the lock table. If the table turns out to be missing, finds or creates it and runs `work`
+   * again. `work` starts synchronously if the table's location is already known.
    */
-  async #withTable<R>(work: Work<R>, ifMissing?: Work<R>): Promise<R> {
+  async #withTable<R>(work: TableAction<R>, onTableMissing?: TableAction<R>): Promise<R> {
     const { dialect } = this.#locator.location ?? (await this.#locator.resolve())
     try {
       return await work(dialect)
     } catch (error) {
       if (!isTableMissing(error)) throw error
     }
-    this.#pendingRecovery ??= this.#recover().finally(() => {
+    this.#pendingRecovery ??= this.#recoverMissingTable().finally(() => {
       this.#pendingRecovery = undefined
     })
     const { dialect: recoveredDialect } = await this.#pendingRecovery
@@ -167,17 +172,21 @@ export class Table {
       return await work(recoveredDialect)
     } catch (error) {
       if (!isTableMissing(error)) throw error
-      if (ifMissing === undefined) throw missingTableError(recoveredDialect, error)
-      return ifMissing(recoveredDialect)
+      if (onTableMissing === undefined) throw missingTableError(recoveredDialect, error)
+      return onTableMissing(recoveredDialect)
     }
   }
 
-  /** Finds or creates the table just as a newly started program would, so that both use the same one. */
-  async #recover(): Promise<TableLocation> {
+  /**
+   * Handles a missing lock table by locating it again, and creating it if allowed. A newly started program
+   * takes the same steps, so both end up with the same table.
+   */
+  async #recoverMissingTable(): Promise<TableLocation> {
     const location = await this.#locator.resolve()
     if (!this.#createTable || location.listed) return location
     await this.#create(location.dialect)
-    // If two programs create the table in different schemas at once, at least one of them now sees both and warns.
+    // Locate the table again. If another program has just created it in a different schema, this lookup finds
+    // both tables and emits a warning.
     return this.#locator.resolve()
   }
 
@@ -225,7 +234,7 @@ class ReadCoalescer {
   }
 }
 
-type Work<R> = (dialect: Dialect) => Promise<R>
+type TableAction<R> = (dialect: Dialect) => Promise<R>
 
 async function retryRead<R>(attempt: () => Promise<R>): Promise<R> {
   for (;;) {

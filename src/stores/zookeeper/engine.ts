@@ -47,7 +47,7 @@ type Handler<O extends Operation> = (
 ) => Promise<ReplyOf<O>>
 
 /** The objects that ZooKeeper does not support, each with the advice for its error message. */
-const ALTERNATIVES: Readonly<Partial<Record<ObjectType, string>>> = {
+const UNSUPPORTED_OBJECT_ADVICE: Readonly<Partial<Record<ObjectType, string>>> = {
   mutex: 'use lock()',
   spinLock: 'use lock(), whose waiters are woken on release instead of polling',
   semaphore: 'use permitSemaphore(), whose permits are released when their session ends',
@@ -63,13 +63,17 @@ const READ_ONLY_OPS: ReadonlySet<Operation['op']> = new Set<Operation['op']>([
   'permits.ttl',
   'list.describe',
 ])
-/** Callers inspect all names of a page concurrently, so pages are kept small. */
+/**
+ * How many names `scanNames` yields at a time. It is small because callers inspect a whole page in parallel.
+ */
 const NAMES_PER_PAGE = 50
 
-/** A wrong-type reply. If the operation has several names, `index` identifies the offending one. */
-type IndexedForeignReply = WrongTypeReply & { readonly index?: number }
+/**
+ * The reply for a name that holds another type of object. For a multi-lock, `index` says which name it is.
+ */
+type IndexedWrongTypeReply = WrongTypeReply & { readonly index?: number }
 
-function isForeignReply(reply: unknown): reply is IndexedForeignReply {
+function isWrongTypeReply(reply: unknown): reply is IndexedWrongTypeReply {
   return typeof reply === 'object' && reply !== null && 'outcome' in reply && reply.outcome === 'foreign'
 }
 
@@ -95,7 +99,7 @@ export class ZooKeeperEngine implements Engine {
   readonly #reservations: Reservations
   readonly #services: LockServices & { readonly permits: Permits; readonly counters: Counters }
   readonly #sessionLostListeners = new Set<() => void>()
-  readonly #connectionListeners = new Set<() => void>()
+  readonly #reconnectListeners = new Set<() => void>()
   #isClosing = false
 
   constructor(
@@ -126,7 +130,7 @@ export class ZooKeeperEngine implements Engine {
         },
         onUp: () => {
           this.#wakeUps.notifyAll('resync')
-          for (const listener of [...this.#connectionListeners]) listener()
+          for (const listener of [...this.#reconnectListeners]) listener()
         },
         onEnded: () => {
           for (const listener of [...this.#sessionLostListeners]) listener()
@@ -164,8 +168,8 @@ export class ZooKeeperEngine implements Engine {
   }
 
   onReconnect(listener: () => void): () => void {
-    this.#connectionListeners.add(listener)
-    return () => this.#connectionListeners.delete(listener)
+    this.#reconnectListeners.add(listener)
+    return () => this.#reconnectListeners.delete(listener)
   }
 
   onSessionLost(listener: () => void): () => void {
@@ -175,21 +179,22 @@ export class ZooKeeperEngine implements Engine {
 
   async execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
     const isFirstSend = delivery.sends === 0
-    // Record the send of a read here; writes record their own. Without this, a read timeout would be reported as a
-    // missing connection.
+    // Mark a read-only operation as sent; write operations do this themselves. Otherwise a read that times
+    // out would be reported as a missing connection.
     if (this.connected && READ_ONLY_OPS.has(operation.op)) recordSend(delivery, this.#clock.now())
     const reply = await this.#execute(operation, delivery).catch((error: unknown) => {
-      // A session that was closed to remove an undeletable node is replaced, so the caller can retry.
+      // The engine closes its own session to get rid of a node that it cannot delete, and then opens a new
+      // one. Report that case as a retryable error, not as a closed engine.
       const isSessionReplaced = error instanceof EngineError && error.kind === 'closed' && !this.closed
       throw isSessionReplaced ? sessionEndedError(error.outcome) : error
     })
     // The client never resends a request, so the first attempt reached the server at most once.
     recordReply(delivery, isFirstSend)
-    return (isForeignReply(reply) ? await this.#withDescription(operation, reply) : reply) as ReplyOf<O>
+    return (isWrongTypeReply(reply) ? await this.#withDescription(operation, reply) : reply) as ReplyOf<O>
   }
 
   /** Adds a description of the znode's contents to a wrong-type reply, if the znode can be read. */
-  async #withDescription(operation: Operation, reply: IndexedForeignReply): Promise<IndexedForeignReply> {
+  async #withDescription(operation: Operation, reply: IndexedWrongTypeReply): Promise<IndexedWrongTypeReply> {
     const names = 'names' in operation ? operation.names : 'name' in operation ? [operation.name] : []
     const name = names[reply.index ?? 0]
     if (name === undefined) return reply
@@ -205,8 +210,8 @@ export class ZooKeeperEngine implements Engine {
   }
 
   async *scanNames(pattern: string): AsyncGenerator<readonly string[], void, undefined> {
-    const matches = globMatcher(pattern)
-    const names = (await (await this.#connectedSession()).listNames()).filter(matches)
+    const matchesPattern = globMatcher(pattern)
+    const names = (await (await this.#connectedSession()).listNames()).filter(matchesPattern)
     for (let offset = 0; offset < names.length; offset += NAMES_PER_PAGE)
       yield names.slice(offset, offset + NAMES_PER_PAGE)
   }
@@ -228,7 +233,10 @@ export class ZooKeeperEngine implements Engine {
     }
   }
 
-  /** All renewals can share one `multi` request. */
+  /**
+   * Returns the key by which renewals are grouped into batches. It is constant, because one `multi` request
+   * can renew any locks.
+   */
   batchKey(): string {
     return ''
   }
@@ -238,7 +246,7 @@ export class ZooKeeperEngine implements Engine {
   }
 
   checkObject(type: ObjectType): void {
-    const alternative = ALTERNATIVES[type]
+    const alternative = UNSUPPORTED_OBJECT_ADVICE[type]
     if (alternative !== undefined)
       throw new TypeError(`${type}() is not supported on ${this.name}: ${alternative}`)
   }
@@ -263,8 +271,9 @@ export class ZooKeeperEngine implements Engine {
   }
 
   /**
-   * Stops reconnecting after `close()` once the session's validity has run out. The servers then expire the
-   * remaining nodes.
+   * Closes the session if it is still disconnected after `trustMs`, when its locks can no longer be trusted.
+   * This stops a closing engine from reconnecting forever. The servers delete the remaining nodes when the
+   * session expires.
    */
   #closeIfStillDisconnected(): void {
     const closeIfDisconnected = (): void => {
@@ -292,7 +301,8 @@ export class ZooKeeperEngine implements Engine {
       // On ZooKeeper, this always refers to a permit semaphore: plain semaphores are not supported.
       case 'semaphore.delete':
         return deleteTotal(this.#services.counters, operation, delivery)
-      // `semaphore.end` undoes an abandoned operation. ZooKeeper supports only `semaphore.delete`, which needs no undo.
+      // `semaphore.end` undoes a semaphore operation whose caller gave up. The only such operation on
+      // ZooKeeper is `semaphore.delete`, which needs no undo.
       case 'semaphore.end':
         return { outcome: 'marked' }
       // Only semaphores use reservations. The waiters of a lock already have nodes in its queue.

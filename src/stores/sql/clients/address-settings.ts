@@ -11,7 +11,7 @@ import type { UnknownObject } from './client-settings.js'
  */
 export function pgSettings(address: PostgresAddress): UnknownObject {
   const { url, channelBinding, sslNegotiation } = address
-  const tls = pgTls(address)
+  const tls = resolvePgTls(address)
   return {
     connectionString: url,
     enableChannelBinding: channelBinding === 'prefer' || channelBinding === 'require',
@@ -22,7 +22,7 @@ export function pgSettings(address: PostgresAddress): UnknownObject {
   }
 }
 
-function pgTls({ tls, libpqCompatible, verifiedByPg }: PostgresAddress): Tls | undefined {
+function resolvePgTls({ tls, libpqCompatible, verifiedByPg }: PostgresAddress): Tls | undefined {
   if (libpqCompatible && !verifiedByPg) return withLibpqSemantics(tls)
   return tls && (verifiedByPg || tls.mode === 'verify-ca') ? { ...tls, mode: 'verify-full' } : tls
 }
@@ -45,15 +45,15 @@ export function mysql2Settings(address: MysqlAddress): UnknownObject {
     get ssl() {
       const options = tlsOptions(tls)
       const hasOwnCa = tlsProfile !== undefined || options?.['ca'] !== undefined
-      const checksName = tls?.mode === 'verify-full' || (tls?.mode === 'verify-ca' && !hasOwnCa)
-      return checksName ? { ...options, verifyIdentity: true } : (tlsProfile ?? options)
+      const verifiesHostName = tls?.mode === 'verify-full' || (tls?.mode === 'verify-ca' && !hasOwnCa)
+      return verifiesHostName ? { ...options, verifyIdentity: true } : (tlsProfile ?? options)
     },
   }
 }
 
 /**
- * Returns the settings for the mariadb package. Without `ssl.host`, Node checks an IP address's certificate against
- * "localhost".
+ * Returns the settings for the mariadb package. For `verify-full` it sets `ssl.host`. Without that setting,
+ * Node would check the certificate against "localhost" when the server is given by IP address.
  */
 export function mariadbSettings(address: MysqlAddress): UnknownObject {
   const { tls, host } = address

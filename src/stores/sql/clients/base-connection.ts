@@ -17,13 +17,15 @@ export interface RawConnection {
 /** How long a graceful close or a cancel request may take. */
 export const CLOSE_TIMEOUT_MS = 1_000
 
-/** The server's statement timeout is this much longer than the client's. */
+/** The margin that is added to the client's timeout to get the server's statement timeout. */
 export const SERVER_MARGIN_MS = 1_000
 
 /** The largest time limit that every server accepts. */
 const MAX_SERVER_TIMEOUT_MS = 2 ** 31 - 1
 
-/** Returns the server-side timeout for a statement whose reply the client awaits for `timeoutMs`. */
+/**
+ * Returns the statement timeout to set on the server. It is slightly longer than the client's `timeoutMs`.
+ */
 export function serverTimeoutMs(timeoutMs: number): number {
   return Math.min(Math.ceil(timeoutMs) + SERVER_MARGIN_MS, MAX_SERVER_TIMEOUT_MS)
 }
@@ -39,30 +41,30 @@ export interface ConnectOptions {
  * closing.
  */
 export class BaseConnection implements SqlConnection {
-  readonly #raw: RawConnection
+  readonly #rawConnection: RawConnection
   readonly #pendingRejecters = new Set<(error: unknown) => void>()
   readonly #closeListeners: (() => void)[] = []
   #closed = false
-  #cancelling = false
+  #isCancelling = false
   /**
    * The result of the last statement sent. Results arrive in order, so all statements have finished when it settles.
    */
   #lastResult: Promise<unknown> = Promise.resolve()
 
   constructor(raw: RawConnection) {
-    this.#raw = raw
+    this.#rawConnection = raw
   }
 
   run(text: string, values: readonly SqlValue[]): Promise<StatementResult> {
     if (this.#closed) return Promise.reject(new Error('The connection is closed'))
     const result = new Promise<StatementResult>((resolve, reject) => {
       this.#pendingRejecters.add(reject)
-      this.#raw.keepAlive(true)
-      this.#raw
+      this.#rawConnection.keepAlive(true)
+      this.#rawConnection
         .send(text, values)
         .finally(() => {
           this.#pendingRejecters.delete(reject)
-          if (this.#pendingRejecters.size === 0) this.#raw.keepAlive(false)
+          if (this.#pendingRejecters.size === 0) this.#rawConnection.keepAlive(false)
         })
         .then(resolve, reject)
     })
@@ -89,24 +91,29 @@ export class BaseConnection implements SqlConnection {
   async end(): Promise<void> {
     await this.#lastResult.catch(() => undefined)
     // Keep the event loop alive until the connection has closed.
-    if (!this.#closed) await withTimeout(CLOSE_TIMEOUT_MS, this.#raw.quit(), true).catch(() => undefined)
+    if (!this.#closed)
+      await withTimeout(CLOSE_TIMEOUT_MS, this.#rawConnection.quit(), true).catch(() => undefined)
     this.destroy()
   }
 
   destroy(): void {
-    // A second `destroy()` call must not cut the cancel request short.
-    if (this.#cancelling) return
-    const cancelRequest = this.#pendingRejecters.size > 0 && !this.#closed ? this.#raw.cancel?.() : undefined
-    this.#cancelling = cancelRequest !== undefined
+    // If an earlier `destroy()` call is still sending its cancel request, let that request finish.
+    if (this.#isCancelling) return
+    const cancelRequest =
+      this.#pendingRejecters.size > 0 && !this.#closed ? this.#rawConnection.cancel?.() : undefined
+    this.#isCancelling = cancelRequest !== undefined
     this.markClosed()
-    if (cancelRequest === undefined) this.#raw.destroy()
+    if (cancelRequest === undefined) this.#rawConnection.destroy()
     else void this.#destroyAfter(cancelRequest)
   }
 
-  /** Waits for the cancel request first, because a pooler can route it only while the original connection is open. */
+  /**
+   * Destroys the connection after the cancel request has finished. A connection pooler can forward a cancel
+   * request only while the original connection is open.
+   */
   async #destroyAfter(cancelRequest: Promise<unknown>): Promise<void> {
     await withTimeout(CLOSE_TIMEOUT_MS, cancelRequest, false).catch(() => undefined)
-    this.#raw.destroy()
+    this.#rawConnection.destroy()
   }
 
   /** Awaits the adapter's handshake, and destroys the connection if that fails, times out or is aborted. */
@@ -119,7 +126,7 @@ export class BaseConnection implements SqlConnection {
     signal?.addEventListener('abort', abort)
     try {
       await withTimeout(timeoutMs, Promise.race([handshake, aborted]), false)
-      if (this.#pendingRejecters.size === 0) this.#raw.keepAlive(false)
+      if (this.#pendingRejecters.size === 0) this.#rawConnection.keepAlive(false)
       return this
     } catch (error) {
       this.destroy()

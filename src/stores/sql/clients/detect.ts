@@ -20,9 +20,9 @@ export function sqlDriverOf(client: unknown): SqlDriver | undefined {
 }
 
 /**
- * Lists the hooks with which a pool prepares its connections, as in `SET search_path` or `USE`. Holdfast does not run
- * them, because programs that are already deployed would then switch to a different lock table. postgres.js has no such
- * hook.
+ * Lists the hooks that the user's pool runs on its connections, for example to send `SET search_path`.
+ * Holdfast does not run these hooks on its own connections, because that could move deployed programs to a
+ * different lock table. postgres.js has no hooks.
  */
 function listPoolHooks(client: UnknownObject, library: SqlDriver['name']): readonly string[] {
   // The promise wrapper of mysql2 forwards its listeners to the pool that it wraps.

@@ -40,8 +40,11 @@ export function mariadbDriver(
     connect: async (timeoutMs = CONNECT_TIMEOUT_MS, signal) => {
       const userSettings = settings()
       const socket = host.startsWith('/') ? connect(host) : connect({ host, port, noDelay: true })
-      const connecting = library.createConnection({ ...userSettings, ...overridesFor(socket, timeoutMs) })
-      return open(connecting, socket, { timeoutMs, signal })
+      const pendingClient = library.createConnection({
+        ...userSettings,
+        ...buildOverrides(socket, timeoutMs),
+      })
+      return open(pendingClient, socket, { timeoutMs, signal })
     },
   }
 }
@@ -50,7 +53,7 @@ export function mariadbDriver(
  * Returns the settings that Holdfast overrides. The library hides its socket, so we supply one that we can destroy
  * and unref.
  */
-function overridesFor(socket: Socket, timeoutMs: number): object {
+function buildOverrides(socket: Socket, timeoutMs: number): object {
   const statementOptions = {
     rowsAsArray: true,
     nestTables: false,
@@ -67,25 +70,25 @@ function overridesFor(socket: Socket, timeoutMs: number): object {
 }
 
 async function open(
-  connecting: Promise<MariadbConnection>,
+  pendingClient: Promise<MariadbConnection>,
   socket: Socket,
   options: ConnectOptions,
 ): Promise<SqlConnection> {
   const { timeoutMs } = options
   const connection = new BaseConnection({
     send: rejectingLateReplies(
-      async (sql, values) => toResult(await (await connecting).query({ sql }, values)),
+      async (sql, values) => toResult(await (await pendingClient).query({ sql }, values)),
       timeoutMs,
     ),
-    quit: async () => (await connecting).end(),
+    quit: async () => (await pendingClient).end(),
     destroy: () => socket.destroy(),
     keepAlive: (enabled) => (enabled ? socket.ref() : socket.unref()),
   })
-  const ready = connecting.then((client) => {
+  const sessionConfigured = pendingClient.then((client) => {
     for (const event of ['error', 'end'] as const) client.on(event, (error) => connection.markClosed(error))
     return configureSession(connection, timeoutMs)
   })
-  return connection.awaitHandshake(ready, options)
+  return connection.awaitHandshake(sessionConfigured, options)
 }
 
 function toResult(result: unknown): StatementResult {

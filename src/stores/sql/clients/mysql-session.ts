@@ -8,7 +8,8 @@ import { SERVER_MARGIN_MS, serverTimeoutMs, type RawConnection } from './base-co
  * default is left alone, because operators use it to fence a demoted primary.
  */
 const SESSION_VARIABLES = [
-  // With CHAIN, the statements after a COMMIT would stay uncommitted in spite of autocommit.
+  // With `completion_type = CHAIN`, each COMMIT would start a new transaction, and later statements would
+  // stay uncommitted.
   "autocommit = 1, completion_type = 'NO_CHAIN'",
   // Pin `sql_mode`: other modes change the grammar (ORACLE), literals (EMPTY_STRING_IS_NULL) or the storage engine.
   "sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', unique_checks = 1",
@@ -17,28 +18,29 @@ const SESSION_VARIABLES = [
   // Keep lock waits short: a server thread that waits for a row, table or backup lock does not notice that its client
   // has disconnected.
   'innodb_lock_wait_timeout = 1, lock_wait_timeout = 1',
-  // A short idle timeout releases the row locks of a dead connection. Our pool closes or pings its idle connections
-  // before it expires.
+  // The server closes a connection after 15 idle seconds, which frees the row locks of a dead client. Our
+  // pool closes or pings its own idle connections sooner than that.
   'wait_timeout = 15',
 ].join(', ')
 
 /** Makes a new session independent of the server's defaults. `timeoutMs` is how long the client waits for a reply. */
 export async function configureSession(connection: SqlConnection, timeoutMs: number): Promise<void> {
-  const limitMs = serverTimeoutMs(timeoutMs)
+  const statementTimeoutMs = serverTimeoutMs(timeoutMs)
   // These are conditional SQL comments: MySQL executes only the first, and MariaDB only the second.
-  const mysqlTimeout = `/*!50708 , max_execution_time = ${String(limitMs)} */`
-  const mariadbTimeouts = `/*M! , max_statement_time = ${String(limitMs / 1_000)}, idle_transaction_timeout = 0,
+  const mysqlTimeout = `/*!50708 , max_execution_time = ${String(statementTimeoutMs)} */`
+  const mariadbTimeouts = `/*M! , max_statement_time = ${String(statementTimeoutMs / 1_000)}, idle_transaction_timeout = 0,
     idle_readonly_transaction_timeout = 0, idle_write_transaction_timeout = 0 */`
   await connection.run(
     `SET NAMES utf8mb4, SESSION ${SESSION_VARIABLES} ${mysqlTimeout} ${mariadbTimeouts}`,
     [],
   )
-  // READ UNCOMMITTED shows grants that may be rolled back, and READ COMMITTED cannot write to a statement-based binary log.
+  // Use REPEATABLE READ. READ UNCOMMITTED would show lock grants that may still be rolled back, and READ
+  // COMMITTED rejects writes if the binary log is statement-based.
   await connection.run('SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ', [])
-  // Autocommit does not apply inside a transaction that `init_connect` has begun.
+  // End any transaction that the server's `init_connect` script has begun, so that autocommit applies.
   await connection.run('ROLLBACK', [])
-  // Reset `timestamp`, because a fixed value would freeze the session's clock. If the server forbids this SET,
-  // `init_connect` cannot have fixed the value either.
+  // The server's `init_connect` script may have frozen the session's clock by setting `timestamp`, so reset
+  // that variable. A refusal is harmless: the script was then not allowed to set the variable either.
   await connection.run('SET SESSION timestamp = DEFAULT', []).catch((error: unknown) => {
     if (categoryOf(error, 'mysql') === undefined) throw error
   })

@@ -99,8 +99,8 @@ function open(
   options: ConnectOptions,
 ): Promise<SqlConnection> {
   const { timeoutMs } = options
-  const names = COPIED_SETTINGS.filter((name) => settings[name] !== undefined)
-  const copiedSettings: UnknownObject = Object.fromEntries(names.map((name) => [name, settings[name]]))
+  const settingNames = COPIED_SETTINGS.filter((name) => settings[name] !== undefined)
+  const copiedSettings: UnknownObject = Object.fromEntries(settingNames.map((name) => [name, settings[name]]))
   const client = library.createConnection({ ...copiedSettings, trace: false })
   const connection = new BaseConnection({
     send: rejectingLateReplies((text, values) => send(client, text, values), timeoutMs),
@@ -109,11 +109,11 @@ function open(
     keepAlive: (enabled) => (enabled ? client.stream.ref() : client.stream.unref()),
   })
   for (const event of ['error', 'end'] as const) client.on(event, (error) => connection.markClosed(error))
-  const ready = new Promise<void>((resolve, reject) =>
+  const handshake = new Promise<void>((resolve, reject) =>
     client.connect((error) => (error ? reject(error) : resolve())),
   )
   return connection.awaitHandshake(
-    ready.then(() => configureSession(connection, timeoutMs)),
+    handshake.then(() => configureSession(connection, timeoutMs)),
     options,
   )
 }

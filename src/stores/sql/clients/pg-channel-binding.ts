@@ -27,20 +27,20 @@ export function requiringChannelBinding(Client: PgModule['Client']): PgModule['C
 
 /** Rejects any login without channel binding. The listeners added here run before those that pg adds on connect. */
 function enforceChannelBinding(connection: PgProtocolConnection): void {
-  let isBound = false
-  const refuse = (): void => {
+  let isChannelBound = false
+  const refuseLogin = (): void => {
     connection.stream.destroy()
-    // A TypeError is not retried.
+    // Report a TypeError, because the connection pool does not retry after that type of error.
     connection.emit('error', new TypeError(BINDING_NOT_USED))
   }
-  connection.on('authenticationCleartextPassword', refuse)
-  connection.on('authenticationMD5Password', refuse)
+  connection.on('authenticationCleartextPassword', refuseLogin)
+  connection.on('authenticationMD5Password', refuseLogin)
   connection.on('authenticationSASL', ({ mechanisms = [] }) => {
-    if (!mechanisms.includes('SCRAM-SHA-256-PLUS')) refuse()
+    if (!mechanisms.includes('SCRAM-SHA-256-PLUS')) refuseLogin()
   })
   // pg checks the server's signature in this message, and fails if it is wrong.
-  connection.on('authenticationSASLFinal', () => (isBound = true))
+  connection.on('authenticationSASLFinal', () => (isChannelBound = true))
   connection.on('readyForQuery', () => {
-    if (!isBound) refuse()
+    if (!isChannelBound) refuseLogin()
   })
 }

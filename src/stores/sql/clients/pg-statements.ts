@@ -37,5 +37,5 @@ export class PreparedStatements {
 
 const UNKNOWN_STATEMENT = '26000'
 const DUPLICATE_STATEMENT = '42P05'
-/** The table was altered, and the server cannot replan the prepared statement. */
+/** The error code for a prepared statement that can no longer run because its table was altered. */
 const PLAN_OUTDATED = '0A000'

@@ -68,7 +68,8 @@ export function pgDriverOf(client: UnknownObject): SqlDriver | undefined {
   }
   if (!isObject(connectionParameters)) return undefined
   const Constructor = constructor as ClientClass
-  // A custom stream is fine if a Client subclass creates it, because our own connections then get one too.
+  // We cannot copy a custom stream. The exception is a Client subclass whose constructor creates the stream,
+  // because we open our connections with the same constructor.
   if (hasCustomStream(client) && !hasCustomStream(new Constructor(connectionParameters)))
     throw new TypeError(UNSUPPORTED_STREAM)
   return pgDriver(Constructor, connectionParameters)
@@ -80,10 +81,11 @@ export function pgDriverOf(client: UnknownObject): SqlDriver | undefined {
  */
 function hasCustomStream(client: unknown): boolean {
   const stream = fieldOf(fieldOf(client, 'connection'), 'stream')
-  // After the TLS handshake, Node keeps the original socket here, or a wrapper around a stream that is not a socket.
-  const wrapped = fieldOf(fieldOf(stream, '_handle'), '_parentWrap')
-  const layers = [stream, wrapped, fieldOf(wrapped, 'stream')].filter(isObject)
-  return layers.some((layer) => layer['connect'] !== fieldOf(Socket.prototype, 'connect'))
+  // With TLS, the custom stream is hidden below the TLS socket. Node keeps it in `_parentWrap`, either
+  // directly or inside a wrapper.
+  const underlyingSocket = fieldOf(fieldOf(stream, '_handle'), '_parentWrap')
+  const streamLayers = [stream, underlyingSocket, fieldOf(underlyingSocket, 'stream')].filter(isObject)
+  return streamLayers.some((layer) => layer['connect'] !== fieldOf(Socket.prototype, 'connect'))
 }
 
 /** Creates a driver from pg settings. Like a pool, it rereads them for each connection. */
@@ -141,8 +143,8 @@ class PgConnection extends BaseConnection {
   }
 
   open(options: ConnectOptions): Promise<this> {
-    const ready = this.#client.connect().then(() => this.#session.configure(options.timeoutMs))
-    return this.awaitHandshake(ready, options)
+    const sessionConfigured = this.#client.connect().then(() => this.#session.configure(options.timeoutMs))
+    return this.awaitHandshake(sessionConfigured, options)
   }
 
   onNotification(listener: (channel: string, payload: string) => void): void {

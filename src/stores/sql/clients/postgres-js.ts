@@ -20,7 +20,10 @@ interface PostgresJsQuery {
   cancel(): Promise<unknown>
   /** Holds the server's process id once the query has been sent. */
   readonly state?: { readonly pid: number } | null
-  /** Set once the query is sent. The library does not unref a reserved connection, so we do. */
+  /**
+   * The connection that carries the query; set once the query is sent. We unref it ourselves, because
+   * postgres.js lets a reserved connection keep the process alive.
+   */
   readonly connection?: { unref?(): void }
 }
 
@@ -84,9 +87,13 @@ export function postgresDriverOf(client: UnknownObject): SqlDriver | undefined {
     const library = await loadPostgres()
     return (overrides) => library.default({ ...copiedSettings, ...overrides })
   })
-  const lifetime = options['max_lifetime']
+  const maxLifetimeSetting = options['max_lifetime']
   const poolLifetimeMs = (): number | undefined =>
-    secondsToLimitMs(typeof lifetime === 'function' ? Reflect.apply(lifetime, options, []) : lifetime)
+    secondsToLimitMs(
+      typeof maxLifetimeSetting === 'function'
+        ? Reflect.apply(maxLifetimeSetting, options, [])
+        : maxLifetimeSetting,
+    )
   return { ...driver, poolLifetimeMs }
 }
 
@@ -94,13 +101,16 @@ export function postgresDriverOf(client: UnknownObject): SqlDriver | undefined {
  * Creates a driver that uses one postgres.js instance for each connection. `endpoint` serves only to format the
  * address.
  */
-export function postgresDriver(endpoint: SqlEndpoint, create: () => Promise<CreateInstance>): SqlDriver {
+export function postgresDriver(
+  endpoint: SqlEndpoint,
+  createInstance: () => Promise<CreateInstance>,
+): SqlDriver {
   return {
     name: 'postgres',
     dialect: 'postgres',
     address: formatAddress('postgres', endpoint),
     connect: async (timeoutMs = CONNECT_TIMEOUT_MS, signal) =>
-      new PostgresJsConnection(await create()).open({ timeoutMs, signal }),
+      new PostgresJsConnection(await createInstance()).open({ timeoutMs, signal }),
   }
 }
 
@@ -119,7 +129,7 @@ class PostgresJsConnection extends BaseConnection {
   readonly #session: PostgresSession
   readonly #listeners: ((channel: string, payload: string) => void)[] = []
 
-  constructor(create: CreateInstance) {
+  constructor(createInstance: CreateInstance) {
     let lastQuery: PostgresJsQuery | undefined
     const query = async (
       text: string,
@@ -134,7 +144,7 @@ class PostgresJsConnection extends BaseConnection {
       sendScript: (text) => query(text, [], true),
       processId: () => lastQuery?.state?.pid,
     })
-    const sql = create({
+    const sql = createInstance({
       ...OVERRIDES,
       onnotice: session.onNotice,
       onclose: (_id: number, error: unknown) => this.markClosed(error),

@@ -11,7 +11,7 @@ export interface PostgresWire {
   processId(): number | undefined
 }
 
-/** The fields of a NoticeResponse that are used. pg has `severity` only in the server's language. */
+/** The fields of a PostgreSQL notice that Holdfast reads. With pg, `severity` may be a translated word. */
 export interface Notice {
   readonly severity?: string | undefined
   readonly code?: string | undefined
@@ -22,16 +22,16 @@ export interface Notice {
 interface SessionParameter {
   readonly name: string
   readonly value: string
-  /** Matches the values that must be overridden, as `current_setting` shows them. */
+  /** Matches the parameter values that are unsuitable for Holdfast, in the format of `current_setting()`. */
   readonly unsuitable: RegExp
   /**
-   * If true, the parameter is set only on direct connections. Behind a pooler it would either have no effect, because
-   * it applies between transactions, or not be worth two extra round trips.
+   * If true, the parameter is not set when the connection goes through a pooler. Setting it there needs a
+   * transaction around each statement, which for this parameter is useless or too costly.
    */
   readonly directOnly?: true
 }
 
-const BELOW_A_SECOND = /^\d{1,3}ms$/
+const SUBSECOND_DURATION_PATTERN = /^\d{1,3}ms$/
 
 /**
  * The parameters to check and override. `default_transaction_read_only` is left alone, because operators use it to
@@ -39,7 +39,7 @@ const BELOW_A_SECOND = /^\d{1,3}ms$/
  */
 const PARAMETERS: readonly SessionParameter[] = [
   { name: 'synchronous_commit', value: 'on', unsuitable: /^(off|local)$/ },
-  // A warning is the only sign that a commit has stopped waiting for its standby.
+  // We must receive warnings: PostgreSQL only warns when a commit was not confirmed by the standby.
   { name: 'client_min_messages', value: 'warning', unsuitable: /^error$/ },
   {
     name: 'default_transaction_isolation',
@@ -49,10 +49,10 @@ const PARAMETERS: readonly SessionParameter[] = [
   { name: 'client_encoding', value: 'UTF8', unsuitable: /^(?!UTF8$)/ },
   { name: 'array_nulls', value: 'on', unsuitable: /^off$/ },
   { name: 'exit_on_error', value: 'off', unsuitable: /^on$/ },
-  { name: 'statement_timeout', value: '0', unsuitable: BELOW_A_SECOND },
-  { name: 'lock_timeout', value: '0', unsuitable: BELOW_A_SECOND },
-  { name: 'transaction_timeout', value: '0', unsuitable: BELOW_A_SECOND },
-  { name: 'idle_in_transaction_session_timeout', value: '0', unsuitable: BELOW_A_SECOND },
+  { name: 'statement_timeout', value: '0', unsuitable: SUBSECOND_DURATION_PATTERN },
+  { name: 'lock_timeout', value: '0', unsuitable: SUBSECOND_DURATION_PATTERN },
+  { name: 'transaction_timeout', value: '0', unsuitable: SUBSECOND_DURATION_PATTERN },
+  { name: 'idle_in_transaction_session_timeout', value: '0', unsuitable: SUBSECOND_DURATION_PATTERN },
   { name: 'idle_session_timeout', value: '0', unsuitable: /^(?!0$)/, directOnly: true },
   // A plan prepared while the table was small would keep using sequential scans until the next automatic ANALYZE.
   { name: 'enable_seqscan', value: 'off', unsuitable: /^on$/, directOnly: true },
@@ -61,7 +61,7 @@ const PARAMETERS: readonly SessionParameter[] = [
 ]
 
 /** Reads the backend process id and each parameter. A parameter that the server does not know is returned as NULL. */
-const READ_PARAMETERS = `SELECT pg_backend_pid(), ${PARAMETERS.map(({ name }) => `current_setting('${name}', true)`).join(', ')}`
+const READ_PARAMETERS_SQL = `SELECT pg_backend_pid(), ${PARAMETERS.map(({ name }) => `current_setting('${name}', true)`).join(', ')}`
 
 const EMPTY_RESULT: StatementResult = { rows: [], count: 0 }
 
@@ -88,7 +88,7 @@ export class PostgresSession {
    * client waits for a reply.
    */
   async configure(timeoutMs: number): Promise<void> {
-    const { rows } = await this.#wire.send(READ_PARAMETERS, [], false)
+    const { rows } = await this.#wire.send(READ_PARAMETERS_SQL, [], false)
     const [processId, ...currentValues] = rows[0] ?? []
     const parameters = PARAMETERS.flatMap(({ name, value, unsuitable, directOnly }, i) => {
       const currentValue = currentValues[i]
@@ -96,32 +96,34 @@ export class PostgresSession {
       const isUnsuitable = unsuitable.test(currentValue)
       return [{ assignment: `${name} = '${isUnsuitable ? value : currentValue}'`, isUnsuitable, directOnly }]
     })
-    // Ends a timed-out statement on the server if our cancel request is lost.
-    const timeout = `statement_timeout = ${String(serverTimeoutMs(timeoutMs))}`
+    // The server-side timeout stops an overdue statement even if our cancel request never arrives.
+    const statementTimeoutAssignment = `statement_timeout = ${String(serverTimeoutMs(timeoutMs))}`
     if (Number(processId) === this.#wire.processId()) {
-      // Suitable values are set too, so that a reload of the server's configuration cannot change them.
+      // This is a direct connection. Set every parameter, even one that already has a suitable value, so that
+      // reloading the server's configuration cannot change it.
       await this.#wire.sendScript(
-        buildScript('SET', [...parameters.map(({ assignment }) => assignment), timeout]),
+        buildScript('SET', [...parameters.map(({ assignment }) => assignment), statementTimeoutAssignment]),
       )
       return
     }
     const overrides = parameters.flatMap(({ assignment, isUnsuitable, directOnly }) =>
       isUnsuitable && !directOnly ? assignment : [],
     )
-    const idleTimeout = `idle_in_transaction_session_timeout = ${String(IDLE_IN_TRANSACTION_MS)}`
+    const idleTimeoutAssignment = `idle_in_transaction_session_timeout = ${String(IDLE_IN_TRANSACTION_MS)}`
     if (overrides.length > 0)
-      this.#beginSql = `BEGIN ISOLATION LEVEL READ COMMITTED; ${buildScript('SET LOCAL', [...overrides, timeout, idleTimeout])}`
+      this.#beginSql = `BEGIN ISOLATION LEVEL READ COMMITTED; ${buildScript('SET LOCAL', [...overrides, statementTimeoutAssignment, idleTimeoutAssignment])}`
   }
 
   /** Records server warnings. The adapter calls this for every notice that it receives. */
   readonly onNotice = (notice: Notice): void => {
-    // Class 01 identifies a warning in any language.
+    // `severity` may be translated, so also check the SQLSTATE. Codes that start with 01 are warnings.
     if (notice.severity === 'WARNING' || notice.code?.startsWith('01') === true) this.#warning = notice
   }
 
   /**
-   * Sends a statement. If a commit's wait for the standby is cancelled, PostgreSQL warns and then reports success.
-   * That warning has no code of its own and may be translated, so any warning makes the outcome unknown.
+   * Sends a statement, and rejects if the server raises any warning. PostgreSQL reports success with only a
+   * warning when a commit stops waiting for the standby. We cannot distinguish that warning from others,
+   * because it has no specific code and its text may be translated.
    */
   readonly send = async (text: string, values: readonly SqlValue[]): Promise<StatementResult> => {
     this.#takeWarning()
@@ -158,7 +160,7 @@ export class PostgresSession {
       await this.#wire.send('COMMIT', [], true)
       return result
     } catch (error) {
-      // ROLLBACK fails only on a broken connection, and the original error is then more informative.
+      // Ignore a failed ROLLBACK. It means that the connection is broken, which the original error explains.
       await this.#wire.send('ROLLBACK', [], true).catch(() => undefined)
       throw error
     }

@@ -19,9 +19,9 @@ export interface ConfirmTarget {
 type RenewHandler = (renewal: RenewRequest<string>, states: SnapshotStore) => RenewReply
 
 const HANDLERS: Readonly<Record<string, unknown>> = objectHandlers
-const NO_TRANSACTION =
+const NO_TRANSACTION_MESSAGE =
   "confirm must run inside the transaction that it protects, but here no transaction is open. Call it after BEGIN, and query the transaction's connection instead of the pool"
-const ROW_INVISIBLE =
+const ROW_INVISIBLE_MESSAGE =
   "confirm cannot see the lock's row in this transaction. At REPEATABLE READ or SERIALIZABLE, acquire the lock before BEGIN; under row-level security, give the transaction's role access to all rows of the lock table"
 
 /**
@@ -40,17 +40,17 @@ export async function confirm(
   // Acquiring the lock has already located the table, so this call sends no query.
   const { table: name } = await table.dialect()
   const lockedRow = await LOCK_ROW[dialect](query, name, rowIdOf(hold.name))
-  if (lockedRow === undefined) throw new TypeError(NO_TRANSACTION)
+  if (lockedRow === undefined) throw new TypeError(NO_TRANSACTION_MESSAGE)
   const { database } = table
   if (database !== undefined && lockedRow.database !== database)
     throw new TypeError(
       `confirm needs a transaction on the database that has the locks, ${JSON.stringify(database)}, but this one is on ${JSON.stringify(lockedRow.database)}`,
     )
-  if (lockedRow.row === undefined && lockedRow.filtered === true) throw new TypeError(ROW_INVISIBLE)
+  if (lockedRow.row === undefined && lockedRow.filtered === true) throw new TypeError(ROW_INVISIBLE_MESSAGE)
   return isHeld(renewal, hold.name, lockedRow)
 }
 
-/** Whether the model would renew the hold in this row. */
+/** Whether the owner still holds the lock. Checks this by simulating a renewal on the row in memory. */
 function isHeld(renewal: RenewRequest<string>, name: string, { nowMs, row }: RowSnapshot): boolean {
   const states = new SnapshotStore(nowMs, new Map([[name, row === undefined ? FREE : decode(row)]]))
   return (HANDLERS[renewal.op] as RenewHandler)(renewal, states).results[0] === 'renewed'

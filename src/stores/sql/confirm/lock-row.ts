@@ -1,6 +1,7 @@
 /**
- * Locks and reads a row in the caller's transaction. Each statement returns one text value, which no column-name mapping or
- * type parser changes, and has no placeholders, whose syntax differs by library.
+ * Locks and reads a lock's row inside the caller's transaction. The statements run through the caller's own
+ * database library, so they must work with any library. They therefore use no placeholders and return a
+ * single text value.
  */
 import { describeValue } from '../../../util/errors.js'
 import { isInMysqlTransaction, singleValue, type SqlQuery } from '../../../util/sql-query.js'
@@ -24,8 +25,11 @@ export const LOCK_ROW: Readonly<Record<SqlDriver['dialect'], LockRow>> = {
   mysql: lockOnMysql,
 }
 
-/** The name of the result column. Its value starts with the same word, which identifies it as our result. */
-const MARKER = 'holdfast'
+/**
+ * The name of the result column. The column's value also starts with this word, so we can verify that the
+ * caller's query function returned the result of our statement.
+ */
+const RESULT_MARKER = 'holdfast'
 
 /**
  * Locks the row on PostgreSQL. To detect an open transaction, it compares the transaction ids of two statements. They
@@ -58,9 +62,9 @@ async function lockOnMysql(query: SqlQuery, table: string, id: RowId): Promise<L
 
 /** Evaluates the expressions in one statement and returns their values, split at spaces. NULL values are omitted. */
 async function select(query: SqlQuery, expressions: readonly string[]): Promise<readonly string[]> {
-  const text = `SELECT concat_ws(' ', '${MARKER}', ${expressions.join(', ')}) AS ${MARKER}`
-  const value = singleValue(await query(text, []), MARKER)
-  if (typeof value === 'string' && value.startsWith(`${MARKER} `)) return value.split(' ').slice(1)
+  const text = `SELECT concat_ws(' ', '${RESULT_MARKER}', ${expressions.join(', ')}) AS ${RESULT_MARKER}`
+  const value = singleValue(await query(text, []), RESULT_MARKER)
+  if (typeof value === 'string' && value.startsWith(`${RESULT_MARKER} `)) return value.split(' ').slice(1)
   const resultDescription = value === undefined ? 'no row' : describeValue(value)
   throw new TypeError(
     `confirm needs a function that runs its statement on the database that has the locks and returns the rows, but it returned ${resultDescription}`,

@@ -21,9 +21,9 @@ export interface PoolOptions {
 type Ping = (connection: SqlConnection) => Promise<unknown>
 
 /**
- * Opens connections on demand, and closes them when they are idle or expired. The last connection is closed only after
- * its replacement is open, because a server at its connection limit might not accept another. That rule does not apply
- * if the connection is idle and no lease is being renewed.
+ * Opens connections on demand, and closes them when they are idle or too old. While the last connection is
+ * needed, it stays open until its replacement is ready, because a server at its connection limit might not
+ * accept a new one.
  */
 export class ConnectionPool {
   readonly #driver: SqlDriver
@@ -33,16 +33,16 @@ export class ConnectionPool {
   readonly #openConnections = new Map<SqlConnection, Timer>()
   readonly #expiredConnections = new Set<SqlConnection>()
   /**
-   * The idle connections with their idle timers. The most recently used is reused first, so that the others can time
-   * out.
+   * The idle connections, each with its idle timer. The pool reuses the most recently used connection first,
+   * so that surplus connections time out.
    */
   readonly #idleConnections = new Map<SqlConnection, Timer>()
   readonly #queue: ConnectionQueue
   readonly #reconnectListeners = new Set<() => void>()
   readonly #connectAttempts = new Set<AbortController>()
-  #isNeeded = (): boolean => false
+  #isConnectionNeeded = (): boolean => false
   #reconnectedAtMs = -Infinity
-  #failedAttempts = 0
+  #failedAttemptCount = 0
   #backoffTimer: Timer | undefined
   #draining = false
   #state: 'new' | 'connected' | 'lost' | 'closed' = 'new'
@@ -78,7 +78,7 @@ export class ConnectionPool {
 
   /** Keeps one connection open whenever `isNeeded` returns true. */
   stayConnectedWhile(isNeeded: () => boolean): void {
-    this.#isNeeded = isNeeded
+    this.#isConnectionNeeded = isNeeded
   }
 
   onReconnect(listener: () => void): () => void {
@@ -113,7 +113,10 @@ export class ConnectionPool {
     await this.drain()
   }
 
-  /** Closes all connections. A later caller still gets one, which is closed right after use. */
+  /**
+   * Closes all connections but leaves the pool usable. A later request opens a connection, which is closed
+   * right after use.
+   */
   async drain(): Promise<void> {
     this.#draining = true
     // Abort pending handshakes: with an unresponsive server they would keep the process alive.
@@ -129,7 +132,7 @@ export class ConnectionPool {
     for (let { next } = this.#queue; next !== undefined; next = this.#queue.next) {
       const connection = this.#takeIdle()
       if (connection === undefined) {
-        this.#grow()
+        this.#openForWaiters()
         return
       }
       next.take(connection)
@@ -146,16 +149,16 @@ export class ConnectionPool {
   /**
    * Opens a connection for each waiter, up to the limit. After a failure, makes one attempt at a time, with backoff.
    */
-  #grow(): void {
+  #openForWaiters(): void {
     if (this.#backoffTimer !== undefined) return
-    const demand = this.#failedAttempts > 0 ? 1 : this.#queue.size
-    const maxOpening = Math.min(demand, this.#options.maxConnections - this.#openConnections.size)
-    // Count attempts here instead of testing `#connectAttempts.size`, because a driver may reject its settings
-    // synchronously.
-    for (let count = this.#connectAttempts.size; count < maxOpening; count++) void this.#openOne()
+    const neededCount = this.#failedAttemptCount > 0 ? 1 : this.#queue.size
+    const maxAttempts = Math.min(neededCount, this.#options.maxConnections - this.#openConnections.size)
+    // Use a local counter. If the driver throws synchronously, `#connectAttempts` does not grow, and a loop
+    // on its size would never end.
+    for (let count = this.#connectAttempts.size; count < maxAttempts; count++) void this.#openConnection()
   }
 
-  async #openOne(): Promise<void> {
+  async #openConnection(): Promise<void> {
     const attempt = new AbortController()
     this.#connectAttempts.add(attempt)
     try {
@@ -174,7 +177,7 @@ export class ConnectionPool {
    * are closed.
    */
   #openReplacement(): void {
-    if (this.#connectAttempts.size === 0 && !this.#draining) void this.#openOne()
+    if (this.#connectAttempts.size === 0 && !this.#draining) void this.#openConnection()
   }
 
   #onOpened(connection: SqlConnection): void {
@@ -185,8 +188,8 @@ export class ConnectionPool {
     const isReconnect = this.#state === 'lost'
     this.#state = 'connected'
     this.#lastError = undefined
-    this.#failedAttempts = 0
-    this.#expireIn(connectionLifetimeMs(this.#driver), connection)
+    this.#failedAttemptCount = 0
+    this.#scheduleExpiry(connectionLifetimeMs(this.#driver), connection)
     for (const expired of this.#expiredConnections)
       if (this.#idleConnections.has(expired)) this.#retire(expired)
     connection.onClosed(() => this.#onClosed(connection))
@@ -209,9 +212,9 @@ export class ConnectionPool {
       for (const idleConnection of this.#idleConnections.keys()) this.#retire(idleConnection)
   }
 
-  /** Whether there is only one open connection, and it must stay open. */
+  /** Whether the pool is down to one connection while the `stayConnectedWhile` condition is true. */
   get #mustKeepLastConnection(): boolean {
-    return this.#openConnections.size === 1 && this.#isNeeded()
+    return this.#openConnections.size === 1 && this.#isConnectionNeeded()
   }
 
   #onIdle(connection: SqlConnection): void {
@@ -219,7 +222,7 @@ export class ConnectionPool {
     else this.#retire(connection)
   }
 
-  #expireIn(ms: number, connection: SqlConnection): void {
+  #scheduleExpiry(ms: number, connection: SqlConnection): void {
     const timer = this.#options.clock.setTimer(() => this.#onExpired(connection), ms, false)
     this.#openConnections.set(connection, timer)
   }
@@ -230,16 +233,16 @@ export class ConnectionPool {
       return
     }
     this.#expiredConnections.add(connection)
-    this.#expireIn(REPLACE_RETRY_MS, connection)
+    this.#scheduleExpiry(REPLACE_RETRY_MS, connection)
     if (this.#expiredConnections.size === this.#openConnections.size) this.#openReplacement()
   }
 
   #retire(connection: SqlConnection): void {
-    this.#drop(connection)
+    this.#untrack(connection)
     void connection.end()
   }
 
-  #drop(connection: SqlConnection): void {
+  #untrack(connection: SqlConnection): void {
     this.#idleConnections.get(connection)?.cancel()
     this.#idleConnections.delete(connection)
     this.#openConnections.get(connection)?.cancel()
@@ -250,13 +253,13 @@ export class ConnectionPool {
   /** Handles a connection that the pool did not retire: the server closed it, or it was destroyed after an error. */
   #onClosed(connection: SqlConnection): void {
     if (!this.#openConnections.has(connection)) return
-    this.#drop(connection)
+    this.#untrack(connection)
     if (this.#openConnections.size > 0 || this.#state !== 'connected') return
     this.#state = 'lost'
-    // Limit the reconnect rate, because a server may close each new connection immediately. The next renewal connects
-    // in any case.
+    // Limit the reconnect rate, because a server may close each new connection immediately. Skipping a
+    // reconnect is safe: the next lease renewal opens a connection on demand.
     const nowMs = this.#options.clock.now()
-    if (nowMs - this.#reconnectedAtMs < MAX_BACKOFF_MS || !this.#isNeeded()) return
+    if (nowMs - this.#reconnectedAtMs < MAX_BACKOFF_MS || !this.#isConnectionNeeded()) return
     this.#reconnectedAtMs = nowMs
     this.#openReplacement()
   }
@@ -273,7 +276,7 @@ export class ConnectionPool {
       }
     }
     if (this.#backoffTimer !== undefined) return
-    const pauseMs = backoffMs(this.#failedAttempts++, MIN_BACKOFF_MS, MAX_BACKOFF_MS)
+    const pauseMs = backoffMs(this.#failedAttemptCount++, MIN_BACKOFF_MS, MAX_BACKOFF_MS)
     const retry = (): void => {
       this.#backoffTimer = undefined
       this.#dispatch()

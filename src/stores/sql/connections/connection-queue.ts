@@ -3,7 +3,10 @@ import { setAbandonListener, type Delivery } from '../../../engine/delivery.js'
 import { abandonedError } from '../../../engine/engine.js'
 import type { SqlConnection } from './driver.js'
 
-/** A request for a connection. `urgent` requests are served first, and abandoning `delivery` cancels the request. */
+/**
+ * A request for a pooled connection. `urgent` requests are served first. The request is cancelled if the
+ * caller gives up on the operation that `delivery` tracks.
+ */
 export interface ConnectionRequest {
   readonly delivery?: Delivery | undefined
   readonly urgent?: boolean | undefined
@@ -15,7 +18,7 @@ export interface ConnectionWaiter {
   readonly reject: (error: Error) => void
 }
 
-/** How long a request may wait, and the error that it then gets. */
+/** The options of the queue: how long a request may wait for a connection, and the error for a timeout. */
 export interface QueueOptions {
   readonly clock: Clock
   readonly timeoutMs: number
@@ -44,18 +47,18 @@ export class ConnectionQueue {
 
   add({ delivery, urgent }: ConnectionRequest, { take, reject }: ConnectionWaiter): void {
     const queue = urgent ? this.#urgentWaiters : this.#normalWaiters
-    const leave = (): void => {
+    const leaveQueue = (): void => {
       queue.delete(waiter)
       timer.cancel()
       if (delivery) setAbandonListener(delivery, undefined)
     }
     const waiter: ConnectionWaiter = {
       take(connection) {
-        leave()
+        leaveQueue()
         take(connection)
       },
       reject(error) {
-        leave()
+        leaveQueue()
         reject(error)
       },
     }

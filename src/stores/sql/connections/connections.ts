@@ -13,7 +13,10 @@ import { isUsableAfter, toEngineError } from './errors.js'
 export interface StatementRequest {
   readonly text: string
   readonly values: readonly SqlValue[]
-  /** If this delivery is abandoned while the statement waits for a connection, the statement is never sent. */
+  /**
+   * Tracks the operation that this statement belongs to. If the caller gives up on the operation before a
+   * connection is free, the statement is never sent.
+   */
   readonly delivery?: Delivery | undefined
   /** Set for renewals, which have priority when waiting for a connection. */
   readonly urgent?: boolean | undefined
@@ -25,8 +28,8 @@ export interface StatementRequest {
 export type RunInTransaction = (text: string, values: readonly SqlValue[]) => Promise<StatementResult>
 
 /**
- * Sets PostgreSQL's idle timeout for one transaction only, because a pooler would pass a session's setting on to other
- * clients. MySQL has `wait_timeout`.
+ * The statement that makes PostgreSQL abort our transaction if it stays idle. It uses SET LOCAL, because a
+ * pooler would pass a session-level setting on to other clients. On MySQL, `wait_timeout` does this job.
  */
 const SET_IDLE_TIMEOUT = `SET LOCAL idle_in_transaction_session_timeout = ${String(IDLE_IN_TRANSACTION_MS)}`
 
@@ -106,7 +109,8 @@ export class Connections {
   }
 
   /**
-   * Keeps one connection open while `isNeeded` returns true, because a server at its limit might not accept another.
+   * Keeps one connection open while `isNeeded` returns true. A server at its connection limit might refuse a
+   * new connection later.
    */
   stayConnectedWhile(isNeeded: () => boolean): void {
     this.#pool.stayConnectedWhile(isNeeded)

@@ -42,7 +42,9 @@ export interface SqlDriver {
   readonly dialect: 'postgres' | 'mysql'
   /** The server's address as a URL without credentials. */
   readonly address: string
-  /** Lists the connection hooks that the user's pool has now. Holdfast's own connections do not run them. */
+  /**
+   * Lists the hooks that the user's pool runs on its connections. Holdfast's connections skip these hooks.
+   */
   readonly skippedHooks?: () => readonly string[]
   /** The lifetime that the user's pool gives a new connection; undefined if it has no limit. */
   readonly poolLifetimeMs?: () => number | undefined
@@ -60,8 +62,8 @@ const MIN_LIFETIME_MS = 1_000
 export const REPLACE_RETRY_MS = 5_000
 
 /**
- * How long a new connection is used before it is replaced. After a failover, only a new connection follows the address
- * to the new primary, and the old primary may still accept writes.
+ * Returns how long a connection is used before it is replaced. The lifetime is limited because of failovers:
+ * an old connection could keep writing to the old primary, whereas a new one reaches the new primary.
  */
 export function connectionLifetimeMs({ poolLifetimeMs }: SqlDriver): number {
   return Math.max(MIN_LIFETIME_MS, Math.min(MAX_LIFETIME_MS, poolLifetimeMs?.() ?? Infinity))

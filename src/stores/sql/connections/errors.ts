@@ -143,8 +143,8 @@ export interface StatementFailure {
   readonly error: unknown
   readonly dialect: SqlDriver['dialect']
   /**
-   * Whether nothing can have been committed: no connection was open, or the statement's transaction has not reached
-   * COMMIT.
+   * True if the failed statement cannot have been committed, because no connection was open or because the
+   * statement ran inside a transaction before COMMIT.
    */
   readonly uncommitted: boolean
 }
@@ -168,9 +168,12 @@ export function isContended(error: unknown): boolean {
   )
 }
 
-/** Returns the error for a failed connection attempt if a retry would fail too, as with a wrong password. */
+/**
+ * Returns an `EngineError` if a connection attempt failed permanently, for example because of a wrong
+ * password. Returns undefined if a retry may succeed.
+ */
 export function loginRefusal(error: unknown, dialect: SqlDriver['dialect']): EngineError | undefined {
-  // Poolers also use internal_error for an unknown user or tenant.
+  // Some poolers report an unknown user or tenant with the code XX000 (internal_error).
   if (fieldOf(error, 'code') === 'XX000') return engineError('refused', 'not-applied', error)
   const failure = toEngineError({ error, dialect, uncommitted: true })
   return failure instanceof EngineError && failure.kind === 'refused' ? failure : undefined
@@ -195,7 +198,10 @@ export function isUsableAfter(error: unknown, dialect: SqlDriver['dialect']): bo
   return category !== undefined && category !== 'reconnect' && category !== 'unknown'
 }
 
-/** Decides whether an error is permanent. A TypeError is permanent, because the client library rejected its input. */
+/**
+ * Classifies an error as permanent (`refused`) or temporary (`unavailable`). A TypeError is permanent,
+ * because it means that the client library rejected its input.
+ */
 function kindOf(category: ErrorCategory | undefined, error: unknown): EngineErrorKind {
   return category === 'refused' || error instanceof TypeError ? 'refused' : 'unavailable'
 }
@@ -208,7 +214,10 @@ function engineError(
   return new EngineError(toReadableError(error).message, { kind, outcome, cause: error })
 }
 
-/** Returns an error with a useful message. If connecting failed for several addresses, Node's error has only a code. */
+/**
+ * Returns an error that has a readable message. Some errors have only a code, such as the one that Node
+ * throws when all IP addresses of a host are unreachable.
+ */
 export function toReadableError(error: unknown): Error {
   if (!isError(error)) return new Error('the driver gave no reason', { cause: error })
   const { message, sqlMessage, code } = error as { message: string; sqlMessage?: unknown; code?: unknown }

@@ -18,7 +18,7 @@ export interface Row {
   readonly doc: string
 }
 
-/** The rows that one statement read, and the database's time of the read. Rows that do not exist are omitted. */
+/** The rows that one statement read, and the database's clock time when it ran. Missing rows are omitted. */
 export interface RowsSnapshot {
   readonly nowMs: number
   readonly rows: ReadonlyMap<RowId, Row>
@@ -69,7 +69,10 @@ export interface CompareAndSet extends RowVersion {
   readonly expected: number
 }
 
-/** New contents for a row. The notifications are sent with the commit if the row is marked as awaited. */
+/**
+ * The new contents of a row. If waiters have marked the row as awaited, the update also sends `notifications`
+ * when it commits.
+ */
 export interface Update extends CompareAndSet, RowColumns {
   readonly notifications: readonly Notification[]
 }
@@ -95,7 +98,7 @@ export type Write<R> = (rows: readonly R[]) => Query<ReadonlySet<RowId>>
 /** A row as returned when listing the table. */
 export interface NamedRow {
   readonly id: RowId
-  /** Undefined if the row has no value, like that of a free fenced lock. */
+  /** The escaped name. Undefined if the row holds no live lock or counter, as after a release. */
   readonly name: string | undefined
 }
 
@@ -105,9 +108,12 @@ export interface Dialect {
   readonly table: string
   /** Creates the table if it does not exist. */
   readonly create: string
-  /** Reads rows and the database's time. The `doc` of a row that still has its cached version is not transferred. */
+  /**
+   * Reads rows and the database's time. To save bandwidth, the server omits the `doc` column of any row whose
+   * version matches the one in `cached`.
+   */
   read(ids: readonly RowId[], cached?: ReadonlyMap<RowId, CachedDoc>): Query<RowsSnapshot>
-  /** Reads only the time, which needs no table. */
+  /** Reads only the database's current time. This works even if the lock table does not exist. */
   readTime(): Query<RowsSnapshot>
   /**
    * Reads rows and locks them, in the order of their ids, until the transaction ends. Fails if a row lock is not
@@ -117,7 +123,7 @@ export interface Dialect {
   /** Adds rows that do not exist. */
   readonly insert: Write<NewRow>
   readonly update: Write<Update>
-  /** Grants locks whose rows have fully expired and have no live reservation. */
+  /** Grants free locks. A lock is free if everything in its row has expired and no waiter has reserved it. */
   readonly take: Write<Grant>
   /** Ends leases that have not expired. */
   readonly release: Write<Release>
@@ -126,25 +132,28 @@ export interface Dialect {
   /** Inserts or overwrites a row without comparing versions. */
   upsert(row: Omit<NewRow, 'untilMs' | 'goneMs'>, ttlMs: number): Query<void>
   /**
-   * Lists the next page of rows in id order. Rows without a value are included, so that no statement scans the whole
-   * table.
+   * Lists the next page of rows in id order. Rows of free locks are returned too, because filtering them out
+   * could make one statement scan the whole table.
    */
   listNames(after: RowId): Query<readonly NamedRow[]>
   /** Lists the next page of rows that have been empty for an hour, in id order. */
   listStale(after: RowId): Query<readonly RowVersion[]>
-  /** Deletes rows that still have these versions. Treats locked rows as a {@link Write} does. */
+  /** Deletes the rows that still have the given versions. Never waits for a row that is locked. */
   remove(rows: readonly RowVersion[]): Query<void>
 }
 
 /** The `doc` column of a row at a known version. */
 export type CachedDoc = Pick<Row, 'version' | 'doc'>
 
-/** A statement that is built when it is sent, because only then is the table's schema known. */
+/** A function that builds a query. Building is deferred until the schema of the lock table is known. */
 export type Statement<R> = (dialect: Dialect) => Query<R>
 
 /** The statements for a database that supports notifications. */
 export interface NotificationStatements {
-  /** Marks a row as awaited for the next minute, so that its writers notify. Returns false if the row is locked. */
+  /**
+   * Records in a row that a process is waiting for the lock. For the next minute, writes to that row send
+   * notifications. The result is false if another transaction has locked the row.
+   */
   markAwaited(row: Pick<NewRow, 'id' | 'name' | 'version'>): Statement<boolean>
   notify(notification: Notification): Query<void>
 }

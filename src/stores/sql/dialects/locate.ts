@@ -2,21 +2,27 @@ import type { Query } from './dialect.js'
 
 /** How the server resolves a table name that has no schema. On MySQL and MariaDB, a schema is a database. */
 export interface SchemaResolution {
-  /** The schema that has the table or would get it; undefined if the session has no default schema. */
+  /**
+   * The schema that contains the table, or in which CREATE TABLE would create it. Undefined if the session
+   * has no default schema.
+   */
   readonly schema: string | undefined
   /** PostgreSQL: all schemas with a table of that name, including those that the user cannot access. */
   readonly candidates: readonly string[]
-  /** PostgreSQL: the server's name for the database. The address may have a pooler's alias instead. */
+  /** PostgreSQL only: the real name of the database. The name in the address may be a pooler's alias. */
   readonly database?: string | undefined
 }
 
-/** PostgreSQL's alias for the session's temporary schema, whose real name has a number that differs by session. */
+/** PostgreSQL's alias for the session's temporary schema. The real name, `pg_temp_N`, differs per session. */
 export const TEMPORARY_SCHEMA = 'pg_temp'
 
 /**
- * Follows PostgreSQL's rule: the first schema of the search path that has the table, else the first schema of the path.
- * `current_schemas(false)` omits schemas without USAGE. Unlike `to_regclass`, it also omits the implicit temporary
- * schema, in which another client of a pooler may have left a table.
+ * Builds the query that finds the lock table's schema on PostgreSQL. The result is the first schema in the
+ * search path that contains the table. If none does, it is the first schema in the path.
+ *
+ * The query uses `current_schemas(false)`, which omits schemas that the user may not use. Unlike
+ * `to_regclass`, it also omits the implicit temporary schema, where another client of a pooler may have left
+ * a table.
  */
 export function locateOnPostgres(name: string): Query<SchemaResolution> {
   return {

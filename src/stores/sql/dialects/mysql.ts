@@ -18,7 +18,7 @@ import { reservationIdOf } from './names.js'
  * The statement's start time in epoch milliseconds. Computed in UTC, because UNIX_TIMESTAMP(NOW(3)) jumps when
  * daylight saving time ends.
  */
-const NOW = `(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) DIV 1000)`
+const NOW_MS_SQL = `(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) DIV 1000)`
 /**
  * A locking clause that fails at once if a row is locked. Servers without NOWAIT ignore both conditional comments, and
  * wait for `innodb_lock_wait_timeout`.
@@ -51,8 +51,9 @@ class MysqlDialect implements Dialect {
 ) ENGINE = InnoDB`
   }
 
-  // Every insert follows this read, whose index hint fails if the table has no primary key. Without that key, two
-  // programs could insert the same row and both hold the lock.
+  // The index hint in this SELECT makes it fail if the table has no primary key. That check protects inserts,
+  // which always follow a read: without the key, two programs could insert the same row and both hold the
+  // lock.
   readonly read: Dialect['read'] = (ids, cached = new Map()) => {
     const versions = Array.from(cached, ([id, { version }]) => sql`(${[idBytes(id), version]})`)
     const doc = versions.length === 0 ? 'doc' : sql`IF((id, version) IN (${versions}), NULL, doc)`
@@ -60,20 +61,20 @@ class MysqlDialect implements Dialect {
   }
 
   readonly readTime: Dialect['readTime'] = () => ({
-    text: `SELECT ${NOW}, NULL`,
+    text: `SELECT ${NOW_MS_SQL}, NULL`,
     values: [],
     parse: parseSnapshot,
   })
 
-  // `innodb_lock_wait_timeout` counts whole seconds, so we limit the wait with a statement timeout, whose syntax
-  // differs by server. MySQL cannot raise `innodb_lock_wait_timeout` for one statement, so it waits for a second at
-  // most.
+  // Limit the wait for the row locks with a statement timeout, because `innodb_lock_wait_timeout` accepts
+  // only whole seconds. MariaDB and MySQL use different syntax for this. On MySQL the session's lock timeout
+  // still applies, so the wait lasts one second at most.
   readonly lock: Dialect['lock'] = (ids, waitMs) => {
     const { text, values } = this.#select(ids, 'doc')
     if (waitMs === 0) return { text: `${text} ${NOWAIT}`, values, parse: parseSnapshot }
-    const seconds = waitMs / 1_000
-    const selectWithTimeout = `/*M!100102 SET STATEMENT max_statement_time = ${String(seconds)},
-          innodb_lock_wait_timeout = ${String(Math.ceil(seconds))} FOR */
+    const waitSeconds = waitMs / 1_000
+    const selectWithTimeout = `/*M!100102 SET STATEMENT max_statement_time = ${String(waitSeconds)},
+          innodb_lock_wait_timeout = ${String(Math.ceil(waitSeconds))} FOR */
         SELECT /*+ MAX_EXECUTION_TIME(${String(waitMs)}) */`
     return { text: `${text.replace('SELECT', selectWithTimeout)} FOR UPDATE`, values, parse: parseSnapshot }
   }
@@ -98,30 +99,30 @@ class MysqlDialect implements Dialect {
 
   // Only updates existing rows. A lock that has no row yet is granted by `insert`.
   readonly take: Dialect['take'] = (rows) => {
-    const reservations = rows.map(({ id }) => idBytes(reservationIdOf(id)))
+    const reservationIds = rows.map(({ id }) => idBytes(reservationIdOf(id)))
     return this.#updateAll(rows, {
       set: sql`until_ms = ${leaseEndExpression(rows)}, gone_ms = ${leaseEndExpression(rows)}, doc = ${docExpression(rows)}`,
-      where: sql`id IN (${idsOf(rows)}) AND gone_ms <= ${NOW}`,
-      unless: sql`id IN (${reservations}) AND gone_ms > ${NOW}`,
+      where: sql`id IN (${idsOf(rows)}) AND gone_ms <= ${NOW_MS_SQL}`,
+      unless: sql`id IN (${reservationIds}) AND gone_ms > ${NOW_MS_SQL}`,
     })
   }
 
   // `durable` is ignored, because InnoDB cannot relax durability for a single transaction.
   readonly release: Dialect['release'] = (rows) =>
     this.#updateAll(rows, {
-      set: sql`until_ms = 0, gone_ms = GREATEST(${valueByRowId(rows, (row) => row.goneMs)}, ${NOW}), doc = ${docExpression(rows)}`,
-      where: sql`${versionsMatch(rows)} AND until_ms > ${NOW}`,
+      set: sql`until_ms = 0, gone_ms = GREATEST(${valueByRowId(rows, (row) => row.goneMs)}, ${NOW_MS_SQL}), doc = ${docExpression(rows)}`,
+      where: sql`${versionsMatch(rows)} AND until_ms > ${NOW_MS_SQL}`,
     })
 
   readonly renew: Dialect['renew'] = (rows) =>
     this.#updateAll(rows, {
       set: sql`until_ms = GREATEST(until_ms, ${leaseEndExpression(rows)}), gone_ms = GREATEST(gone_ms, ${leaseEndExpression(rows)})`,
-      where: sql`${versionsMatch(rows)} AND until_ms > ${NOW}`,
+      where: sql`${versionsMatch(rows)} AND until_ms > ${NOW_MS_SQL}`,
     })
 
   readonly upsert: Dialect['upsert'] = ({ id, name, version, doc }, ttlMs) => ({
     text: `INSERT INTO ${this.table} (id, name, version, until_ms, gone_ms, doc)
-        VALUES (?, ?, ?, ${NOW} + ?, ${NOW} + ?, ?)
+        VALUES (?, ?, ?, ${NOW_MS_SQL} + ?, ${NOW_MS_SQL} + ?, ?)
         ON DUPLICATE KEY UPDATE version = VALUES(version), until_ms = VALUES(until_ms), gone_ms = VALUES(gone_ms),
           doc = VALUES(doc)`,
     values: [idBytes(id), Buffer.from(name), version, ttlMs, ttlMs, Buffer.from(doc)],
@@ -129,7 +130,7 @@ class MysqlDialect implements Dialect {
   })
 
   readonly listNames: Dialect['listNames'] = (after) => ({
-    text: `SELECT LOWER(HEX(id)), IF(until_ms > ${NOW}, CAST(name AS BINARY), NULL) FROM ${this.table}
+    text: `SELECT LOWER(HEX(id)), IF(until_ms > ${NOW_MS_SQL}, CAST(name AS BINARY), NULL) FROM ${this.table}
         WHERE id > ? ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
     values: [idBytes(after)],
     parse: parseNames,
@@ -137,20 +138,20 @@ class MysqlDialect implements Dialect {
 
   readonly listStale: Dialect['listStale'] = (after) => ({
     text: `SELECT LOWER(HEX(id)), version FROM ${this.table}
-        WHERE id > ? AND gone_ms < ${NOW} - ${String(EMPTY_ROW_RETENTION_MS)} ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
+        WHERE id > ? AND gone_ms < ${NOW_MS_SQL} - ${String(EMPTY_ROW_RETENTION_MS)} ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
     values: [idBytes(after)],
     parse: ({ rows }) => rows.map(([id, version]) => ({ id: String(id), version: Number(version) })),
   })
 
-  // Only this form of DELETE takes an index hint.
+  // Use the multi-table syntax (`DELETE t FROM`), because a plain DELETE does not accept an index hint.
   readonly remove: Dialect['remove'] = (rows) => {
     const where = sql`id IN (${idsOf(rows)}) AND version IN (${rows.map(({ version }) => version)})`
-    const statement = sql`DELETE t FROM ${this.table} AS t FORCE INDEX (PRIMARY) WHERE ${where} AND ${this.#lockedCount(where)} > 0`
+    const statement = sql`DELETE t FROM ${this.table} AS t FORCE INDEX (PRIMARY) WHERE ${where} AND ${this.#lockAndCount(where)} > 0`
     return { ...statement, parse: () => undefined }
   }
 
   #select(ids: readonly RowId[], doc: Fragment | string): Fragment {
-    return sql`SELECT ${NOW}, LOWER(HEX(id)), version, until_ms, ${doc}
+    return sql`SELECT ${NOW_MS_SQL}, LOWER(HEX(id)), version, until_ms, ${doc}
         FROM (SELECT 1) AS one LEFT JOIN ${this.table} FORCE INDEX (PRIMARY) ON id IN (${ids.map(idBytes)})`
   }
 
@@ -159,19 +160,20 @@ class MysqlDialect implements Dialect {
    * could read it back. So the statement first locks and counts the matching rows, and writes all of them or none.
    */
   #updateAll(rows: readonly RowVersion[], { set, where, unless }: UpdateClauses): Query<ReadonlySet<RowId>> {
-    const unlessClause = unless === undefined ? '' : sql`AND ${this.#lockedCount(unless)} = 0`
+    const unlessClause = unless === undefined ? '' : sql`AND ${this.#lockAndCount(unless)} = 0`
     return expectAllOrNone(
       rows,
       sql`UPDATE ${this.table} FORCE INDEX (PRIMARY) SET ${set}, version = ${valueByRowId(rows, (row) => row.version)}
-          WHERE ${this.#lockedCount(where)} = ${[rows.length]} ${unlessClause} AND ${where}`,
+          WHERE ${this.#lockAndCount(where)} = ${[rows.length]} ${unlessClause} AND ${where}`,
     )
   }
 
   /**
-   * Locks and counts rows before the outer statement reads any. MySQL allows a subquery on the updated table only as a
-   * derived table. Without the index hint, the server may scan and lock other rows.
+   * Builds a subquery that locks and counts the matching rows before the outer statement runs. The subquery
+   * is nested twice, because MySQL otherwise forbids reading the table that is being updated. The index hint
+   * keeps the server from scanning and locking other rows.
    */
-  #lockedCount(where: Fragment): Fragment {
+  #lockAndCount(where: Fragment): Fragment {
     return sql`(SELECT n FROM (SELECT COUNT(*) AS n FROM ${this.table} FORCE INDEX (PRIMARY) WHERE ${where} ${NOWAIT}) AS locked)`
   }
 }
@@ -185,11 +187,14 @@ interface Fragment {
 interface UpdateClauses {
   readonly set: Fragment
   readonly where: Fragment
-  /** No row is written if any row matches this. */
+  /** An optional veto: if any row in the table matches this condition, the UPDATE writes nothing. */
   readonly unless?: Fragment
 }
 
-/** Joins SQL text and fragments. An array becomes a comma-separated list, in which numbers and bytes are placeholders. */
+/**
+ * A template tag that builds a SQL fragment. An interpolated array becomes a comma-separated list. Numbers
+ * and Buffers in that array are sent as parameters.
+ */
 function sql(
   literals: TemplateStringsArray,
   ...parts: readonly (string | Fragment | readonly (number | Buffer | Fragment)[])[]
@@ -221,7 +226,8 @@ function expectAllOrNone(rows: readonly RowVersion[], statement: Fragment): Quer
 }
 
 /**
- * Builds an expression that evaluates to each row's own value: a CASE on the id, or one placeholder if all are equal.
+ * Builds a SQL expression that gives each row its own value in a multi-row UPDATE. The expression is a CASE
+ * on the row id, or a single placeholder if all rows get the same value.
  */
 function valueByRowId<R extends RowVersion>(
   rows: readonly R[],
@@ -245,7 +251,7 @@ function versionsMatch(rows: readonly CompareAndSet[]): Fragment {
 }
 
 function leaseEndExpression(rows: readonly (RowVersion & { readonly leaseMs: number })[]): Fragment {
-  return sql`LEAST(${NOW} + ${valueByRowId(rows, (row) => row.leaseMs)}, ${String(MAX_EXPIRY_MS)})`
+  return sql`LEAST(${NOW_MS_SQL} + ${valueByRowId(rows, (row) => row.leaseMs)}, ${String(MAX_EXPIRY_MS)})`
 }
 
 function docExpression(rows: readonly (RowVersion & { readonly doc: string })[]): Fragment {

@@ -3,15 +3,18 @@ import type { Topic } from '../../../engine/engine.js'
 import type { RowId } from './dialect.js'
 
 const VERSION_LIMIT = 2 ** 48 - 1
-/** PostgreSQL truncates channel names to 63 bytes. */
-const CHANNEL_DIGITS = 40
+/** How many hex digits of the hash go into a channel name. PostgreSQL limits channel names to 63 bytes. */
+const CHANNEL_HASH_LENGTH = 40
 
 /** Returns the row id for a name. Hashing makes the id independent of the name's length and characters. */
 export function rowIdOf(name: string): RowId {
   return hash('sha256', name)
 }
 
-/** Returns the id of the companion row that stores a row's reservation: the same id with the last bit flipped. */
+/**
+ * Returns the id of the separate row in which a waiter reserves a lock or semaphore. It is the id of the
+ * object's own row with the last bit flipped.
+ */
 export function reservationIdOf(id: RowId): RowId {
   return id.slice(0, -1) + (Number.parseInt(id.slice(-1), 16) ^ 1).toString(16)
 }
@@ -32,7 +35,7 @@ export function unescapeName(escaped: string): string | undefined {
 
 /** Returns the notification channel for the waiters of a topic. */
 export function channelOf({ family, name, owner = '' }: Topic): string {
-  return `hf_${rowIdOf(`${family}:${name}:${owner}`).slice(0, CHANNEL_DIGITS)}`
+  return `hf_${rowIdOf(`${family}:${name}:${owner}`).slice(0, CHANNEL_HASH_LENGTH)}`
 }
 
 /**

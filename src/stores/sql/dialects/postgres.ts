@@ -32,49 +32,54 @@ const LEASE_END = `least(${NOW} + v.lease_ms, ${String(MAX_EXPIRY_MS)})`
 /** Lets the commit return before it is on disk. Applies to this statement's transaction only. */
 const ASYNC_COMMIT = "set_config('synchronous_commit', 'off', true)"
 /**
- * Forces a durable commit and visible warnings, in case another client of a pooler has changed the session's
- * settings.
+ * SQL that turns synchronous commit and warnings back on for this transaction. Behind a pooler, another
+ * client may have turned them off on the shared session.
  */
 const SYNC_COMMIT = `CASE WHEN current_setting('synchronous_commit') IN ('off', 'local')
     THEN set_config('synchronous_commit', 'on', true) END,
   CASE WHEN current_setting('client_min_messages') = 'error' THEN set_config('client_min_messages', 'warning', true) END`
 /**
- * Sends the notifications if the row is marked as awaited. Each notification is encoded as a channel name followed by a
- * one-character payload.
+ * SQL that sends a row's notifications, but only if a waiter has recently set the row's `wait_ms`. Each
+ * notification in `v.messages` is a channel name followed by a one-character payload.
  */
 const NOTIFY = `CASE WHEN t.wait_ms > ${NOW} THEN
   (SELECT count(pg_notify(left(m, -1), right(m, 1))) FROM unnest(string_to_array(v.messages, ' ')) AS m) END`
 
-/** The columns that a statement takes for each row: a name and how to get its value. */
+/**
+ * Describes the input columns of a statement. Maps each column name to its SQL type and to a function that
+ * extracts the value from a row.
+ */
 type Columns<R> = Readonly<Record<string, readonly ['text' | 'bigint', (row: R) => string | number]>>
 
 /** Builds the text and the values of a statement for some rows. */
 type Template<R> = (rows: readonly R[]) => Pick<Query<unknown>, 'text' | 'values'>
 
 /**
- * Builds a statement that takes its input rows from the relation `v`, whose SQL `textFor` receives. Each column is
- * sent as one array, so that one prepared statement serves any number of rows. A single row is sent as plain values,
- * which is cheaper.
+ * Returns a function that builds a statement for any number of input rows. `textFor` receives the SQL of a
+ * relation `v` that contains those rows, and returns the full statement.
  *
- * The LIMIT never drops a row. It makes the generic plan expect one row, and so use the primary key even if the table
- * was still small when the statement was prepared.
+ * Each column is sent as one array, so that one prepared statement serves all batch sizes. A single row is
+ * sent as plain values, which is cheaper. The LIMIT never drops a row. It only makes the planner expect one
+ * row, so that the plan uses the primary key even if the table was small when the statement was prepared.
  */
 function buildTemplate<R>(columns: Columns<R>, textFor: (inputRows: string) => string): Template<R> {
-  const entries = Object.values(columns)
+  const columnSpecs = Object.values(columns)
   const alias = `v (${Object.keys(columns).join(', ')})`
-  const scalars = entries.map(([type], index) => `$${String(index + 1)}::${type}`).join(', ')
-  const arrays = entries.map(([type], index) => `$${String(index + 1)}::text::${type}[]`).join(', ')
-  const singleRowText = textFor(`(SELECT ${scalars}) AS ${alias}`)
+  const scalarParameters = columnSpecs.map(([type], index) => `$${String(index + 1)}::${type}`).join(', ')
+  const arrayParameters = columnSpecs
+    .map(([type], index) => `$${String(index + 1)}::text::${type}[]`)
+    .join(', ')
+  const singleRowText = textFor(`(SELECT ${scalarParameters}) AS ${alias}`)
   const multiRowText = textFor(
-    `(SELECT * FROM unnest(${arrays}) LIMIT $${String(entries.length + 1)}::bigint) AS ${alias}`,
+    `(SELECT * FROM unnest(${arrayParameters}) LIMIT $${String(columnSpecs.length + 1)}::bigint) AS ${alias}`,
   )
   return (rows) => {
     const [row] = rows
     if (row !== undefined && rows.length === 1)
-      return { text: singleRowText, values: entries.map(([, valueOf]) => valueOf(row)) }
+      return { text: singleRowText, values: columnSpecs.map(([, valueOf]) => valueOf(row)) }
     return {
       text: multiRowText,
-      values: [...entries.map(([, valueOf]) => toArrayLiteral(rows.map(valueOf))), rows.length],
+      values: [...columnSpecs.map(([, valueOf]) => toArrayLiteral(rows.map(valueOf))), rows.length],
     }
   }
 }
@@ -83,7 +88,7 @@ const KEY_COLUMNS = {
   id: ['text', ({ id }: { readonly id: RowId }) => id],
   version: ['bigint', ({ version }: { readonly version: number }) => version],
 } as const
-const COMPARE_AND_SET = {
+const COMPARE_AND_SET_COLUMNS = {
   ...KEY_COLUMNS,
   expected: ['bigint', ({ expected }: CompareAndSet) => expected],
 } as const
@@ -107,7 +112,7 @@ const INSERT_COLUMNS: Columns<NewRow> = {
   doc: DOC_COLUMN,
 }
 const UPDATE_COLUMNS: Columns<Update> = {
-  ...COMPARE_AND_SET,
+  ...COMPARE_AND_SET_COLUMNS,
   until_ms: UNTIL_MS_COLUMN,
   gone_ms: GONE_MS_COLUMN,
   doc: DOC_COLUMN,
@@ -121,12 +126,12 @@ const GRANT_COLUMNS: Columns<Grant> = {
   reservation: RESERVATION_COLUMN,
 }
 const RELEASE_COLUMNS: Columns<Release> = {
-  ...COMPARE_AND_SET,
+  ...COMPARE_AND_SET_COLUMNS,
   gone_ms: GONE_MS_COLUMN,
   doc: DOC_COLUMN,
   messages: NOTIFICATIONS_COLUMN,
 }
-const RENEWAL_COLUMNS: Columns<Renewal> = { ...COMPARE_AND_SET, lease_ms: LEASE_MS_COLUMN }
+const RENEWAL_COLUMNS: Columns<Renewal> = { ...COMPARE_AND_SET_COLUMNS, lease_ms: LEASE_MS_COLUMN }
 
 /** Returns the statement builder for PostgreSQL. */
 export function postgresDialect(table: string): Dialect {
@@ -140,35 +145,38 @@ class PostgresDialect implements Dialect {
   readonly take: Dialect['take']
   readonly release: Dialect['release']
   readonly renew: Dialect['renew']
-  readonly #read: Template<RowVersion>
-  readonly #remove: Template<RowVersion>
+  readonly #readTemplate: Template<RowVersion>
+  readonly #removeTemplate: Template<RowVersion>
 
   constructor(table: string) {
     this.table = table
-    this.insert = writeStatement(
+    this.insert = createWriteBuilder(
       INSERT_COLUMNS,
       (inputRows) => `${insertText(table, inputRows)}, ${SYNC_COMMIT}`,
     )
-    this.update = writeStatement(
+    this.update = createWriteBuilder(
       UPDATE_COLUMNS,
       (inputRows) => `${updateText(table, inputRows)}, ${SYNC_COMMIT}`,
     )
-    this.take = writeStatement(GRANT_COLUMNS, (inputRows) => `${takeText(table, inputRows)}, ${SYNC_COMMIT}`)
-    this.renew = writeStatement(
+    this.take = createWriteBuilder(
+      GRANT_COLUMNS,
+      (inputRows) => `${takeText(table, inputRows)}, ${SYNC_COMMIT}`,
+    )
+    this.renew = createWriteBuilder(
       RENEWAL_COLUMNS,
       (inputRows) => `${renewText(table, inputRows)}, ${SYNC_COMMIT}`,
     )
-    const durableRelease = writeStatement(
+    const durableRelease = createWriteBuilder(
       RELEASE_COLUMNS,
       (inputRows) => `${releaseText(table, inputRows)}, ${SYNC_COMMIT}`,
     )
-    const asyncRelease = writeStatement(
+    const asyncRelease = createWriteBuilder(
       RELEASE_COLUMNS,
       (inputRows) => `${releaseText(table, inputRows)}, ${ASYNC_COMMIT}`,
     )
     this.release = (rows) => (rows.some(({ durable }) => durable) ? durableRelease(rows) : asyncRelease(rows))
-    this.#read = buildTemplate<RowVersion>(KEY_COLUMNS, (inputRows) => readText(table, inputRows))
-    this.#remove = buildTemplate<RowVersion>(KEY_COLUMNS, (inputRows) => removeText(table, inputRows))
+    this.#readTemplate = buildTemplate<RowVersion>(KEY_COLUMNS, (inputRows) => readText(table, inputRows))
+    this.#removeTemplate = buildTemplate<RowVersion>(KEY_COLUMNS, (inputRows) => removeText(table, inputRows))
   }
 
   get create(): string {
@@ -184,7 +192,7 @@ class PostgresDialect implements Dialect {
   }
 
   readonly read: Dialect['read'] = (ids, cached) => ({
-    ...this.#read(ids.map((id) => ({ id, version: cached?.get(id)?.version ?? -1 }))),
+    ...this.#readTemplate(ids.map((id) => ({ id, version: cached?.get(id)?.version ?? -1 }))),
     parse: (result) => parseSnapshot(result, cached),
   })
 
@@ -194,7 +202,8 @@ class PostgresDialect implements Dialect {
     parse: parseSnapshot,
   })
 
-  // The reference to `timeout` makes the server apply the setting before it locks. A timeout of 0 would mean none.
+  // The subquery refers to `timeout` so that the server sets `lock_timeout` before it locks any row. We pass
+  // at least 1 ms, because 0 would disable the timeout.
   readonly lock: Dialect['lock'] = (ids, waitMs) => ({
     text: `SELECT ${NOW}, encode(t.id, 'hex'), t.version, t.until_ms, t.doc
         FROM set_config('lock_timeout', $2::text, true) AS timeout LEFT JOIN LATERAL (
@@ -227,7 +236,7 @@ class PostgresDialect implements Dialect {
     parse: ({ rows }) => rows.map(([id, version]) => ({ id: String(id), version: Number(version) })),
   })
 
-  readonly remove: Dialect['remove'] = (rows) => ({ ...this.#remove(rows), parse: () => undefined })
+  readonly remove: Dialect['remove'] = (rows) => ({ ...this.#removeTemplate(rows), parse: () => undefined })
 }
 
 function readText(table: string, inputRows: string): string {
@@ -249,8 +258,8 @@ function lockedIf(table: string, condition: string): string {
 }
 
 /**
- * Builds the INSERT. Like `take`, it returns `wait_ms`, so that it fails on a table without that column instead of
- * granting a lock that cannot be released.
+ * Builds the INSERT statement. It returns `wait_ms` only to check that this column exists. On a table without
+ * the column, a lock could otherwise be granted but never released.
  */
 function insertText(table: string, inputRows: string): string {
   return `INSERT INTO ${table} (id, name, version, until_ms, gone_ms, doc)
@@ -265,8 +274,9 @@ function updateText(table: string, inputRows: string): string {
 }
 
 /**
- * Builds the statement that grants free locks. ON CONFLICT would wait for a locked row, so the WHERE clause admits only
- * rows that are missing or that this statement has locked.
+ * Builds the statement that grants free locks. ON CONFLICT would wait if another transaction had locked the
+ * row. To avoid that wait, the WHERE clause keeps a row only if it does not exist yet or can be locked at
+ * once.
  */
 function takeText(table: string, inputRows: string): string {
   return `INSERT INTO ${table} AS t (id, name, version, until_ms, gone_ms, doc)
@@ -293,7 +303,7 @@ function renewText(table: string, inputRows: string): string {
       WHERE t.id = locked.id RETURNING v.id`
 }
 
-function writeStatement<R>(columns: Columns<R>, textFor: (inputRows: string) => string): Write<R> {
+function createWriteBuilder<R>(columns: Columns<R>, textFor: (inputRows: string) => string): Write<R> {
   const build = buildTemplate(columns, textFor)
   return (rows) => {
     const { text, values } = build(rows)
@@ -307,7 +317,8 @@ function parseIds({ rows }: StatementResult): ReadonlySet<RowId> {
 
 /** The statements for LISTEN and NOTIFY. Channels do not depend on the table. */
 export const POSTGRES_NOTIFICATIONS: NotificationStatements = {
-  // The `wait_ms` mark need not be durable: a listener sets it again after each reconnect.
+  // This write commits asynchronously. Losing it in a crash is harmless, because waiters set `wait_ms` again
+  // after every reconnect.
   markAwaited:
     ({ id, name, version }) =>
     ({ table }) => ({

@@ -9,7 +9,9 @@ const VARIABLES = [
   ...['wsrep_on', 'group_replication_group_name', 'group_replication_single_primary_mode'],
 ]
 const IDENTITY_VARIABLES = ['server_uuid', 'hostname', 'port', 'datadir', 'group_replication_group_name']
-/** MariaDB and older MySQL versions use the names with `master` and `slave`. */
+/**
+ * The status variables to read. MariaDB and older MySQL versions say `master` where MySQL now says `source`.
+ */
 const STATUS_VARIABLES = [
   'wsrep_cluster_size',
   'slaves_connected',
@@ -18,7 +20,7 @@ const STATUS_VARIABLES = [
 ]
 
 /** Lists the columns that an INSERT must supply. An ENUM is exempt, because its first value is its implicit default. */
-const REQUIRED_COLUMNS = `SELECT COLUMN_NAME FROM information_schema.COLUMNS
+const REQUIRED_COLUMNS_SQL = `SELECT COLUMN_NAME FROM information_schema.COLUMNS
   WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND IS_NULLABLE = 'NO' AND COLUMN_DEFAULT IS NULL
     AND DATA_TYPE <> 'enum' AND LOWER(EXTRA) NOT REGEXP 'auto_increment|generated'
     AND NOT EXISTS (SELECT 1 FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = ? AND EVENT_OBJECT_TABLE = ?
@@ -49,14 +51,14 @@ export const MYSQL_FACT_QUERIES: FactQueries = {
   identity: async (query) => {
     const rows = await query(`SHOW GLOBAL VARIABLES WHERE ${variableNameIn(IDENTITY_VARIABLES)}`)
     const variables = new Map(rows.map(([name = '', value = '']) => [name, value]))
-    const installation = ['hostname', 'port', 'datadir'].map((name) => variables.get(name)).join(' ')
+    const installationId = ['hostname', 'port', 'datadir'].map((name) => variables.get(name)).join(' ')
     return {
-      server: variables.get('server_uuid') ?? installation,
+      server: variables.get('server_uuid') ?? installationId,
       data: variables.get('group_replication_group_name') ?? '',
     }
   },
 
-  // Group Replication adds a row without a source host, which is skipped.
+  // Skip rows that name no source host. Group Replication adds such a row.
   replicaOf: async (query) => {
     const sources = (await queryWithFallback(query, 'SHOW REPLICA STATUS', 'SHOW SLAVE STATUS'))
       .filter(([, host]) => host !== '' && host !== '<NULL>')
@@ -68,9 +70,9 @@ export const MYSQL_FACT_QUERIES: FactQueries = {
     const connectedReplicaCount = settings.get('slaves_connected')
     const count =
       connectedReplicaCount ?? (await queryWithFallback(query, 'SHOW REPLICAS', 'SHOW SLAVE HOSTS')).length
-    const semiSyncClients =
+    const semiSyncReplicaCount =
       settings.get('rpl_semi_sync_source_clients') ?? settings.get('rpl_semi_sync_master_clients')
-    return { count: Number(count), synchronous: Number(semiSyncClients ?? 0) }
+    return { count: Number(count), synchronous: Number(semiSyncReplicaCount ?? 0) }
   },
 
   storage: async (query, { schema, name }) => {
@@ -81,7 +83,7 @@ export const MYSQL_FACT_QUERIES: FactQueries = {
         [schema, name],
       ),
     )
-    const requiredColumnRows = await query(REQUIRED_COLUMNS, [schema, name, schema, name])
+    const requiredColumnRows = await query(REQUIRED_COLUMNS_SQL, [schema, name, schema, name])
     // Column names are case-insensitive.
     const requiredColumns = requiredColumnRows.flat().map((column) => column.toLowerCase())
     return { kind, bytes: Number(bytes), rows: Number(rows), requiredColumns, rowSecurity: false }
@@ -89,23 +91,27 @@ export const MYSQL_FACT_QUERIES: FactQueries = {
 
   // INNODB_TRX reports times in the server's system time zone.
   oldestTransactionMs: async (query) => {
-    const [seconds] = firstRow(
+    const [ageSeconds] = firstRow(
       await query(`SELECT MAX(TIMESTAMPDIFF(SECOND, trx_started, CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', 'SYSTEM')))
         FROM information_schema.INNODB_TRX`),
     )
-    return Number(seconds) * 1_000
+    return Number(ageSeconds) * 1_000
   },
 }
 
 const SYNTAX_ERROR = '1064'
 
-/** Runs the `newer` statement, and falls back to the `older` one after a syntax error. */
-async function queryWithFallback(query: RunQuery, newer: string, older: string): Promise<TextRows> {
+/** Runs the `newSyntaxSql` statement, and falls back to the `oldSyntaxSql` one after a syntax error. */
+async function queryWithFallback(
+  query: RunQuery,
+  newSyntaxSql: string,
+  oldSyntaxSql: string,
+): Promise<TextRows> {
   try {
-    return await query(newer)
+    return await query(newSyntaxSql)
   } catch (error) {
     if (codeOf(error) !== SYNTAX_ERROR) throw error
-    return query(older)
+    return query(oldSyntaxSql)
   }
 }
 

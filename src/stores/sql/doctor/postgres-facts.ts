@@ -2,21 +2,24 @@ import { firstRow, type FactQueries } from './query.js'
 
 const SETTINGS = ['fsync', 'synchronous_standby_names', 'default_transaction_read_only']
 
-/** The policies of table `c` for the current user. Role 0 is PUBLIC. */
-const POLICIES = `SELECT FROM pg_policy AS p WHERE p.polrelid = c.oid AND EXISTS (
+/**
+ * SQL that selects the row-level security policies that apply to the current user on the table aliased as
+ * `c`. The role id 0 stands for PUBLIC.
+ */
+const USER_POLICIES_SQL = `SELECT FROM pg_policy AS p WHERE p.polrelid = c.oid AND EXISTS (
   SELECT FROM unnest(p.polroles) AS r (id) WHERE CASE r.id WHEN 0 THEN true ELSE pg_has_role(r.id, 'USAGE') END)`
 const POLICY_IS_UNCONDITIONAL = `concat(pg_get_expr(p.polqual, c.oid), pg_get_expr(p.polwithcheck, c.oid)) IN ('true', 'truetrue')`
 /**
- * SQL that tests whether row-level security can hide rows. It cannot if each command has a policy that admits all rows,
- * and no policy restricts them.
+ * SQL that tests whether row-level security can hide rows from the current user. No rows are hidden if every
+ * command has a policy that allows all rows, and no restrictive policy has a condition.
  */
-const ROW_SECURITY = `row_security_active(c.oid) AND (
-  EXISTS (${POLICIES} AND NOT p.polpermissive AND NOT ${POLICY_IS_UNCONDITIONAL})
+const CAN_HIDE_ROWS_SQL = `row_security_active(c.oid) AND (
+  EXISTS (${USER_POLICIES_SQL} AND NOT p.polpermissive AND NOT ${POLICY_IS_UNCONDITIONAL})
   OR EXISTS (SELECT FROM unnest(ARRAY['r', 'a', 'w', 'd']) AS command WHERE NOT EXISTS (
-    ${POLICIES} AND p.polpermissive AND p.polcmd::text IN ('*', command) AND ${POLICY_IS_UNCONDITIONAL}
+    ${USER_POLICIES_SQL} AND p.polpermissive AND p.polcmd::text IN ('*', command) AND ${POLICY_IS_UNCONDITIONAL}
       AND (p.polqual IS NOT NULL OR command = 'a'))))`
 /** Lists the columns that an INSERT must supply. The low three bits of `tgtype` mean BEFORE INSERT FOR EACH ROW. */
-const REQUIRED_COLUMNS = `SELECT a.attname::text FROM pg_attribute AS a JOIN pg_type AS t ON t.oid = a.atttypid
+const REQUIRED_COLUMNS_SQL = `SELECT a.attname::text FROM pg_attribute AS a JOIN pg_type AS t ON t.oid = a.atttypid
   WHERE a.attrelid = to_regclass($1::text) AND a.attnum > 0 AND NOT a.attisdropped
     AND (a.attnotnull OR t.typnotnull) AND NOT a.atthasdef AND t.typdefault IS NULL AND a.attidentity = ''
     AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = a.attrelid AND tgtype & 7 = 7)
@@ -67,13 +70,13 @@ export const POSTGRES_FACT_QUERIES: FactQueries = {
     const [persistence, bytes, rows, rowSecurity] = firstRow(
       await query(
         `SELECT c.relpersistence::text, pg_total_relation_size(c.oid), pg_stat_get_live_tuples(c.oid),
-            (${ROW_SECURITY})::text
+            (${CAN_HIDE_ROWS_SQL})::text
           FROM pg_class AS c WHERE c.oid = to_regclass($1::text)`,
         [table],
       ),
     )
     const kind = persistence === 'u' ? 'unlogged' : 'logged'
-    const requiredColumns = (await query(REQUIRED_COLUMNS, [table])).flat()
+    const requiredColumns = (await query(REQUIRED_COLUMNS_SQL, [table])).flat()
     return {
       kind,
       bytes: Number(bytes),
@@ -84,7 +87,7 @@ export const POSTGRES_FACT_QUERIES: FactQueries = {
   },
 
   oldestTransactionMs: async (query) => {
-    const [seconds, canSeeAllTransactions] = firstRow(
+    const [ageSeconds, canSeeAllTransactions] = firstRow(
       await query(`SELECT max(extract(epoch FROM clock_timestamp() - since)), pg_has_role('pg_read_all_stats', 'USAGE')::text
         FROM (
           SELECT xact_start FROM pg_stat_activity WHERE backend_xid IS NOT NULL OR backend_xmin IS NOT NULL
@@ -92,6 +95,6 @@ export const POSTGRES_FACT_QUERIES: FactQueries = {
     )
     if (canSeeAllTransactions !== 'true')
       throw new Error('only members of pg_read_all_stats can see the transactions of other users')
-    return Number(seconds) * 1_000
+    return Number(ageSeconds) * 1_000
   },
 }

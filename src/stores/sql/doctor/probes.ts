@@ -45,7 +45,7 @@ async function readOnce(connections: Connections, clock: Clock, text: string): P
 export interface NotificationProbe {
   /** The driver that opens the waiters' LISTEN connection. */
   readonly listener: SqlDriver
-  /** Sends an empty notification over a statement connection, the route that a release uses. */
+  /** Sends an empty notification over a pooled connection, in the same way as a lock release does. */
   readonly notify: SendProbe
   readonly timeoutMs: number
 }

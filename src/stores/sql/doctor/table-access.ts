@@ -10,12 +10,15 @@ import { errorMessageOf, type RunQuery } from './query.js'
  * Permission errors: PostgreSQL's code, then those of MySQL and MariaDB for a table, column, database and global
  * privilege.
  */
-const PERMISSION_DENIED: ReadonlySet<string> = new Set(['42501', '1142', '1143', '1044', '1227'])
-/** Duplicate column errors, which the server reports only after it has checked privileges. */
-const DUPLICATE_COLUMN: ReadonlySet<string> = new Set(['42701', '1060'])
+const PERMISSION_DENIED_CODES: ReadonlySet<string> = new Set(['42501', '1142', '1143', '1044', '1227'])
+/**
+ * The error codes for a duplicate column name. Such an error proves that the user may create tables, because
+ * the server checks privileges first.
+ */
+const DUPLICATE_COLUMN_CODES: ReadonlySet<string> = new Set(['42701', '1060'])
 
 /** The error of MySQL and MariaDB if the client has not selected a database. */
-const NO_DATABASE = '1046'
+const NO_DATABASE_CODE = '1046'
 
 /** The table to probe, and how to probe it. */
 export interface TableProbe {
@@ -44,10 +47,10 @@ export async function probeAccess(
   }
   const missingPrivileges: TablePrivilege[] = []
   for (const [privilege, statement] of Object.entries(statements) as [TablePrivilege, string][]) {
-    const error = await errorFrom(query, `EXPLAIN ${statement}`)
-    if (isMissing(error))
+    const error = await captureError(query, `EXPLAIN ${statement}`)
+    if (isTableOrDatabaseMissing(error))
       return { missingPrivileges: [], unusableReason: '', state: await probeCreate(query, probe) }
-    if (PERMISSION_DENIED.has(codeOf(error))) missingPrivileges.push(privilege)
+    if (PERMISSION_DENIED_CODES.has(codeOf(error))) missingPrivileges.push(privilege)
   }
   return {
     missingPrivileges,
@@ -57,20 +60,20 @@ export async function probeAccess(
 }
 
 /**
- * Returns why the engine could not read or insert a row, such as wrong columns or a missing primary key; '' if it
- * could.
+ * Checks that the engine's SELECT and INSERT are valid for this table. Returns the database's error message
+ * if they are not, for example because of wrong columns. Otherwise returns an empty string.
  */
 async function probeSchema(query: RunQuery, dialect: Dialect): Promise<string> {
   const row = { id: rowIdOf(''), name: '', version: newVersion(), untilMs: 0, goneMs: 0, doc: '' }
   for (const { text, values } of [dialect.read([row.id]), dialect.insert([row])]) {
-    const error = await errorFrom(query, `EXPLAIN ${text}`, values)
+    const error = await captureError(query, `EXPLAIN ${text}`, values)
     if (error instanceof EngineError && error.kind === 'refused') return errorMessageOf(error)
   }
   return ''
 }
 
-function isMissing(error: unknown): boolean {
-  return isTableMissing(error) || codeOf(error) === NO_DATABASE
+function isTableOrDatabaseMissing(error: unknown): boolean {
+  return isTableMissing(error) || codeOf(error) === NO_DATABASE_CODE
 }
 
 async function probeCreate(
@@ -79,12 +82,16 @@ async function probeCreate(
 ): Promise<TableFacts['state']> {
   if (!createTable) return { missing: 'the option createTable is false' }
   if (!probesCreate) return 'creatable'
-  const error = await errorFrom(query, `CREATE TABLE ${table} (id INT PRIMARY KEY, id INT)`)
-  return DUPLICATE_COLUMN.has(codeOf(error)) ? 'creatable' : { missing: errorMessageOf(error) }
+  const error = await captureError(query, `CREATE TABLE ${table} (id INT PRIMARY KEY, id INT)`)
+  return DUPLICATE_COLUMN_CODES.has(codeOf(error)) ? 'creatable' : { missing: errorMessageOf(error) }
 }
 
 /** Runs a statement and returns its error, or undefined if it succeeds. */
-async function errorFrom(query: RunQuery, statement: string, values?: readonly SqlValue[]): Promise<unknown> {
+async function captureError(
+  query: RunQuery,
+  statement: string,
+  values?: readonly SqlValue[],
+): Promise<unknown> {
   try {
     await query(statement, values)
     return undefined

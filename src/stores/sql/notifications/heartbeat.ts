@@ -4,7 +4,7 @@ import type { Table } from '../table.js'
 import { PeriodicCheck } from '../../../util/periodic-check.js'
 
 const HEARTBEAT_PREFIX = 'holdfast_waits:'
-/** A killed process blocks the waiters queued after it for at most this long. */
+/** How long a heartbeat stays valid. A killed process blocks a fair lock's queue for at most this long. */
 const HEARTBEAT_TTL_MS = 30_000
 const HEARTBEAT_INTERVAL_MS = HEARTBEAT_TTL_MS / 3
 
@@ -28,8 +28,8 @@ export class Heartbeat {
   }
 
   /**
-   * Writes the heartbeat unless it is recent. Called before joining a queue, so that a new entry never appears to be
-   * dead.
+   * Writes this process's heartbeat row, unless it was written recently. A waiter calls this before joining a
+   * queue, so that other processes do not mistake it for a dead waiter.
    */
   async write(owner: string): Promise<void> {
     const nowMs = this.#clock.now()
@@ -64,7 +64,7 @@ export class Heartbeat {
     this.#refresher?.close()
   }
 
-  /** Returns whether the heartbeat is still needed. */
+  /** Writes the heartbeat if this process still has waiters. Returns false if it has none. */
   #refresh(owner: string): boolean {
     if (this.#waiterCount === 0) return false
     this.write(owner).catch(() => undefined)
@@ -72,7 +72,10 @@ export class Heartbeat {
   }
 }
 
-/** Returns the name of the heartbeat row of an owner's process. An owner id starts with the client id. */
+/**
+ * Returns the name of the heartbeat row for the process that `owner` belongs to. The part of an owner id
+ * before the first colon identifies the process.
+ */
 function heartbeatName(owner: string): string {
   return HEARTBEAT_PREFIX + (owner.split(':', 1)[0] ?? '')
 }

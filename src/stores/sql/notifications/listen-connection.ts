@@ -40,8 +40,8 @@ export const LISTEN_ERRORS: SubscriberErrors = {
 const LISTEN_TIMEOUT_MS = 3_000
 
 /**
- * A connection used only for LISTEN. At the end of its lifetime it is replaced, with an overlap so that no
- * notification is lost.
+ * A connection used only for LISTEN. The underlying connection is replaced periodically. The old and the new
+ * connection are both open for a moment, so that no notification is lost.
  */
 export class ListenConnection implements SubscriberConnection {
   readonly ready: Promise<unknown>
@@ -50,13 +50,13 @@ export class ListenConnection implements SubscriberConnection {
   readonly #sendProbe: SendProbe
   readonly #probeChannel = `hf_${randomUUID().replaceAll('-', '')}`
   readonly #channels = new Set<string>()
-  /** The current connection, and during a replacement its successor or predecessor. */
+  /** All open connections. There is normally one, and two while a connection is being replaced. */
   readonly #connections = new Set<SqlConnection>()
   readonly #closeController = new AbortController()
   #connection: SqlConnection | undefined
   #expiryTimer: Timer | undefined
   /** Serialises statements, because pg expects one at a time. */
-  readonly #statements = new SerialQueue()
+  readonly #statementQueue = new SerialQueue()
   #onProbe: (() => void) | undefined
   #probeResult: Promise<boolean> | undefined
 
@@ -64,7 +64,7 @@ export class ListenConnection implements SubscriberConnection {
     this.#driver = driver
     this.#handlers = handlers
     this.#sendProbe = sendProbe
-    this.ready = this.#open().then((connection) => this.#adopt(connection))
+    this.ready = this.#open().then((connection) => this.#useConnection(connection))
   }
 
   async subscribe(channel: string): Promise<void> {
@@ -105,16 +105,16 @@ export class ListenConnection implements SubscriberConnection {
     return connection
   }
 
-  #adopt(connection: SqlConnection): void {
+  #useConnection(connection: SqlConnection): void {
     this.#connection = connection
-    this.#replaceIn(connectionLifetimeMs(this.#driver))
+    this.#scheduleReplacement(connectionLifetimeMs(this.#driver))
     connection.onClosed(() => {
       if (this.#connection === connection)
         this.#handlers.onDrop(new Error('The LISTEN connection was closed'))
     })
   }
 
-  #replaceIn(ms: number): void {
+  #scheduleReplacement(ms: number): void {
     if (!this.#closeController.signal.aborted)
       this.#expiryTimer = systemClock.setTimer(() => void this.#replace(), ms, false)
   }
@@ -128,12 +128,12 @@ export class ListenConnection implements SubscriberConnection {
       // The iteration also visits channels that are added meanwhile.
       for (const channel of this.#channels)
         await withTimeout(LISTEN_TIMEOUT_MS, newConnection.run(`LISTEN ${channel}`, []), false)
-      this.#adopt(newConnection)
+      this.#useConnection(newConnection)
       // Close the old connection after a delay: notifications sent before the new LISTEN may still be in transit.
       systemClock.setTimer(() => void oldConnection?.end(), PROBE_TIMEOUT_MS, false)
     } catch {
       newConnection?.destroy()
-      this.#replaceIn(REPLACE_RETRY_MS)
+      this.#scheduleReplacement(REPLACE_RETRY_MS)
     }
   }
 
@@ -159,6 +159,6 @@ export class ListenConnection implements SubscriberConnection {
   #run(text: string): Promise<unknown> {
     const connection = this.#connection
     if (connection === undefined) return Promise.reject(new Error('The LISTEN connection is not open'))
-    return this.#statements.run(() => connection.run(text, []))
+    return this.#statementQueue.run(() => connection.run(text, []))
   }
 }

@@ -12,9 +12,9 @@ export interface Listeners {
 }
 
 /**
- * Wakes the waiters in this process when the database has no notifications. Operations of this engine wake them at
- * once; other changes are found by polling. Each wake-up is followed by a `down` hint, so that the waiters keep
- * polling.
+ * Wakes the waiters in this process when the database has no notifications. A local release wakes them at
+ * once, but they must poll for releases by other processes. After each wake-up, the waiters therefore also
+ * receive `down`, which means that notifications are unavailable.
  */
 export class LocalListeners implements Listeners {
   readonly #channels = new SetMap<string, (hint: WakeHint) => void>()

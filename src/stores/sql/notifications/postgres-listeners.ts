@@ -19,7 +19,9 @@ export interface PostgresListenersDependencies {
   readonly driver: SqlDriver
   readonly table: Table
   readonly notifications: NotificationStatements
-  /** Called when a notification arrives for a name, whose cached row is then probably stale. */
+  /**
+   * Called when a notification arrives for a lock, so that its outdated row can be dropped from the cache.
+   */
   readonly onNotification: (name: string) => void
 }
 
@@ -56,7 +58,8 @@ export class PostgresListeners implements Listeners {
     const { family, name, owner } = topic
     let isOpen = true
     let connected = true
-    // Mark the row as awaited again after a reconnect. The mark may have expired, or may never have been set.
+    // After a reconnect, set the row's `wait_ms` again, so that writers keep sending notifications. The
+    // earlier value may have expired during the outage.
     const resync = async (): Promise<void> => {
       const isMarked = await this.#markAwaited(name)
       if (isOpen && connected) listener('resync')
@@ -77,7 +80,7 @@ export class PostgresListeners implements Listeners {
     this.#scheduleRefresh()
     const live = subscription.live.then((isListening) => isListening && this.#markAwaited(name))
     const close = (): void => {
-      if (isOpen) this.#leave(name)
+      if (isOpen) this.#decrementSubscriptions(name)
       isOpen = false
       subscription.close()
     }
@@ -94,13 +97,16 @@ export class PostgresListeners implements Listeners {
     await this.#subscriptions.close()
   }
 
-  #leave(name: string): void {
+  #decrementSubscriptions(name: string): void {
     const remainingCount = (this.#subscriptionCounts.get(name) ?? 1) - 1
     if (remainingCount > 0) this.#subscriptionCounts.set(name, remainingCount)
     else this.#subscriptionCounts.delete(name)
   }
 
-  /** Marks the row as awaited, and resolves to whether that worked. Waiters for one name share the statement. */
+  /**
+   * Sets the row's `wait_ms`, so that writers send notifications. Resolves to true on success. Concurrent
+   * calls for the same name share one statement.
+   */
   #markAwaited(name: string): Promise<boolean> {
     const pendingMark =
       this.#pendingMarks.get(name) ??

@@ -30,9 +30,10 @@ export class AnsweredRequests {
       this.#unansweredSendTimes.delete(requestId)
     }
     this.#unansweredSendTimes.set(request, nowMs)
-    // Bounds the memory used for names that are never written again. Their records expire anyway.
+    // Limit memory use by clearing the map. This is safe, because the stored idempotency records also expire.
     if (this.#answeredIdsByName.size > MAX_NAMES) this.#answeredIdsByName.clear()
-    // An operation that undoes a request reuses its id and writes a new record, which must not be pruned yet.
+    // An undo operation reuses the id of the request that it undoes. Treat that id as unanswered again, so
+    // that the undo's idempotency record is not pruned.
     this.#answeredIdsByName.get(name)?.delete(request)
     return () => {
       if (isRetry) return

@@ -29,7 +29,8 @@ interface Batch {
 
 const MAX_ITEMS = 100
 /**
- * If a connection is free, a batch of this size is sent at once, so that the database works while the next batch fills.
+ * A batch that reaches this many items is sent early if a spare connection is available. The database can
+ * then work on it while the next batch fills.
  */
 const EARLY_DISPATCH_ITEMS = 32
 /** The maximum size of a batch. An item that exceeds it is sent in a statement of its own. */
@@ -43,31 +44,35 @@ export class Batcher {
   readonly #waitingBatches: Batch[] = []
   /** The waiting batches that accept more items. */
   readonly #openBatches = new Map<object, Batch>()
-  #freeSlots: number
-  #scheduled = false
+  #freeConnectionCount: number
+  #isDispatchScheduled = false
 
   /** `connections` limits the statements in flight. */
   constructor(connections: number) {
-    this.#freeSlots = connections
+    this.#freeConnectionCount = connections
   }
 
-  /** Resolves to the result of the item's statement, or to undefined if the item was abandoned or met contention. */
+  /**
+   * Adds an item to a batch, and resolves to the result of the batch's statement. Resolves to undefined if
+   * the caller gave up, or if the statement conflicted with another transaction.
+   */
   submit<Item, Result>(
     statement: SharedStatement<Item, Result>,
     item: Item,
     tracker: StatementTracker,
   ): Promise<Result | undefined> {
-    const batch = this.#batchFor(statement, statement.sizeOf(item))
+    const batch = this.#getOrCreateBatch(statement, statement.sizeOf(item))
     batch.urgent ||= tracker.urgent
     const result = new Promise<Result | undefined>((resolve, reject) => {
       batch.jobs.push({ item, tracker, resolve: resolve as Job['resolve'], reject })
     })
-    if (batch.jobs.length === EARLY_DISPATCH_ITEMS && this.#freeSlots > 1 && !batch.urgent) this.#dispatch()
+    if (batch.jobs.length === EARLY_DISPATCH_ITEMS && this.#freeConnectionCount > 1 && !batch.urgent)
+      this.#dispatch()
     else this.#schedule()
     return result
   }
 
-  #batchFor(statement: Batch['statement'], bytes: number): Batch {
+  #getOrCreateBatch(statement: Batch['statement'], bytes: number): Batch {
     let batch = this.#openBatches.get(statement)
     if (batch === undefined || batch.jobs.length === MAX_ITEMS || batch.bytes + bytes > MAX_BYTES) {
       batch = { statement, jobs: [], bytes: 0, urgent: false }
@@ -79,16 +84,17 @@ export class Batcher {
   }
 
   #schedule(): void {
-    if (this.#scheduled || this.#freeSlots === 0 || this.#waitingBatches.length === 0) return
-    this.#scheduled = true
+    if (this.#isDispatchScheduled || this.#freeConnectionCount === 0 || this.#waitingBatches.length === 0)
+      return
+    this.#isDispatchScheduled = true
     void afterTurns(1).then(() => {
-      this.#scheduled = false
+      this.#isDispatchScheduled = false
       this.#dispatch()
     })
   }
 
   #dispatch(): void {
-    while (this.#freeSlots > 0) {
+    while (this.#freeConnectionCount > 0) {
       const urgentIndex = this.#waitingBatches.findIndex((batch) => batch.urgent)
       const [batch] = this.#waitingBatches.splice(Math.max(0, urgentIndex), 1)
       if (batch === undefined) return
@@ -101,23 +107,24 @@ export class Batcher {
     const jobs = withoutAbandoned(batch.jobs)
     if (jobs.length === 0) return
     const onSend = (): void => {
-      // An item may have been abandoned while the already built statement waited for a connection.
+      // A caller may have given up while the statement waited for a connection. The statement already
+      // contains that caller's item, so it must not be sent.
       if (jobs.some(({ tracker }) => tracker.abandoned)) throw abandonedError()
       for (const { tracker } of jobs) tracker.recordSend()
     }
-    this.#freeSlots--
+    this.#freeConnectionCount--
     try {
       const items = jobs.map(({ item }) => item)
       const result = await batch.statement.send(items, { urgent: batch.urgent, onSend })
       for (const { resolve } of jobs) resolve(result)
     } catch (error) {
-      this.#recover({ ...batch, jobs }, error)
+      this.#handleBatchFailure({ ...batch, jobs }, error)
     }
-    this.#freeSlots++
+    this.#freeConnectionCount++
     this.#schedule()
   }
 
-  #recover(batch: Batch, error: unknown): void {
+  #handleBatchFailure(batch: Batch, error: unknown): void {
     const { jobs, statement } = batch
     const hasContention = isContended(error)
     const kind = error instanceof EngineError && error.outcome === 'not-applied' ? error.kind : undefined

@@ -34,7 +34,10 @@ interface Doc {
   readonly q?: readonly [readonly string[], Pairs<number>]
   /** Idempotency records: the result and expiry for each request id. */
   readonly n?: Pairs<readonly [string, number]>
-  /** The round of a latch: its id, the number of undone count-downs, and its expiry. */
+  /**
+   * Latch: the current round, which lasts from setting the count until it reaches zero. The fields are the
+   * round's id, the number of undone count-downs, and the expiry.
+   */
   readonly o?: readonly [string | null, number, number]
   /** The expiry of each leased permit, by permit id. */
   readonly p?: Pairs<number>
@@ -43,7 +46,8 @@ interface Doc {
 }
 
 /**
- * The state of a row whose `doc` is unrelated data or has a later format. The row is left alone until its `gone_ms`.
+ * The state used for a row whose `doc` cannot be parsed, because another program or a newer Holdfast wrote
+ * it. Holdfast does not overwrite such a row before the time in its `gone_ms` column.
  */
 const UNRELATED_DATA: KeyState = { ...FREE, value: { kind: 'foreign', hash: false } }
 
@@ -83,8 +87,9 @@ export function decode({ untilMs, doc: text }: Omit<RowColumns, 'goneMs'>): KeyS
 }
 
 /**
- * Whether the value has no expiry. `FOREVER_MS` is ambiguous, because release c80bc81 also writes it for the longest
- * possible lease. A read hold that ends at `FOREVER_MS` identifies such a lease, which other readers must not shorten.
+ * Whether the row's lock or counter never expires. `FOREVER_MS` normally means that, but an older Holdfast
+ * version (commit c80bc81) also writes it for a very long lease. If a read hold ends at `FOREVER_MS`, the row
+ * has such a lease, and other readers must not shorten it.
  */
 function neverExpires(untilMs: number, { h: holds = [] }: Doc): boolean {
   return untilMs === FOREVER_MS && holds.every(([, endMs]) => endMs < FOREVER_MS)
@@ -108,29 +113,29 @@ function latestAuxiliaryExpiry(state: KeyState): number {
   return toColumnMs(latestMs)
 }
 
-/** Absent fields are undefined, so `JSON.stringify` omits them. */
+/** Converts a state to the object stored in `doc`. Unused fields are undefined, so JSON omits them. */
 function toDoc(state: KeyState): Record<keyof Doc, unknown> {
   const { value, tombstones, token, holds, fair, requests, round, permits, reservation } = state
   const mode = value?.kind === 'read-write' ? value.mode : undefined
-  const counts = value !== undefined && 'counts' in value ? [...value.counts] : undefined
+  const holdCounts = value !== undefined && 'counts' in value ? [...value.counts] : undefined
   return {
-    l: mode === undefined ? counts : undefined,
+    l: mode === undefined ? holdCounts : undefined,
     m: value?.kind === 'mutex' ? value.owner : undefined,
     c: value?.kind === 'count' ? value.count : undefined,
-    r: mode === 'read' ? counts : undefined,
-    w: mode === 'write' ? counts : undefined,
-    t: pairsOf(tombstones),
+    r: mode === 'read' ? holdCounts : undefined,
+    w: mode === 'write' ? holdCounts : undefined,
+    t: mapToPairs(tombstones),
     f: typeof token === 'number' ? token : undefined,
-    h: pairsOf(holds),
+    h: mapToPairs(holds),
     q: fair && encodeQueue(fair),
     n: requests && encodeRequests(requests),
     o: round && encodeRound(round),
-    p: pairsOf(permits),
+    p: mapToPairs(permits),
     v: reservation && encodeReservation(reservation),
   }
 }
 
-function pairsOf(map: ReadonlyMap<string, number> | undefined): Pairs<number> | undefined {
+function mapToPairs(map: ReadonlyMap<string, number> | undefined): Pairs<number> | undefined {
   return map === undefined || map.size === 0 ? undefined : [...map]
 }
 

@@ -22,7 +22,10 @@ export class Contention {
     return this.#conflictCount
   }
 
-  /** The monotonic time since which the rows have been locked; `Infinity` if they do not seem to be. */
+  /**
+   * The monotonic time when we first found the rows locked by another transaction, or `Infinity` if they do
+   * not appear to be locked.
+   */
   get lockedSinceMs(): number {
     return this.#lockedSinceMs
   }

@@ -8,12 +8,15 @@ import { decode, encode } from './codec.js'
 import { SnapshotStore, type StateChange, type WakeUp } from './snapshot-store.js'
 import type { RowRequest, RowKey } from './request.js'
 
-/** The model's result for one request. */
+/** The result of applying one request to the row states in memory. */
 export interface RequestResult {
   readonly request: RowRequest
   readonly reply: object
   readonly wakeUps: readonly WakeUp[]
-  /** Whether the request may have changed a row, or its reply requires a write. */
+  /**
+   * Whether the reply must wait for a write. That is so if the request may have changed a row, or if
+   * `RowRequest.mustWrite` demands a write.
+   */
   readonly writes: boolean
 }
 
@@ -29,13 +32,16 @@ export interface RowOutcome {
 
 /** The replies to a group of requests, and the resulting row states. */
 export interface Decision {
-  /** The database's time of the read. */
+  /** The database's clock time at which the rows were read. */
   readonly nowMs: number
   readonly results: readonly RequestResult[]
   readonly outcomes: readonly RowOutcome[]
 }
 
-/** The maximum number of readers, permits and waiters for one name. Every write transfers all of them. */
+/**
+ * The maximum number of readers, permits and waiters for one name. They are all stored in one row, so each
+ * write gets slower as their number grows.
+ */
 export const MAX_ENTRIES = 10_000
 
 /**
@@ -47,8 +53,8 @@ export function decide(
   requests: readonly RowRequest[],
   { nowMs, rows }: RowsSnapshot,
 ): Decision {
-  const before = new Map(keys.map(({ name, id }) => [name, withoutExpired(stateOf(rows, id), nowMs)]))
-  const states = new Map(keys.map((key) => [key.name, withReservation(before, key, { nowMs, rows })]))
+  const initialStates = new Map(keys.map(({ name, id }) => [name, withoutExpired(stateOf(rows, id), nowMs)]))
+  const states = new Map(keys.map((key) => [key.name, withReservation(initialStates, key, { nowMs, rows })]))
   const results: RequestResult[] = []
   let isWriteForced = false
   for (const request of requests) {
@@ -70,15 +76,16 @@ export function decide(
   const outcomes = keys.map((key) => {
     const state = states.get(key.name) ?? FREE
     const after = key.isReservation ? state : { ...state, reservation: undefined }
-    const outcome = { key, row: rows.get(key.id), before: before.get(key.name) ?? FREE, after }
+    const outcome = { key, row: rows.get(key.id), before: initialStates.get(key.name) ?? FREE, after }
     return { ...outcome, isWritten: hasWrites && needsWrite(outcome, isWriteForced) }
   })
   return { nowMs, results, outcomes }
 }
 
 /**
- * Whether a row is shared by several holders or waiters, who keep writing it. Only shared rows can conflict repeatedly:
- * on other rows, a conflict means that the lock was taken or released, and the next read settles the request.
+ * Whether a row belongs to an object that several processes use at once, such as a read lock, a fair lock or
+ * a semaphore. Writes to such a row can conflict repeatedly. For an exclusive lock, a conflict only means
+ * that the lock was taken or released, and one more read decides the request.
  */
 export function isShared({ before, after }: RowOutcome): boolean {
   return [before, after].some(
@@ -93,8 +100,8 @@ function stateOf(rows: ReadonlyMap<RowId, Row>, id: RowId): KeyState {
 }
 
 /**
- * Adds the reservation to the object's state, where the model expects it. The reservation is stored in a companion row,
- * which acquire operations read but never write.
+ * Returns an object's state together with any reservation that a waiter has placed on the object. The
+ * database stores the reservation in a separate row, but the lock logic expects both in one state.
  */
 function withReservation(
   states: ReadonlyMap<string, KeyState>,
@@ -110,8 +117,8 @@ function withReservation(
 /** Whether the state may have changed. States are immutable, so comparing their fields by reference is enough. */
 function mayDiffer({ before, after }: StateChange): boolean {
   if (before === after) return false
-  const parts = Object.keys({ ...before, ...after }) as (keyof KeyState)[]
-  return parts.some((part) => before[part] !== after[part])
+  const fieldNames = Object.keys({ ...before, ...after }) as (keyof KeyState)[]
+  return fieldNames.some((fieldName) => before[fieldName] !== after[fieldName])
 }
 
 function needsWrite(
@@ -134,6 +141,6 @@ function checkEntryLimit({ before, after }: StateChange): void {
 }
 
 function countEntries({ value, permits, fair }: KeyState): number {
-  const readers = value?.kind === 'read-write' ? value.counts.size : 0
-  return readers + (permits?.size ?? 0) + (fair?.owners.length ?? 0)
+  const readerCount = value?.kind === 'read-write' ? value.counts.size : 0
+  return readerCount + (permits?.size ?? 0) + (fair?.owners.length ?? 0)
 }

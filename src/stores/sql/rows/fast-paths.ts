@@ -1,10 +1,10 @@
 /**
- * Fast paths for three common operations that need no read: acquiring a free lock, and releasing or renewing a cached
- * one.
+ * Fast paths that skip the initial read for three common operations: acquiring a free lock, releasing a
+ * cached lock, and renewing a cached lock.
  *
- * The operation's model is run on the presumed state at time 0. If neither that state nor the result contains a time
- * other than the lease's end, the outcome is the same at any time. One statement then checks the presumption and
- * writes.
+ * A fast path guesses the row's state and simulates the operation in memory, with the clock at 0. The
+ * simulation is valid at any real time, provided that the lease's end is the only timestamp involved. One SQL
+ * statement then verifies the guess and writes the result.
  */
 import type { Clock } from '../../../util/clock.js'
 import { FREE, type KeyState } from '../../../engine/model/state.js'
@@ -26,7 +26,7 @@ export interface FastPathDependencies {
   readonly onWakeUp: (wakeUp: WakeUp) => void
 }
 
-/** The outcome of an operation on a presumed state. */
+/** The result of simulating an operation in memory on the state that its row is assumed to have. */
 interface DryRun {
   readonly request: RowRequest
   readonly key: RowKey
@@ -79,14 +79,14 @@ export class FastPaths {
       doc: columns.doc,
     }
     if (await this.#deps.statements.write('take', row, new StatementTracker([request], 'both')))
-      this.#finishLease(dryRunResult, version)
+      this.#cacheAndResolve(dryRunResult, version)
   }
 
   async #renew(dryRunResult: DryRun, cachedRow: CachedRow): Promise<void> {
     const { request, key, columns } = dryRunResult
     const row = { id: key.id, expected: cachedRow.version, version: newVersion(), leaseMs: columns.untilMs }
     if (await this.#deps.statements.write('renew', row, new StatementTracker([request], 'both')))
-      this.#finishLease(dryRunResult, row.version, cachedRow.expiresAtMs)
+      this.#cacheAndResolve(dryRunResult, row.version, cachedRow.expiresAtMs)
   }
 
   async #release(
@@ -109,14 +109,14 @@ export class FastPaths {
     request.resolve(reply)
   }
 
-  #finishLease(
+  #cacheAndResolve(
     { request, key, reply, state, columns }: DryRun,
     version: number,
-    earliestMs = -Infinity,
+    minExpiresAtMs = -Infinity,
   ): void {
     const { cache, clock } = this.#deps
     const nowMs = clock.now()
-    const expiresAtMs = Math.max(earliestMs, nowMs + columns.untilMs)
+    const expiresAtMs = Math.max(minExpiresAtMs, nowMs + columns.untilMs)
     cache.set(key.id, { version, doc: columns.doc, state, expiresAtMs, cachedUntilMs: expiresAtMs }, nowMs)
     request.resolve(reply)
   }
@@ -131,7 +131,10 @@ function dryRun(request: RowRequest, key: RowKey, presumedState: KeyState): DryR
   return { request, key, reply, state: change.after, columns: encode(change.after), wakeUp: change.wakeUp }
 }
 
-/** Whether the result is only a lease: no fencing token, no counter without expiry, and no wake-up. */
+/**
+ * Whether the simulated operation simply grants a lease. Results that store something permanent, such as a
+ * fencing token, or that wake a waiter, cannot use the fast path.
+ */
 function isPlainGrant({ columns, wakeUp }: DryRun): boolean {
   return columns.untilMs > 0 && columns.goneMs < FOREVER_MS && wakeUp === undefined
 }

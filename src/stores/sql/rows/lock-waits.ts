@@ -17,29 +17,31 @@ const MAX_WAIT_MS = 5_000
 const SINGLE_CONNECTION_WAIT_MS = 200
 const SINGLE_CONNECTION_COOLDOWN_MS = 2_000
 /**
- * How long a request group that was not allowed to wait keeps its priority. This covers the pause before its operation
- * is retried.
+ * When a request group is turned away because another wait is running, lower-priority groups may not start a
+ * wait for this long. That gives the group time to retry.
  */
-const PRIORITY_MS = 1_500
-/** How long a row counts as stalled after a wait for it has failed. */
-const STALLED_MS = 60_000
+const PRIORITY_HOLD_MS = 1_500
+/** After a wait for a row lock has failed, further waits for that row have low priority for this long. */
+const STALL_PENALTY_MS = 60_000
 
 /**
- * Decides which request group may wait in the server's queue for a row lock. Back-to-back `confirm()` transactions
- * can keep a row locked without a gap, and then only a writer in that queue gets the lock. A wait occupies a
- * connection, so only one runs at a time. A row whose wait has failed counts as stalled: it backs off and gets the
- * lowest priority.
+ * Decides which request group may block on the server until a row lock is free. Blocking is sometimes
+ * necessary: consecutive `confirm()` transactions can keep a row locked continuously, so a writer that only
+ * retries would starve.
+ *
+ * Only one group blocks at a time, because blocking occupies a connection. After a failed wait, the row is
+ * considered stalled, and further waits for it are delayed and get the lowest priority.
  */
 export class LockWaits {
   /** How long one wait may last. */
   readonly waitMs: number
   readonly #clock: Clock
   readonly #cooldownMs: number
-  /** When each stalled row may be waited for again. */
+  /** For each row whose last wait failed, the earliest time at which another wait may start. */
   readonly #stalledUntilMs = new Map<RowId, number>()
   #currentRowId: RowId | undefined
   #cooldownEndMs = -Infinity
-  #priority = { rank: 0, untilMs: -Infinity }
+  #reservedPriority = { rank: 0, untilMs: -Infinity }
 
   constructor({ clock, connections, timeoutMs }: { clock: Clock; connections: number; timeoutMs: number }) {
     this.#clock = clock
@@ -54,8 +56,8 @@ export class LockWaits {
   }
 
   /**
-   * Runs `wait` if the candidate may wait now, and otherwise returns undefined. `wait` resolves to undefined if it
-   * failed.
+   * Calls `wait` if this request group is allowed to block on its row lock now. Otherwise returns undefined.
+   * The `wait` callback must resolve to undefined to report a failure.
    */
   tryWait<T>(
     candidate: WaitCandidate,
@@ -63,15 +65,15 @@ export class LockWaits {
   ): Promise<T | undefined> | undefined {
     const nowMs = this.#clock.now()
     for (const [id, retryAtMs] of this.#stalledUntilMs)
-      if (retryAtMs + STALLED_MS < nowMs) this.#stalledUntilMs.delete(id)
+      if (retryAtMs + STALL_PENALTY_MS < nowMs) this.#stalledUntilMs.delete(id)
     const { id, isRenewal, isShared } = candidate
     const retryAtMs = this.#stalledUntilMs.get(id)
     if (retryAtMs !== undefined && nowMs < retryAtMs) return undefined
     const rank = (retryAtMs === undefined ? 4 : 0) + (isShared ? 2 : 0) + (isRenewal ? 1 : 0)
-    if (rank < this.#priority.rank && nowMs < this.#priority.untilMs) return undefined
-    const isFree = this.#currentRowId === undefined && nowMs >= this.#cooldownEndMs
-    this.#priority = { rank, untilMs: isFree ? -Infinity : nowMs + PRIORITY_MS }
-    return isFree ? this.#run(id, wait) : undefined
+    if (rank < this.#reservedPriority.rank && nowMs < this.#reservedPriority.untilMs) return undefined
+    const canWaitNow = this.#currentRowId === undefined && nowMs >= this.#cooldownEndMs
+    this.#reservedPriority = { rank, untilMs: canWaitNow ? -Infinity : nowMs + PRIORITY_HOLD_MS }
+    return canWaitNow ? this.#run(id, wait) : undefined
   }
 
   async #run<T>(id: RowId, wait: () => Promise<T | undefined>): Promise<T | undefined> {

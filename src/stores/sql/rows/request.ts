@@ -12,21 +12,27 @@ export interface RowKey {
 }
 
 /**
- * A step that runs when the request reaches the front of its row's queue. Resolves to false if the fair waiter that the
- * operation names has no live heartbeat.
+ * A step that runs just before a request is processed. It resolves to false if the request concerns a
+ * fair-lock waiter whose process has stopped sending heartbeats.
  */
 export type Prepare = () => Promise<boolean>
 
 type Handler = (operation: ObjectOperation, states: StateStore) => object
 
-/** The model's handlers, untyped: the union of all their signatures is too large for the compiler. */
+/**
+ * The functions that implement each operation in memory, by operation name. They are typed as `unknown`,
+ * because the union of their signatures is too large for the compiler.
+ */
 const HANDLERS: Readonly<Record<string, unknown>> = objectHandlers
 
-/** Operations whose replies never force a write: reads, skipping a dead waiter, and the advisory reservation. */
-const NEEDS_NO_DURABLE_WRITE =
+/**
+ * Matches the operations that may reply without a write when they change nothing. These are reads, skipping a
+ * dead waiter, and setting a reservation.
+ */
+const WRITE_OPTIONAL_OP_PATTERN =
   /\.inspect$|^(fenced\.token|permits\.(count|rest)|fair\.skip|reservation\.set)$/
-/** Replies that grant nothing and confirm no change. */
-const REFUSALS: ReadonlySet<unknown> = new Set([
+/** The outcomes of an operation that did not succeed. Such a reply promises nothing, so it needs no write. */
+const UNSUCCESSFUL_OUTCOMES: ReadonlySet<unknown> = new Set([
   ...['busy', 'queued', 'reserved', 'lost', 'dead', 'gone', 'taken', 'none'],
   ...['foreign', 'badToken', 'uninitialised'],
 ])
@@ -62,7 +68,7 @@ export class RowRequest {
     return 'holds' in this.operation
   }
 
-  /** The result of {@link Prepare}. */
+  /** False if the {@link Prepare} step found that the fair-lock waiter's process is dead. */
   get waiterAlive(): boolean {
     return this.#waiterAlive
   }
@@ -71,7 +77,7 @@ export class RowRequest {
     return this.#prepare !== undefined
   }
 
-  /** Runs the preparation, once. Its failure rejects the request. */
+  /** Runs the request's {@link Prepare} step, at most once. If the step fails, the request is rejected. */
   async prepare(): Promise<void> {
     const prepare = this.#prepare
     this.#prepare = undefined
@@ -82,7 +88,7 @@ export class RowRequest {
     }
   }
 
-  /** Runs the operation's model and returns its reply. */
+  /** Applies the operation to the in-memory `states`, and returns its reply. */
   run(states: StateStore): object {
     return (HANDLERS[this.operation.op] as Handler)(this.operation, states)
   }
@@ -93,7 +99,7 @@ export class RowRequest {
    */
   mustWrite(reply: object): boolean {
     const { op } = this.operation
-    if (NEEDS_NO_DURABLE_WRITE.test(op)) return false
+    if (WRITE_OPTIONAL_OP_PATTERN.test(op)) return false
     const outcomes: unknown[] =
       'results' in reply && Array.isArray(reply.results)
         ? reply.results
@@ -101,7 +107,7 @@ export class RowRequest {
     // The first attempt of a release changes the state anyway. A retry that finds the lock already released reports
     // success, so it must write too.
     if (op.endsWith('.release')) return this.tracker.isRepeat && !outcomes.includes('taken')
-    return !outcomes.every((outcome) => REFUSALS.has(outcome))
+    return !outcomes.every((outcome) => UNSUCCESSFUL_OUTCOMES.has(outcome))
   }
 
   resolve(reply: unknown): void {

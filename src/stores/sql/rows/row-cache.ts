@@ -6,7 +6,7 @@ export interface CachedRow extends CachedDoc {
   readonly state: KeyState
   /** The monotonic time by which the value will have expired, unless it is renewed. */
   readonly expiresAtMs: number
-  /** The monotonic time until which the entry is used. */
+  /** The monotonic time at which this cache entry expires. */
   readonly cachedUntilMs: number
 }
 
@@ -22,8 +22,8 @@ export function isLarge({ doc }: Pick<RowColumns, 'doc'>): boolean {
 }
 
 /**
- * Returns until when a row is worth caching, by the database's clock. Values that never expire, such as a fencing
- * token, are ignored: they would keep an entry for every name that was ever used.
+ * Returns the database time at which a row should leave the cache. Data that never expires, such as a fencing
+ * token, does not extend this time. Otherwise the cache would keep every name that was ever used.
  */
 export function cacheExpiryMs({ untilMs, goneMs }: Pick<RowColumns, 'untilMs' | 'goneMs'>): number {
   if (goneMs < FOREVER_MS) return goneMs

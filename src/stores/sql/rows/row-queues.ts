@@ -10,7 +10,7 @@ import type { RowRequest, RowKey } from './request.js'
  */
 const MAX_GROUP_SIZE = 1_000
 
-/** Requests for the same rows, which are decided on one read and applied in one write. */
+/** A group of requests for the same rows. The whole group is served with one read and one write. */
 export class RequestGroup {
   readonly rows: readonly RowKey[]
   #requests: RowRequest[]
@@ -29,7 +29,7 @@ export class RequestGroup {
     return (this.#contention ??= new Contention())
   }
 
-  /** Whether a write of the group has failed. */
+  /** Whether an earlier attempt to write this group's changes has failed. */
   get isRetry(): boolean {
     return this.#contention !== undefined && this.#contention.conflicts > 0
   }
@@ -72,7 +72,8 @@ export class RowQueues {
   readonly #queues = new Map<RowId, RequestGroup[]>()
   readonly #runningGroups = new Set<RequestGroup>()
   /**
-   * The paused single-row groups, by row. The row's next group takes over their requests, which preserves their order.
+   * The groups that are waiting to retry a locked row, by row id. If new requests for that row arrive first,
+   * the paused requests are put in front of them, so that the order is preserved.
    */
   readonly #pausedGroups = new Map<RowId, { readonly group: RequestGroup; readonly timer: Timer }>()
 
@@ -82,7 +83,7 @@ export class RowQueues {
   }
 
   add(request: RowRequest): void {
-    const id = onlyRowOf(request)
+    const id = singleRowIdOf(request)
     const lastGroup = id === undefined ? undefined : this.#queues.get(id)?.at(-1)
     if (
       lastGroup?.rows.length === 1 &&
@@ -106,20 +107,20 @@ export class RowQueues {
     if (this.#runningGroups.has(group) || group.rows.some(({ id }) => this.#queues.get(id)?.[0] !== group))
       return
     this.#runningGroups.add(group)
-    const id = onlyRowOf(group)
-    const paused = id === undefined ? undefined : this.#pausedGroups.get(id)
-    if (id !== undefined && paused !== undefined) {
-      paused.timer.cancel()
+    const id = singleRowIdOf(group)
+    const pausedEntry = id === undefined ? undefined : this.#pausedGroups.get(id)
+    if (id !== undefined && pausedEntry !== undefined) {
+      pausedEntry.timer.cancel()
       this.#pausedGroups.delete(id)
-      group.resume(paused.group)
+      group.resume(pausedEntry.group)
     }
     void this.#serve(group).then((pauseMs) => {
       if (pauseMs !== undefined) this.#pause(group, pauseMs)
-      this.#leave(group)
+      this.#dequeue(group)
     })
   }
 
-  #leave(group: RequestGroup): void {
+  #dequeue(group: RequestGroup): void {
     this.#runningGroups.delete(group)
     for (const { id } of group.rows) {
       const queue = this.#queues.get(id)
@@ -131,7 +132,7 @@ export class RowQueues {
   }
 
   #pause(group: RequestGroup, pauseMs: number): void {
-    const id = onlyRowOf(group)
+    const id = singleRowIdOf(group)
     const retry = (): void => {
       this.#enqueue(id === undefined ? group : new RequestGroup(group.rows, []))
     }
@@ -140,6 +141,6 @@ export class RowQueues {
   }
 }
 
-function onlyRowOf({ rows }: { readonly rows: readonly RowKey[] }): RowId | undefined {
+function singleRowIdOf({ rows }: { readonly rows: readonly RowKey[] }): RowId | undefined {
   return rows.length === 1 ? rows[0]?.id : undefined
 }

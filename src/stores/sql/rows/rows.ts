@@ -45,7 +45,8 @@ export interface RowsDependencies {
 /** How long a request retries a locked row before it fails. */
 const MAX_LOCKED_MS = 1_000
 /**
- * The reply for a hold in a renewal batch whose row is locked. Deferring that hold lets the others be renewed at once.
+ * The reply for a lease that cannot be renewed now because another transaction has locked its row. The other
+ * leases in the batch then do not have to wait for that row.
  */
 const DEFERRED: RenewReply = { results: ['deferred'] }
 const TABLE_LOCKED_MESSAGE = 'Another session keeps the whole lock table locked'
@@ -59,7 +60,7 @@ export class Rows {
   readonly #statements: RowStatements
   readonly #queues: RowQueues
   readonly #fastPaths: FastPaths
-  readonly #waits: LockWaits
+  readonly #lockWaits: LockWaits
   readonly #writer: RowWriter
 
   constructor(deps: RowsDependencies) {
@@ -69,12 +70,13 @@ export class Rows {
     this.#statements = statements
     this.#queues = new RowQueues(clock, (group) => this.#serve(group))
     this.#fastPaths = new FastPaths({ ...deps, statements, cache: this.#cache })
-    this.#waits = new LockWaits(deps)
-    this.#writer = new RowWriter({ ...deps, statements, waits: this.#waits })
+    this.#lockWaits = new LockWaits(deps)
+    this.#writer = new RowWriter({ ...deps, statements, waits: this.#lockWaits })
   }
 
   /**
-   * Evicts a lock that was probably released, so that the next grant tries the fast path. A large `doc` stays cached.
+   * Drops a lock's cached row because the lock was probably released. The next acquire then tries the fast
+   * path for free locks. A large row stays cached, to avoid transferring it again.
    */
   presumeFree(name: string): void {
     const id = rowIdOf(name)
@@ -95,7 +97,7 @@ export class Rows {
     const tracker = new SendTracker(delivery, this.#deps.clock, operation.holds.length)
     const renewals = operation.holds.map((hold) => {
       const request = new RowRequest({ ...operation, holds: [hold] }, tracker)
-      const isLocked = tracker.isBatch && request.rows.some(({ id }) => this.#waits.isWaitingFor(id))
+      const isLocked = tracker.isBatch && request.rows.some(({ id }) => this.#lockWaits.isWaitingFor(id))
       return isLocked ? Promise.resolve(DEFERRED) : (this.#submit(request) as Promise<RenewReply>)
     })
     await Promise.allSettled(renewals)
@@ -121,7 +123,7 @@ export class Rows {
         for (const request of group.pending()) if (request.tracker.isBatch) request.resolve(DEFERRED)
       await this.#tryFastPath(group)
       while (group.pending().length > 0) {
-        const pauseMs = await this.#attempt(group)
+        const pauseMs = await this.#readAndWriteOnce(group)
         if (pauseMs > 0) return pauseMs
       }
     } catch (error) {
@@ -139,13 +141,13 @@ export class Rows {
   }
 
   /** Reads, decides and writes once. Resolves to the pause before the next attempt. */
-  async #attempt(group: RequestGroup): Promise<number> {
+  async #readAndWriteOnce(group: RequestGroup): Promise<number> {
     const snapshot = await this.#statements.read(
-      this.#readsOf(group),
+      this.#listRowsToRead(group),
       new StatementTracker(group.pending(), 'read'),
     )
-    // A read never waits for a row lock, so contention means that the table is locked. An abandoned read also ends
-    // here, but its requests are rejected as abandoned instead.
+    // There is no snapshot if the read was blocked. Reads do not wait for row locks, so the whole table must
+    // be locked. There is also no snapshot if all callers gave up, but they get a different error.
     if (snapshot === undefined) throw lockedError(TABLE_LOCKED_MESSAGE)
     // Sort renewals last: a renewal may wait for a row locked by confirm(), and must not delay read-only requests.
     const requests = [...group.pending()].sort(
@@ -165,7 +167,7 @@ export class Rows {
     return commit !== undefined || isAbandoned ? 0 : this.#backOff(group, decision)
   }
 
-  #readsOf({ rows }: RequestGroup): readonly RowRead[] {
+  #listRowsToRead({ rows }: RequestGroup): readonly RowRead[] {
     const nowMs = this.#deps.clock.now()
     return rows.flatMap(({ id, isReservation }) => {
       const cached = this.#cache.get(id, nowMs)
@@ -186,15 +188,18 @@ export class Rows {
     }
   }
 
-  /** Fails the writing requests that have retried a locked row for too long, and returns the pause for the rest. */
+  /**
+   * Handles a failed write. Rejects the requests that have been blocked by a locked row for too long, and
+   * returns the delay in ms before the remaining requests are retried.
+   */
   #backOff({ contention }: RequestGroup, decision: Decision): number {
     const { clock, timeoutMs } = this.#deps
     const nowMs = clock.now()
     const pauseMs = contention.recordFailure(decision, nowMs)
-    const limitMs = Math.min(MAX_LOCKED_MS, timeoutMs / 2)
+    const maxBlockedMs = Math.min(MAX_LOCKED_MS, timeoutMs / 2)
     for (const { request, writes } of decision.results) {
       const { isBatch, startedAtMs } = request.tracker
-      if (writes && !isBatch && nowMs - Math.max(contention.lockedSinceMs, startedAtMs) >= limitMs)
+      if (writes && !isBatch && nowMs - Math.max(contention.lockedSinceMs, startedAtMs) >= maxBlockedMs)
         request.reject(lockedError(ROW_LOCKED_MESSAGE))
     }
     return pauseMs
@@ -236,16 +241,16 @@ export class Rows {
 }
 
 /**
- * Creates the error for a locked row or table. It has a `cause`, so that a call whose last attempt is cut short by its
- * deadline still reports the reason.
+ * Creates the error for a locked row or table. The message is repeated in `cause`, because a call that later
+ * times out reports that cause as its reason.
  */
 function lockedError(message: string): EngineError {
   return new EngineError(message, { kind: 'unavailable', outcome: 'not-applied', cause: new Error(message) })
 }
 
 /**
- * Whether the write statement also sent the notification. Only a write of the object's own row does, because waiters
- * mark that row as awaited.
+ * Whether the write statement has already sent the notification for this wake-up. That is the case only if it
+ * wrote the object's own row. Writing a reservation row sends no notification.
  */
 function isSentWithWrite({ topic }: WakeUp, { decision }: Commit): boolean {
   return decision.outcomes.some(

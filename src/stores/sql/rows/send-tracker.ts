@@ -2,11 +2,12 @@ import type { Clock } from '../../../util/clock.js'
 import { addSends, recordSendTimes, type Delivery } from '../../../engine/delivery.js'
 
 /**
- * Keeps the delivery record of one operation accurate while its statements are shared and retried. The operation
- * counts as sent while one of its writes is in flight or may have taken effect.
+ * Records in an operation's `Delivery` when the operation was sent and whether it may have taken effect. One
+ * operation can involve several statements. It counts as sent while one of its writes is in flight or may
+ * have been applied.
  */
 export class SendTracker {
-  /** Whether an earlier attempt with this delivery may have taken effect. */
+  /** Whether this is a retry of an operation whose earlier attempt may have taken effect. */
   readonly isRepeat: boolean
   /** Whether the operation is a renewal, which has priority when waiting for a connection. */
   readonly urgent: boolean
@@ -38,9 +39,9 @@ export class SendTracker {
   }
 
   /**
-   * Records that a statement that reads the database's clock is being sent. Leases expire relative to that reading,
-   * so the holder's deadline counts from here. A batch may be decided by several statements, so it keeps the earliest
-   * time.
+   * Records the send time of a statement that reads the database's clock. The lease starts at that clock
+   * reading, so the holder measures its deadline from this send time. A batch of renewals may need several
+   * such statements, and keeps the earliest send time.
    */
   recordClockRead(): void {
     const nowMs = this.#clock.now()
@@ -60,10 +61,13 @@ export class SendTracker {
   }
 }
 
-/** What a statement does: read the rows and the clock, write what was decided from such a read, or both at once. */
+/**
+ * The role of a statement. `read` fetches rows and the database's time, `write` stores changes computed from
+ * an earlier read, and `both` reads the time and writes in one statement.
+ */
 export type StatementRole = 'read' | 'write' | 'both'
 
-/** Updates the send trackers of all operations that share one row of one statement. */
+/** Reports the progress of one statement to the {@link SendTracker} of each operation that it serves. */
 export class StatementTracker {
   readonly #trackers: readonly SendTracker[]
   readonly #role: StatementRole
@@ -79,7 +83,8 @@ export class StatementTracker {
   }
 
   /**
-   * Whether the row must be left out of the statement. A write must not carry the change of any abandoned operation.
+   * Whether the statement should no longer be sent for these operations. A read is dropped when all their
+   * callers have given up. A write is dropped as soon as one caller has given up.
    */
   get abandoned(): boolean {
     if (this.#role === 'read') return this.#trackers.every(({ abandoned }) => abandoned)

@@ -30,24 +30,24 @@ type SharedWrite<Row> = SharedStatement<Row, ReadonlySet<RowId>>
 /** The estimated size of a row in a statement, without its name and `doc`. */
 const ROW_BYTES = 200
 /** PostgreSQL's `program_limit_exceeded`, which fails a commit whose NOTIFY does not fit into the queue. */
-const QUEUE_FULL = '54000'
-/** How long writes omit notifications after the queue was full. */
-const MUTED_MS = 5_000
+const NOTIFY_QUEUE_FULL_CODE = '54000'
+/** How long writes are sent without notifications after PostgreSQL reported a full NOTIFY queue. */
+const NOTIFY_PAUSE_MS = 5_000
 
 /** Reads and writes individual rows, batching concurrent calls into shared statements. */
 export class RowStatements {
   readonly #table: Table
   readonly #clock: Clock
   readonly #batcher: Batcher
-  readonly #read: SharedStatement<readonly RowRead[], RowsSnapshot>
-  readonly #writes: { readonly [Kind in keyof WriteRows]: SharedWrite<WriteRows[Kind]> }
-  #mutedUntilMs = -Infinity
+  readonly #sharedRead: SharedStatement<readonly RowRead[], RowsSnapshot>
+  readonly #sharedWrites: { readonly [Kind in keyof WriteRows]: SharedWrite<WriteRows[Kind]> }
+  #notifyPausedUntilMs = -Infinity
 
   constructor(table: Table, clock: Clock, connections: number) {
     this.#table = table
     this.#clock = clock
     this.#batcher = new Batcher(connections)
-    this.#read = {
+    this.#sharedRead = {
       send: (items, options) => {
         const rows = items.flat()
         const cached = rows.flatMap(({ id, cached: doc }) => (doc === undefined ? [] : [[id, doc] as const]))
@@ -56,8 +56,9 @@ export class RowStatements {
       sizeOf: (rows) => rows.length * ROW_BYTES,
       splitsOnContention: false,
     }
-    // A failed fast path falls back to a shared read, which finds the contended rows faster than splitting would.
-    this.#writes = {
+    // Batches of `take`, `release` and `renew` are not split after a conflict. Their requests fall back to
+    // reading the rows, which finds the conflicting rows faster.
+    this.#sharedWrites = {
       insert: this.#createSharedWrite('insert', true),
       update: this.#createSharedWrite('update', true),
       take: this.#createSharedWrite('take', false),
@@ -67,11 +68,11 @@ export class RowStatements {
   }
 
   /**
-   * Reads rows in one snapshot, which may contain other rows too. Resolves to undefined after contention or
-   * abandonment.
+   * Reads rows in a batched statement, so the result may contain other rows too. Resolves to undefined if the
+   * read conflicted with another transaction or its callers gave up.
    */
   read(rows: readonly RowRead[], tracker: StatementTracker): Promise<RowsSnapshot | undefined> {
-    return this.#batcher.submit(this.#read, rows, tracker)
+    return this.#batcher.submit(this.#sharedRead, rows, tracker)
   }
 
   /** Resolves to whether the row was written. */
@@ -80,9 +81,10 @@ export class RowStatements {
     row: WriteRows[Kind],
     tracker: StatementTracker,
   ): Promise<boolean> {
-    const written = (await this.#batcher.submit(this.#writes[kind], row, tracker))?.has(row.id) === true
-    if (!written) tracker.recordNoWrite()
-    return written
+    const wasWritten =
+      (await this.#batcher.submit(this.#sharedWrites[kind], row, tracker))?.has(row.id) === true
+    if (!wasWritten) tracker.recordNoWrite()
+    return wasWritten
   }
 
   /** Sends a notification for a row that was not written. Failures are ignored, since waiters also poll. */
@@ -94,7 +96,7 @@ export class RowStatements {
 
   /** Whether writes should carry notifications. */
   get notifies(): boolean {
-    return this.#table.notifications !== undefined && this.#clock.now() >= this.#mutedUntilMs
+    return this.#table.notifications !== undefined && this.#clock.now() >= this.#notifyPausedUntilMs
   }
 
   /**
@@ -105,8 +107,8 @@ export class RowStatements {
     const hasNotifications = rows.some(
       (row) => 'notifications' in row && Array.isArray(row.notifications) && row.notifications.length > 0,
     )
-    if (!hasNotifications || codeOf(error) !== QUEUE_FULL) throw error
-    this.#mutedUntilMs = this.#clock.now() + MUTED_MS
+    if (!hasNotifications || codeOf(error) !== NOTIFY_QUEUE_FULL_CODE) throw error
+    this.#notifyPausedUntilMs = this.#clock.now() + NOTIFY_PAUSE_MS
     throw new SqlConflict('write-conflict', error)
   }
 

@@ -22,7 +22,7 @@ export interface WriterDependencies {
   readonly waits: LockWaits
 }
 
-/** A decision that has been committed. */
+/** The result of a successful write: the replies that were computed, and the rows that were stored. */
 export interface Commit {
   readonly decision: Decision
   readonly rows: readonly (NewRow | (NewRow & Update))[]
@@ -37,9 +37,12 @@ const MAX_CONFLICTS = 3
  * Once a row has been locked for this long, the writer queues for the row lock on the server. Otherwise overlapping
  * transactions could starve the writer.
  */
-const QUEUE_AFTER_MS = 50
+const BLOCK_ON_ROW_LOCK_AFTER_MS = 50
 
-/** Writes decisions: by compare-and-set in a shared statement if possible, otherwise in a transaction. */
+/**
+ * Writes changed rows to the database. Uses a batched compare-and-set if possible, and otherwise a
+ * transaction.
+ */
 export class RowWriter {
   readonly #deps: WriterDependencies
 
@@ -51,20 +54,20 @@ export class RowWriter {
   async write(group: RequestGroup, decision: Decision, snapshot: RowsSnapshot): Promise<Commit | undefined> {
     const { clock, statements } = this.#deps
     const { conflicts, lockedSinceMs } = group.contention
-    const isLocked = clock.now() - lockedSinceMs >= QUEUE_AFTER_MS
+    const isLocked = clock.now() - lockedSinceMs >= BLOCK_ON_ROW_LOCK_AFTER_MS
     const hasRepeatedConflicts = conflicts >= MAX_CONFLICTS && decision.outcomes.some(isShared)
     const pendingCommit =
       isLocked || hasRepeatedConflicts ? this.#waitAndWrite(group, decision, snapshot) : undefined
     if (pendingCommit !== undefined) return pendingCommit
     if (hasRepeatedConflicts && !isLocked) return this.#lockAndWrite(group, snapshot, 0)
-    const rows = this.#rowsOf(decision)
+    const rows = this.#buildRowsToWrite(decision)
     const [row] = rows
     if (row === undefined || rows.length > 1) return this.#transaction(group, () => Promise.resolve(decision))
     const tracker = trackWritingRequests(decision)
-    const written = await ('expected' in row
+    const wasWritten = await ('expected' in row
       ? statements.write('update', row, tracker)
       : statements.write('insert', row, tracker))
-    return written ? { decision, rows } : undefined
+    return wasWritten ? { decision, rows } : undefined
   }
 
   /**
@@ -77,7 +80,8 @@ export class RowWriter {
     snapshot: RowsSnapshot,
   ): Promise<Commit | undefined> | undefined {
     const { waits } = this.#deps
-    // Waiting helps only if the lock is held: only holders call confirm(), so nothing keeps locking a free row.
+    // Wait for the row lock only if the Holdfast lock has a holder or waiters. Rows stay locked for long only
+    // through confirm(), which only holders call.
     const heldRow = outcomes.find(({ before }) => before.value !== undefined || before.fair !== undefined)
     if (heldRow === undefined) return undefined
     const isRenewal = group.pending().some((request) => request.isRenewal)
@@ -86,13 +90,16 @@ export class RowWriter {
     )
   }
 
-  /** Locks the rows and decides again, so that no other writer can come between the read and the write. */
+  /**
+   * Locks the rows in a transaction, recomputes the requests' results, and writes them. No other writer can
+   * change the rows in between.
+   */
   #lockAndWrite(group: RequestGroup, snapshot: RowsSnapshot, waitMs: number): Promise<Commit | undefined> {
     const ids = inLockOrder(group.rows).map(({ id }) => id)
     return this.#transaction(group, async (run) => {
       new StatementTracker(group.pending(), 'read').recordSend()
       const lockedSnapshot = await run((dialect) => dialect.lock(ids, waitMs))
-      // Reservations are advisory, so the reservation rows from the earlier read are recent enough.
+      // Reuse the reservation rows from the earlier read. Slightly stale reservations affect only fairness.
       const otherRows = [...snapshot.rows].filter(([id]) => !ids.includes(id))
       return decide(group.rows, group.pending(), {
         ...lockedSnapshot,
@@ -103,16 +110,16 @@ export class RowWriter {
 
   async #transaction(
     group: RequestGroup,
-    decideIn: (run: RunStatement) => Promise<Decision>,
+    makeDecision: (run: RunStatement) => Promise<Decision>,
   ): Promise<Commit | undefined> {
     const { table, statements } = this.#deps
-    const allRequests = new StatementTracker(group.pending(), 'read')
-    let tracker = allRequests
+    const groupTracker = new StatementTracker(group.pending(), 'read')
+    let tracker = groupTracker
     let rows: Commit['rows'] = []
     const work = async (run: RunStatement): Promise<Commit> => {
-      const decision = await decideIn(run)
+      const decision = await makeDecision(run)
       tracker = trackWritingRequests(decision)
-      rows = this.#rowsOf(decision)
+      rows = this.#buildRowsToWrite(decision)
       throwIfAbandoned(tracker)
       await writeAll(rows, run)
       throwIfAbandoned(tracker)
@@ -121,9 +128,9 @@ export class RowWriter {
       return { decision, rows }
     }
     try {
-      const onSend = (): void => throwIfAbandoned(allRequests)
+      const onSend = (): void => throwIfAbandoned(groupTracker)
       return await table
-        .transaction(work, { urgent: allRequests.urgent, onSend })
+        .transaction(work, { urgent: groupTracker.urgent, onSend })
         .catch((error: unknown) => statements.rethrow(error, rows))
     } catch (error) {
       if (error instanceof EngineError && error.outcome === 'unknown') throw error
@@ -133,12 +140,13 @@ export class RowWriter {
     }
   }
 
-  #rowsOf({ nowMs, results, outcomes }: Decision): Commit['rows'] {
+  #buildRowsToWrite({ nowMs, results, outcomes }: Decision): Commit['rows'] {
     const { answered, statements } = this.#deps
     const wakeUps = statements.notifies ? results.flatMap((result) => result.wakeUps) : []
     const toRow = ({ key: { id, name, isReservation }, row, after }: RowOutcome): Commit['rows'][number] => {
       const columns = encode(answered.prune(name, after))
-      // An emptied row is kept for an hour from now, since most locks are taken again.
+      // Set `goneMs` to at least the current time. The sweeper then keeps an empty row for another hour,
+      // which helps because most locks are acquired again.
       const newRow = {
         id,
         name: escapeName(name),
@@ -170,10 +178,10 @@ function throwIfAbandoned({ abandoned }: StatementTracker): void {
 async function writeAll(rows: Commit['rows'], run: RunStatement): Promise<void> {
   const updates = rows.filter((row) => 'expected' in row)
   const inserts = rows.filter((row) => !('expected' in row))
-  const updated =
+  const allUpdated =
     updates.length === 0 || (await run((dialect) => dialect.update(updates))).size === updates.length
-  const inserted =
-    updated &&
+  const allWritten =
+    allUpdated &&
     (inserts.length === 0 || (await run((dialect) => dialect.insert(inserts))).size === inserts.length)
-  if (!inserted) throw new SqlConflict('write-conflict', undefined)
+  if (!allWritten) throw new SqlConflict('write-conflict', undefined)
 }

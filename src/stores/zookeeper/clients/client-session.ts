@@ -37,10 +37,10 @@ const CLOSE_TIMEOUT_MS = 2_000
  */
 const INITIAL_HANDSHAKE_TIMEOUT_MS = 2_000
 /**
- * Stop checking for restored nodes after this many failures. A server without `getEphemerals` drops the connection on
- * each check.
+ * After a reconnect, the client looks for nodes that a restore from backup has brought back. It stops doing
+ * so after this many failures, because a server without `getEphemerals` drops the connection each time.
  */
-const MAX_FAILED_AUDITS = 2
+const MAX_FAILED_RESTORE_CHECKS = 2
 
 /**
  * Implements {@link Session} by reconnecting to the next server whenever the connection fails.
@@ -55,7 +55,7 @@ export class ClientSession implements Session {
   readonly #servers: ServerList
   readonly #requests: NodeRequests
   readonly #watches = new Watches()
-  readonly #ephemerals = new EphemeralTracker()
+  readonly #ephemeralTracker = new EphemeralTracker()
   readonly #failures = new ConnectFailures()
   readonly #listeners = new Set<SessionListener>()
   #connectResponse: ConnectResponse
@@ -64,14 +64,14 @@ export class ClientSession implements Session {
   #lastZxid = 0n
   #state: Session['state'] = 'down'
   #downSinceMs: number
-  #wasUp = false
+  #hasEverConnected = false
   #endReason: ZooKeeperError | undefined
   #closePromise: Promise<void> | undefined
   #validity: SessionValidity | undefined
   #lastError: Error | undefined
   /** The number of handshakes and DNS lookups that have timed out since the last successful connection. */
   #timedOutAttemptCount = 0
-  #failedAuditCount = 0
+  #failedRestoreCheckCount = 0
 
   /** Starts connecting immediately. */
   constructor(config: SessionConfig) {
@@ -107,14 +107,17 @@ export class ClientSession implements Session {
     return this.#lastError
   }
 
-  /** Like `lastError`, but first probes the servers that dropped the handshake. */
+  /**
+   * Returns the most precise reason why connecting fails. Unlike `lastError`, this first queries the status
+   * of each server that dropped the handshake.
+   */
   async diagnose(): Promise<Error | undefined> {
     return (await this.#failures.diagnose()) ?? this.#lastError
   }
 
   create(path: string, data: Uint8Array, mode: CreateMode): Promise<WriteResult<CreatedNode>> {
     const reply = this.#write(this.#requests.create(path, data, mode))
-    this.#ephemerals.track(
+    this.#ephemeralTracker.track(
       [{ op: 'create', path, data, mode }],
       reply.then((created) => [created]),
     )
@@ -127,7 +130,7 @@ export class ClientSession implements Session {
 
   delete(path: string, version?: number): Promise<WriteResult<object>> {
     const reply = this.#write(this.#requests.delete(path, version))
-    this.#ephemerals.track(
+    this.#ephemeralTracker.track(
       [{ op: 'delete', path }],
       reply.then(() => []),
     )
@@ -140,7 +143,7 @@ export class ClientSession implements Session {
     if (ops.length === 0)
       return Promise.resolve({ results: [], validity: { sentAtMs: this.#clock.now(), durationMs: 0 } })
     const reply = this.#write(this.#requests.multi(ops))
-    this.#ephemerals.track(
+    this.#ephemeralTracker.track(
       ops,
       reply.then(({ results }) => results),
     )
@@ -169,20 +172,20 @@ export class ClientSession implements Session {
    */
   async ensureRoot(): Promise<void> {
     const requests = new NodeRequests('', this.#config.acl)
-    const names = this.#config.address.root.split('/')
-    let refusal: ZooKeeperError | undefined
-    for (let depth = 2; depth <= names.length; depth++) {
+    const rootSegments = this.#config.address.root.split('/')
+    let permissionError: ZooKeeperError | undefined
+    for (let depth = 2; depth <= rootSegments.length; depth++) {
       try {
-        await this.send(requests.create(names.slice(0, depth).join('/'), NO_DATA, 'persistent'))
-        refusal = undefined
+        await this.send(requests.create(rootSegments.slice(0, depth).join('/'), NO_DATA, 'persistent'))
+        permissionError = undefined
       } catch (error) {
-        if (hasCode(error, 'NoAuth')) refusal = error
-        else if (hasCode(error, 'NoNode')) throw refusal ?? error
+        if (hasCode(error, 'NoAuth')) permissionError = error
+        else if (hasCode(error, 'NoNode')) throw permissionError ?? error
         else if (!hasCode(error, 'NodeExists')) throw error
-        else refusal = undefined
+        else permissionError = undefined
       }
     }
-    if (refusal !== undefined && !(await this.hasRoot())) throw refusal
+    if (permissionError !== undefined && !(await this.hasRoot())) throw permissionError
   }
 
   /** Whether the root node exists. */
@@ -236,7 +239,7 @@ export class ClientSession implements Session {
   async #closeSession(): Promise<void> {
     const isUp = this.#state === 'up'
     const reason = new ZooKeeperError('Closed', 'The ZooKeeper session was closed')
-    this.#finish(reason)
+    this.#markEnded(reason)
     // The server answers pending requests before it closes the session.
     if (isUp && this.#connection !== undefined)
       await withTimeout(CLOSE_TIMEOUT_MS, this.#connection.request(CLOSE), true).catch(() => undefined)
@@ -298,15 +301,15 @@ export class ClientSession implements Session {
     this.#connection?.close(error)
     if (this.#connection?.handshakeTimedOut === true || error instanceof LookupTimeoutError)
       this.#timedOutAttemptCount += 1
-    if (hasCode(error, 'SessionExpired') || (hasCode(error, 'AuthFailed') && !this.#wasUp))
+    if (hasCode(error, 'SessionExpired') || (hasCode(error, 'AuthFailed') && !this.#hasEverConnected))
       this.#expire(error)
   }
 
   async #open(server: Endpoint): Promise<void> {
     // The session may have been closed during the DNS lookup.
     if (this.#endReason !== undefined) return
-    // Forget the last zxid once the session must have expired. Otherwise a rebuilt or restored server would keep
-    // rejecting us for having a later zxid, and never report the expiry.
+    // Reset the last seen transaction id (zxid) once the session must have expired. A server that was rebuilt
+    // or restored has older zxids. It would reject our handshake forever instead of reporting the expiry.
     if (this.#clock.now() - this.#downSinceMs > this.timeoutMs) this.#lastZxid = 0n
     const parameters = {
       server,
@@ -323,30 +326,30 @@ export class ClientSession implements Session {
     this.#connection = connection
     this.#connectResponse = await connection.handshake
     if (this.#login !== undefined) await logIn(connection, this.#login)
-    this.#adopt(connection)
+    this.#useConnection(connection)
   }
 
   /**
-   * Returns the handshake timeout. It starts short enough to try every server within `openTimeoutMs`, and doubles after
-   * each round of timeouts, in case all servers are slow.
+   * Returns the handshake timeout. At first it is short enough to try every server within `openTimeoutMs`. It
+   * doubles whenever all servers have timed out, since they may just be slow.
    */
   #handshakeTimeoutMs(): number {
     const { size } = this.#servers
-    const initialMs = Math.min(
+    const initialTimeoutMs = Math.min(
       replyTimeoutMs(this.timeoutMs),
       this.#config.openTimeoutMs / size,
       INITIAL_HANDSHAKE_TIMEOUT_MS,
     )
-    return Math.min(this.timeoutMs, initialMs * 2 ** Math.floor(this.#timedOutAttemptCount / size))
+    return Math.min(this.timeoutMs, initialTimeoutMs * 2 ** Math.floor(this.#timedOutAttemptCount / size))
   }
 
   /** Switches to a new connection. Restores the watches and sends a `sync` before any caller's request. */
-  #adopt(connection: Connection): void {
+  #useConnection(connection: Connection): void {
     // The connection may have closed in the same tick as its last reply.
     if (!connection.isOpen) throw new Error('the server dropped the connection')
-    const isResumed = this.#wasUp
+    const isResumed = this.#hasEverConnected
     this.#state = 'up'
-    this.#wasUp = true
+    this.#hasEverConnected = true
     this.#timedOutAttemptCount = 0
     this.#lastError = undefined
     this.#failures.clear()
@@ -355,18 +358,21 @@ export class ClientSession implements Session {
       connection.request(setWatches(this.#lastZxid, batch)).catch(ignore)
     const syncReply = this.sync('/')
     syncReply.then(() => this.#servers.recordSuccess(), ignore)
-    if (isResumed && this.#failedAuditCount < MAX_FAILED_AUDITS)
+    if (isResumed && this.#failedRestoreCheckCount < MAX_FAILED_RESTORE_CHECKS)
       this.#deleteRestoredNodes(syncReply).catch(ignore)
     for (const listener of [...this.#listeners]) listener.onUp?.()
   }
 
-  /** Deletes the nodes that a restore from backup has brought back. After a failure, the next reconnect tries again. */
+  /**
+   * Deletes ephemeral nodes that this session had already deleted, but that reappeared because the servers
+   * were restored from a backup. If this fails, it runs again after the next reconnect.
+   */
   async #deleteRestoredNodes(syncReply: Promise<void>): Promise<void> {
-    const findRestored = this.#ephemerals.audit()
+    const findRestored = this.#ephemeralTracker.audit()
     await syncReply
-    this.#failedAuditCount += 1
+    this.#failedRestoreCheckCount += 1
     const { value: listedPaths } = await this.send(this.#requests.ephemerals())
-    this.#failedAuditCount = 0
+    this.#failedRestoreCheckCount = 0
     await Promise.all(findRestored(listedPaths).map((path) => this.delete(path)))
   }
 
@@ -381,11 +387,11 @@ export class ClientSession implements Session {
   }
 
   #expire(reason: ZooKeeperError): void {
-    this.#finish(reason)
+    this.#markEnded(reason)
     this.#connection?.close(reason)
   }
 
-  #finish(reason: ZooKeeperError): void {
+  #markEnded(reason: ZooKeeperError): void {
     if (this.#endReason !== undefined) return
     this.#endReason = reason
     this.#state = 'ended'

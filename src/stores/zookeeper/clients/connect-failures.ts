@@ -42,8 +42,8 @@ export class ConnectFailures {
   readonly #errorsByAddress = new Map<string, Error>()
 
   /**
-   * Records a failure, and keeps only the latest `limit` addresses. `endpoint` is undefined if the DNS lookup
-   * failed.
+   * Records why connecting to an address failed. Only the errors of the last `limit` addresses are kept.
+   * `endpoint` is undefined if the DNS lookup failed.
    */
   add(endpoint: Endpoint | undefined, error: Error, limit: number): void {
     const address = endpoint === undefined ? 'DNS' : describeEndpoint(endpoint)

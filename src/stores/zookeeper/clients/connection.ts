@@ -37,7 +37,9 @@ export interface ConnectParameters {
   readonly credentials: SessionCredentials
   /** The session timeout to request. */
   readonly sessionTimeoutMs: number
-  /** The highest zxid that the client has seen. A server that is behind it rejects the connection. */
+  /**
+   * The highest transaction id (zxid) that the client has seen. A server with older data rejects the client.
+   */
   readonly lastZxid: bigint
   /** The time allowed for connecting and waiting for the handshake's reply. */
   readonly handshakeTimeoutMs: number
@@ -51,7 +53,9 @@ export interface ConnectionEvents {
   onLost(cause: Error): void
 }
 
-/** A decoded reply. `validity` is meaningful only if the request was a write. */
+/**
+ * A decoded reply. If the request was a write, `validity` says how long the session is guaranteed to live.
+ */
 export interface Reply<T> {
   readonly value: T
   readonly validity: SessionValidity
@@ -81,7 +85,8 @@ const SESSION_MOVED = -118
  */
 export class Connection {
   /**
-   * Resolves with the server's reply. Rejects if the handshake fails or times out, or with `SessionExpired`.
+   * The result of the handshake. Resolves with the server's reply. Rejects if the handshake fails or times
+   * out, or if the session has expired.
    */
   readonly handshake: Promise<ConnectResponse>
   #resolveHandshake: (response: ConnectResponse) => void = () => undefined
@@ -90,7 +95,7 @@ export class Connection {
   readonly #clock: Clock
   readonly #events: ConnectionEvents
   readonly #socket: Socket
-  readonly #splitter = new FrameSplitter()
+  readonly #frameSplitter = new FrameSplitter()
   readonly #pendingRequests: PendingRequest[] = []
   /** The send times of the pings that await a reply, oldest first. */
   readonly #unansweredPings: ClockReading[] = []
@@ -212,8 +217,8 @@ export class Connection {
   }
 
   /**
-   * Schedules the next ping. After a process pause, `setImmediate` lets queued replies be read before the server is
-   * declared unresponsive.
+   * Schedules the next ping, which also checks whether the server has gone silent. `setImmediate` lets Node
+   * read waiting replies first, so that a pause of this process is not blamed on the server.
    */
   #schedulePing(): void {
     const ping = (): void => void setImmediate(() => this.#ping())
@@ -227,10 +232,10 @@ export class Connection {
       this.#pendingRequests[0]?.validity.sentAtMs,
       this.#unansweredPings[0]?.monotonicMs,
     ]
-    const silentMs =
+    const serverSilenceMs =
       now.monotonicMs - Math.min(...unansweredSendTimes.map((sentAtMs) => sentAtMs ?? now.monotonicMs))
-    if (silentMs > replyTimeoutMs(this.#sessionTimeoutMs)) {
-      this.close(new Error(`the server sent no answer for ${Math.floor(silentMs)} ms`))
+    if (serverSilenceMs > replyTimeoutMs(this.#sessionTimeoutMs)) {
+      this.close(new Error(`the server sent no answer for ${Math.floor(serverSilenceMs)} ms`))
       return
     }
     this.#unansweredPings.push(now)
@@ -240,7 +245,7 @@ export class Connection {
 
   #onData(chunk: Buffer): void {
     try {
-      for (const frame of this.#splitter.push(chunk)) {
+      for (const frame of this.#frameSplitter.push(chunk)) {
         if (this.#state === 'handshake') this.#readConnectResponse(new JuteReader(frame.bytes))
         else if (this.#state === 'open') this.#readMessage(frame)
       }

@@ -34,7 +34,9 @@ export function resolveEndpoints(server: Host, timeoutMs: number): Promise<reado
   })
 }
 
-/** Splits endpoints by address family, IPv4 first. The two groups are usually the same servers. */
+/**
+ * Splits endpoints into IPv4 and IPv6 addresses, in that order. Both lists usually lead to the same servers.
+ */
 export function groupByFamily(endpoints: readonly Endpoint[]): readonly (readonly Endpoint[])[] {
   return [4, 6]
     .map((family) => endpoints.filter(({ ip }) => isIP(ip) === family))

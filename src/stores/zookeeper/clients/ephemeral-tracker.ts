@@ -5,14 +5,16 @@ import type { MultiOp, MultiOpResult } from './session.js'
 const SEQUENCE_SUFFIX = /^-?\d{9,10}$/
 
 /**
- * Tracks the ephemeral nodes that a session may own, to detect deleted nodes that a restore from backup has brought
- * back. The backup also contains the session, so the session resumes and those nodes would last as long as the process.
- * Zxids cannot reveal a restore, because the restored ensemble elects a new leader, whose zxids can exceed the
- * client's.
+ * Tracks the ephemeral nodes that a session has created and not deleted. Its purpose is to detect nodes that
+ * reappear when the servers are restored from a backup. The session survives such a restore, so those nodes
+ * would block their locks until the process exits.
+ *
+ * Comparing transaction ids (zxids) would not reveal a restore, because the newly elected leader may issue
+ * higher ids than the client has seen.
  */
 export class EphemeralTracker {
   readonly #createdPaths = new Set<string>()
-  /** Creates that are in flight, or whose reply was lost. */
+  /** The create operations that have had no reply, so their nodes may or may not exist. */
   readonly #unconfirmedCreates = new Set<MultiOp>()
 
   /** Records the effect of a write. Call this in the same tick in which the write is sent. */

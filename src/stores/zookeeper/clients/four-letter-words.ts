@@ -23,12 +23,12 @@ export interface ServerStatus {
 }
 
 /** Reads a server's status. Rejects if the server is unreachable or is not ZooKeeper. */
-export async function readStatus(probe: ProbeOptions): Promise<ServerStatus> {
-  const reply = await sendCommand('srvr', probe)
-  return { state: stateOf(reply), version: /^Zookeeper version: ([\d.]+)/m.exec(reply)?.[1] }
+export async function readStatus(probeOptions: ProbeOptions): Promise<ServerStatus> {
+  const reply = await sendCommand('srvr', probeOptions)
+  return { state: parseServerState(reply), version: /^Zookeeper version: ([\d.]+)/m.exec(reply)?.[1] }
 }
 
-function stateOf(reply: string): ServerStatus['state'] {
+function parseServerState(reply: string): ServerStatus['state'] {
   if (reply === '') return 'rejecting'
   if (reply.includes('not currently serving requests')) return 'no-quorum'
   if (/^Mode: read-only/m.test(reply)) return 'read-only'

@@ -41,8 +41,8 @@ export async function openSession(config: SessionConfig, keepAlive = true): Prom
       } catch (error) {
         if (!hasCode(error, 'ConnectionLoss', 'SessionExpired')) throw error
         if (clock.now() + RETRY_DELAY_MS >= deadlineMs) {
-          // Skip the diagnosis for background attempts. They repeat throughout an outage, and the probes would keep the
-          // process alive.
+          // Probe the servers for the cause only if a caller is waiting (`keepAlive`). Background attempts
+          // repeat throughout an outage, and their probes would keep the process alive.
           const cause =
             session.state !== 'down' ? error : keepAlive ? await session.diagnose() : session.lastError
           throw connectionLossError(`open a session within ${openTimeoutMs} ms`, 'not-applied', cause)
@@ -60,8 +60,8 @@ export async function openSession(config: SessionConfig, keepAlive = true): Prom
 }
 
 /**
- * Starts a new session unless the old one ended with `AuthFailed`. The session's internal first request may receive
- * that error, while the caller sees only a lost connection.
+ * Starts a new session to replace one that has ended. Throws instead if the old session ended with
+ * `AuthFailed`. The caller may not have seen that error, because an internal request can receive it first.
  */
 async function replaceSession(endedSession: ClientSession, config: SessionConfig): Promise<ClientSession> {
   await endedSession.whenUp(0).catch((cause: unknown) => {
@@ -88,13 +88,13 @@ async function prepareRoot(
  * @throws TypeError if the TLS, login or ACL options do not fit the address
  */
 export function validateSessionConfig({ address, login, acl, tls }: SessionConfig): void {
-  const credentials = 'a user and a password in the address'
+  const credentialsHint = 'a user and a password in the address'
   if (tls !== undefined && !address.tls)
     throw new TypeError('zookeeper.tls needs an address that begins with zookeepers://')
   if (address.user === undefined && login !== undefined)
-    throw new TypeError(`zookeeper.login '${login}' needs ${credentials}`)
+    throw new TypeError(`zookeeper.login '${login}' needs ${credentialsHint}`)
   if (address.user === undefined && acl === 'creator' && tls?.cert === undefined)
-    throw new TypeError(`zookeeper.acl 'creator' needs ${credentials}, or zookeeper.tls.cert`)
+    throw new TypeError(`zookeeper.acl 'creator' needs ${credentialsHint}, or zookeeper.tls.cert`)
   try {
     createSecureContext(tls)
   } catch (cause) {

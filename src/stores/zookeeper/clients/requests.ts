@@ -13,13 +13,13 @@ export interface Request<T> {
    * is alive.
    */
   readonly isWrite: boolean
-  /** Set for the request types that use a reserved xid instead of the next sequential one. */
+  /** A fixed request id (xid). Only special requests, such as pings, have one; all others are numbered. */
   readonly xid?: number
   write(writer: JuteWriter): void
   read(reader: JuteReader): T
 }
 
-/** The xids that the protocol reserves for watch events and for special requests. */
+/** The request ids (xids) that the protocol reserves for watch events and special requests. */
 export const XID = { event: -1, ping: -2, auth: -4, setWatches: -8 } as const
 
 const OP = {
@@ -222,8 +222,8 @@ export class NodeRequests {
   }
 
   /**
-   * Decodes the results of a `multi`. If an operation fails, all results are error codes: 0 before that operation, and
-   * `RuntimeInconsistency` after it.
+   * Decodes the results of a `multi`, and throws if one of its operations failed. In a failed `multi`, the
+   * failing operation is the first one with a non-zero error code.
    */
   #readResults(reader: JuteReader, operations: readonly MultiOp[]): MultiOpResult[] {
     return operations.map((operation, i) => {

@@ -36,7 +36,10 @@ export class ServerList {
     return this.#lastEndpoint
   }
 
-  /** Records a failed attempt. Returns the backoff before the next one, which is 0 within a round. */
+  /**
+   * Records a failed connection attempt, and returns the delay in ms before the next one. The delay is 0
+   * until every server has been tried.
+   */
   recordFailure(): number {
     if (this.#untriedEndpoints.length > 0) return 0
     this.#failedServerCount += 1

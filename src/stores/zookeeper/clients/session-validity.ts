@@ -28,8 +28,8 @@ export function replyTimeoutMs(timeoutMs: number): number {
 }
 
 /**
- * One instant on both clocks. The monotonic clock stops while the machine sleeps, and the wall clock can be
- * adjusted.
+ * One instant as read from the monotonic clock and from the wall clock. Both are needed, because the
+ * monotonic clock stops while the machine sleeps, and the wall clock can be set back.
  */
 export interface ClockReading {
   readonly monotonicMs: number
@@ -43,14 +43,17 @@ export interface AnsweredPing {
 }
 
 /**
- * Starts the ping history. The handshake counts as a ping that the leader already knows of, because the
- * leader takes part in it.
+ * Returns the initial list of answered pings for a new connection. The handshake is its first entry: like a
+ * ping, it resets the session's timeout, and it reaches the ZooKeeper leader without delay.
  */
 export function pingsAfterHandshake(sent: ClockReading): readonly AnsweredPing[] {
   return [{ sent, answeredAtMs: -Infinity }]
 }
 
-/** Adds a ping to the history, and drops all pings before the latest one that has reached the leader. */
+/**
+ * Adds an answered ping to the list. Of the pings that the ZooKeeper leader must already know about, only the
+ * newest is kept.
+ */
 export function recordPing(
   pings: readonly AnsweredPing[],
   ping: AnsweredPing,
@@ -62,7 +65,7 @@ export function recordPing(
   return [...pings.slice(Math.max(0, pingsKnownToLeader.length - 1)), ping]
 }
 
-/** Computes the session validity that a write sent now will establish if it commits. */
+/** Computes how long the session is guaranteed to stay alive if a write that is sent now commits. */
 export function validityOfWrite(
   pings: readonly AnsweredPing[],
   now: ClockReading,
@@ -81,7 +84,10 @@ function hasReachedLeader({ answeredAtMs }: AnsweredPing, nowMs: number, timeout
   return answeredAtMs <= nowMs - timeoutMs * LEADER_LAG_RATIO
 }
 
-/** Returns the larger of the two clocks' elapsed times, which is the safe estimate. */
+/**
+ * Returns the time since `start`. If the monotonic and wall clocks disagree, the longer time is used for
+ * safety.
+ */
 function elapsedMs(start: ClockReading, now: ClockReading): number {
   return Math.max(now.monotonicMs - start.monotonicMs, now.wallMs - start.wallMs)
 }

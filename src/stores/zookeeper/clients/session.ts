@@ -1,7 +1,9 @@
 /**
- * The interface of Holdfast's own minimal ZooKeeper client, which this folder implements. It supports only the
- * requests that the locks need. Holdfast does not use a client library because a lease's validity is computed
- * from the send and reply times of individual pings and writes (see `session-validity.ts`).
+ * The interface of Holdfast's own minimal ZooKeeper client, which this folder implements. It supports only
+ * the requests that the locks need.
+ *
+ * Holdfast does not use a client library because it needs the send and reply times of individual pings and
+ * writes. From these it computes how long a lock is safe to use (see `session-validity.ts`).
  */
 import type { ConnectionOptions } from 'node:tls'
 import type { Clock } from '../../../util/clock.js'
@@ -46,7 +48,10 @@ export interface Session {
   readonly timeoutMs: number
   /** `down` means that the client is reconnecting. For `ended`, see {@link SessionListener.onEnded}. */
   readonly state: 'up' | 'down' | 'ended'
-  /** The validity established by the last committed write, or undefined before the first one. */
+  /**
+   * How long the session is guaranteed to live, based on the last committed write. Undefined before any
+   * write.
+   */
   readonly validity: SessionValidity | undefined
   /** Why the session is disconnected, for error messages. A successful connection clears it. */
   readonly lastError: Error | undefined
@@ -58,8 +63,8 @@ export interface Session {
   /** Deletes a znode, if it has the given `version`. */
   delete(path: string, version?: number): Promise<WriteResult<object>>
   /**
-   * Applies all operations or none. On failure, the error has the failed operation's code and `opIndex`. A
-   * lone `check` changes nothing, but still counts as a committed write. An empty list confirms nothing.
+   * Applies all operations atomically. On failure, the error has the failed operation's code and `opIndex`. A
+   * `multi` that contains only a `check` still proves that the session is alive, but an empty one does not.
    */
   multi(ops: readonly MultiOp[]): Promise<WriteResult<{ readonly results: readonly MultiOpResult[] }>>
 
@@ -114,7 +119,7 @@ export interface SessionValidity {
   readonly durationMs: number
 }
 
-/** The result of a committed write, with the session validity that it established. */
+/** The result of a committed write. `validity` says how long the session is now guaranteed to stay alive. */
 export type WriteResult<T> = T & { readonly validity: SessionValidity }
 
 /** The lifetime of a znode, and whether the server appends a ten-digit sequence number to its name. */
@@ -186,7 +191,7 @@ export interface Stat {
 export type WatchEvent = 'deleted' | 'changed' | 'children' | 'ended'
 
 /**
- * A one-time watch callback. It may run before the caller has seen the reply, and never runs if the request
- * rejected.
+ * A callback that is called once when a watch fires. It may run before the promise of the read that set the
+ * watch resolves. It never runs if that read fails.
  */
 export type Watcher = (event: WatchEvent) => void

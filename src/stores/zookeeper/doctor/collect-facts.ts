@@ -8,7 +8,7 @@ import { probeHost, messageOf, probeLock } from './probes.js'
 
 /** The maximum number of children of the root that are inspected. */
 const MAX_NAMES = 100
-/** The children that Holdfast and Curator create below a name, apart from queue nodes. */
+/** The names of the helper nodes that Holdfast and Apache Curator create under an object's znode. */
 const KNOWN_CHILDREN: ReadonlySet<string> = new Set(['latch', 'permits', 'leases', 'locks'])
 
 /**
@@ -26,8 +26,8 @@ export async function collectFacts(config: SessionConfig, timeoutMs: number): Pr
 }
 
 /**
- * Opens a session without a root, because the probes read `/zookeeper/config` and may need the root's
- * ancestors.
+ * Opens a session and runs the checks that need one. The session ignores the address's root path, because
+ * some checks access nodes outside it, such as `/zookeeper/config`.
  */
 async function collectSessionFacts(config: SessionConfig, timeoutMs: number): Promise<EnsembleSession> {
   const configWithoutRoot = { ...config, address: { ...config.address, root: '' }, openTimeoutMs: timeoutMs }

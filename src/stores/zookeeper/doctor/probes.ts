@@ -23,9 +23,9 @@ export async function probeHost(
   let unreachableFacts: readonly ServerFacts[] | undefined
   try {
     for (const endpoints of groupByFamily(await resolveEndpoints(server, options.timeoutMs))) {
-      const describe = endpoints.length === 1 ? formatHost : describeEndpoint
+      const formatEndpoint = endpoints.length === 1 ? formatHost : describeEndpoint
       const facts = await Promise.all(
-        endpoints.map((endpoint) => probeServer(describe(endpoint), { ...options, endpoint })),
+        endpoints.map((endpoint) => probeServer(formatEndpoint(endpoint), { ...options, endpoint })),
       )
       if (facts.some((fact) => !('down' in fact))) return facts
       unreachableFacts ??= facts
@@ -36,10 +36,10 @@ export async function probeHost(
   return unreachableFacts ?? [{ address: formatHost(server), down: 'the host name has no IP address' }]
 }
 
-async function probeServer(address: string, probe: ProbeOptions): Promise<ServerFacts> {
+async function probeServer(address: string, probeOptions: ProbeOptions): Promise<ServerFacts> {
   try {
-    const status = await readStatus(probe)
-    const config = status.state === 'serving' ? await sendCommand('conf', probe) : ''
+    const status = await readStatus(probeOptions)
+    const config = status.state === 'serving' ? await sendCommand('conf', probeOptions) : ''
     const tickMs = /^tickTime=(\d+)$/m.exec(config)?.[1]
     const hidesSettings = config.includes('not in the whitelist')
     return { address, ...status, tickMs: tickMs === undefined ? undefined : Number(tickMs), hidesSettings }
@@ -49,8 +49,9 @@ async function probeServer(address: string, probe: ProbeOptions): Promise<Server
 }
 
 /**
- * Acquires, renews and releases a lock with the requests that a real one uses. Resolves to undefined if that works.
- * If `root` is missing, the trial runs in its closest ancestor, where the first real lock would have to create it.
+ * Tests the user's permissions by acquiring, renewing and releasing a trial lock. Resolves to undefined on
+ * success. If `root` does not exist, the trial runs under its closest existing ancestor, because a real lock
+ * would need to create nodes there.
  */
 export async function probeLock(session: Session, root: string): Promise<TrialFailure | undefined> {
   try {

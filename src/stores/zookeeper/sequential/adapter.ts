@@ -3,7 +3,7 @@ import type { QueueEntry, QueueEntryKind } from '../../../engine/model/sequence-
 import type { ReservationSet } from '../../../engine/operations.js'
 import type { CounterStore } from './counter-data.js'
 
-/** The engine's view of an ensemble: a source of sessions. */
+/** The interface through which the engine opens sessions with a ZooKeeper ensemble. */
 export interface StoreAdapter {
   /** The store's name in messages. */
   readonly name: string
@@ -47,13 +47,13 @@ export interface NodeSpec {
  */
 export interface Confirmation {
   /**
-   * The monotonic time at which the write was sent. If the write guarantees less than `validityMs`, this time is
-   * earlier by the shortfall.
+   * The monotonic time at which the write was sent. If the write guarantees the session for less than
+   * `validityMs`, this time is moved back by the difference.
    */
   readonly confirmedAtMs: number
 }
 
-/** What to write in the transaction that confirms a node. */
+/** Options for `confirmNode`, the write that verifies that a queue node still exists. */
 export interface ConfirmOptions {
   /** The node's new owner. @defaultValue the current owner */
   readonly owner?: string | undefined
@@ -61,7 +61,9 @@ export interface ConfirmOptions {
   readonly issueToken: boolean
 }
 
-/** The bytes that one node's path uses of the session's `maxEphemeralBytes` budget. */
+/**
+ * One node's share of `maxEphemeralBytes`, the limit on the total path length of a session's ephemeral nodes.
+ */
 export interface PathAllocation {
   /** Returns the bytes to the budget. Call this once the node is known not to exist. Idempotent. */
   free(): void
@@ -93,13 +95,16 @@ export interface StoredReservation extends ReservationData {
 /** The nodes in a semaphore's queue, in sequence order. */
 export interface PermitQueue {
   readonly reservations: readonly QueueNode[]
-  /** The waiters of other clients, such as Curator. The first of them also has a permit node while it waits. */
+  /**
+   * The nodes of waiters that use another library, such as Apache Curator. Curator's first waiter also
+   * creates a permit node before it is granted the permit.
+   */
   readonly otherWaiters: readonly QueueNode[]
 }
 
 /**
- * Stores reservations as nodes in a semaphore's queue. A reservation whose `permits` is not positive does not
- * block that queue.
+ * Stores reservations as nodes in a semaphore's queue. A waiter uses a reservation to keep later callers from
+ * taking the permits that it needs. A reservation with `permits` of 0 or less does not block the queue.
  */
 export interface ReservationStore {
   /**
@@ -115,8 +120,8 @@ export interface ReservationStore {
   /** Creates a node at the end of the queue. After a lost reply, the node can be found by `spec.id`. */
   create(spec: NodeSpec, data: ReservationData): Promise<QueueNode>
   /**
-   * Updates a reservation. Returns false if its node no longer exists, or must be recreated to switch between blocking
-   * and non-blocking.
+   * Updates a reservation's data. Returns false if the caller must create a new node instead. That happens if
+   * the node is gone, or if the update changes whether the reservation blocks the queue.
    */
   update(node: QueueNode, data: ReservationData): Promise<boolean>
   /** Deletes a reservation unless it has been updated since it was read. */
@@ -145,8 +150,10 @@ export interface SessionAdapter {
   listen(listener: SessionAdapterListener): () => void
 
   /**
-   * Charges a node to the ephemeral budget before it is created.
-   * @throws EngineError if the budget is exhausted
+   * Counts a new node's path against the session's `maxEphemeralBytes` limit. Call this before creating the
+   * node.
+   *
+   * @throws EngineError if the limit would be exceeded
    */
   allocate(spec: NodeSpec): PathAllocation
   /**
@@ -174,8 +181,8 @@ export interface SessionAdapter {
   /** Returns the node's `ctime` by the server's clock, or undefined if the node no longer exists. */
   readCreationTime(node: QueueNode): Promise<number | undefined>
   /**
-   * Confirms with a write that the node exists, and returns undefined if it does not. `token` is 0 unless one
-   * was requested.
+   * Sends a write that verifies that the node still exists and the session is alive. Returns undefined if the
+   * node is gone. The returned fencing `token` is 0 unless `options.issueToken` is true.
    */
   confirmNode(
     node: QueueNode,
@@ -195,7 +202,7 @@ export interface SessionAdapter {
   readonly counters: CounterStore
   readonly permits: PermitStore
   readonly reservations: ReservationStore
-  /** Performs a write, and returns its zxid. */
+  /** Returns a fresh ZooKeeper transaction id (zxid), which it obtains by making a dummy write. */
   nextZxid(): Promise<number>
   /** Lists the names of all objects that have a znode. */
   listNames(): Promise<readonly string[]>

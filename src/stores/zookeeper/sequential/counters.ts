@@ -73,8 +73,8 @@ export class Counters {
     }
     this.#clock.setTimer(
       () => {
-        // Cleanup is best effort. A node with only idempotency records is ephemeral, and ends with this
-        // session.
+        // A failed cleanup is ignored. If the node holds only idempotency records, it is ephemeral and
+        // disappears with this session anyway.
         cleanUp().catch(() => undefined)
       },
       endMs + CLOCK_SKEW_MS - this.#clock.wall(),

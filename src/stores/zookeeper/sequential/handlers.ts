@@ -39,7 +39,7 @@ const FENCED_DEFAULTS = { ...LOCK_DEFAULTS, tokens: true } as const
 /** The operations of the re-entrant lock. */
 export const lockHandlers: HandlerTable<LockOperation> = {
   'lock.acquire': async (operation, delivery, { locks }) =>
-    withoutToken(await locks.acquire({ ...LOCK_DEFAULTS, ...operation }, delivery)),
+    stripToken(await locks.acquire({ ...LOCK_DEFAULTS, ...operation }, delivery)),
   'lock.leave': (operation, _, { locks }) =>
     Promise.resolve({ outcome: locks.lowerCount({ ...LOCK_DEFAULTS, ...operation }) }),
   'lock.pass': async (operation, delivery, { locks }) => {
@@ -56,10 +56,10 @@ export const lockHandlers: HandlerTable<LockOperation> = {
 /** The operations of the fair lock, in which every caller has its own queue node. */
 export const fairHandlers: HandlerTable<FairOperation> = {
   'fair.acquire': async ({ join, ...operation }, delivery, { locks }) =>
-    withoutToken(await locks.acquire({ ...LOCK_DEFAULTS, ...operation, waits: join, count: 1 }, delivery)),
+    stripToken(await locks.acquire({ ...LOCK_DEFAULTS, ...operation, waits: join, count: 1 }, delivery)),
   'fair.abandon': async ({ name, owner }, delivery, { locks }) => {
-    const deleted = await locks.release({ kind: 'lock', name, owner }, 0, delivery)
-    return { outcome: deleted ? 'left' : 'none' }
+    const wasDeleted = await locks.release({ kind: 'lock', name, owner }, 0, delivery)
+    return { outcome: wasDeleted ? 'left' : 'none' }
   },
   // There are no dead waiters to skip: their nodes are deleted with their sessions.
   'fair.skip': () => Promise.resolve({ outcome: 'kept' }),
@@ -79,16 +79,16 @@ export const fencedHandlers: HandlerTable<FencedOperation> = {
     return result.outcome === 'granted' ? checkGrantedToken(operation.name, result) : result
   },
   'fenced.token': async ({ name }, delivery, { inspector }) =>
-    tokenReply(name, await inspector.readToken(name, delivery)),
+    buildTokenReply(name, await inspector.readToken(name, delivery)),
   'fenced.raise': async ({ name, floor }, delivery, { inspector }) =>
-    tokenReply(name, await inspector.raiseToken(name, floor, delivery)),
+    buildTokenReply(name, await inspector.raiseToken(name, floor, delivery)),
 }
 
 /** The operations of the read/write lock. Readers and writers share one queue. */
 export const readWriteHandlers: HandlerTable<ReadWriteOperation> = {
   'read.acquire': async ({ writer, ...operation }, delivery, { locks }) => {
     const request = { ...READ_DEFAULTS, ...operation, reads: operation.alreadyReading === true }
-    return withoutToken(
+    return stripToken(
       await (writer === '' ? locks.acquire(request, delivery) : locks.joinWriter(request, writer, delivery)),
     )
   },
@@ -100,7 +100,7 @@ export const readWriteHandlers: HandlerTable<ReadWriteOperation> = {
   'read.force': (operation, delivery, { inspector }) =>
     forceRelease('read', operation, { delivery, inspector }),
   'write.acquire': async (operation, delivery, { locks }) =>
-    withoutToken(await locks.acquire({ ...WRITE_DEFAULTS, ...operation }, delivery)),
+    stripToken(await locks.acquire({ ...WRITE_DEFAULTS, ...operation }, delivery)),
   'write.leave': (operation, _, { locks }) =>
     Promise.resolve({ outcome: locks.lowerCount({ ...WRITE_DEFAULTS, ...operation }) }),
   'write.release': (operation, delivery, { locks }) => release('write', operation, { delivery, locks }),
@@ -120,8 +120,8 @@ async function release(
   { name, owner, keepMs }: ReleaseRequest<string>,
   { delivery, locks }: HandlerContext,
 ): Promise<ReleaseReply> {
-  const deleted = await locks.release({ kind, name, owner }, keepMs, delivery)
-  return { outcome: deleted ? 'released' : 'gone' }
+  const wasDeleted = await locks.release({ kind, name, owner }, keepMs, delivery)
+  return { outcome: wasDeleted ? 'released' : 'gone' }
 }
 
 async function forceRelease(
@@ -141,7 +141,7 @@ async function passLock(
   return result.outcome === 'granted' ? result : { outcome: 'gone' }
 }
 
-function withoutToken(result: AcquireResult): AcquireReply {
+function stripToken(result: AcquireResult): AcquireReply {
   return result.outcome === 'granted' ? { outcome: 'granted' } : result
 }
 
@@ -149,6 +149,6 @@ function checkGrantedToken(name: string, grant: GrantedResult): GrantedResult | 
   return Number.isSafeInteger(grant.token) ? grant : { outcome: 'badToken', key: name }
 }
 
-function tokenReply(name: string, token: number): { outcome: 'known'; token: number } | BadTokenReply {
+function buildTokenReply(name: string, token: number): { outcome: 'known'; token: number } | BadTokenReply {
   return Number.isSafeInteger(token) ? { outcome: 'known', token } : { outcome: 'badToken', key: name }
 }

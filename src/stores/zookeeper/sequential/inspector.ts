@@ -11,7 +11,7 @@ import type { SessionManager } from './session-manager.js'
 const MAX_LISTED_OWNERS = 100
 
 /** Describes a semaphore for a lock listing, with its permits as the holders. */
-function permitsReply(permits: readonly QueueNode[]): DescribeLockReply {
+function describePermits(permits: readonly QueueNode[]): DescribeLockReply {
   const holders = new Map(permits.slice(0, MAX_LISTED_OWNERS).map(({ id }) => [id, 1]))
   if (holders.size === 0) return { outcome: 'none' }
   return { outcome: 'held', type: 'permits', ttlMs: UNKNOWN_TTL_MS, holders, queue: [] }
@@ -63,25 +63,29 @@ export class QueueInspector {
     // A read hold nested in a write hold does not count as a reader until the writer has released.
     if (holderNodes.some((node) => node.kind === 'write') && kind === 'read') return 'none'
     recordSend(delivery, this.#clock.now())
-    const deleted = await Promise.all(
+    const deletionResults = await Promise.all(
       holderNodes.map(async (node) => {
         if (node.kind !== kind) return false
         const owner = await session.readOwner(node)
         return owner !== undefined && owners.includes(owner) && session.deleteNode(node)
       }),
     )
-    return deleted.includes(true) ? 'freed' : 'none'
+    return deletionResults.includes(true) ? 'freed' : 'none'
   }
 
-  /** Returns the last fencing token issued, or 0 if the lock's znode has been deleted since. */
+  /**
+   * Returns the last fencing token issued for a lock. Returns 0 if the lock's znode was deleted after that
+   * token was issued.
+   */
   async readToken(name: string, delivery: Delivery): Promise<number> {
     const session = await this.#sessions.ready(delivery)
     return (await session.listQueue(name)).token
   }
 
   /**
-   * Returns a current zxid, which is below all future tokens. Throws if that zxid is below `minimum`, because zxids
-   * cannot be raised.
+   * Checks that all future fencing tokens will exceed `minimum`, and returns the current ZooKeeper
+   * transaction id. Throws if that id is below `minimum`: tokens are transaction ids, which a client cannot
+   * raise.
    */
   async raiseToken(name: string, minimum: number, delivery: Delivery): Promise<number> {
     const session = await this.#sessions.ready(delivery)
@@ -101,7 +105,7 @@ export class QueueInspector {
     const snapshot = await session.listQueue(name)
     const { holding: holderNodes, waiting: waiterNodes } = holdersAndWaiters(snapshot.nodes)
     const [firstHolder] = holderNodes
-    if (snapshot.hasUnrelatedData) return permitsReply(await session.permits.list(name))
+    if (snapshot.hasUnrelatedData) return describePermits(await session.permits.list(name))
     if (firstHolder === undefined || firstHolder.kind === 'permit' || firstHolder.kind === 'reservation')
       return { outcome: 'none' }
     const inspection = await this.inspect(name, firstHolder.kind, delivery)

@@ -29,7 +29,9 @@ export class LocalEntries {
   readonly #clock: Clock
   readonly #listener: LocalEntriesListener
   readonly #entries = new Map<string, LocalEntry>()
-  /** The entries whose refused deletion has been warned about, by lock name. Each lock gets only one warning. */
+  /**
+   * For each lock name, the entry whose node the server refused to delete. Used to warn only once per lock.
+   */
   readonly #warnedEntries = new Map<string, LocalEntry>()
 
   constructor(clock: Clock, listener: LocalEntriesListener) {
@@ -44,7 +46,7 @@ export class LocalEntries {
   }
 
   find(key: EntryKey): LocalEntry | undefined {
-    return this.#entries.get(mapKey(key))
+    return this.#entries.get(toMapKey(key))
   }
 
   /** Finds a local entry that holds the read lock with one of these nodes. */
@@ -66,7 +68,7 @@ export class LocalEntries {
     if (existingEntry?.session === session && !isDiscarded) return existingEntry
     if (!isDiscarded) existingEntry?.end()
     const entry = new LocalEntry(key, session)
-    this.#entries.set(mapKey(key), entry)
+    this.#entries.set(toMapKey(key), entry)
     return entry
   }
 
@@ -85,17 +87,18 @@ export class LocalEntries {
         entry.state === 'ended' ? undefined : { value: await work(entry) },
       )
       if (result !== undefined) return result.value
-      // Retrying in an ended session could replace the owner's entry in the next session.
+      // Do not retry if the session has ended. The retry could overwrite the entry that the same owner has
+      // already created in the new session.
       if (session.state === 'ended') throw sessionEndedError()
     }
   }
 
   /** Deletes the entry's node in the background, and resets the entry so that it can create another. */
   abandonNode(entry: LocalEntry): void {
-    const orphan = new LocalEntry(entry, entry.session, entry)
-    orphan.takeAllocation(entry)
+    const abandonedEntry = new LocalEntry(entry, entry.session, entry)
+    abandonedEntry.takeAllocation(entry)
     entry.reset()
-    void this.discard(orphan)
+    void this.discard(abandonedEntry)
   }
 
   /** Transfers a node to another owner in this process. */
@@ -103,19 +106,20 @@ export class LocalEntries {
     const { id, node, session } = previousEntry
     const entry = new LocalEntry(key, session, { id, node })
     entry.takeAllocation(previousEntry)
-    this.#entries.set(mapKey(entry), entry)
+    this.#entries.set(toMapKey(entry), entry)
     this.forget(previousEntry)
     return entry
   }
 
-  /** Extends a hold after a renewal, unless the expiry was overridden after the renewal was sent. */
+  /** Extends a hold after a renewal. Does nothing if `setExpiry` was called after the renewal was sent. */
   extend(entry: LocalEntry, expiresAtMs: number, sentAtMs: number): void {
     if (entry.expirySetAtMs < sentAtMs) this.hold(entry, expiresAtMs)
   }
 
   /** Starts or extends a hold after the store has confirmed it. @throws EngineError if the session has ended meanwhile */
   grant(entry: LocalEntry, expiresAtMs: number): void {
-    // Replies still arrive after this process has closed the session, and the node is gone by then.
+    // A successful reply can arrive after this process has closed the session. The node no longer exists
+    // then, so the lock must not be granted.
     if (entry.session.state === 'ended') throw sessionEndedError()
     this.hold(entry, expiresAtMs)
   }
@@ -138,7 +142,7 @@ export class LocalEntries {
     entry.end()
     this.minHolds.delete(entry)
     if (this.#warnedEntries.get(entry.name) === entry) this.#warnedEntries.delete(entry.name)
-    if (this.find(entry) === entry) this.#entries.delete(mapKey(entry))
+    if (this.find(entry) === entry) this.#entries.delete(toMapKey(entry))
     if (this.#entries.size === 0) this.#listener.onEmpty()
   }
 
@@ -157,7 +161,7 @@ export class LocalEntries {
   async #discard(entry: LocalEntry): Promise<void> {
     let refusalCount = 0
     while (entry.state !== 'ended' && entry.session.state !== 'ended') {
-      let delayMs = RETRY_DELAY_MS
+      let retryDelayMs = RETRY_DELAY_MS
       try {
         await entry.serialize(() => this.deleteNode(entry))
         return
@@ -165,13 +169,13 @@ export class LocalEntries {
         if (!(error instanceof EngineError)) throw error
         if (error.kind === 'refused') {
           this.#warnOfRefusal(entry, error)
-          delayMs = backoffMs(refusalCount++, RETRY_DELAY_MS, MAX_RETRY_DELAY_MS)
+          retryDelayMs = backoffMs(refusalCount++, RETRY_DELAY_MS, MAX_RETRY_DELAY_MS)
           // Closing the session deletes its ephemeral nodes regardless of the ACL. Waiters requeue in the
           // next session.
           if (!this.#holdsAnyLock()) await entry.session.close()
         }
       }
-      await pause(this.#clock, delayMs, false)
+      await pause(this.#clock, retryDelayMs, false)
     }
   }
 
@@ -198,13 +202,16 @@ export class LocalEntries {
     if (entry.state === 'ended') return false
     if (entry.state === 'unknown') await this.recoverNode(entry)
     const isHeld = entry.state === 'held'
-    const deleted = entry.node !== undefined && (await entry.session.deleteNode(entry.node))
+    const wasDeleted = entry.node !== undefined && (await entry.session.deleteNode(entry.node))
     this.forget(entry)
-    if (deleted && isHeld) this.#listener.onReleased(entry)
-    return deleted
+    if (wasDeleted && isHeld) this.#listener.onReleased(entry)
+    return wasDeleted
   }
 
-  /** Searches the queue for the entry's id, to learn whether a create with a lost reply was applied. */
+  /**
+   * Finds out whether the entry's node exists after the reply to its create request was lost. Searches the
+   * queue for the entry's id, and updates the entry's state.
+   */
   async recoverNode(entry: LocalEntry): Promise<void> {
     const node = (await listAfterSync(entry)).find(({ id }) => id === entry.id)
     if (node === undefined) entry.reset()
@@ -231,6 +238,6 @@ async function listAfterSync({ name, kind, session }: LocalEntry): Promise<reado
   return (await session.listQueue(name, true)).nodes
 }
 
-function mapKey({ kind, owner, name }: EntryKey): string {
+function toMapKey({ kind, owner, name }: EntryKey): string {
   return `${kind} ${owner} ${name}`
 }

@@ -25,7 +25,10 @@ interface InheritedNode {
   readonly state?: EntryState
 }
 
-/** The confirmation from creating a queue node, and the wall-clock time at which the create was sent. */
+/**
+ * Records when the request that created a queue node proved the session alive, on the monotonic clock
+ * (`confirmedAtMs`) and on the wall clock (`wallMs`).
+ */
 interface CreateConfirmation {
   readonly confirmedAtMs: number
   readonly wallMs: number
@@ -46,28 +49,30 @@ export class LocalEntry implements NodeSpec {
   readonly session: SessionAdapter
   /** The owner's hold count. */
   count = 1
-  /** The confirmation from creating the node. Undefined if the node was recovered after a lost reply. */
+  /**
+   * When the node's create request proved the session alive. Undefined if the reply to that request was lost.
+   */
   creation: CreateConfirmation | undefined
   /** When a write last confirmed the hold. */
   confirmedAtMs = 0
   /** When the hold expires; `Infinity` while the owner waits. */
   expiresAtMs: number = Infinity
-  /** A release before this time keeps the node until then. */
+  /** The end of the lock's `minHold`. If the owner releases earlier, the node is kept until this time. */
   minHoldUntilMs = 0
-  /** When `setExpiry` last fixed the expiry. A renewal sent before that time must not extend it. */
+  /** When `setExpiry` was last called. A renewal that was sent before this time must not extend the hold. */
   expirySetAtMs: number = -Infinity
   /** When the owner first joined the queue. */
   enqueuedAtMs = 0
   /** How long this reader had waited when it overtook waiting writers, or 0 if it did not. */
   overtookAfterMs = 0
-  #timer: Timer | undefined
+  #expiryTimer: Timer | undefined
   #allocation: PathAllocation | undefined
   #pendingDiscard: Promise<void> | undefined
   #state: EntryState
   #id: string
   #node: QueueNode | undefined
   #activeWatch: { readonly id: string; readonly owner: string; readonly stop: () => void } | undefined
-  readonly #operations = new SerialQueue()
+  readonly #operationQueue = new SerialQueue()
 
   /** Pass `from` to take over the node of another entry. */
   constructor({ name, kind, owner }: EntryKey, session: SessionAdapter, from?: InheritedNode) {
@@ -98,7 +103,7 @@ export class LocalEntry implements NodeSpec {
     return this.#pendingDiscard !== undefined
   }
 
-  /** The topic family on which this entry's waiters are woken. */
+  /** The category of notifications that wake this entry's waiters, such as `lock` or `semaphore`. */
   get family(): Topic['family'] {
     return TOPIC_FAMILIES[this.kind]
   }
@@ -108,19 +113,22 @@ export class LocalEntry implements NodeSpec {
    * have given up.
    */
   serialize<T>(work: () => Promise<T>): Promise<T> {
-    return this.#operations.run(work)
+    return this.#operationQueue.run(work)
   }
 
   /**
-   * Charges the node to the session's ephemeral budget before it is created. The allocation lasts until the
-   * entry ends, so it also covers a node whose creation was never confirmed.
-   * @throws EngineError if the budget is exhausted
+   * Counts the node's path against the session's `maxEphemeralBytes` limit. Call this before creating the
+   * node. The bytes stay counted until the entry ends, even if the create request gets no reply.
+   *
+   * @throws EngineError if the limit would be exceeded
    */
   allocate(): void {
     if (this.#state !== 'ended') this.#allocation ??= this.session.allocate(this)
   }
 
-  /** Moves the budget allocation from `source` to this entry, which takes over its node. */
+  /**
+   * Takes over the share of `maxEphemeralBytes` that `source` holds. Used when a node moves to this entry.
+   */
   takeAllocation(source: LocalEntry): void {
     this.#allocation = source.#detachAllocation()
   }
@@ -136,7 +144,10 @@ export class LocalEntry implements NodeSpec {
     this.#node = node
   }
 
-  /** Records the node that a create sent at `sentAtMs` has returned. */
+  /**
+   * Stores the newly created node and marks the entry as waiting. `sentAtMs` is when the create request was
+   * sent.
+   */
   markEnqueued(node: QueueNode, confirmation: CreateConfirmation, sentAtMs: number): void {
     this.creation = confirmation
     this.enqueuedAtMs ||= sentAtMs
@@ -176,7 +187,7 @@ export class LocalEntry implements NodeSpec {
   setExpiry(expiresAtMs: number, nowMs: number): void {
     this.expiresAtMs = expiresAtMs
     this.expirySetAtMs = nowMs
-    this.#timer?.cancel()
+    this.#expiryTimer?.cancel()
   }
 
   setMinHoldUntil(untilMs: number): void {
@@ -185,11 +196,11 @@ export class LocalEntry implements NodeSpec {
 
   /** Calls `onExpiry` when the hold expires, taking later extensions into account. */
   scheduleExpiry(clock: Clock, onExpiry: () => void): void {
-    const check = (): void => {
+    const checkExpiry = (): void => {
       if (clock.now() < this.expiresAtMs) this.scheduleExpiry(clock, onExpiry)
       else onExpiry()
     }
-    this.#timer = clock.setTimer(check, this.expiresAtMs - clock.now(), false)
+    this.#expiryTimer = clock.setTimer(checkExpiry, this.expiresAtMs - clock.now(), false)
   }
 
   /** Runs `discard` on the first call. Later calls share its promise. */
@@ -237,12 +248,15 @@ export class LocalEntry implements NodeSpec {
   /** Ends the entry locally, without deleting its node. */
   end(): void {
     this.#state = 'ended'
-    this.#timer?.cancel()
+    this.#expiryTimer?.cancel()
     this.#allocation?.free()
     this.unwatch()
   }
 
-  /** A permit's node carries the permit id, which is unique and lets other processes find it. */
+  /**
+   * Returns the id to put in the node's name. A permit uses its permit id, so that other processes can find
+   * the node. Other kinds use a random UUID.
+   */
   #newId(): string {
     return this.kind === 'permit' ? this.owner : randomUUID()
   }

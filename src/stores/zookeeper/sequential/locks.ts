@@ -38,13 +38,16 @@ export type AcquireResult =
   | { readonly outcome: 'lost' }
   | { readonly outcome: 'foreign' }
 
-/** A lock request together with its delivery record. */
+/** A lock request, and the `Delivery` that tracks when it was sent and whether its caller gave up. */
 interface Attempt {
   readonly request: LockRequest
   readonly delivery: Delivery
 }
 
-/** The node that a waiter must watch, and when to check again without a notification. */
+/**
+ * Describes a waiter that cannot get the lock yet: the node ahead of it, the queue, and the delay after which
+ * it checks again even if no watch fires.
+ */
 interface BlockedWaiter {
   readonly predecessor: QueueNode
   readonly queue: QueueSnapshot
@@ -52,8 +55,8 @@ interface BlockedWaiter {
 }
 
 /**
- * A waiter that reaches the front of the queue can save a write by reusing the confirmation from creating its node.
- * That confirmation must be younger than this fraction of the lease or session validity.
+ * Granting a lock needs a recent write that proves that the session is alive. The write that created the
+ * waiter's node is recent enough if its age is below this fraction of both the lease and `validityMs`.
  */
 const MAX_CONFIRMATION_AGE_RATIO = 1 / 20
 const WRONG_TYPE_REPLY = { outcome: 'foreign' } as const
@@ -92,7 +95,7 @@ export class QueueLocks {
     }
     return this.#entries.serialize(request, session, async (entry) => {
       try {
-        return await this.#advance(entry, request, delivery)
+        return await this.#acquireOrWait(entry, request, delivery)
       } catch (error) {
         throw this.#handleFailure(entry, error)
       }
@@ -193,7 +196,7 @@ export class QueueLocks {
   }
 
   /** Runs the recipe from the entry's current state until the lock is granted or the caller has to wait. */
-  async #advance(entry: LocalEntry, request: LockRequest, delivery: Delivery): Promise<AcquireResult> {
+  async #acquireOrWait(entry: LocalEntry, request: LockRequest, delivery: Delivery): Promise<AcquireResult> {
     const { session } = entry
     if (entry.state === 'unknown') await this.#entries.recoverNode(entry)
     let queue: QueueSnapshot | undefined
@@ -218,7 +221,7 @@ export class QueueLocks {
         return WRONG_TYPE_REPLY
       }
       const position = isExhausted(node.sequence)
-        ? await this.#discardExhausted(entry, node, queue)
+        ? await this.#discardOverflowedNode(entry, node, queue)
         : entryStatus(queue.nodes, entry.id)
       if (position === 'gone') entry.reset()
       else if (position === 'first') {
@@ -232,7 +235,7 @@ export class QueueLocks {
         const decision =
           entry.kind === 'read' ? await this.#decideOvertake(entry, request, queue) : NO_OVERTAKE
         const result = await ('beside' in decision
-          ? this.#moveBeside(entry, { ...decision, request, delivery })
+          ? this.#moveToHolderPosition(entry, { ...decision, request, delivery })
           : this.#waitFor(entry, {
               ...decision,
               predecessor: position.behind,
@@ -249,10 +252,11 @@ export class QueueLocks {
   }
 
   /**
-   * Deletes a node created after the sequence counter overflowed, and resets the counter if the queue is then
-   * empty. Otherwise the caller waits without a node, so that the queue drains.
+   * Handles a node that was created after ZooKeeper's sequence counter overflowed. Deletes the node, and
+   * resets the counter if the queue is empty. If the queue is not empty, the caller waits outside it until it
+   * is.
    */
-  async #discardExhausted(
+  async #discardOverflowedNode(
     entry: LocalEntry,
     node: QueueNode,
     queue: QueueSnapshot,
@@ -261,16 +265,17 @@ export class QueueLocks {
     entry.reset()
     await entry.session.resetSequence(entry.name)
     const otherNodes = queue.nodes.filter(({ id }) => id !== node.id)
-    // Prefer a node from before the overflow. Callers that watched each other's discarded nodes would keep waking each
-    // other.
+    // Watch a node from before the overflow if there is one. Newer nodes are deleted at once, so callers that
+    // watched them would wake each other endlessly.
     const predecessor =
       firstEntry(otherNodes.filter(({ sequence }) => !isExhausted(sequence))) ?? otherNodes[0]
     return predecessor === undefined ? 'gone' : { behind: predecessor }
   }
 
   /**
-   * Returns the confirmation from the create if it is recent enough. Checks both clocks, because the
-   * monotonic one stops while the machine sleeps.
+   * Returns the write that created the node as proof that the session is alive, if that write is recent
+   * enough. This saves a second write. The age is also checked on the wall clock, because the monotonic clock
+   * stops while the machine sleeps.
    */
   #recentConfirmation(
     { creation, session }: LocalEntry,
@@ -300,9 +305,9 @@ export class QueueLocks {
   }
 
   /**
-   * Decides whether a reader skips the waiting writers and joins an active reader. This avoids a deadlock if the new
-   * read is nested in the active one, or the active reader is waiting for it. A reader nested in a write hold cannot be
-   * joined.
+   * Decides whether a queued reader may overtake the waiting writers and share the lock with an active
+   * reader. Overtaking prevents a deadlock when the active reader is itself waiting for the queued reader. It
+   * is not allowed if the active reader also holds the write lock.
    */
   async #decideOvertake(
     entry: LocalEntry,
@@ -313,8 +318,8 @@ export class QueueLocks {
     if (reader?.node === undefined) return this.#stalledReaders.check(entry, queue)
     const { node: beside, overtookAfterMs } = reader
     const waitedMs = this.#clock.now() - entry.enqueuedAtMs
-    // Wait twice as long as the active reader did. Otherwise there would always be a reader to join, and
-    // writers would starve.
+    // Before overtaking, wait twice as long as the active reader waited before it overtook. Without this
+    // growing delay, readers could keep overtaking and writers would starve.
     const isTooEarly = reads !== true && waitedMs < Math.max(MIN_OVERTAKE_WAIT_MS, 2 * overtookAfterMs)
     const sharesWithWriter = queue.nodes.some(
       ({ kind, sequence }) => kind === 'write' && sequence === beside.sequence,
@@ -328,7 +333,7 @@ export class QueueLocks {
    * Replaces the entry's node with one that shares a holder's sequence number. Returns undefined if that
    * holder is gone.
    */
-  async #moveBeside(
+  async #moveToHolderPosition(
     entry: LocalEntry,
     { beside, ...attempt }: Attempt & { readonly beside: QueueNode },
   ): Promise<AcquireResult | undefined> {
@@ -352,10 +357,11 @@ export class QueueLocks {
         (request.waits ? this.#watch(entry, predecessor) : entry.session.readOwner(predecessor)),
     ])
     if (owner === undefined) return undefined
-    // One call can reach the same lock through several sessions, and must not wait for itself. This does not apply to
-    // read nodes, since other readers may share the lock.
+    // The holder may be this same owner in another session, if one call reaches the lock through several
+    // instances. Share the holder's position instead of waiting forever. Read nodes are excluded, because
+    // other readers may hold the lock too.
     if (owner === entry.owner && firstNode.id === predecessor.id && predecessor.kind !== 'read')
-      return this.#moveBeside(entry, { ...attempt, beside: predecessor })
+      return this.#moveToHolderPosition(entry, { ...attempt, beside: predecessor })
     const heldEntry = this.#entries.find({ name: entry.name, kind: firstNode.kind, owner: holder ?? owner })
     const holderInfo = {
       holder: holder ?? owner,
@@ -386,7 +392,8 @@ export class QueueLocks {
     const { node, session } = entry
     entry.allocate()
     const sentAtMs = recordSend(delivery, this.#clock.now())
-    // The node already exists if an earlier attempt only lost its reply.
+    // If the entry already has a node, an earlier attempt created it but lost the reply. Verify that node
+    // instead of creating another.
     const created = await (node === undefined
       ? session.createBeside(entry, beside)
       : session
@@ -424,7 +431,8 @@ export class QueueLocks {
     },
     delivery: Delivery,
   ): AcquireResult {
-    // The node must outlast the holder's deadline, which counts from the confirmation.
+    // Keep the node for at least as long as the holder trusts its lease. The holder measures the lease from
+    // `confirmedAtMs`.
     this.#entries.grant(entry, Math.max(grant.sentAtMs, grant.confirmedAtMs) + grant.leaseMs)
     recordConfirmingSend(delivery, grant.confirmedAtMs)
     entry.setConfirmedAt(grant.confirmedAtMs)

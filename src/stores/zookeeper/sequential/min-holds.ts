@@ -6,10 +6,10 @@ import type { LocalEntry } from './local-entry.js'
 const WARNING_CODE = 'HOLDFAST_MIN_HOLD'
 
 /**
- * The instances with pending minimum holds. They share one `exit` listener, so that many of them do not trigger Node's
- * listener leak warning.
+ * The `MinHolds` objects that are keeping a released lock until its `minHold` ends. They share one `exit`
+ * listener, to avoid Node's warning about too many listeners.
  */
-const instancesWithPending = new Set<MinHolds>()
+const activeMinHoldTrackers = new Set<MinHolds>()
 
 /** Emits a warning synchronously. `process.emitWarning` waits for the next tick, which never comes during `exit`. */
 function warnNow(code: string, message: string, lock?: string): void {
@@ -20,7 +20,7 @@ function warnNow(code: string, message: string, lock?: string): void {
 }
 
 function onExit(): void {
-  for (const minHolds of [...instancesWithPending]) minHolds.warnOfExit(warnNow)
+  for (const minHolds of [...activeMinHoldTrackers]) minHolds.warnOfExit(warnNow)
 }
 
 /**
@@ -36,8 +36,8 @@ export class MinHolds {
   }
 
   add(entry: LocalEntry): void {
-    if (instancesWithPending.size === 0) process.on('exit', onExit)
-    instancesWithPending.add(this)
+    if (activeMinHoldTrackers.size === 0) process.on('exit', onExit)
+    activeMinHoldTrackers.add(this)
     this.#pendingEntries.add(entry)
   }
 
@@ -45,7 +45,7 @@ export class MinHolds {
     if (this.#pendingEntries.delete(entry) && this.#pendingEntries.size === 0) this.#clear()
   }
 
-  /** Warns that the process is exiting, or probably about to. */
+  /** Warns that a pending `minHold` cannot be honoured if the process exits now. */
   warnOfExit(emit: typeof warn = warn): void {
     this.#warn(
       emit,
@@ -54,7 +54,7 @@ export class MinHolds {
     )
   }
 
-  /** Warns that the session has ended. */
+  /** Warns that a pending `minHold` was cut short because the session ended. */
   warnOfLoss(): void {
     this.#warn(warn, 'The ZooKeeper session has ended, so the lock is free already')
   }
@@ -78,6 +78,6 @@ export class MinHolds {
 
   #clear(): void {
     this.#pendingEntries.clear()
-    if (instancesWithPending.delete(this) && instancesWithPending.size === 0) process.off('exit', onExit)
+    if (activeMinHoldTrackers.delete(this) && activeMinHoldTrackers.size === 0) process.off('exit', onExit)
   }
 }

@@ -32,8 +32,11 @@ export class SessionManager {
   #currentSession: SessionAdapter
   /** Wakes the operations that are waiting in `ready`. */
   readonly #waiters = new Set<() => void>()
-  /** Why the servers last refused a new session. No further attempt is made until an operation needs one. */
-  #refusal: EngineError | undefined
+  /**
+   * The error with which the servers last refused a new session. While it is set, the manager tries to open a
+   * session only when an operation needs one.
+   */
+  #refusalError: EngineError | undefined
   #refusalCount = 0
   #isOpening = false
   #closed = false
@@ -64,12 +67,12 @@ export class SessionManager {
     while (this.#currentSession.state !== 'up') {
       if (this.#closed) throw closedError()
       if (delivery.abandoned) throw abandonedError()
-      if (this.#refusal !== undefined) {
+      if (this.#refusalError !== undefined) {
         // A refusal from before this call may be out of date, so try again first.
-        if (this.#refusalCount > refusalCountAtStart) throw this.#refusal
+        if (this.#refusalCount > refusalCountAtStart) throw this.#refusalError
         void this.#openNext()
       }
-      await this.#nextChange(delivery)
+      await this.#waitForStateChange(delivery)
     }
     if (delivery.abandoned) throw abandonedError()
     return this.#currentSession
@@ -78,12 +81,12 @@ export class SessionManager {
   /** Ends the current session without opening another. */
   async close(): Promise<void> {
     this.#closed = true
-    this.#wake()
+    this.#wakeWaiters()
     await this.#currentSession.close()
   }
 
   /** Resolves when the session's state may have changed, or the operation is abandoned. */
-  #nextChange(delivery: Delivery): Promise<void> {
+  #waitForStateChange(delivery: Delivery): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
         this.#waiters.delete(wake)
@@ -95,7 +98,7 @@ export class SessionManager {
     })
   }
 
-  #wake(): void {
+  #wakeWaiters(): void {
     for (const wake of [...this.#waiters]) wake()
   }
 
@@ -106,7 +109,7 @@ export class SessionManager {
       },
       onUp: () => {
         this.#listener.onUp()
-        this.#wake()
+        this.#wakeWaiters()
       },
       onEnded: () => {
         this.#listener.onEnded()
@@ -121,10 +124,10 @@ export class SessionManager {
     this.#isOpening = true
     while (!this.#closed && this.#currentSession.state === 'ended') {
       try {
-        await this.#adopt(await this.#store.open(false))
+        await this.#useSession(await this.#store.open(false))
       } catch (error) {
         if (error instanceof EngineError && error.kind === 'refused') {
-          this.#refusal = error
+          this.#refusalError = error
           this.#refusalCount += 1
           break
         }
@@ -132,13 +135,13 @@ export class SessionManager {
       }
     }
     this.#isOpening = false
-    this.#wake()
+    this.#wakeWaiters()
   }
 
-  async #adopt(session: SessionAdapter): Promise<void> {
+  async #useSession(session: SessionAdapter): Promise<void> {
     if (this.#closed) return session.close()
     this.#currentSession = session
-    this.#refusal = undefined
+    this.#refusalError = undefined
     this.#listen(session)
     if (session.state === 'up') this.#listener.onUp()
   }

@@ -29,8 +29,8 @@ export function remainingMs({ expiresAtMs }: Pick<LocalEntry, 'expiresAtMs'>, no
  * type.
  */
 export function isWrongType({ nodes, hasUnrelatedData }: QueueSnapshot, kind: QueueEntryKind): boolean {
-  const first = firstEntry(nodes)
-  return hasUnrelatedData || (first !== undefined && (first.kind === 'lock') !== (kind === 'lock'))
+  const firstNode = firstEntry(nodes)
+  return hasUnrelatedData || (firstNode !== undefined && (firstNode.kind === 'lock') !== (kind === 'lock'))
 }
 
 /** The timing of a renewal, and the nodes that it found missing. */
@@ -41,8 +41,9 @@ interface RenewalConfirmation {
 }
 
 /**
- * Confirms in one transaction that the nodes exist.
- * @throws EngineError if the write guarantees less than half of the usual session validity
+ * Verifies in one transaction that the nodes still exist, in order to renew their leases.
+ *
+ * @throws EngineError if the session is then guaranteed to live for less than half of `session.validityMs`
  */
 export async function confirmRenewal(
   session: SessionAdapter,
@@ -51,8 +52,9 @@ export async function confirmRenewal(
 ): Promise<RenewalConfirmation> {
   const sentAtMs = recordSend(delivery, clock.now())
   const { confirmedAtMs, missing } = await session.confirmNodes(nodes)
-  // A forward jump of the wall clock looks like a system sleep and shortens the validity. Throw a retryable error: if
-  // the session is alive, a later write gets the full validity again.
+  // Fail if the write guarantees the session for only a short time. This can happen when the wall clock jumps
+  // forward, which looks like a system sleep. The error is retryable, because a later write on a live session
+  // gives the full guarantee again.
   if (missing.size < nodes.length && sentAtMs - confirmedAtMs > session.validityMs / 2)
     throw new EngineError('ZooKeeper has not confirmed the session recently enough to renew the lease', {
       kind: 'unavailable',

@@ -11,7 +11,10 @@ import type { QueueSnapshot, QueueNode } from './adapter.js'
 /** The minimum time that a reader waits behind a writer before it may overtake the writer and join an active reader. */
 export const MIN_OVERTAKE_WAIT_MS = 5_000
 
-/** An active reader to join now, or the time until the next check. */
+/**
+ * Whether a queued reader overtakes the waiting writers. It either shares the lock with the active reader
+ * `beside`, or checks again after `recheckAfterMs`.
+ */
 export type OvertakeDecision = { readonly beside: QueueNode } | { readonly recheckAfterMs: number }
 
 /**
@@ -43,7 +46,7 @@ export class StalledReaders {
     const requiredWaitMs =
       stalledMs < MIN_OVERTAKE_WAIT_MS
         ? MIN_OVERTAKE_WAIT_MS
-        : await requiredStallMs(entry, holderNodes, writer)
+        : await computeRequiredStallMs(entry, holderNodes, writer)
     if (stalledMs < requiredWaitMs) return { recheckAfterMs: requiredWaitMs - stalledMs }
     entry.setOvertookAfter(stalledMs)
     return { beside }
@@ -55,21 +58,22 @@ function hasExhaustedSequence({ sequence }: QueueNode): boolean {
 }
 
 /**
- * Returns twice the time that the writer had waited when it was last overtaken. With a fixed time, longer
- * reads would always overlap and the writer would starve.
+ * Returns how long the active readers must go without a release before another reader may overtake the
+ * writer. This is twice as long as the writer had waited when it was last overtaken. With a constant delay,
+ * long reads could overlap forever and starve the writer.
  */
-async function requiredStallMs(
+async function computeRequiredStallMs(
   { session }: LocalEntry,
   readers: readonly QueueNode[],
   writer: QueueNode,
 ): Promise<number> {
-  const [queuedAtMs, ...readersCreatedAtMs] = await Promise.all(
+  const [writerQueuedAtMs, ...readersCreatedAtMs] = await Promise.all(
     [writer, ...readers].map((node) => session.readCreationTime(node)),
   )
   // If one of these nodes has been deleted meanwhile, the queue is making progress, so do not overtake.
-  if (queuedAtMs === undefined || readersCreatedAtMs.includes(undefined)) return Infinity
+  if (writerQueuedAtMs === undefined || readersCreatedAtMs.includes(undefined)) return Infinity
   return Math.max(
     MIN_OVERTAKE_WAIT_MS,
-    ...readersCreatedAtMs.map((createdAtMs = 0) => 2 * (createdAtMs - queuedAtMs)),
+    ...readersCreatedAtMs.map((createdAtMs = 0) => 2 * (createdAtMs - writerQueuedAtMs)),
   )
 }

@@ -37,21 +37,24 @@ export class WakeUps {
   watchFor(topic: Topic, target: string): SharedWatch | undefined {
     const key = `${target} ${topic.name}`
     if (!this.#listeners.has(keyOf(topic)) || this.#activeWatchKeys.has(key)) return undefined
-    let fired = false
+    let hasFired = false
     return {
       onChange: () => {
-        fired = true
+        hasFired = true
         this.#activeWatchKeys.delete(key)
         this.notify(topic)
       },
       // The watch may have fired before the caller saw the reply.
       markActive: () => {
-        if (!fired) this.#activeWatchKeys.add(key)
+        if (!hasFired) this.#activeWatchKeys.add(key)
       },
     }
   }
 
-  /** Notifies the listeners of this topic, and those of the same name that subscribed without an owner. */
+  /**
+   * Wakes the listeners of this topic. Also wakes the listeners that subscribed to the same name for any
+   * owner.
+   */
   notify(topic: Topic): void {
     const sharedKey = keyOf({ family: topic.family, name: topic.name })
     for (const key of new Set([keyOf(topic), sharedKey]))

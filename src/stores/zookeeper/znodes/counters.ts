@@ -27,7 +27,10 @@ export class CounterZnodes implements CounterStore {
   readonly #session: Session
   readonly #createParent: (path: string) => Promise<void>
   readonly #budget: EphemeralBudget
-  /** The ephemeral counter nodes that this session may own, by path. Each write replaces the map entry. */
+  /**
+   * The ephemeral counter nodes that this session may own, by path. Each write stores a new object here, so
+   * that `#freeAllocation` can detect a newer write.
+   */
   readonly #ephemeralNodes = new Map<string, { readonly allocation: PathAllocation }>()
 
   constructor(session: Session, createParent: (path: string) => Promise<void>, budget: EphemeralBudget) {
@@ -44,7 +47,7 @@ export class CounterZnodes implements CounterStore {
       ignoreCodes('NoNode', this.#session.children(path)),
       ignoreCodes('NoNode', this.#session.getData(`${path}/${kind}`, onChange)),
     ])
-    if (counter?.stat.ephemeralOwner !== this.#session.id) this.#free(`${path}/${kind}`, entry)
+    if (counter?.stat.ephemeralOwner !== this.#session.id) this.#freeAllocation(`${path}/${kind}`, entry)
     const hasUnrelatedData =
       parent?.names.some((child) => child !== kind && !ALLOWED_SIBLINGS[kind].includes(child)) ?? false
     const hasQueue = parent?.names.includes('locks') ?? false
@@ -78,7 +81,7 @@ export class CounterZnodes implements CounterStore {
       this.#ephemeralNodes.set(path, { allocation: entry?.allocation ?? this.#budget.allocate(path) })
     try {
       await this.#session.multi(ops)
-      if (!isEphemeral) this.#free(path, entry)
+      if (!isEphemeral) this.#freeAllocation(path, entry)
       return true
     } catch (error) {
       if (error instanceof ZooKeeperError && CONFLICT_CODES.has(error.code)) return false
@@ -87,10 +90,10 @@ export class CounterZnodes implements CounterStore {
   }
 
   /**
-   * Frees the allocation of a node that this session no longer owns, unless a later write may have recreated
-   * it.
+   * Stops counting a node against `maxEphemeralBytes`, because this session no longer owns it. Does nothing
+   * if a newer write may have recreated the node.
    */
-  #free(path: string, entry: { readonly allocation: PathAllocation } | undefined): void {
+  #freeAllocation(path: string, entry: { readonly allocation: PathAllocation } | undefined): void {
     if (entry === undefined || this.#ephemeralNodes.get(path) !== entry) return
     entry.allocation.free()
     this.#ephemeralNodes.delete(path)

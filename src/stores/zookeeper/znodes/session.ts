@@ -30,16 +30,18 @@ import {
 } from './layout.js'
 
 const NO_DATA = Buffer.alloc(0)
-const VALIDITY_RATIO = 2 / 3
-/** `encodeName` escapes `~`, so these paths cannot collide with a lock. */
+const GUARANTEED_TIMEOUT_FRACTION = 2 / 3
+/**
+ * The paths of Holdfast's internal nodes. They cannot collide with a lock, because `encodeName` escapes `~`.
+ */
 const PRESENCE_PATH = '/~processes'
 const DATA_ID_PATH = '/~id'
 const ZXID_PROBE_PREFIX = '/~writes-'
 /** A placeholder with the length of the suffix that the server appends to a sequential node. */
 const SEQUENCE_PLACEHOLDER = '0000000000'
 /**
- * The errors that make a process count as unknown. `NoAuth` occurs for another user's presence nodes with `acl:
- * 'creator'`.
+ * The errors that are treated as "no presence record found". `NoAuth` occurs when another user created the
+ * record with `acl: 'creator'`.
  */
 const UNREADABLE_CODES = ['NoNode', 'NoAuth'] as const
 
@@ -85,7 +87,7 @@ export class ZnodeSession implements SessionAdapter {
       toConfirmation,
     })
     this.reservations = new ReservationZnodes(session, createParent)
-    this.validityMs = session.timeoutMs * VALIDITY_RATIO
+    this.validityMs = session.timeoutMs * GUARANTEED_TIMEOUT_FRACTION
   }
 
   get state(): SessionAdapter['state'] {
@@ -179,7 +181,7 @@ export class ZnodeSession implements SessionAdapter {
       owner === undefined
         ? { op: 'check', path }
         : { op: 'setData', path, data: encodeOwner(owner, this.#processLabel) }
-    const tokenOps = issueToken ? await this.#tokenOps(path.slice(0, path.lastIndexOf('/'))) : []
+    const tokenOps = issueToken ? await this.#buildTokenOps(path.slice(0, path.lastIndexOf('/'))) : []
     const result = await ignoreCodes('NoNode', this.#session.multi([nodeOp, ...tokenOps]))
     if (result === undefined) return undefined
     return {
@@ -288,8 +290,9 @@ export class ZnodeSession implements SessionAdapter {
   }
 
   /**
-   * Converts a write's validity to a confirmation. The engine assumes a fixed `validityMs`, so a shorter validity is
-   * expressed as an earlier confirmation.
+   * Converts the time for which a write guarantees the session to a `Confirmation`. The engine assumes that
+   * every write guarantees `validityMs`. If this write guarantees less, its time is moved back by the
+   * difference.
    */
   #toConfirmation({ sentAtMs, durationMs }: SessionValidity): Confirmation {
     return { confirmedAtMs: sentAtMs - Math.max(0, this.validityMs - durationMs) }
@@ -299,7 +302,7 @@ export class ZnodeSession implements SessionAdapter {
    * Returns the operations that issue a fencing token, by rewriting the lock's znode with its current data. The zxid of
    * that write is the token. The write fires no waiter's watch.
    */
-  async #tokenOps(path: string): Promise<readonly MultiOp[]> {
+  async #buildTokenOps(path: string): Promise<readonly MultiOp[]> {
     const nodeData = await ignoreCodes('NoNode', this.#session.getData(path))
     return [{ op: 'setData', path, data: nodeData?.data ?? NO_DATA }]
   }
@@ -319,7 +322,8 @@ export class ZnodeSession implements SessionAdapter {
       await this.#session.create(path, NO_DATA, 'container')
     } catch (error) {
       if (!(error instanceof ZooKeeperError)) throw error
-      // An operator has deleted the root, or Curator had created it as a container. Its ancestors may be gone too.
+      // `NoNode` means that the root is missing, so recreate it with its ancestors. An operator may have
+      // deleted it, or the server may have removed it if Curator created it as a container node.
       if (error.code === 'NoNode') await this.#createParent('/')
       else if (error.code !== 'NodeExists') throw toEngineError(error)
     }

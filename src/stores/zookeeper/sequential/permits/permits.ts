@@ -27,7 +27,7 @@ import type { Reservations } from './reservations.js'
 import type { SessionAdapter, QueueNode } from '../adapter.js'
 import type { SessionManager } from '../session-manager.js'
 
-const GONE = { outcome: 'gone' } as const
+const GONE_REPLY = { outcome: 'gone' } as const
 
 /**
  * The permit semaphore. A caller that sees enough free permits creates a node for each, and lists the permits
@@ -93,15 +93,15 @@ export class Permits {
 
   async renew({ holds, ttlMs }: RenewRequest<string>, delivery: Delivery): Promise<RenewReply> {
     const session = await this.#sessions.ready(delivery)
-    const groups = holds.map(({ name, owner }) => ({
+    const permitsPerHold = holds.map(({ name, owner }) => ({
       entries: this.#entriesOf(name, owner).filter((entry) => entry.session === session),
       count: owner.split(',').length,
     }))
-    const nodes = groups.flatMap(({ entries }) => entries.flatMap(({ node }) => node ?? []))
+    const nodes = permitsPerHold.flatMap(({ entries }) => entries.flatMap(({ node }) => node ?? []))
     if (nodes.length === 0) return { results: holds.map(() => 'gone') }
     const clock = this.#clock
     const { sentAtMs, confirmedAtMs, missing } = await confirmRenewal(session, nodes, { delivery, clock })
-    const results = groups.map(({ entries, count }): RenewResult => {
+    const results = permitsPerHold.map(({ entries, count }): RenewResult => {
       const confirmedEntries = entries.filter(
         ({ node, state }) => state === 'held' && node && !missing.has(node),
       )
@@ -154,7 +154,7 @@ export class Permits {
     const session = await this.#sessions.ready(delivery)
     const exists = (await session.permits.list(name)).some((permit) => permit.id === id)
     const [entry] = this.#entriesOf(name, id)
-    if (!exists) return (await this.#isWrongType(name, delivery)) ? { outcome: 'foreign' } : GONE
+    if (!exists) return (await this.#isWrongType(name, delivery)) ? { outcome: 'foreign' } : GONE_REPLY
     return { outcome: 'held', ttlMs: entry === undefined ? Infinity : remainingMs(entry, this.#clock.now()) }
   }
 
@@ -187,8 +187,8 @@ export class Permits {
   }
 
   /**
-   * Updates the entries after a failed attempt, and returns the error to throw. Entries whose nodes may exist
-   * stay `unknown` until a listing succeeds.
+   * Updates the entries after a failed attempt, and returns the error to throw. If their nodes may have been
+   * created, the entries are marked `unknown`, so that the next operation looks for those nodes.
    */
   #handleFailure(entries: readonly LocalEntry[], error: unknown): unknown {
     if (!(error instanceof EngineError)) return error

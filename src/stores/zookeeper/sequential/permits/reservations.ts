@@ -15,14 +15,14 @@ type SetReply = ReservationReplies['reservation.set']
 
 const kind = 'reservation'
 /**
- * If no holder releases for this long, the reservation moves behind other clients' waiters. The limit doubles after
- * each move.
+ * If no permit is released for this long, a reservation moves to the end of the queue, to break a possible
+ * deadlock with waiters from other libraries. The time doubles after each move.
  */
-const FIRST_STALL_MS = 5_000
+const INITIAL_STALL_TIMEOUT_MS = 5_000
 
 /**
- * The admission decision: `reserved` if the free permits must go to a waiter that has waited longer, and otherwise a
- * callback to run after the grant.
+ * Whether a request may take free permits. `reserved` means that the permits are kept for a waiter that has
+ * waited longer. Otherwise the request may proceed, and must call `onGrant` once it has the permits.
  */
 export type Admission = 'reserved' | { readonly onGrant: () => void }
 
@@ -84,17 +84,17 @@ export class Reservations {
     const queue = await session.reservations.list(name, { onChange: watch?.onChange })
     if (queue.reservations.length + queue.otherWaiters.length > 0) watch?.markActive()
     const activeReservation = await this.#readActiveReservation(session, name, queue)
-    if (isHeldBack(stateOf(activeReservation), request, availability)) return 'reserved'
+    if (isHeldBack(toKeyState(activeReservation), request, availability)) return 'reserved'
     const onGrant = (): void => {
-      // Once the reserving request is served, the next local waiter inherits the reservation, but must queue behind
-      // other clients' waiters. A smaller request with the same wait time is not the reserving request, so it does not
-      // count.
-      const isServed =
+      // If this grant served the request that made the reservation, delete the reservation's node, so that
+      // the next local waiter cannot use it to jump ahead of other clients. We recognise that request by its
+      // waiting time and its number of permits.
+      const isReserverServed =
         activeReservation !== undefined &&
         (request.waitedMs ?? 0) >= activeReservation.waitedMs &&
         request.owner.split(',').length >= activeReservation.permits
       const entry =
-        isServed &&
+        isReserverServed &&
         queue.otherWaiters.length > 0 &&
         this.#entries.find({ name, kind, owner: activeReservation.id })
       if (entry) void this.#entries.discard(entry)
@@ -106,7 +106,7 @@ export class Reservations {
     const { session, name } = entry
     const queue = await session.reservations.list(name)
     const activeReservation = await this.#readActiveReservation(session, name, queue)
-    const { reply } = reserve(stateOf(activeReservation), operation, 0)
+    const { reply } = reserve(toKeyState(activeReservation), operation, 0)
     if (reply.outcome === 'theirs') {
       await this.#entries.deleteNode(entry)
       return reply
@@ -114,10 +114,10 @@ export class Reservations {
     if (activeReservation !== undefined && activeReservation.id !== operation.id)
       await session.deleteNode(activeReservation.node)
     if (entry.node !== undefined) {
-      const isKept =
+      const wasUpdatedInPlace =
         !(await this.#shouldRequeue(entry, queue)) &&
         (await session.reservations.update(entry.node, operation))
-      if (!isKept) this.#entries.abandonNode(entry)
+      if (!wasUpdatedInPlace) this.#entries.abandonNode(entry)
     }
     if (entry.node === undefined) {
       entry.allocate()
@@ -129,8 +129,8 @@ export class Reservations {
   }
 
   /**
-   * Whether to move the reservation to the end of the queue, because the holders may be waiting for another client that
-   * is queued behind the reservation.
+   * Whether to move the reservation to the end of the queue to break a possible deadlock. The permit holders
+   * may be waiting for a client that is itself blocked by the reservation.
    */
   async #shouldRequeue(entry: LocalEntry, { otherWaiters }: PermitQueue): Promise<boolean> {
     const { node, session, name } = entry
@@ -138,7 +138,7 @@ export class Reservations {
       return false
     const { stall, limitMs } = this.#stallTimers.get(entry) ?? {
       stall: new HolderStallTimer(),
-      limitMs: FIRST_STALL_MS,
+      limitMs: INITIAL_STALL_TIMEOUT_MS,
     }
     const isStalled = stall.observe(await session.permits.list(name), this.#clock.now()) >= limitMs
     this.#stallTimers.set(
@@ -173,13 +173,13 @@ export class Reservations {
     this.#expiringPaths.add(path)
     const expire = (): void => {
       this.#expiringPaths.delete(path)
-      // After a failure, the next caller that is held back starts another check.
+      // Ignore a failure. The next caller that this reservation blocks schedules the deletion again.
       session.reservations.deleteIfUnchanged(reservation).catch(() => undefined)
     }
     this.#clock.setTimer(expire, reservation.ttlMs, false)
   }
 }
 
-function stateOf(stored: StoredReservation | undefined): KeyState {
+function toKeyState(stored: StoredReservation | undefined): KeyState {
   return stored === undefined ? FREE : { ...FREE, reservation: { ...stored, endMs: Infinity } }
 }
