@@ -29,8 +29,8 @@ export class Random {
   }
 
   shuffled<T>(items: readonly T[]): T[] {
-    const keyed = items.map((item) => ({ item, key: this.next() }))
-    return keyed.sort((a, b) => a.key - b.key).map(({ item }) => item)
+    const itemsWithSortKeys = items.map((item) => ({ item, key: this.next() }))
+    return itemsWithSortKeys.sort((a, b) => a.key - b.key).map(({ item }) => item)
   }
 }
 

@@ -32,26 +32,26 @@ const SHORT_MUTANTS: readonly string[] = [
   'gap-entered',
 ]
 
-/** Reproduces each known limit and tries its remedies. */
+/** Reproduces each known scenario in which a lock can have two holders, then repeats it with each remedy. */
 async function demonstrateKnownLimits(): Promise<Counts & { readonly results: readonly LimitResult[] }> {
   console.log('\nknown limits')
   const counts = { passed: 0, failed: 0 }
   const results: LimitResult[] = []
-  const printVerdict = (expected: Verdict, seen: Verdict, what: string): void => {
-    counts[seen === expected ? 'passed' : 'failed'] += 1
-    console.log(`${seen === expected ? '  ok  ' : 'FAILED'}  ${what}: ${seen}`)
+  const printVerdict = (expected: Verdict, actual: Verdict, label: string): void => {
+    counts[actual === expected ? 'passed' : 'failed'] += 1
+    console.log(`${actual === expected ? '  ok  ' : 'FAILED'}  ${label}: ${actual}`)
   }
   for (const limit of KNOWN_LIMITS) {
-    const withoutRemedy = await limit.reproduce()
-    printVerdict('two holders', withoutRemedy, limit.title)
+    const verdictWithoutRemedy = await limit.reproduce()
+    printVerdict('two holders', verdictWithoutRemedy, limit.title)
     console.log(`          ${limit.steps}`)
-    const seen: Verdict[] = []
+    const remedyVerdicts: Verdict[] = []
     for (const { what, then, trial } of limit.remedies) {
       const verdict = await trial()
       printVerdict(then, verdict, `  with ${what}`)
-      seen.push(verdict)
+      remedyVerdicts.push(verdict)
     }
-    results.push({ limit, withoutRemedy, withRemedies: seen })
+    results.push({ limit, withoutRemedy: verdictWithoutRemedy, withRemedies: remedyVerdicts })
   }
   return { ...counts, results }
 }
@@ -69,7 +69,7 @@ function writeReport(
   if (report === undefined) return
   const command = ['npm run test:safety --', ...process.argv.slice(2)].join(' ')
   const date = new Date().toISOString().slice(0, 10)
-  const before = existsSync(report) ? readFileSync(report, 'utf8') : ''
+  const previousReport = existsSync(report) ? readFileSync(report, 'utf8') : ''
   writeFileSync(
     report,
     renderReport(results, {
@@ -78,16 +78,16 @@ function writeReport(
       mutants,
       knownLimits: renderKnownLimits(limit),
       unfinished,
-      before,
+      before: previousReport,
     }),
   )
 }
 
 /**
- * Returns the mutant that `--mutant` names, whatever its topology, or else the mutants of the selected
- * topologies.
+ * Returns the mutants to run. `--mutant` selects one by name, regardless of its topology. Without that
+ * option, all mutants of the selected topologies are returned, or only a few with `--short`.
  */
-function chosenMutants(options: RunOptions): readonly Mutant[] {
+function selectMutants(options: RunOptions): readonly Mutant[] {
   const { short, mutant, topologies } = options
   const runnableMutants = MUTANTS.filter(({ topology = 'single' }) => clientsOf(topology, options).length > 0)
   if (mutant !== undefined) return runnableMutants.filter(({ name }) => name === mutant)
@@ -105,11 +105,11 @@ async function runInParallel<T>(
   work: (item: T) => Promise<void>,
 ): Promise<void> {
   const remainingItems = [...items]
-  const runLane = async (): Promise<void> => {
+  const processRemainingItems = async (): Promise<void> => {
     for (let item = remainingItems.shift(); item !== undefined; item = remainingItems.shift())
       await work(item)
   }
-  await Promise.all(Array.from({ length: concurrency }, runLane))
+  await Promise.all(Array.from({ length: concurrency }, processRemainingItems))
 }
 
 async function main(args: readonly string[]): Promise<number> {
@@ -119,17 +119,17 @@ async function main(args: readonly string[]): Promise<number> {
     return 0
   }
   const counts: Counts = { passed: 0, failed: 0 }
-  const add = ({ passed, failed }: Counts): void => {
+  const addCounts = ({ passed, failed }: Counts): void => {
     counts.passed += passed
     counts.failed += failed
   }
-  const mutants = chosenMutants(options)
+  const mutants = selectMutants(options)
   if (mutants.length > 0) console.log(`mutants: seed ${options.seed}`)
   const mutantResults: MutantResult[] = []
   await runInParallel(options.concurrency, mutants, async (mutant) => {
     const result = await runJob({ mutant: mutant.name, options })
     if (result === undefined) return
-    add(result)
+    addCounts(result)
     mutantResults.push({ ...mutant, detected: result.failed === 0 })
   })
   if (options.mutant === undefined || options.mutant === 'none') {
@@ -138,15 +138,15 @@ async function main(args: readonly string[]): Promise<number> {
     const knownLimits = includesKnownLimits
       ? await demonstrateKnownLimits()
       : { passed: 0, failed: 0, results: [] }
-    add(knownLimits)
+    addCounts(knownLimits)
     const deployments = deploymentsOf(options.topologies, options.acks)
-    const pending: Outcome = { passed: 0, failed: 0, failure: 'the run was stopped first' }
-    const outcomes = new Map(deployments.map((deployment) => [deployment, pending]))
+    const unfinishedOutcome: Outcome = { passed: 0, failed: 0, failure: 'the run was stopped first' }
+    const outcomes = new Map(deployments.map((deployment) => [deployment, unfinishedOutcome]))
     await runInParallel(options.concurrency, deployments, async (deployment) => {
       const outcome = await runJob({ deployment, options }).catch(crashHandler(deployment))
       if (outcome === undefined) outcomes.delete(deployment)
       else {
-        add(outcome)
+        addCounts(outcome)
         outcomes.set(deployment, outcome)
       }
       // Rewrite the report after each deployment, so that an interrupted run still leaves its results.

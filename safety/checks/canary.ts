@@ -1,15 +1,19 @@
 /**
- * Checks what critical sections did to the protected resource. Each section sets and removes a canary, and
- * reads a value that it writes back after a pause.
+ * Checks for signs that two critical sections used the protected resource at once. Each section sets a marker
+ * (the canary) on entry and removes the marker on exit. It also reads a value and later overwrites it.
  *
- * No lock can stop a holder that is paused between its last lease check and its write from writing late. Such
- * writes are counted but are not findings; rejecting them is the job of fencing tokens.
+ * A holder that is paused between its last lease check and its write may write after its lease has ended. No
+ * lock can prevent such late writes, so they are counted but not reported. Only fencing tokens can reject
+ * them.
  */
 import { isExcused } from './excuses.js'
 import type { Finding } from './findings.js'
 import { believedSpan, type Hold, type History } from '../history/history.js'
 
-/** Reports holders that found another active holder's canary on entry, or whose own canary was gone on exit. */
+/**
+ * Reports violations that the canary reveals. The canary is a marker that a holder sets while it is in the
+ * critical section. No holder may find another active holder's canary on entry, or lose its own before exit.
+ */
 export function checkCanary(history: History): Finding[] {
   return history.holds.flatMap((hold) => [...checkEntry(history, hold), ...checkExit(history, hold)])
 }
@@ -17,7 +21,7 @@ export function checkCanary(history: History): Finding[] {
 function checkEntry(history: History, hold: Hold): Finding[] {
   const { entered } = hold
   if (entered?.found == null || entered.found === hold.call) return []
-  // A holder that was paused between its grant and its entry enters late, which is treated like a late write.
+  // A holder that was paused after its grant may enter when its lease has already ended. Do not report that.
   if (believedSpan(hold).to <= entered.to || isExcused(history, hold, entered)) return []
   const canaryOwner = history.holdsOf(hold.lock).find((candidate) => {
     const { from, to } = believedSpan(candidate)
@@ -35,38 +39,46 @@ function checkExit(history: History, hold: Hold): Finding[] {
   const { left } = hold
   if (left === undefined || left.intact || believedSpan(hold).to <= left.to) return []
   if (isExcused(history, hold, { from: hold.grantedAt, to: left.to })) return []
-  if (history.holdsOf(hold.lock).some((other) => other !== hold && isLateIntruder(history, other, hold)))
+  if (
+    history
+      .holdsOf(hold.lock)
+      .some((otherHold) => otherHold !== hold && isLateIntruder(history, otherHold, hold))
+  )
     return []
   const message = `call ${hold.call} held the lock throughout, but its canary was gone`
   return [{ check: 'canary', lock: hold.lock, at: left.from, message, calls: [hold.call] }]
 }
 
 /**
- * Whether `other` entered the critical section while the holder was inside, and after the lease of `other`
- * had ended or a fault had removed it.
+ * Whether `otherHold` entered the critical section without a valid lease while the given holder was inside.
+ * Such an entry overwrites the holder's canary, but is not a bug in the lock.
  */
-function isLateIntruder(history: History, other: Hold, { entered: since, left: until }: Hold): boolean {
-  const { entered } = other
-  if (entered === undefined || since === undefined || until === undefined) return false
-  if (entered.from >= until.to || entered.to <= since.from) return false
-  return believedSpan(other).to <= entered.to || isExcused(history, other, entered)
+function isLateIntruder(
+  history: History,
+  otherHold: Hold,
+  { entered: holderEntered, left: holderLeft }: Hold,
+): boolean {
+  const { entered } = otherHold
+  if (entered === undefined || holderEntered === undefined || holderLeft === undefined) return false
+  if (entered.from >= holderLeft.to || entered.to <= holderEntered.from) return false
+  return believedSpan(otherHold).to <= entered.to || isExcused(history, otherHold, entered)
 }
 
 /** Counts of writes to the protected resource, by outcome. */
 export interface WriteCounts {
   /** Writes acknowledged while the writer believed that it held the lock. */
   readonly inTime: number
-  /** Writes sent after `assertHeld` passed, but acknowledged after the lease ended or never. */
+  /** Writes that were sent while the lease was held, but were acknowledged after it ended or not at all. */
   readonly late: number
-  /** Updates overwritten by a write that had not read them. */
+  /** The number of lost updates: writes that another writer overwrote without having read them. */
   readonly overwritten: number
-  /** Writes rejected by a fence. */
+  /** Writes that the resource rejected because their fencing token was stale. */
   readonly refused: number
 }
 
 export function countWrites(history: History, holds: readonly Hold[]): WriteCounts {
   const writers = holds.filter(({ writeAt, stale }) => writeAt !== undefined && !stale)
-  const lateCount = writers.filter((hold) => !isInTime(history, hold)).length
+  const lateCount = writers.filter((hold) => !isWriteInTime(history, hold)).length
   return {
     inTime: writers.length - lateCount,
     late: lateCount,
@@ -83,12 +95,12 @@ export function lostUpdates(holds: readonly Hold[]): readonly Hold[] {
   )
 }
 
-/** Reports lost updates: two timely writes that were based on the same read value. */
+/** Reports lost updates: two holders read the same value, and both wrote while their leases were valid. */
 export function checkUpdates(history: History): Finding[] {
   return history.simpleLockNames.flatMap((lock) => {
     const timelyWriters = history
       .holdsOf(lock)
-      .filter((hold) => hold.writeAt !== undefined && isInTime(history, hold))
+      .filter((hold) => hold.writeAt !== undefined && isWriteInTime(history, hold))
     return groupByReadValue(timelyWriters)
       .filter((group) => group.length > 1)
       .map((group) => ({
@@ -101,7 +113,7 @@ export function checkUpdates(history: History): Finding[] {
   })
 }
 
-function isInTime(history: History, hold: Hold): boolean {
+function isWriteInTime(history: History, hold: Hold): boolean {
   const { grantedAt: from, wroteAt: to } = hold
   return to !== undefined && to <= believedSpan(hold).to && !isExcused(history, hold, { from, to })
 }

@@ -1,9 +1,12 @@
-/** A loss that no lock can prevent, and the setting that avoids it. `excuses.ts` has the exact conditions. */
+/**
+ * Describes one way in which a server can lose lock data, and the setting that prevents the loss.
+ * `excuses.ts` decides when such a loss explains a violation.
+ */
 interface CauseDescription {
   readonly description: string
   readonly why: string
   readonly remedy: string
-  /** Whether the loss can include grants. Otherwise it includes only renewals and releases. */
+  /** Whether the server can lose grants in this way. If false, it can lose only renewals and releases. */
   readonly losesGrants: boolean
   /** Whether the loss only undoes recent releases, and so never takes a lock from its holder. */
   readonly onlyUndoesReleases?: boolean
@@ -64,7 +67,7 @@ export const CAUSES = {
 /** A cause of data loss that can explain an overlap. */
 export type Cause = keyof typeof CAUSES
 
-/** Why a server's last writes were rolled back. */
+/** The reason why a server lost its most recent writes, for example in a failover. */
 export type RollbackCause = Exclude<Cause, 'removed'>
 
 /** The names of the faults that only remove keys, and so never delay a renewal. */

@@ -17,14 +17,16 @@ import type { History } from '../history/history.js'
 import { starvationBoundedLocks, pollableLocks, type LockKind } from '../workloads/lock-specs.js'
 import { checkHoldCounts, checkExits, checkOrphanedOwners, checkRemainingKeys } from './leftovers.js'
 
-/** The minimum number of operations for each workload. A run with fewer proves nothing. */
-const MIN_SECTIONS = 20
-/** How much of the history is printed around a finding. */
+/**
+ * The minimum number of operations for each workload. With fewer operations, passing the checks means little.
+ */
+const MIN_OPERATIONS_PER_WORKLOAD = 20
+/** The next three constants limit the excerpt of the history that is printed for a finding. */
 const EXCERPT_BEFORE_MS = 1_500
 const EXCERPT_AFTER_MS = 100
 const MAX_EXCERPT_LOCK_EVENTS = 40
 
-/** The checks that are valid on an incomplete history. */
+/** The checks that can run while the history is still being recorded. */
 const PARTIAL_HISTORY_CHECKS: Readonly<Partial<Record<Check, (history: History) => Finding[]>>> = {
   overlap: checkOverlap,
   server: checkServerState,
@@ -85,33 +87,33 @@ export function checkHistory(history: History): Finding[] {
 
 /** Returns the checks that do not apply to a run with this configuration. */
 export function inapplicableChecks({ locks, acks, bare = true, counts = true }: RunConfig): Check[] {
-  const has = (kind: LockKind): boolean => locks.some((lock) => lock.kind === kind)
+  const hasLockKind = (kind: LockKind): boolean => locks.some((lock) => lock.kind === kind)
   const hasPollableLocks = pollableLocks(locks).length > 0
-  const applies: Partial<Record<Check, boolean>> = {
+  const isApplicableByCheck: Partial<Record<Check, boolean>> = {
     server: hasPollableLocks,
     confirmed: acks !== undefined,
-    token: has('fenced'),
-    fence: has('fenced'),
-    order: has('fair'),
+    token: hasLockKind('fenced'),
+    fence: hasLockKind('fenced'),
+    order: hasLockKind('fair'),
     starvation: starvationBoundedLocks(locks).length > 0,
     bare,
     ghost: hasPollableLocks,
     count: hasPollableLocks && counts,
   }
-  return (Object.keys(applies) as Check[]).filter((check) => applies[check] === false)
+  return (Object.keys(isApplicableByCheck) as Check[]).filter((check) => isApplicableByCheck[check] === false)
 }
 
 /** Reports workloads that ran too rarely for the other checks to be meaningful. */
 export function checkCoverage(history: History): Finding[] {
-  const checkCount = (count: number, what: string, lock?: string): Finding[] =>
-    count < MIN_SECTIONS
+  const checkCount = (count: number, activity: string, lock?: string): Finding[] =>
+    count < MIN_OPERATIONS_PER_WORKLOAD
       ? [
           {
             check: 'coverage',
             lock,
             at: history.end,
             calls: [],
-            message: `${what} only ${String(count)} times`,
+            message: `${activity} only ${String(count)} times`,
           },
         ]
       : []
@@ -143,12 +145,15 @@ const FAULT_EVENTS: ReadonlySet<Entry['is']> = new Set([
 ])
 const LOCK_EVENTS: ReadonlySet<Entry['is']> = new Set(['granted', 'lost', 'release', 'released', 'seen'])
 
-/** Returns the events of a finding's calls and the surrounding events, without repeated snapshots and deadlines. */
+/**
+ * Returns the events to print for a finding: those of the calls involved, and nearby fault and lock events.
+ * Snapshots and deadlines that repeat the previous value are left out.
+ */
 export function excerpt(history: History, { lock, at, calls }: Finding): Entry[] {
-  const changes = history.entries.filter(changesOnlyFilter())
-  const callEvents = changes.filter((entry) => 'call' in entry && calls.includes(entry.call))
-  const from = Math.min(callEvents[0]?.t ?? at, at - EXCERPT_BEFORE_MS)
-  const nearbyEvents = changes.filter(({ t }) => t >= from && t <= at + EXCERPT_AFTER_MS)
+  const deduplicatedEvents = history.entries.filter(createChangeFilter())
+  const callEvents = deduplicatedEvents.filter((entry) => 'call' in entry && calls.includes(entry.call))
+  const excerptStartAt = Math.min(callEvents[0]?.t ?? at, at - EXCERPT_BEFORE_MS)
+  const nearbyEvents = deduplicatedEvents.filter(({ t }) => t >= excerptStartAt && t <= at + EXCERPT_AFTER_MS)
   const lockEvents = nearbyEvents.filter(
     (entry) => LOCK_EVENTS.has(entry.is) && [lock, undefined].includes(lockOf(history, entry)),
   )
@@ -157,24 +162,24 @@ export function excerpt(history: History, { lock, at, calls }: Finding): Entry[]
     ...nearbyEvents.filter(({ is }) => FAULT_EVENTS.has(is)),
     ...lockEvents.slice(-MAX_EXCERPT_LOCK_EVENTS),
   ])
-  return changes.filter((entry) => selectedEvents.has(entry))
+  return deduplicatedEvents.filter((entry) => selectedEvents.has(entry))
 }
 
 /** Returns a filter that drops snapshots and deadlines that have not changed since the previous one. */
-function changesOnlyFilter(): (entry: Entry) => boolean {
-  const lastSnapshots = new Map<string, string>()
-  const deadlines = new Map<string, number>()
+function createChangeFilter(): (entry: Entry) => boolean {
+  const lastFieldsByLock = new Map<string, string>()
+  const deadlineByCall = new Map<string, number>()
   return (entry) => {
     if (entry.is === 'seen') {
-      const before = lastSnapshots.get(entry.lock)
-      const after = fieldsOf(entry)
-      lastSnapshots.set(entry.lock, after)
-      return before !== after
+      const previousFields = lastFieldsByLock.get(entry.lock)
+      const currentFields = fieldsOf(entry)
+      lastFieldsByLock.set(entry.lock, currentFields)
+      return previousFields !== currentFields
     }
     if (entry.is !== 'until' && entry.is !== 'granted') return true
-    const before = deadlines.get(entry.call) ?? 0
-    deadlines.set(entry.call, Math.max(before, entry.until))
-    return entry.until - before > 1
+    const previousDeadline = deadlineByCall.get(entry.call) ?? 0
+    deadlineByCall.set(entry.call, Math.max(previousDeadline, entry.until))
+    return entry.until - previousDeadline > 1
   }
 }
 

@@ -1,7 +1,7 @@
 /**
- * Decides when an injected fault explains why a holder believes that it has a lock which the server no longer
- * records. Such an excuse needs a loss that hit the holder's key. It starts when the key can first be missing,
- * and ends when the holder must have noticed. `docs/guarantees.md` states the same limits for users.
+ * Computes excuses. An excuse is a time span in which a holder may wrongly believe that it has a lock,
+ * because an injected fault destroyed the lock's data. The span starts when the key can first be missing, and
+ * ends when the holder must have noticed. `docs/guarantees.md` states the same limits for users.
  */
 import { confirmationOf } from './confirmations.js'
 import { addRunningTime, intersects, type Span } from '../history/intervals.js'
@@ -14,26 +14,28 @@ import type { Grant, Hold, Rollback, History, Removal } from '../history/history
  */
 export interface Excuse extends Span {
   readonly why: Cause
-  /** When the loss happened. It identifies the fault. */
+  /** When the data was lost. The report uses this time to find the responsible fault. */
   readonly lostAt: number
   /** How many of the hold's permits may be missing; 1 for a lock. */
   readonly permits: number
 }
 
-/** A running process records a reply at most this long after the server sent it. */
-const IN_FLIGHT_MS = 20
+/**
+ * The longest time between a server sending a reply and a worker recording it, unless the worker is stalled.
+ */
+const MAX_REPLY_TRANSIT_MS = 20
 /** Clients reconnect within this time after a fault has ended. */
 const RECONNECT_MS = 1_000
 
-const cache = new WeakMap<Hold, readonly Excuse[]>()
+const excusesByHold = new WeakMap<Hold, readonly Excuse[]>()
 
-/** Returns all spans in which an injected fault excuses this hold. */
+/** Returns all time spans in which this hold may be missing on the server because of an injected fault. */
 export function excusesOf(history: History, hold: Hold): readonly Excuse[] {
-  const excuses = cache.get(hold) ?? [
+  const excuses = excusesByHold.get(hold) ?? [
     ...removalsOf(history, hold).flatMap((removal) => excusesAfterRemoval(history, hold, removal)),
     ...history.rollbacksOf(hold.lock).flatMap((rollback) => excusesAfterRollback(history, hold, rollback)),
   ]
-  cache.set(hold, excuses)
+  excusesByHold.set(hold, excuses)
   return excuses
 }
 
@@ -42,7 +44,7 @@ export function isExcused(history: History, hold: Hold, span: Span): boolean {
   return excusesOf(history, hold).some((excuse) => intersects(excuse, span))
 }
 
-/** Returns the removals that deleted this hold's owner field, one of its permits, or one of its red-lock votes. */
+/** Returns the injected key removals that deleted this hold, or a part of it, from a server. */
 export function removalsOf(history: History, { lock, fields }: Hold): Removal[] {
   return history.removals.filter(
     (removal) => removal.lock === lock && fields.some((field) => removal.fields.includes(field)),
@@ -50,15 +52,17 @@ export function removalsOf(history: History, { lock, fields }: Hold): Removal[] 
 }
 
 function excusesAfterRemoval(history: History, hold: Hold, removal: Removal): Excuse[] {
-  const from = history.spec(hold.lock)?.kind === 'red' ? majorityLostAt(hold, removal) : removal.from
-  const to = noticeDeadline(history, hold, removal)
+  const excusedFrom = history.spec(hold.lock)?.kind === 'red' ? majorityLostAt(hold, removal) : removal.from
+  const excusedUntil = noticeDeadline(history, hold, removal)
   const permits = hold.fields.filter((field) => removal.fields.includes(field)).length
-  return from < to ? [{ from, to, why: 'removed', lostAt: removal.from, permits }] : []
+  return excusedFrom < excusedUntil
+    ? [{ from: excusedFrom, to: excusedUntil, why: 'removed', lostAt: removal.from, permits }]
+    : []
 }
 
 /**
- * Returns when a red lock stops excluding other callers after a removal: when its unexpired votes on the
- * other servers are too few to block a majority.
+ * Returns the time at which a red lock stops excluding other callers after one server lost its key. That
+ * happens once the holder's keys remain on too few servers to keep another caller from a majority.
  */
 function majorityLostAt({ owner }: Hold, { from, votes }: Removal): number {
   if (votes === undefined) return Infinity
@@ -78,9 +82,9 @@ function noticeDeadline(history: History, hold: Hold, removal: Span): number {
   const deadline = removal.to + ttlMs
   if (!ownership.watched) return deadline
   // The watchdog starts when the grant arrives, which may be after the removal.
-  const start = Math.max(removal.to, ownership.grants[0].to)
+  const watchedSince = Math.max(removal.to, ownership.grants[0].to)
   const pauses = [...history.stalls(process), ...history.stalls('world'), ...history.slowPolls]
-  const noticedAt = addRunningTime(start + ttlMs / 3, history.config.renewalReplyMs, pauses)
+  const noticedAt = addRunningTime(watchedSince + ttlMs / 3, history.config.renewalReplyMs, pauses)
   const areRenewalsBlocked =
     ownership.failedRenewals.some((at) => at >= removal.from) ||
     history.outages(process).some(({ from, to }) => from <= noticedAt && to + RECONNECT_MS >= removal.from)
@@ -88,8 +92,8 @@ function noticeDeadline(history: History, hold: Hold, removal: Span): number {
 }
 
 /**
- * Returns the spans in which a rollback excuses the hold. A failover disconnects the holder, so they last
- * until the lease's deadline.
+ * Returns the spans in which the hold may be missing on the server because of a rollback. A failover
+ * disconnects the holder, so the holder may not notice the loss before its lease deadline.
  */
 function excusesAfterRollback(history: History, hold: Hold, rollback: Rollback): Excuse[] {
   const commonFields = {
@@ -97,26 +101,36 @@ function excusesAfterRollback(history: History, hold: Hold, rollback: Rollback):
     lostAt: rollback.to,
     permits: hold.fields.length,
   }
-  const why = whyGrantLost(history, hold.ownership.grants[0], rollback)
-  const from = why === undefined ? expiryWithoutRenewals(history, hold, rollback) : rollback.takeoverAt
-  if (from >= commonFields.to || isRenewedAfter(history, hold, rollback)) return []
-  return [{ ...commonFields, from, why: why ?? (rollback.why === 'other' ? 'renewals' : rollback.why) }]
+  const grantLossCause = whyGrantLost(history, hold.ownership.grants[0], rollback)
+  const excusedFrom =
+    grantLossCause === undefined ? expiryWithoutRenewals(history, hold, rollback) : rollback.takeoverAt
+  if (excusedFrom >= commonFields.to || isRenewedAfter(history, hold, rollback)) return []
+  return [
+    {
+      ...commonFields,
+      from: excusedFrom,
+      why: grantLossCause ?? (rollback.why === 'other' ? 'renewals' : rollback.why),
+    },
+  ]
 }
 
 /**
- * Returns when the key expires if the rollback lost a renewal or a re-entry, which is the last deadline
- * confirmed before the rollback. Returns `Infinity` if neither happened during the rollback.
+ * Returns the time at which the key expires if the rollback lost a renewal or a re-entry. The key then keeps
+ * the last deadline from before the rollback. Returns `Infinity` if there was no renewal or re-entry to lose.
  */
 function expiryWithoutRenewals(history: History, hold: Hold, rollback: Rollback): number {
   const { renewals, grants } = hold.ownership
-  const since = rollback.from - REPLICATION_LAG_MS
-  const firstRenewal = renewals.find(({ at }) => at >= since)
-  if (firstRenewal === undefined || firstRenewal.at > recordingTime(history, hold, rollback)) return Infinity
-  const confirmedDeadlines = renewals.filter(({ at }) => at < since).map(({ until }) => until)
+  const lossWindowStart = rollback.from - REPLICATION_LAG_MS
+  const firstRenewal = renewals.find(({ at }) => at >= lossWindowStart)
+  if (firstRenewal === undefined || firstRenewal.at > repliesRecordedBy(history, hold, rollback))
+    return Infinity
+  const confirmedDeadlines = renewals.filter(({ at }) => at < lossWindowStart).map(({ until }) => until)
   return Math.max(rollback.takeoverAt, grants[0].until, ...confirmedDeadlines)
 }
 
-/** Whether the new primary renewed the hold, which proves that it had the key. */
+/**
+ * Whether the new primary renewed the hold after the rollback. Such a renewal proves that the key survived.
+ */
 function isRenewedAfter(history: History, hold: Hold, rollback: Rollback): boolean {
   const ttlMs = longestTtlOf(hold)
   const laterRollbacks = history.rollbacksOf(hold.lock).filter(({ to }) => to >= rollback.to)
@@ -130,26 +144,28 @@ function isRenewedAfter(history: History, hold: Hold, rollback: Rollback): boole
 }
 
 /** Returns the time by which the holder has recorded every reply that was sent before the rollback ended. */
-function recordingTime(history: History, { process }: Hold, { to }: Rollback): number {
+function repliesRecordedBy(history: History, { process }: Hold, { to }: Rollback): number {
   const stall = history
     .stalls(process)
-    .filter(({ from }) => from <= to + IN_FLIGHT_MS)
+    .filter(({ from }) => from <= to + MAX_REPLY_TRANSIT_MS)
     .at(-1)
-  return Math.max(to, stall?.to ?? to) + IN_FLIGHT_MS
+  return Math.max(to, stall?.to ?? to) + MAX_REPLY_TRANSIT_MS
 }
 
 /**
- * Returns the time from which a new primary may issue one of this owner's tokens again, because a failover
- * lost its grant. Considers only grants up to `at`, and returns `Infinity` if none was lost. No other fault
- * can repeat a token, because the run restores the counters that it removes.
+ * Returns the time from which a new primary may reissue one of this owner's fencing tokens, because a
+ * failover lost the grant. Only grants up to time `at` count. Returns `Infinity` if no grant was lost. Other
+ * faults cannot repeat a token, because the safety run restores every token counter that it removes.
  */
 export function tokenLostAt(history: History, hold: Hold, at: number = Infinity): number {
-  const [first, ...nested] = hold.ownership.grants
+  const [firstGrant, ...nestedGrants] = hold.ownership.grants
   const losses = history.rollbacksOf(hold.lock).filter((rollback) => {
-    const isLost = (grant: Grant): boolean =>
+    const isGrantLost = (grant: Grant): boolean =>
       grant.to <= at && whyGrantLost(history, grant, rollback) !== undefined
     // A renewal proves that the first grant survived, but not that a nested one did.
-    return nested.some(isLost) || (isLost(first) && !isRenewedAfter(history, hold, rollback))
+    return (
+      nestedGrants.some(isGrantLost) || (isGrantLost(firstGrant) && !isRenewedAfter(history, hold, rollback))
+    )
   })
   return Math.min(...losses.map(({ takeoverAt }) => takeoverAt))
 }
@@ -160,12 +176,13 @@ function whyGrantLost(history: History, grant: Grant, rollback: Rollback): Cause
   if (hold === undefined || !intersects(grant, { from: rollback.from - REPLICATION_LAG_MS, to: rollback.to }))
     return undefined
   const confirmation = confirmationOf(history, hold)
-  // Too few confirmations are reported as a finding, not excused. A grant that all replicas confirmed cannot
-  // be lost, because the promoted replica has it.
+  // A grant with too few acknowledgements is a bug, so no fault excuses it. A grant that all replicas
+  // acknowledged cannot be lost, because the promoted replica has it.
   if (confirmation === 'short') return undefined
   const mayBeMissing = confirmation === 'alone' || confirmation < (history.config.replicas ?? 0)
   if (mayBeMissing && CAUSES[rollback.why].losesGrants && grant.to >= rollback.from) return rollback.why
-  // The grant waited for no replica although some may have reconnected, so it is no safer than a renewal.
+  // The worker saw no replicas and so waited for none, but a replica may have reconnected and been promoted
+  // since.
   return confirmation === 'alone' && history.config.acks !== undefined ? 'uncounted' : undefined
 }
 

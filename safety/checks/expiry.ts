@@ -8,21 +8,21 @@ import { isLongStall, lengthInside } from '../history/intervals.js'
 import type { Hold, History } from '../history/history.js'
 
 /**
- * The timing of one expiry signal, relative to the earliest possible grant to another caller. Negative values
- * are in time.
+ * When a holder was notified that its lease had expired. Delays count from the earliest moment at which
+ * another caller could get the lock, so a negative delay means that the notification came in time.
  */
 export interface LossSignalDelay {
   readonly hold: Hold
   readonly at: number
-  /** The measured delay. */
+  /** The delay of the notification in ms, including stalls. */
   readonly ms: number
   /** The delay excluding stalls of the holder's process. */
   readonly runningMs: number
 }
 
 /**
- * Returns the drift allowance that a holder subtracts from a TTL. The server frees the lock at least this long
- * after the local deadline.
+ * Returns the margin for clock drift that a holder subtracts from a TTL to get its local deadline. The server
+ * keeps the lock for at least this margin after that deadline.
  */
 function driftAllowanceMs(ttlMs: number): number {
   return Math.min(ttlMs * 0.01 + 2, ttlMs / 2)
@@ -33,9 +33,9 @@ export function measureLateness(history: History): LossSignalDelay[] {
     if (hold.lost?.reason !== 'expired') return []
     const { at } = hold.lost
     const earliestGrant = hold.ownership.until + Math.min(...hold.ownership.ttls.map(driftAllowanceMs))
-    const ms = at - earliestGrant
+    const delayMs = at - earliestGrant
     const stalledMs = lengthInside({ from: hold.ownership.until, to: at }, history.stalls(hold.process))
-    return [{ hold, at, ms, runningMs: ms - stalledMs }]
+    return [{ hold, at, ms: delayMs, runningMs: delayMs - stalledMs }]
   })
 }
 
@@ -58,15 +58,18 @@ export function checkLossSignalTiming(history: History): Finding[] {
 /** Connections and renewals recover within this time after a fault. */
 const RECOVERY_MS = 1_000
 
-/** Reports leases that expired under the watchdog although nothing kept their renewals from the server. */
+/**
+ * Reports leases that expired although the watchdog was renewing them and no fault or stall blocked the
+ * renewals.
+ */
 export function checkWatchdogExpiry(history: History): Finding[] {
   return history.holds.flatMap((hold) => {
     const { lost, ownership, process, lock, call } = hold
     if (lost?.reason !== 'expired' || !ownership.watched) return []
-    const from = lost.at - Math.max(...ownership.ttls) - RECOVERY_MS
+    const lookbackStart = lost.at - Math.max(...ownership.ttls) - RECOVERY_MS
     const stalls = [...history.stalls(process), ...history.stalls('world')].filter(isLongStall)
     const disruptions = [...history.outages(process), ...stalls, ...removalsOf(history, hold)]
-    if (disruptions.some((span) => span.to >= from && span.from <= lost.at)) return []
+    if (disruptions.some((span) => span.to >= lookbackStart && span.from <= lost.at)) return []
     const message = `the lease of call ${call} expired although no fault was active`
     return [{ check: 'kept' as const, lock, at: lost.at, message, calls: [call] }]
   })

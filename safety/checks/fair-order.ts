@@ -7,11 +7,16 @@ import type { Hold, Snapshot, History } from '../history/history.js'
 /** The time after a failover in which clients reconnect and their queue entries may expire. */
 const RECOVERY_MS = 3_000
 /** A waiter that cannot reach the server for this long may lose its queue entry. */
-const SILENT_MS = 1_000
-/** How long after a waiter was unreachable another caller may still remove its expired queue entry. */
-const EVICTION_MS = 1_000
+const MIN_EVICTING_OUTAGE_MS = 1_000
+/**
+ * After a waiter's outage ends, another caller may still remove the waiter's expired queue entry for this
+ * long.
+ */
+const EVICTION_WINDOW_MS = 1_000
 
-/** The last snapshot that showed `first` ahead of `second` in the queue. */
+/**
+ * Two waiters, `first` ahead of `second` in the queue, and the last snapshot that showed them in that order.
+ */
 interface QueueOrder {
   readonly first: string
   readonly second: string
@@ -19,18 +24,22 @@ interface QueueOrder {
 }
 
 /**
- * Checks that a waiter ahead in the queue is granted first. A waiter that a fault cut off from the server is
- * exempt, because its entry may have expired, in which case it rejoins at the end.
+ * Checks that fair locks are granted in queue order. A waiter that a fault disconnected is exempt: its queue
+ * entry may have expired, and the waiter then rejoins at the end of the queue.
  */
 export function checkFairOrder(history: History): Finding[] {
   return history.config.locks
     .filter(({ kind }) => kind === 'fair')
     .flatMap(({ name }) => {
       const holds = outermostHolds(history.holdsOf(name))
-      const byOwner = new Map(holds.map((hold) => [hold.owner, hold]))
+      const holdByOwner = new Map(holds.map((hold) => [hold.owner, hold]))
       const snapshots = history.snapshots.filter(({ lock }) => lock === name)
-      const queueFindings = queueOrders(snapshots).flatMap(({ first, second, snapshot }) =>
-        checkOvertaking(history, { first: byOwner.get(first), second: byOwner.get(second), snapshot }),
+      const queueFindings = findQueueOrders(snapshots).flatMap(({ first, second, snapshot }) =>
+        checkOvertaking(history, {
+          first: holdByOwner.get(first),
+          second: holdByOwner.get(second),
+          snapshot,
+        }),
       )
       return [...queueFindings, ...checkLateArrivals(history, holds, snapshots)]
     })
@@ -41,7 +50,7 @@ function outermostHolds(holds: readonly Hold[]): Hold[] {
   return holds.filter(({ attempt }) => attempt.parent === undefined)
 }
 
-function queueOrders(snapshots: readonly Snapshot[]): QueueOrder[] {
+function findQueueOrders(snapshots: readonly Snapshot[]): QueueOrder[] {
   const orders = new Map<string, QueueOrder>()
   for (const snapshot of snapshots) {
     snapshot.queue.forEach((first, i) => {
@@ -54,22 +63,23 @@ function queueOrders(snapshots: readonly Snapshot[]): QueueOrder[] {
   return [...orders.values()]
 }
 
-/** Reports calls that began after a waiter was seen in the queue, but were granted before it. */
+/** Reports calls that overtook a waiter which was already in the queue when the call began. */
 function checkLateArrivals(
   history: History,
   holds: readonly Hold[],
   snapshots: readonly Snapshot[],
 ): Finding[] {
-  const firstSeen = new Map<string, Snapshot>()
+  const firstSnapshotByOwner = new Map<string, Snapshot>()
   for (const snapshot of snapshots)
-    for (const owner of snapshot.queue) if (!firstSeen.has(owner)) firstSeen.set(owner, snapshot)
-  return holds.flatMap((first) => {
-    const snapshot = firstSeen.get(first.owner)
+    for (const owner of snapshot.queue)
+      if (!firstSnapshotByOwner.has(owner)) firstSnapshotByOwner.set(owner, snapshot)
+  return holds.flatMap((queuedHold) => {
+    const snapshot = firstSnapshotByOwner.get(queuedHold.owner)
     if (snapshot === undefined) return []
-    const second = holds.find(
-      ({ attempt, grantedAt }) => attempt.invokedAt > snapshot.to && grantedAt < first.grantedAt,
+    const overtakingHold = holds.find(
+      ({ attempt, grantedAt }) => attempt.invokedAt > snapshot.to && grantedAt < queuedHold.grantedAt,
     )
-    return checkOvertaking(history, { first, second, snapshot })
+    return checkOvertaking(history, { first: queuedHold, second: overtakingHold, snapshot })
   })
 }
 
@@ -86,16 +96,16 @@ function checkOvertaking(history: History, { first, second, snapshot }: OrderedH
     rollbacks.some((rollback) => intersects(fault, rollback)),
   )
   const recoveries = failovers.map(({ to }) => ({ from: to, to: to + RECOVERY_MS }))
-  // Lost notifications are not an excuse, because a waiter polls often enough to keep its entry.
-  const silences = history
+  // Lost notifications do not justify overtaking a waiter, because its polls keep its queue entry alive.
+  const outages = history
     .disruptions(first.process)
     .filter((span) => !('fault' in span && span.fault === NOTIFICATIONS_LOST))
-  // A busy machine stalls repeatedly, so merge the spans to get the real length of each silence.
-  const silenceSpans = mergeSpans(silences).map(({ from, to }) => ({
+  // A busy machine stalls repeatedly, so merge adjacent spans to get the real length of each outage.
+  const evictionRiskSpans = mergeSpans(outages).map(({ from, to }) => ({
     from,
-    to: to - from < SILENT_MS ? to : to + EVICTION_MS,
+    to: to - from < MIN_EVICTING_OUTAGE_MS ? to : to + EVICTION_WINDOW_MS,
   }))
-  const disruptions = [...silenceSpans, ...recoveries]
+  const disruptions = [...evictionRiskSpans, ...recoveries]
   if (disruptions.some(({ from, to }) => from <= first.grantedAt && to >= snapshot.from)) return []
   const message = `call ${second.call} was granted before ${first.call}, which was ahead of it in the queue`
   return [

@@ -5,30 +5,30 @@ import type { Finding } from './findings.js'
 import type { Hold, History } from '../history/history.js'
 
 /**
- * Checks that each token is higher than those of all earlier grants; the same owner may get its token again.
- * The only exception is a grant that a failover lost. A forced release or a lost renewal does not change the
- * token counter.
+ * Checks that each fencing token is higher than the tokens of all earlier grants. The same owner may get the
+ * same token again. Grants that a failover lost are exempt. A forced release or a lost renewal is no
+ * exception, because neither changes the token counter.
  */
 export function checkTokens(history: History): Finding[] {
   return fencedLockNames(history).flatMap((lock) => {
     const holds = history.holdsOf(lock)
-    let highest: Hold | undefined
+    let highestTokenHold: Hold | undefined
     return holds.flatMap((hold) => {
-      const previousHighest = highest
-      if (tokenOf(hold) > tokenOf(highest)) highest = hold
-      if (previousHighest === undefined || areTokensOrdered(previousHighest, hold)) return []
-      const conflict = conflictingHold(history, hold, holds)
-      return conflict === undefined ? [] : [tokenFinding(conflict, hold)]
+      const previousHighestHold = highestTokenHold
+      if (tokenOf(hold) > tokenOf(highestTokenHold)) highestTokenHold = hold
+      if (previousHighestHold === undefined || areTokensOrdered(previousHighestHold, hold)) return []
+      const conflict = findConflictingHold(history, hold, holds)
+      return conflict === undefined ? [] : [createTokenFinding(conflict, hold)]
     })
   })
 }
 
 /**
- * Returns an earlier hold whose token conflicts with this hold's token. If a fault removed this hold, its
- * grant may be recorded after the next holder's. Its token then only has to be unique, and higher than all
- * tokens from before the removal.
+ * Returns an earlier hold whose token is out of order with this hold's token. If a fault removed this hold,
+ * its grant may have been recorded after the next holder's grant. In that case this hold's token only has to
+ * be unique, and higher than all tokens from before the removal.
  */
-function conflictingHold(history: History, hold: Hold, holds: readonly Hold[]): Hold | undefined {
+function findConflictingHold(history: History, hold: Hold, holds: readonly Hold[]): Hold | undefined {
   const isTokenKept = (candidate: Hold): boolean =>
     tokenLostAt(history, candidate, candidate.grantedAt) > hold.grantedAt
   if (!isTokenKept(hold)) return undefined
@@ -36,34 +36,37 @@ function conflictingHold(history: History, hold: Hold, holds: readonly Hold[]): 
   return holds
     .slice(0, holds.indexOf(hold))
     .find(
-      (other) =>
-        !areTokensOrdered(other, hold) &&
-        (other.grantedAt <= orderedUntil || other.token === hold.token) &&
-        isTokenKept(other),
+      (earlierHold) =>
+        !areTokensOrdered(earlierHold, hold) &&
+        (earlierHold.grantedAt <= orderedUntil || earlierHold.token === hold.token) &&
+        isTokenKept(earlierHold),
     )
 }
 
-function areTokensOrdered(before: Hold, after: Hold): boolean {
-  return before.owner === after.owner ? tokenOf(after) >= tokenOf(before) : tokenOf(after) > tokenOf(before)
+function areTokensOrdered(earlierHold: Hold, laterHold: Hold): boolean {
+  return earlierHold.owner === laterHold.owner
+    ? tokenOf(laterHold) >= tokenOf(earlierHold)
+    : tokenOf(laterHold) > tokenOf(earlierHold)
 }
 
 function tokenOf(hold: Hold | undefined): number {
   return hold?.token ?? 0
 }
 
-function tokenFinding(before: Hold, after: Hold): Finding {
+function createTokenFinding(earlierHold: Hold, laterHold: Hold): Finding {
   return {
     check: 'token',
-    lock: after.lock,
-    at: after.grantedAt,
-    calls: [before.call, after.call],
-    message: `call ${after.call} got token ${String(tokenOf(after))} after call ${before.call} got token ${String(tokenOf(before))}`,
+    lock: laterHold.lock,
+    at: laterHold.grantedAt,
+    calls: [earlierHold.call, laterHold.call],
+    message: `call ${laterHold.call} got token ${String(tokenOf(laterHold))} after call ${earlierHold.call} got token ${String(tokenOf(earlierHold))}`,
   }
 }
 
 /**
- * Checks that no two writes accepted by the fence were based on the same read value, even by stale holders.
- * Holders that got the same token because of data loss are exempt, since a fence cannot distinguish them.
+ * Checks that fencing prevents lost updates: the resource must not accept two writes that were based on the
+ * same read value. Holders that got the same token after data loss are exempt, because the resource cannot
+ * distinguish them.
  */
 export function checkFence(history: History): Finding[] {
   return fencedLockNames(history).flatMap((lock) => {

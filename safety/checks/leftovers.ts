@@ -11,16 +11,25 @@ import { REPLICATION_LAG_MS } from './causes.js'
 import type { Attempt, Hold, Snapshot, History } from '../history/history.js'
 import type { LockSpec } from '../workloads/lock-specs.js'
 
-/** An owner must be gone from the server this long after its call gave up and the last fault ended. */
+/**
+ * The time allowed for removing an owner from the server, counted from the end of its call or of the last
+ * fault.
+ */
 const RELEASE_WITHIN_MS = 2_500
 /** Commands may fail for this long after a fault, until the client has reconnected. */
 const RECOVERY_MS = 1_000
 /** A timer may fire this much early. */
 const TIMER_TOLERANCE_MS = 1
-/** An orphaned permit is attributed to the calls that were running at most this long before it was first seen. */
+/**
+ * How far to look back for calls that may have acquired an orphaned permit, from when the permit was first
+ * seen.
+ */
 const PERMIT_LOOKBACK_MS = 6_000
 
-/** The span in which snapshots showed an owner or permit in a lock or its queue. */
+/**
+ * The time span in which server snapshots showed one owner or permit, either as a holder or as a queued
+ * waiter.
+ */
 interface Sighting extends Span {
   readonly field: string
   readonly lock: string
@@ -31,7 +40,7 @@ function queueEntryOf({ lock, field: owner }: Sighting, { from, to }: Span) {
   return { lock, owner, from, to }
 }
 
-/** The process and calls that a sighting is attributed to. */
+/** The worker process and the calls that are responsible for an owner or permit seen on the server. */
 interface Attribution {
   readonly process: string
   /** The latest time at which the server may still show the owner. */
@@ -42,15 +51,15 @@ interface Attribution {
 
 /** Reports owners that stayed on the server too long although none of their calls held a lease. */
 export function checkOrphanedOwners(history: History): Finding[] {
-  const attribute = createAttributor(history)
+  const attributeSighting = createAttributor(history)
   return findSightings(history.snapshots).flatMap((sighting) => {
-    const attribution = attribute(sighting)
+    const attribution = attributeSighting(sighting)
     if (attribution === undefined) return []
     const { process, limit, state, calls } = attribution
-    const overMs = sighting.to - limit
-    if (overMs <= 0) return []
-    const where = sighting.queued ? 'in the queue ' : ''
-    const message = `${sighting.field} of worker ${process} ${state}, but the server showed it ${where}${overMs.toFixed(0)} ms too long`
+    const overdueMs = sighting.to - limit
+    if (overdueMs <= 0) return []
+    const queueLabel = sighting.queued ? 'in the queue ' : ''
+    const message = `${sighting.field} of worker ${process} ${state}, but the server showed it ${queueLabel}${overdueMs.toFixed(0)} ms too long`
     const lock = sighting.lock
     return [
       {
@@ -58,7 +67,7 @@ export function checkOrphanedOwners(history: History): Finding[] {
         lock,
         at: sighting.to,
         message,
-        ms: overMs,
+        ms: overdueMs,
         calls: calls.map(({ call }) => call),
       },
     ]
@@ -66,9 +75,9 @@ export function checkOrphanedOwners(history: History): Finding[] {
 }
 
 /**
- * Returns the span from the first to the last snapshot that showed each owner. Ignores the placeholder owner
- * of a minimum hold. Also ignores expired readers, whose fields have the count 0 and stay until the last
- * reader releases.
+ * Returns, for each owner, the span from the first to the last snapshot that showed the owner. Two kinds of
+ * field are ignored: the placeholder owner that enforces `minHold`, and expired readers. An expired reader's
+ * field has the count 0 and stays until the last reader releases.
  */
 function findSightings(snapshots: readonly Snapshot[]): Sighting[] {
   const sightingsByKey = new Map<string, Sighting>()
@@ -87,14 +96,14 @@ function findSightings(snapshots: readonly Snapshot[]): Sighting[] {
 }
 
 function createAttributor(history: History): (sighting: Sighting) => Attribution | undefined {
-  const processes = new Map(history.holds.map(({ owner, process }) => [clientOf(owner), process]))
+  const processByClientId = new Map(history.holds.map(({ owner, process }) => [clientOf(owner), process]))
   const ownerCalls = callsByOwner(history)
   const attempts = indexAttempts(history)
   return (sighting) => {
     const lockAttempts = attempts.get(sighting.lock) ?? new SpanIndex<Attempt>([], spanOf, 0)
-    const tenure = ownerCalls.get(`${sighting.lock} ${sighting.field}`)
-    if (tenure !== undefined) {
-      const { process, calls } = tenure
+    const callsOfOwner = ownerCalls.get(`${sighting.lock} ${sighting.field}`)
+    if (callsOfOwner !== undefined) {
+      const { process, calls } = callsOfOwner
       const lastGrantedAt = Math.max(...calls.map(({ hold }) => hold?.grantedAt ?? 0))
       // The first grant took the owner out of the queue. Nested calls and local hand-overs do not touch the queue.
       const dequeueSpan = calls[0]?.hold?.ownership.grants[0] ?? { from: lastGrantedAt, to: lastGrantedAt }
@@ -110,12 +119,12 @@ function createAttributor(history: History): (sighting: Sighting) => Attribution
             process,
             calls,
             state: 'had released the lock',
-            limit: deadlineAfterRelease(history, lockAttempts, { sighting, tenure }),
+            limit: deadlineAfterRelease(history, lockAttempts, { sighting, tenure: callsOfOwner }),
           }
     }
     // A permit ID does not identify its owner.
     const isPermit = !sighting.field.includes(':')
-    const process = isPermit ? undefined : processes.get(clientOf(sighting.field))
+    const process = isPermit ? undefined : processByClientId.get(clientOf(sighting.field))
     const state = 'never had a lease'
     if (sighting.queued && wasRestored(history, queueEntryOf(sighting, sighting))) return undefined
     if (process !== undefined)
@@ -135,12 +144,12 @@ function attributePermit(
   sighting: Sighting,
 ): Attribution | undefined {
   const { from } = sighting
-  const callers = attempts.during({ from: from - PERMIT_LOOKBACK_MS, to: from })
-  const limits = [...new Set(callers.map(({ process }) => process))].map((process) =>
+  const recentAttempts = attempts.during({ from: from - PERMIT_LOOKBACK_MS, to: from })
+  const deadlines = [...new Set(recentAttempts.map(({ process }) => process))].map((process) =>
     deadlineAfterCall(history, attempts, { sighting, process }),
   )
-  if (limits.length === 0) return undefined
-  return { process: 'unknown', calls: [], state: 'never had a lease', limit: Math.max(...limits) }
+  if (deadlines.length === 0) return undefined
+  return { process: 'unknown', calls: [], state: 'never had a lease', limit: Math.max(...deadlines) }
 }
 
 /** Indexes the calls by lock. A multi-lock's call is also listed under each member. */
@@ -149,9 +158,9 @@ function indexAttempts(history: History): Map<string, SpanIndex<Attempt>> {
   for (const attempt of history.attempts.values()) {
     const members = history.spec(attempt.lock)?.members ?? []
     for (const lock of [attempt.lock, ...members.map(({ name }) => name)]) {
-      const others = attemptsByLock.get(lock)
-      if (others === undefined) attemptsByLock.set(lock, [attempt])
-      else others.push(attempt)
+      const existingAttempts = attemptsByLock.get(lock)
+      if (existingAttempts === undefined) attemptsByLock.set(lock, [attempt])
+      else existingAttempts.push(attempt)
     }
   }
   return new Map([...attemptsByLock].map(([lock, list]) => [lock, new SpanIndex(list, spanOf, history.end)]))
@@ -167,11 +176,11 @@ function deadlineAfterCall(
   attempts: SpanIndex<Attempt>,
   { sighting, process }: { readonly sighting: Sighting; readonly process: string },
 ): number {
-  const ends = attempts
+  const callEndTimes = attempts
     .during({ from: sighting.from, to: sighting.from })
     .filter((attempt) => attempt.process === process)
     .map(({ endedAt = Infinity }) => endedAt)
-  return releaseDeadline(history, sighting, { process, endedAt: Math.max(sighting.from, ...ends) })
+  return releaseDeadline(history, sighting, { process, endedAt: Math.max(sighting.from, ...callEndTimes) })
 }
 
 /** Returns the latest time at which an owner may still be on the server after its last release. */
@@ -181,27 +190,28 @@ function deadlineAfterRelease(
   { sighting, tenure }: { readonly sighting: Sighting; readonly tenure: OwnerCalls },
 ): number {
   const { process, calls } = tenure
-  const ends = calls.map((call) => callSpan(call).to)
-  const endedAt = Math.max(...ends)
-  const lastCall = calls[ends.indexOf(endedAt)]
+  const callEndTimes = calls.map((call) => callSpan(call).to)
+  const endedAt = Math.max(...callEndTimes)
+  const lastCall = calls[callEndTimes.indexOf(endedAt)]
   if (endedAt === Infinity || calls.some(({ keeps }) => keeps)) return Infinity
-  const rolledBack = [...history.rollbacksOf(sighting.lock), ...history.undoneReleases].some(
+  const mayBeRolledBack = [...history.rollbacksOf(sighting.lock), ...history.undoneReleases].some(
     ({ from, to }) => from - REPLICATION_LAG_MS <= endedAt && endedAt <= to + RECOVERY_MS,
   )
   const hold = lastCall?.hold
-  if (hold?.released?.outcome === 'released' && !rolledBack && !mayBeHandedOn(attempts, hold)) return endedAt
+  if (hold?.released?.outcome === 'released' && !mayBeRolledBack && !mayBeHandedOn(attempts, hold))
+    return endedAt
   return releaseDeadline(history, sighting, { process, endedAt })
 }
 
 /**
- * Whether the lock may have been handed to a local waiter that gave up at that moment, and so releases it
- * later.
+ * Whether the lock may have been handed to a waiter in the same process just as that waiter gave up. The
+ * library then releases the lock on the server slightly later.
  */
 function mayBeHandedOn(attempts: SpanIndex<Attempt>, { process, lock, releaseAt, released }: Hold): boolean {
   if (releaseAt === undefined || released === undefined) return false
   return attempts
     .during({ from: releaseAt, to: released.at })
-    .some((other) => other.process === process && other.lock === lock && other.hold === undefined)
+    .some((attempt) => attempt.process === process && attempt.lock === lock && attempt.hold === undefined)
 }
 
 function releaseDeadline(
@@ -212,17 +222,17 @@ function releaseDeadline(
   const exit = history.exits.get(process)
   // A dead process cannot release, so its owner stays until the TTL expires.
   if (exit !== undefined && exit.at <= sighting.to) return Infinity
-  const disruptions = history
+  const recoveryTimes = history
     .disruptions(process)
     .filter(({ from }) => from <= sighting.to)
     .map(({ to }) => to + RECOVERY_MS)
   // If the release was rolled back, the owner stays until the TTL expires. The next snapshot may come long
   // after the rollback.
-  const sinceMs = Math.min(sighting.from, endedAt)
-  const rollbacks = [...history.rollbacksOf(sighting.lock), ...history.undoneReleases]
-    .filter(({ from, to }) => from <= sighting.to && to >= sinceMs)
+  const lookbackStart = Math.min(sighting.from, endedAt)
+  const restoredKeyExpiries = [...history.rollbacksOf(sighting.lock), ...history.undoneReleases]
+    .filter(({ from, to }) => from <= sighting.to && to >= lookbackStart)
     .map(({ to }) => to + history.config.longestTtlMs)
-  return Math.max(Math.max(endedAt, ...disruptions) + RELEASE_WITHIN_MS, ...rollbacks)
+  return Math.max(Math.max(endedAt, ...recoveryTimes) + RELEASE_WITHIN_MS, ...restoredKeyExpiries)
 }
 
 /** Returns the client ID, the prefix that all owners of one process share. */
@@ -251,33 +261,36 @@ interface OwnerCalls {
 }
 
 function callsByOwner(history: History): Map<string, OwnerCalls> {
-  const calls = new Map<string, Attempt[]>()
+  const attemptsByOwner = new Map<string, Attempt[]>()
   for (const attempt of history.attempts.values()) {
     for (const field of fieldsOf(history, attempt)) {
       const key = `${attempt.lock} ${field}`
-      const others = calls.get(key)
-      if (others === undefined) calls.set(key, [attempt])
-      else others.push(attempt)
+      const existingAttempts = attemptsByOwner.get(key)
+      if (existingAttempts === undefined) attemptsByOwner.set(key, [attempt])
+      else existingAttempts.push(attempt)
     }
   }
-  const entries = [...calls].map(([owner, list]) => [owner, { process: list[0]?.process ?? '', calls: list }])
+  const entries = [...attemptsByOwner].map(([owner, list]) => [
+    owner,
+    { process: list[0]?.process ?? '', calls: list },
+  ])
   return new Map(entries as [string, OwnerCalls][])
 }
 
 /**
- * Returns the holder fields that a call may have written. A failed nested call may have re-entered its parent's
- * owner.
+ * Returns the owner fields or permit IDs that a call may have written on the server. A nested call that
+ * failed may still have incremented the hold count of the enclosing call's owner.
  */
 function fieldsOf(history: History, { hold, parent, lock, side }: Attempt): readonly string[] {
   if (hold !== undefined) return hold.fields
-  const enclosing = parent === undefined ? undefined : history.attempts.get(parent)
-  return enclosing?.lock === lock && enclosing.side === side ? (enclosing.hold?.fields ?? []) : []
+  const parentAttempt = parent === undefined ? undefined : history.attempts.get(parent)
+  return parentAttempt?.lock === lock && parentAttempt.side === side ? (parentAttempt.hold?.fields ?? []) : []
 }
 
 /**
- * Returns the highest hold count that the server may show. After a nested command with an unknown outcome,
- * the library stops updating the count until the last release. After a fault or a timeout, the limit is
- * therefore the deepest nesting so far.
+ * Returns the highest re-entry count that the server may show for an owner. Normally that is the number of
+ * active calls. If a nested command has an unknown outcome, the library stops updating the count until the
+ * last release. So after a fault or a timeout, the limit is the owner's deepest nesting.
  */
 function maxHoldCount(history: History, ownerCalls: OwnerCalls, snapshot: Snapshot): number {
   const { process, calls } = ownerCalls
@@ -286,15 +299,16 @@ function maxHoldCount(history: History, ownerCalls: OwnerCalls, snapshot: Snapsh
   const wasDisrupted =
     disruptions.some(({ from, to }) => from <= snapshot.to && to + RECOVERY_MS >= firstInvokedAt) ||
     timedOutCommands(history, ownerCalls).some(({ from }) => from <= snapshot.to)
-  const countActiveCalls = (moment: Span): number =>
-    calls.filter((call) => intersects(callSpan(call), moment)).length
+  const countActiveCalls = (span: Span): number =>
+    calls.filter((call) => intersects(callSpan(call), span)).length
   if (!wasDisrupted) return countActiveCalls(snapshot)
   return Math.max(...calls.map(({ invokedAt }) => countActiveCalls({ from: invokedAt, to: invokedAt })))
 }
 
 /**
- * Returns the nested commands that reached their client's timeout, which can happen on a busy machine without a
- * fault. The outermost call is excluded, since it mostly waits for other holders.
+ * Returns the time spans of nested acquires and releases that timed out. A busy machine can cause such
+ * timeouts without a fault. The outermost call is excluded, because most of its time is spent waiting for the
+ * lock.
  */
 function timedOutCommands(history: History, { process, calls }: OwnerCalls): Span[] {
   const isGlide = history.clientByProcess.get(process) === 'valkey-glide'
@@ -347,7 +361,7 @@ export function checkExits(history: History): Finding[] {
 export function checkRemainingKeys(history: History): Finding[] {
   const { remains, config } = history
   if (remains === undefined) return []
-  const finding = (message: string): Finding => ({
+  const createFinding = (message: string): Finding => ({
     check: 'remains',
     lock: undefined,
     at: remains.t,
@@ -357,8 +371,8 @@ export function checkRemainingKeys(history: History): Finding[] {
   return [
     ...remains.keys
       .filter((remainingKey) => !mayRemain(config.locks, remainingKey))
-      .map((remainingKey) => finding(describeKey(remainingKey))),
-    ...remains.channels.map((channel) => finding(`a subscription to ${channel}`)),
+      .map((remainingKey) => createFinding(describeKey(remainingKey))),
+    ...remains.channels.map((channel) => createFinding(`a subscription to ${channel}`)),
   ]
 }
 
@@ -372,8 +386,8 @@ function describeKey({ key, ttlMs, value }: RemainingKey): string {
  * permits.
  */
 export function mayRemain(locks: readonly LockSpec[], { key, ttlMs, value }: RemainingKey): boolean {
-  // A reservation's key looks like that of a tombstone or idempotency record, but it must expire within
-  // seconds after its waiter leaves.
+  // No reservation key may remain, even with a TTL. Its name resembles that of a tombstone, but a reservation
+  // must expire within seconds after its waiter leaves.
   if (key.endsWith(':reservation')) return false
   // A killed worker can leave a latch behind. Idempotency records and unleased semaphores must have a TTL.
   if (key.startsWith(LATCH_PREFIX)) return true
@@ -384,12 +398,12 @@ export function mayRemain(locks: readonly LockSpec[], { key, ttlMs, value }: Rem
     return true
   // A killed worker's presence record must have a TTL.
   if (key.startsWith('holdfast_process:')) return ttlMs >= 0
-  // Hand-over locks include token and permit counters, which never expire.
+  // The hand-over workload uses fenced locks and semaphores, whose counters never expire.
   if (key.startsWith(HAND_OVER_PREFIX) || key.includes(`{${HAND_OVER_PREFIX}`)) return true
   return locks.some(({ name, kind, permits }) => {
     if (kind === 'permits' && key === name) return ttlMs < 0 && value === String(permits)
     if (kind === 'fenced' && key === `redisson_lock_token:{${name}}`) return ttlMs < 0
-    const tombstone = kind === 'mutex' ? 'holdfast_mutex_tombstone' : 'redisson_unlock_latch'
-    return key.startsWith(`${tombstone}:{${name}}:`) && ttlMs >= 0
+    const tombstonePrefix = kind === 'mutex' ? 'holdfast_mutex_tombstone' : 'redisson_unlock_latch'
+    return key.startsWith(`${tombstonePrefix}:{${name}}:`) && ttlMs >= 0
   })
 }

@@ -11,18 +11,21 @@ const REGRANT_SLACK_MS = 1_000
  * not slowness: the workers, their proxies and up to seven servers share one machine.
  */
 const SETTLE_SLACK_MS = 5_000
-/** An unlimited wait must end within this much fault-free time. */
+/**
+ * A call without a timeout must settle within this time, not counting the time during which faults were
+ * active.
+ */
 const UNLIMITED_WAIT_BOUND_MS = 40_000
 /**
- * The limit for an unlimited wait on a read/write lock, counting only time in which the lock was free.
- * `starvation.ts` bounds the rest.
+ * How long a call without a timeout may wait for a read/write lock while the lock is free. Waiting while the
+ * lock is held is checked in `starvation.ts`.
  */
 const READ_WRITE_WAIT_BOUND_MS = 10_000
 /**
- * How long a multi-lock may hold one member while it waits for the next. Shorter waits for a member are
- * expected.
+ * How long a multi-lock may hold one member while it waits for the next. A caller that waits less than this
+ * for a member is therefore not a sign of a stuck lock.
  */
-const MEMBER_STEP_MS = 2_000
+const MAX_MEMBER_WAIT_MS = 2_000
 
 /** How long a lock stayed unheld after a fault ended. */
 export interface Regrant {
@@ -33,8 +36,8 @@ export interface Regrant {
   /** The time until that grant, excluding time in which the lock or one of its members was held. */
   readonly idleMs: number
   /**
-   * `idleMs` excluding other faults, coordinator stalls, restored queue entries and waits for other multi-lock
-   * members.
+   * The part of `idleMs` that has no explanation. Other faults, coordinator stalls, queue entries restored by
+   * a rollback, and waits for other members of a multi-lock all count as explanations.
    */
   readonly unexplainedMs: number
 }
@@ -43,8 +46,10 @@ export function measureRegrants(history: History): Regrant[] {
   const healedFaults = history.faults.filter((fault) => fault.healed)
   return history.config.locks.flatMap(({ name: lock, members = [] }) => {
     const holds = history.holdsOf(lock)
-    const parts = members.flatMap(({ name }) => history.holdsOf(name))
-    return healedFaults.map((fault) => measureRegrant(history, { holds, parts }, { fault, lock }))
+    const memberHolds = members.flatMap(({ name }) => history.holdsOf(name))
+    return healedFaults.map((fault) =>
+      measureRegrant(history, { holds, parts: memberHolds }, { fault, lock }),
+    )
   })
 }
 
@@ -60,7 +65,7 @@ function spansBlockedByOtherMembers(history: History, lock: string, afterFault: 
   const directWaits = [...history.attempts.values()]
     .filter((attempt) => attempt.lock === lock && attempt.whole === undefined)
     .map(({ invokedAt, endedAt = history.end }) => ({ from: invokedAt, to: endedAt }))
-    .filter((wait) => lengthInside(wait, [afterFault]) > MEMBER_STEP_MS)
+    .filter((wait) => lengthInside(wait, [afterFault]) > MAX_MEMBER_WAIT_MS)
   const otherMembers = multiLocks.flatMap(({ members = [] }) => members.filter(({ name }) => name !== lock))
   const heldSpans = otherMembers.flatMap(({ name }) =>
     history.holdsOf(name).map((hold) => intersection(believedSpan(hold), afterFault)),
@@ -74,26 +79,26 @@ function measureRegrant(
   { fault, lock }: { readonly fault: FaultSpan; readonly lock: string },
 ): Regrant {
   const at = holds.find(({ grantedAt }) => grantedAt >= fault.to)?.grantedAt
-  const untilRegrant = { from: fault.to, to: at ?? history.end }
+  const spanUntilRegrant = { from: fault.to, to: at ?? history.end }
   const heldSpans = [...holds, ...parts]
-    .filter(({ grantedAt }) => grantedAt < untilRegrant.to)
+    .filter(({ grantedAt }) => grantedAt < spanUntilRegrant.to)
     .map(believedSpan)
-    .filter(({ to }) => to > untilRegrant.from)
-  const idleMs = lengthOutside(untilRegrant, heldSpans)
+    .filter(({ to }) => to > spanUntilRegrant.from)
+  const idleMs = lengthOutside(spanUntilRegrant, heldSpans)
   const excusedSpans = [
     ...history.faults,
     ...history.stalls('world'),
     ...blockedByRestoredEntries(history, lock),
-    ...spansBlockedByOtherMembers(history, lock, untilRegrant),
-  ].filter((span) => intersects(span, untilRegrant))
-  const unexplainedMs = lengthOutside(untilRegrant, [...heldSpans, ...excusedSpans])
+    ...spansBlockedByOtherMembers(history, lock, spanUntilRegrant),
+  ].filter((span) => intersects(span, spanUntilRegrant))
+  const unexplainedMs = lengthOutside(spanUntilRegrant, [...heldSpans, ...excusedSpans])
   return { fault, lock, at, idleMs, unexplainedMs }
 }
 
 export function checkRegrant(history: History): Finding[] {
-  const limitMs = history.config.longestTtlMs + REGRANT_SLACK_MS
+  const maxIdleMs = history.config.longestTtlMs + REGRANT_SLACK_MS
   return measureRegrants(history)
-    .filter(({ unexplainedMs }) => unexplainedMs > limitMs)
+    .filter(({ unexplainedMs }) => unexplainedMs > maxIdleMs)
     .map(({ fault, lock, at = history.end, unexplainedMs: ms }) => ({
       check: 'regrant',
       lock,
@@ -105,24 +110,24 @@ export function checkRegrant(history: History): Finding[] {
 }
 
 /**
- * Checks that every call settles: by its timeout even under faults, or within a fault-free limit if it has no
- * timeout.
+ * Checks that every acquire call resolves or rejects in time. A call with a timeout must meet that timeout
+ * even during faults. A call without a timeout has a fixed limit, and time during faults does not count.
  */
 export function checkWaiting(history: History): Finding[] {
   return [...history.attempts.values()].flatMap((attempt) => {
     const exit = history.exits.get(attempt.process)
-    const unanswered = attempt.endedAt === undefined
-    if (unanswered && exit?.killed === true) return []
+    const isUnsettled = attempt.endedAt === undefined
+    if (isUnsettled && exit?.killed === true) return []
     const span = { from: attempt.invokedAt, to: attempt.endedAt ?? exit?.at ?? history.end }
-    const limitMs = waitLimitMs(history, attempt)
-    const neverAnswered = unanswered && exit !== undefined
+    const maxWaitMs = waitLimitMs(history, attempt)
+    const exitedUnsettled = isUnsettled && exit !== undefined
     // Most calls settle in time, so skip computing the excluded spans for them.
-    if (span.to - span.from <= limitMs && !neverAnswered) return []
-    const waitedMs = runningTime(history, attempt, span)
-    if (waitedMs <= limitMs && !neverAnswered) return []
-    const message = unanswered
+    if (span.to - span.from <= maxWaitMs && !exitedUnsettled) return []
+    const waitedMs = countedWaitMs(history, attempt, span)
+    if (waitedMs <= maxWaitMs && !exitedUnsettled) return []
+    const message = isUnsettled
       ? `call ${attempt.call} has not settled after ${waitedMs.toFixed(0)} ms`
-      : `call ${attempt.call} settled after ${waitedMs.toFixed(0)} ms; the limit is ${limitMs.toFixed(0)} ms`
+      : `call ${attempt.call} settled after ${waitedMs.toFixed(0)} ms; the limit is ${maxWaitMs.toFixed(0)} ms`
     return [{ check: 'waiting', lock: attempt.lock, at: span.to, message, calls: [attempt.call] }]
   })
 }
@@ -132,7 +137,7 @@ function waitLimitMs(history: History, { waitMs, lock }: Attempt): number {
   return mayBeOvertaken(history, lock) ? READ_WRITE_WAIT_BOUND_MS : UNLIMITED_WAIT_BOUND_MS
 }
 
-function runningTime(history: History, { process, waitMs, lock }: Attempt, span: Span): number {
+function countedWaitMs(history: History, { process, waitMs, lock }: Attempt, span: Span): number {
   const stalls = history.stalls(process)
   const faults = waitMs === Infinity ? history.faultsOn(process) : []
   const heldSpans =
@@ -147,9 +152,9 @@ function mayBeOvertaken(history: History, lock: string): boolean {
 export function checkFinalRound(history: History): Finding[] {
   const { drain, attempts, config } = history
   if (drain === undefined) return []
-  const final = [...attempts.values()].filter((attempt) => attempt.final)
-  const attemptedLocks = new Set(final.map(({ process, lock }) => `${process} ${lock}`))
-  const refusedAttempts = final.filter(({ hold }) => hold === undefined)
+  const finalAttempts = [...attempts.values()].filter((attempt) => attempt.final)
+  const attemptedLocks = new Set(finalAttempts.map(({ process, lock }) => `${process} ${lock}`))
+  const refusedAttempts = finalAttempts.filter(({ hold }) => hold === undefined)
   const missingAttempts = drain.who.flatMap((process) =>
     config.locks
       .filter(({ name }) => !attemptedLocks.has(`${process} ${name}`))

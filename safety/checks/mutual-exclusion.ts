@@ -1,6 +1,6 @@
 /**
- * Mutual exclusion checks: compares the spans in which workers believed that they held a lock with each other
- * and with the server.
+ * Mutual exclusion checks. Each worker believes that it holds a lock for a certain time span. These checks
+ * compare that span with the spans of other workers and with the server's snapshots.
  */
 import { excusesOf, isExcused, removalsOf, type Excuse } from './excuses.js'
 import type { Finding } from './findings.js'
@@ -16,21 +16,22 @@ export function leaseOverlaps(history: History): Overlap[] {
     const holds = history.holdsOf(lock)
     let activeHolds: Hold[] = []
     return holds.flatMap((hold, i) => {
-      activeHolds = [...activeHolds.filter((other) => believedSpan(other).to > hold.grantedAt), hold]
-      const untilNext = { from: hold.grantedAt, to: holds[i + 1]?.grantedAt ?? Infinity }
-      if (permits !== undefined) return findExcessSpans(history, { holds: activeHolds, permits }, untilNext)
+      activeHolds = [...activeHolds.filter((otherHold) => believedSpan(otherHold).to > hold.grantedAt), hold]
+      const spanUntilNextGrant = { from: hold.grantedAt, to: holds[i + 1]?.grantedAt ?? Infinity }
+      if (permits !== undefined)
+        return findExcessSpans(history, { holds: activeHolds, permits }, spanUntilNextGrant)
       return activeHolds
-        .filter((other) => mustExcludeEachOther(history, other, hold))
-        .flatMap((other) =>
-          findExcessSpans(history, { holds: [other, hold], permits: 1 }, believedSpan(hold)),
+        .filter((otherHold) => mustExcludeEachOther(history, otherHold, hold))
+        .flatMap((otherHold) =>
+          findExcessSpans(history, { holds: [otherHold, hold], permits: 1 }, believedSpan(hold)),
         )
     })
   })
 }
 
 /**
- * Whether two holds must exclude each other. Readers and nested calls do not. Callers in a local hand-over do,
- * although they share an owner.
+ * Whether two holds must not overlap. Two readers may overlap, and so may nested calls. Callers that hand a
+ * lock over within a process must not overlap, although they share an owner ID.
  */
 function mustExcludeEachOther(history: History, first: Hold, second: Hold): boolean {
   if (first.attempt.side === 'read' && second.attempt.side === 'read') return false
@@ -49,18 +50,18 @@ interface CompetingHolds {
  */
 function findExcessSpans(history: History, { holds, permits }: CompetingHolds, span: Span): Overlap[] {
   if (totalPermits(holds) <= permits) return []
-  const edges = holds
+  const boundaryTimes = holds
     .flatMap((hold) => [believedSpan(hold), ...excusesOf(history, hold)])
     .map((activeSpan) => intersection(activeSpan, span))
     .flatMap(({ from, to }) => (from < to ? [from, to] : []))
-  const times = [...new Set(edges)].sort((a, b) => a - b)
-  return times.flatMap((from, i) => {
-    const to = times[i + 1] ?? from
-    const active = holds.filter((hold) => believedSpan(hold).to > from)
-    const over = totalPermits(active) - permits
-    if (to === from || over <= 0) return []
-    const cause = causeOf(history, active, { at: from, over })
-    return [{ key: active[0]?.lock ?? '', from, to, calls: active.map(({ call }) => call), cause }]
+  const sortedBoundaries = [...new Set(boundaryTimes)].sort((a, b) => a - b)
+  return sortedBoundaries.flatMap((from, i) => {
+    const to = sortedBoundaries[i + 1] ?? from
+    const activeHolds = holds.filter((hold) => believedSpan(hold).to > from)
+    const excessPermits = totalPermits(activeHolds) - permits
+    if (to === from || excessPermits <= 0) return []
+    const cause = causeOf(history, activeHolds, { at: from, over: excessPermits })
+    return [{ key: activeHolds[0]?.lock ?? '', from, to, calls: activeHolds.map(({ call }) => call), cause }]
   })
 }
 
@@ -68,7 +69,10 @@ function totalPermits(holds: readonly Hold[]): number {
   return holds.reduce((sum, { attempt }) => sum + attempt.permits, 0)
 }
 
-/** Returns an excuse that applies at time `at`, but only if faults may have removed at least `over` permits. */
+/**
+ * Returns the data loss that explains `over` excess permits at time `at`. Returns undefined if injected
+ * faults cannot have removed that many permits.
+ */
 function causeOf(
   history: History,
   holds: readonly Hold[],
@@ -108,10 +112,10 @@ export function checkServerState(history: History): Finding[] {
 
 function checkHoldAgainstSnapshots(history: History, hold: Hold, snapshots: readonly Snapshot[]): Finding[] {
   const { from, to } = believedSpan(hold)
-  for (let index = firstAfter(snapshots, from); index < snapshots.length; index++) {
+  for (let index = firstSnapshotIndexAfter(snapshots, from); index < snapshots.length; index++) {
     const snapshot = snapshots[index]
     if (snapshot === undefined || snapshot.to >= to) break
-    if (isShown(history, hold, snapshot) || isExcused(history, hold, snapshot)) continue
+    if (isHoldInSnapshot(history, hold, snapshot) || isExcused(history, hold, snapshot)) continue
     const holderNames = snapshot.holders.map(({ field }) => field).join(' and ')
     const message = `call ${hold.call} believes that it holds the lock, but the server shows ${holderNames === '' ? 'no holder' : holderNames}`
     return [{ check: 'server', lock: hold.lock, at: snapshot.from, message, calls: [hold.call] }]
@@ -119,7 +123,7 @@ function checkHoldAgainstSnapshots(history: History, hold: Hold, snapshots: read
   return []
 }
 
-function isShown(history: History, { lock, fields }: Hold, { holders }: Snapshot): boolean {
+function isHoldInSnapshot(history: History, { lock, fields }: Hold, { holders }: Snapshot): boolean {
   const hasAllFields = fields.every((field) =>
     holders.some((holder) => holder.field === field && holder.count > 0),
   )
@@ -131,7 +135,7 @@ function isShown(history: History, { lock, fields }: Hold, { holders }: Snapshot
  * Returns the index of the first snapshot that began after `at`. Snapshots are sequential, so a binary search
  * works.
  */
-function firstAfter(snapshots: readonly Snapshot[], at: number): number {
+function firstSnapshotIndexAfter(snapshots: readonly Snapshot[], at: number): number {
   let low = 0
   let high = snapshots.length
   while (low < high) {
@@ -142,17 +146,17 @@ function firstAfter(snapshots: readonly Snapshot[], at: number): number {
   return low
 }
 
-/** Checks that a lease is reported as stolen only after a loss that hit it. */
+/** Checks that a lease is reported as stolen only if an injected fault had removed it from the server. */
 export function checkStolenLeases(history: History): Finding[] {
-  const stolen = history.holds.filter((hold) => stolenAt(hold) !== undefined)
-  const explained = stolen.filter((hold) =>
+  const stolenHolds = history.holds.filter((hold) => stolenAt(hold) !== undefined)
+  const explainedHolds = stolenHolds.filter((hold) =>
     [...removalsOf(history, hold), ...excusesOf(history, hold)].some(
       ({ from }) => from <= (stolenAt(hold) ?? 0),
     ),
   )
-  const calls = new Set(explained.map(({ attempt }) => multiLockCallOf(attempt)))
-  return stolen
-    .filter(({ attempt }) => !calls.has(multiLockCallOf(attempt)))
+  const explainedCalls = new Set(explainedHolds.map(({ attempt }) => multiLockCallOf(attempt)))
+  return stolenHolds
+    .filter(({ attempt }) => !explainedCalls.has(multiLockCallOf(attempt)))
     .map(({ call, lock, lost, released, grantedAt }) => ({
       check: 'theft',
       lock,
@@ -167,14 +171,17 @@ function stolenAt({ lost, released }: Hold): number | undefined {
   return released?.outcome === 'stolen' ? released.at : undefined
 }
 
-/** Returns the multi-lock's call for a member, because a multi-lock is stolen when any member is. */
+/**
+ * Returns the ID of the enclosing multi-lock call, or the attempt's own call ID if there is none. Members are
+ * grouped by this ID, because losing one member makes the whole multi-lock stolen.
+ */
 function multiLockCallOf({ whole, call }: Attempt): string {
   return whole ?? call
 }
 
 /**
- * Reports leases that were held again after their loss. Members of a lost multi-lock are exempt, since one more
- * renewal may reach them.
+ * Reports leases that became held again after they were reported as lost. Members of a lost multi-lock are
+ * exempt, because a renewal that is already under way may still extend them.
  */
 export function checkRevival(history: History): Finding[] {
   return history.revived

@@ -1,4 +1,7 @@
-/** Every overlap of a run, on all kinds of objects, with its cause. The report's figures all come from this list. */
+/**
+ * Collects the overlaps of a run with their causes. An overlap is a violation of mutual exclusion on a lock,
+ * or the equivalent on a semaphore or latch. The report takes all its overlap figures from this list.
+ */
 import { unleasedPermitExcesses } from '../workloads/unleased-permits.js'
 import { cached } from '../history/cached.js'
 import { earlySharedLatches, sharedExcesses } from '../workloads/shared-objects.js'
@@ -11,13 +14,15 @@ import type { Cause } from './causes.js'
 export interface Overlap extends Span {
   /** The name of the lock, semaphore or latch. */
   readonly key: string
-  /** The calls that held it; none for objects without leases. */
+  /** The calls that held the lock or permits. Empty for latches and for semaphores without leases. */
   readonly calls: readonly string[]
   /** The data loss that explains the overlap, or undefined if no injected fault does. */
   readonly cause: { readonly why: Cause; readonly lostAt: number } | undefined
 }
 
-/** The row names in the report tables for objects that get a new name in each round. */
+/**
+ * The row labels in the report tables for workloads that create a new lock, latch or semaphore in each round.
+ */
 export const ROW_NAMES = {
   latches: 'count-down latches',
   semaphores: 'unleased permits',
@@ -33,18 +38,21 @@ export interface ReportedOverlap extends Overlap {
 
 /** Returns all overlaps in time order. Adjacent overlaps with the same key and cause are merged. */
 export const overlapsOf = cached((history): readonly ReportedOverlap[] => {
-  const inRow = (row: string, overlaps: readonly Overlap[]): ReportedOverlap[] =>
+  const assignToRow = (row: string, overlaps: readonly Overlap[]): ReportedOverlap[] =>
     overlaps.map((overlap) => ({ ...overlap, row }))
   return mergeOverlaps([
     ...leaseOverlaps(history).map((overlap) => ({ ...overlap, row: overlap.key })),
-    ...inRow(ROW_NAMES.latches, earlyLatches(history)),
-    ...inRow(ROW_NAMES.semaphores, unleasedPermitExcesses(history)),
-    ...inRow(ROW_NAMES.sharedLatches, earlySharedLatches(history)),
-    ...inRow(ROW_NAMES.sharedSemaphores, sharedExcesses(history)),
+    ...assignToRow(ROW_NAMES.latches, earlyLatches(history)),
+    ...assignToRow(ROW_NAMES.semaphores, unleasedPermitExcesses(history)),
+    ...assignToRow(ROW_NAMES.sharedLatches, earlySharedLatches(history)),
+    ...assignToRow(ROW_NAMES.sharedSemaphores, sharedExcesses(history)),
   ])
 })
 
-/** Returns the time used to assign an overlap to a fault: the time of its cause, or else its start. */
+/**
+ * Returns the time that decides which fault an overlap is listed under. That is the time of the data loss, or
+ * the start of the overlap if no data loss explains it.
+ */
 export function attributionTime({ cause, from }: Overlap): number {
   return cause?.lostAt ?? from
 }
@@ -55,17 +63,18 @@ export function totalMs(overlaps: readonly Span[]): number {
 }
 
 function mergeOverlaps(overlaps: readonly ReportedOverlap[]): ReportedOverlap[] {
-  const result: ReportedOverlap[] = []
+  const merged: ReportedOverlap[] = []
   const lastIndexById = new Map<string, number>()
-  for (const next of [...overlaps].sort((a, b) => a.from - b.from)) {
-    const id = `${next.key} ${next.cause?.why ?? ''}`
+  for (const overlap of [...overlaps].sort((a, b) => a.from - b.from)) {
+    const id = `${overlap.key} ${overlap.cause?.why ?? ''}`
     const index = lastIndexById.get(id) ?? -1
-    const last = result[index]
-    if (last === undefined || last.to < next.from) lastIndexById.set(id, result.push(next) - 1)
+    const previousOverlap = merged[index]
+    if (previousOverlap === undefined || previousOverlap.to < overlap.from)
+      lastIndexById.set(id, merged.push(overlap) - 1)
     else {
-      const calls = [...new Set([...last.calls, ...next.calls])]
-      result[index] = { ...last, to: Math.max(last.to, next.to), calls }
+      const calls = [...new Set([...previousOverlap.calls, ...overlap.calls])]
+      merged[index] = { ...previousOverlap, to: Math.max(previousOverlap.to, overlap.to), calls }
     }
   }
-  return result
+  return merged
 }

@@ -19,9 +19,9 @@ interface QueueEntry extends Span {
   readonly owner: string
 }
 
-/** Whether the entry was in the queue after a rollback that may have lost its removal. */
+/** Whether a rollback may have restored this queue entry after its waiter had left the queue. */
 export function wasRestored(history: History, { lock, owner, from, to }: QueueEntry): boolean {
-  return queuesAfter(history, lock).some(
+  return queuesAfterRollbacks(history, lock).some(
     ({ rollback, owners }) =>
       owners.includes(owner) && to >= rollback.from - REPLICATION_LAG_MS && from <= rollback.to,
   )
@@ -29,7 +29,7 @@ export function wasRestored(history: History, { lock, owner, from, to }: QueueEn
 
 /** Returns the spans in which an entry from before a rollback was at the head of the queue. */
 export function blockedByRestoredEntries(history: History, lock: string): Span[] {
-  return queuesAfter(history, lock).flatMap(({ rollback, owners, snapshots }) => {
+  return queuesAfterRollbacks(history, lock).flatMap(({ rollback, owners, snapshots }) => {
     const blockedSnapshots = snapshots.filter(
       ({ queue: [head] }) => head !== undefined && owners.includes(head),
     )
@@ -39,12 +39,15 @@ export function blockedByRestoredEntries(history: History, lock: string): Span[]
 
 const queueCache = new WeakMap<History, Map<string, readonly RestoredQueue[]>>()
 
-/** Returns the queue after each rollback. The result is cached, because it is requested for every owner. */
-function queuesAfter(history: History, lock: string): readonly RestoredQueue[] {
-  const queues = queueCache.get(history) ?? new Map<string, readonly RestoredQueue[]>()
-  queueCache.set(history, queues)
-  const lockQueues = queues.get(lock) ?? findQueues(history, lock)
-  queues.set(lock, lockQueues)
+/**
+ * Returns the lock's queue as seen after each rollback. The result is cached, because every owner's check
+ * needs it.
+ */
+function queuesAfterRollbacks(history: History, lock: string): readonly RestoredQueue[] {
+  const queuesByLock = queueCache.get(history) ?? new Map<string, readonly RestoredQueue[]>()
+  queueCache.set(history, queuesByLock)
+  const lockQueues = queuesByLock.get(lock) ?? findQueues(history, lock)
+  queuesByLock.set(lock, lockQueues)
   return lockQueues
 }
 

@@ -5,17 +5,20 @@ import { topologyFault, faultDurationMs, type Fault, type FaultContext } from '.
 import type { TopologyName } from '../topologies/topology.js'
 import type { AnyTopology } from '../topologies/plans.js'
 
-/** Returns a fault that pauses all clients, or only writes. The fault is not healed until `after` has resolved. */
+/**
+ * Returns a fault that pauses all client commands, or only writes. The fault ends when the pause is over and
+ * the optional `afterPause` callback has resolved.
+ */
 export function pauseClients<N extends TopologyName>(
   topology: N,
   pauseMode: 'ALL' | 'WRITE',
-  after?: (topology: Extract<AnyTopology, { readonly name: N }>, context: FaultContext) => Promise<void>,
+  afterPause?: (topology: Extract<AnyTopology, { readonly name: N }>, context: FaultContext) => Promise<void>,
 ): Fault {
   return topologyFault(topology, `CLIENT PAUSE ${pauseMode}`, async (runningTopology, context) => {
-    const ms = faultDurationMs(context)
+    const pauseMs = faultDurationMs(context)
     const admins = redisAdmins(await runningTopology.primaries())
-    await Promise.all(admins.map((admin) => admin.sendWithRetry('CLIENT', 'PAUSE', ms, pauseMode)))
-    await sleep(ms)
-    await after?.(runningTopology, context)
+    await Promise.all(admins.map((admin) => admin.sendWithRetry('CLIENT', 'PAUSE', pauseMs, pauseMode)))
+    await sleep(pauseMs)
+    await afterPause?.(runningTopology, context)
   })
 }

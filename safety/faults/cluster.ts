@@ -14,16 +14,19 @@ import {
   type FaultContext,
 } from './fault.js'
 
-/** How many locks have their slots migrated at once. */
-const HALF_MIGRATED_LOCKS = 4
-/** How long to wait after a failover before killing the new primary. Its replica may not be electable sooner. */
-const ELECTION_MS = 6_000
+/** The number of locks whose hash slots `halfMigrateSlots` migrates at the same time. */
+const HALF_MIGRATED_LOCK_COUNT = 4
+/**
+ * How long to wait after a failover before killing the new primary. Until then, its replica may be unable to
+ * win an election.
+ */
+const MIN_FAILOVER_GAP_MS = 6_000
 
 const killPrimary = topologyFault('cluster', 'primary killed, restarted later', async (topology, context) => {
   const { servers } = topology
   const slot = randomLockSlot(context)
   const oldPrimary = await servers.primaryOf(slot)
-  await sleep((topology.tookOverAt.get(oldPrimary) ?? -Infinity) + ELECTION_MS - now())
+  await sleep((topology.tookOverAt.get(oldPrimary) ?? -Infinity) + MIN_FAILOVER_GAP_MS - now())
   const slots = await topology.slotsOf(oldPrimary)
   await oldPrimary.kill()
   recordPrimaryFailure(context, slots)
@@ -39,7 +42,7 @@ const cutReplica = topologyFault(
     const { servers } = topology
     const slot = randomLockSlot(context)
     const oldPrimary = await servers.primaryOf(slot)
-    await sleep((topology.tookOverAt.get(oldPrimary) ?? -Infinity) + ELECTION_MS - now())
+    await sleep((topology.tookOverAt.get(oldPrimary) ?? -Infinity) + MIN_FAILOVER_GAP_MS - now())
     await servers.waitForReplica(slot)
     const isolation = {
       slots: await topology.slotsOf(oldPrimary),
@@ -52,7 +55,10 @@ const cutReplica = topologyFault(
   },
 )
 
-/** When it resumes, the old primary executes buffered commands before it learns of the failover. */
+/**
+ * Suspends a primary until its replica takes over. After resuming, the old primary executes buffered commands
+ * before it learns of the failover.
+ */
 const stopPrimary = topologyFault(
   'cluster',
   'primary stopped until its replica has taken over',
@@ -60,7 +66,7 @@ const stopPrimary = topologyFault(
     const { servers } = topology
     const slot = randomLockSlot(context)
     const stoppedPrimary = await servers.primaryOf(slot)
-    await sleep((topology.tookOverAt.get(stoppedPrimary) ?? -Infinity) + ELECTION_MS - now())
+    await sleep((topology.tookOverAt.get(stoppedPrimary) ?? -Infinity) + MIN_FAILOVER_GAP_MS - now())
     await servers.waitForReplica(slot)
     const slots = await topology.slotsOf(stoppedPrimary)
     stoppedPrimary.pause()
@@ -70,9 +76,9 @@ const stopPrimary = topologyFault(
     } finally {
       stoppedPrimary.resume()
     }
-    const from = now()
+    const resumedAt = now()
     await servers.waitForNewPrimary(slot, stoppedPrimary)
-    context.record({ is: 'rolled-back', from, why: 'split', slots })
+    context.record({ is: 'rolled-back', from: resumedAt, why: 'split', slots })
     await servers.waitForReplica(slot)
   },
 )
@@ -85,7 +91,10 @@ const handOver = topologyFault(
   },
 )
 
-/** Pauses between the stages of the migration, so that the lock is used during each stage. */
+/**
+ * Migrates a lock's hash slot to another primary. Pauses between the stages let workers use the lock in each
+ * stage.
+ */
 const moveSlot = topologyFault(
   'cluster',
   'slot migrated to another primary',
@@ -96,29 +105,33 @@ const moveSlot = topologyFault(
     await migration.moveKeys()
     await sleep(context.random.between(0, 500))
     await migration.end()
-    // If a replica that has not learned of the migration took over, no node would own the slot.
+    // Wait for the cluster to agree on the slot's new owner. Otherwise a failover to an outdated replica
+    // could leave the slot without an owner.
     await servers.waitForNewPrimary(slot, migration.from)
   },
 )
 
-/** Moves only each lock's main key, so that no node has all keys of the lock until the migration ends. */
+/**
+ * Leaves several slots half migrated for a while. Only each lock's main key is moved, so the lock's keys are
+ * split between two nodes until the migration ends.
+ */
 const halfMigrateSlots = topologyFault(
   'cluster',
   'slots half migrated, keys on both nodes',
   async ({ servers }, context) => {
     const { random, specs, watchdogMs } = context
-    const names = random.shuffled(specs.map(({ name }) => name)).slice(0, HALF_MIGRATED_LOCKS)
-    const moves = new Map<number, Migration>()
+    const names = random.shuffled(specs.map(({ name }) => name)).slice(0, HALF_MIGRATED_LOCK_COUNT)
+    const migrationsBySlot = new Map<number, Migration>()
     for (const name of names) {
       const slot = slotOf(name)
-      const move = moves.get(slot) ?? (await servers.migrate(slot))
-      moves.set(slot, move)
-      await move.moveKeys([name])
+      const migration = migrationsBySlot.get(slot) ?? (await servers.migrate(slot))
+      migrationsBySlot.set(slot, migration)
+      await migration.moveKeys([name])
     }
     await sleep(random.between(0, watchdogMs))
-    for (const [slot, move] of moves) {
-      await move.end()
-      await servers.waitForNewPrimary(slot, move.from)
+    for (const [slot, migration] of migrationsBySlot) {
+      await migration.end()
+      await servers.waitForNewPrimary(slot, migration.from)
     }
   },
 )
@@ -128,8 +141,8 @@ const rollingRestart = topologyFault(
   'cluster',
   'rolling restart of all servers, with their data',
   async ({ servers, tookOverAt }) => {
-    const slots = new Map((await servers.ranges()).map(({ primary, from }) => [primary, from]))
-    for (const [primary, slot] of slots) {
+    const slotByPrimary = new Map((await servers.ranges()).map(({ primary, from }) => [primary, from]))
+    for (const [primary, slot] of slotByPrimary) {
       for (const replica of await servers.replicasOf(slot)) await restartWithData(replica)
       tookOverAt.set(await servers.failover(slot), now())
       await restartWithData(primary)
@@ -138,7 +151,10 @@ const rollingRestart = topologyFault(
   },
 )
 
-/** Each primary has one replica, so grants need no acknowledgement until its full sync has finished. */
+/**
+ * Restarts a primary's only replica without its data. Grants need no acknowledgement until that replica has
+ * finished its full sync.
+ */
 const emptyReplica = topologyFaultWithRecovery(
   'cluster',
   'replica restarted without its data, then a full sync',

@@ -1,6 +1,6 @@
 /**
- * Faults that apply to several topologies: on worker processes, on their connections, and through admin
- * commands.
+ * Faults that several topologies share. They act on worker processes, on the workers' connections, or on the
+ * servers through admin commands.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Request } from '../../test/support/proxy.js'
@@ -35,9 +35,9 @@ const blockWorker: Fault = {
   name: 'event loop of a worker blocked',
   on: 'worker',
   inject: async (context, victim) => {
-    const ms = longFaultDurationMs(context)
-    victim.send({ do: 'block', ms })
-    await sleep(ms)
+    const blockMs = longFaultDurationMs(context)
+    victim.send({ do: 'block', ms: blockMs })
+    await sleep(blockMs)
   },
 }
 
@@ -83,8 +83,8 @@ const partition: Fault = {
 }
 
 /**
- * Returns a fault that delivers the last requests of closed connections after the requests of their
- * replacements.
+ * Returns a fault that reorders requests across a reconnect. It withholds requests, cuts the connections, and
+ * delivers the withheld requests after the workers have sent newer ones on new connections.
  */
 export function lateRequests(minMs: number, maxMs: number): Fault {
   return {
@@ -140,17 +140,20 @@ const slowRequests: Fault = {
   },
 }
 
-/** Long enough for the starvation check to see a waiter being overtaken past its grace period. */
-const COMPETITION_MS = 6_000
+/**
+ * How long the workers compete at full speed. The time must exceed the grace period of the starvation check.
+ */
+const COMPETITION_DURATION_MS = 6_000
 
 const distantWorker: Fault = {
   name: DISTANT_WORKER,
-  // Every worker gets extra load, which can saturate a database.
+  // This fault counts as affecting all workers, because their extra load can saturate a database.
   on: 'all',
   inject: async ({ workers }, victim) => {
     victim.network.delayRequests(20)
-    for (const worker of workers) worker.send({ do: 'compete', ms: COMPETITION_MS, large: worker === victim })
-    await sleep(COMPETITION_MS)
+    for (const worker of workers)
+      worker.send({ do: 'compete', ms: COMPETITION_DURATION_MS, large: worker === victim })
+    await sleep(COMPETITION_DURATION_MS)
     await victim.network.pass()
   },
 }
@@ -203,8 +206,8 @@ async function loseReplies({ workers, watchdogMs }: FaultContext, prefix: string
 }
 
 /**
- * Recognises an acquire script by its arguments: three keys, then at most owner, count, lease time and time
- * waited.
+ * Whether a request runs an acquire script. Such a script has three keys and at most four arguments: owner,
+ * count, lease time and time waited.
  */
 function isAcquire({ argv }: Request): boolean {
   return /^EVAL/i.test(argv[0] ?? '') && argv[2] === '3' && argv.length <= 10
@@ -238,7 +241,7 @@ const forceRelease: Fault = {
   name: REMOVAL_FAULT_NAMES.force,
   on: 'all',
   inject: async (context) => {
-    for (let times = 0; times < 3; times++) {
+    for (let round = 0; round < 3; round++) {
       await context.forceReleaseAll()
       await sleep(context.random.between(50, 400))
     }
@@ -266,7 +269,9 @@ export const NETWORK_FAULTS = {
   distantWorker,
 } as const satisfies Readonly<Record<string, Fault>>
 
-/** `NETWORK_FAULTS` plus the faults that match Redis commands. */
+/**
+ * All network faults for Redis: the generic ones, and those that drop the replies to specific Redis commands.
+ */
 export const REDIS_NETWORK_FAULTS = {
   ...NETWORK_FAULTS,
   lostReplies,

@@ -9,7 +9,7 @@ const flush: Fault = {
   name: REMOVAL_FAULT_NAMES.flush,
   on: 'all',
   inject: async (context) => {
-    for (const { port, removal } of await lossTargets(context)) await flushAll(port, removal)
+    for (const { port, removal } of await chooseLossTargets(context)) await flushAll(port, removal)
   },
 }
 
@@ -17,8 +17,8 @@ const evict: Fault = {
   name: REMOVAL_FAULT_NAMES.evict,
   on: 'all',
   inject: async (context) => {
-    for (let times = 0; times < 3; times++) {
-      for (const { port, removal } of await lossTargets(context)) await evictSome(port, removal)
+    for (let round = 0; round < 3; round++) {
+      for (const { port, removal } of await chooseLossTargets(context)) await evictSome(port, removal)
       await sleep(context.random.between(50, 400))
     }
   },
@@ -30,10 +30,10 @@ interface LossTarget {
 }
 
 /**
- * Returns the servers that lose data, each with the locks stored on it. On `masters`, one random server is
- * chosen.
+ * Returns the servers that are to lose data, each with the locks stored on it. The `masters` topology loses
+ * data on only one random server.
  */
-async function lossTargets(context: FaultContext): Promise<readonly LossTarget[]> {
+async function chooseLossTargets(context: FaultContext): Promise<readonly LossTarget[]> {
   const { topology, specs, random } = context
   const primaries = redisAdmins(await topology.primaries())
   if (topology.name === 'masters') {

@@ -11,7 +11,7 @@ import type { ConnectionType } from '../topologies/topology.js'
  * The maximum age of an asynchronous PostgreSQL commit that has not reached the disk: three `wal_writer_delay`
  * periods.
  */
-const UNFLUSHED_MS = 600
+const MAX_UNFLUSHED_AGE_MS = 600
 
 const stopServer = serverFault('server stopped (STOP, CONT)', async (server, context) => {
   server.pause()
@@ -22,9 +22,10 @@ const stopServer = serverFault('server stopped (STOP, CONT)', async (server, con
 const killServer = serverFault(
   'server killed, restarted with its data',
   async (server, { topology, random, record }) => {
-    const from = now() - UNFLUSHED_MS
+    const unflushedSince = now() - MAX_UNFLUSHED_AGE_MS
     await server.kill()
-    if (topology.name.startsWith('postgres')) record({ is: 'rolled-back', from, why: 'releases' })
+    if (topology.name.startsWith('postgres'))
+      record({ is: 'rolled-back', from: unflushedSince, why: 'releases' })
     await sleep(random.between(0, 800))
     await server.start()
   },
@@ -67,24 +68,24 @@ const lostWriteReplies = dropRepliesFault(
   /INSERT INTO|UPDATE/,
 )
 
-/** Drops the replies to commits, which multi-row operations use. */
+/** Drops the replies to COMMIT, which only operations on several rows send. */
 const lostCommits = dropRepliesFault('commit applied, connection cut before the reply', /COMMIT/)
 
 /**
- * Drops the replies to counter updates. The pattern matches the row's `{"c":` prefix, which is sent to MySQL in
- * hex.
+ * Drops the replies to updates of latch and semaphore counters. A counter's row data starts with `{"c":`. The
+ * pattern also matches that prefix in hex, because MySQL receives the data hex-encoded.
  */
 const lostCounts = dropRepliesFault(
   'permit or latch count applied, connection cut before the reply',
   /(UPDATE|INSERT)[^]*(\{"c":|7b2263223a)/i,
 )
 
-function dropRepliesFault(name: string, statement: RegExp): Fault {
+function dropRepliesFault(name: string, statementPattern: RegExp): Fault {
   return {
     name,
     on: 'all',
     inject: async ({ workers, random, watchdogMs }) => {
-      for (const { network } of workers) network.dropReply(statement, random.between(1, 3))
+      for (const { network } of workers) network.dropReply(statementPattern, random.between(1, 3))
       await sleep(watchdogMs / 2)
       await Promise.all(workers.map(({ network }) => network.pass()))
     },

@@ -14,12 +14,12 @@ export interface FaultContext {
   readonly topology: AnyTopology
   /** The locks that have keys on the servers. */
   readonly specs: readonly LockSpec[]
-  /** The ports of a red lock's servers, where the run has red locks. */
+  /** The ports of the servers that red locks use, if the run has red locks. */
   readonly members: readonly number[]
   readonly workers: readonly WorkerSlot[]
   readonly random: Random
   readonly watchdogMs: number
-  /** Force-releases every lock that can be polled, and records the holders that it removed. */
+  /** Force-releases every lock except multi-locks and red locks, and records the removed holders. */
   forceReleaseAll(): Promise<void>
   readonly record: RecordEvent
 }
@@ -30,8 +30,8 @@ export interface Fault {
   readonly on: 'worker' | 'all'
   inject(context: FaultContext, victim: WorkerSlot): Promise<void>
   /**
-   * Waits for background recovery that continues after the fault has healed, and that must end before the next
-   * fault.
+   * Waits until the servers have fully recovered, for example from a full sync. The coordinator calls this
+   * method after the fault has ended and before it injects the next fault.
    */
   settle?(context: FaultContext): Promise<void>
 }
@@ -60,7 +60,10 @@ interface Isolation {
   readonly slots?: Slots
 }
 
-/** Lets a primary without replicas run briefly, kills it, and records its writes since the isolation as lost. */
+/**
+ * Kills a primary whose replicas have been cut off, after letting it run briefly. Records that all writes
+ * since the replicas were cut off are lost.
+ */
 export async function killIsolatedPrimary(
   { random, record }: FaultContext,
   primary: RedisServer,
@@ -85,7 +88,7 @@ export function topologyFault<N extends TopologyName>(
   return { name, on: 'all', inject: requireTopology(topology, name, inject) }
 }
 
-/** Like `topologyFault`, with a recovery phase; see {@link Fault.settle}. */
+/** Defines a fault on the servers of one topology that needs time to recover; see {@link Fault.settle}. */
 export function topologyFaultWithRecovery<N extends TopologyName>(
   topology: N,
   name: string,

@@ -2,11 +2,16 @@
 import { eventually } from '../../test/support/eventually.js'
 import type { RedisServer } from '../../test/support/server.js'
 
-/** Longer than any lease, so a grant that wrongly waits for a syncing replica fails the `regrant` check. */
+/**
+ * The duration of a slowed full sync. It exceeds every lease time, so the `regrant` check fails if a grant
+ * wrongly waits for a syncing replica.
+ */
 const FULL_SYNC_MS = 8_000
 const FULL_SYNC_TIMEOUT_MS = 90_000
 
-/** Forces all replicas into one full sync. Resolves when none of them is online. */
+/**
+ * Forces all replicas to resynchronise fully. Resolves when the sync has started and no replica is online.
+ */
 export async function forceFullSync(primary: RedisServer): Promise<void> {
   await slowDownFullSync(primary)
   // A new replication ID rules out a partial sync.
@@ -19,19 +24,19 @@ export async function forceFullSync(primary: RedisServer): Promise<void> {
   await eventually(hasSyncStarted, 'the replicas to start a full sync')
 }
 
-/** Waits until `replicas` replicas are online again, then restores the normal sync speed. */
-export async function waitForFullSync(primary: RedisServer, replicas: number): Promise<void> {
+/** Waits until `replicaCount` replicas are online again, then restores the normal sync speed. */
+export async function waitForFullSync(primary: RedisServer, replicaCount: number): Promise<void> {
   const areAllOnline = async (): Promise<boolean> =>
-    String(await primary.send('INFO', 'replication')).split('state=online').length > replicas
+    String(await primary.send('INFO', 'replication')).split('state=online').length > replicaCount
   await eventually(areAllOnline, 'the replicas to finish their full sync', FULL_SYNC_TIMEOUT_MS)
   await restoreFullSyncSpeed(primary)
 }
 
 /** Configures a primary so that each later full sync takes about `FULL_SYNC_MS`. */
 export async function slowDownFullSync(primary: RedisServer): Promise<void> {
-  const keys = Math.max(1, Number(await primary.send('DBSIZE')))
+  const keyCount = Math.max(1, Number(await primary.send('DBSIZE')))
   await primary.send('CONFIG', 'SET', 'repl-diskless-sync-delay', 1)
-  await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', Math.ceil((FULL_SYNC_MS * 1_000) / keys))
+  await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', Math.ceil((FULL_SYNC_MS * 1_000) / keyCount))
 }
 
 /** Restores the normal sync speed, and resolves when the replicas also have the writes made during the sync. */
@@ -46,9 +51,11 @@ export async function restoreFullSyncSpeed(primary: RedisServer): Promise<void> 
  * snapshot is sent, and promoting it then would lose all later writes.
  */
 async function waitForCatchUp(primary: RedisServer): Promise<void> {
-  const info = async (): Promise<string> => String(await primary.send('INFO', 'replication'))
-  const primaryOffset = Number(/^master_repl_offset:(\d+)/m.exec(await info())?.[1])
+  const readReplicationInfo = async (): Promise<string> => String(await primary.send('INFO', 'replication'))
+  const primaryOffset = Number(/^master_repl_offset:(\d+)/m.exec(await readReplicationInfo())?.[1])
   const haveCaughtUp = async (): Promise<boolean> =>
-    [...(await info()).matchAll(/,offset=(\d+)/g)].every(([, offset]) => Number(offset) >= primaryOffset)
+    [...(await readReplicationInfo()).matchAll(/,offset=(\d+)/g)].every(
+      ([, offset]) => Number(offset) >= primaryOffset,
+    )
   await eventually(haveCaughtUp, 'the replicas to catch up', FULL_SYNC_TIMEOUT_MS)
 }

@@ -1,9 +1,9 @@
 /**
- * Removes keys from a Redis server and records them as forced releases. The holders are read in the same
- * pipeline as the removal, so that no other holder is excused.
+ * Removes keys from a Redis server and records the removals as forced releases. The holders are read in the
+ * same pipeline as the removal, so the history lists exactly the holders that were removed.
  *
- * Fencing counters and semaphore counters can only be restored by an operator, so the run restores them
- * immediately.
+ * In production, an operator has to restore lost fencing counters and semaphore counters. The safety run
+ * plays that role and restores them immediately.
  */
 import { RespConnection } from '../../test/support/resp-connection.js'
 import { encode, type Value } from '../../test/support/resp.js'
@@ -21,8 +21,8 @@ export interface RemovalContext extends Pick<FaultContext, 'specs' | 'members' |
 }
 
 /**
- * Returns the context for one of several independent servers. Only the first server stores objects other than
- * red locks.
+ * Returns the removal context for one of a red lock's independent servers. All other locks, latches and
+ * semaphores are stored on the first server, so the other servers get an empty slot list.
  */
 export function memberContext(context: FaultContext, port: number): RemovalContext {
   return { ...context, slots: port === context.members[0] ? undefined : [] }
@@ -30,20 +30,23 @@ export function memberContext(context: FaultContext, port: number): RemovalConte
 
 type Command = readonly (string | number)[]
 
-const PAUSE_MS = 60_000
+const CLIENT_PAUSE_MS = 60_000
 const FILLER_KEY_COUNT = 300
 const FILLER_BYTES = 10_000
 /** An evicted fencing counter is restored this far above its last known value. */
-const SKIPPED_TOKENS = 1_000
+const TOKEN_RESTORE_MARGIN = 1_000
 
-/** Flushes all keys except KEYS, the fencing counters. */
+/** A Lua script that flushes the server but preserves the fencing counters, which are passed in KEYS. */
 const FLUSH_SCRIPT = `
 local kept = {}
 for i, key in ipairs(KEYS) do kept[i] = redis.call('get', key) end
 redis.call('flushall')
 for i, key in ipairs(KEYS) do if kept[i] then redis.call('set', key, kept[i]) end end`
 
-/** Creates filler keys. KEYS: their name prefix. ARGV: the number of keys, and the bytes in each. */
+/**
+ * A Lua script that uses up memory with filler keys. KEYS: their name prefix. ARGV: the number of keys, and
+ * the size of each in bytes.
+ */
 const FILL_SCRIPT = `for i = 1, ARGV[1] do redis.call('set', KEYS[1] .. i, string.rep('x', ARGV[2])) end`
 
 const DELETE_FILLERS_SCRIPT = `for i = 1, ARGV[1] do redis.call('del', KEYS[1] .. i) end`
@@ -59,35 +62,41 @@ const REPAIR_PERMITS_SCRIPT = `
 if redis.call('exists', KEYS[1]) == 0 then redis.call('del', KEYS[2])
 elseif redis.call('exists', KEYS[2]) == 0 then redis.call('set', KEYS[1], ARGV[1]) end`
 
-/** KEYS: a lock. Returns its remaining TTL, then its owners. */
+/** A Lua script that returns a lock's remaining TTL, followed by its owners. KEYS: the lock's key. */
 const READ_VOTES_SCRIPT = `return {redis.call('pttl', KEYS[1]), unpack(redis.call('hkeys', KEYS[1]))}`
 
-/** Flushes the server, except for fencing counters. The commands in `then` are sent in the same pipeline. */
+/** Flushes the server, except for fencing counters. `followingCommands` are sent in the same pipeline. */
 export async function flushAll(
   port: number,
   removal: RemovalContext,
-  then: readonly Command[] = [],
+  followingCommands: readonly Command[] = [],
 ): Promise<void> {
   const { specs, record, slots } = removal
   await using connection = await RespConnection.open(port)
   const sha = String(await connection.send('SCRIPT', 'LOAD', SNAPSHOT_SCRIPT))
-  const counters = tokenCounterKeys(specs)
+  const counterKeys = tokenCounterKeys(specs)
   const votes = await votesOnOtherMembers(port, removal)
-  const from = now()
+  const flushSentAt = now()
   const snapshots = await sendAll(connection, [
     ...specs.map((spec) => ['EVALSHA', sha, ...snapshotArgs(spec)]),
-    ['EVAL', FLUSH_SCRIPT, counters.length, ...counters],
-    ...then,
+    ['EVAL', FLUSH_SCRIPT, counterKeys.length, ...counterKeys],
+    ...followingCommands,
   ])
-  record({ is: 'wiped', from, slots })
+  record({ is: 'wiped', from: flushSentAt, slots })
   for (const [i, { name: lock }] of specs.entries())
-    record({ is: 'forced', from, lock, fields: fieldsIn(snapshots[i] ?? null), votes: votes.get(lock) })
+    record({
+      is: 'forced',
+      from: flushSentAt,
+      lock,
+      fields: fieldsIn(snapshots[i] ?? null),
+      votes: votes.get(lock),
+    })
 }
 
 /** Flushes and kills a server, so that it restarts without its data. */
 export async function flushAndKill(server: RedisServer, removal: RemovalContext): Promise<void> {
   // The pause keeps clients from writing between the flush and the kill.
-  await flushAll(server.port, removal, [['CLIENT', 'PAUSE', PAUSE_MS, 'ALL']])
+  await flushAll(server.port, removal, [['CLIENT', 'PAUSE', CLIENT_PAUSE_MS, 'ALL']])
   await server.kill()
 }
 
@@ -96,11 +105,11 @@ export async function evictSome(port: number, removal: RemovalContext): Promise<
   const { specs, record, slots } = removal
   await using connection = await RespConnection.open(port)
   const sha = String(await connection.send('SCRIPT', 'LOAD', SNAPSHOT_SCRIPT))
-  const snapshots = [
+  const snapshotCommands = [
     ...specs.map((spec) => ['EVALSHA', sha, ...snapshotArgs(spec)]),
     ['KEYS', '{*:rwlock_timeout:*'],
   ]
-  const repairs = await buildRepairCommands(connection, specs)
+  const repairCommands = await buildRepairCommands(connection, specs)
   await connection.send(
     'CONFIG',
     'SET',
@@ -113,41 +122,47 @@ export async function evictSome(port: number, removal: RemovalContext): Promise<
   const fillerPrefix = `{${specs[0]?.name ?? ''}} filler `
   await connection.send('EVAL', FILL_SCRIPT, 1, fillerPrefix, FILLER_KEY_COUNT, FILLER_BYTES)
   const usedBytes = /^used_memory:(\d+)/m.exec(String(await connection.send('INFO', 'memory')))?.[1]
-  const limit = Number(usedBytes) - (FILLER_KEY_COUNT * FILLER_BYTES) / 2
+  const memoryLimitBytes = Number(usedBytes) - (FILLER_KEY_COUNT * FILLER_BYTES) / 2
   const votes = await votesOnOtherMembers(port, removal)
-  const from = now()
+  const evictionSentAt = now()
   // Redis executes commands from one write without interleaving others, and evicts before a command, never
   // during one.
   const replies = await sendAll(connection, [
-    ...snapshots,
-    ['CONFIG', 'SET', 'maxmemory', limit],
+    ...snapshotCommands,
+    ['CONFIG', 'SET', 'maxmemory', memoryLimitBytes],
     ['PING'],
     ['CONFIG', 'SET', 'maxmemory', 0],
-    ...repairs,
-    ...snapshots,
+    ...repairCommands,
+    ...snapshotCommands,
   ])
-  record({ is: 'wiped', from, slots })
-  const [before, after] = [replies.slice(0, snapshots.length), replies.slice(-snapshots.length)]
+  record({ is: 'wiped', from: evictionSentAt, slots })
+  const [repliesBefore, repliesAfter] = [
+    replies.slice(0, snapshotCommands.length),
+    replies.slice(-snapshotCommands.length),
+  ]
   for (const [i, spec] of specs.entries()) {
-    const evictedHolders = removedItems(fieldsIn(before[i] ?? null), fieldsIn(after[i] ?? null))
-    const keys = removedItems(toStrings(before.at(-1) ?? null), toStrings(after.at(-1) ?? null))
-    const fields = [...evictedHolders, ...readersOf(spec, keys)]
-    record({ is: 'forced', from, lock: spec.name, fields, votes: votes.get(spec.name) })
+    const evictedHolders = removedItems(fieldsIn(repliesBefore[i] ?? null), fieldsIn(repliesAfter[i] ?? null))
+    const evictedKeys = removedItems(
+      toStrings(repliesBefore.at(-1) ?? null),
+      toStrings(repliesAfter.at(-1) ?? null),
+    )
+    const fields = [...evictedHolders, ...readersOf(spec, evictedKeys)]
+    record({ is: 'forced', from: evictionSentAt, lock: spec.name, fields, votes: votes.get(spec.name) })
   }
   await connection.send('EVAL', DELETE_FILLERS_SCRIPT, 1, fillerPrefix, FILLER_KEY_COUNT)
 }
 
-/** Returns the votes for each red lock on all of its servers except the one at `port`. */
+/** Returns, for each red lock, the owners that hold it on the servers other than the one at `port`. */
 async function votesOnOtherMembers(
   port: number,
   { specs, members }: RemovalContext,
 ): Promise<ReadonlyMap<string, Votes>> {
   const votes = new Map<string, Votes>()
   for (const { name } of specs.filter(({ kind }) => kind === 'red')) {
-    const others = await Promise.all(
+    const votesByServer = await Promise.all(
       members.filter((memberPort) => memberPort !== port).map((memberPort) => readVotes(memberPort, name)),
     )
-    votes.set(name, { members: members.length, others: others.flat() })
+    votes.set(name, { members: members.length, others: votesByServer.flat() })
   }
   return votes
 }
@@ -161,12 +176,12 @@ async function readVotes(port: number, lock: string): Promise<Votes['others']> {
 
 /** Sends the commands in one write, so that no other client's command runs between them. */
 function sendAll(connection: RespConnection, commands: readonly Command[]): Promise<readonly Value[]> {
-  const [first, ...others] = commands.map((command) => encode(command.map(String)))
-  if (first === undefined) return Promise.resolve([])
+  const [firstCommand, ...otherCommands] = commands.map((command) => encode(command.map(String)))
+  if (firstCommand === undefined) return Promise.resolve([])
   // The first call sends all commands. The empty writes only wait for the remaining replies.
   return Promise.all([
-    connection.sendBytes(Buffer.concat([first, ...others])),
-    ...others.map(() => connection.sendBytes(Buffer.alloc(0))),
+    connection.sendBytes(Buffer.concat([firstCommand, ...otherCommands])),
+    ...otherCommands.map(() => connection.sendBytes(Buffer.alloc(0))),
   ])
 }
 
@@ -179,7 +194,13 @@ async function buildRepairCommands(
   )
   const semaphores = specs.filter(({ kind }) => kind === 'permits')
   return [
-    ...counters.map(({ key, value }) => ['EVAL', REPAIR_COUNTER_SCRIPT, 1, key, value + SKIPPED_TOKENS]),
+    ...counters.map(({ key, value }) => [
+      'EVAL',
+      REPAIR_COUNTER_SCRIPT,
+      1,
+      key,
+      value + TOKEN_RESTORE_MARGIN,
+    ]),
     ...semaphores.map(({ name, permits = 1 }) => [
       ...['EVAL', REPAIR_PERMITS_SCRIPT, 2],
       ...[name, `{${name}}:timeout`, permits],
@@ -191,18 +212,18 @@ function tokenCounterKeys(specs: readonly LockSpec[]): string[] {
   return specs.filter(({ kind }) => kind === 'fenced').map(({ name }) => `redisson_lock_token:{${name}}`)
 }
 
-/** Returns the holder fields in a snapshot reply, without readers whose first hold has expired. */
+/** Returns the holder fields in a reply of `SNAPSHOT_SCRIPT`, leaving out expired readers. */
 function fieldsIn(reply: Value): string[] {
   return parseSnapshot(reply)
     .holders.filter(({ count }) => count > 0)
     .map(({ field }) => field)
 }
 
-function removedItems(before: readonly string[], after: readonly string[]): string[] {
-  return before.filter((item) => !after.includes(item))
+function removedItems(itemsBefore: readonly string[], itemsAfter: readonly string[]): string[] {
+  return itemsBefore.filter((item) => !itemsAfter.includes(item))
 }
 
-/** Returns the readers that lost at least one hold key, given the removed `keys`. */
+/** Returns the readers of a read/write lock whose per-hold expiry keys are among the removed `keys`. */
 function readersOf({ name, kind }: LockSpec, keys: readonly string[]): string[] {
   if (kind !== 'read-write') return []
   const keyPrefix = `{${name}}:`

@@ -14,8 +14,8 @@ import {
 } from './fault.js'
 
 /**
- * With two servers stopped a majority remains. With three, no grant is possible and holders lose their leases
- * at the deadline.
+ * These two faults suspend some of the five servers. With two suspended, a majority still works. With three
+ * suspended, no grant is possible and holders lose their leases at the deadline.
  */
 const stopTwoServers = stopServersFault(2, 'two of five servers stopped (STOP, CONT)')
 const stopThreeServers = stopServersFault(3, 'three of five servers stopped (STOP, CONT)')
@@ -24,10 +24,10 @@ const restartTwoServers = topologyFault(
   'masters',
   'two of five servers killed, restarted with their data',
   async ({ servers }, context) => {
-    const dead = pickServers(servers, 2, context)
-    await Promise.all(dead.map((server) => server.kill()))
+    const killedServers = pickServers(servers, 2, context)
+    await Promise.all(killedServers.map((server) => server.kill()))
     await sleep(faultDurationMs(context))
-    await Promise.all(dead.map((server) => server.start()))
+    await Promise.all(killedServers.map((server) => server.start()))
   },
 )
 
@@ -44,8 +44,8 @@ const rollingRestart = topologyFault(
 )
 
 /**
- * Restarts one server empty. A holder that needed this server's vote for its majority then no longer excludes
- * others. The remedy is to delay the restart by more than the longest lease.
+ * Restarts one server without its data. If a holder needed this server for its majority, a second caller can
+ * then get the lock. In production, the remedy is to delay the restart by more than the longest lease.
  */
 const restartEmpty = topologyFault(
   'masters',
@@ -58,21 +58,21 @@ const restartEmpty = topologyFault(
   },
 )
 
-function stopServersFault(count: number, name: string): Fault {
+function stopServersFault(serverCount: number, name: string): Fault {
   return topologyFault('masters', name, async ({ servers }, context) => {
-    const stopped = pickServers(servers, count, context)
-    for (const server of stopped) server.pause()
+    const stoppedServers = pickServers(servers, serverCount, context)
+    for (const server of stoppedServers) server.pause()
     await sleep(faultDurationMs(context))
-    for (const server of stopped) server.resume()
+    for (const server of stoppedServers) server.resume()
   })
 }
 
 function pickServers(
   servers: readonly RedisServer[],
-  count: number,
+  serverCount: number,
   { random }: FaultContext,
 ): readonly RedisServer[] {
-  return random.shuffled(servers).slice(0, count)
+  return random.shuffled(servers).slice(0, serverCount)
 }
 
 /** Cuts one worker off from two servers, so that it must acquire with the remaining three. */
@@ -86,7 +86,7 @@ const blackHoleTwoServers = partialNetworkFault(
   },
 )
 
-/** Delays the replies of three servers, so that they may arrive after the votes have expired. */
+/** Delays the replies of three servers, so that a grant may reach the worker after its keys have expired. */
 const delayThreeServers = partialNetworkFault(
   3,
   'votes of three of five servers delayed',
@@ -97,7 +97,7 @@ const delayThreeServers = partialNetworkFault(
 )
 
 function partialNetworkFault(
-  count: number,
+  serverCount: number,
   name: string,
   inject: (network: WorkerNetwork, context: FaultContext) => Promise<void>,
 ): Fault {
@@ -105,8 +105,10 @@ function partialNetworkFault(
     name,
     on: 'worker',
     inject: async (context, { network }) => {
-      const indexes = context.random.shuffled(network.ports.map((_, index) => index)).slice(0, count)
-      const affectedProxies = network.subset(indexes)
+      const proxyIndexes = context.random
+        .shuffled(network.ports.map((_, index) => index))
+        .slice(0, serverCount)
+      const affectedProxies = network.subset(proxyIndexes)
       await inject(affectedProxies, context)
       await affectedProxies.pass()
     },

@@ -54,12 +54,12 @@ const promoteReplica = topologyFault(
   'primary killed, a replica promoted',
   async (topology, context) => {
     const { servers } = topology
-    const dead = servers.primary
-    await dead.kill()
+    const oldPrimary = servers.primary
+    await oldPrimary.kill()
     recordPrimaryFailure(context)
     await sleep(context.random.between(0, 300))
-    await servers.promote(await mostUpToDate(servers.replicas))
-    await completeFailover(topology, context, dead)
+    await servers.promote(await findMostUpToDateReplica(servers.replicas))
+    await completeFailover(topology, context, oldPrimary)
   },
 )
 
@@ -67,13 +67,13 @@ const cutReplicas = topologyFault(
   'replicas',
   'replicas cut off, primary killed, a replica promoted',
   async (topology, context) => {
-    const dead = topology.servers.primary
-    const from = now()
-    for (const replica of topology.servers.replicas) await waitForOffset(replica, await offsetOf(dead))
+    const oldPrimary = topology.servers.primary
+    const isolatedAt = now()
+    for (const replica of topology.servers.replicas) await waitForOffset(replica, await offsetOf(oldPrimary))
     await topology.servers.loseWritesInFailover(() =>
-      killIsolatedPrimary(context, dead, { from, replication: topology.replication }),
+      killIsolatedPrimary(context, oldPrimary, { from: isolatedAt, replication: topology.replication }),
     )
-    await completeFailover(topology, context, dead)
+    await completeFailover(topology, context, oldPrimary)
   },
 )
 
@@ -84,20 +84,20 @@ const promoteLaggingReplica = topologyFault(
   async (topology, context) => {
     const { servers } = topology
     const { random, record } = context
-    const dead = servers.primary
-    const chosen = random.pick(servers.replicas)
-    using partition = await partitionReplicas(servers, [chosen])
+    const oldPrimary = servers.primary
+    const newPrimary = random.pick(servers.replicas)
+    using partition = await partitionReplicas(servers, [newPrimary])
     await sleep(random.between(300, 900))
-    await dead.kill()
+    await oldPrimary.kill()
     record({ is: 'rolled-back', from: partition.from, why: 'other' })
-    await servers.promote(chosen)
-    await completeFailover(topology, context, dead)
+    await servers.promote(newPrimary)
+    await completeFailover(topology, context, oldPrimary)
   },
 )
 
 /**
- * Demotes the primary while grants wait for replicas. Each pending WAIT fails, so its caller must not get the
- * lock.
+ * Demotes the primary while grants are waiting for replica acknowledgements. Each pending WAIT command then
+ * fails, and the caller that sent it must not get the lock.
  */
 const demotePrimary = topologyFault(
   'replicas',
@@ -108,7 +108,7 @@ const demotePrimary = topologyFault(
     const oldPrimary = servers.primary
     using partition = await partitionReplicas(servers, servers.replicas)
     await sleep(random.between(100, 700))
-    const chosen = (await mostUpToDate(servers.replicas)) ?? oldPrimary
+    const newPrimary = (await findMostUpToDateReplica(servers.replicas)) ?? oldPrimary
     const takeoverAt = now()
     const redirectAfterDemotion = async (): Promise<void> => {
       await eventually(
@@ -117,10 +117,10 @@ const demotePrimary = topologyFault(
       )
       record({ is: 'rolled-back', from: partition.from, why: 'renewals', takeoverAt })
       await sleep(random.between(0, 200))
-      redirectWorkers(workers, chosen)
+      redirectWorkers(workers, newPrimary)
     }
     // Redirect the workers without waiting for `promote`, which takes longer than a lease.
-    await Promise.all([servers.promote(chosen), redirectAfterDemotion()])
+    await Promise.all([servers.promote(newPrimary), redirectAfterDemotion()])
   },
 )
 
@@ -143,27 +143,27 @@ const rollingRestart = topologyFault(
       await replicateFrom(servers, replica, servers.portOf(servers.primary))
       await sleep(random.between(0, 300))
     }
-    const old = servers.primary
-    const from = now()
-    const chosen = await switchTo(servers, random.pick(servers.replicas))
-    record({ is: 'rolled-back', from, why: 'renewals', takeoverAt: from })
-    redirectWorkers(workers, chosen)
-    await restartWithData(old)
-    await replicateFrom(servers, old, servers.portOf(chosen))
+    const oldPrimary = servers.primary
+    const failoverStartedAt = now()
+    const newPrimary = await failOverTo(servers, random.pick(servers.replicas))
+    record({ is: 'rolled-back', from: failoverStartedAt, why: 'renewals', takeoverAt: failoverStartedAt })
+    redirectWorkers(workers, newPrimary)
+    await restartWithData(oldPrimary)
+    await replicateFrom(servers, oldPrimary, servers.portOf(newPrimary))
   },
 )
 
 /** Fails over without data loss: the primary pauses writes until the chosen replica has caught up. */
-async function switchTo(servers: Replicas, chosen: RedisServer): Promise<RedisServer> {
-  const old = servers.primary
-  await old.send('CLIENT', 'PAUSE', PAUSE_MS, 'WRITE')
-  await waitForOffset(chosen, await offsetOf(old))
-  await servers.promote(chosen)
-  await old.send('CLIENT', 'UNPAUSE')
-  return chosen
+async function failOverTo(servers: Replicas, newPrimary: RedisServer): Promise<RedisServer> {
+  const oldPrimary = servers.primary
+  await oldPrimary.send('CLIENT', 'PAUSE', WRITE_PAUSE_MS, 'WRITE')
+  await waitForOffset(newPrimary, await offsetOf(oldPrimary))
+  await servers.promote(newPrimary)
+  await oldPrimary.send('CLIENT', 'UNPAUSE')
+  return newPrimary
 }
 
-const PAUSE_MS = 60_000
+const WRITE_PAUSE_MS = 60_000
 
 /** A partition in which replicas receive nothing, although their connections to the primary stay open. */
 interface ReplicaPartition extends Disposable {
@@ -177,11 +177,11 @@ async function partitionReplicas(
 ): Promise<ReplicaPartition> {
   const proxy = await startProxy({ port: servers.portOf(servers.primary) })
   for (const replica of replicas) await replicateFrom(servers, replica, proxy.port)
-  const from = now()
+  const partitionedAt = now()
   for (const replica of replicas) await waitForOffset(replica, await offsetOf(servers.primary))
   proxy.blackHole()
   return {
-    from,
+    from: partitionedAt,
     [Symbol.dispose]: () => {
       proxy.close()
     },
@@ -211,15 +211,15 @@ function redirectWorkers(workers: FaultContext['workers'], { port }: RedisServer
 async function completeFailover(
   { servers }: ReplicasTopology,
   { workers }: FaultContext,
-  dead: RedisServer,
+  oldPrimary: RedisServer,
 ): Promise<void> {
   const { primary } = servers
   redirectWorkers(workers, primary)
-  await dead.start()
+  await oldPrimary.start()
   await servers.promote(primary)
 }
 
-async function mostUpToDate(replicas: readonly RedisServer[]): Promise<RedisServer | undefined> {
+async function findMostUpToDateReplica(replicas: readonly RedisServer[]): Promise<RedisServer | undefined> {
   const offsets = await Promise.all(
     replicas.map(async (replica) => ({ replica, offset: await offsetOf(replica) })),
   )

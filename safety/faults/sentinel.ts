@@ -17,7 +17,7 @@ import {
 } from './fault.js'
 import type { SentinelTopology } from '../topologies/sentinel.js'
 
-const SETTLED_WITHIN_MS = 60_000
+const STABILISE_TIMEOUT_MS = 60_000
 
 const plannedFailover = topologyFault(
   'sentinel',
@@ -33,23 +33,23 @@ const killPrimary = topologyFault(
   'primary killed, restarted later',
   async (topology, context) => {
     const { servers } = topology
-    const dead = await servers.primary()
-    await dead.kill()
+    const oldPrimary = await servers.primary()
+    await oldPrimary.kill()
     recordPrimaryFailure(context)
-    await servers.waitForNewPrimary(dead)
-    await rejoinAsReplica(topology, dead)
+    await servers.waitForNewPrimary(oldPrimary)
+    await rejoinAsReplica(topology, oldPrimary)
   },
 )
 
-async function rejoinAsReplica(topology: SentinelTopology, dead: RedisServer): Promise<void> {
-  await dead.start()
-  await followPrimary(topology, dead)
+async function rejoinAsReplica(topology: SentinelTopology, oldPrimary: RedisServer): Promise<void> {
+  await oldPrimary.start()
+  await followPrimary(topology, oldPrimary)
   await waitUntilStable(topology)
 }
 
 /**
- * Makes a server a replica of the current primary. In production, the config file that Sentinels rewrite would
- * do this.
+ * Makes a restarted server a replica of the current primary. In production, the server would read this role
+ * from its config file, which the Sentinels keep up to date.
  */
 async function followPrimary({ servers }: SentinelTopology, server: RedisServer): Promise<void> {
   const port = servers.portOf(await servers.primary())
@@ -63,8 +63,8 @@ async function followPrimary({ servers }: SentinelTopology, server: RedisServer)
 }
 
 /**
- * Restarts one replica empty. The other replica keeps acknowledging grants, which must not wait for the
- * restarted replica until it has synced.
+ * Restarts one replica without its data. The other replica keeps acknowledging grants. Grants must not wait
+ * for the restarted replica while it is syncing.
  */
 const emptyReplica = topologyFaultWithRecovery(
   'sentinel',
@@ -121,8 +121,8 @@ async function restartReplica(
 }
 
 /**
- * Hides a server from the workers during `work`. Without a config file it restarts as a primary, which it would
- * not do in production.
+ * Blocks the workers' connections to a server while `work` runs. The test servers have no config file, so a
+ * replica restarts as a primary. Workers must not see that, because it would not happen in production.
  */
 async function whileHiddenFromWorkers(
   { topology, workers }: FaultContext,
@@ -143,18 +143,18 @@ const cutReplicas = topologyFault(
   'replicas cut off, primary killed, another elected',
   async (topology, context) => {
     const { servers } = topology
-    const dead = await servers.primary()
-    const from = now()
+    const oldPrimary = await servers.primary()
+    const isolatedAt = now()
     await servers.loseWritesInFailover(() =>
-      killIsolatedPrimary(context, dead, { from, replication: topology.replication }),
+      killIsolatedPrimary(context, oldPrimary, { from: isolatedAt, replication: topology.replication }),
     )
-    await rejoinAsReplica(topology, dead)
+    await rejoinAsReplica(topology, oldPrimary)
   },
 )
 
 /**
- * Suspends the primary until a failover. After it resumes, it still claims to be the primary for several
- * seconds.
+ * Suspends the primary until the Sentinels have elected another one. After resuming, the old primary still
+ * claims its role for several seconds.
  */
 const stopPrimary = topologyFault(
   'sentinel',
@@ -185,19 +185,20 @@ const stopReplica = topologyFault(
 )
 
 /**
- * Resolves when the Sentinels agree and all replicas follow the primary directly. A primary that is
- * unresponsive for a second is replaced, and that failover must finish before the fault counts as healed.
+ * Resolves when the Sentinels agree on the primary and all replicas follow that primary directly. The
+ * Sentinels replace a primary after one second without replies, so even a short fault may have started a
+ * failover.
  */
 async function waitUntilStable({ servers }: SentinelTopology): Promise<void> {
-  const sentinelsAgree = async (): Promise<boolean> =>
+  const doSentinelsAgree = async (): Promise<boolean> =>
     (await Promise.all(servers.sentinels.map(readPrimaryFlags))).every((flags) => flags === 'master')
-  await eventually(sentinelsAgree, 'the Sentinels to agree on the primary', SETTLED_WITHIN_MS)
-  const allReplicasOnline = async (): Promise<boolean> => {
+  await eventually(doSentinelsAgree, 'the Sentinels to agree on the primary', STABILISE_TIMEOUT_MS)
+  const areAllReplicasOnline = async (): Promise<boolean> => {
     // The Sentinels close all connections of a server that they demote, including this one.
     const info = String(await (await servers.primary()).send('INFO', 'replication').catch(() => ''))
     return info.split('state=online').length === servers.data.length
   }
-  await eventually(allReplicasOnline, 'all replicas to follow the primary', SETTLED_WITHIN_MS)
+  await eventually(areAllReplicasOnline, 'all replicas to follow the primary', STABILISE_TIMEOUT_MS)
 }
 
 async function readPrimaryFlags(sentinel: RedisServer): Promise<string | undefined> {

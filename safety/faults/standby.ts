@@ -1,6 +1,6 @@
 /**
- * Faults for PostgreSQL with a synchronous standby. None of them excuses a second holder or a repeated token.
- * A failover may only undo releases, which do not wait for the standby.
+ * Faults for PostgreSQL with a synchronous standby. None of these faults may lead to two holders or a
+ * repeated token. A failover may lose only releases, because releases do not wait for the standby.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Interruption } from '../../test/support/databases/replicated.js'
@@ -15,8 +15,11 @@ import {
 } from './fault.js'
 import type { StandbyTopology } from '../topologies/standby.js'
 
-/** PostgreSQL sends an asynchronous commit to the standby once it is flushed: within three `wal_writer_delay`. */
-const UNSENT_MS = 600 + REPLICATION_LAG_MS
+/**
+ * The maximum age of an asynchronous commit that the standby has not received. PostgreSQL sends a commit
+ * after flushing it, which takes up to three `wal_writer_delay` periods.
+ */
+const MAX_UNREPLICATED_AGE_MS = 600 + REPLICATION_LAG_MS
 
 function standbyFault(
   name: string,
@@ -25,7 +28,7 @@ function standbyFault(
   return topologyFault('postgres-standby', name, inject)
 }
 
-const cutOff = standbyFault('standby cut off', async ({ database }, context) => {
+const cutOffStandby = standbyFault('standby cut off', async ({ database }, context) => {
   database.cut()
   await sleep(faultDurationMs(context))
   await database.heal()
@@ -45,14 +48,14 @@ const failover = standbyFault('primary killed, standby promoted', (topology, con
 )
 
 /**
- * Returns a fault that interrupts waiting commits before a failover, so the primary exposes commits that the
- * standby never gets.
+ * Returns a fault that cuts off the standby, interrupts the commits that wait for it, and then fails over.
+ * The interrupted commits are visible on the old primary, but the standby never receives them.
  */
-function failoverAfter(how: Interruption, name: string): Fault {
+function failoverAfter(interruption: Interruption, name: string): Fault {
   return standbyFault(name, async (topology, context) => {
     const cutAt = now()
     topology.database.cut()
-    await topology.database.interruptDuring(how, sleep(faultDurationMs(context)))
+    await topology.database.interruptDuring(interruption, sleep(faultDurationMs(context)))
     await replacePrimary(topology, context, cutAt)
   })
 }
@@ -64,7 +67,7 @@ async function replacePrimary(
 ): Promise<void> {
   await topology.server.stop()
   await topology.promote()
-  record({ is: 'rolled-back', from: cutAt - UNSENT_MS, why: 'releases' })
+  record({ is: 'rolled-back', from: cutAt - MAX_UNREPLICATED_AGE_MS, why: 'releases' })
   for (const { network } of workers) network.retarget(topology.server.port)
 }
 
@@ -75,10 +78,10 @@ async function replacePrimary(
 const splitBrain = standbyFault(
   'standby promoted while the primary still runs',
   async (topology, context) => {
-    const { database, server: old } = topology
+    const { database, server: oldPrimary } = topology
     const { workers, random, record } = context
     const cutAt = now()
-    const split = async (): Promise<void> => {
+    const promoteAndMoveWorker = async (): Promise<void> => {
       await topology.promote()
       const { network } = random.pick(workers)
       network.retarget(topology.server.port)
@@ -86,15 +89,15 @@ const splitBrain = standbyFault(
       await sleep(longFaultDurationMs(context))
     }
     database.cut()
-    await database.interruptDuring('cancel', split())
-    await old.stop()
-    record({ is: 'rolled-back', from: cutAt - UNSENT_MS, why: 'releases' })
+    await database.interruptDuring('cancel', promoteAndMoveWorker())
+    await oldPrimary.stop()
+    record({ is: 'rolled-back', from: cutAt - MAX_UNREPLICATED_AGE_MS, why: 'releases' })
     for (const { network } of workers) network.retarget(topology.server.port)
   },
 )
 
 export const STANDBY_FAULTS = {
-  cutOff,
+  cutOff: cutOffStandby,
   cancelledWaits,
   failover,
   cancelledFailover: failoverAfter('cancel', 'waiting commits cancelled, standby promoted'),

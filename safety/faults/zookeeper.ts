@@ -14,7 +14,7 @@ const killLeader = topologyFault(
   'zookeeper',
   'leader killed, restarted later',
   async ({ ensemble }, { random }) => {
-    await killFor(await ensemble.leader(), random.between(0, 1_500))
+    await killAndRestart(await ensemble.leader(), random.between(0, 1_500))
   },
 )
 
@@ -22,13 +22,13 @@ const killFollower = topologyFault(
   'zookeeper',
   'follower killed, restarted later',
   async ({ ensemble }, context) => {
-    await killFor(await followerOf(ensemble, context), context.random.between(0, 1_500))
+    await killAndRestart(await pickFollower(ensemble, context), context.random.between(0, 1_500))
   },
 )
 
-async function killFor(server: DatabaseServer, ms: number): Promise<void> {
+async function killAndRestart(server: DatabaseServer, downtimeMs: number): Promise<void> {
   await server.kill()
-  await sleep(ms)
+  await sleep(downtimeMs)
   await server.start()
 }
 
@@ -58,21 +58,21 @@ const cutOffFollower = topologyFault(
   'zookeeper',
   'follower cut off from the leader',
   async ({ ensemble }, context) => {
-    const follower = await followerOf(ensemble, context)
+    const follower = await pickFollower(ensemble, context)
     await ensemble.cutOff(follower)
     await sleep(longFaultDurationMs(context))
     ensemble.rejoin(follower)
   },
 )
 
-async function followerOf(ensemble: Ensemble, { random }: FaultContext): Promise<DatabaseServer> {
+async function pickFollower(ensemble: Ensemble, { random }: FaultContext): Promise<DatabaseServer> {
   const leader = await ensemble.leader()
   return random.pick(ensemble.servers.filter((server) => server !== leader))
 }
 
 /**
- * Drops the replies to requests that create, delete or confirm a queue node. All of them contain the node's
- * `_c_` prefix.
+ * Drops the replies to requests that create, delete or check a queue node. These requests are recognised by
+ * `_c_`, the prefix of every queue node's name.
  */
 const lostWriteReplies: Fault = {
   name: 'queue node created or deleted, connection cut before the reply',

@@ -1,8 +1,8 @@
 import type { History } from './history.js'
 
 /**
- * Caches the result of `compute` for each history. The report is rewritten after every deployment, and would
- * otherwise recompute all earlier ones.
+ * Wraps `compute` so that it runs only once for each history. The report is rewritten after every deployment,
+ * and would otherwise analyse the histories of all earlier deployments again.
  */
 export function cached<T>(compute: (history: History) => T): (history: History) => T {
   const results = new WeakMap<History, T>()

@@ -12,9 +12,9 @@ import type { LockSpec } from '../workloads/lock-specs.js'
 /** An event that a worker records about one `acquire`, `tryAcquire` or `using` call and its lease. */
 export type CallEvent =
   /**
-   * The call is about to start. `waitMs` is null for an unlimited wait. `parent` is the call whose lease
-   * encloses this call. `whole` marks the record of one member of a multi-lock, and names the multi-lock's
-   * call.
+   * The call is about to start. `waitMs` is null for an unlimited wait. `parent` is the ID of the call whose
+   * lease encloses this call. `whole` is set if the event describes one member of a multi-lock, and is the ID
+   * of the multi-lock's call.
    */
   | {
       readonly is: 'invoke'
@@ -58,20 +58,32 @@ export type CallEvent =
   /** The release is about to be sent. From here on the worker does not rely on the lease. */
   | { readonly is: 'release' }
   | { readonly is: 'released'; readonly outcome: string }
-  /** The canary was set between `from` and the time of the event. `found` is the call whose canary it replaced. */
+  /**
+   * The holder entered the critical section and set its marker (the canary), between `from` and the time of
+   * the event. `found` is the ID of the call whose canary was still set, or null.
+   */
   | { readonly is: 'entered'; readonly from: number; readonly found: string | null }
-  /** The call tried to remove its canary. `intact` says whether the canary was still its own. */
+  /**
+   * The holder left the critical section. `intact` is false if its marker (the canary) had been replaced or
+   * removed.
+   */
   | { readonly is: 'left'; readonly from: number; readonly intact: boolean }
-  /** The protected value was read. `saw` is the call that wrote it. */
+  /** The holder read the protected value. `saw` is the ID of the call that had written that value. */
   | { readonly is: 'read'; readonly saw: string }
-  /** The write is about to be sent. Unless it goes through a fence, `assertHeld` has passed. */
+  /**
+   * The holder is about to write the protected value. With `fenced`, the resource checks the write's fencing
+   * token. Otherwise the holder has just passed `assertHeld`.
+   */
   | { readonly is: 'write'; readonly fenced?: true | undefined }
-  /** The fence rejected the write or the preceding read. */
+  /** The resource rejected the holder's read or write, because the fencing token was stale. */
   | { readonly is: 'stale' }
   /** The write was acknowledged. */
   | { readonly is: 'wrote' }
 
-/** A completed latch round. `lastAt` is the time just before the last count-down was sent. */
+/**
+ * One completed use of a latch, from setting its count to the end of the wait. `lastAt` is the time just
+ * before the last count-down was sent.
+ */
 export interface LatchEvent {
   readonly is: 'latch'
   readonly latch: string
@@ -81,7 +93,7 @@ export interface LatchEvent {
   readonly openedAt: number | null
 }
 
-/** A completed round on a semaphore without leases. */
+/** The result of one round in which several callers used a new semaphore without leases. */
 export interface SemaphoreEvent {
   readonly is: 'semaphore'
   readonly semaphore: string
@@ -109,7 +121,10 @@ export interface HandOverEvent {
 
 /** An event on a semaphore or latch that all workers share. */
 export type SharedObjectEvent =
-  /** Permits were held from `from` to `to`. `invokedAt` is the time of the first command. */
+  /**
+   * A worker held permits between the times `from` and `to`. `invokedAt` is when it sent the first command
+   * for them.
+   */
   | {
       readonly is: 'used'
       readonly semaphore: string
@@ -127,7 +142,10 @@ export type SharedObjectEvent =
     }
   /** A latch is about to be counted down. */
   | { readonly is: 'counted'; readonly latch: string }
-  /** A waiter passed the latch at `at`. `from` is when it first read the latch. */
+  /**
+   * A wait for the latch ended at time `at` because the latch was open. `from` is when the waiter first read
+   * the latch.
+   */
   | { readonly is: 'opened'; readonly latch: string; readonly from: number; readonly at: number }
 
 /** A worker event that does not belong to a call. */
@@ -162,13 +180,15 @@ export type CoordinatorEvent =
       readonly holders: readonly Holder[]
       readonly queue?: readonly string[] | undefined
     }
-  /** A key was removed by force, between `from` and the time of the event. */
+  /** A fault removed the holders in `fields` from a lock, between `from` and the time of the event. */
   | {
       readonly is: 'forced'
       readonly from: number
       readonly lock: string
       readonly fields: readonly string[]
-      /** Set for a red lock, which lost its key on only one member. */
+      /**
+       * Set only for a red lock. It describes the lock's keys on the servers that the fault did not affect.
+       */
       readonly votes?: Votes | undefined
     }
   /** A server lost all keys, or a random part of them, between `from` and the time of the event. */
@@ -182,15 +202,15 @@ export type CoordinatorEvent =
       readonly from: number
       readonly why: RollbackCause
       /**
-       * The earliest time at which another primary can exist. Defaults to `from` for a split, otherwise to the
-       * time of the event.
+       * The earliest time at which a new primary can exist. Defaults to `from` if `why` is `split`, and
+       * otherwise to the time of the event.
        */
       readonly takeoverAt?: number | undefined
       readonly slots?: Slots | undefined
     }
   /**
-   * A reply to WAIT that followed grants to these owners or permit IDs. `acks` is null for an error. `seat` is
-   * the worker's number, and `way` is the index of its proxy.
+   * A server replied to a WAIT command that covered the grants to `owners` (owner IDs or permit IDs). `acks`
+   * is null for an error reply. `seat` is the worker's number, and `way` is the index of the worker's proxy.
    */
   | {
       readonly is: 'waited'
@@ -217,11 +237,14 @@ export type CoordinatorEvent =
 /** The hash slots of the server that lost data. If an event omits them, the server stores all keys. */
 export type Slots = readonly { readonly from: number; readonly to: number }[]
 
-/** The votes that a red lock's other members had just before one member lost its key. */
+/**
+ * The state of a red lock on its other servers just before one server lost the key. Each server that stores
+ * the lock for an owner counts as one vote for that owner.
+ */
 export interface Votes {
-  /** The total number of members. */
+  /** The total number of servers that the red lock uses. */
   readonly members: number
-  /** The votes on the other members. `until` is when a vote expires unless it is renewed. */
+  /** The lock's owner on each of the other servers. `until` is when that key expires unless it is renewed. */
   readonly others: readonly { readonly field: string; readonly until: number }[]
 }
 
@@ -267,7 +290,7 @@ export interface RunConfig {
   readonly redirects?: boolean | undefined
   /** Whether the store supports semaphores without leases. @defaultValue true */
   readonly bare?: boolean | undefined
-  /** Whether the server counts nested holds. @defaultValue true */
+  /** Whether the server stores a re-entry count for each owner. @defaultValue true */
   readonly counts?: boolean | undefined
   /** All locks of the run, including the members of multi-locks. */
   readonly locks: readonly LockSpec[]

@@ -21,7 +21,7 @@ export interface Attempt {
   readonly process: string
   readonly lock: string
   readonly parent: string | undefined
-  /** The multi-lock call that this member record belongs to. */
+  /** If this attempt describes one member of a multi-lock, the ID of the multi-lock's call. */
   readonly whole: string | undefined
   readonly side: 'read' | 'write' | undefined
   readonly permits: number
@@ -39,7 +39,7 @@ export interface Attempt {
   hold: Hold | undefined
 }
 
-/** A grant. The server executed it at some time in the span. */
+/** One successful acquire. The server granted the lock at an unknown moment within the time span. */
 export interface Grant extends Span {
   readonly attempt: Attempt
   /** The earliest time at which the key can expire if it is never renewed. */
@@ -52,13 +52,15 @@ export interface Ownership {
   readonly ttls: number[]
   /** The latest local deadline that the worker recorded. */
   until: number
-  /** The grant that created the owner on the server, then those of nested calls. */
+  /** The owner's first grant, followed by the grants of its nested calls. */
   readonly grants: [Grant, ...Grant[]]
   /** The time and new deadline of each renewal or re-entry that the worker recorded. */
   readonly renewals: { readonly at: number; readonly until: number }[]
   /** When renewals failed. */
   readonly failedRenewals: number[]
-  /** Whether only the watchdog sets the TTL, with no fixed lease time and no `extend` call. */
+  /**
+   * Whether the watchdog alone renews the lease. False if a call set a fixed lease time or called `extend`.
+   */
   watched: boolean
 }
 
@@ -82,9 +84,9 @@ export interface Hold {
   saw: string | undefined
   writeAt: number | undefined
   wroteAt: number | undefined
-  /** The write went through a fence. */
+  /** Whether the holder sent its write with a fencing token for the resource to check. */
   fenced: boolean
-  /** The fence rejected the holder's token. */
+  /** Whether the resource rejected the holder's fencing token as stale. */
   stale: boolean
 }
 
@@ -102,21 +104,21 @@ export interface Snapshot extends Span {
   readonly queue: readonly string[]
 }
 
-/** A fault removed these holder fields at some time in the span. */
+/** The holders that a fault removed from a lock, at an unknown moment within the time span. */
 export interface Removal extends Span {
   readonly lock: string
   readonly fields: readonly string[]
   readonly votes: Votes | undefined
 }
 
-/** A loss that can hit any key of one server. */
+/** A data loss, such as a flush or a rollback, that may affect any key on one server. */
 export interface ServerLoss extends Span {
   readonly slots: Slots | undefined
 }
 
-/** The writes that a server accepted in this span may be lost. */
+/** A time span whose writes a server accepted but may later have lost, typically in a failover. */
 export interface Rollback extends ServerLoss {
-  /** The earliest time at which a new primary can exist. Before it, no write is missing. */
+  /** The earliest time at which a new primary can exist. Until then, clients still see all writes. */
   readonly takeoverAt: number
   readonly why: RollbackCause
 }
@@ -145,7 +147,7 @@ export interface ReplicaCount {
 
 type SharedEvent<I extends SharedObjectEvent['is']> = Extract<SharedObjectEvent, { readonly is: I }>
 
-type Remains = Extract<Entry, { readonly is: 'remains' }>
+type RemainsEvent = Extract<Entry, { readonly is: 'remains' }>
 
 /** A poll that takes longer than this shows that the server or the coordinator had stalled. */
 const SLOW_POLL_MS = 20
@@ -158,7 +160,9 @@ export class History {
   readonly holds: Hold[] = []
   readonly faults: FaultSpan[] = []
   readonly snapshots: Snapshot[] = []
-  /** The parts of polls that exceeded `SLOW_POLL_MS`. */
+  /**
+   * The spans in which a snapshot request was overdue, from `SLOW_POLL_MS` after it was sent until its reply.
+   */
   readonly slowPolls: Span[] = []
   readonly removals: Removal[] = []
   readonly #wipes: ServerLoss[] = []
@@ -179,12 +183,12 @@ export class History {
   readonly counted = new Map<string, number[]>()
   readonly opened: SharedEvent<'opened'>[] = []
   readonly exits = new Map<string, ProcessExit>()
-  /** The number of items still pending in each worker that shut down normally. */
+  /** For each worker that shut down normally, how many holds, waiters, queues and commands it still had. */
   readonly pendingAtExit = new Map<string, number>()
   /** The client library that each process used. */
   readonly clientByProcess = new Map<string, string>()
   drain: { readonly at: number; readonly who: readonly string[] } | undefined
-  remains: Remains | undefined
+  remains: RemainsEvent | undefined
   /** The leases that a worker recorded as held after it had recorded their loss. */
   readonly revived: { readonly hold: Hold; readonly at: number }[] = []
   readonly #ownerships = new Map<string, Ownership>()
@@ -196,7 +200,7 @@ export class History {
   constructor(entries: readonly Entry[], config: RunConfig) {
     this.entries = entries
     this.config = config
-    for (const entry of entries) this.#read(entry)
+    for (const entry of entries) this.#indexEvent(entry)
     for (const fault of this.#activeFaults.values()) this.#addFaultSpan(fault, Infinity)
     this.faults.sort((a, b) => a.from - b.from)
   }
@@ -207,8 +211,8 @@ export class History {
   }
 
   /**
-   * Returns the spans in which replies may not have reached a process: faults, and long stalls of it or the
-   * coordinator.
+   * Returns the spans in which a worker process may have been unable to receive replies. These are the faults
+   * that affect the worker, and long stalls of the worker or of the coordinator, which runs the proxies.
    */
   disruptions(process: string): readonly Span[] {
     const cachedSpans = this.#disruptions.get(process)
@@ -224,10 +228,10 @@ export class History {
     return this.faults.filter(({ on }) => on === null || on === process)
   }
 
-  /** The faults that may delay the commands of a process: all but those that only remove keys. */
+  /** Returns the faults that may delay a process's commands. Faults that only remove keys are left out. */
   outages(process: string): readonly FaultSpan[] {
-    const removals: readonly string[] = Object.values(REMOVAL_FAULT_NAMES)
-    return this.faultsOn(process).filter(({ fault }) => !removals.includes(fault))
+    const removalFaultNames: readonly string[] = Object.values(REMOVAL_FAULT_NAMES)
+    return this.faultsOn(process).filter(({ fault }) => !removalFaultNames.includes(fault))
   }
 
   /** The rollbacks on the server that has this key. */
@@ -242,8 +246,8 @@ export class History {
 
   /** Returns the outermost call that encloses `attempt`. */
   root(attempt: Attempt): Attempt {
-    const enclosing = attempt.parent === undefined ? undefined : this.attempts.get(attempt.parent)
-    return enclosing === undefined ? attempt : this.root(enclosing)
+    const parentAttempt = attempt.parent === undefined ? undefined : this.attempts.get(attempt.parent)
+    return parentAttempt === undefined ? attempt : this.root(parentAttempt)
   }
 
   /** Returns the holds of a lock in grant order. */
@@ -266,21 +270,21 @@ export class History {
     return this.entries.at(-1)?.t ?? 0
   }
 
-  #read(entry: Entry): void {
-    if ('call' in entry) this.#readCall(entry)
-    else this.#readOther(entry)
+  #indexEvent(entry: Entry): void {
+    if ('call' in entry) this.#indexCallEvent(entry)
+    else this.#indexNonCallEvent(entry)
   }
 
-  #readCall(entry: Extract<Entry, { readonly call: string }>): void {
+  #indexCallEvent(entry: Extract<Entry, { readonly call: string }>): void {
     const attempt = this.attempts.get(entry.call)
     if (entry.is === 'invoke') this.attempts.set(entry.call, attemptOf(entry))
     else if (attempt === undefined) throw new Error(`call ${entry.call} was never invoked`)
-    else if (entry.is === 'granted' || entry.is === 'refused') this.#readOutcome(attempt, entry)
+    else if (entry.is === 'granted' || entry.is === 'refused') this.#indexOutcome(attempt, entry)
     else if (attempt.hold === undefined) throw new Error(`call ${entry.call} was never granted`)
-    else this.#readHold(attempt.hold, entry)
+    else this.#indexHoldEvent(attempt.hold, entry)
   }
 
-  #readOutcome(attempt: Attempt, entry: Extract<Entry, { readonly is: 'granted' | 'refused' }>): void {
+  #indexOutcome(attempt: Attempt, entry: Extract<Entry, { readonly is: 'granted' | 'refused' }>): void {
     attempt.endedAt = entry.t
     if (entry.is === 'refused') attempt.refusal = entry.why
     else {
@@ -295,14 +299,14 @@ export class History {
     { t, owner, until, ttlMs }: Extract<Entry, { readonly is: 'granted' }>,
   ): Ownership {
     const key = `${attempt.lock} ${owner} ${attempt.side ?? ''}`
-    const existing = this.#ownerships.get(key)
+    const existingOwnership = this.#ownerships.get(key)
     // A multi-lock renews its members while it waits for the rest, so a member's first recorded deadline may
     // come from a renewal. Subtract the wait to get a safe bound.
     const multiLockAttempt = this.attempts.get(attempt.whole ?? '')
     const unrenewedDeadline =
       multiLockAttempt === undefined ? until : until - (t - multiLockAttempt.invokedAt)
     const grant = { attempt, from: Math.min(t, until - ttlMs), to: t, until: unrenewedDeadline }
-    const ownership: Ownership = existing ?? {
+    const ownership: Ownership = existingOwnership ?? {
       ttls: [],
       until,
       grants: [grant],
@@ -311,8 +315,8 @@ export class History {
       watched: true,
     }
     this.#ownerships.set(key, ownership)
-    // A nested entry renews the key. A local hand-over sends no command.
-    const isReentry = existing !== undefined && this.#isInside(attempt, attempt.lock, owner)
+    // A re-entry renews the key, so it counts as a renewal. A hand-over within the process sends no command.
+    const isReentry = existingOwnership !== undefined && this.#isNestedInOwner(attempt, attempt.lock, owner)
     if (isReentry) ownership.grants.push({ ...grant, from: attempt.invokedAt })
     if (isReentry || until > ownership.until + 1) ownership.renewals.push({ at: t, until })
     ownership.until = Math.max(ownership.until, until)
@@ -322,15 +326,16 @@ export class History {
   }
 
   /** Whether a call is nested in a lease of this owner. */
-  #isInside({ parent = '' }: Attempt, lock: string, owner: string): boolean {
-    const enclosing = this.attempts.get(parent)
-    if (enclosing === undefined) return false
+  #isNestedInOwner({ parent = '' }: Attempt, lock: string, owner: string): boolean {
+    const parentAttempt = this.attempts.get(parent)
+    if (parentAttempt === undefined) return false
     return (
-      (enclosing.lock === lock && enclosing.hold?.owner === owner) || this.#isInside(enclosing, lock, owner)
+      (parentAttempt.lock === lock && parentAttempt.hold?.owner === owner) ||
+      this.#isNestedInOwner(parentAttempt, lock, owner)
     )
   }
 
-  #readHold(hold: Hold, entry: Extract<Entry, { readonly call: string }>): void {
+  #indexHoldEvent(hold: Hold, entry: Extract<Entry, { readonly call: string }>): void {
     const { t } = entry
     switch (entry.is) {
       case 'until':
@@ -376,11 +381,11 @@ export class History {
         hold.wroteAt = t
         break
       default:
-      // `#readCall` handles the remaining call events.
+      // `#indexCallEvent` handles the remaining call events.
     }
   }
 
-  #readOther(entry: Exclude<Entry, { readonly call: string }>): void {
+  #indexNonCallEvent(entry: Exclude<Entry, { readonly call: string }>): void {
     const { t } = entry
     switch (entry.is) {
       case 'began':

@@ -19,8 +19,8 @@ export function intersects(a: Span, b: Span): boolean {
 export function lengthOutside(span: Span, others: readonly Span[]): number {
   let length = 0
   let position = span.from
-  const overlapping = others.filter(({ from, to }) => from < span.to && to > span.from)
-  for (const other of overlapping.sort((a, b) => a.from - b.from)) {
+  const overlappingSpans = others.filter(({ from, to }) => from < span.to && to > span.from)
+  for (const other of overlappingSpans.sort((a, b) => a.from - b.from)) {
     length += Math.max(0, Math.min(other.from, span.to) - position)
     position = Math.max(position, other.to)
   }
@@ -34,18 +34,22 @@ export function lengthInside(span: Span, others: readonly Span[]): number {
 
 /** Sorts spans by their start, and merges those that overlap or touch. */
 export function mergeSpans(spans: readonly Span[]): Span[] {
-  const merged: Span[] = []
+  const mergedSpans: Span[] = []
   for (const span of [...spans].sort((a, b) => a.from - b.from)) {
-    const last = merged.at(-1)
-    if (last === undefined || last.to < span.from) merged.push(span)
-    else merged[merged.length - 1] = { from: last.from, to: Math.max(last.to, span.to) }
+    const previousSpan = mergedSpans.at(-1)
+    if (previousSpan === undefined || previousSpan.to < span.from) mergedSpans.push(span)
+    else
+      mergedSpans[mergedSpans.length - 1] = {
+        from: previousSpan.from,
+        to: Math.max(previousSpan.to, span.to),
+      }
   }
-  return merged
+  return mergedSpans
 }
 
-/** The time at which `ms` have passed since `start`, not counting the pauses. */
-export function addRunningTime(start: number, ms: number, pauses: readonly Span[]): number {
-  let end = start + ms
+/** Returns the time at which `runningMs` have elapsed since `start`, if the clock stops during `pauses`. */
+export function addRunningTime(start: number, runningMs: number, pauses: readonly Span[]): number {
+  let end = start + runningMs
   for (const { from, to } of mergeSpans(pauses.filter((pause) => pause.to > start))) {
     if (from >= end) break
     end += to - Math.max(from, start)
@@ -67,15 +71,15 @@ export class SpanIndex<T> {
   readonly #buckets = new Map<number, T[]>()
   readonly #spanOf: (item: T) => Span
 
-  /** Items without an end are indexed only up to `end`. */
+  /** Indexes `items` by their time spans. A span that is still open is indexed only up to the time `end`. */
   constructor(items: Iterable<T>, spanOf: (item: T) => Span, end: number) {
     this.#spanOf = spanOf
     for (const item of items) {
       const { from, to } = spanOf(item)
       for (let bucket = bucketOf(from); bucket <= bucketOf(Math.min(to, end)); bucket++) {
-        const others = this.#buckets.get(bucket)
-        if (others === undefined) this.#buckets.set(bucket, [item])
-        else others.push(item)
+        const bucketItems = this.#buckets.get(bucket)
+        if (bucketItems === undefined) this.#buckets.set(bucket, [item])
+        else bucketItems.push(item)
       }
     }
   }
@@ -90,12 +94,12 @@ export class SpanIndex<T> {
   }
 }
 
-function bucketOf(ms: number): number {
-  return Math.floor(ms / BUCKET_MS)
+function bucketOf(timeMs: number): number {
+  return Math.floor(timeMs / BUCKET_MS)
 }
 
-/** Returns the value below which the fraction `share` of the values lies. */
-export function percentile(values: readonly number[], share: number): number {
+/** Returns a percentile of `values`. `fraction` is between 0 and 1, so 0.5 gives the median. */
+export function percentile(values: readonly number[], fraction: number): number {
   const sorted = [...values].sort((a, b) => a - b)
-  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? NaN
+  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * fraction))] ?? NaN
 }

@@ -12,14 +12,14 @@ export function now(): number {
 
 /** Appends a process's events to its file without buffering, so that `kill -9` loses nothing. */
 export class Journal {
-  readonly #file: number
+  readonly #fileDescriptor: number
 
   constructor(folder: string, process: string) {
-    this.#file = openSync(join(folder, process + EXTENSION), 'a')
+    this.#fileDescriptor = openSync(join(folder, process + EXTENSION), 'a')
   }
 
   write(line: JournalLine): void {
-    writeSync(this.#file, JSON.stringify(line) + '\n')
+    writeSync(this.#fileDescriptor, JSON.stringify(line) + '\n')
   }
 }
 

@@ -14,8 +14,8 @@ const MIXED: WorkloadProfile = {
 }
 
 /**
- * Delays the replies to all workers for several grants. The standard fault slows only the current holder, and
- * usually ends before that worker's next grant.
+ * Delays the replies to all workers for long enough to cover several grants. The standard `slowReplies` fault
+ * affects only the current holder, and usually ends before that worker is granted the lock again.
  */
 const slowGrants: Fault = {
   name: 'slow replies to all workers',
@@ -52,7 +52,7 @@ export const DATABASE_MUTANTS: readonly Mutant[] = [
     edits: [{ file: 'stores/sql/dialects/postgres.ts', from: `CREATE TABLE`, to: `CREATE UNLOGGED TABLE` }],
     faults: [DATABASE_FAULTS.killServer],
     profile: MIXED,
-    // Most leases are over before the server is back, but tokens outlive them.
+    // Most leases expire before the server has restarted, so the data loss shows only in repeated tokens.
     detectedBy: ['token'],
   },
   {

@@ -31,8 +31,8 @@ export interface Mutant {
   readonly watchdogMs?: number | undefined
   readonly edits: readonly Edit[]
   /**
-   * The faults that expose the mutant, injected in rotation. An undefined item or an empty list means a pause
-   * without faults.
+   * The faults that expose the mutant, injected in rotation. An undefined item stands for a pause without
+   * faults. With an empty list, the mutant runs without any faults.
    */
   readonly faults: readonly (Fault | undefined)[]
   readonly profile: WorkloadProfile
@@ -52,13 +52,18 @@ const FAULTS = { ...WORKER_FAULTS, ...REDIS_NETWORK_FAULTS, ...COMMAND_FAULTS }
 const LUA = 'stores/redis/lua'
 
 /**
- * All mutants. They include the classic locking bugs: no owner check on release (`release-blind`) or renewal
- * (`renew-blind`), a wake-up treated as a grant (`message-is-grant`), a notification before the release
- * (`message-first`), a deadline counted from the reply (`reply-deadline`), permits that never expire
- * (`permits-of-the-dead`), an expiring token counter (`token-mortal`), and a fence that reads do not raise
- * (`fence-unsealed`).
+ * All mutants. They include the classic locking bugs:
  *
- * A quorum member that restarts empty is not a bug in the lock; `test/faults/limits` demonstrates that case.
+ * - a release or renewal does not check the owner (`release-blind`, `renew-blind`);
+ * - a waiter treats a wake-up as a grant (`message-is-grant`);
+ * - waiters are notified before the lock is free (`message-first`);
+ * - the deadline is counted from the reply instead of the request (`reply-deadline`);
+ * - a dead holder's permits never expire (`permits-of-the-dead`);
+ * - the token counter expires (`token-mortal`);
+ * - the resource records a fencing token only on writes, not on reads (`fence-unsealed`).
+ *
+ * There is no mutant for a red lock server that restarts without its data, because that is not a bug in the
+ * lock. `test/faults/limits` demonstrates that case.
  */
 export const MUTANTS: readonly Mutant[] = [
   {
@@ -140,7 +145,8 @@ export const MUTANTS: readonly Mutant[] = [
         from: `if (live) this.#onHint('resync')`,
         to: `if (live) this.#live = true`,
       },
-      // Also disable polling before the subscription is confirmed, which would find the free lock.
+      // Also disable the polls that run until the subscription is confirmed. They would find the free lock
+      // and hide the bug.
       {
         file: 'lease/waiting/lock-queue.ts',
         from: `() => this.#subscription.live && !typeOf`,
@@ -179,7 +185,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'theft-ignored',
     description: 'a holder whose renewal finds the key gone keeps its lease until the deadline',
     kind: 'lock',
-    // On a busy machine, stalls would use up the rest of a shorter lease.
+    // Use a long lease. With a short one, stalls on a busy machine would explain the holder's delay and hide
+    // the bug.
     watchdogMs: 4_000,
     edits: [
       {
@@ -280,9 +287,11 @@ export const MUTANTS: readonly Mutant[] = [
         to: `redis.call('exists', lock, KEYS[3])`,
       },
     ],
-    // Each fault restarts the time that a leftover is allowed to stay, so pause between faults.
+    // Pause between faults, because each fault resets the time for which an orphaned owner may stay on the
+    // server.
     faults: [lateRequests(500, 700), undefined],
-    // The late acquire must find the lock free, so callers neither wait for it nor hold it long.
+    // The delayed acquire must find the lock free. This profile makes callers try only once and release
+    // quickly.
     profile: { ...SINGLE_ATTEMPTS, singleAttemptRate: 1, pauseMs: 800 },
     detectedBy: ['ghost'],
   },
@@ -535,8 +544,8 @@ export class MutatedSource implements Disposable {
     cpSync(join(ROOT, 'src'), join(this.#folder.path, 'src'), { recursive: true })
     writeFileSync(join(this.#folder.path, 'package.json'), '{ "type": "module" }')
     symlinkSync(join(ROOT, 'node_modules'), join(this.#folder.path, 'node_modules'))
-    for (const edit of edits) this.#apply(edit)
-    if (edits.some(({ file }) => file.endsWith('.lua'))) this.#generate()
+    for (const edit of edits) this.#applyEdit(edit)
+    if (edits.some(({ file }) => file.endsWith('.lua'))) this.#generateLuaScripts()
     this.source = pathToFileURL(join(this.#folder.path, 'src/index.ts')).href
   }
 
@@ -544,7 +553,7 @@ export class MutatedSource implements Disposable {
     this.#folder[Symbol.dispose]()
   }
 
-  #apply({ file, from, to }: Edit): void {
+  #applyEdit({ file, from, to }: Edit): void {
     const path = join(this.#folder.path, 'src', file)
     const text = readFileSync(path, 'utf8')
     if (text.split(from).length !== 2)
@@ -555,9 +564,9 @@ export class MutatedSource implements Disposable {
     )
   }
 
-  #generate(): void {
-    const tool = join(ROOT, 'tools/build/build-lua.mjs')
-    const { status, stderr } = spawnSync(process.execPath, [tool, '--root', this.#folder.path], {
+  #generateLuaScripts(): void {
+    const generatorPath = join(ROOT, 'tools/build/build-lua.mjs')
+    const { status, stderr } = spawnSync(process.execPath, [generatorPath, '--root', this.#folder.path], {
       encoding: 'utf8',
     })
     if (status !== 0) throw new Error(`generating the mutant's Lua scripts failed:\n${stderr}`)

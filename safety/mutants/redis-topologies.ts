@@ -1,4 +1,6 @@
-/** Mutants that show only on several Redis servers: with replicas, in a cluster, or in a red lock. */
+/**
+ * Mutants whose bugs appear only with several Redis servers: with replicas, in a cluster, or in a red lock.
+ */
 import { MASTERS_FAULTS } from '../faults/masters.js'
 import { REPLICAS_FAULTS } from '../faults/replicas.js'
 import { SENTINEL_FAULTS } from '../faults/sentinel.js'
@@ -31,7 +33,7 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
     kind: 'lock',
     topology: 'replicas',
     acks: REPLICAS,
-    // The deadline is long after the failover, and every holder renews during it.
+    // With this TTL, every holder renews during the fault, and its deadline is long after the failover.
     watchdogMs: 4_000,
     edits: [
       { file: 'lease/hold/watchdog.ts', from: `this.#periodMs = timeoutMs / 3`, to: `this.#periodMs = 250` },
@@ -107,8 +109,12 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
         from: `this.#commands.engine.batchKey(name)`,
         to: `''`,
       },
-      // Renew all holds together, whenever each of them was acquired.
-      { file: 'lease/hold/watchdog.ts', from: `const LOOKAHEAD_FRACTION = 0.1`, to: `const LOOKAHEAD_FRACTION = 1` },
+      // Make the watchdog renew all holds in one batch, regardless of when they were acquired.
+      {
+        file: 'lease/hold/watchdog.ts',
+        from: `const LOOKAHEAD_FRACTION = 0.1`,
+        to: `const LOOKAHEAD_FRACTION = 1`,
+      },
     ],
     faults: [],
     profile: { longHoldRate: 1, singleAttemptRate: 0, fixedLeaseRate: 0, pauseMs: 10 },

@@ -22,10 +22,10 @@ export function printChecks(
   findings: readonly Finding[],
 ): { passed: number; failed: number } {
   const counts = { passed: 0, failed: 0 }
-  const inapplicable = inapplicableChecks(history.config)
+  const skippedChecks = inapplicableChecks(history.config)
   for (const check of Object.keys(CHECKS) as Check[]) {
     const checkFindings = findings.filter((finding) => finding.check === check)
-    if (checkFindings.length === 0 && inapplicable.includes(check)) {
+    if (checkFindings.length === 0 && skippedChecks.includes(check)) {
       console.log(`  n/a   ${CHECKS[check]}`)
       continue
     }
@@ -76,15 +76,15 @@ export function printTotals(history: History): void {
       `  hand-over time from release to grant, ${String(handOverStats.count)} samples outside faults:` +
         ` p50 ${formatMs(handOverStats.p50)}, p99 ${formatMs(handOverStats.p99)}, max ${formatMs(handOverStats.max)}`,
     )
-  const gaps = measureRegrants(history).map(({ unexplainedMs }) => unexplainedMs)
-  if (gaps.length > 0)
+  const idleTimesMs = measureRegrants(history).map(({ unexplainedMs }) => unexplainedMs)
+  if (idleTimesMs.length > 0)
     console.log(
       '  time that a lock stayed unheld after a fault ended: max' +
-        ` ${formatMs(Math.max(...gaps))}; the longest TTL is ${formatMs(history.config.longestTtlMs)}`,
+        ` ${formatMs(Math.max(...idleTimesMs))}; the longest TTL is ${formatMs(history.config.longestTtlMs)}`,
     )
-  const signal = lossSignalTimes(history)
-  if (signal === undefined) return
-  const { count, p50, p99, max, runningMax } = signal
+  const signalTimes = lossSignalTimes(history)
+  if (signalTimes === undefined) return
+  const { count, p50, p99, max, runningMax } = signalTimes
   console.log(
     `  loss signal relative to the earliest possible grant to another caller, ${String(count)} losses:` +
       ` p50 ${formatMs(p50)}, p99 ${formatMs(p99)}, max ${formatMs(max)}; max excluding stalls ${formatMs(runningMax)}`,
@@ -119,12 +119,14 @@ export function printTable(history: History): void {
     [...headings, 'latest signal', 'longest idle', 'left-overs'],
     ...measures(history).map(formatRow),
   ]
-  const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)))
+  const columnWidths = (rows[0] ?? []).map((_, column) =>
+    Math.max(...rows.map((row) => row[column]?.length ?? 0)),
+  )
   for (const row of rows) {
-    const padded = row.map((cell, column) =>
-      column < 2 ? cell.padEnd(widths[column] ?? 0) : cell.padStart(widths[column] ?? 0),
+    const paddedCells = row.map((cell, column) =>
+      column < 2 ? cell.padEnd(columnWidths[column] ?? 0) : cell.padStart(columnWidths[column] ?? 0),
     )
-    console.log(padded.join('  '))
+    console.log(paddedCells.join('  '))
   }
 }
 

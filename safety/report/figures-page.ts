@@ -24,25 +24,25 @@ export function renderFigures(results: readonly DeploymentResult[]): string {
   const sections = results.flatMap((result) => [
     `## ${titleOf(result)}`,
     '',
-    ...overlapList(result),
+    ...renderOverlapList(result),
     ...renderFaultTables(measuresByFaultAndLock(result.history)),
   ])
-  return `${['# Figures of a safety run', '', totalsTable(results), '', COLUMN_LEGEND, '', ...sections].join('\n').trimEnd()}\n`
+  return `${['# Figures of a safety run', '', renderTotalsTable(results), '', COLUMN_LEGEND, '', ...sections].join('\n').trimEnd()}\n`
 }
 
 /** Returns the table of totals, with one row for each deployment. */
-function totalsTable(results: readonly DeploymentResult[]): string {
+function renderTotalsTable(results: readonly DeploymentResult[]): string {
   const headings = [
     ...['deployment', 'sections', 'nested', 'faults', 'not granted', 'writes', 'late', 'refused by a fence'],
     ...['hand-over time, ms: p50, p99, max', 'loss signals, ms: p50, p99, max'],
   ]
-  return table(headings, results.map(totalsRow))
+  return table(headings, results.map(renderTotalsRow))
 }
 
-function totalsRow(results: DeploymentResult): readonly string[] {
+function renderTotalsRow(results: DeploymentResult): readonly string[] {
   const { sections, nested, faults, refusals, writes } = totals(results.history)
-  const refused = [...refusals.values()].reduce((sum, count) => sum + count, 0)
-  const counts = [sections, nested, faults, refused, writes.inTime, writes.late, writes.refused]
+  const refusalCount = [...refusals.values()].reduce((sum, count) => sum + count, 0)
+  const counts = [sections, nested, faults, refusalCount, writes.inTime, writes.late, writes.refused]
   return [
     titleOf(results),
     ...counts.map((count) => count.toLocaleString('en')),
@@ -53,12 +53,12 @@ function totalsRow(results: DeploymentResult): readonly string[] {
 }
 
 /** Lists every overlap with its time, key and calls, so that it can be found in the history. */
-function overlapList({ history }: DeploymentResult): string[] {
+function renderOverlapList({ history }: DeploymentResult): string[] {
   const lines = overlapsOf(history).map((overlap) => {
     const { key, from, to, calls, cause } = overlap
-    const holders = calls.length === 0 ? '' : ` (${calls.join(', ')})`
-    const why = cause === undefined ? '**unexplained**' : `${cause.why} at ${cause.lostAt.toFixed(0)}`
-    return `- At ${from.toFixed(0)}, ${formatMs(to - from)} on ${key}${holders}: ${why}; ${faultOf(history, overlap)}`
+    const callList = calls.length === 0 ? '' : ` (${calls.join(', ')})`
+    const causeLabel = cause === undefined ? '**unexplained**' : `${cause.why} at ${cause.lostAt.toFixed(0)}`
+    return `- At ${from.toFixed(0)}, ${formatMs(to - from)} on ${key}${callList}: ${causeLabel}; ${faultOf(history, overlap)}`
   })
   return lines.length === 0 ? [] : ['### Overlaps', '', ...lines, '']
 }
@@ -73,13 +73,13 @@ function renderFaultTables(rows: readonly Measures[]): string[] {
       '| --- | --: | --: | --: | --: | --: | --: | --: | --: | --: | --: |',
       ...faultRows.map(
         (row) =>
-          `| ${[row.lock, row.sections, formatMs(row.overlapMs), formatMs(row.forcedMs), formatMs(row.expectedMs), row.lateWrites, row.lostUpdates, row.losses, optionalMs(row.latestSignalMs), optionalMs(row.idleMs), row.leftOvers].join(' | ')} |`,
+          `| ${[row.lock, row.sections, formatMs(row.overlapMs), formatMs(row.forcedMs), formatMs(row.expectedMs), row.lateWrites, row.lostUpdates, row.losses, formatOptionalMs(row.latestSignalMs), formatOptionalMs(row.idleMs), row.leftOvers].join(' | ')} |`,
       ),
       '',
     ]
   })
 }
 
-function optionalMs(value: number | undefined): string {
+function formatOptionalMs(value: number | undefined): string {
   return value === undefined ? '' : formatMs(value)
 }

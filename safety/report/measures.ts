@@ -21,15 +21,21 @@ export interface Measures {
   readonly times: number
   readonly sections: number
   readonly overlapMs: number
-  /** Overlap time that a removed key explains. */
+  /**
+   * The time in ms with two holders or too many permits that is explained by a fault that removed the key.
+   */
   readonly forcedMs: number
-  /** Overlap time that a failover explains. */
+  /** The time in ms with two holders or too many permits that is explained by a failover. */
   readonly expectedMs: number
   readonly lateWrites: number
-  /** Updates overwritten by a write that had not read them. */
+  /** The number of writes that another writer overwrote without having read them. */
   readonly lostUpdates: number
   readonly losses: number
-  /** The latest loss signal, relative to the earliest possible grant to another caller. Negative means in time. */
+  /**
+   * The worst delay in notifying a holder that its lease had expired. The delay counts from the earliest
+   * moment at which another caller could get the lock, so a negative value means that the notification came
+   * in time.
+   */
   readonly latestSignalMs: number | undefined
   /** The longest time for which the lock was unheld after the fault ended. */
   readonly idleMs: number | undefined
@@ -41,17 +47,20 @@ interface Period extends Span {
   readonly fault: string
 }
 
-/** Returns one row for each fault over all locks, then one row for each lock over all faults. */
+/**
+ * Returns the rows of the summary table: one for each fault, summed over all locks, and then one for each
+ * lock, summed over all faults.
+ */
 export function measures(history: History): Measures[] {
   const periods = periodsOf(history)
   const analysis = analyse(history)
-  const faults = [...new Set(periods.map(({ fault }) => fault))]
+  const faultNames = [...new Set(periods.map(({ fault }) => fault))]
   const lockNames = history.config.locks.map(({ name }) => name)
-  const rows = [...lockNames, ...analysis.rounds.keys()]
+  const rowNames = [...lockNames, ...analysis.rounds.keys()]
   return [
-    ...faults.map((fault) => {
+    ...faultNames.map((fault) => {
       const faultPeriods = periods.filter((period) => period.fault === fault)
-      return measureLocks(history, analysis, { fault, lock: 'all', locks: rows, periods: faultPeriods })
+      return measureLocks(history, analysis, { fault, lock: 'all', locks: rowNames, periods: faultPeriods })
     }),
     ...lockNames.map((lock) =>
       measureLocks(history, analysis, { fault: 'all', lock, locks: [lock], periods }),
@@ -104,13 +113,16 @@ interface RowScope {
   readonly periods: readonly Period[]
 }
 
-function isInside(periods: readonly Period[], at: number): boolean {
+function isInAnyPeriod(periods: readonly Period[], at: number): boolean {
   return periods.some(({ from, to }) => from <= at && at < to)
 }
 
-/** Returns the row of a round-based workload, which has no loss signals or writes. */
+/**
+ * Returns the table row for a latch, unleased-semaphore or hand-over workload. These workloads record no lost
+ * leases and no writes, so those columns are empty.
+ */
 function measureRounds(analysis: Analysis, { fault, lock, periods }: Omit<RowScope, 'locks'>): Measures {
-  const rounds = (analysis.rounds.get(lock) ?? []).filter(({ from }) => isInside(periods, from))
+  const rounds = (analysis.rounds.get(lock) ?? []).filter(({ from }) => isInAnyPeriod(periods, from))
   return {
     ...{ fault, lock, times: periods.length, sections: rounds.length },
     ...{ lateWrites: 0, lostUpdates: 0, losses: 0, latestSignalMs: undefined },
@@ -126,7 +138,7 @@ function measureLocks(
   { fault, lock, locks, periods }: RowScope,
 ): Measures {
   const faultNames = new Set(periods.map((period) => period.fault))
-  const isInPeriods = (at: number): boolean => isInside(periods, at)
+  const isInPeriods = (at: number): boolean => isInAnyPeriod(periods, at)
   const holds = locks
     .flatMap((name) => history.holdsOf(name))
     .filter(({ grantedAt }) => isInPeriods(grantedAt))
@@ -158,7 +170,7 @@ function overlapTimes(
   periods: readonly Period[],
 ): Pick<Measures, 'overlapMs' | 'forcedMs' | 'expectedMs'> {
   const matchingOverlaps = overlaps.filter(
-    (overlap) => rows.includes(overlap.row) && isInside(periods, attributionTime(overlap)),
+    (overlap) => rows.includes(overlap.row) && isInAnyPeriod(periods, attributionTime(overlap)),
   )
   return {
     overlapMs: totalMs(matchingOverlaps.filter(({ cause }) => cause === undefined)),
@@ -183,25 +195,28 @@ function periodsOf({ faults, end }: History): Period[] {
   return faults.map(({ fault, from }, i) => ({ fault, from, to: faults[i + 1]?.from ?? end }))
 }
 
-/** Percentiles of the timing of expiry signals, in ms after the earliest possible grant to another caller. */
+/**
+ * Percentiles of the delay in notifying holders that their leases had expired. Each delay is in ms, and
+ * counts from the earliest moment at which another caller could get the lock.
+ */
 export interface LossSignalTimes {
   readonly count: number
   readonly p50: number
   readonly p99: number
   readonly max: number
-  /** The maximum excluding stalls of the holder's process. */
+  /** The longest delay, not counting the time in which the holder's process was stalled. */
   readonly runningMax: number
 }
 
 export function lossSignalTimes(history: History): LossSignalTimes | undefined {
   const delays = measureLateness(history)
   if (delays.length === 0) return undefined
-  const values = delays.map(({ ms }) => ms)
+  const delaysMs = delays.map(({ ms }) => ms)
   return {
     count: delays.length,
-    p50: percentile(values, 0.5),
-    p99: percentile(values, 0.99),
-    max: Math.max(...values),
+    p50: percentile(delaysMs, 0.5),
+    p99: percentile(delaysMs, 0.99),
+    max: Math.max(...delaysMs),
     runningMax: Math.max(...delays.map(({ runningMs }) => runningMs)),
   }
 }
@@ -226,13 +241,13 @@ export function totals(history: History): Totals {
     nested: topLevelHolds.length - sections,
     faults: history.faults.length,
     processes: history.clientByProcess.size,
-    refusals: tally(attempts.map(({ refusal }) => refusal)),
-    losses: tally(history.holds.map(({ lost }: Hold) => lost?.reason)),
+    refusals: countByLabel(attempts.map(({ refusal }) => refusal)),
+    losses: countByLabel(history.holds.map(({ lost }: Hold) => lost?.reason)),
     writes: countWrites(history, history.holds),
   }
 }
 
-function tally(labels: readonly (string | undefined)[]): Map<string, number> {
+function countByLabel(labels: readonly (string | undefined)[]): Map<string, number> {
   const counts = new Map<string, number>()
   for (const label of labels) if (label !== undefined) counts.set(label, (counts.get(label) ?? 0) + 1)
   return counts

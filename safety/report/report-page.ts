@@ -15,7 +15,9 @@ export interface ReportInputs {
   readonly command: string
   /** The date of the run, such as `2026-01-31`. */
   readonly date: string
-  /** The rendered results of the known-limit demonstrations. */
+  /**
+   * The Markdown section on known limits: scenarios in which two holders are expected, and their remedies.
+   */
   readonly knownLimits: string
   readonly mutants: readonly {
     readonly name: string
@@ -31,7 +33,7 @@ export interface ReportInputs {
 
 /** A deployment without a complete run. */
 export interface Unfinished extends Deployment {
-  /** A short description of why it did not finish. */
+  /** A short description of why the deployment did not finish. */
   readonly reason: string
 }
 
@@ -66,7 +68,7 @@ export function renderReport(results: readonly DeploymentResult[], inputs: Repor
     INTRODUCTION,
     `\`${inputs.command}\` wrote this page on ${inputs.date}, with ${new Intl.ListFormat('en-GB').format([...servers, `Node ${process.versions.node}`])}.`,
     `**Overlaps: ${overlapCounts(results.flatMap(({ history }) => overlapsOf(history)))}.** ${OVERLAP_DEFINITION}`,
-    unfinished(inputs),
+    renderUnfinished(inputs),
     renderChecks(results, inputs),
     '## Results by fault',
     renderDeployments(results),
@@ -74,7 +76,7 @@ export function renderReport(results: readonly DeploymentResult[], inputs: Repor
     renderFaultMatrix(results),
     '## Causes of overlaps',
     renderCauses(results),
-    mutantsSection(inputs),
+    renderMutantsSection(inputs),
     LIMITS_HEADING,
     inputs.knownLimits,
   ]
@@ -85,18 +87,18 @@ const MUTANTS_HEADING = '## Mutants'
 const LIMITS_HEADING = '## Known limits'
 
 /** Renders the mutant results. A run without mutants keeps this section from the previous report. */
-function mutantsSection({ mutants, command, date, before = '' }: ReportInputs): string {
+function renderMutantsSection({ mutants, command, date, before = '' }: ReportInputs): string {
   const [, previousText = ''] = before.split(`${MUTANTS_HEADING}\n`)
   const [previousSection = ''] = previousText.split(LIMITS_HEADING)
   if (mutants.length === 0 && previousSection !== '')
     return `${MUTANTS_HEADING}\n${previousSection.trimEnd()}`
   if (mutants.length === 0) return `${MUTANTS_HEADING}\n\nNo mutants were run.`
-  const missed = mutants.filter(({ detected }) => !detected)
-  const detectedRatio = `${String(mutants.length - missed.length)} of ${String(mutants.length)}`
+  const undetectedMutants = mutants.filter(({ detected }) => !detected)
+  const detectedRatio = `${String(mutants.length - undetectedMutants.length)} of ${String(mutants.length)}`
   return [
     MUTANTS_HEADING,
     `\`${command}\` detected ${detectedRatio} [deliberately broken locks](mutants/mutants.ts) on ${date}.`,
-    ...missed.map(
+    ...undetectedMutants.map(
       ({ name, description, topology = 'single' }) =>
         `**Not detected** on ${topology}: ${name} (${description}).`,
     ),
@@ -106,24 +108,26 @@ function mutantsSection({ mutants, command, date, before = '' }: ReportInputs): 
 const DATABASES: readonly TopologyName[] = ['postgres', 'mariadb', 'mysql']
 
 /**
- * Groups the results by table column. The SQL databases share an engine and their faults, so they share a
- * column.
+ * Groups the results by their column in the report table. PostgreSQL, MariaDB and MySQL share one column,
+ * because they run the same store code under the same faults.
  */
 function groupByColumn(
   results: readonly DeploymentResult[],
 ): ReadonlyMap<string, readonly DeploymentResult[]> {
-  const nameOf = ({ topology }: DeploymentResult): string =>
+  const columnNameOf = ({ topology }: DeploymentResult): string =>
     DATABASES.includes(topology) ? 'databases' : topology
   return new Map(
-    results.map(nameOf).map((name) => [name, results.filter((result) => nameOf(result) === name)]),
+    results
+      .map(columnNameOf)
+      .map((name) => [name, results.filter((result) => columnNameOf(result) === name)]),
   )
 }
 
 function renderDeployments(results: readonly DeploymentResult[]): string {
   const lines = [...groupByColumn(results)].map(([name, deployments]) => {
     const counts = deployments.map(({ history }) => totals(history))
-    const holds = counts.reduce((sum, { sections, nested }) => sum + sections + nested, 0)
-    return `- **${name}** (${holds.toLocaleString('en')} holds): ${deployments[0]?.description ?? ''}${describeInapplicableChecks(deployments)}`
+    const holdCount = counts.reduce((sum, { sections, nested }) => sum + sections + nested, 0)
+    return `- **${name}** (${holdCount.toLocaleString('en')} holds): ${deployments[0]?.description ?? ''}${describeInapplicableChecks(deployments)}`
   })
   return lines.join('\n')
 }
@@ -135,7 +139,10 @@ function describeInapplicableChecks([first]: readonly DeploymentResult[]): strin
     : `. Checks that do not apply: ${inapplicable.map((name) => `\`${name}\``).join(', ')}`
 }
 
-/** Renders the table of faults by topology. Each cell shows the worst idle time among the column's deployments. */
+/**
+ * Renders a table with a row for each fault and a column for each topology. Each cell shows the longest time
+ * for which a lock stayed unheld after that fault.
+ */
 function renderFaultMatrix(results: readonly DeploymentResult[]): string {
   if (results.length === 0) return ''
   const topologies = groupByColumn(results)
@@ -145,18 +152,19 @@ function renderFaultMatrix(results: readonly DeploymentResult[]): string {
   return table(['fault', ...topologies.keys()], rows)
 }
 
-/** The cells of one column, by fault. */
+/** Returns the cell texts of one table column, keyed by fault name. */
 function cellsOf(deployments: readonly DeploymentResult[]): ReadonlyMap<string, string> {
   const rows = deployments.flatMap(({ history }) => measuresByFaultAndLock(history))
   const overlaps = deployments.flatMap(({ history }) =>
     overlapsOf(history).map((overlap) => ({ ...overlap, fault: faultOf(history, overlap) })),
   )
   const cellOf = (fault: string): string => {
-    const idle = rows.filter((row) => row.fault === fault).flatMap(({ idleMs }) => idleMs ?? [])
-    const longest = idle.length === 0 ? [] : [formatNumber(Math.max(...idle))]
-    return [...longest, ...formatOverlapsByCause(overlaps.filter((overlap) => overlap.fault === fault))].join(
-      '; ',
-    )
+    const idleTimesMs = rows.filter((row) => row.fault === fault).flatMap(({ idleMs }) => idleMs ?? [])
+    const longestIdleText = idleTimesMs.length === 0 ? [] : [formatNumber(Math.max(...idleTimesMs))]
+    return [
+      ...longestIdleText,
+      ...formatOverlapsByCause(overlaps.filter((overlap) => overlap.fault === fault)),
+    ].join('; ')
   }
   const faults = new Set([...rows, ...overlaps].map(({ fault }) => fault))
   return new Map([...faults].map((fault) => [fault, cellOf(fault)]))
@@ -178,27 +186,27 @@ function renderCauses(results: readonly DeploymentResult[]): string {
   return [...new Set(summaries.map(({ why }) => why))]
     .map((why) => {
       const { description, why: reason, remedy } = CAUSES[why]
-      const where = summaries
+      const deploymentSummaries = summaries
         .filter((item) => item.why === why && item.overlaps > 0)
         .map(
           ({ title, overlaps, ms: length }) =>
             `${title}: ${pluralise(overlaps, 'overlap')}, ${formatMs(length)}`,
         )
-      return `- **${why}**: ${description}; ${reason}. Remedy: ${remedy}. (${where.join('; ') || 'No overlap'})`
+      return `- **${why}**: ${description}; ${reason}. Remedy: ${remedy}. (${deploymentSummaries.join('; ') || 'No overlap'})`
     })
     .join('\n')
 }
 
-/** How many overlaps were unexplained and how many explained, each with their total time. */
+/** Formats the number and total duration of the unexplained overlaps, and of those that a fault explains. */
 export function overlapCounts(overlaps: readonly Overlap[]): string {
-  const count = (subset: readonly Overlap[], label: string): string =>
+  const formatSubset = (subset: readonly Overlap[], label: string): string =>
     `${String(subset.length)} ${label}${subset.length === 0 ? '' : ` (${formatMs(totalMs(subset))} in all)`}`
   const unexplained = overlaps.filter(({ cause }) => cause === undefined)
   const explained = overlaps.filter(({ cause }) => cause !== undefined)
-  return `${count(unexplained, 'unexplained')}, ${count(explained, 'explained')}`
+  return `${formatSubset(unexplained, 'unexplained')}, ${formatSubset(explained, 'explained')}`
 }
 
-function unfinished({ unfinished: deployments = [] }: ReportInputs): string {
+function renderUnfinished({ unfinished: deployments = [] }: ReportInputs): string {
   if (deployments.length === 0) return 'Every deployment finished.'
   const lines = deployments.map((deployment) => `- ${titleOf(deployment)}: ${deployment.reason}`)
   return `**These deployments did not finish:**\n\n${lines.join('\n')}`
@@ -211,17 +219,17 @@ function renderChecks(
 ): string {
   if (results.length === 0) return ''
   const allChecks = Object.keys(CHECKS) as Check[]
-  const failed = allChecks.flatMap((check) => {
-    const where = results.flatMap((result) => {
+  const failedCheckLines = allChecks.flatMap((check) => {
+    const failingDeployments = results.flatMap((result) => {
       const count = result.findings.filter((finding) => finding.check === check).length
       return count === 0 ? [] : `${titleOf(result)}: ${pluralise(count, 'time')}`
     })
-    return where.length === 0 ? [] : `- ${CHECKS[check]} (${where.join('; ')})`
+    return failingDeployments.length === 0 ? [] : `- ${CHECKS[check]} (${failingDeployments.join('; ')})`
   })
-  const link = `[${String(allChecks.length)} checks](checks/findings.ts)`
-  const where = others.length === 0 ? 'on every deployment' : 'as far as the run got'
-  if (failed.length === 0) return `Of ${link}, all that apply passed ${where}.`
-  return `**Of ${link}, these failed:**\n\n${failed.join('\n')}`
+  const checksLink = `[${String(allChecks.length)} checks](checks/findings.ts)`
+  const scopeText = others.length === 0 ? 'on every deployment' : 'as far as the run got'
+  if (failedCheckLines.length === 0) return `Of ${checksLink}, all that apply passed ${scopeText}.`
+  return `**Of ${checksLink}, these failed:**\n\n${failedCheckLines.join('\n')}`
 }
 
 function pluralise(count: number, noun: string): string {
@@ -229,9 +237,9 @@ function pluralise(count: number, noun: string): string {
 }
 
 /** Renders a Markdown table whose first column is left-aligned and whose other columns are right-aligned. */
-export function table(heads: readonly string[], rows: readonly (readonly string[])[]): string {
-  const rule = heads.map((_, column) => (column === 0 ? '---' : '--:'))
-  return [heads, rule, ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n')
+export function table(headings: readonly string[], rows: readonly (readonly string[])[]): string {
+  const separatorRow = headings.map((_, column) => (column === 0 ? '---' : '--:'))
+  return [headings, separatorRow, ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n')
 }
 
 /** Formats milliseconds with the unit, using one decimal below 100 ms. */
@@ -239,7 +247,7 @@ export function formatMs(value: number): string {
   return `${formatNumber(value)} ms`
 }
 
-/** Milliseconds, rounded for display, without the unit. */
+/** Formats a duration in ms without its unit, using one decimal below 100 ms. */
 export function formatNumber(value: number): string {
   return value.toFixed(value === 0 || Math.abs(value) >= 100 ? 0 : 1)
 }

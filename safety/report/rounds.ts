@@ -1,4 +1,8 @@
-/** Converts the rounds of the latch, unleased-permit and hand-over workloads into the figures that locks have. */
+/**
+ * Computes report figures for the latch, unleased-semaphore and hand-over workloads, so that they fit the
+ * same table columns as locks. Each of these workloads runs in rounds, and a round uses one latch, semaphore
+ * or lock.
+ */
 import { TOTAL_PERMITS } from '../workloads/unleased-permits.js'
 import { lossesOf } from '../checks/data-loss.js'
 import type { Span } from '../history/intervals.js'
@@ -10,22 +14,25 @@ export interface Round {
   readonly from: number
   /** The time from the last count-down or the release until the waiter continued. */
   readonly idleMs?: number | undefined
-  /** Permits that did not come back, and latches that did not open, although their server had lost no data. */
+  /**
+   * The number of permits that were not returned, or 1 for a latch that never opened. It is 0 after data
+   * loss.
+   */
   readonly leftOvers?: number | undefined
 }
 
 /** Returns all rounds, keyed by their row in the report tables. */
 export function roundsOf(history: History): ReadonlyMap<string, readonly Round[]> {
-  const unexplained = (count: number, key: string, span: Span): number =>
+  const countUnlessDataLost = (count: number, key: string, span: Span): number =>
     count > 0 && lossesOf(history, key, span).length === 0 ? count : 0
   const latches = history.latches.map(({ latch, from, t, lastAt, openedAt }) => ({
     from,
     idleMs: openedAt === null ? undefined : openedAt - lastAt,
-    leftOvers: unexplained(openedAt === null ? 1 : 0, latch, { from, to: t }),
+    leftOvers: countUnlessDataLost(openedAt === null ? 1 : 0, latch, { from, to: t }),
   }))
   const semaphores = history.semaphores.map(({ semaphore, from, t, left }) => ({
     from,
-    leftOvers: unexplained(Math.abs(TOTAL_PERMITS - left), semaphore, { from, to: t }),
+    leftOvers: countUnlessDataLost(Math.abs(TOTAL_PERMITS - left), semaphore, { from, to: t }),
   }))
   const handOvers = history.handOvers.map(({ from, releasedAt, grantedAt }) => ({
     from,

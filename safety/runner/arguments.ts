@@ -26,7 +26,7 @@ export interface RunOptions {
   readonly mutant: string | undefined
   /** The file to write the Markdown report to. */
   readonly report: string | undefined
-  /** The file to write the per-object figures to. */
+  /** The file to write the detailed figures for each lock, latch and semaphore to. */
   readonly figures: string | undefined
   /** A folder in which to keep the history of each deployment. */
   readonly histories: string | undefined
@@ -91,8 +91,8 @@ export function parseArguments(args: readonly string[]): RunOptions | undefined 
   })
   if (values.help === true) return undefined
   const short = values.short === true
-  const object = oneOf('object', values.object, LOCK_KINDS)
-  const topologies = values.shape?.flatMap((topology) => oneOf('shape', topology, TOPOLOGIES) ?? [])
+  const lockKind = parseChoice('object', values.object, LOCK_KINDS)
+  const topologies = values.shape?.flatMap((topology) => parseChoice('shape', topology, TOPOLOGIES) ?? [])
   return {
     short,
     topologies: topologies ?? (short ? SHORT_TOPOLOGIES : TOPOLOGIES),
@@ -100,19 +100,19 @@ export function parseArguments(args: readonly string[]): RunOptions | undefined 
     concurrency: parseCount('at-once', values['at-once'], 1) ?? 1,
     seed: values.seed ?? (short ? SHORT_SEED : String(Math.floor(Math.random() * 2 ** 32))),
     workerCount: parseCount('workers', values.workers, 2),
-    objects: object === undefined ? LOCK_KINDS : [object],
-    client: oneOf('client', values.client, ALL_CLIENTS),
+    objects: lockKind === undefined ? LOCK_KINDS : [lockKind],
+    client: parseChoice('client', values.client, ALL_CLIENTS),
     acks: values.acks?.flatMap(parseAcks) ?? (short ? SHORT_ACKS : DEFAULT_ACKS),
     faults: values.fault ?? [],
     report: values.report,
     figures: values.figures,
     histories: values.histories,
-    mutant: oneOf('mutant', values.mutant, [...MUTANTS.map(({ name }) => name), 'none']),
+    mutant: parseChoice('mutant', values.mutant, [...MUTANTS.map(({ name }) => name), 'none']),
   }
 }
 
 function parseAcks(text: string): readonly Acks[] {
-  const name = oneOf('acks', text, ACKS.map(String))
+  const name = parseChoice('acks', text, ACKS.map(String))
   return ACKS.filter((acks) => String(acks) === name)
 }
 
@@ -123,7 +123,7 @@ function parseCount(option: string, value: string | undefined, min: number): num
   throw new TypeError(`--${option} must be an integer of at least ${String(min)}, got '${value}'`)
 }
 
-function oneOf<T extends string>(
+function parseChoice<T extends string>(
   option: string,
   value: string | undefined,
   allowed: readonly T[],

@@ -49,12 +49,12 @@ const QUEUE_ENTRY_TTL_MS = 2_000
 const CALLERS_PER_LOCK = 2
 const STALL_TICK_MS = 10
 const STALL_TOLERANCE_MS = 10
-/** A holder that has been seen for this long is probably in a long critical section. */
+/** A holder that snapshots have shown for this long is probably in a long critical section. */
 const LONG_HOLD_MS = 60
-const HOLDER_WITHIN_MS = 1_500
-const GRANT_WITHIN_MS = LONGEST_TTL_MS + 7_000
-const END_WITHIN_MS = 45_000
-const CLEANUP_WITHIN_MS = LONGEST_TTL_MS + 3_000
+const FIND_HOLDER_TIMEOUT_MS = 1_500
+const REGRANT_TIMEOUT_MS = LONGEST_TTL_MS + 7_000
+const WORKER_EXIT_TIMEOUT_MS = 45_000
+const CLEANUP_TIMEOUT_MS = LONGEST_TTL_MS + 3_000
 
 export class Coordinator implements AsyncDisposable {
   /** The folder that contains the journals. */
@@ -64,18 +64,18 @@ export class Coordinator implements AsyncDisposable {
   readonly #journal: Journal
   readonly #topology: AnyTopology
   /** The server of the protected resource, which no fault affects. */
-  readonly #store: RedisServer
+  readonly #resourceServer: RedisServer
   readonly #workers: WorkerSlot[] = []
   /** For each lock, the holders in its last snapshot and when each was first seen. */
   readonly #holders = new Map<string, ReadonlyMap<string, number>>()
   readonly #stallTimer: NodeJS.Timeout
-  /** Describes the first worker that exited without being killed or told to finish. */
+  /** A description of the first worker crash, or undefined if no worker has crashed. */
   crash: string | undefined
   #keepsJournals = false
   readonly #killWorkersAtExit = (): void => {
     for (const worker of this.#workers) worker.reap()
   }
-  #polling: Promise<void> = Promise.resolve()
+  #pollLoop: Promise<void> = Promise.resolve()
   #isOpen = true
   #draining = false
   #faultCount = 0
@@ -85,7 +85,7 @@ export class Coordinator implements AsyncDisposable {
     this.#options = options
     this.#random = new Random(options.seed)
     this.#topology = topology
-    this.#store = store
+    this.#resourceServer = store
     this.#journal = journal
     this.#stallTimer = this.#startStallDetector()
     process.on('exit', this.#killWorkersAtExit)
@@ -106,7 +106,7 @@ export class Coordinator implements AsyncDisposable {
       for (let workerNumber = 1; workerNumber <= options.workerCount; workerNumber++)
         await coordinator.#addWorker(workerNumber)
       await Promise.all(coordinator.#workers.map((worker) => worker.start()))
-      coordinator.#polling = coordinator.#poll()
+      coordinator.#pollLoop = coordinator.#poll()
       return coordinator
     } catch (error) {
       await coordinator[Symbol.asyncDispose]()
@@ -159,9 +159,9 @@ export class Coordinator implements AsyncDisposable {
     await fault.settle?.(this.#faultContext())
   }
 
-  /** Lets the workers run without faults for a random time from `low` to `high` ms. */
-  async runWithoutFaults(low: number, high: number): Promise<void> {
-    await sleep(this.#random.between(low, high))
+  /** Lets the workers run without faults for a random time between `minMs` and `maxMs`. */
+  async runWithoutFaults(minMs: number, maxMs: number): Promise<void> {
+    await sleep(this.#random.between(minMs, maxMs))
   }
 
   /** Tells the workers to finish, records what remains on the servers, and returns the complete history. */
@@ -169,9 +169,9 @@ export class Coordinator implements AsyncDisposable {
     this.#draining = true
     this.#record({ is: 'drain', who: this.#workers.map(({ process }) => process) })
     for (const worker of this.#workers) worker.send({ do: 'finish' })
-    await pollUntil(() => !this.#workers.some(({ alive }) => alive), END_WITHIN_MS)
+    await pollUntil(() => !this.#workers.some(({ alive }) => alive), WORKER_EXIT_TIMEOUT_MS)
     await Promise.all(this.#workers.map((worker) => worker.kill()))
-    await this.#recordRemains()
+    await this.#recordLeftovers()
     return this.history()
   }
 
@@ -183,8 +183,8 @@ export class Coordinator implements AsyncDisposable {
     await Promise.all(this.#workers.map((worker) => worker.kill()))
     for (const { network } of this.#workers) network[Symbol.dispose]()
     // Stopping the servers also ends any pending snapshot.
-    await Promise.all([this.#topology[Symbol.asyncDispose](), this.#store.stop()])
-    await this.#polling
+    await Promise.all([this.#topology[Symbol.asyncDispose](), this.#resourceServer.stop()])
+    await this.#pollLoop
     if (!this.#keepsJournals) this.folder[Symbol.dispose]()
   }
 
@@ -202,7 +202,7 @@ export class Coordinator implements AsyncDisposable {
   async #addWorker(workerNumber: number): Promise<void> {
     const { source, seed, specs, profile, clients } = this.#options
     const config = {
-      ...{ source, seed, specs, profile, folder: this.folder.path, resourcePort: this.#store.port },
+      ...{ source, seed, specs, profile, folder: this.folder.path, resourcePort: this.#resourceServer.port },
       ...{ replication: this.#topology.replication },
       ...{
         callersPerLock: CALLERS_PER_LOCK,
@@ -229,15 +229,15 @@ export class Coordinator implements AsyncDisposable {
   #openNetwork(worker: number): Promise<WorkerNetwork> {
     const { targets, name } = this.#topology
     if (this.#options.acks === undefined) return WorkerNetwork.open(targets, { foreign: !speaksRedis(name) })
-    const listen = (way: number) => {
-      const observer = new ReplicationObserver({ seat: worker, way }, (event) => {
+    const createReplyListener = (proxyIndex: number) => {
+      const observer = new ReplicationObserver({ seat: worker, way: proxyIndex }, (event) => {
         this.#record(event)
       })
       return (reply: Reply) => {
         observer.observe(reply)
       }
     }
-    return WorkerNetwork.open(targets, { listen })
+    return WorkerNetwork.open(targets, { listen: createReplyListener })
   }
 
   /** Takes snapshots of all locks repeatedly until the coordinator is disposed. */
@@ -250,7 +250,10 @@ export class Coordinator implements AsyncDisposable {
     }
   }
 
-  /** Takes one snapshot of each lock, and records them only if the routing stayed valid. */
+  /**
+   * Takes one snapshot of each lock. Discards the snapshots if a failover may have changed the primary
+   * meanwhile.
+   */
   async #snapshotAll(): Promise<void> {
     const routing = await this.#topology.routing()
     if (routing === undefined) return
@@ -265,34 +268,37 @@ export class Coordinator implements AsyncDisposable {
   #recordSnapshot({ event, to }: TimedSnapshot): void {
     const { from, lock, holders } = event
     this.#record(event, to)
-    const before = this.#holders.get(lock)
-    this.#holders.set(lock, new Map(holders.map(({ field }) => [field, before?.get(field) ?? from])))
+    const previousHolders = this.#holders.get(lock)
+    this.#holders.set(lock, new Map(holders.map(({ field }) => [field, previousHolders?.get(field) ?? from])))
   }
 
   #startStallDetector(): NodeJS.Timeout {
-    let last = now()
+    let lastTickAt = now()
     return setInterval(() => {
       const t = now()
-      if (t - last > STALL_TICK_MS + STALL_TOLERANCE_MS) this.#record({ is: 'stall', from: last }, t)
-      last = t
+      if (t - lastTickAt > STALL_TICK_MS + STALL_TOLERANCE_MS)
+        this.#record({ is: 'stall', from: lastTickAt }, t)
+      lastTickAt = t
     }, STALL_TICK_MS)
   }
 
-  /** Picks the worker for a fault, preferring one that has held a lock for a while and probably still does. */
+  /**
+   * Picks the worker that a fault will affect. Prefers a worker that is probably in a long critical section.
+   */
   async #pickVictim(): Promise<WorkerSlot> {
     if (this.#random.chance(0.2)) return this.#random.pick(this.#workers)
     let holder: WorkerSlot | undefined
     await pollUntil(() => {
-      const since = now() - LONG_HOLD_MS
+      const longHoldCutoff = now() - LONG_HOLD_MS
       const longHolders = [...this.#holders.values()].flatMap((fields) =>
-        [...fields].filter(([, from]) => from < since).map(([field]) => field),
+        [...fields].filter(([, from]) => from < longHoldCutoff).map(([field]) => field),
       )
       const workers = this.#workers.filter(
         ({ clientId: id }) => id !== undefined && longHolders.some((field) => field.startsWith(id)),
       )
       if (workers.length > 0) holder = this.#random.pick(workers)
       return holder !== undefined
-    }, HOLDER_WITHIN_MS)
+    }, FIND_HOLDER_TIMEOUT_MS)
     return holder ?? this.#random.pick(this.#workers)
   }
 
@@ -327,7 +333,7 @@ export class Coordinator implements AsyncDisposable {
    * reports the delay.
    */
   async #waitForRegrants(): Promise<void> {
-    const before = new Map(this.#holders)
+    const previousHolders = new Map(this.#holders)
     const pendingLocks = new Set(pollableLocks(this.#options.specs).map(({ name }) => name))
     // If no lock can be polled, wait a fixed time instead.
     const { watchdogMs } = this.#plan.tuning
@@ -335,13 +341,13 @@ export class Coordinator implements AsyncDisposable {
     await pollUntil(() => {
       for (const name of pendingLocks) {
         const fields = [...(this.#holders.get(name)?.keys() ?? [])]
-        if (fields.some((field) => before.get(name)?.has(field) !== true)) pendingLocks.delete(name)
+        if (fields.some((field) => previousHolders.get(name)?.has(field) !== true)) pendingLocks.delete(name)
       }
       return pendingLocks.size === 0
-    }, GRANT_WITHIN_MS)
+    }, REGRANT_TIMEOUT_MS)
   }
 
-  async #recordRemains(): Promise<void> {
+  async #recordLeftovers(): Promise<void> {
     const isClean = async (): Promise<boolean> => {
       const channels = await this.#channels()
       return (
@@ -350,7 +356,7 @@ export class Coordinator implements AsyncDisposable {
       )
     }
     for (const admin of this.#topology.allAdmins()) await admin.dropStaleConnection()
-    await pollUntil(isClean, CLEANUP_WITHIN_MS)
+    await pollUntil(isClean, CLEANUP_TIMEOUT_MS)
     this.#record({ is: 'remains', keys: await this.#remainingKeys(), channels: await this.#channels() })
   }
 
@@ -360,16 +366,16 @@ export class Coordinator implements AsyncDisposable {
   }
 
   async #channels(): Promise<string[]> {
-    const all = await Promise.all(this.#topology.allAdmins().map((admin) => admin.channels()))
-    return [...new Set(all.flat())]
+    const channelsByServer = await Promise.all(this.#topology.allAdmins().map((admin) => admin.channels()))
+    return [...new Set(channelsByServer.flat())]
   }
 }
 
-type SeenEvent = Extract<CoordinatorEvent, { readonly is: 'seen' }>
+type SnapshotEvent = Extract<CoordinatorEvent, { readonly is: 'seen' }>
 
 /** A snapshot event and the time at which its reply arrived. */
 interface TimedSnapshot {
-  readonly event: SeenEvent
+  readonly event: SnapshotEvent
   readonly to: number
 }
 
@@ -378,17 +384,17 @@ async function takeSnapshot(routing: Routing, spec: LockSpec): Promise<TimedSnap
   const { name: lock, kind } = spec
   const from = now()
   try {
-    const view = await routing.adminFor(lock)?.snapshot(spec)
-    if (view === undefined) return undefined
-    const queue = kind === 'fair' ? view.queue : undefined
-    return { event: { is: 'seen', from, lock, holders: view.holders, queue }, to: now() }
+    const lockState = await routing.adminFor(lock)?.snapshot(spec)
+    if (lockState === undefined) return undefined
+    const queue = kind === 'fair' ? lockState.queue : undefined
+    return { event: { is: 'seen', from, lock, holders: lockState.holders, queue }, to: now() }
   } catch {
     return undefined
   }
 }
 
-/** Polls until the condition holds or `ms` have passed. */
-async function pollUntil(condition: () => boolean | Promise<boolean>, ms: number): Promise<void> {
-  const endAt = now() + ms
+/** Polls until the condition holds or `timeoutMs` have passed. */
+async function pollUntil(condition: () => boolean | Promise<boolean>, timeoutMs: number): Promise<void> {
+  const endAt = now() + timeoutMs
   while (!(await condition()) && now() < endAt) await sleep(20)
 }

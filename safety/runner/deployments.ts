@@ -2,7 +2,10 @@
 import type { Replication } from '../worker/protocol.js'
 import { REPLICAS, type TopologyName } from '../topologies/topology.js'
 
-/** How many replicas must acknowledge a grant. `any` omits the option, so the library's default applies. */
+/**
+ * How many replicas must acknowledge a grant. With `any`, workers leave the `replication` option at its
+ * default.
+ */
 export type Acks = 'all' | 'any' | number
 
 /** The values that `--acks` accepts. */

@@ -1,8 +1,11 @@
-/** The process of one job: it receives the job, runs it and sends back the outcome. */
+/**
+ * Entry point of the child process that tests one deployment or mutant. The process receives the job over
+ * IPC, runs it and sends back the outcome.
+ */
 import { once } from 'node:events'
 import { runInProcess, type Job, type JobReply } from './jobs.js'
 
-// The exit handlers stop servers and workers, and remove temporary folders.
+// Exit explicitly, so that the exit handlers stop the servers and workers and remove the temporary folders.
 for (const event of ['SIGINT', 'SIGTERM', 'disconnect']) process.once(event, () => process.exit(130))
 
 const [job] = (await once(process, 'message')) as [Job]

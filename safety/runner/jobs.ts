@@ -1,6 +1,6 @@
 /**
- * Runs one deployment or mutant. Parallel jobs each get their own process, because proxies run on the
- * coordinator's event loop, and checking one job's history would block the other jobs' proxies for seconds.
+ * Runs jobs. A job tests one deployment or one mutant. Parallel jobs each get their own process: checking a
+ * history blocks the event loop for seconds, which would stall the proxies of the other jobs.
  */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -14,7 +14,10 @@ export type Job = { readonly options: RunOptions } & (
   { readonly deployment: Deployment } | { readonly mutant: string }
 )
 
-/** The reply of a job's child process. Serialisation strips the methods of its `History`. */
+/**
+ * The message that a job's child process sends back. The `History` in the outcome arrives without its
+ * methods, so the parent has to rebuild it.
+ */
 export type JobReply = { readonly outcome: Outcome | undefined } | { readonly error: unknown }
 
 /** Runs a job, in a child process if jobs run in parallel. Resolves to undefined if there was nothing to run. */

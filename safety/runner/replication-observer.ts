@@ -1,6 +1,6 @@
 /**
- * Observes the Redis replies on a worker's connections, and records WAIT results, the grants that they cover,
- * and replica counts.
+ * Observes the Redis replies on a worker's connections. It records the result of each WAIT command together
+ * with the grants that the command covers. It also records the replica counts that primaries report.
  */
 import type { Reply } from '../../test/support/proxy.js'
 import type { CoordinatorEvent } from '../history/events.js'
@@ -17,13 +17,13 @@ const OWNER_PATTERN = /^(?:[0-9a-f-]{36}:\d+|[0-9a-f]{32})$/
 const MAX_PENDING_OWNERS = 256
 
 export class ReplicationObserver {
-  readonly #proxy: ProxyId
+  readonly #proxyId: ProxyId
   readonly #record: (event: CoordinatorEvent) => void
-  /** For each connection, the granted owners that no WAIT has covered yet. */
-  readonly #owners = new Map<number, readonly string[]>()
+  /** For each connection, the owners that were granted a lock since the connection's last WAIT command. */
+  readonly #ownersAwaitingWait = new Map<number, readonly string[]>()
 
   constructor(proxy: ProxyId, record: (event: CoordinatorEvent) => void) {
-    this.#proxy = proxy
+    this.#proxyId = proxy
     this.#record = record
   }
 
@@ -37,18 +37,18 @@ export class ReplicationObserver {
 
   #recordGrant(connection: number, argv: readonly string[]): void {
     const owners = argv.filter((arg) => OWNER_PATTERN.test(arg))
-    this.#owners.set(
+    this.#ownersAwaitingWait.set(
       connection,
-      [...(this.#owners.get(connection) ?? []), ...owners].slice(-MAX_PENDING_OWNERS),
+      [...(this.#ownersAwaitingWait.get(connection) ?? []), ...owners].slice(-MAX_PENDING_OWNERS),
     )
   }
 
-  #recordWait(connection: number, asked: number, value: Reply['value']): void {
-    const owners = this.#owners.get(connection) ?? []
-    this.#owners.delete(connection)
+  #recordWait(connection: number, requestedAcks: number, value: Reply['value']): void {
+    const owners = this.#ownersAwaitingWait.get(connection) ?? []
+    this.#ownersAwaitingWait.delete(connection)
     if (owners.length === 0) return
     const acks = typeof value === 'number' ? value : null
-    this.#record({ is: 'waited', ...this.#proxy, owners, asked, acks })
+    this.#record({ is: 'waited', ...this.#proxyId, owners, asked: requestedAcks, acks })
   }
 
   /**
@@ -57,12 +57,15 @@ export class ReplicationObserver {
    */
   #recordReplicaCount(info: string): void {
     if (!info.includes('role:master')) return
-    const inStep = info.match(/^slave\d+:.*\bstate=online\b/gm)?.length ?? 0
-    this.#record({ is: 'replicas', ...this.#proxy, inStep })
+    const syncedReplicaCount = info.match(/^slave\d+:.*\bstate=online\b/gm)?.length ?? 0
+    this.#record({ is: 'replicas', ...this.#proxyId, inStep: syncedReplicaCount })
   }
 }
 
-/** Whether a script granted the lock. A busy reply is not followed by WAIT, and its owner may be granted later. */
+/**
+ * Whether a script's reply is a grant. Refusals must not be recorded: no WAIT follows them, and the same
+ * owner may be granted the lock later.
+ */
 function isGrant(value: Reply['value']): boolean {
   return value === 1 || (Array.isArray(value) && value[0] === 1)
 }

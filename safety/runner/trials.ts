@@ -1,6 +1,6 @@
 /**
- * The parts of a safety run that start workers: one deployment under its faults, or one mutant until it is
- * detected.
+ * Runs the two kinds of trial in a safety run. A deployment trial tests the real library under a topology's
+ * faults. A mutant trial runs a deliberately broken library until the checker detects the bug.
  */
 import { cpSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -19,7 +19,7 @@ import { TOPOLOGY_PLANS } from '../topologies/plans.js'
 import { lockSpecsFor } from '../workloads/lock-specs.js'
 import { Coordinator } from './coordinator.js'
 
-const SOURCE = new URL('../../src/index.ts', import.meta.url).href
+const LIBRARY_ENTRY_URL = new URL('../../src/index.ts', import.meta.url).href
 const DEFAULT_PROFILE = {
   longHoldRate: 0.08,
   singleAttemptRate: 0.05,
@@ -73,7 +73,7 @@ export async function runDeployment(
     specs,
     clients,
     profile: { ...DEFAULT_PROFILE, pauseMs },
-    source: SOURCE,
+    source: LIBRARY_ENTRY_URL,
   }
   await using coordinator = await Coordinator.open(coordinatorOptions)
   const server = await coordinator.version()
@@ -98,10 +98,10 @@ function keepHistory(
   { histories }: RunOptions,
 ): void {
   if (histories === undefined) return
-  const target = join(histories, acks === undefined ? topology : `${topology}-${String(acks)}`)
-  rmSync(target, { recursive: true, force: true })
-  cpSync(folder.path, target, { recursive: true })
-  writeFileSync(join(target, 'terms.json'), JSON.stringify(config))
+  const targetFolder = join(histories, acks === undefined ? topology : `${topology}-${String(acks)}`)
+  rmSync(targetFolder, { recursive: true, force: true })
+  cpSync(folder.path, targetFolder, { recursive: true })
+  writeFileSync(join(targetFolder, 'terms.json'), JSON.stringify(config))
 }
 
 function firstLine(text: string): string {
@@ -113,8 +113,8 @@ export function clientsOf(topology: TopologyName, { client }: RunOptions): reado
 }
 
 /**
- * Returns an error handler that fails one deployment, for example if its servers do not recover, and lets the
- * run continue.
+ * Returns an error handler that marks one deployment as failed and lets the run continue with the others. A
+ * deployment can fail in this way if its servers do not recover, for example.
  */
 export function crashHandler(deployment: Deployment): (error: unknown) => Outcome {
   return (error) => {
@@ -125,8 +125,9 @@ export function crashHandler(deployment: Deployment): (error: unknown) => Outcom
 }
 
 /**
- * Returns the faults to inject. With `--short`, topologies other than `single` use their `short` list, or else
- * only their own faults.
+ * Returns the faults to inject on a topology. With `--short`, the `short` list of the topology's plan
+ * applies. If there is no such list, `single` gets all faults, and other topologies get only their own quick
+ * faults.
  */
 function faultsOf(topology: TopologyName, { short, faults: filters }: RunOptions): Fault[] {
   const {
@@ -134,17 +135,19 @@ function faultsOf(topology: TopologyName, { short, faults: filters }: RunOptions
     shared,
     short: shortFaults = topology === 'single' ? undefined : withoutRecovery(Object.values(own)),
   } = TOPOLOGY_PLANS[topology]
-  const candidates = (short ? shortFaults : undefined) ?? Object.values({ ...own, ...shared })
-  const chosen = candidates.filter(
+  const candidateFaults = (short ? shortFaults : undefined) ?? Object.values({ ...own, ...shared })
+  const matchingFaults = candidateFaults.filter(
     ({ name }) => filters.length === 0 || filters.some((filter) => name.includes(filter)),
   )
-  if (chosen.length > 0) return chosen
+  if (matchingFaults.length > 0) return matchingFaults
   throw new TypeError(
-    `--fault matches no fault of ${topology}; choose from: ${candidates.map(nameOf).join('; ')}`,
+    `--fault matches no fault of ${topology}; choose from: ${candidateFaults.map(nameOf).join('; ')}`,
   )
 }
 
-/** Drops the faults that have a recovery phase, which take several times as long as the others. */
+/**
+ * Filters out the faults that have a recovery phase, because they take several times as long as the others.
+ */
 function withoutRecovery(faults: readonly Fault[]): Fault[] {
   return faults.filter((fault) => fault.settle === undefined)
 }
@@ -154,8 +157,8 @@ function nameOf({ name }: Fault): string {
 }
 
 /**
- * Injects every fault once, however long that takes, then repeats them in new random orders until the time is
- * up.
+ * Injects every fault at least once, even if that exceeds `--seconds`. Then repeats the faults in random
+ * order until that time is up.
  */
 async function injectFaults(
   coordinator: Coordinator,
@@ -176,8 +179,8 @@ async function injectFaults(
 }
 
 /**
- * Keeps the workers running until the coverage check passes, since a few faults may end before every lock was
- * held often enough.
+ * Keeps the workers running until every workload has run often enough to be checked. A run with few faults
+ * might otherwise end too early.
  */
 async function runUntilCovered(coordinator: Coordinator): Promise<void> {
   const endAt = now() + COVERAGE_TIMEOUT_MS
@@ -197,19 +200,19 @@ function createProgressLogger(topology: TopologyName): () => void {
   let nextLogMs = PROGRESS_EVERY_MS
   return () => {
     faultCount += 1
-    const ms = now() - startedAt
-    if (ms < nextLogMs) return
+    const elapsedMs = now() - startedAt
+    if (elapsedMs < nextLogMs) return
     nextLogMs += PROGRESS_EVERY_MS
     console.log(
-      `  ${topology}, ${(ms / 1_000).toFixed(0)} s: ${String(faultCount)} faults injected and healed`,
+      `  ${topology}, ${(elapsedMs / 1_000).toFixed(0)} s: ${String(faultCount)} faults injected and healed`,
     )
   }
 }
 
 /** Runs a mutant until a check detects it or the time is up. */
 export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Counts> {
-  using copy = new MutatedSource(mutant)
-  const { source } = copy
+  using mutatedSource = new MutatedSource(mutant)
+  const { source } = mutatedSource
   const { profile, topology = 'single' } = mutant
   const { excludedKinds } = TOPOLOGY_PLANS[topology]
   const specs = lockSpecsFor([mutant.kind], {
@@ -234,8 +237,8 @@ export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Co
   const startedAt = now()
   for (let round = 0; coordinator.crash === undefined && now() - startedAt < DETECTION_TIMEOUT_MS; round++) {
     const fault = mutant.faults[round % mutant.faults.length]
-    // Checking takes longer as the history grows, and losses during a coordinator stall are excused, so
-    // lengthen the pauses.
+    // Lengthen the pause in each round. Checking the growing history stalls the coordinator for longer each
+    // time, and the checker ignores leases that are lost during such a stall.
     if (fault === undefined)
       await coordinator.runWithoutFaults(900 * Math.min(round + 1, 6), 1_100 * Math.min(round + 1, 6))
     else await coordinator.inject(fault)

@@ -32,7 +32,7 @@ export class WorkerNetwork implements Disposable {
     return this.#proxies.map(({ port }) => port)
   }
 
-  /** Ends all faults. Connections that have lost data stay silent until they are cut. */
+  /** Ends all network faults. A connection that has lost data forwards nothing more until it is cut. */
   async pass(): Promise<void> {
     await Promise.all(this.#proxies.map((proxy) => proxy.pass()))
   }
@@ -66,8 +66,8 @@ export class WorkerNetwork implements Disposable {
   /** Withholds requests on the connections that are open now, but not on later ones. */
   holdRequestsOnOpenConnections(): void {
     for (const proxy of this.#proxies) {
-      const newest = proxy.accepted
-      proxy.holdRequests(({ connection }) => connection <= newest)
+      const newestConnectionId = proxy.accepted
+      proxy.holdRequests(({ connection }) => connection <= newestConnectionId)
     }
   }
 
@@ -75,12 +75,12 @@ export class WorkerNetwork implements Disposable {
     for (const proxy of this.#proxies) proxy.holdReplies()
   }
 
-  delayRequests(ms: number): void {
-    for (const proxy of this.#proxies) proxy.delayRequests(ms)
+  delayRequests(latencyMs: number): void {
+    for (const proxy of this.#proxies) proxy.delayRequests(latencyMs)
   }
 
-  delayReplies(ms: number): void {
-    for (const proxy of this.#proxies) proxy.delayReplies(ms)
+  delayReplies(latencyMs: number): void {
+    for (const proxy of this.#proxies) proxy.delayReplies(latencyMs)
   }
 
   /** Lets each server execute the next `times` matching requests, then cuts the connection instead of replying. */
@@ -98,7 +98,10 @@ export class WorkerNetwork implements Disposable {
     for (const proxy of this.#proxies) proxy.loseReplies(match)
   }
 
-  /** Sends new connections to another server. For topologies in which workers know only one address. */
+  /**
+   * Forwards new connections to another server. This simulates a failover for workers that know only one
+   * address.
+   */
   retarget(port: number): void {
     for (const proxy of this.#proxies) proxy.retarget(port)
   }

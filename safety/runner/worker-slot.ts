@@ -12,9 +12,9 @@ import type { ProcessExit } from '../history/history.js'
 const WORKER_SCRIPT = fileURLToPath(new URL('../worker/main.ts', import.meta.url))
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const MAX_STDERR_CHARS = 2_000
-const READY_WITHIN_MS = 120_000
+const CONNECT_TIMEOUT_MS = 120_000
 // `setpriv` makes the kernel kill a worker when the coordinator dies, even if the worker is stopped.
-const SETPRIV = ['/usr/bin/setpriv', '/bin/setpriv'].find((path) => existsSync(path))
+const SETPRIV_PATH = ['/usr/bin/setpriv', '/bin/setpriv'].find((path) => existsSync(path))
 
 /** What a worker slot needs from the coordinator. */
 export interface WorkerSlotDependencies {
@@ -69,10 +69,10 @@ export class WorkerSlot {
     await new Promise<void>((resolve, reject) => {
       const timer = setTimeout(() => {
         reject(new Error(`worker ${this.process} did not connect in time:\n${this.#stderrTail}`))
-      }, READY_WITHIN_MS)
+      }, CONNECT_TIMEOUT_MS)
       child.on('message', (message) => {
-        const report = message as WorkerMessage
-        if (report.report === 'client') this.clientId = report.id
+        const workerMessage = message as WorkerMessage
+        if (workerMessage.report === 'client') this.clientId = workerMessage.id
         else {
           clearTimeout(timer)
           resolve()
@@ -127,7 +127,7 @@ export class WorkerSlot {
     }
     const argv = [process.execPath, '--import', 'tsx', WORKER_SCRIPT, JSON.stringify(config)]
     const [command = '', ...args] =
-      SETPRIV === undefined ? argv : [SETPRIV, '--pdeathsig', 'KILL', '--', ...argv]
+      SETPRIV_PATH === undefined ? argv : [SETPRIV_PATH, '--pdeathsig', 'KILL', '--', ...argv]
     const child = spawn(command, args, { cwd: ROOT, stdio: ['ignore', 'ignore', 'pipe', 'ipc'] })
     child.stderr?.setEncoding('utf8').on('data', (text: string) => {
       this.#stderrTail = (this.#stderrTail + text).slice(-MAX_STDERR_CHARS)
@@ -135,14 +135,14 @@ export class WorkerSlot {
     return child
   }
 
-  #handleExit(child: ChildProcess, how: string): void {
+  #handleExit(child: ChildProcess, exitStatus: string): void {
     if (this.#child !== child) return
     this.#child = undefined
-    const crashed = !this.#killed && how !== 'exit 0'
+    const crashed = !this.#killed && exitStatus !== 'exit 0'
     this.#dependencies.onGone(this.process, {
       at: now(),
       killed: this.#killed,
-      how: crashed ? `${how}: ${this.#stderrTail.trim()}` : how,
+      how: crashed ? `${exitStatus}: ${this.#stderrTail.trim()}` : exitStatus,
     })
   }
 }

@@ -1,6 +1,6 @@
 /**
- * A Redis Cluster of three primaries with one replica each. A node rejects slots that it does not own, so
- * snapshots need no routing check.
+ * A Redis Cluster of three primaries with one replica each. A node rejects commands for slots that it does
+ * not own, so a snapshot can never come from the wrong node.
  */
 import { slotOf } from '../../src/stores/redis/clients/slot.js'
 import { startCluster, type SlotRange, type TestCluster } from '../../test/support/cluster.js'
@@ -36,7 +36,7 @@ export class ClusterTopology implements Topology {
     return this.servers.nodes.map(({ port }) => port)
   }
 
-  /** Lists all nodes, because some may be down when a worker starts. */
+  /** Returns an endpoint that lists all nodes, because some nodes may be down when a worker starts. */
   endpoint(ports: readonly number[]): Endpoint {
     return { kind: 'cluster', ports, map: proxyAddressMap(this.targets, ports) }
   }

@@ -1,4 +1,7 @@
-/** One SQL server with default settings, and two fault-free Redis servers as the other members of red locks. */
+/**
+ * One SQL server with default settings. A red lock uses that server and two extra Redis servers, which no
+ * fault affects.
+ */
 import { createPool } from 'mysql2'
 import pg from 'pg'
 import { ensureDatabase } from '../../tools/servers/databases.mjs'
@@ -21,10 +24,10 @@ export class DatabaseTopology implements Topology {
   readonly admin: SqlAdmin
   readonly #redLockServers: readonly RedisServer[]
 
-  private constructor(name: DatabaseName, server: DatabaseServer, others: readonly RedisServer[]) {
+  private constructor(name: DatabaseName, server: DatabaseServer, redLockServers: readonly RedisServer[]) {
     this.name = name
     this.server = server
-    this.#redLockServers = others
+    this.#redLockServers = redLockServers
     this.admin = openSqlAdmin(name, server)
   }
 
@@ -70,7 +73,7 @@ export class DatabaseTopology implements Topology {
 
 /** Creates the coordinator's admin client for a SQL server. */
 export function openSqlAdmin(name: DatabaseName, { url }: DatabaseServer): SqlAdmin {
-  // Only the pool's settings are read.
+  // The driver reads only the pool's settings and opens its own connections, so the pool needs no cleanup.
   const driver = sqlDriverOf(name === 'postgres' ? new pg.Pool({ connectionString: url }) : createPool(url))
   if (driver === undefined) throw new Error(`Holdfast does not recognise the ${name} connection pool`)
   return new SqlAdmin(driver)

@@ -1,6 +1,7 @@
 /**
- * Tracks each primary's replication offset over time. A promoted replica reports the offset at which it took
- * over, which shows from what time on it may lack writes.
+ * Tracks each primary's replication offset over time, to find out which writes a failover lost. A promoted
+ * replica reports the offset at which it took over. Writes made after the old primary reached that offset are
+ * lost.
  */
 
 /** A server's replication position, from `INFO replication`. */
@@ -11,7 +12,7 @@ export interface ReplicationPosition {
   readonly offset: number
   /** The replication ID that the server followed before its promotion (`master_replid2`). */
   readonly before: string
-  /** The offset at which it stopped following that ID (`second_repl_offset`). */
+  /** The offset at which the server stopped following its previous primary (`second_repl_offset`). */
   readonly until: number
 }
 
@@ -21,27 +22,29 @@ interface OffsetSample {
 }
 
 export class OffsetTracker {
-  readonly #samples = new Map<string, OffsetSample[]>()
+  readonly #samplesByReplicationId = new Map<string, OffsetSample[]>()
 
   /**
-   * Records a primary's position from a poll sent at `at`. If the primary is new, returns the last time up to
-   * which it is known to have all writes.
+   * Records a primary's replication position from one poll. On the first poll of a newly promoted primary,
+   * returns the time up to which that server is known to have all writes. Otherwise returns undefined.
    */
-  observe({ stream, offset, before, until }: ReplicationPosition, at: number): number | undefined {
-    const samples = this.#samples.get(stream)
-    samples?.push({ at, offset })
+  observe({ stream, offset, before, until }: ReplicationPosition, polledAt: number): number | undefined {
+    const samples = this.#samplesByReplicationId.get(stream)
+    samples?.push({ at: polledAt, offset })
     if (samples !== undefined) return undefined
-    this.#samples.set(stream, [{ at, offset }])
-    const replicatedSamples = this.#samples.get(before)?.filter((sample) => sample.offset < until)
+    this.#samplesByReplicationId.set(stream, [{ at: polledAt, offset }])
+    const replicatedSamples = this.#samplesByReplicationId
+      .get(before)
+      ?.filter((sample) => sample.offset < until)
     return replicatedSamples?.at(-1)?.at
   }
 }
 
 /** Parses the replication position from the output of INFO. */
 export function parsePosition(info: string): ReplicationPosition {
-  const field = (name: string): string => new RegExp(`^${name}:(\\S+)`, 'm').exec(info)?.[1] ?? ''
+  const readField = (name: string): string => new RegExp(`^${name}:(\\S+)`, 'm').exec(info)?.[1] ?? ''
   return {
-    ...{ stream: field('master_replid'), offset: Number(field('master_repl_offset')) },
-    ...{ before: field('master_replid2'), until: Number(field('second_repl_offset')) },
+    ...{ stream: readField('master_replid'), offset: Number(readField('master_repl_offset')) },
+    ...{ before: readField('master_replid2'), until: Number(readField('second_repl_offset')) },
   }
 }

@@ -40,7 +40,7 @@ export interface Tuning {
   /** The coordinator's pause between rounds of snapshots. */
   readonly pollIntervalMs: number
   readonly commandTimeoutMs: number
-  /** See `RunConfig.renewalReplyMs`. */
+  /** How long the reply to a renewal may take when no process stalls and no fault is active. */
   readonly renewalReplyMs: number
   /** The TTL of leases that the watchdog renews. */
   readonly watchdogMs: number
@@ -64,8 +64,8 @@ const SQL_TUNING: Tuning = {
   renewalReplyMs: 300,
 }
 /**
- * ZooKeeper needs a longer TTL on a busy machine, because the client abandons a server that is silent for a
- * sixth of it.
+ * The settings for ZooKeeper. The TTL is longer because the client drops a server that does not reply for a
+ * sixth of the TTL, and short delays are common on a busy machine.
  */
 const ZOOKEEPER_TUNING: Tuning = { ...SQL_TUNING, pauseMs: 500, watchdogMs: 3_000 }
 
@@ -83,8 +83,11 @@ const MASTERS_COMMAND_FAULTS = {
   flushScripts: COMMAND_FAULTS.flushScripts,
 }
 
-/** The clients that can map advertised addresses to the proxies. Other clients would bypass them. */
-const WITH_ADDRESS_MAP: readonly ClientName[] = ['ioredis', 'node-redis']
+/**
+ * The client libraries that can translate the addresses which servers advertise into proxy addresses. Other
+ * clients would connect to the servers directly and avoid the network faults.
+ */
+const CLIENTS_WITH_ADDRESS_MAP: readonly ClientName[] = ['ioredis', 'node-redis']
 
 export interface TopologyPlan {
   /** A short description for the report. */
@@ -97,7 +100,7 @@ export interface TopologyPlan {
   readonly own: Readonly<Record<string, Fault>>
   /** The faults that other topologies also use. */
   readonly shared: Readonly<Record<string, Fault>>
-  /** The faults for `--short`, if the default selection does not fit. */
+  /** The faults to inject with `--short`. If omitted, `faultsOf` selects them. */
   readonly short?: readonly Fault[]
   /** The clients, which are assigned to workers in rotation. */
   readonly clients: readonly ClientName[]
@@ -109,7 +112,7 @@ export interface TopologyPlan {
 }
 
 /** The faults that `--short` injects on SQL databases. */
-const SHORT_ON_DATABASES: readonly Fault[] = [
+const SHORT_RUN_SQL_FAULTS: readonly Fault[] = [
   ...[WORKER_FAULTS.killWorker, WORKER_FAULTS.stopWorker],
   ...[NETWORK_FAULTS.cutConnections, NETWORK_FAULTS.slowReplies, DATABASE_FAULTS.cutServerSide],
   ...[DATABASE_FAULTS.killServer, DATABASE_FAULTS.restartServer, DATABASE_FAULTS.stopServer],
@@ -128,7 +131,7 @@ function databasePlan(
     own,
     shared: { ...WORKER_FAULTS, ...NETWORK_FAULTS, force: COMMAND_FAULTS.force },
     short: [
-      ...SHORT_ON_DATABASES,
+      ...SHORT_RUN_SQL_FAULTS,
       ...Object.values(own).filter((fault) => fault === NOTIFICATION_FAULTS.lostNotifications),
     ],
     clients,
@@ -138,7 +141,7 @@ function databasePlan(
 }
 
 /** The faults that `--short` injects on ZooKeeper. */
-const SHORT_ON_ZOOKEEPER: readonly Fault[] = [
+const SHORT_RUN_ZOOKEEPER_FAULTS: readonly Fault[] = [
   ...[WORKER_FAULTS.killWorker, NETWORK_FAULTS.cutConnections],
   ...[ZOOKEEPER_FAULTS.killLeader, ZOOKEEPER_FAULTS.cutOffFollower, ZOOKEEPER_FAULTS.lostWriteReplies],
 ]
@@ -171,7 +174,7 @@ export const TOPOLOGY_PLANS: Readonly<Record<TopologyName, TopologyPlan>> = {
     replicas: REPLICAS,
     own: SENTINEL_FAULTS,
     shared: { ...WORKER_FAULTS, ...REDIS_NETWORK_FAULTS, ...DATA_LOSS_FAULTS, ...SENTINEL_COMMAND_FAULTS },
-    clients: WITH_ADDRESS_MAP,
+    clients: CLIENTS_WITH_ADDRESS_MAP,
     tuning: REDIS_TUNING,
     excludedKinds: ['red'],
   },
@@ -181,7 +184,7 @@ export const TOPOLOGY_PLANS: Readonly<Record<TopologyName, TopologyPlan>> = {
     replicas: 1,
     own: CLUSTER_FAULTS,
     shared: { ...WORKER_FAULTS, ...REDIS_NETWORK_FAULTS, ...DATA_LOSS_FAULTS, ...COMMAND_FAULTS },
-    clients: WITH_ADDRESS_MAP,
+    clients: CLIENTS_WITH_ADDRESS_MAP,
     tuning: REDIS_TUNING,
     excludedKinds: ['red'],
   },
@@ -215,7 +218,7 @@ export const TOPOLOGY_PLANS: Readonly<Record<TopologyName, TopologyPlan>> = {
     replicas: 0,
     own: ZOOKEEPER_FAULTS,
     shared: { ...WORKER_FAULTS, ...NETWORK_FAULTS, force: COMMAND_FAULTS.force },
-    short: SHORT_ON_ZOOKEEPER,
+    short: SHORT_RUN_ZOOKEEPER_FAULTS,
     clients: [OWN_CLIENT],
     tuning: ZOOKEEPER_TUNING,
     excludedKinds: ['mutex', 'spin', 'red'],

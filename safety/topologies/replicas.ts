@@ -1,6 +1,6 @@
 /**
- * A Redis primary and two replicas without Sentinels. The run promotes replicas and redirects the workers
- * itself.
+ * A Redis primary and two replicas without Sentinels. For a failover, the coordinator promotes a replica and
+ * redirects the workers to it.
  */
 import { startReplicas, type Replicas } from '../../test/support/replicas.js'
 import type { RedisServer } from '../../test/support/server.js'
@@ -17,8 +17,8 @@ export class ReplicasTopology implements Topology {
   private constructor(servers: Replicas, replication: Replication | undefined) {
     this.servers = servers
     this.replication = replication
-    const all = [servers.primary, ...servers.replicas]
-    this.#admins = new Map(all.map((server) => [server, new RedisAdmin(server.port)]))
+    const allServers = [servers.primary, ...servers.replicas]
+    this.#admins = new Map(allServers.map((server) => [server, new RedisAdmin(server.port)]))
   }
 
   static async open(replication: Replication | undefined): Promise<ReplicasTopology> {

@@ -30,10 +30,10 @@ export class SentinelTopology implements Topology {
   readonly #record: RecordEvent
   readonly #roleAdmins: ReadonlyMap<RedisServer, RedisAdmin>
   readonly #snapshotAdmins: ReadonlyMap<RedisServer, RedisAdmin>
-  readonly #primaries = new PrimaryTracker<RedisServer>(now())
-  readonly #offsets = new OffsetTracker()
+  readonly #primaryTracker = new PrimaryTracker<RedisServer>(now())
+  readonly #offsetTracker = new OffsetTracker()
   /** When each server was last seen as a replica. */
-  readonly #replicaAt = new Map<RedisServer, number>()
+  readonly #lastSeenAsReplicaAt = new Map<RedisServer, number>()
   #isOpen = true
   readonly #rolePolling: Promise<void>
 
@@ -47,7 +47,7 @@ export class SentinelTopology implements Topology {
     this.#snapshotAdmins = new Map(
       servers.data.map((server) => [server, new RedisAdmin(server.port, SNAPSHOT_TIMEOUT_MS)]),
     )
-    this.#rolePolling = this.#watch()
+    this.#rolePolling = this.#pollRolesUntilClosed()
   }
 
   static async open(replication: Replication | undefined, record: RecordEvent): Promise<SentinelTopology> {
@@ -101,10 +101,10 @@ export class SentinelTopology implements Topology {
   /** Polls all servers again, and returns the primary if it is the only one that accepts writes. */
   async #solePrimary(): Promise<RedisServer | undefined> {
     await this.#pollRoles()
-    return this.#primaries.solePrimary
+    return this.#primaryTracker.solePrimary
   }
 
-  async #watch(): Promise<void> {
+  async #pollRolesUntilClosed(): Promise<void> {
     while (this.#isOpen) {
       await this.#pollRoles()
       await sleep(ROLE_POLL_MS)
@@ -112,27 +112,28 @@ export class SentinelTopology implements Topology {
   }
 
   async #pollRoles(): Promise<void> {
-    const askedAt = now()
-    const running = [...this.#roleAdmins].filter(([{ running: isRunning }]) => isRunning)
-    const statuses = await Promise.all(running.map(([server, admin]) => pollStatus(server, admin)))
+    const polledAt = now()
+    const runningAdmins = [...this.#roleAdmins].filter(([{ running: isRunning }]) => isRunning)
+    const statuses = await Promise.all(runningAdmins.map(([server, admin]) => pollStatus(server, admin)))
     for (const status of statuses) {
-      if (status.role === 'primary') this.#trackOffset(status, askedAt)
-      if (status.role === 'replica') this.#replicaAt.set(status.server, askedAt)
+      if (status.role === 'primary') this.#trackOffset(status, polledAt)
+      if (status.role === 'replica') this.#lastSeenAsReplicaAt.set(status.server, polledAt)
     }
-    const from = this.#primaries.observe(statuses, askedAt)
-    const why = requiresAllReplicas(this.replication) ? 'renewals' : 'split'
-    if (from !== undefined) this.#record({ is: 'rolled-back', from, why, takeoverAt: from })
+    const rollbackStart = this.#primaryTracker.observe(statuses, polledAt)
+    const rollbackCause = requiresAllReplicas(this.replication) ? 'renewals' : 'split'
+    if (rollbackStart !== undefined)
+      this.#record({ is: 'rolled-back', from: rollbackStart, why: rollbackCause, takeoverAt: rollbackStart })
   }
 
   /**
-   * Records a rollback if a new primary lacks writes. Sentinels choose a replica by offsets that may be out of
-   * date.
+   * Records a rollback if a new primary is missing writes. That can happen because Sentinels choose the
+   * replica to promote by replication offsets that may be out of date.
    */
-  #trackOffset({ server, position }: ServerStatus, askedAt: number): void {
-    const from = this.#offsets.observe(position, askedAt)
-    if (from === undefined) return
-    const takeoverAt = Math.max(from, this.#replicaAt.get(server) ?? from)
-    this.#record({ is: 'rolled-back', from, why: 'other', takeoverAt })
+  #trackOffset({ server, position }: ServerStatus, polledAt: number): void {
+    const rollbackStart = this.#offsetTracker.observe(position, polledAt)
+    if (rollbackStart === undefined) return
+    const takeoverAt = Math.max(rollbackStart, this.#lastSeenAsReplicaAt.get(server) ?? rollbackStart)
+    this.#record({ is: 'rolled-back', from: rollbackStart, why: 'other', takeoverAt })
   }
 }
 

@@ -1,4 +1,7 @@
-/** One Redis server, and two fault-free servers that give red locks a permanent majority. */
+/**
+ * One Redis server. A red lock also uses two extra servers that no fault affects, so a majority is always
+ * available.
+ */
 import { startRedis, type RedisServer } from '../../test/support/server.js'
 import { RedisAdmin } from './admin/redis.js'
 import type { Endpoint } from '../worker/protocol.js'
@@ -13,10 +16,10 @@ export class SingleTopology implements Topology {
   readonly admin: RedisAdmin
   readonly #redLockServers: readonly RedisServer[]
 
-  private constructor(server: RedisServer, others: readonly RedisServer[]) {
+  private constructor(server: RedisServer, redLockServers: readonly RedisServer[]) {
     this.server = server
     this.admin = new RedisAdmin(server.port)
-    this.#redLockServers = others
+    this.#redLockServers = redLockServers
   }
 
   static async open(): Promise<SingleTopology> {

@@ -1,4 +1,7 @@
-/** PostgreSQL with a synchronous standby. The run promotes the standby itself, and redirects the workers. */
+/**
+ * PostgreSQL with a synchronous standby. For a failover, the coordinator promotes the standby and redirects
+ * the workers to it.
+ */
 import { ensureDatabase } from '../../tools/servers/databases.mjs'
 import { postgresReplication } from '../../test/support/databases/postgres-replication.js'
 import { ReplicatedDatabase } from '../../test/support/databases/replicated.js'
@@ -34,7 +37,10 @@ export class StandbyTopology implements Topology {
     return [this.server.port]
   }
 
-  /** Resolves when the promoted standby has a standby of its own. The old primary is left as it is. */
+  /**
+   * Promotes the standby, and resolves when the new primary has a standby of its own. Does not stop the old
+   * primary.
+   */
   async promote(): Promise<void> {
     this.#admin?.close()
     this.#admin = undefined

@@ -57,18 +57,21 @@ export interface AdminClient {
 export interface Routing {
   /** Returns the admin client of the server that has the lock's keys, or undefined if that is unknown. */
   adminFor(spec: string): AdminClient | undefined
-  /** Called after the snapshots: whether this mapping was correct throughout. */
+  /** Whether the mapping of locks to servers stayed correct while the snapshots were taken. */
   isStillValid(): Promise<boolean>
 }
 
-/** The members that all topologies share. Each implementation also exposes its servers to its own faults. */
+/**
+ * The interface that all topologies implement. Each implementation also exposes its servers, so that faults
+ * can act on them.
+ */
 export interface Topology extends AsyncDisposable {
   readonly name: TopologyName
   /** The ports of the servers that each worker reaches through its own proxies. */
   readonly targets: readonly number[]
   /**
-   * Returns the ports of the other members of red locks, given a worker's proxy ports in the order of
-   * `targets`.
+   * Returns the ports of the additional servers that a worker uses for red locks. `ports` lists the worker's
+   * proxy ports in the order of `targets`.
    */
   otherMemberPorts(ports: readonly number[]): readonly number[]
   /** The workers' `replication` option. Undefined means the library's default. */

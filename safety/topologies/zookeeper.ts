@@ -6,10 +6,10 @@ import type { Endpoint } from '../worker/protocol.js'
 import type { Topology, Routing } from './topology.js'
 
 /**
- * Disables fsync, since a killed process loses nothing that it has written, and removes empty container znodes
- * quickly.
+ * ZooKeeper server settings. They disable fsync, because killing a process does not lose what it has written.
+ * They also make the servers remove empty container znodes quickly.
  */
-const PROPERTIES = { 'zookeeper.forceSync': 'no', 'znode.container.checkIntervalMs': 500 }
+const SERVER_PROPERTIES = { 'zookeeper.forceSync': 'no', 'znode.container.checkIntervalMs': 500 }
 
 export class ZookeeperTopology implements Topology {
   readonly name = 'zookeeper'
@@ -24,7 +24,7 @@ export class ZookeeperTopology implements Topology {
 
   static async open(): Promise<ZookeeperTopology> {
     await ensureZookeeper('3.8')
-    return new ZookeeperTopology(await startEnsemble({ properties: PROPERTIES }))
+    return new ZookeeperTopology(await startEnsemble({ properties: SERVER_PROPERTIES }))
   }
 
   get targets(): readonly number[] {

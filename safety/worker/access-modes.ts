@@ -38,11 +38,14 @@ export interface NestedAcquisition {
 
 const NESTED_WAIT_MS = 1_000
 
-/** Returns the access modes of a lock. `others` are the instances on the other servers of a red lock. */
+/**
+ * Returns the ways in which a worker can acquire a lock. `otherInstances` are the Holdfast instances for the
+ * additional servers of a red lock.
+ */
 export function accessModesOf(
   holdfast: Holdfast,
   spec: LockSpec,
-  others: readonly Holdfast[],
+  otherInstances: readonly Holdfast[],
 ): readonly AccessMode[] {
   const { kind, name, permits = 1, members = [] } = spec
   switch (kind) {
@@ -56,21 +59,26 @@ export function accessModesOf(
       return [...multiLockModes(holdfast, spec), ...members.flatMap((_, i) => memberModes(holdfast, spec, i))]
     case 'red':
       return [
-        withReentry({ kind, name, acquirer: holdfast.redLock(name, [holdfast, ...others]), exclusive: true }),
+        withReentry({
+          kind,
+          name,
+          acquirer: holdfast.redLock(name, [holdfast, ...otherInstances]),
+          exclusive: true,
+        }),
       ]
     case 'mutex':
-      return [{ kind, name, acquirer: simpleLock(holdfast, spec), exclusive: true, inner: [] }]
+      return [{ kind, name, acquirer: createSimpleLock(holdfast, spec), exclusive: true, inner: [] }]
     default:
-      return [withReentry({ kind, name, acquirer: simpleLock(holdfast, spec), exclusive: true })]
+      return [withReentry({ kind, name, acquirer: createSimpleLock(holdfast, spec), exclusive: true })]
   }
 }
 
-/** Adds re-entry of the same lock as the nested acquisition. */
+/** Returns a copy of `mode` in which the holder may acquire the same lock again as a nested call. */
 function withReentry(mode: Omit<AccessMode, 'inner'>): AccessMode {
   return { ...mode, inner: [{ mode: { ...mode, inner: [] }, waitMs: NESTED_WAIT_MS }] }
 }
 
-function simpleLock(holdfast: Holdfast, { kind, name }: LockSpec) {
+function createSimpleLock(holdfast: Holdfast, { kind, name }: LockSpec) {
   switch (kind) {
     case 'mutex':
       return holdfast.mutex(name)
@@ -86,16 +94,16 @@ function simpleLock(holdfast: Holdfast, { kind, name }: LockSpec) {
 }
 
 /**
- * Returns the modes of a read/write lock, with reading twice as likely as writing. A writer may also nest a
- * read.
+ * Returns the access modes of a read/write lock. The read mode is listed twice, so that it is picked twice as
+ * often. A writer may also acquire the read lock as a nested call.
  */
 function readWriteModes(holdfast: Holdfast, name: string): readonly AccessMode[] {
   const { read, write } = holdfast.readWriteLock(name)
   const kind = 'read-write'
-  const reading = withReentry({ kind, name, acquirer: read, side: 'read', exclusive: false })
-  const writing = withReentry({ kind, name, acquirer: write, side: 'write', exclusive: true })
-  const nestedRead = { mode: { ...reading, inner: [] }, waitMs: NESTED_WAIT_MS }
-  return [reading, reading, { ...writing, inner: [...writing.inner, nestedRead] }]
+  const readMode = withReentry({ kind, name, acquirer: read, side: 'read', exclusive: false })
+  const writeMode = withReentry({ kind, name, acquirer: write, side: 'write', exclusive: true })
+  const nestedRead = { mode: { ...readMode, inner: [] }, waitMs: NESTED_WAIT_MS }
+  return [readMode, readMode, { ...writeMode, inner: [...writeMode.inner, nestedRead] }]
 }
 
 /** Returns a mode that takes `permits` permits. Semaphores support neither a minimum hold nor re-entry. */
@@ -118,13 +126,13 @@ function permitsMode(
 
 /** Returns multi-locks over overlapping sets of members, listed in different orders. */
 function multiLockModes(holdfast: Holdfast, spec: LockSpec): readonly AccessMode[] {
-  const sets = [
+  const memberIndexSets = [
     [0, 1, 2],
     [1, 0],
     [2, 1],
     [0, 2],
   ]
-  return sets.map((indexes) => multiLockMode(holdfast, spec, indexes))
+  return memberIndexSets.map((indexes) => multiLockMode(holdfast, spec, indexes))
 }
 
 function multiLockMode(
@@ -134,30 +142,36 @@ function multiLockMode(
 ): AccessMode {
   const locks = indexes.flatMap((index) => {
     const member = members[index]
-    return member === undefined ? [] : [simpleLock(holdfast, member)]
+    return member === undefined ? [] : [createSimpleLock(holdfast, member)]
   })
   return { kind, name, acquirer: holdfast.multiLock(locks), exclusive: true, inner: [] }
 }
 
 /**
- * Returns a mode that takes one member alone. It may nest later members with an unlimited wait, and earlier
- * ones with a timeout.
+ * Returns an access mode that acquires a single member of a multi-lock. The holder may acquire other members
+ * as nested calls. To avoid deadlocks, it waits without a timeout only for members later in the list.
  */
 function memberModes(holdfast: Holdfast, spec: LockSpec, index: number): readonly AccessMode[] {
   const { members = [] } = spec
-  const inner = members.flatMap((other, i): NestedAcquisition[] => {
+  const nestedAcquisitions = members.flatMap((otherMember, i): NestedAcquisition[] => {
     if (i === index) return []
-    const mode = { ...exclusiveMemberMode(holdfast, other), inner: [] }
+    const mode = { ...exclusiveMemberMode(holdfast, otherMember), inner: [] }
     return [{ mode, waitMs: i > index ? undefined : NESTED_WAIT_MS }]
   })
-  if (index === 0) inner.push({ mode: multiLockMode(holdfast, spec, [1, 2]), waitMs: undefined })
-  if (index === 2) inner.push({ mode: multiLockMode(holdfast, spec, [0, 1]), waitMs: NESTED_WAIT_MS })
+  if (index === 0) nestedAcquisitions.push({ mode: multiLockMode(holdfast, spec, [1, 2]), waitMs: undefined })
+  if (index === 2)
+    nestedAcquisitions.push({ mode: multiLockMode(holdfast, spec, [0, 1]), waitMs: NESTED_WAIT_MS })
   const member = members[index]
-  return member === undefined ? [] : [{ ...exclusiveMemberMode(holdfast, member), inner }]
+  return member === undefined ? [] : [{ ...exclusiveMemberMode(holdfast, member), inner: nestedAcquisitions }]
 }
 
 function exclusiveMemberMode(holdfast: Holdfast, member: LockSpec): Omit<AccessMode, 'inner'> {
-  return { kind: member.kind, name: member.name, acquirer: simpleLock(holdfast, member), exclusive: true }
+  return {
+    kind: member.kind,
+    name: member.name,
+    acquirer: createSimpleLock(holdfast, member),
+    exclusive: true,
+  }
 }
 
 /** Returns the member leases of a multi-lock's lease, or an empty list for any other lease. */

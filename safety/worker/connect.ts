@@ -58,24 +58,25 @@ function createSqlPool(client: ClientName, url: string): Connection {
 
 async function connectIoredis(endpoint: RedisEndpoint): Promise<Connection> {
   const client = createIoredis(endpoint)
-  let closing = false
+  let isClosing = false
   client.on('error', () => undefined)
-  // With `failoverDetector`, ioredis may end the connection for good.
+  // With `failoverDetector` enabled, ioredis may close the connection permanently, so reconnect explicitly.
   client.on('end', () => {
-    if (!closing) client.connect().catch(() => undefined)
+    if (!isClosing) client.connect().catch(() => undefined)
   })
   await client.connect()
   return {
     client,
     close: () => {
-      closing = true
+      isClosing = true
       client.disconnect()
     },
   }
 }
 
 function createIoredis(endpoint: RedisEndpoint): Redis | Cluster {
-  // By default ioredis waits for a loading server's own estimate, which can be many seconds too long.
+  // While a server loads its data, ioredis waits for the time that the server estimates. Cap that wait,
+  // because the estimate can be many seconds too long.
   const loadingOptions = { maxLoadingRetryTime: 100 }
   const commonOptions = { retryStrategy: reconnectDelayMs, lazyConnect: true, ...loadingOptions }
   switch (endpoint.kind) {
@@ -86,7 +87,7 @@ function createIoredis(endpoint: RedisEndpoint): Redis | Cluster {
       // the detector stops receiving events after the Sentinels restart.
       return new Redis({
         ...{
-          sentinels: addresses(endpoint.ports),
+          sentinels: toLocalAddresses(endpoint.ports),
           name: endpoint.name,
           natMap: endpoint.map,
           ...commonOptions,
@@ -98,7 +99,7 @@ function createIoredis(endpoint: RedisEndpoint): Redis | Cluster {
         },
       })
     case 'cluster':
-      return new Cluster(addresses(endpoint.ports), {
+      return new Cluster(toLocalAddresses(endpoint.ports), {
         ...{ lazyConnect: true, clusterRetryStrategy: reconnectDelayMs, natMap: endpoint.map },
         redisOptions: loadingOptions,
       })
@@ -124,11 +125,11 @@ function createNodeRedis(endpoint: RedisEndpoint) {
       return createClient({ socket: { host: HOST, port: endpoint.port, ...socket } })
     case 'sentinel':
       return createSentinel({
-        ...{ name: endpoint.name, sentinelRootNodes: addresses(endpoint.ports) },
+        ...{ name: endpoint.name, sentinelRootNodes: toLocalAddresses(endpoint.ports) },
         ...{ nodeClientOptions: { socket }, nodeAddressMap: endpoint.map },
       })
     case 'cluster': {
-      const rootNodes = addresses(endpoint.ports).map((address) => ({ socket: address }))
+      const rootNodes = toLocalAddresses(endpoint.ports).map((address) => ({ socket: address }))
       return createCluster({ rootNodes, defaults: { socket }, nodeAddressMap: endpoint.map })
     }
   }
@@ -144,7 +145,7 @@ async function connectGlide(endpoint: RedisEndpoint): Promise<Connection> {
   // Imported lazily because its native library is large.
   const { GlideClient } = await import('../../test/support/glide.js')
   const client = await GlideClient.createClient({
-    addresses: addresses([endpoint.port]),
+    addresses: toLocalAddresses([endpoint.port]),
     requestTimeout: GLIDE_TIMEOUT_MS,
   })
   return {
@@ -155,10 +156,10 @@ async function connectGlide(endpoint: RedisEndpoint): Promise<Connection> {
   }
 }
 
-function addresses(ports: readonly number[]): { host: string; port: number }[] {
+function toLocalAddresses(ports: readonly number[]): { host: string; port: number }[] {
   return ports.map((port) => ({ host: HOST, port }))
 }
 
-function reconnectDelayMs(times: number): number {
-  return Math.min(50 * (times + 1), 300)
+function reconnectDelayMs(attemptCount: number): number {
+  return Math.min(50 * (attemptCount + 1), 300)
 }

@@ -6,7 +6,7 @@ import type { WorkerConfig } from './protocol.js'
 
 export interface Instances {
   readonly holdfast: Holdfast
-  /** An independent instance on the same servers, for the hand-over workload. */
+  /** A second, independent instance on the same servers. It acts as the waiter in the hand-over workload. */
   readonly second: Holdfast
   /** Instances on the other member servers of red locks. */
   readonly others: readonly Holdfast[]
@@ -14,7 +14,7 @@ export interface Instances {
   readonly close: () => void
 }
 
-const UNAVAILABLE_MS = 4_000
+const UNAVAILABLE_AFTER_MS = 4_000
 
 /** Creates a worker's instances, and resolves when they are connected. */
 export async function openInstances(library: typeof Library, config: WorkerConfig): Promise<Instances> {
@@ -23,11 +23,16 @@ export async function openInstances(library: typeof Library, config: WorkerConfi
     lockWatchdogTimeout: config.watchdogMs,
     fairLockWaitTimeout: config.queueEntryTtlMs,
     commandTimeout: config.commandTimeoutMs,
-    unavailableAfter: UNAVAILABLE_MS,
+    unavailableAfter: UNAVAILABLE_AFTER_MS,
   }
   if (endpoint.kind === 'address') {
-    const open = (): Promise<Holdfast> => library.Holdfast.connect(endpoint.url, options)
-    return { holdfast: await open(), second: await open(), others: [], close: () => undefined }
+    const connectInstance = (): Promise<Holdfast> => library.Holdfast.connect(endpoint.url, options)
+    return {
+      holdfast: await connectInstance(),
+      second: await connectInstance(),
+      others: [],
+      close: () => undefined,
+    }
   }
   const otherEndpoints = otherPorts.map((port) => ({ kind: 'server', port }) as const)
   const connectTo = (target: ClientEndpoint) => connect(config.client, target)
@@ -41,8 +46,8 @@ export async function openInstances(library: typeof Library, config: WorkerConfi
   ): Holdfast => new library.Holdfast(client, { ...options, replication })
   return {
     holdfast: createInstance(mainConnection, config.replication),
-    // The second instance waits for no replicas, so the checker can attribute every recorded replica count to
-    // the first instance.
+    // The second instance waits for no replicas and so never queries their count. Every replica count in the
+    // history then belongs to the first instance.
     second: createInstance(mainConnection, endpoint.kind === 'database' ? undefined : { acks: 0 }),
     others: otherConnections.map((connection) => createInstance(connection, config.replication)),
     close: () => {

@@ -27,7 +27,7 @@ const STALL_TICK_MS = 5
 /** A timer tick that is later than this is recorded as a stall. */
 const STALL_TOLERANCE_MS = 3
 const FINAL_WAIT_MS = 15_000
-const END_WITHIN_MS = 2_000
+const PENDING_WORK_TIMEOUT_MS = 2_000
 const COMPETING_HOLD_MS = 50
 
 const config = JSON.parse(process.argv[2] ?? '') as WorkerConfig
@@ -35,35 +35,35 @@ const library = (await import(config.source)) as typeof Library
 const journal = new Journal(config.folder, config.process)
 const random = new Random(`${config.seed} ${config.process}`)
 const leases = new HeldLeases()
-/** The running `compete` loops, keyed by lock name. */
-const competitors = new Map<string, Promise<void>>()
+/** The promises of the running `compete()` calls, keyed by lock name. */
+const competeLoopsByLock = new Map<string, Promise<void>>()
 let callCount = 0
-let finishing = false
+let isFinishing = false
 let clientIdReported = false
 
-function write(line: JournalLine): void {
+function writeEvent(line: JournalLine): void {
   journal.write(line)
 }
 
 function recordCall(call: string, event: CallEvent, t = now()): void {
-  write({ t, call, ...event })
+  writeEvent({ t, call, ...event })
   if (event.is === 'granted' && !clientIdReported) {
     clientIdReported = true
-    report({ report: 'client', id: event.owner.slice(0, event.owner.lastIndexOf(':')) })
+    sendToCoordinator({ report: 'client', id: event.owner.slice(0, event.owner.lastIndexOf(':')) })
   }
 }
 
-function report(message: WorkerMessage): void {
+function sendToCoordinator(message: WorkerMessage): void {
   process.send?.(message)
 }
 
 /** Starts recording event-loop stalls, and returns a function that stops it. */
 function startStallDetector(): () => void {
-  let last = now()
+  let lastTickAt = now()
   const timer = setInterval(() => {
     const t = now()
-    if (t - last > STALL_TICK_MS + STALL_TOLERANCE_MS) write({ t, is: 'stall', from: last })
-    last = t
+    if (t - lastTickAt > STALL_TICK_MS + STALL_TOLERANCE_MS) writeEvent({ t, is: 'stall', from: lastTickAt })
+    lastTickAt = t
   }, STALL_TICK_MS)
   return () => {
     clearInterval(timer)
@@ -72,17 +72,20 @@ function startStallDetector(): () => void {
 
 /** Runs one caller, which acquires one lock repeatedly in random access modes. */
 async function runCaller(caller: CallerContext, modes: readonly AccessMode[]): Promise<void> {
-  while (!finishing) {
+  while (!isFinishing) {
     await sleep(random.between(0, config.profile.pauseMs))
     const mode = random.pick(modes)
-    // Pause while a `compete` loop runs on this lock. This caller's long holds would leave too few grants to
-    // check for starvation.
-    await competitors.get(mode.name)
+    // Pause while `compete()` runs on this lock. This caller's long holds would reduce the number of grants,
+    // and the starvation check needs many.
+    await competeLoopsByLock.get(mode.name)
     await runOperation(caller, mode, drawPlan(random, mode, config.profile, config.watchdogMs))
   }
 }
 
-/** Runs a caller that acquires again right after each release, and so overtakes slower processes. */
+/**
+ * Acquires and releases a lock without pausing for `ms`. Fast workers then overtake slow ones, which tests
+ * the protection against starvation.
+ */
 async function compete(
   spec: LockSpec,
   { ms, large }: Extract<WorkerCommand, { do: 'compete' }>,
@@ -94,31 +97,34 @@ async function compete(
 
 /** Runs latch rounds until the worker is told to finish. */
 async function runLatchRounds(holdfast: Holdfast): Promise<void> {
-  for (let round = 1; !finishing; round++) {
+  for (let round = 1; !isFinishing; round++) {
     const event = await latchRound(holdfast, `${LATCH_PREFIX}${config.process}#${String(round)}`)
-    if (event !== undefined) write({ t: now(), ...event })
+    if (event !== undefined) writeEvent({ t: now(), ...event })
     await sleep(random.between(0, config.profile.pauseMs))
   }
 }
 
-/** Runs unleased-permit rounds until the worker is told to finish. */
+/** Runs the workload for semaphores without leases until the worker is told to finish. */
 async function runSemaphoreRounds(holdfast: Holdfast): Promise<void> {
-  for (let round = 1; !finishing; round++) {
+  for (let round = 1; !isFinishing; round++) {
     const event = await semaphoreRound(
       holdfast,
       `${UNLEASED_PREFIX}${config.process}#${String(round)}`,
       random,
     )
-    if (event !== undefined) write({ t: now(), ...event })
+    if (event !== undefined) writeEvent({ t: now(), ...event })
     await sleep(random.between(0, config.profile.pauseMs))
   }
 }
 
 /** Runs hand-over rounds until the worker is told to finish. */
 async function runHandOverRounds(holder: Holdfast, waiter: Holdfast): Promise<void> {
-  for (let round = 1; !finishing; round++) {
-    const event = await handOverRound({ holder, waiter, workerName: config.process, round, polls }, random)
-    if (event !== undefined) write({ t: now(), ...event })
+  for (let round = 1; !isFinishing; round++) {
+    const event = await handOverRound(
+      { holder, waiter, workerName: config.process, round, polls: waitersPoll },
+      random,
+    )
+    if (event !== undefined) writeEvent({ t: now(), ...event })
     await sleep(random.between(0, config.profile.pauseMs))
   }
 }
@@ -137,7 +143,7 @@ async function runFinalRound(
   }
 }
 
-function listen(): void {
+function startListening(): void {
   subscribe('holdfast:renew:ok', (message) => {
     for (const [call, lease] of leases.of(message as RenewOkEvent)) recordDeadline(caller, call, lease)
   })
@@ -146,11 +152,11 @@ function listen(): void {
   })
   process.on('message', (message) => {
     const command = message as WorkerCommand
-    if (command.do === 'finish') finishing = true
-    else if (command.do === 'block') block(command.ms)
+    if (command.do === 'finish') isFinishing = true
+    else if (command.do === 'block') blockEventLoop(command.ms)
     else
       for (const spec of starvationBoundedLocks(config.specs))
-        competitors.set(spec.name, compete(spec, command))
+        competeLoopsByLock.set(spec.name, compete(spec, command))
   })
   // Without the coordinator, nothing would ever stop this worker.
   process.on('disconnect', () => process.exit(1))
@@ -158,8 +164,8 @@ function listen(): void {
   process.channel?.unref()
 }
 
-function block(ms: number): void {
-  const endAt = now() + ms
+function blockEventLoop(durationMs: number): void {
+  const endAt = now() + durationMs
   while (now() < endAt);
 }
 
@@ -177,31 +183,31 @@ const caller: CallerContext = {
 }
 
 /** Whether waiters poll, as they do on MySQL and MariaDB, which have no notifications. */
-const polls = config.client === 'mysql2'
+const waitersPoll = config.client === 'mysql2'
 const { holdfast, second, others, close } = await openInstances(library, config)
 const stopStallDetector = startStallDetector()
-listen()
-write({ t: now(), is: 'began', client: config.client })
-report({ report: 'ready' })
+startListening()
+writeEvent({ t: now(), is: 'began', client: config.client })
+sendToCoordinator({ report: 'ready' })
 
-const callers = config.specs.flatMap((spec) =>
+const callerLoops = config.specs.flatMap((spec) =>
   Array.from({ length: config.callersPerLock }, () =>
     runCaller(caller, accessModesOf(holdfast, spec, others)),
   ),
 )
 const workload: SharedWorkloadContext = {
-  ...{ holdfast, random, isOver: () => finishing, pauseMs: config.profile.pauseMs / 3 },
+  ...{ holdfast, random, isOver: () => isFinishing, pauseMs: config.profile.pauseMs / 3 },
   record: (event) => {
-    write({ t: now(), ...event })
+    writeEvent({ t: now(), ...event })
   },
 }
 await Promise.all([
-  ...callers,
+  ...callerLoops,
   ...[runLatchRounds(holdfast), runHandOverRounds(holdfast, second)],
   ...(config.bare ? [runSemaphoreRounds(holdfast), runSharedSemaphores(workload)] : []),
   runSharedLatches(workload, config.process.startsWith('1.')),
 ])
-await Promise.all(competitors.values())
+await Promise.all(competeLoopsByLock.values())
 await runFinalRound(caller, holdfast, others)
 const instances = [holdfast, second, ...others]
 const countPending = (): number =>
@@ -210,7 +216,7 @@ const countPending = (): number =>
     return sum + held + waiting + contests + pending
   }, 0)
 // A red lock's release resolves once a majority has replied, so allow time for the remaining replies.
-for (const endAt = now() + END_WITHIN_MS; countPending() > 0 && now() < endAt;) await sleep(10)
+for (const endAt = now() + PENDING_WORK_TIMEOUT_MS; countPending() > 0 && now() < endAt;) await sleep(10)
 const pendingCount = countPending()
 await Promise.all(instances.map((instance) => instance.close()))
 await guard.close()
@@ -218,4 +224,4 @@ close()
 guardClient.disconnect()
 caller.store.close()
 stopStallDetector()
-write({ t: now(), is: 'ended', left: pendingCount })
+writeEvent({ t: now(), is: 'ended', left: pendingCount })

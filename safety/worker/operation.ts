@@ -13,7 +13,9 @@ import { idsOf, membersIn, type AccessMode } from './access-modes.js'
 export interface CallerContext {
   readonly random: Random
   readonly store: ResourceStore
-  /** Returns the fence-protected value of a fenced lock. */
+  /**
+   * Returns the value that a fenced lock protects. Reading or writing it requires a current fencing token.
+   */
   guarded(name: string): GuardedValue
   readonly watchdogMs: number
   readonly leases: HeldLeases
@@ -30,36 +32,42 @@ interface EnclosingLease {
   readonly scoped: boolean
 }
 
-const STEP_MS = 15
+const DEADLINE_RECORD_INTERVAL_MS = 15
 
-/** The currently held leases by owner, for diagnostics events that name only an owner. */
+/**
+ * An index of the held leases by owner ID. It finds the leases for a diagnostic event, which names only the
+ * owner.
+ */
 export class HeldLeases {
-  readonly #held = new Map<string, Map<string, Lease>>()
+  readonly #leasesByOwner = new Map<string, Map<string, Lease>>()
 
   add(call: string, lease: Lease): void {
-    const calls = this.#held.get(lease.owner) ?? new Map<string, Lease>()
-    this.#held.set(lease.owner, calls.set(call, lease))
+    const leasesByCall = this.#leasesByOwner.get(lease.owner) ?? new Map<string, Lease>()
+    this.#leasesByOwner.set(lease.owner, leasesByCall.set(call, lease))
   }
 
   remove(call: string, { owner }: Lease): void {
-    const calls = this.#held.get(owner)
-    calls?.delete(call)
-    if (calls?.size === 0) this.#held.delete(owner)
+    const leasesByCall = this.#leasesByOwner.get(owner)
+    leasesByCall?.delete(call)
+    if (leasesByCall?.size === 0) this.#leasesByOwner.delete(owner)
   }
 
   of({ owner }: { readonly owner: string }): readonly [string, Lease][] {
-    return [...(this.#held.get(owner) ?? [])]
+    return [...(this.#leasesByOwner.get(owner) ?? [])]
   }
 }
 
-/** Returns the local deadline if the lease is held. The clock is read first, so the result is never too late. */
+/**
+ * Returns the lease's local deadline, or undefined if the lease is not held. The clock is read before
+ * `remaining`, so the result is never later than the true deadline.
+ */
 function deadlineOf(lease: Lease): number | undefined {
   const at = now()
   const { remaining } = lease
   return remaining > 0 ? at + remaining : undefined
 }
 
-/** Records the lease's current deadline if it is still held, and returns whether it is. */
+/** Records the lease's current deadline. Returns false and records nothing if the lease is no longer held. */
 export function recordDeadline(caller: CallerContext, call: string, lease: Lease): boolean {
   const until = deadlineOf(lease)
   if (until !== undefined) caller.record(call, { is: 'until', until })
@@ -71,29 +79,29 @@ export async function runOperation(
   caller: CallerContext,
   mode: AccessMode,
   plan: Plan,
-  enclosing?: EnclosingLease,
+  enclosingLease?: EnclosingLease,
 ): Promise<void> {
   const call = caller.newCall()
-  const operation = new Operation(caller, { call, mode, plan, enclosing })
+  const operation = new Operation(caller, { call, mode, plan, enclosing: enclosingLease })
   caller.record(call, {
     is: 'invoke',
     lock: mode.name,
-    waitMs: waitOf(plan) ?? null,
+    waitMs: waitMsOf(plan) ?? null,
     abortMs: plan.abortMs,
-    parent: enclosing?.call,
+    parent: enclosingLease?.call,
     side: mode.side,
     permits: mode.permits,
     ...flagsOf(plan),
     final: plan.final,
   })
   try {
-    await operation.take(optionsOf(mode, plan, enclosing))
+    await operation.take(optionsOf(mode, plan, enclosingLease))
   } catch (error) {
     operation.failed(error)
   }
 }
 
-function waitOf({ how, waitMs }: Plan): number | undefined {
+function waitMsOf({ how, waitMs }: Plan): number | undefined {
   return how === 'try' ? (waitMs ?? 0) : waitMs
 }
 
@@ -166,9 +174,9 @@ class Operation {
   }
 
   failed(error: unknown): void {
-    const why = errorName(error)
-    if (this.#grantedLeases.length > 0) this.#recordReleased(why)
-    else this.#caller.record(this.#options.call, { is: 'refused', why })
+    const errorLabel = errorName(error)
+    if (this.#grantedLeases.length > 0) this.#recordReleased(errorLabel)
+    else this.#caller.record(this.#options.call, { is: 'refused', why: errorLabel })
   }
 
   async #useAndRelease(lease: Lease): Promise<void> {
@@ -181,23 +189,23 @@ class Operation {
   }
 
   /**
-   * Runs the critical section. It records the `release` event last, because the caller releases right after it
-   * returns.
+   * Runs the critical section. The `release` event is recorded at the end, because the lease is released as
+   * soon as this method returns.
    */
   async #runSection(lease: Lease, scoped: boolean): Promise<void> {
     const { enclosing, plan } = this.#options
-    this.#begin(lease)
-    for (const part of this.#grantedLeases) this.#caller.leases.add(part.call, part.lease)
+    this.#recordSectionStart(lease)
+    for (const granted of this.#grantedLeases) this.#caller.leases.add(granted.call, granted.lease)
     try {
-      if (enclosing === undefined) await this.#withResources(lease, () => this.#work(lease, scoped))
+      if (enclosing === undefined) await this.#withResources(lease, () => this.#runSectionBody(lease, scoped))
       else await this.#hold(lease, plan.holdMs)
     } finally {
-      for (const part of this.#grantedLeases) this.#caller.leases.remove(part.call, part.lease)
+      for (const granted of this.#grantedLeases) this.#caller.leases.remove(granted.call, granted.lease)
       this.#recordForAll({ is: 'release' })
     }
   }
 
-  #begin(lease: Lease): void {
+  #recordSectionStart(lease: Lease): void {
     const { call, mode, plan, enclosing } = this.#options
     const members = membersIn(lease).map((member, i) => ({
       call: `${call}/${String(i + 1)}`,
@@ -205,15 +213,15 @@ class Operation {
       lease: member,
     }))
     this.#grantedLeases = [{ call, name: mode.name, lease }, ...members]
-    for (const { call: part, name } of members)
-      this.#caller.record(part, {
-        ...{ is: 'invoke', lock: name, waitMs: waitOf(plan) ?? null, whole: call, parent: enclosing?.call },
+    for (const { call: memberCall, name } of members)
+      this.#caller.record(memberCall, {
+        ...{ is: 'invoke', lock: name, waitMs: waitMsOf(plan) ?? null, whole: call, parent: enclosing?.call },
         ...flagsOf(plan),
       })
-    for (const part of this.#grantedLeases) this.#recordGrant(part)
+    for (const granted of this.#grantedLeases) this.#recordGrant(granted)
     const onLost = (): void => {
       // The members of a lost multi-lock may stay held for a while, but the caller no longer relies on them.
-      for (const part of this.#grantedLeases) this.#caller.leases.remove(part.call, part.lease)
+      for (const granted of this.#grantedLeases) this.#caller.leases.remove(granted.call, granted.lease)
       this.#recordForAll({ is: 'lost', reason: reasonOf(lease.signal) })
     }
     if (lease.signal.aborted) onLost()
@@ -254,23 +262,23 @@ class Operation {
     )
   }
 
-  async #work(lease: Lease, scoped: boolean): Promise<void> {
+  async #runSectionBody(lease: Lease, scoped: boolean): Promise<void> {
     const { plan, call, mode } = this.#options
     await this.#hold(lease, plan.holdMs / 2)
     if (plan.extendMs !== undefined) await this.#extend(lease, plan.extendMs)
-    for (let inner = 0; inner < plan.nested; inner++) {
-      const { mode: next, waitMs } = this.#caller.random.pick(mode.inner)
+    for (let nestedIndex = 0; nestedIndex < plan.nested; nestedIndex++) {
+      const { mode: nestedMode, waitMs } = this.#caller.random.pick(mode.inner)
       const nestedPlan = briefPlan(scoped ? 'using' : 'acquire', waitMs, this.#caller.random.between(0, 30))
-      await runOperation(this.#caller, next, nestedPlan, { call, lease, mode, scoped })
+      await runOperation(this.#caller, nestedMode, nestedPlan, { call, lease, mode, scoped })
     }
     await this.#hold(lease, plan.holdMs / 2)
   }
 
-  /** Holds the lease for `ms` or until it is lost, recording its deadline periodically. */
-  async #hold(lease: Lease, ms: number): Promise<void> {
-    const endAt = now() + ms
+  /** Holds the lease for `holdMs` or until the lease is lost, and records its deadline periodically. */
+  async #hold(lease: Lease, holdMs: number): Promise<void> {
+    const endAt = now() + holdMs
     while (now() < endAt) {
-      await sleep(Math.min(STEP_MS, endAt - now()))
+      await sleep(Math.min(DEADLINE_RECORD_INTERVAL_MS, endAt - now()))
       if (!this.#recordDeadlines()) return
     }
   }
@@ -280,7 +288,7 @@ class Operation {
     try {
       await lease.extend(ttlMs)
     } catch {
-      // The lease's own state shows whether it is still held.
+      // Ignore the error. `#recordDeadlines` finds out whether the lease is still held.
     }
     this.#recordDeadlines()
   }
@@ -307,6 +315,8 @@ function errorName(error: unknown): string {
 }
 
 function reasonOf({ reason }: AbortSignal): string {
-  const why: unknown = reason
-  return typeof why === 'object' && why !== null && 'reason' in why ? String(why.reason) : errorName(why)
+  const abortReason: unknown = reason
+  return typeof abortReason === 'object' && abortReason !== null && 'reason' in abortReason
+    ? String(abortReason.reason)
+    : errorName(abortReason)
 }

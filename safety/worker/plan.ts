@@ -31,12 +31,13 @@ export function drawPlan(
 ): Plan {
   const { longHoldRate, singleAttemptRate, fixedLeaseRate } = profile
   if (random.chance(singleAttemptRate)) return singleAttemptPlan(random)
-  const how = random.pick(['acquire', 'using', 'using', 'try'] as const)
+  const acquireMethod = random.pick(['acquire', 'using', 'using', 'try'] as const)
   const leaseMs = random.chance(fixedLeaseRate) ? random.between(400, 2_000) : undefined
   const isLongHold = random.chance(longHoldRate)
   return {
-    how,
-    waitMs: how === 'try' ? random.pick([undefined, 60, 400]) : random.pick([undefined, 700, 2_500]),
+    how: acquireMethod,
+    waitMs:
+      acquireMethod === 'try' ? random.pick([undefined, 60, 400]) : random.pick([undefined, 700, 2_500]),
     abortMs: random.chance(0.15) ? random.between(5, 1_200) : undefined,
     leaseMs,
     minHoldMs: mode.permits === undefined && random.chance(0.05) ? random.between(1, 150) : undefined,
@@ -49,8 +50,8 @@ export function drawPlan(
 }
 
 /**
- * Returns a plan for a single attempt with a long lease, which exposes an unknown outcome that is not
- * compensated.
+ * Returns a plan for a single attempt with a long lease. If the reply is lost and the library fails to
+ * release the lock, the long lease keeps the orphaned owner on the server for the checker to find.
  */
 function singleAttemptPlan(random: Random): Plan {
   return {

@@ -6,7 +6,7 @@ export const CLIENTS = ['ioredis', 'node-redis', 'valkey-glide'] as const
 /** The client libraries for SQL databases. */
 export const SQL_CLIENTS = ['pg', 'postgres.js', 'mysql2'] as const
 
-/** Stands for Holdfast's built-in ZooKeeper client. */
+/** The client name that selects Holdfast's built-in ZooKeeper client. */
 export const OWN_CLIENT = 'own'
 
 export type ClientName = (typeof CLIENTS)[number] | (typeof SQL_CLIENTS)[number] | typeof OWN_CLIENT
@@ -57,7 +57,7 @@ export interface WorkerConfig {
   readonly folder: string
   /** The proxied endpoint of the servers under test. */
   readonly endpoint: Endpoint
-  /** Undefined means the library's default. */
+  /** Holdfast's `replication` option. Undefined means the library's default. */
   readonly replication?: Replication | undefined
   /** The port of the server that stores the protected resource. No fault affects it. */
   readonly resourcePort: number
@@ -80,7 +80,10 @@ export interface WorkerConfig {
 /** A command from the coordinator to a worker. */
 export type WorkerCommand =
   | { readonly do: 'block'; readonly ms: number }
-  /** Acquires repeatedly without pausing for `ms`. With `large`, requests the write lock or the most permits. */
+  /**
+   * Makes the worker acquire and release without pausing for `ms`. With `large`, the worker requests the
+   * write side of a read/write lock, and two permits of a semaphore that has several.
+   */
   | { readonly do: 'compete'; readonly ms: number; readonly large: boolean }
   | { readonly do: 'finish' }
 

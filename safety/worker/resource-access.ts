@@ -1,6 +1,6 @@
 /**
- * The accesses of one critical section to the protected resource: set the canary and read, then write and
- * remove the canary.
+ * Accesses the protected resource during one critical section. On entry, the holder sets a marker (the
+ * canary) and reads a value. On exit, the holder overwrites the value and removes the marker.
  */
 import type { GuardedValue, Lease } from '../../src/index.js'
 import type { CallEvent } from '../history/events.js'
@@ -14,7 +14,10 @@ export interface ResourceAccessDependencies {
   /** The lease that is checked before an unfenced write. */
   readonly lease: Lease
   readonly store: ResourceStore
-  /** The fence-protected value, which is written whether or not the lease is still held. */
+  /**
+   * For a fenced lock, the value that is guarded by fencing tokens. The holder writes it even after losing
+   * the lease, so that the token check is tested.
+   */
   readonly guarded: GuardedValue | undefined
   readonly record: (event: CallEvent) => void
 }
@@ -31,9 +34,9 @@ export class ResourceAccess {
   async enter(): Promise<void> {
     const { call, name, store, record } = this.#dependencies
     try {
-      const from = now()
-      const found = await store.enter(name, call)
-      record({ is: 'entered', from, found })
+      const sentAt = now()
+      const replacedCanary = await store.enter(name, call)
+      record({ is: 'entered', from: sentAt, found: replacedCanary })
       record({ is: 'read', saw: await this.#read() })
       this.#entered = true
     } catch (error) {
@@ -46,9 +49,9 @@ export class ResourceAccess {
     const { call, name, store, record } = this.#dependencies
     try {
       await this.#write()
-      const from = now()
+      const sentAt = now()
       const intact = await store.leave(name, call)
-      record({ is: 'left', from, intact })
+      record({ is: 'left', from: sentAt, intact })
     } catch (error) {
       // A failed write has no `wrote` event, so the checker treats it as unacknowledged.
       this.#recordIfStale(error)

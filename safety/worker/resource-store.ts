@@ -5,8 +5,8 @@ import type { Value } from '../../test/support/resp.js'
 const REMOVE_CANARY_SCRIPT = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0`
 
 /**
- * Stores a canary and a value for each lock. After a connection failure, pending commands reject and the next
- * one reconnects.
+ * Stores a value for each lock, and a marker (the canary) that names the call inside the critical section.
+ * After a connection failure, pending commands reject and the next command reconnects.
  */
 export class ResourceStore {
   readonly #port: number
@@ -18,7 +18,7 @@ export class ResourceStore {
 
   /** Sets the canary, and returns the call whose canary it replaced, if any. */
   async enter(lock: string, call: string): Promise<string | null> {
-    return text(await this.#send('SET', `canary:${lock}`, call, 'GET'))
+    return toStringOrNull(await this.#send('SET', `canary:${lock}`, call, 'GET'))
   }
 
   /** Removes the canary if it still belongs to this call, and returns whether it did. */
@@ -28,7 +28,7 @@ export class ResourceStore {
 
   /** Returns the ID of the call that wrote last. */
   async read(lock: string): Promise<string> {
-    return text(await this.#send('GET', `last:${lock}`)) ?? ''
+    return toStringOrNull(await this.#send('GET', `last:${lock}`)) ?? ''
   }
 
   async write(lock: string, call: string): Promise<void> {
@@ -45,11 +45,11 @@ export class ResourceStore {
   }
 
   async #send(...command: readonly (string | number)[]): Promise<Value> {
-    const opening = (this.#connection ??= RespConnection.open(this.#port))
+    const connectionPromise = (this.#connection ??= RespConnection.open(this.#port))
     try {
-      return await (await opening).send(...command)
+      return await (await connectionPromise).send(...command)
     } catch (error) {
-      if (this.#connection === opening) {
+      if (this.#connection === connectionPromise) {
         this.close()
         this.#connection = undefined
       }
@@ -58,6 +58,6 @@ export class ResourceStore {
   }
 }
 
-function text(value: Value): string | null {
+function toStringOrNull(value: Value): string | null {
   return typeof value === 'string' ? value : null
 }

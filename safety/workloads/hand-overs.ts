@@ -23,20 +23,23 @@ const NOTIFIED_KINDS: readonly LockKind[] = ['lock', 'fair', 'fenced', 'read-wri
 const KINDS_WITH_COUNTERS: ReadonlySet<LockKind> = new Set(['fenced', 'permits'])
 const LEASE_MS = 10_000
 const WAIT_MS = 5_000
-/** Longer than the wait, so that polling cannot hide a lost notification. */
+/** The waiter's poll interval. It exceeds `WAIT_MS`, so that a poll cannot hide a lost notification. */
 const POLL_INTERVAL_MS = 20_000
 /**
- * A random hold of up to this long makes the release race with the waiter's first attempt, subscription and
- * sleep.
+ * The longest time for which the first caller holds the lock. A short random hold makes the release race with
+ * each step of the waiter: its first attempt, its subscription and its sleep.
  */
-const HOLD_MS = 8
+const MAX_HOLD_MS = 8
 const MAX_WAKEUP_DELAY_MS = 2_000
 /** The name of the fault that drops release notifications for good, so that waiters find out only by polling. */
 export const NOTIFICATIONS_LOST = 'notifications lost'
 /** Subscriptions are restored within this time after a fault. */
 const RECOVERY_MS = 2_000
 
-/** Two independent instances in one process. `workerName` makes their lock names unique. */
+/**
+ * The parameters of one hand-over: the Holdfast instances of the holder and the waiter, which run in one
+ * process. `workerName` and `round` make the lock name unique.
+ */
 export interface HandOverPair {
   readonly holder: Holdfast
   readonly waiter: Holdfast
@@ -49,13 +52,13 @@ export interface HandOverPair {
 /** Runs one hand-over. Returns undefined if a call failed or the lease ended before its release. */
 export async function handOverRound(pair: HandOverPair, random: Random): Promise<HandOverEvent | undefined> {
   const kind = random.pick(NOTIFIED_KINDS)
-  // Use a new name in each round, because an old name may still have a subscription. Kinds that leave a
-  // permanent counter reuse their name.
-  const round = KINDS_WITH_COUNTERS.has(kind) ? '' : `#${String(pair.round)}`
-  const lock = `${HAND_OVER_PREFIX}${pair.workerName}${round}: ${kind}`
+  // Use a new lock name in each round, because an old name may still have a subscription. Fenced locks and
+  // semaphores reuse their names, because each name leaves a permanent counter.
+  const roundSuffix = KINDS_WITH_COUNTERS.has(kind) ? '' : `#${String(pair.round)}`
+  const lock = `${HAND_OVER_PREFIX}${pair.workerName}${roundSuffix}: ${kind}`
   const holderMode = exclusiveMode(accessModesOf(pair.holder, { kind, name: lock }, []))
   const waiterMode = random.pick(accessModesOf(pair.waiter, { kind, name: lock }, []))
-  const from = now()
+  const startedAt = now()
   const abortController = new AbortController()
   try {
     const lease = await holderMode.acquirer.acquire({ waitTime: LEASE_MS, leaseTime: LEASE_MS })
@@ -66,11 +69,11 @@ export async function handOverRound(pair: HandOverPair, random: Random): Promise
     )
     // Avoid an unhandled rejection if the waiter fails while the release is still pending.
     waiterGrant.catch(() => undefined)
-    await sleep(random.between(0, HOLD_MS))
+    await sleep(random.between(0, MAX_HOLD_MS))
     const releasedAt = now()
     const outcome = await lease.release()
     const grantedAt = await waiterGrant
-    return outcome === 'released' ? { is: 'handed', lock, from, releasedAt, grantedAt } : undefined
+    return outcome === 'released' ? { is: 'handed', lock, from: startedAt, releasedAt, grantedAt } : undefined
   } catch {
     abortController.abort()
     return undefined
@@ -98,11 +101,11 @@ async function waitForGrant(
 }
 
 /** Returns how long the waiter waited after the release, excluding faults and the recovery from them. */
-function unexplainedMs(history: History, { process, releasedAt, grantedAt, t }: HandOver): number {
-  const isLost = history
+function unexplainedDelayMs(history: History, { process, releasedAt, grantedAt, t }: HandOver): number {
+  const isNotificationLost = history
     .faultsOn(process)
     .some(({ fault, from, to }) => fault === NOTIFICATIONS_LOST && from <= releasedAt && releasedAt <= to)
-  if (isLost) return 0
+  if (isNotificationLost) return 0
   const span = { from: releasedAt, to: grantedAt ?? t }
   const disruptions = history.disruptions(process).map(({ from, to }) => ({ from, to: to + RECOVERY_MS }))
   return lengthOutside(span, disruptions)
@@ -113,23 +116,23 @@ type HandOver = History['handOvers'][number]
 /** Reports waiters that were not woken promptly by a release. */
 export function checkHandOvers(history: History): Finding[] {
   return history.handOvers.flatMap((handOver) => {
-    const ms = unexplainedMs(history, handOver)
+    const delayMs = unexplainedDelayMs(history, handOver)
     const { lock, from, t: at } = handOver
-    if (ms <= MAX_WAKEUP_DELAY_MS) return []
+    if (delayMs <= MAX_WAKEUP_DELAY_MS) return []
     const span = { from, to: at }
     const losses = [
       ...lossesOf(history, lock, span),
       ...history.undoneReleases.filter((rollback) => intersects(rollback, span)),
     ]
-    // Data loss excuses the delay only if the waiter was not already overdue when the loss began.
+    // Data loss explains the delay only if the wake-up was not already late when the loss began.
     if (
       losses.some(
-        (loss) => unexplainedMs(history, { ...handOver, grantedAt: loss.from }) <= MAX_WAKEUP_DELAY_MS,
+        (loss) => unexplainedDelayMs(history, { ...handOver, grantedAt: loss.from }) <= MAX_WAKEUP_DELAY_MS,
       )
     )
       return []
-    const message = `'${lock}' was released, but its waiter was not granted the lock for ${ms.toFixed(0)} ms`
-    return [{ check: 'wakeup', lock: undefined, at, message, calls: [], ms }]
+    const message = `'${lock}' was released, but its waiter was not granted the lock for ${delayMs.toFixed(0)} ms`
+    return [{ check: 'wakeup', lock: undefined, at, message, calls: [], ms: delayMs }]
   })
 }
 
@@ -146,11 +149,11 @@ export function handOverTimes(history: History): HandOverTimes | undefined {
     const { releasedAt: from, grantedAt: to } = handOver
     if (to === null) return []
     const span: Span = { from, to }
-    const isFaultFree = unexplainedMs(history, handOver) === to - from
+    const isFaultFree = unexplainedDelayMs(history, handOver) === to - from
     return isFaultFree ? [lengthOutside(span, history.stalls(handOver.process))] : []
   })
   if (faultFreeTimes.length === 0) return undefined
-  const percentileAt = (share: number): number => percentile(faultFreeTimes, share)
+  const percentileAt = (fraction: number): number => percentile(faultFreeTimes, fraction)
   return {
     count: faultFreeTimes.length,
     p50: percentileAt(0.5),

@@ -1,4 +1,7 @@
-/** Workload and checker for latches that one worker counts down sequentially while it also waits on them. */
+/**
+ * The workload and the check for latches that only one worker uses. The worker waits for each latch while it
+ * sends the count-downs one after another.
+ */
 import type { CountDownLatch, Holdfast } from '../../src/index.js'
 import { lossesOf } from '../checks/data-loss.js'
 import type { Finding } from '../checks/findings.js'
@@ -10,37 +13,45 @@ import type { History } from '../history/history.js'
 /** The name prefix of all latches. */
 export const LATCH_PREFIX = 'latch of '
 
-const LATCH_COUNT = 4
+const INITIAL_LATCH_COUNT = 4
 const OPEN_WITHIN_MS = 20_000
 
 /**
- * Runs one round on a new latch. Returns undefined if a command failed, unless the latch had already opened
- * early.
+ * Creates a latch, waits for it and counts it down to zero. If a command fails, returns undefined, unless the
+ * latch had already opened too early.
  */
 export async function latchRound(holdfast: Holdfast, latch: string): Promise<LatchEvent | undefined> {
-  const from = now()
+  const startedAt = now()
   const countDownLatch = holdfast.countDownLatch(latch)
   const abortController = new AbortController()
-  let pendingOpen: Promise<number | undefined> | undefined
-  let lastAt: number | undefined
+  let openedAtPromise: Promise<number | undefined> | undefined
+  let lastCountDownAt: number | undefined
   try {
-    if (!(await countDownLatch.trySetCount(LATCH_COUNT))) return undefined
-    pendingOpen = waitUntilOpen(countDownLatch, abortController.signal)
-    for (let step = 1; step < LATCH_COUNT; step++) await countDownLatch.countDown()
-    lastAt = now()
+    if (!(await countDownLatch.trySetCount(INITIAL_LATCH_COUNT))) return undefined
+    openedAtPromise = waitUntilOpen(countDownLatch, abortController.signal)
+    for (let step = 1; step < INITIAL_LATCH_COUNT; step++) await countDownLatch.countDown()
+    lastCountDownAt = now()
     await countDownLatch.countDown()
-    return { is: 'latch', latch, from, lastAt, openedAt: (await pendingOpen) ?? null }
+    return {
+      is: 'latch',
+      latch,
+      from: startedAt,
+      lastAt: lastCountDownAt,
+      openedAt: (await openedAtPromise) ?? null,
+    }
   } catch {
     abortController.abort()
-    lastAt ??= now()
-    const at = await pendingOpen
+    lastCountDownAt ??= now()
+    const openedAt = await openedAtPromise
     // Delete the latch, because no other caller would count it down.
     await countDownLatch.delete().catch(() => false)
-    return at === undefined || at >= lastAt ? undefined : { is: 'latch', latch, from, lastAt, openedAt: at }
+    return openedAt === undefined || openedAt >= lastCountDownAt
+      ? undefined
+      : { is: 'latch', latch, from: startedAt, lastAt: lastCountDownAt, openedAt }
   }
 }
 
-/** Waits on the latch. Returns when it opened, or undefined on a timeout or error. */
+/** Waits for the latch. Returns the time at which it opened, or undefined after a timeout or an error. */
 async function waitUntilOpen(
   countDownLatch: CountDownLatch,
   signal: AbortSignal,
@@ -59,15 +70,20 @@ export function earlyLatches(history: History): Overlap[] {
 
 /** Reports latches that opened early or never, unless their server had lost data by then. */
 export function checkLatches(history: History): Finding[] {
-  const early = earlyLatches(history)
+  const earlyFindings = earlyLatches(history)
     .filter(({ cause }) => cause === undefined)
     .map(({ key, from, to }) => ({
       at: from,
       message: `${key} opened ${(to - from).toFixed(3)} ms before its last count-down`,
     }))
-  const stuck = history.latches
+  const stuckFindings = history.latches
     .filter(({ openedAt: at }) => at === null)
     .filter(({ latch, from, t }) => lossesOf(history, latch, { from, to: t }).length === 0)
     .map(({ latch, t }) => ({ at: t, message: `${latch} did not open after its last count-down` }))
-  return [...early, ...stuck].map((finding) => ({ ...finding, check: 'latch', lock: undefined, calls: [] }))
+  return [...earlyFindings, ...stuckFindings].map((finding) => ({
+    ...finding,
+    check: 'latch',
+    lock: undefined,
+    calls: [],
+  }))
 }

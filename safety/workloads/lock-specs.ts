@@ -24,7 +24,7 @@ export interface LockSpec {
   readonly members?: readonly LockSpec[]
 }
 
-/** Extra lock names, chosen so that every primary of a cluster has some. */
+/** Extra lock names for a cluster, chosen so that each primary stores at least one lock. */
 const EXTRA_CLUSTER_NAMES: Readonly<Partial<Record<LockKind, readonly string[]>>> = {
   lock: ['turns on a second lock', 'turns on a third lock'],
   mutex: ['turns on a second mutex'],
@@ -64,23 +64,25 @@ export function withMembers(specs: readonly LockSpec[]): LockSpec[] {
   return specs.flatMap((spec) => [spec, ...(spec.members ?? [])])
 }
 
-/** Returns the locks whose holders one server can show, which excludes multi-locks and red locks. */
+/** Returns the locks whose holders can be read from a single server: all except multi-locks and red locks. */
 export function pollableLocks(specs: readonly LockSpec[]): LockSpec[] {
   return withMembers(specs).filter(({ kind, members }) => members === undefined && kind !== 'red')
 }
 
-/** Returns the locks that have their own keys on a server, which includes red locks. */
+/** Returns the locks that have their own keys on a server: all except multi-locks. */
 export function locksWithKeys(specs: readonly LockSpec[]): LockSpec[] {
   return withMembers(specs).filter(({ members }) => members === undefined)
 }
 
 /**
- * Returns the locks that the starvation check covers. Fair locks have a stricter check; multi-locks and red
- * locks have no bound.
+ * Returns the locks that the starvation check covers. Fair locks are left out because their queue order is
+ * checked instead. Multi-locks, their members and red locks have no protection against starvation.
  */
 export function starvationBoundedLocks(specs: readonly LockSpec[]): LockSpec[] {
-  const members = specs.flatMap((spec) => spec.members ?? []).map(({ name }) => name)
-  return specs.filter(({ kind, name }) => !['fair', 'multi', 'red'].includes(kind) && !members.includes(name))
+  const memberNames = specs.flatMap((spec) => spec.members ?? []).map(({ name }) => name)
+  return specs.filter(
+    ({ kind, name }) => !['fair', 'multi', 'red'].includes(kind) && !memberNames.includes(name),
+  )
 }
 
 /** Whether several callers may hold the lock at once. */

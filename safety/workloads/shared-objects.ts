@@ -19,7 +19,10 @@ import type { History } from '../history/history.js'
 export const SHARED_LATCH_COUNT = 12
 
 const EPOCH_MS = 4_000
-/** A latch is initialised only this early in its epoch. Later, other workers may already have opened it. */
+/**
+ * Workers switch to a new latch every `EPOCH_MS`. The latch may be initialised only this soon after the
+ * switch, because a later initialisation could reset a latch that has already opened.
+ */
 const INITIALISE_WITHIN_MS = 300
 const WAIT_MS = 1_500
 const TTL_MS = 60_000
@@ -33,7 +36,10 @@ export interface SharedWorkloadContext {
   readonly isOver: () => boolean
 }
 
-/** Returns the current epoch, which is the same in all processes because they share a clock. */
+/**
+ * Returns the name and age of the current epoch, the period for which all workers use the same semaphore and
+ * latch. The processes agree on the epoch because they share a clock.
+ */
 function currentEpoch(): { readonly name: string; readonly ageMs: number } {
   const epoch = Math.floor(now() / EPOCH_MS)
   return { name: `all#${String(epoch)}`, ageMs: now() - epoch * EPOCH_MS }
@@ -48,8 +54,8 @@ export async function runSharedSemaphores(workload: SharedWorkloadContext): Prom
       permits: random.between(1, 2),
       invokedAt: now(),
     }
-    const settled = await usePermits(workload, request).catch(() => false)
-    if (!settled) record({ is: 'unsettled', ...request })
+    const isOutcomeKnown = await usePermits(workload, request).catch(() => false)
+    if (!isOutcomeKnown) record({ is: 'unsettled', ...request })
     await sleep(random.between(0, pauseMs))
   }
 }
@@ -70,19 +76,19 @@ async function usePermits(
   await semaphore.trySet(TOTAL_PERMITS, { ttl: TTL_MS })
   const grant = await semaphore.tryAcquire(request.permits, { waitTime: WAIT_MS })
   if (grant === null) return true
-  // The recorded span runs from the grant to just before the release, so the server counts the permits
-  // throughout.
-  const from = now()
+  // Record only the time between the grant and the release call. The permits are certainly held during that
+  // time.
+  const heldFrom = now()
   await sleep(random.between(0, 15))
-  const to = now()
+  const heldUntil = now()
   const outcome = await grant.release()
-  record({ is: 'used', ...request, from, to })
+  record({ is: 'used', ...request, from: heldFrom, to: heldUntil })
   return outcome !== 'unknown'
 }
 
 /**
- * Counts down and waits on each epoch's shared latch until the run ends. The worker with `isInitialiser` set
- * initialises the latches.
+ * Counts down the shared latch and waits for it, with a new latch every `EPOCH_MS`, until the run ends. Only
+ * the worker with `isInitialiser` sets the initial count.
  */
 export async function runSharedLatches(
   workload: SharedWorkloadContext,
@@ -110,65 +116,67 @@ async function countDown(
   countDownLatch: CountDownLatch,
   latch: string,
 ): Promise<void> {
-  const from = now()
+  const startedAt = now()
   const countDownOnce = (): Promise<number> => {
     record({ is: 'counted', latch })
     return countDownLatch.countDown()
   }
-  // Stop if the count is 0, which means that the latch is unset or open. Confirm a non-zero count with a
-  // count-down, because a read may show a write that a failover undoes.
+  // Stop if the count is 0, which means that the latch is unset or already open. A non-zero count might come
+  // from a write that a failover will undo, so confirm the count with a count-down before waiting.
   if ((await countDownLatch.getCount()) === 0 || (await countDownOnce()) === 0) return
-  const opened = countDownLatch.tryWait({ waitTime: EPOCH_MS }).then((isOpen) => (isOpen ? now() : undefined))
-  const at = opened.catch(() => undefined)
+  const pendingWait = countDownLatch
+    .tryWait({ waitTime: EPOCH_MS })
+    .then((isOpen) => (isOpen ? now() : undefined))
+  const openedAtPromise = pendingWait.catch(() => undefined)
   for (let isOpen = false; !isOpen;) {
     isOpen = (await countDownOnce()) === 0
     await sleep(random.between(0, 30))
   }
-  const openedAt = await at
-  if (openedAt !== undefined) record({ is: 'opened', latch, from, at: openedAt })
+  const openedAt = await openedAtPromise
+  if (openedAt !== undefined) record({ is: 'opened', latch, from: startedAt, at: openedAt })
 }
 
 /** Returns the spans in which a shared semaphore had more permits in use than its limit. */
 export function sharedExcesses(history: History): (Overlap & { readonly out: number })[] {
   return [...history.uses].flatMap(([key, uses]) => {
-    const firstUse = Math.min(...uses.map(({ invokedAt }) => invokedAt))
-    const changes = uses
+    const firstUsedAt = Math.min(...uses.map(({ invokedAt }) => invokedAt))
+    const permitChanges = uses
       .flatMap(({ permits, from, to }) => [
         { t: from, by: permits },
         { t: to, by: -permits },
       ])
       .sort((a, b) => a.t - b.t || a.by - b.by)
-    let out = 0
-    return changes.flatMap(({ t, by }, i) => {
-      out += by
-      if (out <= TOTAL_PERMITS) return []
-      const losses = lossesOf(history, key, { from: firstUse, to: t })
+    let heldPermits = 0
+    return permitChanges.flatMap(({ t, by }, i) => {
+      heldPermits += by
+      if (heldPermits <= TOTAL_PERMITS) return []
+      const losses = lossesOf(history, key, { from: firstUsedAt, to: t })
       const extraPermits = losses.reduce((sum, loss) => sum + permitsInUse(history, key, loss), 0)
-      const cause = out <= TOTAL_PERMITS + extraPermits ? losses.at(-1) : undefined
-      return [{ key, from: t, to: changes[i + 1]?.t ?? t, calls: [], cause, out }]
+      const cause = heldPermits <= TOTAL_PERMITS + extraPermits ? losses.at(-1) : undefined
+      return [{ key, from: t, to: permitChanges[i + 1]?.t ?? t, calls: [], cause, out: heldPermits }]
     })
   })
 }
 
 /**
- * Returns the permits that were in use during a data loss. Their release adds them to a counter that never
- * subtracted them, so the semaphore can then grant that many more.
+ * Returns how many permits were in use during a data loss. The recreated counter does not include these
+ * permits, so releasing them lets the semaphore exceed its limit by that number.
  */
 function permitsInUse(history: History, semaphore: string, loss: Span): number {
-  const inUse = [
+  const activeUses = [
     ...(history.uses.get(semaphore) ?? []).filter(({ invokedAt, t }) =>
       intersects({ from: invokedAt, to: t }, loss),
     ),
     ...history.unsettled.filter((use) => use.semaphore === semaphore && use.invokedAt <= loss.to),
   ]
-  // `inUse` includes callers that were only waiting, so cap the sum.
+  // `activeUses` includes callers that were only waiting, so cap the sum at the semaphore's limit.
   return Math.min(
     TOTAL_PERMITS,
-    inUse.reduce((sum, { permits }) => sum + permits, 0),
+    activeUses.reduce((sum, { permits }) => sum + permits, 0),
   )
 }
 
-/** Reports unexplained spans in which a shared semaphore exceeded its limit. */
+/** Reports each time that a shared semaphore exceeded its permit limit, unless data loss explains it. */
 export function checkSharedSemaphores(history: History): Finding[] {
   return sharedExcesses(history)
     .filter(({ cause }) => cause === undefined)
@@ -179,23 +187,30 @@ export function checkSharedSemaphores(history: History): Finding[] {
 }
 
 /**
- * Returns the spans in which a waiter had passed a shared latch before enough count-downs were sent. Each
- * span ends with the count-down that should have opened the latch, or with the last one if there were too
- * few.
+ * Returns the spans in which a shared latch was open too early. Each span starts when a waiter passed the
+ * latch. It ends with the count-down that should have opened the latch, or with the last count-down if too
+ * few were sent.
  */
 export function earlySharedLatches(history: History): (Overlap & { readonly counted: number })[] {
   return history.opened.flatMap(({ latch: key, from, at }) => {
-    const times = history.counted.get(key) ?? []
-    const counted = times.filter((t) => t <= at).length
-    if (counted >= SHARED_LATCH_COUNT) return []
+    const countDownTimes = history.counted.get(key) ?? []
+    const sentCountDowns = countDownTimes.filter((t) => t <= at).length
+    if (sentCountDowns >= SHARED_LATCH_COUNT) return []
     const cause = lossesOf(history, key, { from, to: at }).at(-1)
     return [
-      { key, from: at, to: Math.max(at, ...times.slice(0, SHARED_LATCH_COUNT)), calls: [], cause, counted },
+      {
+        key,
+        from: at,
+        to: Math.max(at, ...countDownTimes.slice(0, SHARED_LATCH_COUNT)),
+        calls: [],
+        cause,
+        counted: sentCountDowns,
+      },
     ]
   })
 }
 
-/** Reports waiters that passed a shared latch early without an explaining fault. */
+/** Reports shared latches that opened too early, unless data loss explains it. */
 export function checkSharedLatches(history: History): Finding[] {
   return earlySharedLatches(history)
     .filter(({ cause }) => cause === undefined)

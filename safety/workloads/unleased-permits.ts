@@ -12,46 +12,49 @@ import type { Overlap } from '../checks/overlaps.js'
 import type { Random } from '../random.js'
 import type { History } from '../history/history.js'
 
-/** The name prefix of these semaphores. */
+/** The name prefix of all semaphores without leases. */
 export const UNLEASED_PREFIX = 'bare permits of '
 export const TOTAL_PERMITS = 3
 
-const CALLERS = 4
+const CALLER_COUNT = 4
 const OPERATIONS_PER_CALLER = 3
 const WAIT_MS = 2_000
 const RETRY_DELAY_MS = 50
-/** A command without a reply is completed or compensated after the client reconnects, within this time. */
+/**
+ * How long to wait for all permits to return. Within this time, the client reconnects and the library
+ * completes or undoes any command that got no reply.
+ */
 const COMPLETE_WITHIN_MS = 20_000
-/** The TTL of each semaphore, so that those of a killed worker expire. */
+/** The TTL of each semaphore. It ensures that the semaphores of a killed worker expire. */
 const TTL_MS = 120_000
 
 /**
- * Runs one round on a new semaphore. Returns undefined if it could not be initialised or its final count could
- * not be read.
+ * Lets several callers use a new semaphore, and returns the result. Returns undefined if the semaphore could
+ * not be initialised or its final count could not be read.
  */
 export async function semaphoreRound(
   holdfast: Holdfast,
   name: string,
   random: Random,
 ): Promise<SemaphoreEvent | undefined> {
-  const from = now()
+  const startedAt = now()
   const semaphore = holdfast.semaphore(name)
   const isInitialised = await semaphore.trySet(TOTAL_PERMITS, { ttl: TTL_MS }).catch(() => false)
   if (!isInitialised) return undefined
   let permitsInUse = 0
-  let most = 0
-  let overAt: number | undefined
-  let overMs = 0
-  let changedAt = from
+  let maxPermitsInUse = 0
+  let firstExceededAt: number | undefined
+  let exceededMs = 0
+  let changedAt = startedAt
   const trackPermits = (permits: number): void => {
     const t = now()
-    if (permitsInUse > TOTAL_PERMITS) overMs += t - changedAt
+    if (permitsInUse > TOTAL_PERMITS) exceededMs += t - changedAt
     changedAt = t
     permitsInUse += permits
-    most = Math.max(most, permitsInUse)
-    if (permitsInUse > TOTAL_PERMITS) overAt ??= t
+    maxPermitsInUse = Math.max(maxPermitsInUse, permitsInUse)
+    if (permitsInUse > TOTAL_PERMITS) firstExceededAt ??= t
   }
-  const operate = async (): Promise<void> => {
+  const usePermitsOnce = async (): Promise<void> => {
     const permits = random.between(1, 2)
     await semaphore.using(permits, { waitTime: WAIT_MS }, async () => {
       trackPermits(permits)
@@ -59,18 +62,30 @@ export async function semaphoreRound(
       trackPermits(-permits)
     })
   }
-  const caller = async (): Promise<void> => {
+  const runCaller = async (): Promise<void> => {
     // A failed call is ignored: the library returns any permits that the call may have taken.
-    for (let done = 0; done < OPERATIONS_PER_CALLER; done++) await operate().catch(() => undefined)
+    for (let operationIndex = 0; operationIndex < OPERATIONS_PER_CALLER; operationIndex++)
+      await usePermitsOnce().catch(() => undefined)
   }
-  await Promise.all(Array.from({ length: CALLERS }, caller))
-  const left = await waitForAllPermits(semaphore)
-  return left === undefined
+  await Promise.all(Array.from({ length: CALLER_COUNT }, runCaller))
+  const availablePermits = await waitForAllPermits(semaphore)
+  return availablePermits === undefined
     ? undefined
-    : { is: 'semaphore', semaphore: name, from, most, overAt, overMs, left }
+    : {
+        is: 'semaphore',
+        semaphore: name,
+        from: startedAt,
+        most: maxPermitsInUse,
+        overAt: firstExceededAt,
+        overMs: exceededMs,
+        left: availablePermits,
+      }
 }
 
-/** Waits for all permits to return, and resolves to the available count at that point or at the timeout. */
+/**
+ * Waits until all permits have been returned or the timeout passes. Resolves to the number of available
+ * permits.
+ */
 async function waitForAllPermits(semaphore: Semaphore): Promise<number | undefined> {
   const endAt = now() + COMPLETE_WITHIN_MS
   for (;;) {
@@ -84,31 +99,31 @@ async function waitForAllPermits(semaphore: Semaphore): Promise<number | undefin
 export function unleasedPermitExcesses(history: History): Overlap[] {
   return history.semaphores.flatMap(({ semaphore: key, from, most, overAt = from, overMs }) => {
     if (most <= TOTAL_PERMITS) return []
-    // A round uses its permits continuously, so all of them may have been in use during a loss.
+    // All permits may have been in use during a data loss, so a loss explains up to twice the limit.
     const cause = most <= 2 * TOTAL_PERMITS ? lossesOf(history, key, { from, to: overAt }).at(-1) : undefined
     return [{ key, from: overAt, to: overAt + overMs, calls: [], cause }]
   })
 }
 
 /**
- * Checks that the limit held and that all permits came back. Only data loss on the semaphore's server excuses a
- * violation.
+ * Checks that no semaphore exceeded its permit limit and that all permits were returned. A violation is
+ * tolerated only if the semaphore's server lost data.
  */
 export function checkUnleasedPermits(history: History): Finding[] {
-  const exceeded = unleasedPermitExcesses(history)
+  const excessFindings = unleasedPermitExcesses(history)
     .filter(({ cause }) => cause === undefined)
     .map(({ key, from }) => ({
       at: from,
       message: `more than ${String(TOTAL_PERMITS)} ${key} were in use at once`,
     }))
-  const miscounted = history.semaphores
+  const wrongCountFindings = history.semaphores
     .filter(({ left }) => left !== TOTAL_PERMITS)
     .filter(({ semaphore, from, t }) => lossesOf(history, semaphore, { from, to: t }).length === 0)
     .map(({ semaphore, left, t }) => ({
       at: t,
       message: `${String(left)} of ${String(TOTAL_PERMITS)} ${semaphore} were available at the end`,
     }))
-  return [...exceeded, ...miscounted].map((finding) => ({
+  return [...excessFindings, ...wrongCountFindings].map((finding) => ({
     ...finding,
     check: 'bare',
     lock: undefined,

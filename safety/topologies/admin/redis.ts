@@ -20,7 +20,10 @@ local function ids()
   return hex, found
 end`
 
-/** A script that removes a lock of any kind, or returns a semaphore's permits, and replies with the holders. */
+/**
+ * A Lua script that force-releases a lock of any kind, or all permits of a semaphore. It returns the removed
+ * holders.
+ */
 const FORCE_RELEASE_SCRIPT = `${PERMIT_IDS_LUA}
 local kind = redis.call('type', KEYS[1]).ok
 local fields = {}
@@ -37,8 +40,8 @@ redis.call('del', KEYS[1])
 return fields`
 
 /**
- * A script that replies with field and count pairs, then for a fair lock an empty string and the queue. A
- * reader whose first hold has expired gets the count 0.
+ * A Lua script that reads a lock's state. The reply lists each holder's field and hold count; an expired
+ * reader has the count 0. For a fair lock, an empty string and the queued owners follow.
  */
 export const SNAPSHOT_SCRIPT = `${PERMIT_IDS_LUA}
 local kind = redis.call('type', KEYS[1]).ok
@@ -69,7 +72,7 @@ for _, key in ipairs(redis.call('keys', '*')) do
 end
 return reply`
 
-const RETRY_FOR_MS = 10_000
+const RETRY_TIMEOUT_MS = 10_000
 const RETRY_DELAY_MS = 50
 
 type Command = readonly (string | number)[]
@@ -97,19 +100,19 @@ export class RedisAdmin implements AdminClient {
   }
 
   async #request(command: Command, timeoutMs: number | undefined): Promise<Value> {
-    const opening = (this.#connection ??= RespConnection.open(this.port))
+    const connectionPromise = (this.#connection ??= RespConnection.open(this.port))
     let timeoutImmediate: NodeJS.Immediate | undefined
     // A reply may have arrived while this process was busy, so let pending I/O run before timing out.
     const onTimeout = (): void => {
       timeoutImmediate = setImmediate(() => {
-        this.#drop(opening)
+        this.#dropConnection(connectionPromise)
       })
     }
     const timer = timeoutMs === undefined ? undefined : setTimeout(onTimeout, timeoutMs)
     try {
-      return await (await opening).send(...command)
+      return await (await connectionPromise).send(...command)
     } catch (error) {
-      this.#drop(opening)
+      this.#dropConnection(connectionPromise)
       throw error
     } finally {
       clearTimeout(timer)
@@ -118,22 +121,22 @@ export class RedisAdmin implements AdminClient {
   }
 
   /**
-   * Retries an idempotent command until it gets a reply. Sentinels close all connections of a server that they
-   * demote.
+   * Sends an idempotent command, and retries until the server replies. Retries are needed even on a running
+   * server, because Sentinels close all connections of a server that they demote.
    */
   sendWithRetry(...command: Command): Promise<Value> {
     return this.#retry(command, this.#timeoutMs)
   }
 
   async #retry(command: Command, timeoutMs: number | undefined): Promise<Value> {
-    const endAt = now() + RETRY_FOR_MS
+    const endAt = now() + RETRY_TIMEOUT_MS
     for (;;) {
       try {
         return await this.#request(command, timeoutMs)
       } catch (error) {
         if (now() >= endAt) {
-          const what = `${String(this.port)} did not reply to ${String(command[0])} (${String(error)})`
-          throw new Error(`the server on port ${what}`, { cause: error })
+          const details = `${String(this.port)} did not reply to ${String(command[0])} (${String(error)})`
+          throw new Error(`the server on port ${details}`, { cause: error })
         }
         await sleep(RETRY_DELAY_MS)
       }
@@ -142,10 +145,10 @@ export class RedisAdmin implements AdminClient {
 
   async version(): Promise<string> {
     const info = String(await this.sendWithRetry('INFO', 'server'))
-    const valkey = /^valkey_version:(\S+)/m.exec(info)?.[1]
-    return valkey === undefined
+    const valkeyVersion = /^valkey_version:(\S+)/m.exec(info)?.[1]
+    return valkeyVersion === undefined
       ? `Redis ${/^redis_version:(\S+)/m.exec(info)?.[1] ?? ''}`
-      : `Valkey ${valkey}`
+      : `Valkey ${valkeyVersion}`
   }
 
   async dropStaleConnection(): Promise<void> {
@@ -186,10 +189,10 @@ export class RedisAdmin implements AdminClient {
     }
   }
 
-  /** Lists all keys. There can be tens of thousands, so this uses a longer timeout. */
+  /** Lists all keys. This method uses a longer timeout, because there can be tens of thousands of keys. */
   async keys(locks: readonly LockSpec[]): Promise<RemainingKey[]> {
     const semaphores = locks.filter(({ kind }) => kind === 'permits').map(({ name }) => name)
-    const reply = toStrings(await this.#retry(['EVAL', LIST_KEYS_SCRIPT, 0, ...semaphores], RETRY_FOR_MS))
+    const reply = toStrings(await this.#retry(['EVAL', LIST_KEYS_SCRIPT, 0, ...semaphores], RETRY_TIMEOUT_MS))
     return reply.flatMap((key, i) =>
       i % 3 === 0 ? [{ key, ttlMs: Number(reply[i + 1]), value: reply[i + 2] || undefined }] : [],
     )
@@ -197,18 +200,18 @@ export class RedisAdmin implements AdminClient {
 
   /** Lists the subscribed channels, except those of the Sentinels. */
   async channels(): Promise<readonly string[]> {
-    const plain = toStrings(await this.sendWithRetry('PUBSUB', 'CHANNELS'))
-    const sharded = toStrings(await this.sendWithRetry('PUBSUB', 'SHARDCHANNELS'))
-    return [...plain, ...sharded].filter((channel) => !channel.startsWith('__sentinel__'))
+    const plainChannels = toStrings(await this.sendWithRetry('PUBSUB', 'CHANNELS'))
+    const shardedChannels = toStrings(await this.sendWithRetry('PUBSUB', 'SHARDCHANNELS'))
+    return [...plainChannels, ...shardedChannels].filter((channel) => !channel.startsWith('__sentinel__'))
   }
 
   close(): void {
-    if (this.#connection !== undefined) this.#drop(this.#connection)
+    if (this.#connection !== undefined) this.#dropConnection(this.#connection)
   }
 
-  #drop(opening: Promise<RespConnection>): void {
-    if (this.#connection === opening) this.#connection = undefined
-    opening.then(
+  #dropConnection(connectionPromise: Promise<RespConnection>): void {
+    if (this.#connection === connectionPromise) this.#connection = undefined
+    connectionPromise.then(
       (connection) => {
         connection.close()
       },
@@ -225,11 +228,11 @@ export function redisAdmins(admins: readonly AdminClient[]): readonly RedisAdmin
 /** Parses the reply of `SNAPSHOT_SCRIPT`. */
 export function parseSnapshot(reply: Value): LockState {
   const items = toStrings(reply)
-  const end = items.indexOf('')
-  const pairs = end < 0 ? items : items.slice(0, end)
+  const separatorIndex = items.indexOf('')
+  const holderItems = separatorIndex < 0 ? items : items.slice(0, separatorIndex)
   return {
-    holders: pairs.flatMap((field, i) => (i % 2 === 0 ? [{ field, count: Number(items[i + 1]) }] : [])),
-    queue: end < 0 ? [] : items.slice(end + 1),
+    holders: holderItems.flatMap((field, i) => (i % 2 === 0 ? [{ field, count: Number(items[i + 1]) }] : [])),
+    queue: separatorIndex < 0 ? [] : items.slice(separatorIndex + 1),
   }
 }
 

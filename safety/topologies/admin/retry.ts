@@ -3,7 +3,9 @@ import { now } from '../../history/journal.js'
 
 const RETRY_DELAY_MS = 50
 
-/** Returns a function that retries idempotent work for up to `timeoutMs`, to outlast a server outage. */
+/**
+ * Returns a function that retries an idempotent operation for up to `timeoutMs`, in case the server is down.
+ */
 export function retryFor(timeoutMs: number): <T>(work: () => Promise<T>) => Promise<T> {
   return async (work) => {
     const endAt = now() + timeoutMs

@@ -25,9 +25,12 @@ import type { LockSpec } from '../../workloads/lock-specs.js'
 
 const retry = retryFor(10_000)
 const SNAPSHOT_TIMEOUT_MS = 1_000
-const ALL_NAMES = 'SELECT name FROM holdfast_locks'
+const SELECT_ALL_NAMES_SQL = 'SELECT name FROM holdfast_locks'
 
-/** SQL that ends all other connections of one type. Listening connections run nothing but LISTEN and UNLISTEN. */
+/**
+ * SQL that closes all other connections of one type. A notification connection is recognised by its last
+ * query, which is always LISTEN or UNLISTEN.
+ */
 const KILL_CONNECTIONS_SQL = {
   postgres: {
     normal: `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
@@ -53,11 +56,11 @@ interface LockRow {
 export class SqlAdmin implements AdminClient {
   readonly #connections: Connections
   readonly #dialect: Dialect
-  readonly #kind: SqlDriver['dialect']
+  readonly #dialectName: SqlDriver['dialect']
   readonly #table: Table
 
   constructor(driver: SqlDriver) {
-    this.#kind = driver.dialect
+    this.#dialectName = driver.dialect
     this.#connections = new Connections(driver, {
       maxConnections: 1,
       timeoutMs: SNAPSHOT_TIMEOUT_MS,
@@ -73,10 +76,11 @@ export class SqlAdmin implements AdminClient {
   }
 
   async version(): Promise<string> {
-    const text = this.#kind === 'postgres' ? `SELECT split_part(version(), ' (', 1)` : 'SELECT VERSION()'
-    const { rows } = await retry(() => this.#connections.run({ text, values: [] }))
+    const sql =
+      this.#dialectName === 'postgres' ? `SELECT split_part(version(), ' (', 1)` : 'SELECT VERSION()'
+    const { rows } = await retry(() => this.#connections.run({ text: sql, values: [] }))
     const version = String(rows[0]?.[0])
-    if (this.#kind === 'postgres') return version
+    if (this.#dialectName === 'postgres') return version
     return version.includes('MariaDB') ? `MariaDB ${version.split('-')[0] ?? ''}` : `MySQL ${version}`
   }
 
@@ -111,28 +115,28 @@ export class SqlAdmin implements AdminClient {
   }
 
   async killConnections(type: ConnectionType): Promise<void> {
-    const text = KILL_CONNECTIONS_SQL[this.#kind][type]
-    if (text === undefined) return
-    const { rows } = await retry(() => this.#connections.run({ text, values: [] }))
-    if (this.#kind === 'postgres') return
-    for (const [kill] of rows)
+    const sql = KILL_CONNECTIONS_SQL[this.#dialectName][type]
+    if (sql === undefined) return
+    const { rows } = await retry(() => this.#connections.run({ text: sql, values: [] }))
+    if (this.#dialectName === 'postgres') return
+    for (const [killStatement] of rows)
       // The connection may have closed in the meantime.
-      await this.#connections.run({ text: String(kill), values: [] }).catch(() => undefined)
+      await this.#connections.run({ text: String(killStatement), values: [] }).catch(() => undefined)
   }
 
   /**
-   * Lists the unexpired parts of all rows under their Redis key names, so that one leftover check serves all
-   * stores.
+   * Lists the unexpired data in all rows, named like the equivalent Redis keys. The check for leftover keys
+   * can then treat all stores alike.
    */
   async keys(locks: readonly LockSpec[]): Promise<RemainingKey[]> {
-    const kinds = new Map(locks.map(({ name, kind }) => [name, kind]))
+    const kindByName = new Map(locks.map(({ name, kind }) => [name, kind]))
     // Query the table directly: the library lists only held locks, but other rows can have leftovers too.
-    const { rows } = await retry(() => this.#connections.run({ text: ALL_NAMES, values: [] }))
+    const { rows } = await retry(() => this.#connections.run({ text: SELECT_ALL_NAMES_SQL, values: [] }))
     const remainingKeys: RemainingKey[] = []
     for (const escapedName of new Set(rows.map(([name]) => String(name)))) {
       const name = unescapeName(escapedName) ?? escapedName
       const row = await retry(() => this.#readRow(name))
-      remainingKeys.push(...keysOf(name, { ...row, isMutex: kinds.get(name) === 'mutex' }))
+      remainingKeys.push(...keysOf(name, { ...row, isMutex: kindByName.get(name) === 'mutex' }))
     }
     return remainingKeys
   }
@@ -161,7 +165,7 @@ export class SqlAdmin implements AdminClient {
   }
 }
 
-/** Returns the holders in a row. A reader whose first hold has expired gets the count 0. */
+/** Returns the holders that a lock's row records. An expired reader is listed with the hold count 0. */
 function holdersIn({ value, permits, holds }: KeyState, nowMs: number): Holder[] {
   const activePermits = [...(permits ?? [])].filter(([, endMs]) => endMs > nowMs)
   if (activePermits.length > 0) return activePermits.map(([field]) => ({ field, count: 1 }))
@@ -192,12 +196,12 @@ function keysOf(
 ): RemainingKey[] {
   const { value, tombstones, token, holds, fair, round, permits } = state
   const ttlUntil = (endMs: number): number => Math.ceil(endMs - nowMs)
-  const tombstone = isMutex ? 'holdfast_mutex_tombstone' : 'redisson_unlock_latch'
+  const tombstonePrefix = isMutex ? 'holdfast_mutex_tombstone' : 'redisson_unlock_latch'
   const count = value?.kind === 'count' ? String(value.count) : undefined
   return [
     ...(value === undefined ? [] : [{ key: name, ttlMs: ttlOf(state, nowMs), value: count }]),
     ...[...tombstones].map(([owner, endMs]) => ({
-      key: `${tombstone}:{${name}}:${owner}`,
+      key: `${tombstonePrefix}:{${name}}:${owner}`,
       ttlMs: ttlUntil(endMs),
     })),
     ...(reservation === undefined

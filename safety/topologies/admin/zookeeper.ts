@@ -14,8 +14,8 @@ import type { AdminClient } from '../topology.js'
 import type { LockSpec } from '../../workloads/lock-specs.js'
 
 const retry = retryFor(20_000)
-const SESSION_MS = 30_000
-/** Queue nodes have no TTL. */
+const SESSION_TIMEOUT_MS = 30_000
+/** The TTL to report for znodes, which never expire. Redis uses the same value for a key without a TTL. */
 const NO_TTL = -1
 
 interface Server {
@@ -53,8 +53,8 @@ export class ZookeeperAdmin implements AdminClient {
   }
 
   async snapshot(spec: LockSpec): Promise<LockState> {
-    // Commit an empty transaction to rule out stale reads. A deposed leader answers reads and `sync` until it
-    // learns of its successor, but cannot commit.
+    // Commit a transaction without writes first, to rule out stale reads. A former leader still answers reads
+    // and `sync` until it learns of the new leader, but it cannot commit.
     const { session } = await this.#open()
     await ignoreCodes('NoNode', session.multi([{ op: 'check', path: '/' }]))
     const { holding, waiting } = await this.#readQueue(spec)
@@ -80,7 +80,7 @@ export class ZookeeperAdmin implements AdminClient {
     })
   }
 
-  /** Does nothing: on ZooKeeper the proxies cut connections. */
+  /** Does nothing. On ZooKeeper, faults use the proxies to close connections. */
   killConnections(): Promise<void> {
     return Promise.resolve()
   }
@@ -115,13 +115,13 @@ export class ZookeeperAdmin implements AdminClient {
   }
 
   async close(): Promise<void> {
-    const opened = await this.#session?.catch(() => undefined)
-    await opened?.znodes.close()
+    const openSession = await this.#session?.catch(() => undefined)
+    await openSession?.znodes.close()
   }
 
   /**
-   * Splits a lock's nodes into holders and waiters. Concurrent permit requests may exceed the limit briefly;
-   * only the first ones count.
+   * Splits a lock's nodes into holders and waiters. A semaphore may briefly have more nodes than permits
+   * while requests race. Only the oldest nodes, up to the permit limit, count as holders.
    */
   async #readQueue({
     kind,
@@ -130,13 +130,16 @@ export class ZookeeperAdmin implements AdminClient {
   }: LockSpec): Promise<{ readonly holding: readonly QueueNode[]; readonly waiting: readonly QueueNode[] }> {
     const { znodes } = await this.#open()
     if (kind === 'permits') {
-      const all = [...(await znodes.permits.list(name))].sort((a, b) => (a.sequence - b.sequence) | 0)
-      return { holding: all.slice(0, permits), waiting: all.slice(permits) }
+      const permitNodes = [...(await znodes.permits.list(name))].sort((a, b) => (a.sequence - b.sequence) | 0)
+      return { holding: permitNodes.slice(0, permits), waiting: permitNodes.slice(permits) }
     }
     return holdersAndWaiters((await znodes.listQueue(name, true)).nodes)
   }
 
-  /** Returns the nodes' owners as holder fields, skipping nodes that have been deleted since they were listed. */
+  /**
+   * Reads the owner of each node, formatted like a Redis holder field. Nodes that no longer exist are
+   * skipped.
+   */
   async #fieldsOf(nodes: readonly QueueNode[]): Promise<readonly string[]> {
     const { znodes } = await this.#open()
     const owners = await Promise.all(nodes.map((node) => znodes.readOwner(node)))
@@ -147,9 +150,9 @@ export class ZookeeperAdmin implements AdminClient {
   }
 
   async #open(): Promise<OpenSession> {
-    const opened = await this.#session?.catch(() => undefined)
-    if (opened !== undefined && opened.session.state !== 'ended') return opened
-    this.#session = openTestSession(this.#url, { timeoutMs: SESSION_MS }).then((session) => ({
+    const openSession = await this.#session?.catch(() => undefined)
+    if (openSession !== undefined && openSession.session.state !== 'ended') return openSession
+    this.#session = openTestSession(this.#url, { timeoutMs: SESSION_TIMEOUT_MS }).then((session) => ({
       session,
       znodes: new ZnodeSession(session, ''),
     }))

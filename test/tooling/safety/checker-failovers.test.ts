@@ -17,8 +17,8 @@ const newScenario = (): Scenario => new Scenario()
 const grantsAcrossRollback = (from: number, to: number, why: RollbackCause): Scenario =>
   newScenario().grant(10, '1.1#1', A).coordinator(to, { is: 'rolled-back', from, why }).grant(300, '2.1#1', B)
 
-describe('the safety checker, given a failover that rolled back writes,', () => {
-  test('excuses two overlapping holders if the rollback lost the first grant, and names the cause', () => {
+describe('after a failover that lost recent writes, the safety checker', () => {
+  test('tolerates two simultaneous holders and names the cause when the failover lost the first grant', () => {
     const scenario = grantsAcrossRollback(5, 200, 'alone')
       .release(400, '1.1#1', 'stolen')
       .release(500, '2.1#1')
@@ -27,13 +27,13 @@ describe('the safety checker, given a failover that rolled back writes,', () => 
     expect(summariseCauses(scenario.history)).toEqual([{ why: 'alone', overlaps: 1, ms: 100 }])
   })
 
-  test('reports two overlapping holders if the first grant was made shortly before the rolled-back period', () => {
+  test('reports two simultaneous holders when the first grant is older than the lost writes', () => {
     const scenario = grantsAcrossRollback(60, 200, 'alone').release(400, '1.1#1').release(500, '2.1#1')
     expect(scenario.failedChecks).toEqual(['overlap'])
     expect(summariseCauses(scenario.history)).toEqual([{ why: 'alone', overlaps: 0, ms: 0 }])
   })
 
-  test('reports two overlapping holders if the rollback can have lost only renewals, not the grant', () => {
+  test('reports two simultaneous holders when the failover lost only renewals', () => {
     const scenario = grantsAcrossRollback(5, 200, 'renewals').release(400, '1.1#1').release(500, '2.1#1')
     expect(scenario.failedChecks).toEqual(['overlap'])
   })
@@ -44,13 +44,16 @@ describe('the safety checker, given a failover that rolled back writes,', () => 
       'a nested entry',
       (scenario: Scenario) => scenario.grantWith(160, '1.1#2', { owner: A, parent: '1.1#1' }),
     ],
-  ])("excuses a second holder after the first holder's earlier deadline if %s was lost", (_what, renew) => {
-    const scenario = renew(newScenario().grant(10, '1.1#1', A))
-      .coordinator(200, { is: 'rolled-back', from: 150, why: 'renewals' })
-      .grant(1_020, '2.1#1', B)
-    expect(scenario.failedChecks).toEqual([])
-    expect(scenario.overlaps).toEqual([{ from: 1_020, to: 1_148, why: 'renewals' }])
-  })
+  ])(
+    "tolerates a second holder when the failover lost %s that had extended the first holder's lease",
+    (_what, renew) => {
+      const scenario = renew(newScenario().grant(10, '1.1#1', A))
+        .coordinator(200, { is: 'rolled-back', from: 150, why: 'renewals' })
+        .grant(1_020, '2.1#1', B)
+      expect(scenario.failedChecks).toEqual([])
+      expect(scenario.overlaps).toEqual([{ from: 1_020, to: 1_148, why: 'renewals' }])
+    },
+  )
 
   test('reports two overlapping holders if the lease was renewed after the rollback', () => {
     const scenario = grantsAcrossRollback(5, 200, 'alone')
@@ -61,7 +64,7 @@ describe('the safety checker, given a failover that rolled back writes,', () => 
     expect(scenario.overlaps).toEqual([{ from: 300, to: 1_900 }])
   })
 
-  test('excuses the result `stolen` only for a holder whose grant was rolled back', () => {
+  test('tolerates a lease being reported as `stolen` only when the failover lost its grant', () => {
     const recorded = (from: number): Scenario =>
       newScenario()
         .grant(10, '1.1#1', A)
@@ -106,14 +109,14 @@ describe('the safety checker, given a failover that rolled back writes,', () => 
   })
 })
 
-test('the safety checker excuses a leftover owner, but not a second holder, if PostgreSQL lost an unflushed release', () => {
+test('when a PostgreSQL crash loses a release, the safety checker tolerates a leftover owner but still reports two holders', () => {
   const released = newScenario().grant(10, '1.1#1', A).release(100, '1.1#1')
   const forgotten = released.coordinator(210, { is: 'rolled-back', from: 50, why: 'releases' })
   expect(forgotten.seen(300, A).failedChecks).toEqual([])
   expect(grantsAcrossRollback(5, 200, 'releases').failedChecks).toContain('overlap')
 })
 
-describe('in the safety checker, fair lock queue entries that reappear after a failover', () => {
+describe('when fair lock queue entries reappear after a failover, the safety checker', () => {
   const [C, D] = ['client-c:1', 'client-d:1']
   /** A is granted at 100, and appears in the queue again at 300. */
   const queue = (from: number): Scenario =>
@@ -129,23 +132,23 @@ describe('in the safety checker, fair lock queue entries that reappear after a f
       .snapshot(300, [], [A])
       .snapshot(20_000, [], [A])
 
-  test('are excused if the failover rolled back their removal', () => {
+  test('tolerates an entry whose removal was lost in the failover', () => {
     expect(queue(90).failedChecks).toEqual([])
     expect(queue(199).failedChecks).toEqual([])
     expect(queue(205).failedChecks).toEqual(['ghost'])
   })
 
-  test('are checked against the grant that dequeued the owner, not by later local hand-overs', () => {
+  test('dates the removal of an entry from the first grant to its owner, ignoring later hand-overs within the process', () => {
     const scenario = queue(90).grantWith(215, '1.1#2', { owner: A, until: 1_088 }).release(220, '1.1#2')
     expect(scenario.failedChecks).toEqual([])
   })
 
-  test('are reported if they were not in the first snapshot after the failover', () => {
+  test('reports an entry that was missing from the first server snapshot after the failover', () => {
     const late = queue(90).snapshot(400, [], [A, D]).snapshot(20_100, [], [A, D])
     expect(late.failedChecks).toEqual(['ghost'])
   })
 
-  test('excuse the lock staying idle while they block the queue', () => {
+  test('tolerates the lock staying free while such an entry blocks the queue', () => {
     const [again] = measureRegrants(queue(90).grantWith(20_200, '2.1#1', { owner: B }).history)
     expect(again).toMatchObject({ at: 20_200 })
     expect(again?.unexplainedMs).toBeLessThan(300)
@@ -165,7 +168,7 @@ describe('the check for expired watchdog leases', () => {
     expect(lost().failedChecks).toEqual(['kept'])
   })
 
-  test('excuses an expiry after a recent fault or stall of the holder', () => {
+  test('tolerates an expired lease when a fault or a stall recently affected the holder', () => {
     expect(lost().fault(3_000, 3_100).failedChecks).toEqual([])
     expect(lost().fault(2_000, 2_100).failedChecks).toEqual(['kept'])
     expect(lost().fault(4_000, 4_100, '2.1').failedChecks).toEqual(['kept'])
@@ -181,7 +184,7 @@ describe('the check for expired watchdog leases', () => {
   })
 })
 
-test('the safety checker allows an owner whose release was lost in a failover until the TTL ends, even if the next snapshot is late', () => {
+test('when a failover loses a release, the safety checker lets the owner stay until its TTL ends, even if the next server snapshot is late', () => {
   const failedChecks = (lookedAt: number): string[] =>
     newScenario()
       .grant(10, '1.1#1', A)

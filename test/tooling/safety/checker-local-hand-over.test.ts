@@ -26,7 +26,7 @@ describe('checking a lock that is handed over within a process', () => {
     expect(scenario.failedChecks).toEqual(['overlap', 'canary'])
   })
 
-  test('does not treat a hand-over during a failover rollback as a lost grant', () => {
+  test('does not assume that a failover can lose a hand-over, which sends no command to the server', () => {
     const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .release(159, '1.1#1')

@@ -51,7 +51,7 @@ describe('checking a read/write lock', () => {
     expect(scenario.failedChecks).toEqual([])
   })
 
-  test('reports a writer that the server shows only as a reader', () => {
+  test('reports a write lock holder when the server records it only as a reader', () => {
     const scenario = locks()
       .grantWith(10, '1.1#1', { owner: A, ...writes })
       .seen(20, A)
@@ -87,7 +87,7 @@ describe('checking a semaphore with leases', () => {
     expect(scenario.failedChecks).toEqual([])
   })
 
-  test('reports a permit above the limit, for the period from its grant until the next release', () => {
+  test('reports an exceeded permit limit, lasting from the extra grant until the next release', () => {
     const scenario = three()
       .grantWith(10, '1.1#1', taking('a'))
       .grantWith(20, '2.1#1', taking('b', 2))
@@ -166,7 +166,7 @@ describe('checking a multi-lock', () => {
     expect(scenario.failedChecks).toEqual([])
   })
 
-  test('accepts the result `stolen` on all members after one member was removed', () => {
+  test('accepts all member locks being reported as `stolen` when a fault removed one of them', () => {
     const scenario = both(together(), 10, '1.1#1', A)
     for (const part of ['', '/1', '/2']) scenario.call(50, `1.1#1${part}`, { is: 'lost', reason: 'stolen' })
     expect(scenario.failedChecks).toEqual(['theft'])
@@ -217,7 +217,7 @@ describe('checking a fenced lock', () => {
     expect(late().call(1_201, '1.1#1', { is: 'wrote' }).failedChecks).toEqual(['fence'])
   })
 
-  test("allows only the lock's own token counter to remain after the run, and only without a TTL", () => {
+  test("reports every key left after the run, except the lock's token counter without a TTL", () => {
     const left = (key: string, ttlMs: number) =>
       fenced().coordinator(10, { is: 'remains', keys: [{ key, ttlMs }], channels: [] }).failedChecksAtEnd
     expect(left(`redisson_lock_token:{${LOCK}}`, -1)).toEqual([])
@@ -291,21 +291,21 @@ describe('checking a fair lock', () => {
     expect(scenario.failedChecks).toEqual(['order'])
   })
 
-  test('excuses overtaking a waiter that was disconnected at the time', () => {
+  test('tolerates a waiter being overtaken while it is disconnected', () => {
     const scenario = overtaken(waiting().fault(25, 45, '2.1'))
     expect(scenario.failedChecks).not.toContain('order')
   })
 
   test.each([
-    ['is excused if the outage outlasted its queue entry', -1_300, []],
-    ['is reported if the outage was shorter', -1_100, ['order']],
+    ['is tolerated when the outage was long enough for its queue entry to expire', -1_300, []],
+    ['is reported when the outage was too short for its queue entry to expire', -1_100, ['order']],
   ])('overtaking a recently disconnected waiter %s', (_what, cutAt, found) => {
     const scenario = overtaken(waiting().fault(cutAt, -200, '2.1'))
     expect(scenario.failedChecks).toEqual(found)
   })
 
   test.each([
-    ['is excused if the outages are contiguous', -700, []],
+    ['is tolerated when one outage directly follows the other', -700, []],
     ['is reported if there is a gap between them', -600, ['order']],
   ])('overtaking a waiter after two short outages %s', (_what, againAt, found) => {
     const scenario = overtaken(waiting().fault(-1_300, -700, '2.1').fault(againAt, -200, '2.1'))
@@ -313,9 +313,9 @@ describe('checking a fair lock', () => {
   })
 
   test.each([
-    ['is excused shortly after a failover', -2_900, -4_000, []],
+    ['is tolerated shortly after a failover', -2_900, -4_000, []],
     ['is reported long after a failover', -3_100, -4_000, ['order']],
-    ['is reported shortly after any other fault', -2_900, -9_000, ['order']],
+    ['is reported shortly after a fault that caused no failover', -2_900, -9_000, ['order']],
   ])('overtaking a waiter %s', (_what, healedAt, lostAt, found) => {
     const scenario = overtaken(
       waiting()

@@ -39,7 +39,7 @@ describe('checking mutual exclusion', () => {
     expect(scenario.overlaps).toEqual([{ from: 40, to: 52.5 }])
   })
 
-  test('ends a hold at its local deadline, even if a stopped holder is notified of the lost lease much later', () => {
+  test('treats a hold as ended at its deadline, even when a suspended holder learns of the expiry much later', () => {
     const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .grant(1_010, '2.1#1', B)
@@ -99,7 +99,7 @@ describe('checking mutual exclusion', () => {
     expect(scenario.failedChecks).toEqual([])
   })
 
-  test('excuses an overlap after a forced release only until the next renewal', () => {
+  test("tolerates two holders after a forced release, but only until the first holder's next renewal", () => {
     const forced = newScenario()
       .grant(10, '1.1#1', A)
       .coordinator(100, { is: 'forced', from: 99, lock: LOCK, fields: [A] })
@@ -126,7 +126,7 @@ describe('checking mutual exclusion', () => {
     expect(holder().seen(500, 'client-c:7').release(600, '1.1#1').failedChecks).toEqual(['server'])
   })
 
-  test('ignores snapshots that do not lie entirely within a hold', () => {
+  test('ignores a server snapshot that was taken partly before or after the hold', () => {
     const scenario = newScenario()
       .seen(9.8, null)
       .grant(10, '1.1#1', A)
@@ -153,7 +153,7 @@ describe('checking lost leases', () => {
     expect(scenario.failedChecks).toEqual(['revival'])
   })
 
-  test('allows a lost lease to be renewed if it belongs to a member of a multi-lock, but not if it is a standalone lease', () => {
+  test('tolerates the renewal of a lost lease only when the lease is part of a multi-lock', () => {
     const renewed = (call: string) =>
       newScenario()
         .grantWith(10, '1.1#1/1', { owner: A, whole: '1.1#1' })
@@ -165,7 +165,7 @@ describe('checking lost leases', () => {
     expect(renewed('1.1#2').failedChecks).toContain('revival')
   })
 
-  test('reports a holder that learns of its lost lease only after the server can free the lock, unless the process stalled', () => {
+  test('reports a holder that is notified of its expiry after the key may have expired, unless its process was stalled', () => {
     const lost = (at: number) =>
       newScenario()
         .grantWith(10, '1.1#1', { owner: A, until: 1_000, leased: true })
@@ -205,7 +205,7 @@ describe('checking the protected resource', () => {
     return process === '2.1' ? t + 200 : t
   }
 
-  test("reports that a holder's in-use marker (canary) is missing on exit only if the lease was still held", () => {
+  test('reports a missing in-use marker (canary) at the end of a critical section only when the lease was still held', () => {
     const leaving = (until: number) =>
       newScenario()
         .grant(10, '1.1#1', A, until)
@@ -251,7 +251,7 @@ describe('checking the protected resource', () => {
     expect(scenario.failedChecks).toEqual(['update'])
   })
 
-  test('counts, but does not report, an update lost to a write made after its lease ended', () => {
+  test("counts a lost update without reporting a violation when the overwriting holder's lease had ended", () => {
     const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .wrote(20, '1.1#1', 'first', 1_500)
@@ -281,7 +281,7 @@ describe('checking the protected resource', () => {
 })
 
 describe('checking liveness', () => {
-  test('requires a grant within the longest TTL plus a second after each fault', () => {
+  test('requires each lock to be granted again after a fault, within the longest TTL plus one second', () => {
     const again = (t: number) =>
       newScenario()
         .fault(0, 100)
@@ -327,7 +327,7 @@ describe('checking liveness', () => {
     expect(late(2_000)).toHaveLength(1)
   })
 
-  test('excuses an idle multi-lock member that has no waiter while another member is held', () => {
+  test('tolerates one member of a multi-lock staying free when another member is held and no caller waits for the free one', () => {
     const scenario = (waitMs?: number) => {
       const members = ['left', 'right'].map((name) => ({ kind: 'lock', name }) as const)
       const begun = new Scenario([{ kind: 'multi', name: LOCK, members }])
@@ -352,7 +352,7 @@ describe('checking liveness', () => {
     newScenario().call(0, '1.1#1', { is: 'invoke', lock: LOCK, waitMs, abortMs })
   const refused = { is: 'refused', why: 'busy' } as const
 
-  test('reports a call that settles long after its timeout, its abort or the limit for unlimited waits', () => {
+  test('reports a call that settles too late, whether it has a timeout, an abort signal or neither', () => {
     expect(asked(100).call(5_500, '1.1#1', refused).failedChecksAtEnd).toEqual([])
     expect(asked(100).call(6_000, '1.1#1', refused).failedChecksAtEnd).toEqual(['waiting'])
     expect(asked(null, 100).call(6_000, '1.1#1', refused).failedChecksAtEnd).toEqual(['waiting'])
@@ -365,7 +365,7 @@ describe('checking liveness', () => {
     expect(stalled.call(6_000, '1.1#1', refused).failedChecksAtEnd).toEqual([])
   })
 
-  test('subtracts the duration of faults only for calls that wait without a time limit', () => {
+  test('allows a call extra time during faults only when the call has no timeout', () => {
     const unlimited = asked(null).fault(1_000, 9_000).grant(44_000, '2.1#1', B).release(44_010, '2.1#1')
     expect(unlimited.call(45_000, '1.1#1', refused).failedChecksAtEnd).not.toContain('waiting')
     const limited = asked(100).fault(0, 9_000).call(8_000, '1.1#1', refused)
@@ -415,7 +415,7 @@ describe('checking for leftovers', () => {
     expect(gaveUp(2_700).failedChecks).toEqual(['ghost'])
   })
 
-  test('excuses an owner whose worker was disconnected or killed', () => {
+  test('tolerates a leftover owner when its worker was disconnected or killed', () => {
     expect(gaveUp(2_700).fault(90, 500, '1.1').failedChecks).toEqual([])
     expect(gaveUp(2_700).fault(90, 500, '2.1').failedChecks).toEqual(['ghost'])
     const killed = { is: 'gone', who: '1.1', killed: true, how: 'signal SIGKILL' } as const
@@ -447,7 +447,7 @@ describe('checking for leftovers', () => {
     expect(scenario(0).failedChecks).toEqual([])
   })
 
-  test("reports a hold count above the worker's nesting depth, except after a fault", () => {
+  test("reports a re-entry count on the server that exceeds the worker's nested calls, except after a fault", () => {
     const nested = () =>
       newScenario()
         .grant(10, '1.1#1', A)
@@ -461,7 +461,7 @@ describe('checking for leftovers', () => {
     expect(nested().fault(38, 45).seen(50, A, 2).failedChecks).toEqual([])
   })
 
-  describe('a hold count left by a nested command that timed out', () => {
+  describe('a re-entry count that is too high after a nested acquire or release', () => {
     /** A nested hold takes `enterMs` to acquire and `leaveMs` to release. Its owner keeps the lock until 2,000. */
     const nested = (client: string, { enterMs = 5, leaveMs = 1 }) =>
       newScenario()
@@ -473,7 +473,7 @@ describe('checking for leftovers', () => {
         .call(1_900, '1.1#2', { is: 'released', outcome: 'still-held' })
         .release(2_000, '1.1#1')
 
-    test('may stay on the server until the last release', () => {
+    test('is tolerated until the last release when the nested command timed out', () => {
       for (const slow of [{ enterMs: 252 }, { leaveMs: 252 }]) {
         expect(nested('valkey-glide', slow).seen(1_950, A, 2).failedChecks).toEqual([])
         // The other clients have no timeout of their own, so they received the reply.
@@ -482,11 +482,11 @@ describe('checking for leftovers', () => {
       expect(nested('ioredis', { enterMs: 801 }).seen(1_950, A, 2).failedChecks).toEqual([])
     })
 
-    test('is reported if it exceeds the deepest nesting', () => {
+    test('is reported when it exceeds the deepest nesting that the worker reached', () => {
       expect(nested('valkey-glide', { enterMs: 252 }).seen(1_950, A, 3).failedChecks).toEqual(['count'])
     })
 
-    test('is reported if the nested command was answered in time, or if only the wait for the lock or a later command was slow', () => {
+    test('is reported when the nested command did not time out, even if other commands were slow', () => {
       expect(nested('valkey-glide', { enterMs: 240 }).seen(1_950, A, 2).failedChecks).toEqual(['count'])
       const waited = newScenario()
         .process(0, '1.1', { is: 'began', client: 'valkey-glide' })
@@ -533,7 +533,7 @@ describe('checking for leftovers', () => {
   })
 })
 
-test('the coverage check reports every workload as under-exercised if the history is empty', () => {
+test('the coverage check reports that every workload ran too rarely when the history is empty', () => {
   expect(checkHistory(newScenario().history).map(({ message: what }) => what)).toEqual([
     'the lock was held only 0 times',
     'a latch was counted down only 0 times',

@@ -28,7 +28,7 @@ describe('the replica acknowledgement check', () => {
     },
   )
 
-  test('accepts a grant without WAIT only if no replica was in sync and `acks` is not a number', () => {
+  test('accepts a grant without a WAIT command only when no replica was in sync and `acks` demands no fixed count', () => {
     const alone = (acks: Acks, inStep: number): Scenario =>
       replicated(acks, inStep).grant(10, '1.1#1', A).release(20, '1.1#1')
     expect(alone('any', 0).failedChecks).toEqual([])
@@ -48,7 +48,7 @@ describe('the replica acknowledgement check', () => {
     expect(again(2).failedChecks).toEqual(['confirmed'])
   })
 
-  test('accepts a grant without a recorded WAIT if servers redirect clients', () => {
+  test('accepts a grant with no recorded WAIT command when cluster redirects can bypass the recording proxy', () => {
     const config = { acks: 'any', replicas: 1, redirects: true } as const
     const scenario = new Scenario(undefined, config)
       .replicaCount(1, 1)
@@ -69,7 +69,7 @@ describe('the replica acknowledgement check', () => {
   })
 })
 
-describe('in the safety checker, two simultaneous holders after a failover', () => {
+describe('when a lock has two holders after a failover, the safety checker', () => {
   /** A is granted at 10, a replica that lacks this grant takes over at 200, and B is granted at 300. */
   const withFailover = (scenario: Scenario): Scenario =>
     scenario
@@ -80,17 +80,17 @@ describe('in the safety checker, two simultaneous holders after a failover', () 
       .release(400, '1.1#1', 'stolen')
       .release(500, '1.2#1')
 
-  test('are excused if another replica had confirmed the first grant', () => {
+  test('tolerates them if only a replica that was not promoted had acknowledged the first grant', () => {
     const scenario = withFailover(replicated('any').waited(9, A, [1, 1]))
     expect(scenario.failedChecks).toEqual([])
     expect(scenario.overlaps).toEqual([{ from: 300, to: 400, why: 'other' }])
   })
 
-  test('are excused if there was no replica', () => {
+  test('tolerates them if the primary had no replica at the time of the first grant', () => {
     expect(withFailover(replicated('any', 0)).failedChecks).toEqual([])
   })
 
-  test('are excused if the worker still had a cached replica count of zero', () => {
+  test('tolerates them if the worker still had a cached replica count of zero', () => {
     const scenario = replicated('any', 0)
       .grant(110, '1.1#1', A)
       .coordinator(200, { is: 'rolled-back', from: 200, why: 'renewals' })
@@ -101,16 +101,16 @@ describe('in the safety checker, two simultaneous holders after a failover', () 
     expect(scenario.overlaps).toEqual([{ from: 300, to: 400, why: 'uncounted' }])
   })
 
-  test('are reported if all replicas had acknowledged the first grant', () => {
+  test('reports them if all replicas had acknowledged the first grant', () => {
     expect(withFailover(replicated('any').waited(9, A, [2, 1])).failedChecks).toEqual(['overlap', 'theft'])
   })
 
-  test("are reported if the old primary's demotion made the first grant's WAIT fail", () => {
+  test('reports them if the first holder got the lock although its WAIT command failed on a demoted primary', () => {
     const scenario = withFailover(replicated('any').waited(9, A, [null, 1]))
     expect(scenario.failedChecks).toEqual(['overlap', 'confirmed', 'theft'])
   })
 
-  test('are reported if the first grant was sent after the old primary had gone', () => {
+  test('reports them if the first holder requested the lock after the old primary had failed', () => {
     const scenario = replicated('any')
       .coordinator(5, { is: 'rolled-back', from: 2, why: 'other' })
       .waited(9, A, [1, 1])
@@ -152,7 +152,7 @@ test('`ReplicationObserver` records the granted owners, WAIT replies and replica
   ])
 })
 
-test('deploymentsOf() combines only topologies that have replicas with each `acks` value', () => {
+test('deploymentsOf() returns one deployment per `acks` value for a topology with replicas, and a single deployment otherwise', () => {
   const titles = deploymentsOf(['single', 'replicas'], ['all', 'any']).map((deployment) =>
     titleOf(deployment),
   )

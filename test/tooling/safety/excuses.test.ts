@@ -7,7 +7,7 @@ import { A, B, Scenario, LOCK } from './scenario.js'
 
 const C = 'client-c:1'
 
-describe('in the safety checker, a renewal lost in a failover', () => {
+describe('when a failover loses a renewal, the safety checker', () => {
   /** Both replicas confirm A's grant until 5100. A renews at 600, and the primary is replaced at 650. */
   const renewed = (why: RollbackCause = 'renewals', acks = 2): Scenario =>
     new Scenario(undefined, { acks: acks === 2 ? 'all' : 'any', replicas: 2 })
@@ -20,13 +20,13 @@ describe('in the safety checker, a renewal lost in a failover', () => {
     scenario.waited(t - 1, B, [2, 2]).grantWith(t, '1.2#1', { owner: B, until: t + 4_900, ttlMs: 5_000 })
 
   test.each(['renewals', 'split', 'alone', 'other'] as const)(
-    'does not excuse a second holder before the deadline of a confirmed grant (%s)',
+    "reports a second holder while the first holder's replicated grant is still valid (cause of the loss: %s)",
     (why) => {
       expect(enter(renewed(why), 800).release(4_900, '1.1#1').failedChecks).toEqual(['overlap'])
     },
   )
 
-  test('excuses a second holder once the deadline of the confirmed grant has passed', () => {
+  test("tolerates a second holder once the first holder's replicated grant has expired", () => {
     const scenario = enter(renewed(), 5_000)
     expect(scenario.overlaps).toEqual([
       { from: 5_000, to: 5_100, why: undefined },
@@ -35,28 +35,28 @@ describe('in the safety checker, a renewal lost in a failover', () => {
     expect(enter(renewed(), 5_101).failedChecks).toEqual([])
   })
 
-  test("sets the holder's deadline back to that of the last renewal before the failover, not that of the grant", () => {
+  test('treats the lease as valid until the deadline of the last renewal that survived', () => {
     const scenario = renewed().call(400, '1.1#1', { is: 'until', until: 5_400 })
     expect(enter(scenario, 5_200).failedChecks).toEqual(['overlap'])
   })
 
-  test('does not excuse a second holder once the new primary has renewed the lease', () => {
+  test("reports a second holder once the new primary has renewed the first holder's lease", () => {
     const scenario = renewed().call(900, '1.1#1', { is: 'until', until: 5_900 })
     expect(enter(scenario, 5_200).release(5_300, '1.2#1').failedChecks).toEqual(['overlap'])
   })
 
-  test("excuses neither a missing key nor a `stolen` result before the holder's deadline", () => {
+  test("still reports a missing key or a `stolen` lease before the holder's deadline", () => {
     expect(renewed().seen(800, null).failedChecks).toEqual(['server'])
     expect(renewed().call(800, '1.1#1', { is: 'lost', reason: 'stolen' }).failedChecks).toEqual(['theft'])
     expect(renewed().call(5_200, '1.1#1', { is: 'lost', reason: 'stolen' }).failedChecks).toEqual([])
   })
 
-  test('may be a nested acquire, whose loss does not count as losing the outer grant', () => {
+  test('treats a lost re-entry as a lost renewal, not as the loss of the original grant', () => {
     const scenario = renewed('split', 1).grantWith(610, '1.1#2', { owner: A, parent: '1.1#1', until: 5_600 })
     expect(enter(scenario, 800).failedChecks).toEqual(['overlap'])
   })
 
-  test("does not disable the critical section and lost update checks before the holder's deadline", () => {
+  test("still reports overlapping critical sections and lost updates before the holder's deadline", () => {
     const scenario = enter(renewed(), 800)
       .call(102, '1.1#1', { is: 'entered', from: 101, found: null })
       .call(802, '1.2#1', { is: 'entered', from: 801, found: '1.1#1' })
@@ -66,20 +66,20 @@ describe('in the safety checker, a renewal lost in a failover', () => {
   })
 })
 
-describe('in the safety checker, a grant lost in a failover', () => {
+describe('when a failover loses a grant, the safety checker', () => {
   /** The primary has no replicas from 5 on and is killed at 900. */
   const isolated = (kind: 'lock' | 'fenced' = 'lock'): Scenario =>
     new Scenario([{ kind, name: LOCK }])
       .grantWith(10, '1.1#1', { owner: A, token: 7 })
       .coordinator(900, { is: 'rolled-back', from: 5, why: 'alone' })
 
-  test('does not excuse a second holder before another primary can exist', () => {
+  test('reports a second holder that got the lock before any replica was promoted', () => {
     expect(isolated().grant(300, '2.1#1', B).release(400, '2.1#1').failedChecks).toEqual(['overlap'])
     expect(isolated().seen(300, null).failedChecks).toEqual(['server'])
     expect(isolated().grant(910, '2.1#1', B).failedChecks).toEqual([])
   })
 
-  test('excuses a second holder once a replica is promoted, if the old primary is still running', () => {
+  test('tolerates a second holder as soon as a replica is promoted, even while the old primary is running', () => {
     const promoted = (takeoverAt: number): Scenario =>
       new Scenario()
         .grant(10, '1.1#1', A)
@@ -89,14 +89,14 @@ describe('in the safety checker, a grant lost in a failover', () => {
     expect(promoted(310).failedChecks).toEqual(['overlap'])
   })
 
-  test('excuses a repeated fencing token only if the new primary issued it', () => {
+  test('tolerates a repeated fencing token only if the new primary issued it', () => {
     const repeated = (t: number): Scenario =>
       isolated('fenced').release(20, '1.1#1').grantWith(t, '2.1#1', { owner: B, token: 7 })
     expect(repeated(300).failedChecks).toEqual(['token'])
     expect(repeated(950).failedChecks).toEqual([])
   })
 
-  test('does not excuse a second holder if the new primary renewed the lease', () => {
+  test("reports a second holder if the new primary renewed the first holder's lease", () => {
     const scenario = new Scenario([{ kind: 'fenced', name: LOCK }])
       .grantWith(10, '1.1#1', { owner: A, token: 7 })
       .coordinator(200, { is: 'rolled-back', from: 5, why: 'other' })
@@ -106,7 +106,7 @@ describe('in the safety checker, a grant lost in a failover', () => {
   })
 })
 
-test('a failover in a cluster excuses violations only for keys in the slots of the failed primary', () => {
+test("after a cluster failover, the safety checker tolerates violations only for keys in the failed primary's slots", () => {
   const failover = (slot: number): Scenario =>
     new Scenario()
       .grant(10, '1.1#1', A)
@@ -116,7 +116,7 @@ test('a failover in a cluster excuses violations only for keys in the slots of t
   expect(failover(slotOf(LOCK) + 1).failedChecks).toEqual(['overlap'])
 })
 
-describe('in the safety checker, a forced release', () => {
+describe('after a forced release, the safety checker', () => {
   /** A's key is removed at 100 and B enters. A believes in the lock until `noticedAt`. */
   const forced = (noticedAt: number, leased?: true): Scenario =>
     new Scenario()
@@ -126,16 +126,16 @@ describe('in the safety checker, a forced release', () => {
       .grant(110, '2.1#1', B)
       .release(noticedAt, '1.1#1', 'stolen')
 
-  test("excuses the holder of a watchdog lease for a third of the TTL plus the time for the renewal's reply", () => {
+  test('gives the holder until the reply to its next watchdog renewal to notice the loss', () => {
     expect(forced(580).failedChecks).toEqual([])
     expect(forced(590).failedChecks).toEqual(['overlap'])
   })
 
-  test("excuses the holder of a lease without a watchdog until the lease's deadline", () => {
+  test('gives the holder until its deadline to notice the loss when no watchdog renews the lease', () => {
     expect(forced(990, true).failedChecks).toEqual([])
   })
 
-  test('excuses the holder for longer if its process stalls after the renewal is due', () => {
+  test('gives the holder more time to notice the loss when its process stalls during the next renewal', () => {
     const stall = { is: 'stall', from: 450 } as const
     expect(forced(780).process(650, '1.1', stall).failedChecks).toEqual([])
     expect(forced(790).process(650, '1.1', stall).failedChecks).toEqual(['overlap'])
@@ -143,19 +143,19 @@ describe('in the safety checker, a forced release', () => {
     expect(forced(780).process(400, '1.1', { ...stall, from: 200 }).failedChecks).toEqual(['overlap'])
   })
 
-  test('excuses the holder for longer if a poll shows that the server was slow', () => {
+  test('gives the holder more time to notice the loss when the server was slow to reply', () => {
     const poll = { is: 'seen', from: 450, lock: LOCK, holders: [{ field: B, count: 1 }] } as const
     expect(forced(610).coordinator(500, poll).failedChecks).toEqual([])
     expect(forced(620).coordinator(500, poll).failedChecks).toEqual(['overlap'])
   })
 
-  test('excuses a holder until its deadline if its renewals cannot reach the server', () => {
+  test('gives the holder until its deadline to notice the loss when its renewals cannot reach the server', () => {
     expect(forced(990).call(670, '1.1#1', { is: 'renewal-failed' }).failedChecks).toEqual([])
     expect(forced(990).fault(410, 900, '1.1').failedChecks).toEqual([])
     expect(forced(990).fault(410, 900, '2.1').failedChecks).toEqual(['overlap'])
   })
 
-  test('does not excuse a violation that happened before the forced release', () => {
+  test('still reports a violation that happened before the forced release', () => {
     const scenario = new Scenario()
       .grant(10, '1.1#1', A)
       .call(12, '1.1#1', { is: 'entered', from: 11, found: null })
@@ -168,7 +168,7 @@ describe('in the safety checker, a forced release', () => {
     expect(scenario.failedChecks).toEqual(['overlap', 'theft', 'canary', 'update'])
   })
 
-  test('does not excuse the expiry of a lease that the forced release did not remove', () => {
+  test('still reports the expiry of a lease that the forced release did not remove', () => {
     const scenario = new Scenario()
       .grant(10, '1.1#1', A)
       .fault(90, 400, null, 'locks released by force')
@@ -204,7 +204,7 @@ describe('in the safety checker, fencing tokens', () => {
     expect(scenario.failedChecks).toEqual(['token'])
   })
 
-  test('may arrive out of order if the grant was removed before its reply, but may not repeat', () => {
+  test('may be out of order, but must be unique, when a fault removed a lock before its grant reached the caller', () => {
     const late = (token: number): Scenario =>
       fenced()
         .coordinator(100, force)
@@ -217,7 +217,7 @@ describe('in the safety checker, fencing tokens', () => {
   })
 })
 
-describe('excuses for leased permits', () => {
+describe('when a fault removes a leased permit, the safety checker', () => {
   /** All three permits are out, one is removed at 100, and then `more` further ones are granted. */
   const granted = (more: number): Scenario => {
     const scenario = new Scenario([{ kind: 'permits', name: LOCK, permits: 3 }])
@@ -235,15 +235,12 @@ describe('excuses for leased permits', () => {
     [1, []],
     [2, ['overlap']],
     [4, ['overlap']],
-  ])(
-    'one permit removed by a fault excuses only one permit above the limit (%i extra grants)',
-    (more, found) => {
-      expect(granted(more).failedChecks).toEqual(found)
-    },
-  )
+  ])('tolerates at most one permit above the limit (tested with %i extra grants)', (more, found) => {
+    expect(granted(more).failedChecks).toEqual(found)
+  })
 })
 
-describe('in the safety checker, a second holder of a five-server red lock after one server loses the lock', () => {
+describe("when one of a red lock's five servers loses the key, the safety checker", () => {
   const votes = (...expiries: number[]): Votes => ({
     members: 5,
     others: expiries.map((until) => ({ field: A, until })),
@@ -255,19 +252,19 @@ describe('in the safety checker, a second holder of a five-server red lock after
       .grant(200, '2.1#1', B)
       .release(300, '2.1#1')
 
-  test('is reported if the first holder still has three servers, or if its servers were not counted', () => {
+  test("reports a second holder if the first holder still has a majority, or if the history lacks the other servers' state", () => {
     expect(lost(votes(1_010, 1_010, 1_010)).failedChecks).toEqual(['overlap'])
     expect(lost(undefined).failedChecks).toEqual(['overlap'])
   })
 
-  test('is excused once the lock is free on a majority of servers', () => {
+  test('tolerates a second holder once the lock is free on a majority of servers', () => {
     expect(lost(votes(1_010, 1_010)).failedChecks).toEqual([])
     expect(lost(votes(150, 1_010, 1_010)).failedChecks).toEqual([])
     expect(lost(votes(250, 1_010, 1_010)).failedChecks).toEqual(['overlap'])
   })
 })
 
-describe('excuses for latches, unleased permits and wake-ups', () => {
+describe('for latches, semaphores without leases and wake-ups, the safety checker', () => {
   const semaphore = 'bare permits of all#1'
   const latch = 'latch of 1.1#1'
   const unrelatedForce = (from: number) => ({ is: 'forced', from, lock: LOCK, fields: [] }) as const
@@ -292,31 +289,31 @@ describe('excuses for latches, unleased permits and wake-ups', () => {
   const early = (): Scenario =>
     new Scenario().process(80, '1.1', { is: 'latch', latch, from: 10, lastAt: 50, openedAt: 30 })
 
-  test('a forced release of an unrelated lock does not excuse 10 permits in use with a limit of 3', () => {
+  test('reports 10 permits in use with a limit of 3, even after the forced release of an unrelated lock', () => {
     expect(shared(5).coordinator(101, unrelatedForce(100)).failedChecks).toEqual(['bare'])
   })
 
-  test('data loss on the server excuses only as many extra permits as were in use at the time', () => {
+  test('tolerates only as many extra permits as were in use when the server lost its data', () => {
     const duringUse = { is: 'wiped', from: 12 } as const
     expect(shared(2).coordinator(13, duringUse).failedChecks).toEqual([])
     expect(shared(3).coordinator(13, duringUse).failedChecks).toEqual(['bare'])
     expect(shared(2).coordinator(101, { is: 'wiped', from: 100 }).failedChecks).toEqual(['bare'])
   })
 
-  test('three evictions do not excuse 10 permits in use with a limit of 3', () => {
+  test('reports 10 permits in use with a limit of 3, even after three evictions', () => {
     const scenario = shared(5)
     for (const from of [12, 200, 400]) scenario.coordinator(from + 1, { is: 'wiped', from })
     expect(scenario.failedChecks).toEqual(['bare'])
   })
 
-  test('later data loss excuses extra permits if a command for those permits had an unknown outcome', () => {
+  test('tolerates extra permits after data loss when an earlier command for those permits had an unknown outcome', () => {
     const unsettled = { is: 'unsettled', semaphore, permits: 1, invokedAt: 30 } as const
     expect(
       shared(2).process(50, '2.1', unsettled).coordinator(101, { is: 'wiped', from: 100 }).failedChecks,
     ).toEqual([])
   })
 
-  test('exceeding the permit limit is not excused by later data loss', () => {
+  test('reports an exceeded permit limit when the server lost data only afterwards', () => {
     expect(shared(2).coordinator(3_501, { is: 'wiped', from: 3_500 }).failedChecks).toEqual(['bare'])
     expect(
       shared(2).coordinator(3_500, { is: 'rolled-back', from: 3_400, why: 'alone' }).failedChecks,
@@ -327,14 +324,14 @@ describe('excuses for latches, unleased permits and wake-ups', () => {
     ).toEqual(['bare'])
   })
 
-  test('a latch that opened early is not excused by a forced release, a later flush or a flush of another server', () => {
+  test('reports a latch that opened early despite unrelated faults: a forced release, a later flush or a flush of another server', () => {
     expect(early().coordinator(61, unrelatedForce(60)).failedChecks).toEqual(['latch'])
     expect(early().coordinator(61, { is: 'wiped', from: 60 }).failedChecks).toEqual(['latch'])
     expect(early().coordinator(21, { is: 'wiped', from: 20, slots: [] }).failedChecks).toEqual(['latch'])
     expect(early().coordinator(21, { is: 'wiped', from: 20 }).failedChecks).toEqual([])
   })
 
-  test('a latch that opened early is not excused by a later failover', () => {
+  test('reports a latch that opened early when a failover happened only afterwards', () => {
     expect(early().coordinator(120, { is: 'rolled-back', from: 120, why: 'renewals' }).failedChecks).toEqual([
       'latch',
     ])
@@ -344,7 +341,7 @@ describe('excuses for latches, unleased permits and wake-ups', () => {
     expect(early().coordinator(25, { is: 'rolled-back', from: 5, why: 'alone' }).failedChecks).toEqual([])
   })
 
-  test('a lost wake-up is not excused by a forced release, or by a flush after the waiter was overdue', () => {
+  test('reports a missed wake-up despite a forced release, or a flush that came when the wake-up was already late', () => {
     const handed = {
       is: 'handed',
       lock: 'handed on',

@@ -23,7 +23,7 @@ test.each([
   expect(handed(at).failedChecks).toEqual(['wakeup'])
 })
 
-test('a current or recent fault or stall of the waiter excuses a late wake-up', () => {
+test('the wake-up check tolerates a late wake-up when a fault or a stall recently affected the waiter', () => {
   expect(handed(4_000).fault(500, 2_500).failedChecks).toEqual([])
   expect(handed(4_000).fault(500, 2_500, '2.1').failedChecks).toEqual(['wakeup'])
   expect(handed(null).fault(500, 1_500).failedChecks).toEqual(['wakeup'])
@@ -31,12 +31,12 @@ test('a current or recent fault or stall of the waiter excuses a late wake-up', 
   expect(handOverTimes(handed(4_000).fault(500, 2_500).history)).toBeUndefined()
 })
 
-test('dropped notifications excuse a late wake-up only if the release happened during that fault', () => {
+test('the wake-up check tolerates a late wake-up only for a release made while notifications were being dropped', () => {
   expect(handed(null).fault(500, 1_500, null, NOTIFICATIONS_LOST).failedChecks).toEqual([])
   expect(handed(null).fault(1_100, 1_500, null, NOTIFICATIONS_LOST).failedChecks).toEqual(['wakeup'])
 })
 
-test('data loss on the server excuses a late wake-up', () => {
+test('the wake-up check tolerates a late wake-up when the server lost data', () => {
   const lost = handed(4_000).coordinator(950, { is: 'wiped', from: 940 })
   expect(lost.failedChecks).toEqual([])
 })

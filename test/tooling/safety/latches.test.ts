@@ -20,7 +20,7 @@ test.each([
   expect(opened(at).failedChecks).toEqual(['latch'])
 })
 
-test('data loss excuses a latch violation only if the data is lost during the round', () => {
+test('the latch check tolerates a violation only when the server lost data while the latch was in use', () => {
   const lost = (from: number, to: number): Scenario => opened(49).coordinator(to, { is: 'wiped', from })
   expect(lost(20, 30).failedChecks).toEqual([])
   expect(lost(1, 9).failedChecks).toEqual(['latch'])

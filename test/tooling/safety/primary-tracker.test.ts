@@ -26,19 +26,19 @@ const BEFORE: readonly ReportedRole[] = ['primary', 'replica', 'replica']
 const BOTH: readonly ReportedRole[] = ['primary', 'primary', 'replica']
 const AFTER: readonly ReportedRole[] = ['replica', 'primary', 'replica']
 
-test('the period that a failover may have rolled back starts when the new primary was last seen as a replica', () => {
+test('`PrimaryTracker` treats writes as possibly lost from the last time that it saw the new primary as a replica', () => {
   expect(observed(BEFORE, BEFORE, BOTH, BOTH, AFTER, AFTER)).toEqual([
     ...[undefined, undefined, undefined, undefined],
     ...[20, undefined],
   ])
 })
 
-test('a replica that stops replying is treated as possibly promoted', () => {
+test('`PrimaryTracker` assumes that a replica may have been promoted when the replica stops replying', () => {
   const cut: readonly ReportedRole[] = ['primary', 'nothing', 'replica']
   expect(observed(BEFORE, cut, cut, BOTH, AFTER).at(-1)).toBe(10)
 })
 
-test('the rollback period ends when the old primary rejects writes, and its later demotion starts no new period', () => {
+test('`PrimaryTracker` ends the period of lost writes when the old primary rejects writes, and ignores its later demotion', () => {
   const refuses: readonly ReportedRole[] = ['refuses', 'primary', 'replica']
   const cut: readonly ReportedRole[] = ['nothing', 'primary', 'replica']
   expect(observed(BEFORE, BOTH, refuses, refuses, cut, AFTER)).toEqual([
@@ -47,16 +47,16 @@ test('the rollback period ends when the old primary rejects writes, and its late
   ])
 })
 
-test('a failover that completes between two polls is reported as a rollback', () => {
+test('`PrimaryTracker` reports possibly lost writes when a failover completes between two polls', () => {
   expect(observed(BEFORE, BEFORE, AFTER, AFTER)).toEqual([undefined, undefined, 20, undefined])
 })
 
-test('an unresponsive primary that is not replaced causes no rollback', () => {
+test('`PrimaryTracker` reports no lost writes when a primary is unresponsive but is not replaced', () => {
   const away: readonly ReportedRole[] = ['nothing', 'replica', 'replica']
   expect(observed(BEFORE, away, away, BEFORE, BEFORE).every((from) => from === undefined)).toBe(true)
 })
 
-test('the rollback period of a paused primary starts when the primary resumes, not when it was paused', () => {
+test("`PrimaryTracker` treats a paused primary's writes as lost from the time that it resumes, not from the pause", () => {
   const away: readonly ReportedRole[] = ['nothing', 'replica', 'replica']
   const replaced: readonly ReportedRole[] = ['nothing', 'primary', 'replica']
   expect(observed(BEFORE, away, replaced, replaced, BOTH, AFTER).at(-1)).toBe(40)

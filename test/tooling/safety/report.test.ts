@@ -86,7 +86,7 @@ function cellsOf(page: string): string[][] {
     .map((line) => line.split('|').map((cell) => cell.trim()))
 }
 
-test('the safety figures page has a row for each deployment, and its object tables have a cell for each column', () => {
+test('the safety figures page has a row for each deployment, and each row of its per-lock tables fills every column', () => {
   const [totals = '', objects = ''] = renderFigures([result]).split('\n## ')
   expect(cellsOf(totals).map(([, first]) => first)).toEqual(['deployment', '---', 'single'])
   const rows = cellsOf(objects)
@@ -182,7 +182,7 @@ test('the safety report names each failed check and its deployment', () => {
   expect(page).not.toContain('passed on every deployment')
 })
 
-test('the safety report lists a known limit with the result of each remedy, and marks one that was not reproduced', () => {
+test('the safety report lists each known two-holder scenario with its remedies, and marks a scenario that was not reproduced', () => {
   const pageWith = (withoutRemedy: LimitResult['withoutRemedy']): string =>
     renderKnownLimits(
       KNOWN_LIMITS.slice(0, 1).map((limit) => ({ limit, withoutRemedy, withRemedies: ['refused'] })),

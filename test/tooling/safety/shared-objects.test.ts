@@ -34,7 +34,7 @@ test('the checker adds up the permits that different workers hold at the same ti
   expect(used(30, 2).failedChecks).toEqual([])
 })
 
-test('data loss excuses a violation of a shared semaphore or latch if the object was in use at the time', () => {
+test('the checker tolerates a violation when the server lost data while the shared semaphore or latch was in use', () => {
   const lost = { is: 'wiped', from: 20 } as const
   expect(used(20, 2).coordinator(25, lost).failedChecks).toEqual([])
   expect(counted(1).coordinator(70, { ...lost, from: 60 }).failedChecks).toEqual([])

@@ -40,12 +40,12 @@ describe('the starvation check', () => {
     expect(starved(overtaken({ until: 3_500 }))).toEqual([WAITER])
   })
 
-  test('runs during and after a safety run', () => {
+  test('is applied to both partial and complete histories', () => {
     expect(overtaken().failedChecks).toEqual(['starvation'])
     expect(overtaken().failedChecksAtEnd).toEqual(['starvation'])
   })
 
-  test('reports a writer behind readers, a reader behind writers and a large request behind small ones', () => {
+  test('reports a writer starved by readers, a reader starved by writers and a multi-permit request starved by smaller ones', () => {
     const [read, write] = [{ side: 'read' }, { side: 'write' }] as const
     expect(starved(overtaken({ spec: READ_WRITE, waiter: write, others: read }))).toEqual([WAITER])
     expect(starved(overtaken({ spec: READ_WRITE, waiter: read, others: write }))).toEqual([WAITER])
@@ -89,7 +89,7 @@ describe('the starvation check', () => {
     expect(starved(stalled(4_000))).toEqual([WAITER])
   })
 
-  test('excuses overtaking a writer or a large request, but not a small request, while a long-running holder blocks it', () => {
+  test('lets callers overtake a writer or a multi-permit request during a long hold, but not a single-permit request', () => {
     const beside = (waiter: Invoked, releasedAt: number) =>
       overtaken({ spec: PERMITS, waiter })
         .grantWith(-10, '3.1#1', { owner: 'client-c:1', until: 9_000 })

@@ -10,7 +10,7 @@ const semaphore = `${UNLEASED_PREFIX}1.1#1`
 const used = (most: number, left: number): Scenario =>
   new Scenario().process(80, '1.1', { is: 'semaphore', semaphore, from: 10, most, overMs: 0, left })
 
-test('the checker accepts a round that uses all permits and returns them', () => {
+test('the checker accepts a semaphore whose permits are all used and then all returned', () => {
   expect(used(TOTAL_PERMITS, TOTAL_PERMITS).failedChecks).toEqual([])
 })
 
@@ -18,11 +18,11 @@ test.each([
   ['more permits were in use than exist', TOTAL_PERMITS + 1, TOTAL_PERMITS],
   ['a permit is missing at the end', TOTAL_PERMITS, TOTAL_PERMITS - 1],
   ['a permit was returned twice', TOTAL_PERMITS, TOTAL_PERMITS + 1],
-])('the checker reports a round in which %s', (_what, most, left) => {
+])('the checker reports a semaphore without leases when %s', (_what, most, left) => {
   expect(used(most, left).failedChecks).toEqual(['bare'])
 })
 
-test('data loss excuses a missing permit only if the data is lost during the round', () => {
+test('the checker tolerates a missing permit only when the server lost data while the semaphore was in use', () => {
   const lost = (from: number, to: number): Scenario =>
     used(TOTAL_PERMITS, TOTAL_PERMITS - 1).coordinator(to, { is: 'wiped', from })
   expect(lost(20, 30).failedChecks).toEqual([])
