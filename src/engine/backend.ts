@@ -9,7 +9,10 @@ export interface Backend {
   close(): Promise<void>
 }
 
-/** Wraps a backend factory so that it can be passed to the public `Holdfast` constructor in place of a client. */
+/**
+ * Holds a function that creates a backend. The public `Holdfast` constructor accepts this wrapper in place of
+ * a database client.
+ */
 export class PreparedBackend {
   readonly create: (settings: ResolvedHoldfastOptions) => Backend
 
@@ -18,9 +21,9 @@ export class PreparedBackend {
   }
 }
 
-/** A backend whose store is connected. */
+/** A backend that has already connected to its store, with a way to disconnect again. */
 export interface ConnectedBackend {
   readonly backend: PreparedBackend
-  /** Disconnects if the backend ends up unused. */
+  /** Closes the connection. Call it if no `Holdfast` instance is created from the backend. */
   abandon(): Promise<void>
 }

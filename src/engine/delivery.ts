@@ -5,13 +5,17 @@
 export interface Delivery {
   /** Whether the caller has stopped waiting. An abandoned operation is never sent or resent. */
   abandoned: boolean
-  /** Ends the engine's wait for a connection when the caller gives up. */
+  /**
+   * The listener that is called when the caller gives up. The engine uses it to stop waiting for a
+   * connection.
+   */
   onAbandon?: (() => void) | undefined
   /** How many times the operation was sent, or handed to the client library. */
   sends: number
   /**
-   * The monotonic time just before the first send, or 0 if there was none. The holder's deadline counts from this time.
-   * If an operation has several steps, this is the send time of the write that confirms the result.
+   * The monotonic time just before the first send, or 0 if nothing was sent. A lock holder counts its lease
+   * from this time. For an operation with several steps, the engine replaces it with the send time of the
+   * write that confirms the result.
    */
   firstSentAtMs: number
   /** The monotonic time just before the last send, or 0 if there was none. */
@@ -41,7 +45,10 @@ export function abandon(delivery: Delivery): void {
   delivery.onAbandon?.()
 }
 
-/** Sets the one listener that {@link abandon} calls; undefined removes it. */
+/**
+ * Sets the listener that {@link abandon} calls, replacing any previous listener. Passing undefined removes
+ * the listener.
+ */
 export function setAbandonListener(delivery: Delivery, listener: (() => void) | undefined): void {
   delivery.onAbandon = listener
 }
@@ -55,8 +62,8 @@ export function recordSend(delivery: Delivery, nowMs: number): number {
 }
 
 /**
- * Records the send times of an operation that is batched or split into several commands. Use {@link addSends} for the
- * count.
+ * Records the first and last send time of an operation that is batched or split into several commands. The
+ * send count is not changed; use {@link addSends} for that.
  */
 export function recordSendTimes(delivery: Delivery, firstMs: number, lastMs: number): void {
   delivery.firstSentAtMs = firstMs
@@ -68,7 +75,10 @@ export function addSends(delivery: Delivery, count: number): void {
   delivery.sends += count
 }
 
-/** Records when the write that confirms the result was sent. The holder's deadline counts from that time. */
+/**
+ * Overwrites the first send time of an operation that has several steps. `sentAtMs` is the send time of the
+ * write that confirmed the result. The lock holder counts its lease from that time.
+ */
 export function recordConfirmingSend(delivery: Delivery, sentAtMs: number): void {
   delivery.firstSentAtMs = sentAtMs
 }
@@ -78,13 +88,19 @@ export function recordAtMostOnce(delivery: Delivery, atMostOnce: boolean): void 
   delivery.atMostOnce = atMostOnce
 }
 
-/** Records that the operation got its reply. It then counts as sent, even if the engine had nothing to write. */
+/**
+ * Records that the operation got its reply. The operation then counts as sent, even if the engine answered it
+ * without contacting the server.
+ */
 export function recordReply(delivery: Delivery, atMostOnce: boolean): void {
   delivery.atMostOnce = atMostOnce
   delivery.sends = Math.max(delivery.sends, 1)
 }
 
-/** Records that the last send changed nothing. If there was certainly no other send, the send count is reset to 0. */
+/**
+ * Records that the last send changed nothing on the server. If that was certainly the only send, the send
+ * count is reset to 0, so that the operation counts as never sent.
+ */
 export function recordNoEffect(delivery: Delivery): void {
   if (delivery.atMostOnce) delivery.sends = 0
 }

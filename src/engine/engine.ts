@@ -25,7 +25,7 @@ export interface EngineErrorDetails {
   /** Whether the operation may have been executed, or may be later. */
   readonly outcome: 'not-applied' | 'unknown'
   readonly cause?: unknown
-  /** Set if the operation was granted but too few replicas confirmed it. */
+  /** Set if the server granted the lock or permits, but too few replicas acknowledged that write. */
   readonly shortfall?: ReplicaShortfall | undefined
 }
 
@@ -41,7 +41,10 @@ export class EngineError extends Error {
   readonly kind: EngineErrorKind
   /** Whether the operation may have been executed, or may be later. */
   readonly outcome: 'not-applied' | 'unknown'
-  /** Set if the operation was granted but too few replicas confirmed it. The grant has to be undone. */
+  /**
+   * Set if the server granted the lock or permits, but too few replicas acknowledged that write. The caller
+   * has to undo the grant.
+   */
   readonly shortfall: ReplicaShortfall | undefined
 
   constructor(message: string, { kind, outcome, cause, shortfall }: EngineErrorDetails) {
@@ -62,8 +65,8 @@ export interface Topic {
   readonly family: Family
   readonly name: string
   /**
-   * The waiter's owner id, if each waiter has its own channel. The waiter also receives the messages for the whole
-   * name.
+   * The owner id of one waiter, for locks that give each waiter its own channel. That waiter also receives
+   * the messages on the lock's shared channel.
    */
   readonly owner?: string
 }
@@ -85,8 +88,8 @@ export interface Subscription {
   /** Set if the engine never sends wake-up messages, so that their absence is not reported as a fault. */
   readonly silent?: true
   /**
-   * Tests the subscriber connection after a missed message. If the connection is dead, resolves to false and
-   * reconnects. Never rejects.
+   * Tests the subscriber connection. Call it when an expected wake-up message did not arrive. If the
+   * connection is dead, the method reconnects and resolves to false. Never rejects.
    */
   check?(): Promise<boolean>
   /** Removes the listener. */
@@ -135,18 +138,21 @@ export interface Engine {
    */
   readonly remote?: true
   /**
-   * Set if idle connections do not keep the process alive. The runtime must then keep it alive during callbacks and
-   * leader terms.
+   * Set if the engine's idle connections do not keep the process alive. The runtime must then keep the
+   * process alive while a lock callback runs or while the process is an elected leader.
    */
   readonly unrefsConnections?: true
   /**
-   * How long a grant or renewal can be trusted, whatever lease time was requested. Holders renew before this time is
-   * over. If it is undefined, the whole lease time can be trusted.
+   * The longest time for which a holder may rely on a grant or renewal, even if it requested a longer lease.
+   * Holders renew within this time. If undefined, a holder may rely on its whole lease.
    */
   readonly trustMs?: number
   /** Set if the engine serves waiters in order of arrival, so that even a reader does not overtake a waiting writer. */
   readonly ordered?: true
-  /** The maximum number of names in one `multi` operation, if more would not finish within the command timeout. */
+  /**
+   * The maximum number of locks that one `multi` operation may cover. An engine sets it if a larger operation
+   * would exceed the command timeout.
+   */
   readonly maxNames?: number
   /** Whether the client reports a connection; undefined if the engine needs none. */
   readonly connected?: boolean
@@ -158,7 +164,10 @@ export interface Engine {
   readonly endpoint?: { readonly address: string; readonly lastError: Error | undefined }
   /** Reopens the engine's own connections, never the user's. It is called when commands repeatedly go unanswered. */
   reopen?(): void
-  /** Makes an engine that closes idle connections keep one open whenever `isNeeded` returns true. */
+  /**
+   * Registers a condition under which the engine must keep a connection open. Only engines that close their
+   * idle connections implement this method.
+   */
   stayConnectedWhile?(isNeeded: () => boolean): void
   /**
    * Executes one operation atomically. Rejects only with {@link EngineError}. The caller is responsible for the
@@ -168,16 +177,19 @@ export interface Engine {
    */
   execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>>
   /**
-   * Calls back when the client reports a reconnection, after which holds may have changed. Returns a function that
-   * removes the listener.
+   * Calls `listener` when the client reports a reconnection, since locks may have been lost during the
+   * outage. Returns a function that removes the listener.
    */
   onReconnect?(listener: () => void): () => void
-  /** Calls back when a lost session ends all holds at once. Returns a function that removes the listener. */
+  /**
+   * Calls `listener` when the session with the store is lost, which ends every lock held through that
+   * session. Returns a function that removes the listener.
+   */
   onSessionLost?(listener: () => void): () => void
   /**
-   * Checks, inside the user's SQL transaction, that the hold named in `renewal` still exists, and blocks other
-   * acquirers until that transaction ends. Only SQL engines implement it. Rejects with the query's error, or with a
-   * TypeError outside a transaction.
+   * Checks, inside the user's SQL transaction, that the owner named in `renewal` still holds the lock. Other
+   * callers then cannot acquire the lock until that transaction ends. Only SQL engines implement this method.
+   * Rejects with the query's error, or with a TypeError outside a transaction.
    */
   confirm?(renewal: RenewRequest<string>, query: SqlQuery): Promise<boolean>
   /** Subscribes to the wake-ups of a lock or synchronizer. */
@@ -187,21 +199,28 @@ export interface Engine {
   /** Subscribes to keyspace notifications, which report writes by any client. */
   subscribeToKeys(topic: KeyTopic, listener: KeyEventListener): Subscription
   /**
-   * Returns the batch key of a name. Holds with equal keys may be renewed in one operation. If the key is not empty, a
-   * failed batch is retried hold by hold.
+   * Returns a string by which lock names are grouped into batches. Locks with the same batch key may be
+   * renewed in one operation. If such an operation fails and the batch key is not empty, each lock is retried
+   * separately.
    */
   batchKey(name: string): string
   /**
-   * Lists the names that match a Redis glob pattern, including those of unrelated data, in unordered pages. A name may
-   * be returned twice, and one that is created or removed during the scan may be missed. Rejects only with
-   * {@link EngineError}.
+   * Lists the stored names that match a Redis glob pattern, one page at a time and in no particular order.
+   * Names of data other than locks are included. A name may be returned twice, and a name that is created or
+   * removed during the scan may be missed. Rejects only with {@link EngineError}.
    */
   scanNames(pattern: string): AsyncIterable<readonly string[]>
-  /** Lists the ids of the clients that have a presence record, with the guarantees of {@link Engine.scanNames}. */
+  /**
+   * Lists the ids of the clients that have stored a presence record, which describes their process. As with
+   * {@link Engine.scanNames}, an id may be repeated or missed.
+   */
   scanClients(): AsyncIterable<readonly string[]>
   /** Throws if the name cannot be used safely on this engine. It does no I/O. */
   checkName(name: string, family?: Topic['family']): void
-  /** Throws if the engine lacks this type of object, with a message that says what to use instead. It does no I/O. */
+  /**
+   * Throws if the engine does not support this type of lock or synchronizer. The error message suggests an
+   * alternative. It does no I/O.
+   */
   checkObject?(type: ObjectType): void
   /** Throws if the keys or the pattern cannot be watched on this engine. It does no I/O. */
   checkWatch(keysOrPattern: string | readonly string[]): void

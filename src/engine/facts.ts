@@ -40,13 +40,16 @@ const OBJECT_KIND_SET: Readonly<Record<ObjectKind, true>> = {
   locks: true,
 }
 
-/** Every {@link ObjectKind}, for validating options and as their default. */
+/**
+ * The list of every {@link ObjectKind}. It is used to validate the doctor's `objects` option, and is that
+ * option's default.
+ */
 export const OBJECT_KINDS = Object.keys(OBJECT_KIND_SET) as readonly ObjectKind[]
 
 /** The value that a probe returned, or the reason why it failed. */
 export type ProbeResult<T> = { readonly value: T } | { readonly why: string }
 
-/** The parameters for collecting facts. */
+/** Specifies what an engine should probe when it collects facts for the doctor. */
 export interface FactsRequest {
   readonly objects: readonly ObjectKind[]
   /**
@@ -76,13 +79,13 @@ export interface HarmfulClientSetting {
   readonly recommended: string
 }
 
-/** The ACL permissions that the Redis user lacks for one kind of object. */
+/** The ACL permissions that the Redis user lacks for one kind of lock or synchronizer. */
 export interface MissingPermissions {
   readonly object: ObjectKind
   readonly commands: readonly string[]
-  /** The keys, as patterns for an ACL rule without `~`. */
+  /** The keys that the user may not access, as ACL patterns without the leading `~`. */
   readonly keys: readonly string[]
-  /** The channels, as patterns for an ACL rule without `&`. */
+  /** The channels that the user may not access, as ACL patterns without the leading `&`. */
   readonly channels: readonly string[]
 }
 
@@ -113,7 +116,10 @@ export interface PrimaryFacts {
   /** The result of CONFIG GET for each setting of interest. */
   readonly settings: ReadonlyMap<string, ProbeResult<string>>
   readonly clock: ProbeResult<ClockReading>
-  /** The required commands that the server does not have, each with the kinds of object that need it. */
+  /**
+   * Maps each required command that the server lacks to the kinds of lock or synchronizer that need the
+   * command.
+   */
   readonly missingCommands: ProbeResult<ReadonlyMap<string, readonly ObjectKind[]>>
   /** The client's ACL user, if the server reports it. */
   readonly user: string | undefined
@@ -123,7 +129,10 @@ export interface PrimaryFacts {
   readonly database: ProbeResult<true>
   /** The ACL permissions that the user lacks; empty if it has all that are needed. */
   readonly missingPermissions: ProbeResult<readonly MissingPermissions[]>
-  /** The error with which the server refuses all writes, such as OOM. A write is probed only if INFO is refused. */
+  /**
+   * The error, such as OOM, with which the server refuses all writes. The doctor tries a write only if the
+   * server refuses INFO, so this field is otherwise undefined.
+   */
   readonly writeRefusal?: string | undefined
   readonly wait: ProbeResult<true>
   /** Whether the server supports sharded pub/sub, as probed with PUBSUB SHARDNUMSUB. */
@@ -149,8 +158,8 @@ export interface RedisFacts {
   /** Whether the subscriber connection could subscribe; undefined if the engine has no subscriber. */
   readonly subscriber: ProbeResult<true> | undefined
   /**
-   * How many servers answered behind a single address that does not enforce hash slots; undefined unless there were
-   * several.
+   * The number of servers that were detected behind a sharding proxy that does not enforce hash slots.
+   * Undefined if no such proxy was detected.
    */
   readonly proxiedShards?: number | undefined
   readonly primaries: readonly (PrimaryFacts | UnavailableServer)[]
@@ -179,8 +188,8 @@ export interface TableFacts {
   /** The statement that creates the table. */
   readonly createStatement: string
   /**
-   * `creatable` means that the first lock will create the table. `missing` gives the reason why it will not be
-   * created.
+   * Whether the table exists. `creatable` means that it will be created when the first lock is acquired.
+   * `missing` holds the reason why it will not be created.
    */
   readonly state: 'exists' | 'creatable' | { readonly missing: string }
   /** The privileges that the user lacks on the table. */
@@ -191,14 +200,20 @@ export interface TableFacts {
   readonly storage: ProbeResult<TableStorage> | undefined
   /** Tables of the same name in other schemas. Empty if the option `table` names a schema. */
   readonly sameNameTables: readonly string[]
-  /** The pool's connection hooks, which Holdfast does not run. Empty if the option `table` names a schema. */
+  /**
+   * The connection hooks that are configured on the user's pool, and that Holdfast does not run. The list is
+   * empty if the `table` option names a schema.
+   */
   readonly skippedHooks: readonly string[]
 }
 
 /** The number of replicas that are connected to a database server. */
 export interface ReplicaCounts {
   readonly count: number
-  /** How many of the replicas can confirm commits synchronously, as far as the user is allowed to see. */
+  /**
+   * How many of the replicas confirm commits synchronously. Only replicas whose state the database user may
+   * read are counted.
+   */
   readonly synchronous: number
 }
 
@@ -242,7 +257,8 @@ export interface SqlFacts {
 }
 
 /**
- * The root node of the locks: either the reason why its children cannot be listed, or the children that have problems.
+ * The state of the ZooKeeper node under which locks are stored. It is either the reason why the node's
+ * children cannot be listed, or lists of the children that have problems.
  */
 export type EnsemblePath =
   | 'missing'
@@ -255,7 +271,7 @@ export type EnsemblePath =
       readonly denied: readonly string[]
     }
 
-/** Why the doctor's trial lock failed. */
+/** Why the doctor could not acquire its test lock in ZooKeeper. */
 export interface TrialFailure {
   readonly kind: 'acl' | 'quota' | 'other'
   /** The node under which the lock was tried: the root, or its closest existing ancestor. */
@@ -263,7 +279,7 @@ export interface TrialFailure {
   readonly why: string
 }
 
-/** The facts about a ZooKeeper ensemble that require an open session. */
+/** The facts about a ZooKeeper ensemble that can be collected only after a session has been opened. */
 export interface EnsembleSession {
   /** The session timeout that the client requested: the `lockWatchdogTimeout` option. */
   readonly requestedTimeoutMs: number
@@ -272,7 +288,7 @@ export interface EnsembleSession {
   /** The number of voting servers in the ensemble. */
   readonly members: ProbeResult<number>
   readonly path: ProbeResult<EnsemblePath>
-  /** Undefined if the trial lock worked. */
+  /** Why the doctor could not acquire its test lock, or undefined if it could. */
   readonly trial: TrialFailure | undefined
 }
 
@@ -281,7 +297,10 @@ export interface EnsembleServer {
   readonly address: string
   /** `rejecting` means that the server closes connections without a reply. */
   readonly state: 'serving' | 'no-quorum' | 'read-only' | 'rejecting'
-  /** Whether the server's whitelist of four-letter commands excludes `conf`. */
+  /**
+   * Whether the server refuses to report its settings, because its whitelist of four-letter commands excludes
+   * `conf`.
+   */
   readonly hidesSettings: boolean
   /** The server's version; undefined if it does not report one. */
   readonly version: string | undefined

@@ -32,8 +32,9 @@ export function isGrant(operation: Operation): boolean {
 }
 
 /**
- * Whether replicas must acknowledge an operation. That applies to grants, and to re-entries of a fenced lock, whose
- * new token could otherwise be issued again after a failover.
+ * Whether replicas must acknowledge an operation. That is true for every grant to a new owner. It is also
+ * true for re-entering a fenced lock, because a failover could otherwise cause the new fencing token to be
+ * issued twice.
  */
 export function needsReplicas(operation: Operation): boolean {
   return isGrant(operation) || operation.op === 'fenced.acquire'

@@ -1,4 +1,7 @@
-/** Maps each operation on a lock or synchronizer to its model. The memory and SQL engines execute operations this way. */
+/**
+ * Executes operations on locks and synchronizers by calling the pure functions in `model/`. The memory and
+ * SQL engines use these handlers.
+ */
 import type { Topic } from './engine.js'
 import * as fair from './model/fair.js'
 import * as fenced from './model/fenced.js'
@@ -31,7 +34,7 @@ import type {
 export interface StateStore {
   /** The store's clocks. `now` is used for key TTLs, and `wall` for permit expiries and fair queue deadlines. */
   readonly clock: { now(): number; wall(): number }
-  /** Returns the state of a name, without its expired parts. */
+  /** Returns the stored state of a lock or synchronizer, leaving out anything that has expired. */
   read(name: string): KeyState
   /** Runs a model function on the state of a name, stores the new state and publishes the wake-up, if any. */
   apply<Reply>(topic: Topic, step: (state: KeyState, nowMs: number) => Transition<Reply>): Reply
@@ -39,7 +42,10 @@ export interface StateStore {
   audience(topic: Topic): number
 }
 
-/** The operations on locks and synchronizers, which need nothing but the state of their names. */
+/**
+ * The operations on locks and synchronizers. Executing one requires only the stored state of the objects that
+ * it names.
+ */
 export type ObjectOperation = Exclude<Operation, PresenceOperation | ServerOperation | WatchOperation>
 
 interface NamedOperation {
@@ -138,7 +144,10 @@ export const objectHandlers: Handlers<ObjectOperation, [StateStore], false> = {
   'list.describe': describeLock,
 }
 
-/** Creates the handler for a model function that works on one name and needs only the store's time. */
+/**
+ * Wraps a model function in an operation handler. The function must concern a single lock or synchronizer,
+ * and need no clock other than the store's.
+ */
 function createHandler<O, Reply>(
   family: Family,
   model: Model<O, number, Reply>,
@@ -168,7 +177,10 @@ function fairHandler<O extends NamedOperation, Reply>(
     )
 }
 
-/** Returns the fair lock's clocks. The store's wall clock is used for both the client and the server. */
+/**
+ * Returns the current times that the fair lock model needs. The model distinguishes the client's wall clock
+ * from the server's; here both are the store's wall clock.
+ */
 function fairClocks({ clock }: StateStore): fair.FairClocks {
   const wallMs = Math.floor(clock.wall())
   return { nowMs: clock.now(), wallMs, serverMs: wallMs }
@@ -183,13 +195,19 @@ function permitsHandler<O extends NamedOperation, Reply>(
     )
 }
 
-/** Returns the permit clocks. The store's wall clock is used for both the client and the server. */
+/**
+ * Returns the current times that the permit semaphore model needs. The model distinguishes the client's wall
+ * clock from the server's; here both are the store's wall clock.
+ */
 function permitClocks({ clock }: StateStore, nowMs: number): permits.PermitClocks {
   const wallMs = clock.wall()
   return { nowMs, clientMs: wallMs, serverMs: wallMs }
 }
 
-/** Creates a handler that completes a `badToken` reply with the key that the token would have in Redis. */
+/**
+ * Wraps a model function of the fenced lock in an operation handler. If the reply is `badToken`, the handler
+ * adds the name of the token counter's Redis key, which the model does not know.
+ */
 function fencedHandler<O extends NamedOperation, Reply extends { readonly outcome: string }>(
   model: Model<O, number, Reply>,
 ): Handler<O, Exclude<Reply, { readonly outcome: 'badToken' }> | BadTokenReply> {
@@ -208,7 +226,10 @@ function hasValidToken<Reply extends { readonly outcome: string }>(
   return reply.outcome !== 'badToken'
 }
 
-/** Creates a handler for several names. It is atomic because it reads and writes all of them synchronously. */
+/**
+ * Creates the handler for an operation on several locks. The operation is atomic because the handler reads
+ * and writes all the locks synchronously.
+ */
 function multiHandler<O extends { readonly names: readonly string[] }, Reply>(
   model: (states: readonly KeyState[], operation: O, nowMs: number) => multi.MultiTransition<Reply>,
 ): Handler<O, Reply> {
@@ -223,7 +244,7 @@ function multiHandler<O extends { readonly names: readonly string[] }, Reply>(
   }
 }
 
-/** Describes the lock under a name, whatever its type. */
+/** Returns the type, holders and TTL of the lock that is stored under `name`. */
 function describeLock({ name }: DescribeLock, store: StateStore): DescribeLockReply {
   const state = store.read(name)
   const nowMs = store.clock.now()
@@ -255,7 +276,10 @@ function describeAs(
   return inspectReply.outcome === 'held' ? { ...inspectReply, type, queue } : NOT_HELD
 }
 
-/** Lists the unexpired permits in order of expiry. The TTL is that of the first to expire. */
+/**
+ * Describes a permit semaphore by listing its unexpired permits in order of expiry. The reported TTL is the
+ * time until the first permit expires.
+ */
 function describePermits(state: KeyState, wallMs: number): DescribeLockReply {
   const livePermits = [...(state.permits ?? [])]
     .filter(([, expiryMs]) => expiryMs > wallMs)

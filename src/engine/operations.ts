@@ -80,7 +80,10 @@ export type ReplyOf<O extends Operation> = O extends { readonly op: infer Op ext
   ? Replies[Op]
   : never
 
-/** A table with one handler for each operation in `O`. `A` lists the arguments that follow the operation. */
+/**
+ * A table with one handler function for each operation in `O`. Each handler receives the operation, followed
+ * by the arguments listed in `A`.
+ */
 export type Handlers<O extends Operation, A extends readonly unknown[], Async extends boolean> = {
   readonly [Op in keyof Pick<Replies, O['op']>]: (
     operation: Extract<O, { readonly op: Op }>,

@@ -2,8 +2,8 @@
 import type { InfoFields } from './facts.js'
 
 /**
- * The replicas of a primary. `connected_slaves` is not used, because it also counts clients that only download a
- * snapshot.
+ * The replicas that a primary lists in INFO. The `connected_slaves` field is not used to count them, because
+ * it also counts clients that only download a snapshot.
  */
 export interface ListedReplicas {
   /** The number of replicas that are replicating or loading a received snapshot. WAIT counts only these. */

@@ -28,8 +28,8 @@ export function isWrongType(state: KeyState): boolean {
 }
 
 /**
- * Whether the name holds a value that is not a Redis string. A string that is not a number counts as a missing
- * counter.
+ * Whether the stored value has a Redis type other than string. A string that is not a number gives false
+ * here, because it is treated as a missing counter.
  */
 export function isNonString(state: KeyState): boolean {
   return isWrongType(state) && state.value?.kind !== 'mutex'
@@ -59,7 +59,10 @@ export function withRecord(
   return { ...state, requests: (state.requests ?? new RequestRecords()).with(operation.request, record) }
 }
 
-/** Parses a recorded result as the amount added to the counter. Returns undefined for a keyword such as `ended`. */
+/**
+ * Returns the amount that a request added to the counter, given the result in its idempotency record. Returns
+ * undefined if the result is a keyword such as `ended`.
+ */
 export function amountOf(result: string | undefined): number | undefined {
   return result !== undefined && /^-?\d+$/.test(result) ? Number(result) : undefined
 }
@@ -70,8 +73,8 @@ export function isCounterValue(count: number): boolean {
 }
 
 /** Reads the counter. */
-export function inspect(before: KeyState, nowMs: number): Transition<CountReply> {
-  const state = withoutExpired(before, nowMs)
+export function inspect(storedState: KeyState, nowMs: number): Transition<CountReply> {
+  const state = withoutExpired(storedState, nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const count = countOf(state)
   return withoutWake(state, count === undefined ? { outcome: 'missing' } : { outcome: 'counted', count })

@@ -37,8 +37,8 @@ import {
 } from './state.js'
 
 /**
- * The current time on three clocks: the store's for TTLs, the client's wall clock for deadlines, and the server's wall
- * clock.
+ * The current time on the three clocks that the fair lock uses. The store's clock times TTLs. The client's
+ * wall clock sets the deadlines of waiters. The server's wall clock confirms that a deadline has passed.
  */
 export interface FairClocks {
   readonly nowMs: number
@@ -46,20 +46,21 @@ export interface FairClocks {
   readonly serverMs: number
 }
 
-/** How far the deadlines may lag before they are moved forward. */
-const SLACK_MS = 100
+/** How far the waiters' deadlines may fall behind their correct values before they are corrected. */
+const DEADLINE_SLACK_MS = 100
 const EMPTY_QUEUE: FairQueue = { owners: [], deadlines: new Map() }
 const FREE_TTL = -2
 
 /** Acquires the lock for a new owner, or enqueues the owner if `join` is set. Safe to repeat. */
 export function acquire(
-  before: KeyState,
+  storedState: KeyState,
   operation: FairAcquire,
   clocks: FairClocks,
 ): Transition<FairAcquireReply> {
   const { owner, leaseMs, join, pollMs } = operation
-  const state = withoutExpired(before, clocks.nowMs)
-  // The re-entrant lock decides everything that does not depend on the queue.
+  const state = withoutExpired(storedState, clocks.nowMs)
+  // Try the acquire as if this were a plain re-entrant lock. That covers all rules that do not involve the
+  // queue.
   const attempt = lock.acquire(state, { ...operation, op: 'lock.acquire', count: 1 }, clocks.nowMs)
   const { outcome } = attempt.reply
   const alreadyHeld = lock.countsOf(state).has(owner)
@@ -103,11 +104,11 @@ export function acquire(
  * since expiry wakes no waiter.
  */
 export function release(
-  before: KeyState,
+  storedState: KeyState,
   operation: ReleaseRequest<string>,
   clocks: FairClocks,
 ): Transition<ReleaseReply> {
-  const transition = lock.release(before, operation, clocks.nowMs)
+  const transition = lock.release(storedState, operation, clocks.nowMs)
   return transition.wake === false && transition.reply.outcome !== 'gone'
     ? transition
     : wakeHead(transition, clocks)
@@ -115,22 +116,22 @@ export function release(
 
 /** Force-releases the lock from the given owners, and wakes the head of the queue. */
 export function force(
-  before: KeyState,
+  storedState: KeyState,
   operation: ForceRequest<string>,
   clocks: FairClocks,
 ): Transition<ForceReply> {
-  const transition = lock.force(before, operation, clocks.nowMs)
+  const transition = lock.force(storedState, operation, clocks.nowMs)
   return transition.wake !== false ? wakeHead(transition, clocks) : transition
 }
 
 /** Undoes an acquire that was given up: removes the owner from the queue, and from the lock if it was granted. */
 export function abandon(
-  before: KeyState,
+  storedState: KeyState,
   operation: FairAbandon,
   clocks: FairClocks,
 ): Transition<FairAbandonReply> {
   const { owner, pollMs } = operation
-  const state = withTombstone(withoutExpired(before, clocks.nowMs), operation, clocks.nowMs)
+  const state = withTombstone(withoutExpired(storedState, clocks.nowMs), operation, clocks.nowMs)
   const wasHolder = lock.countsOf(state).has(owner)
   const queue = repairQueue(queueOf(state))
   const wasHead = queue.owners[0] === owner
@@ -146,15 +147,16 @@ export function abandon(
 }
 
 /**
- * Drops the head of a free lock's queue if it has no subscriber, along with any directly following entries of the same
- * client that also have no subscriber. A head that is still subscribed is woken again instead.
+ * Removes a dead waiter from the head of the queue while the lock is free. A waiter counts as dead if its
+ * channel has no subscriber. Dead waiters of the same client that directly follow the head are removed too.
+ * If the head is still subscribed, it is woken again instead.
  */
 export function skip(
-  before: KeyState,
+  storedState: KeyState,
   { owner }: FairSkip,
   clocks: FairClocks & { readonly isSubscribed: (owner: string) => boolean },
 ): Transition<FairSkipReply> {
-  const state = withoutExpired(before, clocks.nowMs)
+  const state = withoutExpired(storedState, clocks.nowMs)
   const { owners, deadlines } = queueOf(state)
   if (state.value !== undefined || owners[0] !== owner) return withoutWake(state, { outcome: 'kept' })
   const [client = ''] = owner.split(':', 1)
@@ -170,8 +172,9 @@ export function skip(
 }
 
 /**
- * Wakes the head of the queue. If the queue is empty, it publishes on the lock's shared channel: plain locks wait on
- * the same key, and if the queue was deleted with the lock, its waiters need to rejoin.
+ * Wakes the waiter at the head of the queue. If the queue is empty, the wake-up goes to the lock's shared
+ * channel instead. That reaches callers who wait for the same key as a plain lock, and waiters who must
+ * rejoin because the queue was deleted.
  */
 function wakeHead<R>(transition: Transition<R>, clocks: FairClocks): Transition<R> {
   const { queue } = dropExpiredHeads(queueOf(transition.state), clocks)
@@ -181,8 +184,8 @@ function wakeHead<R>(transition: Transition<R>, clocks: FairClocks): Transition<
 }
 
 /**
- * Returns the wake-up for a new head, or false if its next poll is early enough. A `ttlMs` of -2 means that the lock
- * is free.
+ * Returns the wake-up for a waiter that has just become the head of the queue. Returns false if that waiter
+ * will poll soon enough anyway. A `ttlMs` of -2 means that the lock is free.
  */
 function wakeForNewHead(
   queue: FairQueue,
@@ -195,7 +198,9 @@ function wakeForNewHead(
   return isUrgent && { hint: 'one', owner: head }
 }
 
-/** Drops expired entries from the front of the queue, but never the caller's. */
+/**
+ * Removes waiters whose deadline has passed from the front of the queue. The calling waiter is never removed.
+ */
 function dropExpiredHeads(
   queue: FairQueue,
   clocks: FairClocks,
@@ -211,7 +216,10 @@ function dropExpiredHeads(
   return { queue: { owners: queue.owners.slice(deadCount), deadlines }, changed: true }
 }
 
-/** Makes the list and the deadlines consistent again if one of them was changed externally. */
+/**
+ * Makes the queue's list of owners and its map of deadlines agree again, in case another program changed one
+ * of them.
+ */
 function repairQueue(queue: FairQueue): FairQueue {
   const { owners, deadlines } = queue
   if (owners.length === deadlines.size) return queue
@@ -245,8 +253,8 @@ function enqueue(
 }
 
 /**
- * Returns how far the head's deadline lags behind `lockExpiryMs + waitMs`. It is 0 within the slack, or if the owner
- * is not the head.
+ * Returns how far the deadline of the first waiter has fallen behind its correct value, `lockExpiryMs +
+ * waitMs`. Returns 0 if the lag is within `DEADLINE_SLACK_MS`, or if the given owner is not the first waiter.
  */
 function deadlineLagOf(
   { owners, deadlines }: FairQueue,
@@ -256,7 +264,7 @@ function deadlineLagOf(
   const deadlineMs = deadlines.get(owner)
   if (owners[0] !== owner || deadlineMs === undefined) return 0
   const lagMs = lockExpiryMs + waitMs - deadlineMs
-  return lagMs > SLACK_MS ? lagMs : 0
+  return lagMs > DEADLINE_SLACK_MS ? lagMs : 0
 }
 
 /** Removes the owner from the queue, and subtracts its `waitMs` from the later deadlines. */

@@ -37,36 +37,39 @@ const MAX_TOKEN = Number.MAX_SAFE_INTEGER
  * lost, and a gap in the sequence is harmless.
  */
 export function acquire(
-  before: KeyState,
+  storedState: KeyState,
   operation: FencedAcquire,
   nowMs: number,
 ): Transition<WithoutKey<FencedAcquireReply>> {
   return withToken<RefusalReply<AcquireReply>>(
-    before,
-    lock.acquire(before, { ...operation, op: 'lock.acquire' }, nowMs),
+    storedState,
+    lock.acquire(storedState, { ...operation, op: 'lock.acquire' }, nowMs),
     nowMs,
   )
 }
 
 /** Hands the lock to the next owner with a new token. */
 export function pass(
-  before: KeyState,
+  storedState: KeyState,
   operation: PassRequest<string>,
   nowMs: number,
 ): Transition<WithoutKey<FencedPassReply>> {
-  return withToken<RefusalReply<PassReply>>(before, lock.pass(before, operation, nowMs), nowMs)
+  return withToken<RefusalReply<PassReply>>(storedState, lock.pass(storedState, operation, nowMs), nowMs)
 }
 
-/** Adds the next token to a transition of the re-entrant lock, if that transition is a grant. */
+/**
+ * Takes the result of an operation on the re-entrant lock. If the lock was granted, increments the token
+ * counter and adds the new fencing token to the reply.
+ */
 function withToken<Refusal extends { readonly outcome: string }>(
-  before: KeyState,
+  storedState: KeyState,
   { state, reply, wake }: Transition<Refusal | PlainGrant>,
   nowMs: number,
 ): Transition<Refusal | (PlainGrant & { readonly token: number }) | Omit<BadTokenReply, 'key'>> {
   if (!isGranted(reply)) return { state, reply, wake }
   const lastToken = state.token ?? 0
   if (lastToken === 'foreign' || lastToken >= MAX_TOKEN)
-    return withoutWake(withoutExpired(before, nowMs), { outcome: 'badToken' })
+    return withoutWake(withoutExpired(storedState, nowMs), { outcome: 'badToken' })
   const token = lastToken + 1
   return { state: { ...state, token }, reply: { outcome: 'granted', token }, wake }
 }
@@ -80,8 +83,8 @@ function isGranted(reply: { readonly outcome: string }): reply is PlainGrant {
 }
 
 /** Raises the token counter to at least `floor`. */
-export function raise(before: KeyState, { floor }: FencedRaise, nowMs: number): Transition<TokenReply> {
-  const state = withoutExpired(before, nowMs)
+export function raise(storedState: KeyState, { floor }: FencedRaise, nowMs: number): Transition<TokenReply> {
+  const state = withoutExpired(storedState, nowMs)
   const lastToken = state.token ?? 0
   if (lastToken === 'foreign') return withoutWake(state, { outcome: 'badToken' })
   const token = Math.max(lastToken, floor)
@@ -89,8 +92,8 @@ export function raise(before: KeyState, { floor }: FencedRaise, nowMs: number): 
 }
 
 /** Reads the highest token issued so far, or 0 if there is none. */
-export function token(before: KeyState, _operation: FencedToken, nowMs: number): Transition<TokenReply> {
-  const state = withoutExpired(before, nowMs)
+export function token(storedState: KeyState, _operation: FencedToken, nowMs: number): Transition<TokenReply> {
+  const state = withoutExpired(storedState, nowMs)
   const lastToken = state.token ?? 0
   if (lastToken === 'foreign') return withoutWake(state, { outcome: 'badToken' })
   return withoutWake(state, { outcome: 'known', token: lastToken })

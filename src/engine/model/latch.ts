@@ -46,8 +46,8 @@ const WAKE_OPENED: WakeMessage = { hint: 'one', payload: '0' }
 const WAKE_CLOSED: WakeMessage = { hint: 'all', payload: '1' }
 
 /** Sets the count if the latch is open. */
-export function set(before: KeyState, operation: LatchSet, nowMs: number): Transition<SetReply> {
-  const state = withoutExpired(before, nowMs)
+export function set(storedState: KeyState, operation: LatchSet, nowMs: number): Transition<SetReply> {
+  const state = withoutExpired(storedState, nowMs)
   const result = recordedResult(state, operation)
   if (result === 'set' || result === 'kept') return withoutWake(state, { outcome: result })
   if (result !== undefined) return withoutWake(state, ALREADY_ENDED)
@@ -65,11 +65,11 @@ export function set(before: KeyState, operation: LatchSet, nowMs: number): Trans
 
 /** Decrements the count. The last count-down deletes the counter, which opens the latch. */
 export function countDown(
-  before: KeyState,
+  storedState: KeyState,
   operation: LatchCountDown,
   nowMs: number,
 ): Transition<LatchCountDownReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   const result = recordedResult(state, operation)
   if (result === 'ended') return withoutWake(state, ALREADY_ENDED)
   if (result !== undefined)
@@ -99,11 +99,11 @@ export function countDown(
  * meantime.
  */
 export function cancel(
-  before: KeyState,
+  storedState: KeyState,
   operation: LatchCancel,
   nowMs: number,
 ): Transition<LatchCancelReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   const endedState = withRecord(state, operation, { result: 'ended', nowMs })
   const appliedCountDown = parseCountDown(recordedResult(state, operation))
   if (appliedCountDown === undefined) return withoutWake(endedState, { outcome: 'marked' })
@@ -111,8 +111,8 @@ export function cancel(
   const count = countOf(state) ?? 0
   const { id, undone } = state.round ?? { id: undefined, undone: 0 }
   const isOtherRound = id !== undefined && id !== appliedCountDown.id
-  // Within a round, only undone count-downs raise the count. A higher count means that a client that does not record
-  // rounds, such as Redisson, has set the latch again.
+  // Detect whether a client that does not record rounds, such as Redisson, has set the latch again. Otherwise
+  // the count can have risen only by the number of count-downs that were undone.
   const wasResetExternally = count > appliedCountDown.left + undone || !isCounterValue(count + 1)
   if (count < 1 || isOtherRound || wasResetExternally) return withoutWake(endedState, { outcome: 'marked' })
   const round: LatchRound = { id, undone: undone + 1, endMs: nowMs + operation.requestMs }
@@ -121,11 +121,11 @@ export function cancel(
 
 /** Deletes the counter, which opens the latch. */
 export function remove(
-  before: KeyState,
+  storedState: KeyState,
   operation: LatchDelete,
   nowMs: number,
 ): Transition<LatchDeleteReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   const result = recordedResult(state, operation)
   if (result === 'deleted' || result === 'missing') return withoutWake(state, { outcome: result })
   if (result !== undefined) return withoutWake(state, ALREADY_ENDED)
@@ -141,17 +141,23 @@ export function remove(
 }
 
 /** Reads the remaining count. */
-export function inspect(before: KeyState, _operation: object, nowMs: number): Transition<CountReply> {
-  return counts.inspect(before, nowMs)
+export function inspect(storedState: KeyState, _operation: object, nowMs: number): Transition<CountReply> {
+  return counts.inspect(storedState, nowMs)
 }
 
-/** Starts a new round, identified by the last part of the request id. */
+/**
+ * Starts a new round of the latch. A round is one use, from being set until opening. The round's id is the
+ * last part of the request id.
+ */
 function withNewRound(state: KeyState, { request, requestMs }: RecordedRequest, nowMs: number): KeyState {
   const id = request.slice(request.lastIndexOf(':') + 1)
   return { ...state, round: { id, undone: 0, endMs: nowMs + requestMs } }
 }
 
-/** Parses the record of a count-down that did not open the latch: the remaining count and the round id. */
+/**
+ * Parses the idempotency record of a count-down into the remaining count and the id of the latch's round.
+ * Only a count-down that left the latch closed has such a record.
+ */
 function parseCountDown(
   result: string | undefined,
 ): { readonly left: number; readonly id: string } | undefined {

@@ -47,8 +47,12 @@ import {
 const WRONG_TYPE: WrongTypeReply = { outcome: 'foreign' }
 
 /** Acquires or re-enters the lock. A duplicate of a granted attempt is granted again. */
-export function acquire(before: KeyState, operation: LockAcquire, nowMs: number): Transition<AcquireReply> {
-  const state = withoutExpired(before, nowMs)
+export function acquire(
+  storedState: KeyState,
+  operation: LockAcquire,
+  nowMs: number,
+): Transition<AcquireReply> {
+  const state = withoutExpired(storedState, nowMs)
   const { owner, count, leaseMs } = operation
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const counts = countsOf(state)
@@ -68,8 +72,12 @@ export function acquire(before: KeyState, operation: LockAcquire, nowMs: number)
 }
 
 /** Hands the lock from its holder to the next owner. A duplicate of a completed hand-off is granted again. */
-export function pass(before: KeyState, operation: PassRequest<string>, nowMs: number): Transition<PassReply> {
-  const state = withoutExpired(before, nowMs)
+export function pass(
+  storedState: KeyState,
+  operation: PassRequest<string>,
+  nowMs: number,
+): Transition<PassReply> {
+  const state = withoutExpired(storedState, nowMs)
   const { owner, nextOwner, leaseMs } = operation
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const counts = countsOf(state)
@@ -86,11 +94,11 @@ export function pass(before: KeyState, operation: PassRequest<string>, nowMs: nu
 
 /** Lowers the owner's hold count without changing the TTL. */
 export function leave(
-  before: KeyState,
+  storedState: KeyState,
   operation: LeaveRequest<string>,
   nowMs: number,
 ): Transition<LeaveReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const holdCount = countsOf(state).get(operation.owner)
   if (holdCount === undefined) return withoutWake(state, notHeldReply(state))
@@ -98,13 +106,16 @@ export function leave(
   return withoutWake(nextState, { outcome: 'kept' })
 }
 
-/** Releases the owner's hold, whatever its count. A requested tombstone is written even if the owner holds nothing. */
+/**
+ * Releases the owner's hold, whatever its hold count. If the request asks for a tombstone, the tombstone is
+ * written even when the owner does not hold the lock.
+ */
 export function release(
-  before: KeyState,
+  storedState: KeyState,
   operation: ReleaseRequest<string>,
   nowMs: number,
 ): Transition<ReleaseReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const { owner, keepMs } = operation
   const tombstonedState = withTombstone(state, operation, nowMs)
@@ -129,22 +140,22 @@ export function release(
 
 /** Extends the TTL if the owner still holds the lock. */
 export function renew(
-  before: KeyState,
+  storedState: KeyState,
   hold: { readonly owner: string; readonly ttlMs: number },
   nowMs: number,
 ): Transition<RenewResult> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (countsOf(state).has(hold.owner)) return withoutWake(withMinTtl(state, hold.ttlMs, nowMs), 'renewed')
   return withoutWake(state, state.value === undefined ? 'gone' : 'taken')
 }
 
 /** Reads the holders and the TTL. */
 export function inspect(
-  before: KeyState,
+  storedState: KeyState,
   _operation: InspectRequest<string>,
   nowMs: number,
 ): Transition<InspectReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const holders = countsOf(state)
   if (holders.size === 0) return withoutWake(state, { outcome: 'free' })
@@ -153,11 +164,11 @@ export function inspect(
 
 /** Force-releases the lock if one of the given owners holds it. */
 export function force(
-  before: KeyState,
+  storedState: KeyState,
   operation: ForceRequest<string>,
   nowMs: number,
 ): Transition<ForceReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const counts = countsOf(state)
   const evictedOwners = operation.owners.filter((owner) => counts.has(owner))

@@ -16,17 +16,17 @@ export interface MultiTransition<Reply> {
 
 /** Acquires all of the locks or none. A duplicate of a granted attempt is granted again. */
 export function acquire(
-  before: readonly KeyState[],
+  storedStates: readonly KeyState[],
   { owner, leaseMs, waitedMs }: MultiAcquire,
   nowMs: number,
 ): MultiTransition<MultiAcquireReply> {
-  const transitions = before.map((state) =>
+  const transitions = storedStates.map((state) =>
     lock.acquire(state, { op: 'lock.acquire', name: '', owner, count: 1, leaseMs, waitedMs }, nowMs),
   )
   const wakes = transitions.map(() => false)
   for (const [index, { reply }] of transitions.entries()) {
     const refusalReply = toRefusalReply(reply, index)
-    if (refusalReply !== undefined) return { states: before, reply: refusalReply, wakes }
+    if (refusalReply !== undefined) return { states: storedStates, reply: refusalReply, wakes }
   }
   return { states: transitions.map(({ state }) => state), reply: { outcome: 'granted' }, wakes }
 }
@@ -44,18 +44,19 @@ function toRefusalReply(
     case 'reserved':
       return { outcome: reply.outcome, index }
     default:
-      // Only `dead` remains: `lost` needs a re-entry, and this model never queues.
+      // The only other possible outcome is `dead` (the owner was already released). `lost` occurs only on
+      // re-entry, and this model never returns `queued`.
       return { outcome: 'dead', index }
   }
 }
 
 /** Releases the owner's hold on each of the locks. */
 export function release(
-  before: readonly KeyState[],
+  storedStates: readonly KeyState[],
   { owner, tombstoneMs }: MultiRelease,
   nowMs: number,
 ): MultiTransition<MultiReleaseReply> {
-  const transitions = before.map((state) =>
+  const transitions = storedStates.map((state) =>
     lock.release(state, { op: 'lock.release', name: '', owner, keepMs: 0, tombstoneMs }, nowMs),
   )
   return {

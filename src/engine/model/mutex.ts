@@ -35,8 +35,12 @@ import {
 const WRONG_TYPE: WrongTypeReply = { outcome: 'foreign' }
 
 /** Acquires the mutex. A duplicate of a granted attempt is granted again. */
-export function acquire(before: KeyState, operation: MutexAcquire, nowMs: number): Transition<AcquireReply> {
-  const state = withoutExpired(before, nowMs)
+export function acquire(
+  storedState: KeyState,
+  operation: MutexAcquire,
+  nowMs: number,
+): Transition<AcquireReply> {
+  const state = withoutExpired(storedState, nowMs)
   const { owner, leaseMs } = operation
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const holder = ownerOf(state)
@@ -50,13 +54,16 @@ export function acquire(before: KeyState, operation: MutexAcquire, nowMs: number
   )
 }
 
-/** Releases the mutex if the owner holds it. A requested tombstone is written even if the owner does not. */
+/**
+ * Releases the mutex if the owner holds it. If the request asks for a tombstone, the tombstone is written
+ * even when the owner does not hold the mutex.
+ */
 export function release(
-  before: KeyState,
+  storedState: KeyState,
   operation: ReleaseRequest<string>,
   nowMs: number,
 ): Transition<ReleaseReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const { owner, keepMs } = operation
   const tombstonedState = withTombstone(state, operation, nowMs)
@@ -78,22 +85,22 @@ export function release(
 
 /** Extends the TTL if the owner still holds the mutex. */
 export function renew(
-  before: KeyState,
+  storedState: KeyState,
   hold: { readonly owner: string; readonly ttlMs: number },
   nowMs: number,
 ): Transition<RenewResult> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (ownerOf(state) === hold.owner) return withoutWake(withMinTtl(state, hold.ttlMs, nowMs), 'renewed')
   return withoutWake(state, state.value === undefined ? 'gone' : 'taken')
 }
 
 /** Reads the holder and the TTL. */
 export function inspect(
-  before: KeyState,
+  storedState: KeyState,
   _operation: InspectRequest<string>,
   nowMs: number,
 ): Transition<InspectReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const holder = ownerOf(state)
   if (holder === undefined) return withoutWake(state, { outcome: 'free' })
@@ -102,11 +109,11 @@ export function inspect(
 
 /** Force-releases the mutex if one of the given owners holds it. */
 export function force(
-  before: KeyState,
+  storedState: KeyState,
   operation: ForceRequest<string>,
   nowMs: number,
 ): Transition<ForceReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const holder = ownerOf(state)
   if (holder === undefined || !operation.owners.includes(holder))

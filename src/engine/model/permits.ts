@@ -58,23 +58,26 @@ export interface PermitClocks {
   readonly serverMs: number
 }
 
-/** The expiry of a permit that never expires: Redisson's "no lease". */
+/** The expiry time that is stored for a permit without a lease. Redisson uses the same value. */
 export const NEVER_EXPIRES_MS = 922_337_203_685_477
 /** How long an idempotency record is kept, so that a late copy of a change is not applied twice. */
 const RECORD_TTL_MS = 60_000
 const MAX_COUNT = Number.MAX_SAFE_INTEGER
-/** The maximum number of expired permits that one operation reclaims, unless it needs more for its own request. */
+/**
+ * The maximum number of expired permits that one operation makes available again. An acquire may exceed this
+ * limit if it needs more permits.
+ */
 const RECLAIM_BATCH_SIZE = 1_000
 
 const NO_PERMITS: ReadonlyMap<string, number> = new Map()
 
 /** Acquires permits, all or none, after reclaiming expired ones. A duplicate of a granted attempt is granted again. */
 export function acquire(
-  before: KeyState,
+  storedState: KeyState,
   operation: PermitsAcquire,
   clocks: PermitClocks,
 ): Transition<PermitsAcquireReply> {
-  const state = withoutExpired(before, clocks.nowMs)
+  const state = withoutExpired(storedState, clocks.nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const ids = idsOf(operation.owner)
   const heldIds = ids.filter((id) => permitsOf(state).has(id))
@@ -132,42 +135,45 @@ function grantIfAvailable(
   }
 }
 
-/** Releases an owner's permits, except those that were already reclaimed. The reply is `gone` if any was reclaimed. */
+/**
+ * Releases an owner's permits. Permits that have expired and were already returned to the counter are
+ * skipped, and the reply is then `gone`.
+ */
 export function release(
-  before: KeyState,
+  storedState: KeyState,
   operation: ReleaseRequest<'permits.release'>,
   clocks: PermitClocks,
 ): Transition<ReleaseReply> {
-  const state = withoutExpired(before, clocks.nowMs)
+  const state = withoutExpired(storedState, clocks.nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const ids = idsOf(operation.owner)
   const { tombstoneMs } = operation
   const heldIds = ids.filter((id) => permitsOf(state).has(id))
-  const after = reclaim(
+  const nextState = reclaim(
     withTombstone(state, { owner: tombstoneIdOf(ids), tombstoneMs }, clocks.nowMs),
     heldIds,
   )
-  const publishedCount = ids.length === 1 ? (countOf(after) ?? 1) : heldIds.length
+  const publishedCount = ids.length === 1 ? (countOf(nextState) ?? 1) : heldIds.length
   const wake = heldIds.length > 0 && wakeWithCount(publishedCount)
-  return { state: after, reply: { outcome: heldIds.length === ids.length ? 'released' : 'gone' }, wake }
+  return { state: nextState, reply: { outcome: heldIds.length === ids.length ? 'released' : 'gone' }, wake }
 }
 
 /** Releases unexpired permits by id. */
 export function releaseByIds(
-  before: KeyState,
+  storedState: KeyState,
   operation: PermitsReleaseByIds,
   clocks: PermitClocks,
 ): Transition<PermitsReleaseByIdsReply> {
-  const state = withoutExpired(before, clocks.nowMs)
+  const state = withoutExpired(storedState, clocks.nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const { ids, all } = operation
   const heldIds = ids.filter((id) => isHeld(state, id, clocks))
   if (heldIds.length === 0 || (all && heldIds.length < ids.length))
     return withoutWake(state, { outcome: 'none' })
-  const after = reclaim(state, heldIds)
-  const publishedCount = ids.length === 1 ? (countOf(after) ?? 1) : heldIds.length
+  const nextState = reclaim(state, heldIds)
+  const publishedCount = ids.length === 1 ? (countOf(nextState) ?? 1) : heldIds.length
   return {
-    state: after,
+    state: nextState,
     reply: { outcome: 'released', number: heldIds.length },
     wake: wakeWithCount(publishedCount),
   }
@@ -175,11 +181,11 @@ export function releaseByIds(
 
 /** Extends the expiry of an owner's permits, if all of them are still held. */
 export function renew(
-  before: KeyState,
+  storedState: KeyState,
   hold: { readonly owner: string; readonly ttlMs: number },
   clocks: PermitClocks,
 ): Transition<RenewResult> {
-  const state = withoutExpired(before, clocks.nowMs)
+  const state = withoutExpired(storedState, clocks.nowMs)
   const ids = idsOf(hold.owner)
   if (!ids.every((id) => isHeld(state, id, clocks))) return withoutWake(state, 'gone')
   const extended = extendedExpiries(state, ids, expiryOf(hold.ttlMs, clocks))
@@ -188,11 +194,11 @@ export function renew(
 
 /** Sets the expiry of one permit, which may shorten its lease. */
 export function update(
-  before: KeyState,
+  storedState: KeyState,
   operation: PermitsUpdate,
   clocks: PermitClocks,
 ): Transition<PermitsUpdateReply> {
-  const state = withoutExpired(before, clocks.nowMs)
+  const state = withoutExpired(storedState, clocks.nowMs)
   const { id, leaseMs } = operation
   if (recordedResult(state, operation) !== undefined) return withoutWake(state, { outcome: 'updated' })
   if (!isHeld(state, id, clocks)) return withoutWake(state, { outcome: 'gone' })
@@ -203,8 +209,12 @@ export function update(
 }
 
 /** Reads the remaining lease time of a permit. */
-export function ttl(before: KeyState, { id }: PermitsTtl, clocks: PermitClocks): Transition<PermitsTtlReply> {
-  const state = withoutExpired(before, clocks.nowMs)
+export function ttl(
+  storedState: KeyState,
+  { id }: PermitsTtl,
+  clocks: PermitClocks,
+): Transition<PermitsTtlReply> {
+  const state = withoutExpired(storedState, clocks.nowMs)
   const expiryMs = permitsOf(state).get(id)
   if (expiryMs === undefined || expiryMs <= earlierClockMs(clocks))
     return withoutWake(state, { outcome: 'gone' })
@@ -214,32 +224,32 @@ export function ttl(before: KeyState, { id }: PermitsTtl, clocks: PermitClocks):
 
 /** Counts the available and the acquired permits, and reclaims expired ones. */
 export function count(
-  before: KeyState,
+  storedState: KeyState,
   _operation: PermitsCount,
   clocks: PermitClocks,
 ): Transition<PermitsCountReply> {
-  const state = withoutExpired(before, clocks.nowMs)
+  const state = withoutExpired(storedState, clocks.nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const expiredIds = findExpiredIds(state, clocks)
   const acquired = permitsOf(state).size - expiredIds.length
   if (countOf(state) === undefined) return withoutWake(state, { outcome: 'uninitialised', acquired })
-  const after = reclaim(state, expiredIds.slice(0, RECLAIM_BATCH_SIZE))
+  const nextState = reclaim(state, expiredIds.slice(0, RECLAIM_BATCH_SIZE))
   const availableCount = Math.min(availableOf(state) + expiredIds.length, MAX_COUNT)
   const reply = { outcome: 'counted', available: availableCount, acquired } as const
   return {
-    state: after,
+    state: nextState,
     reply,
-    wake: expiredIds.length > 0 && availableOf(after) > 0 && wakeWithCount(availableOf(after)),
+    wake: expiredIds.length > 0 && availableOf(nextState) > 0 && wakeWithCount(availableOf(nextState)),
   }
 }
 
 /** Sets the total number of permits. Acquired permits count towards it. */
 export function set(
-  before: KeyState,
+  storedState: KeyState,
   operation: PermitsSet<'permits.set'>,
   clocks: PermitClocks,
 ): Transition<PermitsSetReply> {
-  const state = withoutExpired(before, clocks.nowMs)
+  const state = withoutExpired(storedState, clocks.nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const { permits } = operation
   if (recordedResult(state, operation) !== undefined) return withoutWake(state, { outcome: 'set' })
@@ -255,11 +265,11 @@ export function set(
 
 /** Sets the total number of permits, unless it is already set. */
 export function trySet(
-  before: KeyState,
+  storedState: KeyState,
   operation: PermitsSet<'permits.try-set'>,
   clocks: PermitClocks,
 ): Transition<PermitsSetReply> {
-  const state = withoutExpired(before, clocks.nowMs)
+  const state = withoutExpired(storedState, clocks.nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const { permits } = operation
   const result = recordedResult(state, operation)
@@ -272,17 +282,18 @@ export function trySet(
 
 /** Adds to the total number of permits. The amount may be negative. */
 export function add(
-  before: KeyState,
+  storedState: KeyState,
   operation: PermitsAdd,
   clocks: PermitClocks,
 ): Transition<PermitsAddReply> {
-  const state = withoutExpired(before, clocks.nowMs)
+  const state = withoutExpired(storedState, clocks.nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const { permits, total } = operation
   const result = recordedResult(state, operation)
   if (result !== undefined) return withoutWake(state, { outcome: result === 'overflow' ? result : 'set' })
   const sum = availableOf(withInitialTotal(state, total ?? 0)) + permits
-  // Acquired permits return to the counter later, so the sum must stay in range with them included.
+  // Held permits will be added back to the counter when they are released. The counter must stay in range
+  // even then.
   if (!isCounterValue(sum) || sum + permitsOf(state).size > MAX_COUNT)
     return withoutWake(recordResult(state, operation, { result: 'overflow', clocks }), {
       outcome: 'overflow',
@@ -301,12 +312,18 @@ function tombstoneIdOf(ids: readonly string[]): string {
   return ids[0] ?? ''
 }
 
-/** Returns the time to check expiries against: the earlier clock, so that a fast clock cannot expire a permit early. */
+/**
+ * Returns the earlier of the client's and the server's time. Expiries are checked against this time, so that
+ * one fast clock cannot expire a permit early.
+ */
 function earlierClockMs({ clientMs, serverMs }: PermitClocks): number {
   return Math.min(clientMs, serverMs)
 }
 
-/** Returns the expiry of a lease. It counts from the later clock, so that a slow clock cannot shorten the lease. */
+/**
+ * Returns the time at which a new lease expires. The lease starts at the later of the client's and the
+ * server's time, so that one slow clock cannot shorten it.
+ */
 function expiryOf(leaseMs: number, { clientMs, serverMs }: PermitClocks): number {
   return Math.min(Math.max(clientMs, serverMs) + leaseMs, NEVER_EXPIRES_MS)
 }
@@ -349,7 +366,9 @@ function nextExpiryInMs(state: KeyState, clocks: PermitClocks): number {
   return firstMs < NEVER_EXPIRES_MS ? Math.max(firstMs - earlierClockMs(clocks), 0) : Infinity
 }
 
-/** Maps each id to `expiryMs`, or to its current expiry if that is later. */
+/**
+ * Returns the new expiry time of each permit id. That is `expiryMs`, unless the permit already expires later.
+ */
 function extendedExpiries(
   state: KeyState,
   ids: readonly string[],
@@ -358,18 +377,24 @@ function extendedExpiries(
   return new Map(ids.map((id) => [id, Math.max(permitsOf(state).get(id) ?? 0, expiryMs)]))
 }
 
-/** Makes the permits available again. A missing counter stays missing, and an existing one is capped at `MAX_COUNT`. */
+/**
+ * Removes the given permits from the held permits, and adds their number to the counter of available permits.
+ * The counter is capped at `MAX_COUNT`, and is not created if it is missing.
+ */
 function reclaim(state: KeyState, ids: readonly string[]): KeyState {
   if (ids.length === 0) return state
   const permits = new Map(permitsOf(state))
   for (const id of ids) permits.delete(id)
-  const after = withPermits(state, permits)
+  const nextState = withPermits(state, permits)
   return countOf(state) === undefined
-    ? after
-    : withCount(after, Math.min(availableOf(state) + ids.length, MAX_COUNT))
+    ? nextState
+    : withCount(nextState, Math.min(availableOf(state) + ids.length, MAX_COUNT))
 }
 
-/** Creates a missing counter. Permits that are already acquired count towards `total`. */
+/**
+ * Creates the counter of available permits if it is missing. Its value is `total` minus the permits that are
+ * already held.
+ */
 function withInitialTotal(state: KeyState, total: number): KeyState {
   return countOf(state) === undefined ? withCount(state, total - permitsOf(state).size) : state
 }
@@ -390,7 +415,10 @@ function recordResult(
   return withRecord(state, { request, requestMs: RECORD_TTL_MS }, { result, nowMs: clocks.nowMs })
 }
 
-/** Wakes one waiter. The payload is a number of permits, never negative because Redisson's listeners fail on that. */
+/**
+ * Builds a message that wakes one waiter and carries a number of permits. A negative number is sent as 0,
+ * because Redisson's listeners fail on negative numbers.
+ */
 function wakeWithCount(permits: number): WakeMessage {
   return { hint: 'one', payload: String(Math.max(permits, 0)) }
 }

@@ -46,7 +46,10 @@ import {
 
 const WRONG_TYPE: WrongTypeReply = { outcome: 'foreign' }
 const WAKE_ALL = { hint: 'all' } as const
-/** The longest interval between a waiter's polls. An expiry that is further away needs no wake-up. */
+/**
+ * The longest interval between a waiter's polls. If the lock expires later than this, waiters need no
+ * wake-up, because they will poll before it expires.
+ */
 const POLL_INTERVAL_MS = 5_000
 
 /** Returns the hash field of a writer. */
@@ -75,11 +78,11 @@ function isWriterOrPlaceholder(field: string): boolean {
 
 /** Acquires or re-enters the read lock. A duplicate of a granted attempt is granted again. */
 export function readAcquire(
-  before: KeyState,
+  storedState: KeyState,
   operation: ReadAcquire,
   nowMs: number,
 ): Transition<AcquireReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const { owner, writer, count } = operation
   const value = valueOf(state)
@@ -89,8 +92,8 @@ export function readAcquire(
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const admitsReader = value?.mode !== 'write' || value.counts.has(writerFieldOf(writer))
   if (!isHeld && !admitsReader) return withoutWake(state, busyReply(state, value, nowMs))
-  // `spare: 1` says that granting a read still leaves room for other readers. A read nested in the caller's write hold
-  // counts as a re-entry, so reservations do not block it.
+  // Check whether a waiter's reservation blocks this read. `spare: 1` expresses that other readers can still
+  // enter after this one. A read by the holder of the write lock counts as a re-entry and is never blocked.
   const isNew = !isHeld && value?.mode !== 'write'
   if (isNew && isHeldBack(state, operation, { spare: 1, idle: value === undefined }))
     return withoutWake(state, RESERVED)
@@ -99,11 +102,11 @@ export function readAcquire(
 
 /** Lowers a reader's hold count without changing the TTL of the hash. */
 export function readLeave(
-  before: KeyState,
+  storedState: KeyState,
   operation: LeaveRequest<string>,
   nowMs: number,
 ): Transition<LeaveReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const { owner, count } = operation
   const holdCount = readCountOf(state, owner)
@@ -114,13 +117,16 @@ export function readLeave(
   return withoutWake(withCount({ ...state, holds }, owner, count), { outcome: 'kept' })
 }
 
-/** Releases a reader's holds. With `keepMs`, a placeholder reader remains for that time. */
+/**
+ * Releases all holds of a reader. If `keepMs` is set, a placeholder reader takes its place for that time, to
+ * enforce the minimum hold time.
+ */
 export function readRelease(
-  before: KeyState,
+  storedState: KeyState,
   operation: ReleaseRequest<string>,
   nowMs: number,
 ): Transition<ReleaseReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const tombstonedState = withTombstone(state, operation, nowMs)
   const { owner, keepMs } = operation
@@ -138,18 +144,18 @@ export function readRelease(
   const remainingState = startsMinHold
     ? withPlaceholder(releasedState, minHoldOwnerOf(owner), { keepMs, nowMs })
     : releasedState
-  const after = valueOf(state)?.mode === 'read' ? trimTtl(remainingState) : remainingState
-  const reply = wasHeld ? ({ outcome: 'released' } as const) : notHeldReply(after)
-  return { state: after, reply, wake: startsMinHold || shouldWake(state, after, nowMs) }
+  const nextState = valueOf(state)?.mode === 'read' ? trimTtl(remainingState) : remainingState
+  const reply = wasHeld ? ({ outcome: 'released' } as const) : notHeldReply(nextState)
+  return { state: nextState, reply, wake: startsMinHold || shouldWake(state, nextState, nowMs) }
 }
 
 /** Extends the TTL of a reader's hold keys and of the hash. */
 export function readRenew(
-  before: KeyState,
+  storedState: KeyState,
   hold: { readonly owner: string; readonly ttlMs: number },
   nowMs: number,
 ): Transition<RenewResult> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   const holdCount = readCountOf(state, hold.owner)
   if (holdCount === 0) return withoutWake(state, notHeldReply(state).outcome)
   const holds = new Map(state.holds)
@@ -163,11 +169,11 @@ export function readRenew(
 
 /** Lists the readers. A reader whose hold has expired has a count of 0. */
 export function readInspect(
-  before: KeyState,
+  storedState: KeyState,
   _operation: InspectRequest<string>,
   nowMs: number,
 ): Transition<InspectReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const readers = [...countsOf(state).keys()].filter((field) => isReader(state, field))
   return withoutWake(
@@ -178,26 +184,26 @@ export function readInspect(
 
 /** Force-releases the given readers, if the lock is in read mode. */
 export function readForce(
-  before: KeyState,
+  storedState: KeyState,
   operation: ForceRequest<string>,
   nowMs: number,
 ): Transition<ForceReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const evictedFields = operation.owners.filter((owner) => countsOf(state).has(owner))
   if (valueOf(state)?.mode !== 'read' || evictedFields.length === 0)
     return withoutWake(state, { outcome: 'none' })
-  const after = trimTtl(evictedFields.reduce(withoutReader, state))
-  return { state: after, reply: { outcome: 'freed' }, wake: shouldWake(state, after, nowMs) }
+  const nextState = trimTtl(evictedFields.reduce(withoutReader, state))
+  return { state: nextState, reply: { outcome: 'freed' }, wake: shouldWake(state, nextState, nowMs) }
 }
 
 /** Acquires or re-enters the write lock. A duplicate of a granted attempt is granted again. */
 export function writeAcquire(
-  before: KeyState,
+  storedState: KeyState,
   operation: WriteAcquire,
   nowMs: number,
 ): Transition<AcquireReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const { owner, count, leaseMs } = operation
   const writer = writerFieldOf(owner)
@@ -218,11 +224,11 @@ export function writeAcquire(
 
 /** Lowers the writer's hold count without changing the TTL. */
 export function writeLeave(
-  before: KeyState,
+  storedState: KeyState,
   operation: LeaveRequest<string>,
   nowMs: number,
 ): Transition<LeaveReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const writer = writerFieldOf(operation.owner)
   const holdCount = countsOf(state).get(writer)
@@ -232,15 +238,15 @@ export function writeLeave(
 }
 
 /**
- * Releases the write lock. With `keepMs`, a placeholder keeps it taken for that time. If the writer's own reads
- * remain, the lock switches to read mode, which admits other readers.
+ * Releases the write lock. If `keepMs` is set, a placeholder owner keeps the lock taken for that time. If the
+ * writer also holds the read lock, the lock switches to read mode and admits other readers.
  */
 export function writeRelease(
-  before: KeyState,
+  storedState: KeyState,
   operation: ReleaseRequest<string>,
   nowMs: number,
 ): Transition<ReleaseReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const { owner, keepMs, tombstoneMs } = operation
   const writer = writerFieldOf(owner)
@@ -255,7 +261,8 @@ export function writeRelease(
   if (keepMs === 0)
     return { state: afterWriterLeft(releasedState), reply: { outcome: 'released' }, wake: WAKE_ALL }
   if (!counts.has(writer)) return withoutWake(tombstonedState, { outcome: 'released' })
-  // If reads remain, the placeholder becomes a reader too, so that it blocks only writers and expires on its own.
+  // A placeholder owner enforces the minimum hold time. If the writer still holds the read lock, store the
+  // placeholder as a reader, so that it blocks only writers and has its own expiry.
   const minHoldState =
     counts.size === 1
       ? { ...withCount(releasedState, placeholder, 1), expiresAtMs: nowMs + keepMs }
@@ -265,22 +272,22 @@ export function writeRelease(
 
 /** Extends the TTL of the hash if the owner still holds the write lock. */
 export function writeRenew(
-  before: KeyState,
+  storedState: KeyState,
   hold: { readonly owner: string; readonly ttlMs: number },
   nowMs: number,
 ): Transition<RenewResult> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (!countsOf(state).has(writerFieldOf(hold.owner))) return withoutWake(state, notHeldReply(state).outcome)
   return withoutWake(withMinTtl(state, hold.ttlMs, nowMs), 'renewed')
 }
 
 /** Reads the holder of the write lock. */
 export function writeInspect(
-  before: KeyState,
+  storedState: KeyState,
   _operation: InspectRequest<string>,
   nowMs: number,
 ): Transition<InspectReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const isWriteMode = valueOf(state)?.mode === 'write'
   const writers = [...countsOf(state)].filter(([field]) => isWriteMode && isWriterOrPlaceholder(field))
@@ -292,11 +299,11 @@ export function writeInspect(
 
 /** Force-releases the given writer, if the lock is in write mode. The writer's own reads remain. */
 export function writeForce(
-  before: KeyState,
+  storedState: KeyState,
   operation: ForceRequest<string>,
   nowMs: number,
 ): Transition<ForceReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const fields = operation.owners.map((owner) =>
     isWriterOrPlaceholder(owner) ? owner : writerFieldOf(owner),
@@ -343,8 +350,8 @@ function readCountOf(state: KeyState, owner: string): number {
 }
 
 /**
- * Builds the `busy` reply. It names a live reader as the holder if possible, because a waiting writer detects progress
- * by a change of holder.
+ * Builds the `busy` reply. If possible, the reply names a reader whose lease has not expired as the holder. A
+ * waiting writer relies on a change of holder to see that the lock is making progress.
  */
 function busyReply(state: KeyState, value: ReadWriteValue, nowMs: number): AcquireReply {
   const fields = [...value.counts.keys()]
@@ -418,7 +425,10 @@ function withoutReader(state: KeyState, owner: string): KeyState {
   return withoutField({ ...state, holds }, owner)
 }
 
-/** Cuts the TTL of the hash to the longest remaining read hold, or deletes the hash if there is none. */
+/**
+ * Shortens the TTL of the lock's hash so that it expires with the last read hold. Deletes the hash if no read
+ * hold remains.
+ */
 function trimTtl(state: KeyState): KeyState {
   let endMs = -Infinity
   for (const [owner, count] of countsOf(state)) endMs = Math.max(endMs, latestExpiryOf(state, owner, count))
@@ -427,12 +437,13 @@ function trimTtl(state: KeyState): KeyState {
 }
 
 /**
- * Whether a reader's release needs a wake-up: the lock is free, or its expiry has moved to before the waiters' next
- * poll.
+ * Whether waiters must be woken after a reader has released the lock. That is the case if the lock is now
+ * free, or will now expire before the waiters poll again.
  */
-function shouldWake(before: KeyState, after: KeyState, nowMs: number): boolean {
+function shouldWake(storedState: KeyState, nextState: KeyState, nowMs: number): boolean {
   return (
-    after.value === undefined || after.expiresAtMs < Math.min(before.expiresAtMs, nowMs + POLL_INTERVAL_MS)
+    nextState.value === undefined ||
+    nextState.expiresAtMs < Math.min(storedState.expiresAtMs, nowMs + POLL_INTERVAL_MS)
   )
 }
 
@@ -442,7 +453,10 @@ function latestExpiryOf({ holds }: KeyState, owner: string, count: number): numb
   return endMs
 }
 
-/** Frees the lock, or switches it to read mode if the writer's own reads remain. */
+/**
+ * Returns the state after the writer has left. The lock is free, unless the writer also holds the read lock;
+ * then it is in read mode.
+ */
 function afterWriterLeft(state: KeyState): KeyState {
   const value = valueOf(state)
   if (value === undefined || value.counts.size === 0) return withoutValue(state)

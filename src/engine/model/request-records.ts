@@ -45,12 +45,16 @@ export class RequestRecords implements Iterable<readonly [request: string, recor
   with(request: string, record: RequestRecord): RequestRecords {
     const segments = [...this.#segments]
     let newest: Segment = { records: new Map([[request, record]]), endMs: record.endMs }
-    for (let previous = segments.at(-1); previous !== undefined; previous = segments.at(-1)) {
-      if (previous.records.size > newest.records.size) break
+    for (
+      let previousSegment = segments.at(-1);
+      previousSegment !== undefined;
+      previousSegment = segments.at(-1)
+    ) {
+      if (previousSegment.records.size > newest.records.size) break
       segments.pop()
       // Drop expired records only from the oldest segment. In a newer segment, an expired record may still hide an
       // older record of the same request.
-      newest = merge([previous, newest], segments.length === 0 ? this.#nowMs : -Infinity)
+      newest = merge([previousSegment, newest], segments.length === 0 ? this.#nowMs : -Infinity)
     }
     return new RequestRecords([...segments, newest], this.#nowMs)
   }
@@ -58,17 +62,18 @@ export class RequestRecords implements Iterable<readonly [request: string, recor
   /** Returns a copy without the records that have expired by `nowMs`. */
   at(nowMs: number): RequestRecords {
     if (nowMs <= this.#nowMs) return this
-    // Drop only leading segments, because an expired segment may still shadow records in an older one.
+    // Drop only the oldest expired segments. An expired record in a newer segment must stay, because it hides
+    // any older record of the same request.
     const firstLive = this.#segments.findIndex(({ endMs }) => endMs > nowMs)
     return new RequestRecords(firstLive < 0 ? [] : this.#segments.slice(firstLive), nowMs)
   }
 
   *[Symbol.iterator](): Iterator<readonly [string, RequestRecord]> {
-    const seen = new Set<string>()
+    const seenRequestIds = new Set<string>()
     for (const { records } of [...this.#segments].reverse())
       for (const [request, record] of records) {
-        if (!seen.has(request) && record.endMs > this.#nowMs) yield [request, record]
-        seen.add(request)
+        if (!seenRequestIds.has(request) && record.endMs > this.#nowMs) yield [request, record]
+        seenRequestIds.add(request)
       }
   }
 }

@@ -23,29 +23,40 @@ import {
 export const RESERVED: ReservedReply = { outcome: 'reserved' }
 
 /**
- * How much longer a waiter must have waited to take over a reservation. The stored wait time can be one refresh
- * interval old, so without a margin two waiters would keep replacing each other.
+ * How much longer than the current reserver a waiter must have waited to take over the reservation. The
+ * reserver's stored wait time can be slightly out of date, so without a margin two waiters would keep
+ * replacing each other.
  */
-const MARGIN_MS = 300
-/** Once a waiter has waited this long, it may refresh its reservation only once a second, so a wider margin applies. */
+const TAKEOVER_MARGIN_MS = 300
+/**
+ * The wait time after which a waiter may refresh its reservation only once a second. Its stored wait time is
+ * then more out of date, so taking over its reservation requires the wider margin below.
+ */
 const LONG_WAIT_MS = 6_000
-const LONG_MARGIN_MS = 1_300
+const LONG_WAIT_TAKEOVER_MARGIN_MS = 1_300
 const WAKE_ONE: WakeMessage = { hint: 'one', payload: '0' }
 
-/** What a grant would leave for the waiter that has the reservation. */
+/**
+ * What would be left of a lock or semaphore if a request were granted. This decides whether a reservation
+ * blocks the request.
+ */
 export interface Availability {
-  /** The permits that would remain. */
+  /** The number of permits that would remain available after the grant. */
   readonly spare: number
   /** Whether the lock or semaphore has no holders before the grant. */
   readonly idle: boolean
 }
 
-/** The availability of a free exclusive lock: a grant leaves nothing for the waiter. */
+/**
+ * The availability of an exclusive lock that is free. It has no holder now, and granting it leaves nothing
+ * for other callers.
+ */
 export const FREE_LOCK: Availability = { spare: 0, idle: true }
 
 /**
- * Whether a request that could be granted must yield to a waiter that has waited longer. A call that makes a single
- * attempt does not yield if there are no holders, so that a dead waiter's reservation cannot cause a job to be skipped.
+ * Whether a reservation blocks a request that could otherwise be granted. A request that will not wait is
+ * never blocked while there are no holders. Otherwise the reservation of a dead waiter could cause a job to
+ * be skipped.
  */
 export function isHeldBack(
   { reservation }: KeyState,
@@ -58,8 +69,9 @@ export function isHeldBack(
 }
 
 /**
- * Whether a request takes over another waiter's reservation. Normally the one that has waited longer wins. But a
- * request that is temporarily yielding (negative `permits`) loses to any smaller request.
+ * Whether a waiter takes over another waiter's reservation. Normally the waiter that has waited longer wins.
+ * However, a waiter can send its permit count negated to let others go first; it then loses to any waiter
+ * that needs fewer permits.
  */
 function shouldReplace(
   { waitedMs, permits }: Pick<Reservation, 'waitedMs' | 'permits'>,
@@ -69,17 +81,18 @@ function shouldReplace(
   if (Math.abs(currentReservation.permits) < -permits) return false
   return (
     waitedMs >
-    currentReservation.waitedMs + (currentReservation.waitedMs < LONG_WAIT_MS ? MARGIN_MS : LONG_MARGIN_MS)
+    currentReservation.waitedMs +
+      (currentReservation.waitedMs < LONG_WAIT_MS ? TAKEOVER_MARGIN_MS : LONG_WAIT_TAKEOVER_MARGIN_MS)
   )
 }
 
 /** Creates, refreshes or ends a reservation. Publishes a wake-up if the change may unblock other waiters. */
 export function reserve(
-  before: KeyState,
+  storedState: KeyState,
   { id, waitedMs, permits, ttlMs }: ReservationSet,
   nowMs: number,
 ): Transition<ReservationReplies['reservation.set']> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   const currentReservation = state.reservation
   const isOwnReservation = currentReservation?.id === id
   if (ttlMs === 0) {

@@ -51,11 +51,11 @@ import {
 
 /** Acquires permits, all or none. A duplicate of a granted attempt is granted again without taking more. */
 export function acquire(
-  before: KeyState,
+  storedState: KeyState,
   operation: SemaphoreAcquire,
   nowMs: number,
 ): Transition<SemaphoreAcquireReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const { permits, initial } = operation
   const count = countOf(state)
@@ -92,16 +92,24 @@ export function acquire(
 }
 
 /**
- * Guesses whether no permits are held, which the counter does not show. The semaphore counts as idle if the counter
- * has its initial value, if that value is unknown, or if the waiter with the reservation could have taken its permits.
+ * Estimates whether the semaphore has no holders, which the counter alone does not show. The estimate is true
+ * in three cases: the counter has its initial value, the initial value is unknown, or there are enough free
+ * permits for the waiter that has the reservation.
  */
 function isIdle({ reservation }: KeyState, count: number, initial: number): boolean {
   return count >= Math.min(initial, reservation?.permits ?? 0)
 }
 
-/** Reverses a request's change to the counter, if it made one, and rejects its late copies. */
-export function end(before: KeyState, operation: SemaphoreEnd, nowMs: number): Transition<SemaphoreEndReply> {
-  const state = withoutExpired(before, nowMs)
+/**
+ * Undoes the change that an earlier request made to the counter, if any. Copies of that request that arrive
+ * later are rejected.
+ */
+export function end(
+  storedState: KeyState,
+  operation: SemaphoreEnd,
+  nowMs: number,
+): Transition<SemaphoreEndReply> {
+  const state = withoutExpired(storedState, nowMs)
   const result = recordedResult(state, operation)
   if (result === 'ended') return withoutWake(state, { outcome: 'released' })
   if (result === 'gone') return withoutWake(state, { outcome: 'gone' })
@@ -118,8 +126,12 @@ export function end(before: KeyState, operation: SemaphoreEnd, nowMs: number): T
 }
 
 /** Adds permits, or removes them if the number is negative. */
-export function add(before: KeyState, operation: SemaphoreAdd, nowMs: number): Transition<SemaphoreAddReply> {
-  const state = withoutExpired(before, nowMs)
+export function add(
+  storedState: KeyState,
+  operation: SemaphoreAdd,
+  nowMs: number,
+): Transition<SemaphoreAddReply> {
+  const state = withoutExpired(storedState, nowMs)
   const { permits, initial } = operation
   const result = recordedResult(state, operation)
   if (result === 'missing' || result === 'overflow') return withoutWake(state, { outcome: result })
@@ -138,11 +150,11 @@ export function add(before: KeyState, operation: SemaphoreAdd, nowMs: number): T
 
 /** Acquires all free permits. */
 export function drain(
-  before: KeyState,
+  storedState: KeyState,
   operation: SemaphoreDrain,
   nowMs: number,
 ): Transition<SemaphoreDrainReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   const result = recordedResult(state, operation)
   if (result !== undefined) {
     const appliedAmount = amountOf(result)
@@ -159,8 +171,8 @@ export function drain(
 }
 
 /** Sets the counter if it does not exist. */
-export function set(before: KeyState, operation: SemaphoreSet, nowMs: number): Transition<SetReply> {
-  const state = withoutExpired(before, nowMs)
+export function set(storedState: KeyState, operation: SemaphoreSet, nowMs: number): Transition<SetReply> {
+  const state = withoutExpired(storedState, nowMs)
   const result = recordedResult(state, operation)
   if (result === 'set' || result === 'kept') return withoutWake(state, { outcome: result })
   if (result !== undefined) return withoutWake(state, ALREADY_ENDED)
@@ -175,11 +187,11 @@ export function set(before: KeyState, operation: SemaphoreSet, nowMs: number): T
 
 /** Deletes the counter. */
 export function remove(
-  before: KeyState,
+  storedState: KeyState,
   operation: SemaphoreDelete,
   nowMs: number,
 ): Transition<SemaphoreDeleteReply> {
-  const state = withoutExpired(before, nowMs)
+  const state = withoutExpired(storedState, nowMs)
   const result = recordedResult(state, operation)
   if (result === 'deleted' || result === 'missing') return withoutWake(state, { outcome: result })
   if (result !== undefined) return withoutWake(state, ALREADY_ENDED)
@@ -191,11 +203,12 @@ export function remove(
 }
 
 /** Reads the number of free permits. */
-export function inspect(before: KeyState, _operation: object, nowMs: number): Transition<CountReply> {
-  return counts.inspect(before, nowMs)
+export function inspect(storedState: KeyState, _operation: object, nowMs: number): Transition<CountReply> {
+  return counts.inspect(storedState, nowMs)
 }
 
-// Builds a wake-up that carries the count. It is never negative, because Redisson's listeners would fail.
+// Builds a wake-up message that carries the number of free permits. A negative number is sent as 0, because
+// Redisson's listeners fail on negative numbers.
 function wakeWithCount(count: number): WakeMessage {
   const payload = String(Math.max(count, 0))
   return { hint: payload === '1' ? 'all' : 'one', payload }

@@ -7,7 +7,7 @@
  * - Entries with the same sequence number do not block each other. A writer uses this to take the read lock as well.
  */
 
-/** What a queue entry requests. */
+/** The kind of access that a queue entry is waiting for or holds. */
 export type QueueEntryKind = 'lock' | 'read' | 'write' | 'permit' | 'reservation'
 
 /** An entry in the queue of a lock or semaphore. */
@@ -15,7 +15,10 @@ export interface QueueEntry {
   /** The entry's unique id, which is never reused. */
   readonly id: string
   readonly kind: QueueEntryKind
-  /** The sequence number, a signed 32-bit integer. It gives the order of arrival unless it {@link isExhausted}. */
+  /**
+   * The sequence number, a signed 32-bit integer. It gives the order of arrival, unless the store's counter
+   * has overflowed (see {@link isExhausted}).
+   */
   readonly sequence: number
 }
 
@@ -23,8 +26,8 @@ export interface QueueEntry {
 export type EntryStatus<Entry extends QueueEntry> = 'gone' | 'first' | { readonly behind: Entry }
 
 /**
- * Whether an earlier entry blocks an entry of each kind. Permits are limited by their count, not by a particular
- * entry.
+ * For each kind of entry, a function that returns whether an earlier entry of a given kind blocks it. No
+ * single entry blocks a permit, because permits are limited only by their number.
  */
 const IS_BLOCKED_BY: Readonly<Record<QueueEntryKind, (earlierKind: QueueEntryKind) => boolean>> = {
   lock: () => true,
@@ -49,8 +52,8 @@ export function isBefore(left: number, right: number): boolean {
 }
 
 /**
- * Returns the status of an entry. A waiter watches only the nearest entry that blocks it, which avoids a thundering
- * herd.
+ * Returns whether an entry is missing, holds the lock or must wait. For a waiting entry, the result names the
+ * nearest earlier entry that blocks it. Watching only that entry avoids waking all waiters on each release.
  */
 export function entryStatus<Entry extends QueueEntry>(
   entries: readonly Entry[],

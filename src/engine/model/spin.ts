@@ -8,18 +8,18 @@ import type { KeyState, Transition } from './state.js'
 
 /** Releases the owner's hold, whatever its count, without a wake-up. */
 export function release(
-  before: KeyState,
+  storedState: KeyState,
   operation: ReleaseRequest<string>,
   nowMs: number,
 ): Transition<ReleaseReply> {
-  return { ...lock.release(before, operation, nowMs), wake: false }
+  return { ...lock.release(storedState, operation, nowMs), wake: false }
 }
 
 /** Force-releases the lock from the given owners, without a wake-up. */
 export function force(
-  before: KeyState,
+  storedState: KeyState,
   operation: ForceRequest<string>,
   nowMs: number,
 ): Transition<ForceReply> {
-  return { ...lock.force(before, operation, nowMs), wake: false }
+  return { ...lock.force(storedState, operation, nowMs), wake: false }
 }

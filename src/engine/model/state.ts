@@ -9,14 +9,17 @@
 import type { RequestRecords } from './request-records.js'
 
 /**
- * Everything that is stored for one name. Different Holdfast versions share it through the memory store, so do not
- * rename its fields.
+ * Everything that is stored for one lock or synchronizer. Do not rename the fields: different Holdfast
+ * versions in one process can share this state through the memory store.
  */
 export interface KeyState {
   readonly value: LockValue | MutexValue | CountValue | UnrelatedValue | ReadWriteValue | undefined
   /** When the key expires; `Infinity` for a key without TTL. Meaningless without a value. */
   readonly expiresAtMs: number
-  /** Maps each released owner whose late acquires must be rejected to the expiry of its tombstone. */
+  /**
+   * The tombstones: the expiry time for each owner that was released. Until that time, delayed acquires by
+   * the owner are rejected.
+   */
   readonly tombstones: ReadonlyMap<string, number>
   /** The highest fencing token issued. It never expires. `foreign` means that the token key holds unrelated data. */
   readonly token?: number | 'foreign'
@@ -30,7 +33,7 @@ export interface KeyState {
   readonly round?: LatchRound | undefined
   /** Maps the id of each acquired permit to its expiry in epoch milliseconds. */
   readonly permits?: ReadonlyMap<string, number>
-  /** The reservation of a waiter that is being overtaken. */
+  /** The reservation by which a long-waiting caller keeps later callers from acquiring first. */
   readonly reservation?: Reservation | undefined
 }
 
@@ -39,12 +42,15 @@ export interface Reservation {
   readonly id: string
   /** How long the waiter had waited when it last wrote the reservation. */
   readonly waitedMs: number
-  /** How many permits are reserved. It is 0 or negative while the waiter yields to others. */
+  /**
+   * How many permits are reserved. The number is 0 or negative while the waiter temporarily lets other
+   * callers go first.
+   */
   readonly permits: number
   readonly endMs: number
 }
 
-/** One use of a latch, from being set until it opens. The record expires at `endMs`. */
+/** One use of a latch, from the time it is set until it opens. The stored round expires at `endMs`. */
 export interface LatchRound {
   /** The id of the request that began this round or ended the previous one; undefined if it is unknown. */
   readonly id: string | undefined
@@ -90,8 +96,8 @@ export interface ReadWriteValue {
 }
 
 /**
- * Data that is not a Holdfast object. If it is a hash, lock operations still look for their owner in it. On any other
- * type they fail at once.
+ * Data under a lock's name that Holdfast did not write. If the data is a hash, lock operations search it for
+ * their owner's field. If it has any other type, they fail immediately.
  */
 export interface UnrelatedValue {
   readonly kind: 'foreign'
@@ -101,7 +107,7 @@ export interface UnrelatedValue {
 /** A wake-up to publish. `hint` says how many waiters it wakes, and `owner` addresses one waiter's own channel. */
 export interface WakeMessage {
   readonly hint: 'one' | 'all'
-  /** The payload that Redis publishes, if the hint alone does not determine it. */
+  /** The message text that Redis would publish. It is omitted if the text follows from `hint`. */
   readonly payload?: string
   readonly owner?: string
 }
@@ -133,8 +139,8 @@ export function isEmpty(state: KeyState): boolean {
 }
 
 /**
- * Returns the state without the parts that have expired by `nowMs`. Permits and fair queue entries are not removed
- * here, but by their own models.
+ * Returns the state without the values and records that have expired by `nowMs`. Expired permits and fair
+ * queue entries are kept, because their own models remove them.
  */
 export function withoutExpired(storedState: KeyState, nowMs: number): KeyState {
   const state = withLiveReservation(storedState, nowMs)
@@ -199,7 +205,7 @@ export function withoutWake<Reply>(state: KeyState, reply: Reply): Transition<Re
   return { state, reply, wake: false }
 }
 
-/** Extends the TTL to at least `ttlMs`. A longer TTL is kept, but a key without a TTL gets this one. */
+/** Extends the key's TTL to `ttlMs` unless it is already longer. A key that has no TTL also gets `ttlMs`. */
 export function withMinTtl(state: KeyState, ttlMs: number, nowMs: number): KeyState {
   const minExpiryMs = nowMs + ttlMs
   const hasNoTtl = state.expiresAtMs === Infinity
@@ -221,7 +227,7 @@ export function ttlOf(state: KeyState, nowMs: number): number {
   return state.expiresAtMs === Infinity ? -1 : Math.ceil(state.expiresAtMs - nowMs)
 }
 
-/** Deletes the main key and keeps the auxiliary data. */
+/** Deletes the lock or counter itself, but keeps related data such as tombstones and the fencing token. */
 export function withoutValue(state: KeyState): KeyState {
   return { ...state, value: undefined, expiresAtMs: Infinity }
 }

@@ -13,7 +13,10 @@ export interface ReleaseRequest<Op extends string> {
 
 /** An acquire request that can be blocked by the reservation of a caller that has waited longer. */
 export interface Reservable {
-  /** How long the call has waited, in whole milliseconds; -1 for a single attempt. Undefined ignores reservations. */
+  /**
+   * How long the caller has waited, in whole milliseconds, or -1 if the caller tries only once. If this field
+   * is undefined, reservations never block the request.
+   */
   readonly waitedMs?: number | undefined
 }
 
@@ -52,17 +55,23 @@ export interface InspectRequest<Op extends string> {
   readonly name: string
 }
 
-/** Force-releases the lock, but only from `owners`, so that a late copy cannot evict a newer holder. */
+/**
+ * A request to force-release a lock. It applies only if one of `owners` holds the lock, so that a delayed
+ * copy of the request cannot evict a newer holder.
+ */
 export interface ForceRequest<Op extends string> {
   readonly op: Op
   readonly name: string
   readonly owners: readonly string[]
 }
 
-/** The name holds another type of object or unrelated data. Nothing was changed. */
+/** The reply when the name is used by another type of lock or by unrelated data. Nothing was changed. */
 export interface WrongTypeReply {
   readonly outcome: 'foreign'
-  /** A description of what the name holds, for stores that have no key types. */
+  /**
+   * A description of the data that was found under the name. Only stores without Redis-style key types set
+   * it.
+   */
   readonly found?: string | undefined
 }
 
@@ -73,10 +82,14 @@ export interface WrongTypeReply {
 export interface QueuedReply {
   readonly outcome: 'queued'
   /**
-   * The estimated wait as Redisson computes it: until the previous waiter's deadline, or until the holder's TTL ends.
+   * The estimated wait, computed as in Redisson. It is the time until the previous waiter's deadline or, for
+   * the first waiter, until the lock expires.
    */
   readonly untilMs: number
-  /** The TTL of the lock: -1 if it has none, and -2 if it is free and the head has not taken it yet. */
+  /**
+   * The TTL of the lock. It is -1 if the lock never expires, and -2 if the lock is free but the first waiter
+   * has not acquired it yet.
+   */
   readonly ttlMs: number
   /** The owner that holds the lock; empty if the lock is free. */
   readonly holder: string
@@ -87,8 +100,8 @@ export interface QueuedReply {
 }
 
 /**
- * The owner holds the lock with the requested hold count. The TTL is at least the requested one, unless `grantedTtlMs`
- * is set.
+ * The reply when the lock was granted. The lock's TTL is at least the requested TTL, unless `grantedTtlMs`
+ * says otherwise.
  */
 export interface GrantedReply {
   readonly outcome: 'granted'
@@ -148,7 +161,10 @@ export type RenewResult = 'renewed' | 'gone' | 'taken'
 
 /** The reply to a renewal, with one result for each hold in the order of the request. */
 export interface RenewReply {
-  /** `deferred` means that the hold was skipped because it would have delayed the rest of the batch. */
+  /**
+   * The result for each hold. `deferred` means that the hold was not renewed this time, because waiting for
+   * it would have delayed the rest of the batch.
+   */
   readonly results: readonly (RenewResult | 'deferred')[]
   /** The TTL that the engine granted, if it differs from the requested one. */
   readonly grantedTtlMs?: number

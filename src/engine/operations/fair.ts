@@ -11,18 +11,20 @@ export interface FairAcquire {
   readonly owner: string
   readonly leaseMs: number
   /**
-   * How long the queue entry is kept after the owner's turn is due. All attempts of an owner must use the same value.
+   * How long the owner's queue entry is kept after the lock is expected to become available to it. All
+   * attempts of an owner must use the same value.
    */
   readonly waitMs: number
   /** Whether to join the queue if the lock is not available at once. */
   readonly join: boolean
   /**
-   * Whether the owner was queued before. If so, an empty queue means that the queue's data was lost, and all waiters
-   * are woken to rejoin it.
+   * Whether an earlier attempt put this owner in the queue. If so, and the queue is now empty, the queue's
+   * data was lost. All waiters are then woken so that they rejoin it.
    */
   readonly wasQueued: boolean
   /**
-   * The longest time between a waiter's polls. A new head of the queue is woken only if it must act sooner than that.
+   * The longest time between a waiter's polls. A waiter that becomes first in the queue is woken only if it
+   * must try again sooner than that.
    */
   readonly pollMs: number
 }
@@ -39,8 +41,8 @@ export interface FairAbandon {
 }
 
 /**
- * Removes the head of the queue if it has not taken the free lock. If its channel still has a subscriber, the head is
- * notified again instead.
+ * A request to remove the first waiter from the queue, because the lock is free and that waiter has not
+ * acquired it. If the waiter is still subscribed to its channel, it is notified again instead.
  */
 export interface FairSkip {
   readonly op: 'fair.skip'
@@ -49,22 +51,27 @@ export interface FairSkip {
 }
 
 /**
- * The reply to `fair.acquire`. A free lock that is kept for the head of its queue is `busy`, with an empty holder and
- * a TTL of -2.
+ * The reply to `fair.acquire`. If the lock is free but another waiter is first in the queue, the reply is
+ * `busy`, with an empty holder and a TTL of -2.
  */
 export type FairAcquireReply = AcquireReply
 
 /** The reply to `fair.abandon`. `none` means that the owner was neither queued nor holding the lock. */
 export type FairAbandonReply =
   | { readonly outcome: 'left' }
-  /** The owner has left, but the message to the next waiter was refused. That waiter finds out by polling. */
+  /**
+   * The owner has left the queue, but the server refused to publish the wake-up. The next waiter finds out by
+   * polling.
+   */
   | { readonly outcome: 'unannounced' }
   | { readonly outcome: 'none' }
 
 /** The reply to `fair.skip`. */
 export type FairSkipReply =
   | { readonly outcome: 'skipped' }
-  /** The owner seems to be alive, or is not the head of a free lock. */
+  /**
+   * The waiter was not removed: it seems to be alive, it is not first in the queue, or the lock is not free.
+   */
   | { readonly outcome: 'kept' }
 
 /** The operations that the fair lock does not share with the re-entrant lock. */

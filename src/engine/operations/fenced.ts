@@ -20,8 +20,8 @@ export interface FencedToken {
 }
 
 /**
- * Raises the token counter to at least `floor`, so that the next token is higher than any that a guarded resource has
- * seen.
+ * A request to raise the fencing token counter to at least `floor`. It is used to make the next token higher
+ * than any token that a protected resource has already seen.
  */
 export interface FencedRaise {
   readonly op: 'fenced.raise'
@@ -32,13 +32,16 @@ export interface FencedRaise {
 /** The token key holds unrelated data, or the counter has reached its maximum. Nothing was changed. */
 export interface BadTokenReply {
   readonly outcome: 'badToken'
-  /** The token's key. */
+  /** The name of the key that stores the token counter. */
   readonly key: string
 }
 
 /** The owner holds the lock and has a new fencing token. */
 export interface FencedGrantedReply extends GrantedReply {
-  /** The token is higher than all earlier ones, even for a repeated copy of one attempt. */
+  /**
+   * The fencing token. It is higher than all earlier tokens, even if this request is a duplicate of one that
+   * was already granted.
+   */
   readonly token: number
 }
 

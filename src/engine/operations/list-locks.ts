@@ -10,8 +10,8 @@ export interface DescribeLock {
 export interface LockDescription {
   readonly outcome: 'held'
   /**
-   * The type, as far as the stored data shows it. Fenced and spin locks appear as `lock`, as does a fair lock without
-   * waiters.
+   * The type of lock, as far as the stored data shows it. Fenced locks, spin locks and fair locks without
+   * waiters are all reported as `lock`.
    */
   readonly type: 'lock' | 'fair' | 'read' | 'write' | 'mutex' | 'permits'
   /** The TTL of the lock; -1 if it never expires. */

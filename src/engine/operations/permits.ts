@@ -21,7 +21,10 @@ export interface PermitsAcquire extends Reservable {
   readonly op: 'permits.acquire'
   readonly name: string
   readonly owner: string
-  /** The total to initialise the semaphore with if it has none. If undefined, the reply is then `uninitialised`. */
+  /**
+   * The total number of permits to set if the semaphore is not initialised yet. If this field is undefined,
+   * an uninitialised semaphore replies `uninitialised`.
+   */
   readonly total: number | undefined
   readonly leaseMs: number
 }
@@ -85,7 +88,10 @@ export interface PermitsGrantedReply extends GrantedReply {
   readonly left: number
   /** The total number of permits. */
   readonly total: number
-  /** If no permit remains available, the time until the next one expires (`Infinity` if none will). Otherwise 0. */
+  /**
+   * If this grant took the last available permit, the time until the next held permit expires (`Infinity` if
+   * none will). If permits remain available, the value is 0.
+   */
   readonly ttlMs: number
 }
 

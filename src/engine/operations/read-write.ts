@@ -23,13 +23,13 @@ export interface ReadAcquire extends Reservable {
   readonly name: string
   readonly owner: string
   /**
-   * The owner id of the caller's write hold, or empty if it has none. If that owner holds the write lock, the read is
-   * granted as well.
+   * The owner id under which the caller holds the write lock, or an empty string. The holder of the write
+   * lock may also acquire the read lock.
    */
   readonly writer: string
   /**
-   * Set if the caller already holds a read lock. The new read must then not queue behind a writer, which would
-   * deadlock. Only engines that queue all waiters need this.
+   * Set if the caller already holds the read lock. The new request must then not wait behind a queued writer,
+   * because that would deadlock. Only engines that queue all waiters use this field.
    */
   readonly alreadyReading?: true
   readonly count: number

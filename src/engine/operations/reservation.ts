@@ -1,11 +1,17 @@
 /** The reservation, which keeps later callers from overtaking a waiter. See [the model](../model/reservation.ts). */
 
-/** Objects of one family share a naming scheme for wake-up channels and reservations. */
+/**
+ * A group of lock or synchronizer types whose wake-up channels and reservation keys are named in the same
+ * way.
+ */
 export type Family = 'lock' | 'mutex' | 'read-write' | 'semaphore' | 'latch'
 
-/** The `waitedMs` of a call that makes a single attempt. */
+/** The value that a caller sends as `waitedMs` if it tries only once and does not wait. */
 export const SINGLE_ATTEMPT = -1
-/** The `permits` of a writer, which needs the read/write lock to itself. */
+/**
+ * The number of permits that a writer reserves. It is the maximum, because a writer needs the read/write lock
+ * to itself.
+ */
 export const ALL_PERMITS: number = Number.MAX_SAFE_INTEGER
 
 /** Creates, refreshes or ends a reservation. It neither reads nor changes the lock or semaphore itself. */
@@ -18,9 +24,9 @@ export interface ReservationSet {
   /** How long the first caller of that queue has waited, in whole milliseconds. */
   readonly waitedMs: number
   /**
-   * How many permits to reserve. A lock has one permit. A read/write lock has unlimited permits, of which a reader
-   * needs one. A waiter that is temporarily yielding sends 0, or its negated count to let smaller requests reserve
-   * meanwhile.
+   * How many permits to reserve. A lock counts as one permit. A read/write lock counts as unlimited permits,
+   * and a reader needs one. To let other callers go first for a while, a waiter sends 0. It can send its
+   * permit count negated instead, which also lets waiters that need fewer permits take over the reservation.
    */
   readonly permits: number
   /** How long the reservation lasts. 0 ends it. */

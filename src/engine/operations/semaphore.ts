@@ -22,11 +22,14 @@ export interface SemaphoreAcquire extends IdempotentOperation<'semaphore.acquire
   readonly initial: number
 }
 
-/** Releases an acquire, or undoes another change, exactly once. Late copies of that request are then rejected. */
+/**
+ * A request to undo an earlier request's change to the counter, exactly once. This is also how acquired
+ * permits are released. Delayed copies of the earlier request are rejected afterwards.
+ */
 export interface SemaphoreEnd extends IdempotentOperation<'semaphore.end'> {
   /**
-   * The number of permits to return if the request's idempotency record has expired. It is 0 unless the request is
-   * known to have taken permits.
+   * The number of permits to add back if the earlier request's idempotency record has expired. It is 0 unless
+   * that request is known to have taken permits.
    */
   readonly permits: number
 }
@@ -92,7 +95,7 @@ export type SemaphoreEndReply =
   | { readonly outcome: 'unannounced' }
   /** The permits were not returned, because the counter is missing, is not a number or would overflow. */
   | { readonly outcome: 'gone' }
-  /** The request had taken nothing, and its late copies will be refused. */
+  /** The earlier request had taken no permits. Any delayed copy of it will now be rejected. */
   | { readonly outcome: 'marked' }
   | WrongTypeReply
 

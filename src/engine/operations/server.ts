@@ -3,11 +3,14 @@
 /** Identifies the server and the data set that store a name. */
 export interface ServerIdentify {
   readonly op: 'server.identify'
-  /** In a cluster, the name selects the node to query. */
+  /** A lock name. In a cluster, the node that stores this name is the one that is identified. */
   readonly name: string
 }
 
-/** The reply to `server.identify`. Two servers that share either id are not independent. */
+/**
+ * The reply to `server.identify`. Two servers are not independent if they have the same `runId` or the same
+ * `dataId`.
+ */
 export interface ServerIdentifyReply {
   /** Identifies the server process, and changes when it restarts. */
   readonly runId: string

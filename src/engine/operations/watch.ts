@@ -6,8 +6,9 @@ export interface WatchNotifications {
 }
 
 /**
- * Which events the server sends notifications for: `all` writes and expiries, `some` kinds, or `none`. It is `unknown`
- * if the server does not reveal its configuration.
+ * The reply that says which keyspace notifications the server sends. `coverage` is `all` if it reports every
+ * write and expiry, `some` if it reports only certain kinds, and `none` if notifications are off. It is
+ * `unknown` if the server does not reveal its configuration.
  */
 export interface WatchNotificationsReply {
   readonly coverage: 'all' | 'some' | 'unknown' | 'none'
@@ -18,7 +19,10 @@ export interface WatchSnapshot {
   readonly op: 'watch.snapshot'
   /** The keys to read. They must all have the same `Engine.batchKey`. */
   readonly keys: readonly string[]
-  /** Values up to this size are fingerprinted in full. Larger ones are sampled. */
+  /**
+   * The size limit, in bytes, up to which a value is hashed in full. For a larger value, only a sample is
+   * hashed.
+   */
   readonly exactBytes: number
 }
 
@@ -35,8 +39,8 @@ export interface KeySnapshot {
 }
 
 /**
- * The snapshots in the order of the keys. If the values are large, only the first keys (at least one) are covered, and
- * the caller must request the rest again.
+ * The reply to `watch.snapshot`, with the snapshots in the order of the keys. If the values are large, the
+ * reply covers only the first keys (at least one), and the caller must request the remaining keys again.
  */
 export interface WatchSnapshotReply {
   readonly snapshots: readonly KeySnapshot[]
@@ -84,7 +88,7 @@ export interface WatchWriteCheckpointsReply {
   readonly outcome: 'marked'
 }
 
-/** The key for the checkpoints holds unrelated data. */
+/** The reply when the key that should store a watch's checkpoints holds unrelated data. */
 export interface WatchWrongTypeReply {
   readonly outcome: 'foreign'
   readonly key: string

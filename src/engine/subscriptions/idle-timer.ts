@@ -10,8 +10,9 @@ const INITIAL_TIMEOUT_MS = 2_000
 const MAX_TIMEOUT_MS = 60_000
 
 /**
- * Closes a resource after an idle timeout. If the resource is reopened within a minute, the timeout is quadrupled, up
- * to a minute, so that periodic users do not have to reconnect each time.
+ * Closes a resource after an idle timeout. If the resource is reopened within a minute of being closed, the
+ * timeout is multiplied by four, up to a maximum of one minute. A resource that is used periodically thus
+ * stays open.
  */
 export class IdleTimer {
   readonly #clock: Clock

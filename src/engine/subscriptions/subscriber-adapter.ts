@@ -7,8 +7,8 @@ export interface SubscriberEvents {
   /** The given channels (by default all) were resubscribed after an outage. Messages may have been missed. */
   onResync(channels?: readonly string[]): void
   /**
-   * The connection is down, or subscribing failed. Waiters on the given channels (by default all) must poll until
-   * `onResync`.
+   * The connection is down, or subscribing failed. Waiters on `channels` must poll until `onResync` is
+   * called. If `channels` is omitted, all channels are affected.
    */
   onDown(cause: unknown, channels?: readonly string[]): void
 }
@@ -19,9 +19,9 @@ export type ChannelKind = 'channel' | 'pattern' | 'shard'
 /** A connection that is used only for subscriptions. */
 export interface SubscriberAdapter {
   /**
-   * Resolves when the server confirms the subscription. Rejects if the server refuses it (ACL) or the connection
-   * fails. After a connection failure the adapter keeps retrying until {@link unsubscribe}, and the next `onResync`
-   * covers the channel.
+   * Subscribes to a channel, and resolves when the server confirms it. Rejects if the server's ACL denies the
+   * channel or the connection fails. After a connection failure, the adapter keeps retrying until
+   * {@link unsubscribe} is called, and reports success through `onResync`.
    */
   subscribe(channel: string, kind?: ChannelKind): Promise<void>
   /** Unsubscribes on a best-effort basis. Never rejects. */

@@ -44,11 +44,14 @@ const INITIAL_BACKOFF_MS = 50
 const MAX_BACKOFF_MS = 2_000
 /** A connection that does not reply within this time is replaced, because it may be half-open. */
 const REPLY_TIMEOUT_MS = 3_000
-/** Extra time to read a reply that arrived while this process was blocked or suspended. */
-const GRACE_MS = 100
 /**
- * How long the result of a ping is reused. Holders that publish no wake-ups would otherwise cause a ping on every
- * poll.
+ * Extra time that is allowed after the reply timeout. A reply may have arrived while this process was blocked
+ * or suspended, and still has to be read.
+ */
+const REPLY_GRACE_MS = 100
+/**
+ * How long the result of a ping is reused. A waiter checks the connection whenever a wake-up is missing, so a
+ * holder that publishes no wake-ups would otherwise cause a ping on every poll.
  */
 const CHECK_CACHE_MS = 1_000
 
@@ -72,17 +75,20 @@ export class Subscriber implements SubscriberAdapter {
   readonly #channels = new Map<string, ChannelSpec>()
   #connection: SubscriberConnection | undefined
   /**
-   * The current or most recent connection. Unsubscribing must use it even during an outage, because a user's client
-   * remembers its channels while disconnected.
+   * The current or most recent connection. Channels are unsubscribed through it even during an outage,
+   * because a user-supplied client remembers its channels while it is disconnected.
    */
   #lastConnection: SubscriberConnection | undefined
   #pendingOpen: Promise<SubscriberConnection> | undefined
   #outage: { readonly cause: unknown } | undefined
-  /** The channels that have been resubscribed during an outage, while the server still refuses others. */
+  /**
+   * The channels that are subscribed again after an outage. The set is needed while the server still refuses
+   * other channels.
+   */
   readonly #restoredChannels = new Set<ChannelSpec>()
   #retryTimer: Timer | undefined
   #failureCount = 0
-  /** The pending ping, or one that has just finished. */
+  /** The result of the ping that is in flight or has just finished. Concurrent connection checks share it. */
   #pingResult: Promise<boolean> | undefined
   #closed = false
 
@@ -102,7 +108,8 @@ export class Subscriber implements SubscriberAdapter {
     try {
       await this.#withTimeout(connection, () => connection.subscribe(channel, kind))
     } catch (error) {
-      // Forget a refused channel. After a connection failure the channel is retried, and `onResync` reports its return.
+      // If the server refused the channel, stop tracking it. If the connection failed, keep the channel: it
+      // is retried, and `onResync` reports when it is subscribed.
       if (this.#errors.isRefusal(error)) this.#channels.delete(id)
       else this.#markDown(error)
       return this.#rethrowWrapped(error)
@@ -199,13 +206,13 @@ export class Subscriber implements SubscriberAdapter {
 
   #restoreLater(): void {
     if (this.#retryTimer !== undefined) return
-    const delayMs = backoffMs(this.#failureCount, INITIAL_BACKOFF_MS, MAX_BACKOFF_MS)
+    const retryDelayMs = backoffMs(this.#failureCount, INITIAL_BACKOFF_MS, MAX_BACKOFF_MS)
     this.#failureCount += 1
     const restore = (): void => {
       this.#retryTimer = undefined
       void this.#restore()
     }
-    this.#retryTimer = systemClock.setTimer(restore, delayMs * (1 + Math.random() / 4), false)
+    this.#retryTimer = systemClock.setTimer(restore, retryDelayMs * (1 + Math.random() / 4), false)
   }
 
   async #restore(): Promise<void> {
@@ -251,10 +258,13 @@ export class Subscriber implements SubscriberAdapter {
   }
 
   async #ping(connection: SubscriberConnection): Promise<boolean> {
-    // An error reply also shows that the connection is alive, and a broken connection is reported through `onDrop`.
+    // Ignore a failed ping. An error reply still shows that the connection is alive, and a broken connection
+    // is reported through `onDrop`.
     const result = connection.ping().catch(() => undefined)
     try {
-      await withTimeout(REPLY_TIMEOUT_MS, result, false).catch(() => withTimeout(GRACE_MS, result, false))
+      await withTimeout(REPLY_TIMEOUT_MS, result, false).catch(() =>
+        withTimeout(REPLY_GRACE_MS, result, false),
+      )
       return true
     } catch {
       if (this.#connection === connection) this.#fail(new Error(NO_REPLY_MESSAGE))
@@ -269,7 +279,7 @@ export class Subscriber implements SubscriberAdapter {
     }
     let timer = systemClock.setTimer(
       () => {
-        timer = systemClock.setTimer(giveUp, GRACE_MS, false)
+        timer = systemClock.setTimer(giveUp, REPLY_GRACE_MS, false)
       },
       REPLY_TIMEOUT_MS,
       false,

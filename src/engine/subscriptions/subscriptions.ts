@@ -7,11 +7,14 @@ import type { ChannelKind, SubscriberEvents, SubscriberAdapter } from './subscri
  * How long a channel stays subscribed after its last listener has left, so that busy locks do not resubscribe for each
  * wait.
  */
-const LINGER_MS = 500
-/** The minimum time before a new listener retries a failed subscription. */
-const RETRY_MS = 1_000
+const UNSUBSCRIBE_DELAY_MS = 500
+/** How long after a failed subscription a new listener may trigger another attempt to subscribe. */
+const RESUBSCRIBE_DELAY_MS = 1_000
 
-/** Receives the hints for a channel. `message` is set if the hint comes from a published message. */
+/**
+ * A listener for the wake-up notifications of a channel. `message` is set if the notification was caused by a
+ * published message, rather than by a change in the connection.
+ */
 export type ChannelListener = (
   hint: WakeHint,
   message?: { readonly channel: string; readonly payload: string },
@@ -48,7 +51,8 @@ export class Subscriptions {
     this.#createAdapter = open
     this.#clock = clock
     this.#idleTimer = new IdleTimer(clock, {
-      // Closing the connection during a check would hide that it is dead.
+      // Keep the connection open while it is being checked. Closing it would prevent the check from detecting
+      // a dead connection.
       inUse: () => this.#channels.size > 0 || this.#pendingCheckCount > 0,
       close: () => {
         void this.#adapter?.close()
@@ -57,7 +61,10 @@ export class Subscriptions {
     })
   }
 
-  /** How many channels are subscribed or being subscribed, lingering ones included. */
+  /**
+   * The number of channels that are subscribed or being subscribed. It includes channels that have no
+   * listeners but are not unsubscribed yet.
+   */
   get size(): number {
     return this.#channels.size
   }
@@ -70,7 +77,7 @@ export class Subscriptions {
     channel.linger?.cancel()
     channel.linger = undefined
     channel.listeners.add(listener)
-    if (channel.failedAtMs !== undefined && this.#clock.now() - channel.failedAtMs >= RETRY_MS)
+    if (channel.failedAtMs !== undefined && this.#clock.now() - channel.failedAtMs >= RESUBSCRIBE_DELAY_MS)
       this.#subscribe(channel)
     let isActive = true
     const close = (): void => {
@@ -81,8 +88,8 @@ export class Subscriptions {
   }
 
   /**
-   * Adds a listener to its own channel and to a shared one. From the shared channel it receives only published
-   * messages.
+   * Adds a listener to two channels: the waiter's own channel and the lock's shared channel. From the shared
+   * channel, the listener receives only published messages, and no `down` or `resync` events.
    */
   addWithShared(ownChannel: string, sharedChannel: string, listener: ChannelListener): Subscription {
     const ownSubscription = this.add(ownChannel, listener)
@@ -145,7 +152,7 @@ export class Subscriptions {
         void this.#adapter?.unsubscribe(channel.name, channel.kind)
         this.#idleTimer.used()
       },
-      LINGER_MS,
+      UNSUBSCRIBE_DELAY_MS,
       false,
     )
   }

@@ -30,7 +30,10 @@ const SCHEMES =
   'redis://, rediss://, valkey://, valkeys://, redis+sentinel://, redis+cluster://, unix://, ' +
   'postgres://, mysql://, mariadb://, zookeeper://, zookeepers:// or memory:'
 
-/** Likely causes of an unknown scheme, each with its error text. The first match wins. */
+/**
+ * Patterns for common mistakes that leave an address without a known scheme, each with its error text. The
+ * first match is used.
+ */
 const COMMON_MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/^$/, 'is empty'],
   [/^["'`\u201C\u2018].*\s#/s, 'ends with a comment: put the comment on a line of its own'],

@@ -13,7 +13,7 @@ export interface Caveat {
   readonly effect: string
   /** How to get the intended effect with every driver. */
   readonly remedy: string
-  /** The setting that the parameter appears to select. */
+  /** Which part of the locks' location the parameter appears to select. */
   readonly selects: 'host' | 'port' | 'database' | 'schema' | 'table'
 }
 
@@ -29,7 +29,10 @@ export interface ParameterTable {
 /** A warning about a valid address that may not do what its author expects. */
 export interface AddressWarning {
   readonly message: string
-  /** Whether the warning concerns the schema, and so is unnecessary if the `table` option names one. */
+  /**
+   * Whether the warning is about which schema is used. Such a warning is unnecessary if the `table` option
+   * names a schema.
+   */
   readonly aboutSchema?: boolean
 }
 
@@ -79,13 +82,13 @@ export const POSTGRES_PARAMETERS: ParameterTable = {
       'keepalives_interval',
       'keepalives_count',
     ],
-    // Prisma and Supabase
+    // Parameters of Prisma and Supabase.
     ...['schema', 'pgbouncer', 'connection_limit', 'pool_timeout', 'socket_timeout', 'statement_cache_size'],
     ...['max_connection_lifetime', 'max_idle_connection_lifetime', 'supa', 'workaround', 'pool_mode'],
-    // Rails and Heroku
+    // Parameters of Rails and Heroku.
     ...['schema_search_path', 'pool', 'encoding', 'reconnect', 'timeout', 'checkout_timeout'],
     ...['reaping_frequency', 'prepared_statements', 'advisory_locks', 'statement_limit', 'min_messages'],
-    // JDBC
+    // Parameters of the JDBC driver.
     ...[
       'currentSchema',
       'ApplicationName',
@@ -137,8 +140,9 @@ export function driverParameters(
 }
 
 /**
- * Returns a warning for each parameter that has a caveat, unless its value matches the host, port or database
- * that the address selects anyway (`selected`).
+ * Returns a warning for each parameter that appears to select where locks are stored, but that drivers may
+ * ignore. There is no warning if the parameter has the same value as the host, port or database in
+ * `selected`, which the address uses anyway.
  */
 export function caveatWarnings(
   parameters: readonly Parameter[],
@@ -147,7 +151,7 @@ export function caveatWarnings(
 ): AddressWarning[] {
   return Object.entries(caveats).flatMap(([name, { effect, remedy, selects }]) => {
     const value = parameterValue(parameters, name) ?? ''
-    // Prisma writes `schema=public` into every new project.
+    // Do not warn about `schema=public` either, because Prisma adds it to the address of every new project.
     const isRedundant = value === String(selected[selects] ?? '') || (name === 'schema' && value === 'public')
     if (value === '' || isRedundant) return []
     return { message: `The parameter ${name} ${effect}: ${remedy}`, aboutSchema: selects === 'schema' }

@@ -31,7 +31,10 @@ interface RedisAddressBase extends Credentials {
   readonly database: number
   /** The TLS settings, or undefined for an unencrypted connection. */
   readonly tls: Tls | undefined
-  /** The name of a set of CAs that ioredis ships. Other clients use Node's CAs. */
+  /**
+   * The name of a TLS profile: a set of certificate authorities that is bundled with ioredis. Other clients
+   * use the certificate authorities of Node.js.
+   */
   readonly tlsProfile: string | undefined
   /** The IP version for DNS lookups; 0 for both. */
   readonly family: number | undefined
@@ -42,8 +45,8 @@ export type RedisAddress =
   | (RedisAddressBase & {
       readonly kind: 'server'
       /**
-       * The URL for clients that parse it themselves. It has no TLS parameters, and no credentials if it has
-       * no host.
+       * The URL to pass to clients that parse it themselves. TLS parameters are removed from it. If the URL
+       * has no host, the credentials are removed too.
        */
       readonly url: string
       /**
@@ -77,8 +80,8 @@ const EXTRA_PARAMETERS: Readonly<Record<Exclude<RedisAddressKind, 'server'>, rea
 }
 
 /**
- * Rejected parameters, each with its alternative. Only ioredis reads them, so the same address would select
- * different locks with different clients.
+ * The query parameters that are rejected, each with advice on what to write instead. Only ioredis reads these
+ * parameters, so the same address would select different locks with different clients.
  */
 const REJECTED_PARAMETERS: Readonly<Record<string, string>> = {
   db: 'write the database after the slash (…/2)',
@@ -131,7 +134,10 @@ export function parseRedisAddress(parts: AddressParts): RedisAddress {
   }
 }
 
-/** Adds the host name for SNI. The clients send none by default, and some proxies route by it. */
+/**
+ * Returns the TLS settings with the host name added for SNI. Redis clients send no SNI name by default, but
+ * some proxies need it to route the connection.
+ */
 function withServerName(tls: Tls, parts: AddressParts): Tls {
   const servername = serverNameOf(hostsOf(parts)[0]?.host ?? '')
   return servername === undefined ? tls : { ...tls, options: { servername, ...tls.options } }
@@ -168,12 +174,13 @@ function loginOf(parts: AddressParts, parameters: readonly Parameter[]): Credent
 }
 
 /**
- * Builds the URL for the client. If the text before the `@` already has the full credentials, it is kept
- * verbatim, because the clients strip line breaks from it and re-encoding would preserve them.
+ * Builds the URL to pass to the client library. If the address has its full credentials before the `@`, that
+ * text is copied unchanged. The clients strip line breaks from it, which they could not do if the line breaks
+ * were percent-encoded.
  */
 function urlOf(parts: AddressParts, { username = '', password }: Credentials): string {
-  // Omit the credentials if there is no host. They would require adding a host, which in ioredis would
-  // override the `host` parameter.
+  // Leave the credentials out of a URL that has no host. A URL with credentials needs a host, and ioredis
+  // would prefer an added host to the `host` query parameter.
   if (parts.hosts === '') return joinAddress({ ...parts, login: undefined })
   const urlCredentials = credentialsOf(parts)
   const isComplete =
@@ -192,7 +199,7 @@ function familyOf(parameters: readonly Parameter[]): number | undefined {
 
 function serversOf(parts: AddressParts, defaultPort: number): Host[] {
   return hostsOf(parts).map(({ host, port }, i) => {
-    // In `redis://:1234` the digits are more likely a password than a port.
+    // Reject a port without a host. In `redis://:1234`, the digits are more likely a password than a port.
     if (host === '' && port !== undefined) throw invalidHost(i)
     return { host: nonEmpty(host) ?? 'localhost', port: port ?? defaultPort }
   })

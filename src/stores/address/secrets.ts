@@ -13,10 +13,10 @@ const MIN_UNAMBIGUOUS_SECRET_LENGTH = 12
  */
 export function removeSecrets(error: unknown, address: string): void {
   const secrets = secretsOf(address)
-  const seen = new Set<object>()
+  const visitedObjects = new Set<object>()
   const visit = (value: unknown): void => {
-    if (!isPlainData(value) || seen.has(value)) return
-    seen.add(value)
+    if (!isPlainData(value) || visitedObjects.has(value)) return
+    visitedObjects.add(value)
     for (const key of Object.getOwnPropertyNames(value)) {
       const field: unknown = Reflect.get(value, key)
       if (typeof field === 'string') Reflect.set(value, key, secrets.reduce(redact, field))
@@ -27,8 +27,8 @@ export function removeSecrets(error: unknown, address: string): void {
 }
 
 /**
- * Whether a value is an error, array or plain object. Class instances such as sockets are still in use and
- * must not be modified.
+ * Whether a value is an error, an array or a plain object, and so may be redacted in place. Other objects,
+ * such as sockets, may still be in use and must not be modified.
  */
 function isPlainData(value: unknown): value is object {
   if (typeof value !== 'object' || value === null) return false

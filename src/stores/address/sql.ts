@@ -125,8 +125,9 @@ export function parsePostgresAddress(parts: AddressParts, env: Environment): Pos
 }
 
 /**
- * Works out how pg itself would interpret the TLS settings. It follows pg's order of precedence, so that a
- * parameter or variable that pg ignores cannot weaken certificate checks.
+ * Returns the TLS settings that the `pg` driver would derive from the address and the environment. The
+ * driver's order of precedence is followed, so that a setting that `pg` ignores cannot weaken certificate
+ * checks.
  */
 function tlsAsReadByPg(
   { parameters }: AddressParts,

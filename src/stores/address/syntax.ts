@@ -37,12 +37,15 @@ export const SECRET_NAME: RegExp = /pass|pwd|secret|token|key|credential/i
 const ADDRESS_PATTERN = /^([^:]*):\/\/(?:([^/?]*)@)?([^/?@]*)(\/[^?]*)?(?:\?(.*))?$/s
 const HOST_PATTERN = /^(?:\[([0-9a-f:.]+)\]|([^:[\]=&;]*))(?::(\d{1,5}))?$/i
 const MAX_PORT = 65_535
-/** `\s` includes the byte order mark and the no-break space, but not the zero-width space. */
+/**
+ * Matches one white space character. The zero-width space is listed separately, because `\s` does not include
+ * it.
+ */
 const BLANK = /[\s\u200B]/
 const QUOTES = ['""', "''", '``', '\u201C\u201D', '\u2018\u2019']
 /**
- * Parameters whose values may contain an `@`. In any other parameter, an `@` suggests a password with an
- * unencoded `?`.
+ * Matches the names of parameters whose values may contain an `@`. An `@` in any other parameter suggests
+ * that the password contains an unencoded `?`, so that its remainder was parsed as the query.
  */
 const MAY_CONTAIN_AT_SIGN = /user|pass|pwd|name$|^options$|ssl|tls|socket|^host$|^path$/i
 /** Matches settings in the host list, as in .NET connection strings: `host:6380,password=…`. */
@@ -55,13 +58,16 @@ export function invalidAddress(problem: string): TypeError {
 }
 
 /**
- * Removes what env files and terminals add to an address: leading white space, and enclosing quotes with the
- * white space around them. Other trailing white space is kept, so that the ZooKeeper parser can reject it.
+ * Removes leading white space and enclosing quotes, which are often copied from env files and terminals.
+ * White space after the closing quote is removed too. Trailing white space of an unquoted address is kept, so
+ * that the ZooKeeper parser can reject it.
  */
 export function stripQuotes(text: string): string {
-  const rest = text.replace(/^[\s\u200B]+/, '')
-  const trimmed = trimEnd(rest)
-  return QUOTES.includes(trimmed.charAt(0) + trimmed.slice(-1)) ? trimmed.slice(1, -1).trimStart() : rest
+  const trimmedText = text.replace(/^[\s\u200B]+/, '')
+  const trimmed = trimEnd(trimmedText)
+  return QUOTES.includes(trimmed.charAt(0) + trimmed.slice(-1))
+    ? trimmed.slice(1, -1).trimStart()
+    : trimmedText
 }
 
 /** Like `String.trimEnd`, but also removes zero-width spaces. */
@@ -102,7 +108,8 @@ export function splitAddress(text: string): AddressParts {
 }
 
 function parametersOf(query: string): Parameter[] {
-  // Never print the names that follow a secret: they may be the rest of a secret with an unencoded &.
+  // Error messages must not name any parameter that follows a secret one. If the secret contains an unencoded
+  // `&`, such a name is really part of the secret.
   let afterSecret = false
   const pairs = query.split('&').filter((raw) => raw !== '')
   return pairs.map((raw, i) => {

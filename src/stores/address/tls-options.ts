@@ -20,7 +20,8 @@ export function tlsOptions(tls: Tls | undefined): NodeTlsOptions | undefined {
   if (tls.mode === 'no-verify') return { ...options, rejectUnauthorized: false }
   if (tls.mode.startsWith('verify-') && 'rejectUnauthorized' in options)
     Object.assign(options, { rejectUnauthorized: true })
-  // Anyone can get a certificate from a public CA, so skip the host name check only if the user named a CA.
+  // `verify-ca` skips the host name check, but only if the user named a CA. With the public CAs, any valid
+  // certificate would be accepted, and anyone can obtain one.
   if (tls.mode === 'verify-ca' && tls.files.ca !== undefined)
     return { ...options, checkServerIdentity: () => undefined }
   return options
@@ -51,7 +52,8 @@ export function checkCertificates(tls: Tls | undefined): void {
     const options = tlsOptions(tls) ?? {}
     if (Object.keys(options).length > 0) createSecureContext(options)
   } catch (error) {
-    // Node's argument errors quote the value after "Received", and the value may be a key.
+    // Cut the message at "Received". Node.js quotes the invalid value after that word, and the value may be a
+    // private key.
     const [reason = ''] = (isError(error) ? error.message : '').split('. Received')
     // eslint-disable-next-line preserve-caught-error -- the cause may quote a private key
     throw new TypeError(`The TLS settings of the address cannot be used: ${reason}`)

@@ -5,7 +5,7 @@ import { invalidAddress, SECRET_NAME, type Parameter, type AddressParts } from '
  * The TLS modes in order of precedence. If an address sets several modes, the one that comes last in this
  * list wins, so a request for TLS is never overruled.
  */
-const MODES = [
+const TLS_MODES = [
   'disable',
   'allow',
   'prefer',
@@ -16,17 +16,20 @@ const MODES = [
   'verify-full',
 ] as const
 
-/** The values of libpq's `sslmode`, pg's `no-verify`, and `on` for `ssl=true`. */
-export type TlsMode = (typeof MODES)[number]
+/**
+ * A TLS mode. The modes are the values of libpq's `sslmode`, plus `no-verify` from the `pg` driver, plus
+ * `on`, which stands for `ssl=true`.
+ */
+export type TlsMode = (typeof TLS_MODES)[number]
 
-/** The options of `node:tls` that an address gives as paths. */
+/** The `node:tls` options whose values are read from files that the address names. */
 export type TlsFile = 'ca' | 'cert' | 'key' | 'pfx'
 
 /** The TLS settings of an address. */
 export interface Tls {
   readonly mode: TlsMode
   readonly files: Readonly<Partial<Record<TlsFile, Parameter>>>
-  /** Options of `node:tls` that the address contains literally. */
+  /** The `node:tls` options whose values are written in the address itself, rather than read from files. */
   readonly options: Readonly<Record<string, unknown>>
 }
 
@@ -44,7 +47,8 @@ export interface TlsContext {
   /** Whether the scheme or another setting requires TLS. */
   readonly required?: boolean
   /**
-   * Defaults from environment variables. As in the drivers, `sslmode` or `ssl` in the address overrides them.
+   * Default TLS parameters from environment variables. As in the drivers, an `sslmode` or `ssl` parameter in
+   * the address overrides them.
    */
   readonly defaults?: readonly Parameter[]
 }
@@ -88,19 +92,22 @@ const FILE_PARAMETERS: Readonly<Record<string, TlsFile>> = {
 }
 
 /**
- * TLS parameters that are accepted but do not affect the TLS mode. Node.js always sends the server name and
- * never compresses.
+ * TLS parameters that are accepted but do not affect the TLS mode. `sslsni` and `sslcompression` change
+ * nothing, because Node.js always sends the server name and never compresses.
  */
 const NEUTRAL_PARAMETERS = ['sslpassword', 'sslsni', 'sslcompression']
 
-/** The names of the sets of CAs that ioredis ships, as values of `tls`. */
+/** The values of the `tls` parameter that name a set of certificate authorities bundled with ioredis. */
 export const IOREDIS_PROFILES: readonly string[] = ['RedisCloudFixed', 'RedisCloudFlexible']
 
-/** Matches "ssl" and "tls" as words of a name, but not in "accessLog". */
+/**
+ * Matches parameter names that contain "ssl" or "tls" as a word. A name such as "accessLog", which contains
+ * the letters by accident, does not match.
+ */
 const TLS_IN_NAME = /(?:^|[^a-z])(?:ssl|tls)|(?:ssl|tls)(?:$|[^a-z])|SSL|TLS|Ssl|Tls/
 /**
- * Matches a `name=value` pair after a wrong delimiter: a second `?`, a `;` as in `&amp;`, or an `&` or space
- * in the path.
+ * Matches a `name=value` pair that follows the wrong delimiter. Examples are a second `?`, the `;` of
+ * `&amp;`, and an `&` or a space in the path.
  */
 const MISPLACED_PAIR = /[?;&\s]([\w.[\]-]+)=([^?;&\s]*)/g
 
@@ -124,10 +131,11 @@ export function readTls(parts: AddressParts, context: TlsContext = {}): ParsedTl
   const unknownTlsParameters = parameters.filter(
     ({ name }) => !isTlsParameter(name) && TLS_IN_NAME.test(name),
   )
-  const others = parameters.filter(
+  const nonTlsParameters = parameters.filter(
     (parameter) => !tlsParameters.includes(parameter) && !unknownTlsParameters.includes(parameter),
   )
-  // `ssl=` comes from an empty variable in a template, whereas a bare `ssl` is a flag.
+  // Ignore parameters with an empty value, such as `ssl=`, which usually come from an unset variable in a
+  // template. Keep a bare `ssl` without `=`, which is a flag.
   const nonEmptyParameters = tlsParameters.filter(
     ({ raw, value }) => value.trim() !== '' || !raw.includes('='),
   )
@@ -143,7 +151,7 @@ export function readTls(parts: AddressParts, context: TlsContext = {}): ParsedTl
       mode === undefined
         ? undefined
         : { mode, files: filesOf(nonEmptyParameters), options: optionsOf(nonEmptyParameters) },
-    others,
+    others: nonTlsParameters,
     warnings: unsupported.map(({ label }) => `Holdfast does not support ${label}, and ignores it`),
   }
 }
@@ -156,9 +164,9 @@ function isTlsParameter(name: string): boolean {
   )
 }
 
-/** Whether the mode rules out plain text with every driver. */
+/** Whether a TLS mode guarantees an encrypted connection with every driver. */
 function isEnforced(mode: TlsMode | undefined): boolean {
-  return mode !== undefined && MODES.indexOf(mode) >= MODES.indexOf('on')
+  return mode !== undefined && TLS_MODES.indexOf(mode) >= TLS_MODES.indexOf('on')
 }
 
 /**
@@ -183,7 +191,7 @@ function modeOf(parameters: readonly Parameter[], context: TlsContext): TlsMode 
 }
 
 function strongestMode(modes: readonly TlsMode[]): TlsMode | undefined {
-  return MODES.filter((mode) => modes.includes(mode)).at(-1)
+  return TLS_MODES.filter((mode) => modes.includes(mode)).at(-1)
 }
 
 function modesIn(parameters: readonly Parameter[], table: Readonly<Record<string, ModeByValue>>): TlsMode[] {
@@ -219,7 +227,8 @@ function filesOf(parameters: readonly Parameter[]): Tls['files'] {
     const file = lookUp(FILE_PARAMETERS, normaliseName(parameter.name))
     if (file !== undefined && !isSystemCa(parameter)) files[file] = parameter
   }
-  // In Prisma's addresses `sslcert` is the CA. In libpq's it is the client's certificate, and comes with a key.
+  // `sslcert` has two meanings. Prisma uses it for the CA certificate. libpq uses it for the client
+  // certificate, which always comes with a key.
   const { cert, ...rest } = files
   const isPrisma =
     files.pfx !== undefined || parameters.some(({ name }) => normaliseName(name) === 'sslaccept')
@@ -239,20 +248,21 @@ function parseObject(json: string, label: string): object {
   try {
     return JSON.parse(json) as object
   } catch {
-    // The SyntaxError would quote the value, which may contain a key.
+    // Do not pass on the SyntaxError: its message quotes the value, which may contain a private key.
     throw new TypeError(`The value of ${label} is not valid JSON`)
   }
 }
 
 /**
- * Rejects an address with a TLS or password parameter after a wrong delimiter. The delimiter is not repaired,
- * because that would also activate other parameters, which could select another table.
+ * Rejects an address in which a TLS or password parameter follows the wrong delimiter, such as a second `?`.
+ * Correcting the delimiter would be unsafe: other parameters would then take effect too, and could select a
+ * different lock table.
  * @throws TypeError if there is such a parameter
  */
 export function rejectMisplacedParameters({ path, parameters }: AddressParts): void {
   const texts = parameters.filter(({ value }) => !isJson(value)).map(({ raw }) => raw.trimStart())
-  // The path, host and database appear in the loggable `display` string, so they must not contain a secret,
-  // even after a comma.
+  // Also check the path, host and database. They appear in the address's `display` string, which is logged,
+  // so they must not contain a secret.
   const targets = parameters.filter(({ name }) => name === 'host' || name === 'database')
   const displayedTexts = [path, ...targets.map(({ value }) => value)].map((text) => text.replaceAll(',', ';'))
   for (const text of [...displayedTexts, ...texts])

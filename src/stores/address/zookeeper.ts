@@ -63,9 +63,9 @@ export function parseEnsembleAddress(parts: AddressParts): ZooKeeperAddress {
 }
 
 /**
- * Returns the root path. A mistyped root is rejected rather than repaired, because processes running an
- * earlier release may hold locks under the mistyped path. Such a root can still be reached with
- * percent-encoding.
+ * Returns the path of the ZooKeeper node under which locks are stored. A path with a likely typo, such as
+ * trailing white space, is rejected. It is not corrected, because processes that run an earlier release may
+ * hold locks under the path as written. To use such a path deliberately, percent-encode it.
  */
 function rootOf({ path, pathWasTrimmed }: AddressParts): string {
   if (pathWasTrimmed || /\s\/$/.test(path))

@@ -20,8 +20,8 @@ const HANDLERS: Handlers<Operation, [MemoryStore], false> = {
   ...watchHandlers,
 }
 /**
- * `HANDLERS` without its types, because indexing it with a generic operation gives a union that is too large for the
- * compiler.
+ * The handler table with its types erased. Indexing the typed table with a generic operation would produce a
+ * union type that is too large for the compiler.
  */
 const UNTYPED_HANDLERS: Readonly<Record<string, unknown>> = HANDLERS
 
@@ -32,11 +32,11 @@ export class MemoryEngine implements Engine {
   readonly name = 'memory'
   readonly keyPrefix = ''
   readonly #store: MemoryStore
-  readonly #detach: () => void
+  readonly #detachFromStore: () => void
 
   constructor(store: MemoryStore) {
     this.#store = store
-    this.#detach = store.open()
+    this.#detachFromStore = store.open()
   }
 
   async execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
@@ -90,7 +90,7 @@ export class MemoryEngine implements Engine {
   }
 
   checkName(): void {
-    // Any name is safe in a map.
+    // There is nothing to check: the memory store accepts any name.
   }
 
   checkWatch(): void {
@@ -98,7 +98,7 @@ export class MemoryEngine implements Engine {
   }
 
   close(): Promise<void> {
-    this.#detach()
+    this.#detachFromStore()
     return Promise.resolve()
   }
 }

@@ -13,7 +13,7 @@ import type { MemoryStore } from './store.js'
 
 /** A store's data other than its keys: its id, presence records and watch checkpoints. */
 interface Metadata {
-  /** Created on first use. */
+  /** The store's unique id, which is generated on first use. */
   id: string | undefined
   /** The presence records, by client id. */
   readonly presence: Map<string, { readonly record: string; readonly expiresAtMs: number }>
@@ -27,7 +27,10 @@ const metadataByStore = new WeakMap<MemoryStore, Metadata>()
 
 const MISSING_KEY: KeySnapshot = { type: undefined, fingerprint: '', exact: true, ttlMs: -2 }
 
-/** Gives each store one id, so that two engines on the same store are recognised as not independent. */
+/**
+ * The handler that identifies a memory store. Each store has one id, so that a quorum can detect two members
+ * that use the same store.
+ */
 export const serverHandlers: Handlers<ServerOperation, [MemoryStore], false> = {
   'server.identify': (_operation, store) => {
     const id = (metadataOf(store).id ??= randomUUID())

@@ -15,7 +15,10 @@ import { SetMap } from '../../util/set-map.js'
 const WAKE_ONE: WakeMessage = { hint: 'one' }
 const SWEEP_INTERVAL_MS = 10_000
 
-/** Receives a wake-up, with the payload that Redis would publish if the model specifies one. */
+/**
+ * A listener for wake-up notifications. `payload` is the message that Redis would publish, if the model
+ * specifies one.
+ */
 type WakeListener = (hint: WakeHint, payload?: string) => void
 
 /**
@@ -51,7 +54,7 @@ export class MemoryStore implements StateStore {
     }
   }
 
-  /** How many names have any state, tombstones included. */
+  /** The number of names for which anything is stored, even if it is only a tombstone. */
   get size(): number {
     return this.#statesByName.size
   }
@@ -61,7 +64,7 @@ export class MemoryStore implements StateStore {
     return [...this.#statesByName.keys()].filter((name) => this.read(name).value !== undefined)
   }
 
-  /** Returns the state of a name, without its expired parts. */
+  /** Returns the stored state of a lock or synchronizer, leaving out anything that has expired. */
   read(name: string): KeyState {
     return withoutExpired(this.#statesByName.get(name) ?? FREE, this.clock.now())
   }
@@ -104,10 +107,12 @@ export class MemoryStore implements StateStore {
 
   #emitChanges(name: string, after: KeyState): void {
     const storedState = this.#statesByName.get(name) ?? FREE
-    const before = this.read(name)
-    if (storedState.value !== undefined && before.value === undefined) this.#emitKeyEvent(name, 'expired')
-    if (before.value !== after.value) this.#emitKeyEvent(name, after.value === undefined ? 'del' : 'set')
-    else if (after.value !== undefined && before.expiresAtMs !== after.expiresAtMs)
+    const previousState = this.read(name)
+    if (storedState.value !== undefined && previousState.value === undefined)
+      this.#emitKeyEvent(name, 'expired')
+    if (previousState.value !== after.value)
+      this.#emitKeyEvent(name, after.value === undefined ? 'del' : 'set')
+    else if (after.value !== undefined && previousState.expiresAtMs !== after.expiresAtMs)
       this.#emitKeyEvent(name, 'expire')
   }
 
@@ -152,8 +157,9 @@ const REGISTRY_KEY = Symbol.for('holdfast.memory-stores')
 interface RegistryEntry {
   readonly store: MemoryStore
   /**
-   * The `clock` option as it was passed. It stays undefined by default, because each copy of the package has its own
-   * default clock, and those would never compare equal.
+   * The `clock` option with which the store was created, or undefined if none was passed. The default clock
+   * is not stored here, because each copy of the package has its own, and two copies would then appear to use
+   * different clocks.
    */
   readonly clock: Clock | undefined
 }

@@ -90,8 +90,9 @@ const HANDLERS: Handlers<Operation, [ScriptRunner, Delivery], true> = {
   'write.renew': splitRenewal(readWriteHandlers['write.renew']),
 }
 /**
- * {@link HANDLERS} without its types, because indexing it by a generic operation is too complex for the
- * compiler. The handler for `lock.acquire` is in {@link lockHandlers}, and so on.
+ * The {@link HANDLERS} table with its types erased. Indexing the typed table with a generic operation is too
+ * complex for the compiler. The handlers themselves are defined in `handlers/`, for example in
+ * {@link lockHandlers}.
  */
 const UNTYPED_HANDLERS: Readonly<Record<string, unknown>> = HANDLERS
 const INACTIVE_SUBSCRIPTION: Subscription = { live: Promise.resolve(false), close: () => undefined }
@@ -109,15 +110,15 @@ export class RedisEngine implements Engine {
   readonly keyPrefix: string
   readonly remote = true
   readonly #adapter: ClientAdapter
-  readonly #login: FirstLoginGuard
+  readonly #firstLoginGuard: FirstLoginGuard
   readonly #router: ScriptRouter
   readonly #runner: ScriptRunner
   /** Runs the scripts that grant locks or permits, waiting for replicas if required. */
   readonly #grantRunner: ScriptRunner
-  readonly #replication: ReplicaTracker | undefined
+  readonly #replicaTracker: ReplicaTracker | undefined
   /**
-   * Resends operations to the new primary after a switchover. It is created once a grant has used the
-   * dedicated connection, or the server has reported that it is a replica.
+   * Resends operations to the new primary after a switchover. This fallback is created only when needed: when
+   * a lock is first acquired over a dedicated connection, or when the server reports that it is a replica.
    */
   #switchover: SwitchoverFallback | undefined
   readonly #commandTimeoutMs: number
@@ -129,7 +130,7 @@ export class RedisEngine implements Engine {
     this.name = `redis (${adapter.library})`
     this.keyPrefix = adapter.keyPrefix
     this.#adapter = adapter
-    this.#login = new FirstLoginGuard(adapter)
+    this.#firstLoginGuard = new FirstLoginGuard(adapter)
     this.#options = options
     const { replication, clock, commandTimeoutMs = DEFAULT_COMMAND_TIMEOUT_MS } = options
     this.#commandTimeoutMs = commandTimeoutMs
@@ -141,7 +142,7 @@ export class RedisEngine implements Engine {
     this.#grantRunner = this.#runner
     if (replication !== undefined && replication.acks !== 0) {
       const tracker = new ReplicaTracker(adapter, { config: replication, clock, commandTimeoutMs })
-      this.#replication = tracker
+      this.#replicaTracker = tracker
       const grants = new ReplicatedGrants({
         adapter,
         replication: tracker,
@@ -157,8 +158,8 @@ export class RedisEngine implements Engine {
   }
 
   execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
-    if (this.#login.mustWatch(delivery))
-      return this.#login.watch(delivery, () => this.execute(operation, delivery))
+    if (this.#firstLoginGuard.mustWatch(delivery))
+      return this.#firstLoginGuard.watch(delivery, () => this.execute(operation, delivery))
     if (this.#adapter.readiness !== 'ready' || this.#router.sharded === undefined)
       return this.#executeWhenReady(operation, delivery)
     // The compiler cannot match the handler's type to this operation, but the type of HANDLERS guarantees it.
@@ -199,7 +200,8 @@ export class RedisEngine implements Engine {
 
   subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
     if (this.#subscriptions === undefined) return POLLING_SUBSCRIPTION
-    // Waiters subscribe only after their first attempt, which has already detected the pub/sub mode.
+    // The pub/sub mode (sharded or not) is normally known here. The first operation detects it, and waiters
+    // subscribe only after their first attempt.
     if (this.#router.sharded === undefined) return INACTIVE_SUBSCRIPTION
     const { family, name, owner } = topic
     const channel = channelOf(topic)
@@ -277,16 +279,19 @@ export class RedisEngine implements Engine {
   }
 
   readonly #onReadonly = (): void => {
-    this.#replication?.suspectReplica()
+    this.#replicaTracker?.suspectReplica()
     this.#enableSwitchoverFallback()
   }
 
-  /** Creates the switchover fallback. A cluster needs none, because its old primary redirects the client. */
+  /**
+   * Enables resending operations to the new primary after a switchover. A cluster does not need this, because
+   * the old primary redirects the client.
+   */
   readonly #enableSwitchoverFallback = (): void => {
     if (this.#adapter.cluster) return
     this.#switchover ??= new SwitchoverFallback(this.#router, {
       clientRunner: this.#runner,
-      replication: this.#replication,
+      replication: this.#replicaTracker,
       commandTimeoutMs: this.#commandTimeoutMs,
     })
   }
@@ -314,8 +319,8 @@ export class RedisEngine implements Engine {
       })
     if (readiness === 'subscriber')
       throw new EngineError(SUBSCRIBER_MODE_MESSAGE, { kind: 'refused', outcome: 'not-applied' })
-    // The first operation in a cluster detects sharded pub/sub in the same way as Redisson, because Holdfast
-    // and Redisson must use the same pub/sub mode.
+    // Before the first operation in a cluster, detect whether to use sharded pub/sub. The detection matches
+    // Redisson's, because both libraries must use the same mode to receive each other's messages.
     if (this.#router.sharded === undefined) {
       await this.#router.detectShardedPubSub(this.#commandTimeoutMs)
       return this.#executeWhenReady(operation, delivery)

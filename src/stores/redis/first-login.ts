@@ -18,8 +18,8 @@ export class FirstLoginGuard {
   }
 
   /**
-   * Whether an operation must go through {@link watch}: no operation has succeeded yet, and `delivery` is not
-   * already being watched.
+   * Whether an operation must be run through {@link watch} to detect a rejected password. That is the case
+   * until the first operation succeeds, unless this operation is already running through `watch`.
    */
   mustWatch(delivery: Delivery): boolean {
     return !this.#loginAccepted && !this.#watchedDeliveries.has(delivery)

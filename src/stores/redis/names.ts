@@ -81,27 +81,28 @@ export function requestKey(name: string, request: string): string {
 }
 
 /**
- * Returns the key of an object's reservation. It uses the prefix of tombstones or idempotency records, so
- * that the object's existing ACL rules cover it.
+ * Returns the key that stores the reservation of a lock or semaphore. The key has the same prefix as the
+ * object's tombstones or idempotency records, so that existing ACL rules cover it.
  */
 export function reservationKey(family: Topic['family'], name: string): string {
-  // `a` and `{a}` are different objects with the same prefixed form, so they need different suffixes.
+  // The names `a` and `{a}` denote different objects, but would both give the key `prefix:{a}`. Different
+  // suffixes keep their reservations apart.
   const suffix = name.includes('{') ? 'reservation:tagged' : 'reservation'
   if (family === 'mutex') return mutexTombstoneKey(name, suffix)
   return family === 'semaphore' ? requestKey(name, suffix) : lockTombstoneKey(name, suffix)
 }
 
 /**
- * Returns the key that identifies a latch's current round. No request has the id `round`, so it cannot
- * collide.
+ * Returns the key that stores the id of a latch's current round. It is the idempotency record key for the
+ * request id `round`, which no real request uses.
  */
 export function latchRoundKey(name: string): string {
   return requestKey(name, 'round')
 }
 
 /**
- * Returns the key of a watch's checkpoints, which record the changes that a watch with the `under` option has
- * handled.
+ * Returns the key that stores a watch's checkpoints. They record which changes have been handled, and are
+ * used only by a watch that runs while holding a lock (the `under` option).
  */
 export function watchCheckpointsKey(name: string): string {
   return prefixedName('holdfast_watch', name)

@@ -32,16 +32,17 @@ export class NativeCommands {
   /** The server's compare-and-delete command, or undefined until the probe completes. */
   #deleteCommand: (typeof DELETE_COMMANDS)[number] | 'none' | undefined
   #supportsSetIfEqual = true
-  #probing = false
+  #isProbing = false
 
   constructor(adapter: ClientAdapter) {
     this.#adapter = adapter
   }
 
   /**
-   * Deletes the key if it has the expected value, and sends the publish command `message`. Returns undefined
-   * if no native command is available. Resolves to undefined if the command certainly had no effect; the
-   * caller then runs the script to find out why. Rejects only with `EngineError`.
+   * Deletes the key if it has the expected value, and publishes a wake-up by sending the command `message`.
+   * Returns undefined, rather than a promise, if the server has no suitable command. The promise resolves to
+   * undefined if the command certainly had no effect; the caller then runs the script to find out why.
+   * Rejects only with `EngineError`.
    */
   delete(
     expected: ExpectedValue,
@@ -64,7 +65,10 @@ export class NativeCommands {
     )
   }
 
-  /** Replaces the expected value with a new value and TTL. Returns and resolves like {@link delete}. */
+  /**
+   * Sets a new value and TTL if the key has the expected value. The result has the same meaning as that of
+   * {@link delete}.
+   */
   set(
     expected: ExpectedValue,
     { value, ttlMs }: { readonly value: string; readonly ttlMs: number },
@@ -79,12 +83,12 @@ export class NativeCommands {
   }
 
   #supportedDeleteCommand(): (typeof DELETE_COMMANDS)[number] | undefined {
-    if (this.#deleteCommand === undefined && !this.#probing) void this.#probe()
+    if (this.#deleteCommand === undefined && !this.#isProbing) void this.#probe()
     return this.#deleteCommand === 'none' ? undefined : this.#deleteCommand
   }
 
   async #probe(): Promise<void> {
-    this.#probing = true
+    this.#isProbing = true
     try {
       const reply = await this.#adapter.query(['COMMAND', 'INFO', ...DELETE_COMMANDS.map(({ name }) => name)])
       this.#deleteCommand = DELETE_COMMANDS.find((_, index) => isCommandListed(reply, index)) ?? 'none'
@@ -92,7 +96,7 @@ export class NativeCommands {
       // After a connection error, the next call probes again.
       if (!(error instanceof AdapterError) || error.kind === 'refused') this.#deleteCommand = 'none'
     } finally {
-      this.#probing = false
+      this.#isProbing = false
     }
   }
 
@@ -101,8 +105,8 @@ export class NativeCommands {
     delivery: Delivery,
   ): Promise<NativeResult | undefined> {
     const reply = this.#adapter.command(command, key, delivery)
-    // Pipeline the publish with the command, or the waiters would be woken a round trip later. If the key has
-    // another value, one waiter makes a needless attempt.
+    // Send the publish without waiting for the command's reply, or the waiters would be woken a round trip
+    // later. If the command then has no effect, the only cost is that one waiter makes a needless attempt.
     const published = this.#adapter.command(publishCommand, key, newDelivery()).then(returnTrue, returnFalse)
     try {
       if (isApplied(await reply)) return { published: await published }

@@ -11,7 +11,10 @@ interface ReplicatedGrantsDependencies {
   readonly replication: ReplicaTracker
   /** Converts an adapter error into a wrong-type reply, or throws an `EngineError`. */
   readonly translateError: (error: unknown) => WrongTypeReply
-  /** Called before each grant that uses Holdfast's dedicated connection. */
+  /**
+   * Called before each acquire script that is sent over Holdfast's dedicated connection instead of the
+   * client's.
+   */
   readonly onDedicatedConnection: () => void
   /** Runs a script on the client's connection, possibly in a batch, without waiting for replicas. */
   readonly run: <A, R>(
@@ -43,8 +46,9 @@ export class ReplicatedGrants {
   }
 
   /**
-   * Runs the script and waits for replicas. The script is idempotent, and is run again if a new replica count
-   * shows that more acknowledgements are required or that a failover may have happened.
+   * Runs an acquire script and waits for replicas to acknowledge it. If the replicas are recounted meanwhile,
+   * the script may be run again: when more acknowledgements turn out to be required, or when a failover may
+   * have happened. That is safe because the script is idempotent.
    */
   async run<A, R>(
     definition: ScriptDefinition<A, R>,
@@ -58,7 +62,8 @@ export class ReplicatedGrants {
       cachedRequirement === 'unknown' ? await this.#resolveRequirement(key, delivery) : cachedRequirement
     for (;;) {
       const pendingGrant = this.#runAndWait(requirement, { definition, call, delivery })
-      // Refresh a stale count concurrently with the grant, so that it adds no round trip.
+      // If the cached number of replicas is out of date, refresh it while the script runs, so that the
+      // refresh adds no round trip.
       const recount = replication.isStale(key) ? this.#recountReplicas(key) : undefined
       const { reply, acks } = await pendingGrant
       if (recount === undefined || !isGranted(reply)) return reply
@@ -89,13 +94,14 @@ export class ReplicatedGrants {
     const reply = definition.decode(waitResult.reply)
     if (waitResult.acks < requirement.acks && isGranted(reply))
       this.#rejectShortfall(call, requirement, waitResult)
-    // If WAIT was refused and is optional, count the requirement as met so that the grant is not repeated.
+    // If the server refused WAIT and the user did not require replication, report the required number of
+    // acknowledgements. Otherwise the script would be run again.
     return { reply, acks: Math.max(waitResult.acks, requirement.acks) }
   }
 
   /**
-   * Refreshes the replica count until the requirement is known, since a new count can be invalidated before
-   * it is used.
+   * Returns how many replicas must acknowledge a grant, counting the replicas first if necessary. The count
+   * is repeated if it is invalidated before it can be used.
    */
   async #resolveRequirement(key: string, delivery: Delivery): Promise<AckRequirement | undefined> {
     const { replication } = this.#dependencies
@@ -108,9 +114,9 @@ export class ReplicatedGrants {
   }
 
   /**
-   * Refreshes the replica count while a grant is in flight. Resolves to true if that took a second attempt:
-   * the reply may then come from a newly promoted server that never saw the grant. Rejects if both attempts
-   * fail.
+   * Recounts the replicas while an acquire script is in flight. Resolves to true if the count succeeded only
+   * at the second attempt. In that case a failover may have happened, and the new primary may not have the
+   * lock. Rejects if both attempts fail.
    */
   #recountReplicas(key: string): Promise<boolean> {
     const { replication } = this.#dependencies

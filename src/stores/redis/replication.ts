@@ -22,7 +22,7 @@ interface ReplicaCount {
  * How long a replica count is cached. It is short so that grants soon start waiting for a new replica, which
  * could be promoted at any time.
  */
-const COUNT_TTL_MS = 1_000
+const REPLICA_COUNT_TTL_MS = 1_000
 /**
  * How long to assume no replicas after INFO was refused. It is long, because the server logs every refusal.
  */
@@ -40,8 +40,9 @@ export class ReplicaTracker {
   readonly #replicaCounts = new Map<string, ReplicaCount>()
   readonly #pendingRefreshes = new Map<string, Promise<void>>()
   /**
-   * Set when the server has reported that it is a replica. Grants use the dedicated connection, so they are
-   * held back until the role of the client's server has been checked again.
+   * Set when the server has reported that it is a replica. Acquires that need replica acknowledgements then
+   * wait until the server's role has been checked again. They run on a dedicated connection, so they would
+   * not notice the client's server being a replica.
    */
   #mayBeReplica = false
 
@@ -81,8 +82,8 @@ export class ReplicaTracker {
    */
   requirementFor(key: string): AckRequirement | undefined | 'unknown' {
     const requirement = this.#requirementByCount(key)
-    // A grant without acknowledgements needs no role check: it uses the client's connection, where a replica
-    // rejects it.
+    // The server's role needs no check if no acknowledgements are required. The acquire then uses the
+    // client's connection, and a replica would reject it.
     return this.#mayBeReplica && requirement !== undefined ? 'unknown' : requirement
   }
 
@@ -97,9 +98,9 @@ export class ReplicaTracker {
   isStale(key: string): boolean {
     const { acks } = this.config
     const isFixed = typeof acks === 'number'
-    // A fixed `acks` needs no replica count, but the refresh also checks the server's role. That check is
-    // needed because grants and releases use different connections, and a demoted server that lags behind
-    // answers a release with "gone" instead of READONLY.
+    // A fixed number of `acks` needs no replica count, but the refresh is still needed because it also checks
+    // the server's role. Acquires and releases use different connections, so a release may reach a demoted
+    // primary. If that server has not received the lock yet, it replies "gone" instead of READONLY.
     if (isFixed && (acks === 0 || this.#adapter.cluster)) return false
     const count = this.#replicaCounts.get(this.#adapter.primaryOf(key))
     return count === undefined ? isFixed : this.#clock.now() >= count.freshUntilMs
@@ -145,13 +146,13 @@ export class ReplicaTracker {
 
   async #readReplicaCount(key: string, primary: string): Promise<void> {
     let replicas = 0
-    let ttlMs = COUNT_TTL_MS
+    let ttlMs = REPLICA_COUNT_TTL_MS
     try {
       const info = parseInfoFields(
         await withReplyTimeout(this.#commandTimeoutMs, this.#adapter.query(['INFO', 'replication'], key)),
       )
-      // A demoted server's replica count does not apply to the new primary, which may even have the same
-      // address.
+      // The server has been demoted, so discard its replica count. The count does not apply to the new
+      // primary, even if that has the same address.
       if (info.get('role') === 'slave') {
         this.invalidate(key)
         this.suspectReplica()

@@ -48,8 +48,9 @@ export class ScriptBatcher {
     this.#callCountThisTick += 1
     if (this.#callCountThisTick === 1) {
       process.nextTick(this.#endTick)
-      // The first call of a tick is usually the only one, so it is not delayed. If the last tick had several
-      // calls, the server is probably still busy with them, and waiting costs nothing.
+      // Send the first call of a tick immediately, because it is usually the only one. The exception is when
+      // the last tick with calls had several: the server is probably still busy with those, so batching this
+      // call costs no time.
       if (this.#callCountLastTick < 2) return undefined
     }
     return new Promise((resolve, reject) => {
@@ -80,7 +81,8 @@ export class ScriptBatcher {
     // batch would count as abandoned.
     const calls = batch.calls.filter(({ delivery }) => !delivery.abandoned)
     for (const call of batch.calls) if (call.delivery.abandoned) call.sendIndividually()
-    // If the client was closed during this tick, it would keep the commands in its offline queue.
+    // Fail the calls if the client stopped being ready during this tick. The client would otherwise keep them
+    // in its offline queue.
     if (this.#adapter.readiness !== 'ready') for (const call of calls) call.fail(connectionLostError(), true)
     else if (calls.length > 1 && this.#topology.isSingleServer())
       this.#sendBatch({ script: batch.script, calls })
@@ -144,21 +146,21 @@ interface PendingCall<R> {
 /** A call in a batch, with the promise that its caller is awaiting. */
 class BatchedCall<R> {
   readonly #adapter: ClientAdapter
-  readonly #pending: PendingCall<R>
+  readonly #pendingCall: PendingCall<R>
   readonly #isFirstSend: boolean
 
   constructor(adapter: ClientAdapter, pending: PendingCall<R>) {
     this.#adapter = adapter
-    this.#pending = pending
+    this.#pendingCall = pending
     this.#isFirstSend = pending.run.delivery.sends === 0
   }
 
   get call(): ScriptCall {
-    return this.#pending.call
+    return this.#pendingCall.call
   }
 
   get delivery(): Delivery {
-    return this.#pending.run.delivery
+    return this.#pendingCall.run.delivery
   }
 
   markSent({ sends, firstSentAtMs }: Delivery): void {
@@ -169,8 +171,8 @@ class BatchedCall<R> {
   }
 
   /**
-   * Settles the call with its element of the batch reply. Null means that the call failed or was not
-   * executed; it is then sent individually to obtain the actual error.
+   * Settles the call with its own element of the batch's reply. A null element means that the call failed or
+   * was not executed. The call is then resent alone to obtain the actual error.
    */
   complete(reply: RawReply, atMostOnce: boolean): void {
     recordAtMostOnce(this.delivery, this.#isFirstSend && atMostOnce)
@@ -189,7 +191,7 @@ class BatchedCall<R> {
   }
 
   #settle(outcome: (run: ScriptRun<R>) => R): void {
-    const { resolve, reject, run } = this.#pending
+    const { resolve, reject, run } = this.#pendingCall
     try {
       resolve(outcome(run))
     } catch (error) {
@@ -198,13 +200,13 @@ class BatchedCall<R> {
   }
 
   sendIndividually(): void {
-    this.#pending.resolve(this.#adapter.run(this.call, this.#pending.run))
+    this.#pendingCall.resolve(this.#adapter.run(this.call, this.#pendingCall.run))
   }
 }
 
 /**
- * The delivery of a whole batch. Once any call is abandoned, the batch is not sent or resent, and the calls
- * are sent individually.
+ * The delivery record of a whole batch. If any caller abandons its call, the whole batch counts as abandoned
+ * and is not sent or resent. The remaining calls are then sent individually.
  */
 class BatchDelivery implements Delivery {
   sends = 0

@@ -111,14 +111,14 @@ export class ScriptSender implements ScriptRunner {
   readonly nativeCommands: NativeCommands
   readonly topology: Topology
   readonly #router: ScriptRouter
-  readonly #dedicated: DedicatedSender | undefined
+  readonly #dedicatedSender: DedicatedSender | undefined
 
   constructor(router: ScriptRouter, dedicated?: DedicatedSender) {
     this.cluster = router.adapter.cluster
     this.nativeCommands = router.nativeCommands
     this.#router = router
     this.topology = router.topology
-    this.#dedicated = dedicated
+    this.#dedicatedSender = dedicated
   }
 
   get publish(): string {
@@ -156,8 +156,8 @@ export class ScriptSender implements ScriptRunner {
     return {
       send: async (definition, args, delivery) => {
         if (topology.needsProbe) await topology.probe()
-        // A proxy that ignores hash tags may hash a derived key to a different shard from the object's own
-        // key.
+        // Behind a proxy, route the script by the lock's own key. A proxy that ignores hash tags could
+        // otherwise send it to the shard of a related key, such as the lock's queue.
         return this.send(
           topology.mayBeSingleServer ? definition : withRoutingKey(name, definition),
           args,
@@ -172,8 +172,8 @@ export class ScriptSender implements ScriptRunner {
     const { keys, args: values } = encode(args)
     const call = { script, keys, args: values }
     // Most calls need no dedicated connection, and the synchronous check spares them an extra promise.
-    if (this.#dedicated?.canUseClientConnection(call) === false)
-      return this.#dedicated.run(definition, call, delivery)
+    if (this.#dedicatedSender?.canUseClientConnection(call) === false)
+      return this.#dedicatedSender.run(definition, call, delivery)
     // `ScriptRouter.run` is inlined here to save a function call on the hot path.
     const { adapter, batcher, translateError } = this.#router
     const run: ScriptRun<R | WrongTypeReply> = { delivery, decode, failed: translateError }

@@ -510,8 +510,9 @@ export interface DoctorProbeReply {
 }
 
 /**
- * Runs each given command with the caller's ACL permissions and returns its error message, or '' if it succeeded. The
- * doctor sends this script without its key, because the server would check the key before running any command.
+ * Runs each given command with the caller's ACL permissions and returns its error message, or '' if it
+ * succeeded. The doctor sends this script without any key, because the server would otherwise check access
+ * to the key before running any command.
  * Source: [lua/doctor/probe.lua](./lua/doctor/probe.lua)
  */
 export const doctorProbe: ScriptDefinition<DoctorProbeArgs, DoctorProbeReply> = {
@@ -1181,8 +1182,8 @@ export type GuardAccessReply =
   | { readonly outcome: 'foreign' }
 
 /**
- * Reads, writes or removes a guarded value, unless the fencing token is lower than the highest one seen. Every accepted
- * call, including a read, raises that high-water mark to its token.
+ * Reads, writes or removes a guarded value, unless the fencing token is lower than the highest one seen.
+ * Every accepted call, including a read, stores its token as the highest one seen.
  * Source: [lua/guard/access.lua](./lua/guard/access.lua)
  */
 export const guardAccess: ScriptDefinition<GuardAccessArgs, GuardAccessReply> = {

@@ -8,7 +8,10 @@ import { ScriptSender, type ScriptRouter } from './script-sender.js'
 
 interface SwitchoverOptions {
   readonly clientRunner: ScriptRunner
-  /** Undefined if grants never use the dedicated connection. */
+  /**
+   * Tracks the server's replicas and role. Undefined if locks are never acquired over the dedicated
+   * connection.
+   */
   readonly replication: ReplicaTracker | undefined
   /** How long to wait for a reply on the dedicated connection. */
   readonly commandTimeoutMs: number
@@ -16,7 +19,10 @@ interface SwitchoverOptions {
 
 type Send<R> = (runner: ScriptRunner, delivery: Delivery) => Promise<R>
 
-/** The outcomes of a script that did not find its owner or permit, and so may have written nothing. */
+/**
+ * The outcomes with which a script reports that it did not find the owner or permit. Such a script may have
+ * written nothing.
+ */
 const NOT_FOUND_OUTCOMES: ReadonlySet<unknown> = new Set(['gone', 'taken', 'lost', 'none'])
 
 /**
@@ -30,12 +36,12 @@ const NOT_FOUND_OUTCOMES: ReadonlySet<unknown> = new Set(['gone', 'taken', 'lost
 export class SwitchoverFallback {
   readonly #clientRunner: ScriptRunner
   readonly #dedicatedRunner: ScriptRunner
-  readonly #replication: ReplicaTracker | undefined
+  readonly #replicaTracker: ReplicaTracker | undefined
 
   constructor(router: ScriptRouter, { clientRunner, replication, commandTimeoutMs }: SwitchoverOptions) {
     const noAcksRequired = { acks: 0, timeoutMs: 1, responseTimeoutMs: commandTimeoutMs }
     this.#clientRunner = clientRunner
-    this.#replication = replication
+    this.#replicaTracker = replication
     this.#dedicatedRunner = new ScriptSender(router, {
       canUseClientConnection: () => false,
       run: ({ decode }, call, delivery) =>
@@ -60,12 +66,13 @@ export class SwitchoverFallback {
         throw error instanceof EngineError && error.outcome === 'not-applied' ? refusal : error
       })
     }
-    if (this.#replication === undefined || !isNotFound(reply)) return reply
-    // A replica rejects only scripts that write, so a replica that has not yet received the grant replies
-    // "not found" instead of READONLY.
-    if (await this.#replication.isOnReplica()) return this.#resend(send, delivery)
-    // The two connections may lead to two primaries. Releasing on both is safe, but the first reply remains
-    // the result, since the second may come from the server whose writes will be discarded.
+    if (this.#replicaTracker === undefined || !isNotFound(reply)) return reply
+    // Check whether the "not found" reply came from a replica. A replica returns READONLY only if the script
+    // writes, and the script writes nothing if the lock has not been replicated yet.
+    if (await this.#replicaTracker.isOnReplica()) return this.#resend(send, delivery)
+    // During a switchover, the two connections may lead to two different servers that both act as primary.
+    // Send a release to both, which is safe. Return the first reply, because the second may come from the
+    // server whose writes will be discarded.
     if (isRelease(op)) await send(this.#dedicatedRunner, newDelivery()).catch(() => undefined)
     return reply
   }

@@ -42,7 +42,7 @@ export class Topology {
    */
   #lastProbe: { readonly endpoint: EndpointKind; readonly generation: number } | undefined
   #pendingProbe: Promise<void> | undefined
-  #started = false
+  #firstProbeStarted = false
 
   constructor(adapter: ClientAdapter, batching: Batching, commandTimeoutMs: number) {
     this.#adapter = adapter
@@ -67,10 +67,13 @@ export class Topology {
     return this.#batching === 'auto' && !this.#enforcesSlots && !this.#isProbeCurrent()
   }
 
-  /** Starts the first probe, so that its reply arrives before the reply to the first command. */
+  /**
+   * Sends the INFO probe that detects a proxy, on the first call only. Call it before the first command, so
+   * that the probe's reply arrives first.
+   */
   start(): void {
-    if (this.#started) return
-    this.#started = true
+    if (this.#firstProbeStarted) return
+    this.#firstProbeStarted = true
     this.isSingleServer()
   }
 
@@ -86,15 +89,19 @@ export class Topology {
   }
 
   /**
-   * Returns a name's batch key. Names with the same batch key may share a script call. Until the server has
-   * been probed the key is a guess, so `split.ts` checks it again before sending.
+   * Returns the string by which a lock name is grouped into batches. Names with the same batch key may share
+   * a script call. Until the server has been probed, the batch key is a guess, so `split.ts` checks it again
+   * before sending.
    */
   batchKey(name: string): string {
     if (this.mayBeSingleServer) return ''
     return this.#enforcesSlots && this.#batching !== 'off' ? String(slotOf(name)) : name
   }
 
-  /** Records a CROSSSLOT error, which shows that a single address is the proxy of a cluster. */
+  /**
+   * Records that the server replied CROSSSLOT. This shows that the client's single address is a proxy in
+   * front of a cluster.
+   */
   recordCrossSlotError(): void {
     this.#enforcesSlots = true
   }
@@ -132,8 +139,9 @@ export class Topology {
   }
 
   /**
-   * Whether the cluster has more than one shard, in which case SCAN would miss keys. An error other than an
-   * ACL refusal counts as several shards, because Envoy's backends reject CLUSTER INFO.
+   * Whether the cluster behind the address has more than one shard, in which case SCAN would miss keys. If
+   * CLUSTER INFO fails for a reason other than missing permission, several shards are assumed, because that
+   * is how it fails behind an Envoy proxy.
    */
   async #hasSeveralShards(): Promise<boolean> {
     const info = await this.#queryFields(['CLUSTER', 'INFO'])

@@ -39,8 +39,8 @@ export interface ScriptCall {
 export type RawReply = null | number | string | readonly RawReply[]
 
 /**
- * The delivery record and result handlers for one script call. The adapter calls the handlers itself, because
- * each extra promise between client and caller would add noticeably to the cost of a call.
+ * The delivery record and the result callbacks for one script call. Callbacks are used instead of chained
+ * promises, because each extra promise would noticeably slow down every call.
  */
 export interface ScriptRun<R> {
   readonly delivery: Delivery
@@ -113,7 +113,7 @@ export interface AdapterErrorDetails {
   readonly kind: AdapterErrorKind
   readonly outcome: 'not-applied' | 'unknown'
   readonly cause?: unknown
-  /** The script that the server refused. */
+  /** The script call that the server refused, if that is what failed. */
   readonly call?: ScriptCall | undefined
 }
 
@@ -174,8 +174,9 @@ export interface ClientAdapter {
   readonly library: string
   readonly cluster: boolean
   /**
-   * The key prefix configured on the user's client. The engine prepends it to base names; the adapter sends
-   * keys unchanged, if necessary over a separate connection without the prefix.
+   * The key prefix that is configured on the user's client. The engine adds this prefix to lock names itself.
+   * The adapter must therefore send keys unchanged, if necessary over a separate connection that has no
+   * prefix.
    */
   readonly keyPrefix: string
   /**
@@ -191,8 +192,9 @@ export interface ClientAdapter {
    */
   readonly connectionGeneration: number
   /**
-   * A counter that changes whenever the client may have reconnected, even if the client emitted no event.
-   * Cached facts about the server are valid for one generation. If undefined, use `connectionGeneration`.
+   * A counter that changes whenever the client may have reconnected, even without emitting an event. Cached
+   * facts about the server must be discarded when it changes. If this field is undefined, use
+   * `connectionGeneration` instead.
    */
   readonly serverGeneration?: number | undefined
   /** The client's most recent connection error, or undefined if there was none recently. */
@@ -208,13 +210,14 @@ export interface ClientAdapter {
    */
   onceReady(listener: () => void): () => void
   /**
-   * Calls `listener` whenever the client reports a new connection. valkey-glide and the nodes of a cluster
-   * report none. Returns a function that removes the listener.
+   * Calls `listener` whenever the client reports a new connection. valkey-glide never reports one, and
+   * neither do the connections to individual cluster nodes. Returns a function that removes the listener.
    */
   onReconnect(listener: () => void): () => void
   /**
-   * Calls `listener` when a server rejects the password of a client that has never been ready, or immediately
-   * if the client is already `waiting` for that reason. Returns a function that removes the listener.
+   * Calls `listener` when a server rejects the client's password, provided that the client has never been
+   * ready. If the client is already `waiting` because of a rejected password, the listener is called
+   * immediately. Returns a function that removes the listener.
    */
   onLoginRefused?(listener: (error: Error) => void): () => void
   /**
@@ -289,8 +292,8 @@ export interface ClientAdapter {
   /** Declares that `Holdfast.connect()` created the client, so that {@link ClientAdapter.onReadonly} may always reconnect it. */
   markOwned(): void
   /**
-   * Handles a READONLY reply by reconnecting, where that is allowed, since the address may lead to the new
-   * primary.
+   * Handles a READONLY reply, which means that the server has become a replica. The adapter reconnects if it
+   * is allowed to, because the same address may now lead to the new primary.
    */
   onReadonly(): void
   /** Closes the connections that the adapter opened, but never a user-supplied client. Never rejects. */

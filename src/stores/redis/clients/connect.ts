@@ -176,7 +176,8 @@ async function connectWithRetry(open: OpenClient, timeoutMs: number): Promise<Ow
   for (let backoffMs = INITIAL_BACKOFF_MS; ; backoffMs = Math.min(2 * backoffMs, MAX_BACKOFF_MS)) {
     const result = await negotiateHandshake(open, deadlineMs)
     if ('client' in result) return result
-    // If the deadline interrupts an attempt, the previous attempt's error is the more informative one.
+    // Prefer the previous attempt's error to this attempt's own, which may be only a timeout caused by the
+    // deadline.
     reason = result.reported ?? reason ?? result.error
     if (
       reason instanceof UnsupportedAddressError ||
@@ -188,7 +189,10 @@ async function connectWithRetry(open: OpenClient, timeoutMs: number): Promise<Ow
   }
 }
 
-/** Connects with the full handshake, or with the minimal one if only that works. */
+/**
+ * Connects with the library's default (`full`) handshake. Falls back to the `minimal` handshake, which sends
+ * only AUTH and SELECT, if the server accepts only that.
+ */
 async function negotiateHandshake(
   open: OpenClient,
   deadlineMs: number,
@@ -197,8 +201,8 @@ async function negotiateHandshake(
   if ('client' in fullAttempt || !fullAttempt.blamesHandshake) return fullAttempt
   const minimalAttempt = await tryConnect(open('minimal'), deadlineMs)
   if (!('client' in minimalAttempt)) return minimalAttempt
-  // Retry the full handshake: a load balancer also closes connections until its server has started, so the
-  // first failure may have been a coincidence.
+  // Try the full handshake once more. Its first failure may have had another cause: a load balancer, for
+  // example, closes all connections until its server has started.
   const fullRetry = await tryConnect(open('full'), deadlineMs)
   if (!('client' in fullRetry)) return minimalAttempt
   await minimalAttempt.close()

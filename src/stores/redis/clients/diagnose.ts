@@ -25,7 +25,8 @@ type SendCommand = (args: readonly string[]) => Promise<RespReply>
  * cannot be read.
  */
 export async function diagnoseConnection(address: RedisAddress): Promise<string | undefined> {
-  // The password must not go to a server that the client never contacted.
+  // Skip the diagnosis if a query parameter may have directed the client to another server. The probe would
+  // otherwise send the password to a host that the client never contacted.
   if (address.kind === 'server' && address.redirected) return undefined
   const reasons = await Promise.all(address.hosts.map((host) => diagnoseHost(host, address)))
   const distinctReasons = [...new Set(reasons.filter((reason) => reason !== undefined))]

@@ -59,23 +59,26 @@ const RETRYABLE_CODES: ReadonlySet<string> = new Set([
   ...['CLUSTERDOWN', 'TRYAGAIN', 'NOAUTH', 'WRONGPASS'],
 ])
 
-/** These errors reject the first write of a script, so a script that fails with one has written nothing. */
+/**
+ * The codes of errors that the server raises at a script's first write. A script that fails with one of these
+ * codes has written nothing.
+ */
 const REJECTED_BEFORE_WRITE: ReadonlySet<string> = new Set(['READONLY', 'OOM', 'MISCONF', 'NOREPLICAS'])
 
 /** The exact messages with which clients reject a command without having sent it. */
 const KIND_BY_UNSENT_MESSAGE: ReadonlyMap<string, AdapterErrorKind> = new Map([
-  // ioredis
+  // Messages of ioredis.
   ["Stream isn't writeable and enableOfflineQueue options is false", 'connection'],
   ['Command cannot be queued during a connection handoff because enableOfflineQueue is false', 'connection'],
   ["Cluster isn't ready and enableOfflineQueue options is false", 'connection'],
   ['Connection in subscriber mode, only subscriber commands may be used', 'refused'],
   ["Connection is in monitoring mode, can't process commands.", 'refused'],
-  // node-redis
+  // Messages of node-redis.
   ['The client is closed', 'closed'],
   ['The client is offline', 'connection'],
   ['The command was aborted', 'connection'],
   ['The queue is full', 'connection'],
-  // valkey-glide
+  // Messages of valkey-glide.
   ['Unable to execute requests; the client is closed. Please create a new client.', 'closed'],
   ['Reached maximum inflight requests', 'connection'],
   ['Client circuit breaker is open - core unhealthy', 'connection'],
@@ -105,9 +108,9 @@ export function toAdapterError(call: FailedCall): AdapterError {
 }
 
 /**
- * Classifies a failed WAIT. It counts as `refused` only if the user lacks permission, or the server or proxy
- * lacks the command. Other refusals, such as that of a just-demoted primary, become `unavailable`: the
- * replicas may or may not have the write.
+ * Classifies the error of a failed WAIT command. The kind is `refused` only if the user may not run WAIT, or
+ * if the server or proxy does not support it. Any other error reply, for example from a primary that was just
+ * demoted, has the kind `unavailable`. In that case the replicas may or may not have the write.
  */
 export function toWaitError(call: FailedCall): AdapterError {
   const error = toAdapterError(call)
@@ -209,8 +212,8 @@ function messageOf(error: unknown): string {
 }
 
 /**
- * Returns the single node's error that is nested in an ioredis cluster error or a node-redis `client-error`
- * event, if any.
+ * Returns the error of an individual node, if one is nested in `error`. ioredis cluster errors and node-redis
+ * `client-error` events contain such errors.
  */
 export function nodeErrorOf(error: unknown): unknown {
   if (typeof error !== 'object' || error === null) return undefined
@@ -218,8 +221,8 @@ export function nodeErrorOf(error: unknown): unknown {
 }
 
 /**
- * Matches the prefix that clients put before the last Sentinel's error. The prefix is removed because it does
- * not explain the failure.
+ * Matches the text that clients put before the error of the last Sentinel they tried. That text is removed
+ * from messages, because it does not explain the failure.
  */
 const SENTINEL_PREFIX = /^All sentinels are unreachable.* Last error: |^obseve client error: (?:Error: )?/
 

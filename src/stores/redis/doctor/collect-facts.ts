@@ -19,7 +19,10 @@ export interface CollectFactsDependencies {
   readonly subscriber: ((events: SubscriberEvents, sharded: boolean) => SubscriberAdapter) | undefined
 }
 
-/** How many candidate names to try when searching for one in the slots of each primary. */
+/**
+ * The doctor needs, for each primary, a key name that hashes to one of its slots. This is the maximum number
+ * of names to try.
+ */
 const MAX_NAME_ATTEMPTS = 2_000
 const ignore = (): void => undefined
 const IGNORE_EVENTS: SubscriberEvents = { onMessage: ignore, onResync: ignore, onDown: ignore }

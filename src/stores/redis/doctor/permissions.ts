@@ -68,7 +68,10 @@ function lacksAnything({ commands, keys, channels }: MissingPermissions): boolea
   return commands.length + keys.length + channels.length > 0
 }
 
-/** Verdicts by probe id: a command name, or an id from {@link keyProbeId} or {@link channelProbeId}. */
+/**
+ * The result of each permission probe, by probe id. The id is a command name, or comes from
+ * {@link keyProbeId} or {@link channelProbeId}.
+ */
 type Verdicts = ReadonlyMap<string, Verdict>
 
 /**

@@ -74,7 +74,8 @@ async function queryFacts(
       query('ACL', 'WHOAMI'),
       probeScripting(query),
       query('WAIT', '0', '1').then(toSuccess),
-      // If SELECT is forbidden, the client may have silently stayed in database 0.
+      // Test SELECT explicitly. If the user may not run it, the client may have stayed in database 0 without
+      // reporting an error.
       database === 0 ? ({ value: true } as const) : query('SELECT', String(database)).then(toSuccess),
       query(...SHARDED_PUBSUB_PROBE),
       query('CLUSTER', 'INFO').then(toFields),
@@ -114,8 +115,8 @@ async function findUnknownCommands(
 }
 
 /**
- * Combines the missing commands from COMMAND INFO, which may be forbidden, with those found by the permission
- * probes.
+ * Returns the commands that the server lacks, combining two sources: COMMAND INFO and the permission probes.
+ * The probes matter when the user may not run COMMAND INFO.
  */
 function mergeMissingCommands(
   objects: readonly ObjectKind[],

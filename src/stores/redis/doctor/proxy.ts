@@ -1,4 +1,7 @@
-/** Detects a sharding proxy by its behaviour, since its INFO may be that of a backend. */
+/**
+ * Detects a sharding proxy by checking whether different keys reach different servers. INFO alone cannot show
+ * this, because a proxy may forward INFO to one of its backends.
+ */
 import { newDelivery } from '../../../engine/delivery.js'
 import type { FactsRequest } from '../../../engine/facts.js'
 import { passThroughRun, type ClientAdapter } from '../clients/adapter.js'
@@ -28,7 +31,8 @@ export async function countProxiedShards(
   }
   const names = Array.from({ length: SAMPLE_SIZE }, (_, index) => probeName(index))
   try {
-    // Make a single call first, so that the server logs a refusal only once.
+    // Make a single call before the parallel ones. If the server refuses the script, it then logs only one
+    // refusal.
     await serverOf(names)
     return sizeIfSeveral(new Set(await Promise.all(names.map((name) => serverOf([name])))))
   } catch {

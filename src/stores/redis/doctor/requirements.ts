@@ -22,7 +22,8 @@ import {
 } from '../names.js'
 
 /**
- * A key or channel that is derived from an object's name: its ACL pattern, and the function that derives it.
+ * A key or channel whose name is derived from a lock's name. It consists of the ACL pattern that covers such
+ * names, and the function that builds the name.
  */
 export interface DerivedName {
   readonly pattern: string
@@ -38,7 +39,8 @@ export interface AclRequirements {
 }
 
 /**
- * A placeholder in reports for the ACL pattern of the application's object names, which only the user knows.
+ * The text that reports show in place of the ACL pattern for the application's lock names, which Holdfast
+ * does not know.
  */
 export const USER_NAMES_PLACEHOLDER = '<your names>'
 

@@ -72,8 +72,9 @@ export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], tru
     }
     const pendingReply = runner.send(scripts.fairRelease, args, delivery)
     if (!runner.cluster) return pendingReply
-    // During slot migration the queue keys, which do not exist without waiters, make the script fail. Release
-    // the lock as a plain lock instead; fair waiters subscribe to its channel too.
+    // The fair release script names the queue keys, which do not exist if there are no waiters. During slot
+    // migration the server rejects a script with missing keys. The fallback releases the lock as a plain
+    // lock, whose channel fair waiters also subscribe to.
     const release = (fallback: TombstoneArgs): Promise<ReleaseReply> =>
       runner.send(
         scripts.lockRelease,
@@ -104,8 +105,8 @@ export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], tru
 }
 
 /**
- * Returns a key for temporary use within a script. No owner is named `spare`, so it is never a real
- * tombstone.
+ * Returns a key that a script may use for temporary data. It is the tombstone key of an owner named `spare`;
+ * no real owner has that name.
  */
 function scratchKey(name: string): string {
   return lockTombstoneKey(name, 'spare')

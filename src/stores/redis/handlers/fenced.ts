@@ -20,8 +20,8 @@ export const fencedHandlers: Handlers<FencedOperation, [ScriptRunner, Delivery],
     runner,
     delivery,
   ) => {
-    // A re-entry passes the lock's own key in place of the tombstone and reservation keys. During slot
-    // migration, the server rejects a script that names a missing key.
+    // A re-entry needs no tombstone or reservation key, so pass the lock's own key in their place. Those keys
+    // are usually missing, and during slot migration the server rejects a script that names a missing key.
     const tombstone = count > 1 ? name : lockTombstoneKey(name, owner)
     const reservation = count > 1 ? name : reservationKey('lock', name)
     const token = fencingTokenKey(name)

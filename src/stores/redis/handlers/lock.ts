@@ -21,8 +21,8 @@ import { IGNORE_RESERVATIONS, nameOf, ownerOf, toRenewReply, type ScriptRunner }
 /** The handlers for re-entrant lock operations. */
 export const lockHandlers: Handlers<LockOperation, [ScriptRunner, Delivery], true> = {
   'lock.acquire': ({ name, owner, count, leaseMs, waitedMs = IGNORE_RESERVATIONS }, runner, delivery) => {
-    // A re-entry passes the lock's own key in place of the tombstone and reservation keys. During slot
-    // migration, the server rejects a script that names a missing key.
+    // A re-entry needs no tombstone or reservation key, so pass the lock's own key in their place. Those keys
+    // are usually missing, and during slot migration the server rejects a script that names a missing key.
     if (count > 1)
       return runner.send(
         scripts.lockAcquire,

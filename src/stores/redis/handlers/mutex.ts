@@ -85,7 +85,8 @@ function releaseNatively(
   const expected = { key: name, value: owner }
   const message = publishCommand(name, runner)
   if (keepMs === 0) return runner.nativeCommands.delete(expected, message, delivery)
-  // `<owner>:0` is the token under which mutex/release.lua stores a minimum hold.
+  // Keep the mutex taken for the rest of its minimum hold time by storing the placeholder owner `<owner>:0`,
+  // as mutex/release.lua does.
   return runner.nativeCommands.set(expected, { value: `${owner}:0`, ttlMs: keepMs }, { message, delivery })
 }
 

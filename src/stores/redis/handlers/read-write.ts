@@ -32,7 +32,7 @@ export const readWriteHandlers: Handlers<ReadWriteOperation, [ScriptRunner, Deli
       return runner.send(scripts.readAcquire, { ...args, tombstone: name, reservation: name }, delivery)
     const reservation = reservationKey('read-write', name)
     const firstHoldArgs = { ...args, tombstone: lockTombstoneKey(name, owner), reservation }
-    // Only a writer makes the lock busy for a reader.
+    // Only a writer can block a reader, so the fallback for slot migration inspects the write lock.
     const inspect = (): Promise<InspectReply> => inspectWriter(name, runner)
     return withBusyFallback(runner.send(scripts.readAcquire, firstHoldArgs, delivery), runner, {
       owner,

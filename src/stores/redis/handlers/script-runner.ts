@@ -30,21 +30,24 @@ export interface ScriptRunner {
   /** Runs a script. A WRONGTYPE error becomes a {@link WrongTypeReply}. Rejects only with `EngineError`. */
   send<A, R>(definition: ScriptDefinition<A, R>, args: A, delivery: Delivery): Promise<R | WrongTypeReply>
   /**
-   * Returns a sender that runs scripts on the server that has `name`, for scripts whose first key is derived
-   * from `name` instead of being `name` itself.
+   * Returns a sender that runs scripts on the server that stores the key `name`. Use it for a script whose
+   * first key is not `name` itself, because a proxy could route such a script to another server.
    */
   routedTo(name: string): Pick<ScriptRunner, 'send'>
 }
 
 /**
- * The `waitedMs` of a request that ignores reservations. It is so large that no waiter can have waited
- * longer.
+ * The wait time to send for a request that reservations must not block. A reservation blocks only callers
+ * that have waited less than the reserver, and no waiter can have waited this long.
  */
 export const IGNORE_RESERVATIONS: number = Number.MAX_SAFE_INTEGER
 
 const RENEW_RESULTS: Readonly<Record<number, RenewResult>> = { 1: 'renewed', 0: 'gone' }
 
-/** Decodes the results of a renewal script: 1 is renewed, 0 is gone, and anything else is taken. */
+/**
+ * Decodes the reply of a renewal script. For each hold, 1 means `renewed`, 0 means `gone` (the lock is free),
+ * and any other value means `taken` (another owner holds it).
+ */
 export function toRenewReply(reply: { readonly results: readonly number[] } | WrongTypeReply): RenewReply {
   // The renewal scripts handle each key's type themselves, so a WRONGTYPE error is unexpected.
   if (!('results' in reply))

@@ -71,8 +71,9 @@ export async function releaseDuringMigration<R>(
 }
 
 /**
- * Turns an acquire that slot migration rejected into a `busy` reply if another owner holds the lock. The lock
- * cannot be acquired during migration, because that needs the tombstone key too, but it can be inspected.
+ * Handles an acquire that the server rejected because the lock's slot is migrating. The lock cannot be
+ * acquired during migration, but it can be inspected. If another owner holds it, the error is replaced with a
+ * `busy` reply.
  */
 export function withBusyFallback<R>(
   attempt: Promise<R>,
@@ -95,7 +96,7 @@ export function withBusyFallback<R>(
 export function isSlotMigrationError(error: unknown, { cluster }: ScriptRunner): boolean {
   if (!(error instanceof EngineError)) return false
   const code = replyCode(error)
-  // Dedicated connections do not follow ASK redirects. valkey-glide retries until it times out and reports
-  // only the timeout.
+  // A migration can also show up as ASK, because dedicated connections do not follow that redirection. It can
+  // show up as a timeout too, because valkey-glide retries until it times out and reports nothing else.
   return code === 'TRYAGAIN' || code === 'ASK' || (cluster && isTimeout(error.cause))
 }

@@ -51,8 +51,8 @@ export function splitMulti({
           const replies = operation.names.map((name) =>
             acquire({ ...operation, names: [name] }, runner, delivery),
           )
-          // If one lock is refused, others may have been granted. `awaitAll` clears `delivery.atMostOnce`,
-          // which makes the caller release them.
+          // If one lock was not granted, the others may still have been. `awaitAll` sets
+          // `delivery.atMostOnce` to false, which makes the caller release all the locks.
           for (const [index, reply] of (await awaitAll(replies, delivery)).entries())
             if (reply.outcome !== 'granted') return { ...reply, index }
           return { outcome: 'granted' }
@@ -104,8 +104,8 @@ async function sendOrSplit<R>(
   try {
     return await sendCombined()
   } catch (error) {
-    // Retry separately only if the failure had no effect and changed the batch keys, as a CROSSSLOT error
-    // does.
+    // Retry with one call per name only if the failed call had no effect and showed that the names are on
+    // different servers. A CROSSSLOT error is such a failure.
     if (!(error instanceof EngineError) || error.outcome !== 'not-applied' || sharesBatchKey()) throw error
     recordNoEffect(delivery)
     return sendSeparately()

@@ -11,7 +11,7 @@ import * as scripts from '../scripts.js'
 import type { ScriptRunner } from './script-runner.js'
 
 /** The snapshot script stops after reading this many bytes, which takes the server a few milliseconds. */
-const BUDGET_BYTES = 262_144
+const MAX_BYTES_PER_SNAPSHOT = 262_144
 const KEYS_PER_SCAN = 500
 const VALUES_PER_KEY = 4
 
@@ -21,7 +21,7 @@ export const watchHandlers: Handlers<WatchOperation, [ScriptRunner, Delivery], t
     coverage: parseNotificationFlags(await runner.readConfig('notify-keyspace-events')),
   }),
   'watch.snapshot': async ({ keys, exactBytes }, runner, delivery) => {
-    const args = { keys, exactBytes, budgetBytes: BUDGET_BYTES }
+    const args = { keys, exactBytes, budgetBytes: MAX_BYTES_PER_SNAPSHOT }
     const reply = await runner.send(scripts.watchSnapshot, args, delivery)
     return { snapshots: 'values' in reply ? parseSnapshots(reply.values) : throwUnexpectedWrongType() }
   },

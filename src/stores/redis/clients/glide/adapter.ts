@@ -44,7 +44,7 @@ import { redisSubscriber, withHangUpDetection } from '../shared/subscriber.js'
 import type { OpenSubscriberConnection } from '../../../../engine/subscriptions/subscriber.js'
 
 const PROBE_INTERVAL_MS = 100
-/** How long a query may be pending before a dedicated connection is opened to find the cause. */
+/** How long a query may go unanswered before the adapter opens a test connection to find out why. */
 const DIAGNOSE_AFTER_MS = 300
 /**
  * How long cached facts about the server stay valid. They must expire because valkey-glide does not report
@@ -67,16 +67,24 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
   readonly cluster: boolean
   readonly keyPrefix = ''
   readonly now: () => number
-  /** Constant, because the library never resends a command that may have been executed. */
+  /**
+   * Always 0. The counter exists to detect resent commands, and valkey-glide never resends a command that may
+   * have been executed.
+   */
   readonly connectionGeneration = 0
-  /** The wrapped client. It is replaced after READONLY, but only if `Holdfast.connect()` created it. */
+  /**
+   * The valkey-glide client. If `Holdfast.connect()` created it, it is replaced with a new client after a
+   * READONLY reply.
+   */
   #client: GlideClient
   readonly #reconnectLimiter: ReconnectLimiter
   readonly #prober: CommandProber
   #closed = false
-  readonly #slots: SlotMap | undefined
+  readonly #slotMap: SlotMap | undefined
   readonly #readyWatcher: ReadyWatcher
-  /** Created on the first call to `runAndWait`. */
+  /**
+   * The connections that run scripts followed by WAIT. The pool is created on the first call to `runAndWait`.
+   */
   #waitPool: WaitPool | undefined
   /** The most recent pending command for each key. */
   readonly #lastCommandByKey = new Map<string, Promise<unknown>>()
@@ -91,7 +99,7 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     this.now = now
     this.cluster = isGlideCluster(client)
     const host = client.config?.addresses[0]?.host ?? ''
-    this.#slots = this.cluster
+    this.#slotMap = this.cluster
       ? new SlotMap({ querySlots: () => this.#send(['CLUSTER', 'SLOTS']), fallbackHost: host })
       : undefined
     this.#reconnectLimiter = new ReconnectLimiter(now)
@@ -178,7 +186,7 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
   }
 
   primaryOf(key: string): string {
-    return this.#slots?.addressOf(key) ?? ''
+    return this.#slotMap?.addressOf(key) ?? ''
   }
 
   async query(command: readonly string[], key?: string): Promise<RawReply> {
@@ -186,7 +194,8 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     try {
       return await this.#query(command, route)
     } catch (error) {
-      // The library discovers a new primary through MOVED, which only a command with a key can trigger.
+      // The primary may have been replaced. valkey-glide discovers a new primary only from a MOVED reply, and
+      // only a command with a key can cause that reply.
       if (key !== undefined && this.cluster && error instanceof AdapterError && error.kind === 'connection')
         this.#call(route, ['EXISTS', key]).catch(() => undefined)
       throw error
@@ -194,7 +203,7 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
   }
 
   primaries(): readonly string[] {
-    const addresses = this.#slots?.addresses ?? this.#addressIfOnlyOne()
+    const addresses = this.#slotMap?.addresses ?? this.#addressIfOnlyOne()
     return addresses.length === 0 ? [''] : addresses
   }
 
@@ -288,8 +297,8 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
   #primaryLocator(): PrimaryLocator {
     return {
       addressOf: (key) => this.primaryOf(key),
-      refresh: () => this.#slots?.refresh(),
-      load: async () => this.#slots?.load(),
+      refresh: () => this.#slotMap?.refresh(),
+      load: async () => this.#slotMap?.load(),
     }
   }
 
@@ -310,7 +319,7 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
   async #sendQuery(command: readonly string[], route: GlideRoute): Promise<RawReply> {
     const diagnoseTimer = systemClock.setTimer(() => void this.#diagnose(), DIAGNOSE_AFTER_MS, false)
     try {
-      await this.#slots?.load()
+      await this.#slotMap?.load()
       return await (this.#readsFromReplicas()
         ? this.#queryOverDedicatedConnection(command)
         : this.#send(command, route))
@@ -391,9 +400,9 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     if (this.#client.isClosed === true) throw new Error('The client is closed')
     if (address !== '')
       return { config, candidates: { addresses: [parseHostPort(address)], discovery: 'none' } }
-    if (this.#slots === undefined) return { config, candidates: primaryCandidates(config) }
-    await this.#slots.load().catch(() => undefined)
-    const addresses = [...shuffled(this.#slots.addresses.map(parseHostPort)), ...addressesOf(config)]
+    if (this.#slotMap === undefined) return { config, candidates: primaryCandidates(config) }
+    await this.#slotMap.load().catch(() => undefined)
+    const addresses = [...shuffled(this.#slotMap.addresses.map(parseHostPort)), ...addressesOf(config)]
     return { config, candidates: { addresses, discovery: 'none' } }
   }
 

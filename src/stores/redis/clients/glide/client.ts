@@ -9,8 +9,8 @@ export interface GlideConfig {
   readonly clientName?: string | undefined
   readonly addressResolver?: ((host: string, port: number) => [string, number]) | undefined
   /**
-   * How the client finds the primary: 0 or undefined checks each address's role, 1 uses the first address,
-   * and 2 also discovers further addresses.
+   * How the client finds the primary. With 0 or undefined, it queries the role of each configured address.
+   * With 1, it uses the first address. With 2, it also discovers addresses that are not configured.
    */
   readonly nodeDiscoveryMode?: number | undefined
   readonly readFrom?: string | undefined
@@ -53,7 +53,7 @@ export interface GlideClient {
   close(): void
 }
 
-/** The static side of a client's class. */
+/** The static methods of a valkey-glide client class. */
 interface GlideClass {
   createClient(config: GlideConfig | undefined): Promise<GlideClient>
 }
@@ -64,8 +64,8 @@ export async function duplicateClient(client: GlideClient): Promise<GlideClient>
 }
 
 /**
- * The library's `Decoder.Bytes`. With the string decoder, one value that is not valid UTF-8 would fail the
- * whole reply.
+ * The value of valkey-glide's `Decoder.Bytes`, which returns strings as Buffers. With the string decoder, one
+ * value that is not valid UTF-8 would fail the whole reply.
  */
 export const BYTES_DECODER = 0
 

@@ -40,7 +40,10 @@ const ignore = (): void => undefined
 const NO_SENTINEL_SUPPORT_MESSAGE =
   'valkey-glide does not support Sentinel: install ioredis or redis to connect to redis+sentinel://'
 
-/** Verifies the selected database, because versions before 2.1 silently ignore it in a cluster. */
+/**
+ * Checks that the client has selected the requested database. valkey-glide before 2.1 silently ignores the
+ * database setting in a cluster.
+ */
 async function checkDatabase(client: ConnectableGlide, database: number): Promise<void> {
   const info = JSON.stringify(await client.customCommand(['CLIENT', 'INFO']))
   if (!info.includes(` db=${String(database)} `))

@@ -28,7 +28,7 @@ export interface ServerCandidates {
 }
 
 const DEFAULT_PORT = 6_379
-/** The same as valkey-glide's default. */
+/** The connection timeout to use if the client has none configured. It equals valkey-glide's default. */
 const DEFAULT_CONNECT_TIMEOUT_MS = 2_000
 const DISCOVERY_MODES = { none: 1, all: 2 }
 
@@ -47,7 +47,10 @@ export function requireUsableConfig(config: GlideConfig | undefined): GlideConfi
   return config
 }
 
-/** Returns the servers to try in order to find the primary in the same way as a standalone client does. */
+/**
+ * Returns the servers that a dedicated connection should try when looking for the primary. The search matches
+ * that of a standalone valkey-glide client.
+ */
 export function primaryCandidates(config: GlideConfig): ServerCandidates {
   const addresses = addressesOf(config)
   const { nodeDiscoveryMode: mode } = config
@@ -77,7 +80,10 @@ export class GlideConnection {
   #isReady = false
   #closed = false
 
-  /** If `resolveTarget` fails, `ready` rejects with its error. */
+  /**
+   * Starts connecting to the servers that `resolveTarget` returns. If `resolveTarget` fails, `ready` rejects
+   * with its error.
+   */
   constructor(
     resolveTarget: () => Promise<GlideTarget>,
     events: RespConnectionEvents,

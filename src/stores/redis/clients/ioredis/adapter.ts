@@ -47,8 +47,8 @@ const DIAGNOSE_AFTER_MS = 300
 
 const CLOSING_STATUSES: ReadonlySet<string> = new Set(['reconnecting', 'disconnecting', 'close'])
 /**
- * The events that signal a new connection. Events of individual cluster nodes are omitted, because ioredis
- * keeps reconnecting to a dead node.
+ * The client events that signal a new connection. Events of individual cluster nodes are not included,
+ * because ioredis would emit them endlessly while it retries a dead node.
  */
 const RECONNECT_EVENTS = ['ready']
 const END_EVENTS = ['end']
@@ -74,7 +74,9 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
    */
   #sender: IoredisClient | undefined
   readonly #readyWatcher: ReadyWatcher
-  /** Created on the first call to `runAndWait`. */
+  /**
+   * The connections that run scripts followed by WAIT. The pool is created on the first call to `runAndWait`.
+   */
   #waitPool: WaitPool | undefined
   readonly #clusterGeneration = new ConnectionGeneration(reconnectCountOf)
   /** Caches the result of `lightCommandClass` for the client that most recently sent a command. */
@@ -97,8 +99,8 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
     if (client.status === 'ready') this.#errorTracker.markReady()
     this.#reconnectLimiter = new ReconnectLimiter(now)
     this.#prober = proberOf(client, {
-      // The ready check of ioredis sends INFO. If the check is enabled, a connected client cannot be behind a
-      // proxy that lacks INFO.
+      // The ioredis ready check sends INFO, which some proxies do not support. The server can be such a proxy
+      // only if the ready check is disabled.
       minimalHandshake: options.enableReadyCheck === false,
       openConnection: () => ioredisWaitSource(client, now).open(''),
     })
@@ -111,8 +113,9 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
   get readiness(): Readiness {
     const state = readinessOf(this.#client)
     if (this.#sender === this.#client || state === 'closed' || state === 'subscriber') return state
-    // Commands go through a duplicate of the client without the key prefix. If that duplicate has ended,
-    // report `waiting`, because it is reopened as long as the user's client is open.
+    // The user's client has a key prefix, so commands are sent through a copy without it. If that copy has
+    // disconnected, report `waiting` rather than `closed`: the copy is reopened as long as the user's client
+    // is open.
     return this.#sender !== undefined && readinessOf(this.#sender) === 'ready' ? 'ready' : 'waiting'
   }
 
@@ -205,8 +208,8 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
     if (!this.cluster) return pendingReply
     return pendingReply.catch((error: unknown) => {
       if (!isTooManyRedirections(error)) throw error
-      // During slot migration ioredis retries on arbitrary nodes, so its last error is meaningless. Ask the
-      // slot's owner.
+      // Send the script once more, directly to the node that owns the slot. During slot migration ioredis
+      // retries on arbitrary nodes, so its last error does not show what went wrong.
       return this.sendCommand(['EVALSHA', script.sha, String(keys.length), ...keys, ...args], keys[0] ?? '')
     })
   }
@@ -281,9 +284,9 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
   }
 
   /**
-   * Handles a READONLY reply by reconnecting, because a demoted server keeps its connections open. A
-   * user-supplied client is reconnected only if it uses a host name or Sentinels and its own settings do not
-   * already handle READONLY.
+   * Handles a READONLY reply by reconnecting, because a primary that was demoted to a replica keeps its
+   * connections open. A user-supplied client is reconnected only on two conditions: it finds its server
+   * through a host name or Sentinels, and its own settings do not already handle READONLY.
    */
   onReadonly(): void {
     if (this.cluster || !(this.#reconnectLimiter.owned || reconnectMayFindPrimary(this.#client.options)))
@@ -326,8 +329,8 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
   }
 
   /**
-   * Notifies the ready watcher that the duplicate client without the key prefix has connected. The watcher
-   * itself listens only to the user's client.
+   * Called when the copy of the client that has no key prefix becomes ready. The ready watcher listens only
+   * to the user's client, so it has to be notified here.
    */
   readonly #onSenderReady = (): void => {
     this.#readyWatcher.check()
@@ -363,7 +366,8 @@ function reconnectCountOf(client: IoredisClient): number {
 
 function readinessOf(client: IoredisClient): Readiness {
   const { status, mode } = client
-  // A cluster client, or a client that the user closes between reconnect attempts, never reaches 'end'.
+  // Check `manuallyClosing` as well as the status. The status never becomes 'end' for a cluster client, or
+  // for a client that the user closes between reconnect attempts.
   if (status === 'end' || (client.manuallyClosing === true && CLOSING_STATUSES.has(status))) return 'closed'
   if (mode !== undefined && mode !== 'normal') return 'subscriber'
   // ioredis still reports a half-closed connection as ready, but would put commands into its offline queue.

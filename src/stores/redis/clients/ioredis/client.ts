@@ -50,7 +50,10 @@ export interface IoredisClient {
     | undefined
   /** The number of commands queued for the next automatic pipeline. */
   readonly autoPipelineQueueSize?: number | undefined
-  /** Creates the method that builds and sends a command. It can be called with any object as `this`. */
+  /**
+   * Creates the function that builds and sends the named command. The returned function can be called with
+   * any object as `this`.
+   */
   createBuiltinCommand(command: string): {
     readonly string: (this: object, ...args: readonly unknown[]) => unknown
   }

@@ -57,9 +57,9 @@ async function connectAndPing(client: ConnectableIoredis, address: RedisAddress)
 }
 
 /**
- * Makes ioredis drop a half-open connection. The application has no access to a client that Holdfast created,
- * so it cannot do that itself. The timeout exceeds the duration of any Holdfast command except WAIT, which
- * uses dedicated connections.
+ * The socket timeout for clients that Holdfast creates, which makes ioredis drop a half-open connection. The
+ * application cannot set it, because it has no access to such a client. The timeout is longer than any
+ * Holdfast command except WAIT, which runs on separate connections.
  */
 const SOCKET_TIMEOUT_OPTION = { socketTimeout: 10_000 } as const
 const HANDSHAKES = {
@@ -126,9 +126,9 @@ interface SeedVerification {
 }
 
 /**
- * Returns options that accept a certificate for either a node's IP address or a host name that resolved to
- * it. A cluster client replaces the host names of its seed nodes with IP addresses, which few certificates
- * list.
+ * Returns the options for verifying the certificates of a cluster's seed nodes. ioredis replaces the seed
+ * nodes' host names with IP addresses, which few certificates list. These options therefore also accept a
+ * certificate for the host name that resolved to the node's IP address.
  */
 function createSeedVerification(): SeedVerification {
   const ipByHostName = new Map<string, string>()
@@ -140,7 +140,8 @@ function createSeedVerification(): SeedVerification {
       })
     },
     checkServerIdentity: (host: string, certificate: PeerCertificate) => {
-      // With SNI, Node.js passes the name instead of the IP address.
+      // Compare both the host name and the IP address, because Node.js passes the host name here when SNI is
+      // used.
       const isListed = [...ipByHostName].some(
         (seed) =>
           seed.includes(host) &&

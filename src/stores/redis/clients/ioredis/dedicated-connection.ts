@@ -18,8 +18,9 @@ export const DEDICATED_OPTIONS = {
 
 /**
  * Options for a dedicated connection that never reconnects. Maintenance notifications are off, because they
- * make the client switch connections silently, and WAIT on the new one would count replicas that have
- * acknowledged nothing. There is no socket timeout, because only the caller knows how long WAIT may block.
+ * make the client switch to a new connection silently. WAIT covers only the writes of its own connection, so
+ * it would then report success too early. There is no socket timeout, because only the caller knows how long
+ * WAIT may block.
  */
 export const NO_RECONNECT_OPTIONS: typeof DEDICATED_OPTIONS & {
   readonly retryStrategy: null

@@ -14,7 +14,10 @@ interface IoredisCommand extends Command {
 /** A constructor for commands. If `raw` is true, strings in the reply stay Buffers. */
 export type CommandClass = new (name: string, args: readonly string[], raw: boolean) => Command
 
-/** The fields that ioredis' `Command` must have for `LightCommand` to stand in for it. */
+/**
+ * The fields that the `Command` class of ioredis must have. If one is missing, Holdfast's faster
+ * `LightCommand` class cannot replace it.
+ */
 const REQUIRED_FIELDS = ['name', 'args', 'promise', 'resolve', 'reject']
 /**
  * Every instance field of `Command` in ioredis 5 and 6. A version with other fields may depend on them, so
@@ -97,7 +100,7 @@ function defineLightCommand(prototype: IoredisCommand): CommandClass {
     readonly promise: Promise<unknown>
     declare resolve: (reply: unknown) => void
     declare reject: (error: Error) => void
-    // ioredis reads and writes these fields.
+    // Holdfast does not use the following fields, but ioredis expects them on every command.
     inTransaction = false
     isTraced = false
     isResolved = false

@@ -5,8 +5,9 @@ import { buildCommand } from './light-command.js'
 const CLOSE_EVENTS = ['close']
 
 /**
- * Sends a command that is not repeated after a reconnect. ioredis resends whatever was in flight and has no way to
- * withdraw a command, so the command is turned into a PING when the connection closes.
+ * Sends a command and prevents ioredis from resending it after a reconnect. ioredis resends all unanswered
+ * commands and cannot cancel one, so this function rewrites the command to a harmless PING when the
+ * connection closes.
  */
 export function sendOnce(client: IoredisClient, [name = '', ...args]: readonly string[]): Promise<unknown> {
   const command = buildCommand(client, name, args)

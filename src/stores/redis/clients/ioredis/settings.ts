@@ -1,7 +1,9 @@
 import type { IoredisClient } from './client.js'
 import type { HarmfulClientSetting } from '../adapter.js'
 
-/** The ioredis options that are checked here, most of which `IoredisOptions` omits. */
+/**
+ * The ioredis options that are checked for harmful values. Most of them are not declared in `IoredisOptions`.
+ */
 interface IoredisSettings {
   readonly enableOfflineQueue?: unknown
   readonly commandTimeout?: unknown

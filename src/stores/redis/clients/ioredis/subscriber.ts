@@ -94,8 +94,8 @@ class IoredisDedicatedSubscriber implements SubscriberConnection {
 }
 
 /**
- * Represents one connection of a user-supplied subscriber client. The client reconnects automatically, and a
- * new instance is created after each disconnect.
+ * Adapts a subscriber client that the user supplied. Each instance covers the time from one connect to the
+ * next disconnect. The client reconnects by itself, and a new instance is then created.
  */
 class IoredisUserSubscriber implements SubscriberConnection {
   readonly ready: Promise<unknown>

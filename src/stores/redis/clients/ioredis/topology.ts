@@ -24,8 +24,8 @@ export function ioredisPrimaryLocator(client: IoredisClient): PrimaryLocator {
 const slotMaps = new WeakMap<IoredisClient, SlotMap>()
 
 /**
- * Returns a separately fetched slot map for a cluster client that does not expose its own, and otherwise
- * undefined.
+ * Returns a slot map that Holdfast fetches itself, for a cluster client that does not expose its slot map.
+ * Returns undefined for all other clients.
  */
 function fallbackSlotMap(client: IoredisClient): SlotMap | undefined {
   if (client.nodes === undefined || Array.isArray(client.slots)) return undefined

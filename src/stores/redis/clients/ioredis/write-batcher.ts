@@ -1,9 +1,9 @@
 import type { IoredisClient } from './client.js'
 
 /**
- * The number of arguments after which the socket is flushed. With 64 concurrent callers, flushing every 8, 16
- * or 32 commands gave 0.92, 1.03 or 1.07 times the baseline throughput. Flushing only once per tick gave 0.70
- * times the baseline.
+ * How many command arguments may be buffered before the socket is flushed. The value is based on a benchmark
+ * with 64 concurrent callers. Flushing every 8, 16 or 32 commands gave 0.92, 1.03 or 1.07 times the baseline
+ * throughput, and flushing once per tick gave 0.70 times.
  */
 const ARGS_PER_WRITE = 128
 

@@ -40,7 +40,7 @@ import { runCommand, runScript, type CommandConnection } from '../shared/run-scr
 
 /**
  * The events with which single-server and Sentinel clients signal a new connection. Events of individual
- * cluster nodes are omitted, because the client retries a dead node forever.
+ * cluster nodes are not included, because the client would emit them endlessly while it retries a dead node.
  */
 const RECONNECT_EVENTS = ['ready', 'topology-change']
 const END_EVENTS = ['end']
@@ -64,15 +64,20 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
   readonly #client: AnyNodeRedis
   /** The same client as `#client` if it has a single connection, and otherwise undefined. */
   readonly #singleClient: NodeRedisClient | undefined
-  readonly #pooled: boolean
+  readonly #isPool: boolean
   readonly #send: Send
   readonly #readyWatcher: ReadyWatcher
-  /** Created on the first call to `runAndWait`. */
+  /**
+   * The connections that run scripts followed by WAIT. The pool is created on the first call to `runAndWait`.
+   */
   #waitPool: WaitPool | undefined
   readonly #errorTracker: LastErrorTracker
   readonly #reconnectLimiter: ReconnectLimiter
   readonly #prober: CommandProber
-  /** True between `destroy()` and `connect()`, when the client reports that it is closed. */
+  /**
+   * True while this adapter reconnects the client by calling `destroy()` and then `connect()`. Between the
+   * two calls, the client wrongly appears to be closed.
+   */
   #reconnecting = false
 
   constructor(client: AnyNodeRedis, now: () => number) {
@@ -82,16 +87,17 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
     // `sendCommand` does not apply the key prefix, so no separate connection is needed.
     this.keyPrefix = client._keyPrefix ?? client.options?.keyPrefix ?? ''
     this.#singleClient = isSingle(client) ? client : undefined
-    this.#pooled = isPool(client)
+    this.#isPool = isPool(client)
     this.#errorTracker = errorTrackerOf(client, NODE_ERROR_EVENTS)
     // A pool counts as ready as soon as it is open, before any of its clients has logged in.
-    if (!this.#pooled && this.readiness === 'ready') this.#errorTracker.markReady()
+    if (!this.#isPool && this.readiness === 'ready') this.#errorTracker.markReady()
     if (this.cluster) client.on('node-error', this.#onNodeError)
     this.#send = createSendFunction(client)
     this.#reconnectLimiter = new ReconnectLimiter(now)
     this.#prober = proberOf(client, {
-      // The full handshake includes CLIENT SETINFO. A pool does not expose the options of its clients.
-      minimalHandshake: this.#pooled || client.options?.disableClientInfo === true,
+      // A client that sent CLIENT SETINFO on connecting cannot be behind a proxy that rejects the command. A
+      // pool does not expose the options of its clients, so assume that it did not send the command.
+      minimalHandshake: this.#isPool || client.options?.disableClientInfo === true,
       openConnection: () => nodeRedisWaitSource(client, now).open(''),
     })
     this.#readyWatcher = new ReadyWatcher(
@@ -114,8 +120,8 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
   }
 
   /**
-   * Counts the reconnects of a single-connection client, so that a call that spans a reconnect is not assumed
-   * to have been delivered at most once. It is constant for other clients, which never resend commands.
+   * A counter that changes whenever a single-connection client reconnects. A call during which it changed may
+   * have been sent twice. The counter is constant for other kinds of client, which never resend commands.
    */
   get connectionGeneration(): number {
     const singleClient = this.#singleClient
@@ -125,11 +131,11 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
   }
 
   /**
-   * Changes whenever the client may have reconnected. For a pool it counts errors, which are a pool's only
-   * sign of a lost connection.
+   * A counter that changes whenever the client may have reconnected. For a pool it is the number of errors,
+   * because a pool gives no other sign of a lost connection.
    */
   get serverGeneration(): number {
-    return this.#pooled ? reconnectCount(this.#client, undefined, errorMonitor) : this.connectionGeneration
+    return this.#isPool ? reconnectCount(this.#client, undefined, errorMonitor) : this.connectionGeneration
   }
 
   get lastError(): Error | undefined {

@@ -24,7 +24,9 @@ export interface SendOptions {
 
 interface NodeRedisBase {
   readonly isOpen: boolean
-  /** Undefined for pools and for version 5 clusters. */
+  /**
+   * Whether the client can send commands. Pools and node-redis 5 cluster clients do not have this property.
+   */
   readonly isReady?: boolean | undefined
   readonly _keyPrefix?: string | undefined
   /** The client's identifier in tracing events. Internal to the library. */
@@ -64,10 +66,10 @@ export type MessageListener = (payload: string, channel: string) => void
 export interface NodeRedisCluster extends NodeRedisBase {
   readonly masters: readonly NodeRedisNode[]
   readonly slots: readonly ({ readonly master: NodeRedisNode } | undefined)[]
-  /** Internal to the library. */
+  /** The options with which the cluster client was created. This field is internal to node-redis. */
   readonly _options?: { readonly rootNodes?: readonly RootNode[] | undefined } | undefined
   readonly nodeByAddress: ReadonlyMap<string, NodeRedisNode>
-  /** Internal to the library. */
+  /** The cluster client's slot map, which `rediscover` reloads. This field is internal to node-redis. */
   readonly _slots?: { rediscover?(startWith: object): Promise<unknown> } | undefined
   nodeClient(node: NodeRedisNode): NodeRedisClient | Promise<NodeRedisClient>
   sendCommand(

@@ -5,9 +5,9 @@ import type { NodeRedisClient, NodeRedisCluster, NodeRedisNode, NodeRedisSentine
 import { AdapterError } from '../adapter.js'
 
 /**
- * Overrides for options that are unsuitable for a dedicated connection. Maintenance notifications make the
- * client switch connections silently: the new one has no subscriptions, and WAIT on it would count replicas
- * that have acknowledged nothing.
+ * Option overrides for the connections that Holdfast copies from the user's client. Maintenance notifications
+ * are disabled, because they make the client switch to a new connection silently. The new connection would
+ * have no subscriptions, and WAIT on it would not cover the earlier writes.
  */
 const OVERRIDES = {
   commandsQueueMaxLength: undefined,
@@ -66,15 +66,15 @@ const SENTINEL_HINT =
   'This node-redis Sentinel client does not expose a connection to duplicate: pass a separate client as the subscriber option'
 
 /**
- * Returns socket options that disable reconnecting and, if `original` is not already the right node, point to
- * `address`.
+ * Returns the socket options for a copy of the client `original`. They disable reconnecting. They also point
+ * the copy at `address`, unless `original` already connects to that node.
  */
 function socketOptionsFor(source: AnyNodeRedis, original: NodeRedisClient, address: string): object {
   const socket = { ...original.options?.socket, reconnectStrategy: false }
   if (address === '' || (isCluster(source) && source.nodeByAddress.has(address))) return socket
   const target = hostAndPort(address)
-  // If the SNI name was derived from the original client's host, replace it with the target's, because the
-  // certificate is checked against the SNI name.
+  // The server's certificate is checked against the SNI name. If that name was taken from the original
+  // client's host, it must be replaced with the host of the target node.
   const hasDerivedServerName =
     isCluster(source) &&
     'servername' in socket &&

@@ -54,7 +54,10 @@ export function describeMultiDbClient(value: object): string | undefined {
   return `a client from createMultiDb${suffix}, which may fail over to a database where your locks are not held: pass a client from create${suffix}`
 }
 
-/** Returns the end of the name of the factory function that creates this kind of client. */
+/**
+ * Returns the suffix, such as `Cluster`, in the name of the node-redis function that creates this kind of
+ * client.
+ */
 function factorySuffix(client: AnyNodeRedis): string {
   if (isCluster(client)) return 'Cluster'
   if (isSentinel(client)) return 'Sentinel'

@@ -24,8 +24,8 @@ export function sendOnce(sentinel: NodeRedisSentinel, args: readonly string[]): 
 }
 
 /**
- * The fallback for Sentinel clients without `_execute`. It cannot see why an attempt failed, so even READONLY
- * is reported as an unknown outcome.
+ * Sends a command at most once through a Sentinel client that lacks the internal `_execute` method. This
+ * fallback cannot see why an attempt failed, so even a READONLY reply is reported as an unknown outcome.
  */
 async function sendOnceWithSignal(
   sentinel: Pick<NodeRedisSentinel, 'sendCommand'>,
@@ -43,23 +43,24 @@ async function sendOnceWithSignal(
 }
 
 /**
- * Command options that stop node-redis from retrying. They contain a forged `AbortSignal`: the client reads
- * `aborted` before each attempt and calls `addEventListener` when it queues the command, so the signal
- * reports `aborted` once the command has been queued.
+ * Provides command options that stop node-redis from sending a command a second time. The options contain an
+ * imitation `AbortSignal`. node-redis calls its `addEventListener` when it queues the command, and from then
+ * on the signal reports `aborted`. node-redis checks `aborted` before each attempt, so it makes no second
+ * one.
  */
 export class SingleAttempt {
   readonly options: SendOptions
   /** Whether the client tried to send the command a second time. */
   retryPrevented = false
-  #queued = false
+  #wasQueued = false
 
   constructor() {
     const isQueued = (): boolean => {
-      this.retryPrevented ||= this.#queued
-      return this.#queued
+      this.retryPrevented ||= this.#wasQueued
+      return this.#wasQueued
     }
     const markQueued = (): void => {
-      this.#queued = true
+      this.#wasQueued = true
     }
     const abortSignal = Object.defineProperties(new AbortController().signal, {
       aborted: { get: isQueued },

@@ -45,8 +45,8 @@ export class SentinelWaitConnection implements WaitConnection {
   }
 
   /**
-   * Sends a command and verifies that the connection has not changed. On a new connection, WAIT would count
-   * replicas that have acknowledged nothing.
+   * Sends a command and verifies that the client has not reconnected. WAIT covers only the writes of its own
+   * connection, so after a reconnect it would report success too early.
    */
   async command(args: readonly string[]): Promise<unknown> {
     const [reply, id] = await Promise.all([this.#send(args), this.#send(['CLIENT', 'ID'])])

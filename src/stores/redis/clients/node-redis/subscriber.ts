@@ -56,7 +56,8 @@ class NodeRedisDedicatedSubscriber implements SubscriberConnection {
   }
 
   async unsubscribe(channel: string, kind: ChannelKind): Promise<void> {
-    // Pass the listener: otherwise a concurrent subscription to the same channel would be lost.
+    // Remove only this listener. Removing all listeners would also cancel a concurrent subscription to the
+    // same channel.
     if (this.#client?.isReady === true)
       await unsubscribe(this.#client, this.#listeners.registrationFor(channel, kind))
   }
@@ -102,11 +103,11 @@ interface ListenerRegistration {
  * listeners.
  */
 class MessageListeners {
-  readonly #target: () => SubscriberConnectionHandlers | undefined
+  readonly #getHandlers: () => SubscriberConnectionHandlers | undefined
   readonly #byPattern = new Map<string, MessageListener>()
 
   constructor(target: () => SubscriberConnectionHandlers | undefined) {
-    this.#target = target
+    this.#getHandlers = target
   }
 
   registrationFor(name: string, kind: ChannelKind): ListenerRegistration {
@@ -117,14 +118,14 @@ class MessageListeners {
     const listener =
       this.#byPattern.get(pattern) ??
       ((payload: string, channel: string): void => {
-        this.#target()?.onMessage(channel, payload, pattern)
+        this.#getHandlers()?.onMessage(channel, payload, pattern)
       })
     this.#byPattern.set(pattern, listener)
     return listener
   }
 
   readonly #onMessage = (payload: string, channel: string): void => {
-    this.#target()?.onMessage(channel, payload)
+    this.#getHandlers()?.onMessage(channel, payload)
   }
 }
 
@@ -139,8 +140,8 @@ class MessageRelay {
 }
 
 /**
- * Represents one connection of a user-supplied subscriber client. The client reconnects automatically, and a
- * new instance is created after each disconnect.
+ * Adapts a subscriber client that the user supplied. Each instance covers the time from one connect to the
+ * next disconnect. The client reconnects by itself, and a new instance is then created.
  */
 class NodeRedisUserSubscriber implements SubscriberConnection {
   readonly ready: Promise<unknown>
@@ -245,7 +246,8 @@ function onHandoff(client: NodeRedisClient, listener: () => void): () => void {
   const { _clientId: ownId } = client
   const onPublished = (message: unknown): void => {
     const { clientId } = message as { readonly clientId?: unknown }
-    // If the client has no ID, assume that the handoff concerns it: an extra resubscription is harmless.
+    // If this client has no ID to compare, assume that it is the one that switched connections. An
+    // unnecessary resubscription is harmless.
     if (ownId === undefined || clientId === ownId) listener()
   }
   diagnostics.subscribe(HANDOFF_CHANNEL, onPublished)

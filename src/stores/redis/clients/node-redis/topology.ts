@@ -93,7 +93,10 @@ export function refreshTopology(cluster: NodeRedisCluster): void {
   refreshing.catch(ignore)
 }
 
-/** Sends a node a key that belongs to another node. The MOVED reply makes the client reload its slot map. */
+/**
+ * Provokes a MOVED reply by sending a node a command for a key that belongs to another node. That reply makes
+ * the client reload its slot map.
+ */
 async function triggerMovedReply(cluster: NodeRedisCluster, connectedPrimary: NodeRedisNode): Promise<void> {
   const keyOnNode = findKey(cluster, (master) => master === connectedPrimary)
   const keyElsewhere = findKey(cluster, (master) => master !== connectedPrimary)

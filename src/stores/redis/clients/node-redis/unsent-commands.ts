@@ -1,7 +1,10 @@
 import { isProxy } from 'node:util/types'
 import type { NodeRedisClient, SendOptions } from './client.js'
 
-/** The options for each command, and a view of the client with the same defaults, if one can be created. */
+/**
+ * The options to send with each command. If the client supports it, `prepared` is a view of the client that
+ * has these options as its defaults.
+ */
 interface SendContext {
   readonly options: SendOptions
   readonly prepared: Pick<NodeRedisClient, 'sendCommand'> | undefined
@@ -26,19 +29,20 @@ class UnsentCommands {
     this.#client = client
     this.#context = this.#createContext()
     client.on('reconnecting', () => {
-      const previous = this.#controller
+      const previousController = this.#controller
       const withdrawals = [...this.#abortListeners].reverse()
       this.#abortListeners.clear()
       this.#context = this.#createContext()
       for (const withdraw of withdrawals) withdraw()
-      previous.abort()
+      previousController.abort()
     })
   }
 
   /**
-   * Sends a command that is withdrawn on a disconnect. node-redis 5 reads only the per-command options.
-   * node-redis 6 merges them with the client's defaults, which is much faster if both are the same, so
-   * `prepared` is a view of the client with these options as its defaults. The view is skipped if the
+   * Sends a command, which is cancelled if the connection drops before it is written. node-redis 6 merges
+   * each command's options with the client's defaults, and is much faster if the two are the same. The
+   * command is therefore sent through `prepared`, a view of the client with these options as defaults. The
+   * options are passed as well, because node-redis 5 reads only those. The view is not used if the
    * application has wrapped `sendCommand`, so that the wrapper sees Holdfast's commands too.
    */
   send(args: readonly string[]): Promise<unknown> {
@@ -66,8 +70,8 @@ class UnsentCommands {
 const instancesByClient = new WeakMap<NodeRedisClient, UnsentCommands>()
 
 /**
- * Returns the client's {@link UnsentCommands}. All adapters on a client share it, because its listener is
- * never removed.
+ * Returns the {@link UnsentCommands} instance of a client. All adapters of one client share an instance,
+ * because each instance adds a listener to the client that is never removed.
  */
 export function unsentCommandsOf(client: NodeRedisClient): UnsentCommands {
   let unsent = instancesByClient.get(client)

@@ -1,4 +1,7 @@
-/** Advice for the connection errors of clients, servers and the system. The first match wins. */
+/**
+ * Pairs of an error message pattern and the advice to show for that connection error. The first matching
+ * pattern is used.
+ */
 const ADVICE: readonly (readonly [RegExp, string])[] = [
   [
     /ECONNREFUSED|Connection refused/,

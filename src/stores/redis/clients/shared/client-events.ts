@@ -9,7 +9,10 @@ interface ListenerGroup {
   readonly detach: () => void
 }
 
-/** The listener groups of each client, keyed by the identity of the event list. */
+/**
+ * The listener groups of each client. The inner map is keyed by the array of event names, compared by
+ * reference.
+ */
 const groupsByClient = new WeakMap<ClientEmitter, Map<readonly string[], ListenerGroup>>()
 
 /**

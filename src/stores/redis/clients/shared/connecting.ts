@@ -24,8 +24,11 @@ export interface ConnectErrors {
   readonly blamesHandshake: (error: unknown) => boolean
 }
 
-/** Matches a server's refusal, also inside a library's own message. The last alternative is valkey-glide's wording. */
-const REFUSAL = /\b(WRONGPASS|NOAUTH|NOPERM|No such master|refused to switch database)\b/
+/**
+ * Matches the errors with which a server rejects a login or a handshake command, even if a client library has
+ * wrapped them in its own text. "refused to switch database" is the wording of valkey-glide.
+ */
+const REFUSAL_PATTERN = /\b(WRONGPASS|NOAUTH|NOPERM|No such master|refused to switch database)\b/
 
 const NO_HANDSHAKE_COMMAND = /\bNOPROTO\b|(unknown|unsupported) command\W+(hello|info)\b/i
 const CONNECTION_CLOSED_PATTERN = /Connection is closed|Socket closed unexpectedly|ECONNRESET|EPIPE/
@@ -33,7 +36,7 @@ const CONNECTION_CLOSED_PATTERN = /Connection is closed|Socket closed unexpected
 /** Whether the server rejected the login or a command permanently, so that retrying is pointless. */
 export function isRefusal(error: unknown): boolean {
   return (
-    REFUSAL.test(String(error)) ||
+    REFUSAL_PATTERN.test(String(error)) ||
     toAdapterError({ error, sameConnection: true, cluster: true }).kind === 'refused'
   )
 }
@@ -63,7 +66,10 @@ export function watchConnectErrors(
   return { last: () => lastError, refused, blamesHandshake }
 }
 
-/** Unwraps the last node's error from the error that ioredis emits when it can use no cluster node. */
+/**
+ * Returns the underlying cause of a connection error. If ioredis cannot use any cluster node, it emits a
+ * general error that contains the last node's error.
+ */
 function causeOf(error: unknown): unknown {
   const nodeError = nodeErrorOf(error)
   return isError(nodeError) ? nodeError : error

@@ -28,8 +28,9 @@ export function reconnectCount(
 }
 
 /**
- * A counter over all connections of a cluster client, which changes when any of them reconnects or is
- * replaced. Clients resend commands only after such a change, so an unchanged value rules out a resend.
+ * Detects reconnects across all connections of a cluster client. The generation number changes when any
+ * connection reconnects or is replaced. Clients resend commands only after such a change, so an unchanged
+ * number proves that no command was resent.
  */
 export class ConnectionGeneration<Connection extends object> {
   readonly #reconnectCountOf: (connection: Connection) => number

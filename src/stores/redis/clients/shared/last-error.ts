@@ -11,7 +11,7 @@ interface ErrorEmitter {
  * How long a connection error is remembered. Clients retry every few seconds, so an older error has probably
  * been resolved.
  */
-const MAX_AGE_MS = 15_000
+const MAX_ERROR_AGE_MS = 15_000
 /** Matches follow-up errors that give no cause, and so must not replace the error that preceded them. */
 const UNINFORMATIVE_ERROR_PATTERN = /Connection is closed\.$|^None of the sentinels are available$/
 
@@ -24,7 +24,7 @@ export class LastErrorTracker {
 
   /** The most recent error, with advice appended, or undefined if there was none recently. */
   get error(): Error | undefined {
-    return systemClock.now() - this.#recordedAtMs < MAX_AGE_MS ? this.#error : undefined
+    return systemClock.now() - this.#recordedAtMs < MAX_ERROR_AGE_MS ? this.#error : undefined
   }
 
   /** Records a connection error, and notifies the login listeners if it is a rejected password. */

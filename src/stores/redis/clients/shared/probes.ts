@@ -8,13 +8,13 @@ const TRIAL_STEP_TIMEOUT_MS = 3_000
  * Matches a timeout error from the client library. A separate connection inherits the client's timeouts,
  * which may be shorter than `TRIAL_STEP_TIMEOUT_MS`.
  */
-const TIMED_OUT = /timed? ?out/i
+const TIMEOUT_ERROR_PATTERN = /timed? ?out/i
 
 /** What a {@link CommandProber} needs from an adapter. */
 export interface ProberDependencies {
   /**
-   * Whether the client's handshake uses only commands that every proxy accepts. If so, the server may be a
-   * proxy even though the handshake succeeded.
+   * Whether the client connects using only commands that every proxy accepts. If so, a successful connection
+   * does not rule out that the server is a proxy.
    */
   readonly minimalHandshake: boolean
   /** Opens a separate connection with the client's settings. */
@@ -51,13 +51,13 @@ type Verdict = 'answered' | 'dropped' | 'hangs-up'
  */
 export class CommandProber {
   readonly #dependencies: ProberDependencies
-  readonly #verdicts = new Map<string, Verdict>()
+  readonly #verdictByCommand = new Map<string, Verdict>()
   /**
-   * The client connection on which commands were `answered`. Those verdicts are discarded after a reconnect,
-   * because the new connection may lead to a proxy.
+   * The generation number of the client connection on which the `answered` verdicts were recorded. They are
+   * discarded when the number changes, because a new connection may lead to a proxy.
    */
   #generation: number | undefined
-  readonly #trials = new Map<string, Promise<void>>()
+  readonly #pendingTrialByCommand = new Map<string, Promise<void>>()
 
   constructor(dependencies: ProberDependencies) {
     this.#dependencies = dependencies
@@ -75,7 +75,7 @@ export class CommandProber {
   ): Promise<RawReply> {
     if (generation !== this.#generation) this.#forgetAnswers(generation)
     const [name = ''] = command
-    const verdict = this.#verdicts.get(name)
+    const verdict = this.#verdictByCommand.get(name)
     if (verdict === 'answered') return send(false)
     const needsTrial = verdict === 'dropped' || (verdict === undefined && this.#dependencies.minimalHandshake)
     const sendFirst = (): Promise<RawReply> => this.#sendUntested(name, send)
@@ -84,19 +84,20 @@ export class CommandProber {
 
   #forgetAnswers(generation: number): void {
     this.#generation = generation
-    for (const [name, verdict] of this.#verdicts) if (verdict === 'answered') this.#verdicts.delete(name)
+    for (const [name, verdict] of this.#verdictByCommand)
+      if (verdict === 'answered') this.#verdictByCommand.delete(name)
   }
 
   async #sendUntested(name: string, send: (untested: boolean) => Promise<RawReply>): Promise<RawReply> {
-    if (this.#verdicts.get(name) === 'hangs-up') throw new HangUpError(name)
+    if (this.#verdictByCommand.get(name) === 'hangs-up') throw new HangUpError(name)
     try {
       const reply = await send(true)
-      this.#verdicts.set(name, 'answered')
+      this.#verdictByCommand.set(name, 'answered')
       return reply
     } catch (error) {
       const dropped =
         error instanceof AdapterError && error.kind === 'connection' && error.outcome === 'unknown'
-      if (dropped && !this.#verdicts.has(name)) this.#verdicts.set(name, 'dropped')
+      if (dropped && !this.#verdictByCommand.has(name)) this.#verdictByCommand.set(name, 'dropped')
       throw error
     }
   }
@@ -106,13 +107,13 @@ export class CommandProber {
    */
   #sharedTrial(name: string, command: readonly string[]): Promise<void> {
     const trial =
-      this.#trials.get(name) ??
+      this.#pendingTrialByCommand.get(name) ??
       this.#runTrial(command)
         .then((verdict) => {
-          if (verdict !== undefined) this.#verdicts.set(name, verdict)
+          if (verdict !== undefined) this.#verdictByCommand.set(name, verdict)
         })
-        .finally(() => this.#trials.delete(name))
-    this.#trials.set(name, trial)
+        .finally(() => this.#pendingTrialByCommand.delete(name))
+    this.#pendingTrialByCommand.set(name, trial)
     return trial
   }
 
@@ -123,8 +124,9 @@ export class CommandProber {
   async #runTrial(command: readonly string[]): Promise<Verdict | undefined> {
     const verdict = await this.#tryOnNewConnection(command)
     if (verdict !== 'hangs-up') return verdict
-    // A crash or failover also closes connections, and a wrong verdict on INFO would stop grants from waiting
-    // for replicas. So require the server to answer PING and then close the connection on the command again.
+    // One closed connection is not proof, because a crash or failover also closes connections. Wrongly
+    // concluding that INFO is unsupported would stop Holdfast from waiting for replicas. So check that the
+    // server answers PING, and then try the command a second time.
     return (await this.#tryOnNewConnection(['PING'])) === 'answered'
       ? this.#tryOnNewConnection(command)
       : undefined
@@ -152,7 +154,7 @@ const answeredVerdict = (): Verdict => 'answered'
 
 function verdictOf(error: unknown): Verdict | undefined {
   if (replyCode(error) !== undefined) return 'answered'
-  return TIMED_OUT.test(String(error)) ? undefined : 'hangs-up'
+  return TIMEOUT_ERROR_PATTERN.test(String(error)) ? undefined : 'hangs-up'
 }
 
 const probersByClient = new WeakMap<object, CommandProber>()

@@ -32,7 +32,7 @@ export class ReadyWatcher {
     }
   }
 
-  /** Checks the client's state, and notifies all listeners if it has settled. */
+  /** Notifies all listeners if the client is no longer in the `waiting` state. */
   readonly check = (): void => {
     if (!this.#isSettled()) return
     const entries = [...this.#listeners]

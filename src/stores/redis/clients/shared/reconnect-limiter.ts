@@ -2,7 +2,7 @@
  * The minimum time between reconnects. It is longer for a user-supplied client, because reconnecting also
  * interrupts the application's commands.
  */
-const INTERVAL_MS = { userSupplied: 10_000, owned: 1_000 } as const
+const MIN_RECONNECT_INTERVAL_MS = { userSupplied: 10_000, owned: 1_000 } as const
 
 /** Limits how often a client is reconnected because its server has become a replica. */
 export class ReconnectLimiter {
@@ -27,7 +27,8 @@ export class ReconnectLimiter {
   /** Returns whether a reconnect is allowed now, and if so records it. */
   tryBegin(): boolean {
     const nowMs = this.#now()
-    if (nowMs - this.#lastAtMs < INTERVAL_MS[this.#owned ? 'owned' : 'userSupplied']) return false
+    if (nowMs - this.#lastAtMs < MIN_RECONNECT_INTERVAL_MS[this.#owned ? 'owned' : 'userSupplied'])
+      return false
     this.#lastAtMs = nowMs
     return true
   }

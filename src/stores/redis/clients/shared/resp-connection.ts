@@ -49,7 +49,7 @@ export class RespConnection {
   readonly #isReplyTo: ReplyMatcher
   readonly #socket: Socket
   readonly #reader = new ReplyReader()
-  readonly #pending: PendingCommand[] = []
+  readonly #pendingCommands: PendingCommand[] = []
   #rejectConnected: (cause: unknown) => void = () => undefined
   #state: 'opening' | 'open' | 'closed' = 'opening'
   #isCorked = false
@@ -90,7 +90,7 @@ export class RespConnection {
   command(args: readonly string[]): Promise<RespReply> {
     if (this.#state === 'closed') return Promise.reject(new Error('The client is offline'))
     return new Promise((resolve, reject) => {
-      this.#pending.push({ args, resolve, reject })
+      this.#pendingCommands.push({ args, resolve, reject })
       this.#write(encodeCommand(args))
     })
   }
@@ -123,7 +123,7 @@ export class RespConnection {
   }
 
   #settle(reply: RespReply): void {
-    const [oldestCommand] = this.#pending
+    const [oldestCommand] = this.#pendingCommands
     if (
       oldestCommand === undefined ||
       !(reply instanceof ReplyError || this.#isReplyTo(oldestCommand.args, reply))
@@ -131,7 +131,7 @@ export class RespConnection {
       this.#events.onPush?.(reply)
       return
     }
-    this.#pending.shift()
+    this.#pendingCommands.shift()
     if (reply instanceof ReplyError) oldestCommand.reject(reply)
     else oldestCommand.resolve(reply)
   }
@@ -142,7 +142,7 @@ export class RespConnection {
     this.#state = 'closed'
     this.#socket.destroy()
     this.#rejectConnected(cause)
-    for (const command of this.#pending.splice(0)) command.reject(cause)
+    for (const command of this.#pendingCommands.splice(0)) command.reject(cause)
     if (previousState === 'open') this.#events.onDrop(cause)
   }
 }

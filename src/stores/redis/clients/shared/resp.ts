@@ -49,9 +49,9 @@ export class ReplyReader {
       const reply = this.#addToArrays(value)
       if (reply !== undefined) replies.push(reply)
     }
-    const rest = this.#bytes.subarray(this.#offset)
-    this.#chunks = rest.length === 0 ? [] : [rest]
-    this.#bufferedBytes = rest.length
+    const unparsedBytes = this.#bytes.subarray(this.#offset)
+    this.#chunks = unparsedBytes.length === 0 ? [] : [unparsedBytes]
+    this.#bufferedBytes = unparsedBytes.length
     this.#neededBytes -= this.#offset
     this.#offset = 0
     return replies
@@ -77,21 +77,21 @@ export class ReplyReader {
     const start = this.#offset
     const line = this.#readLine()
     if (line === undefined) return undefined
-    const rest = line.slice(1)
+    const lineContent = line.slice(1)
     switch (line[0]) {
       case '+':
-        return rest
+        return lineContent
       case '-':
-        return new ReplyError(rest)
+        return new ReplyError(lineContent)
       case ':':
-        return Number(rest)
+        return Number(lineContent)
       case '$': {
-        const text = this.#readBulkString(Number(rest))
+        const text = this.#readBulkString(Number(lineContent))
         if (text === undefined) this.#offset = start
         return text
       }
       case '*': {
-        const length = Number(rest)
+        const length = Number(lineContent)
         if (length <= 0) return length === 0 ? [] : null
         this.#partialArrays.push({ items: [], length })
         return this.#readValue()
@@ -104,22 +104,22 @@ export class ReplyReader {
   }
 
   #readLine(): string | undefined {
-    const end = this.#bytes.indexOf(LINE_END, this.#offset)
-    if (end === -1) return undefined
-    const line = this.#bytes.toString('utf8', this.#offset, end)
-    this.#offset = end + LINE_END.length
+    const endOffset = this.#bytes.indexOf(LINE_END, this.#offset)
+    if (endOffset === -1) return undefined
+    const line = this.#bytes.toString('utf8', this.#offset, endOffset)
+    this.#offset = endOffset + LINE_END.length
     return line
   }
 
   #readBulkString(length: number): string | null | undefined {
     if (length < 0) return null
-    const end = this.#offset + length
-    if (this.#bytes.length < end + LINE_END.length) {
-      this.#neededBytes = end + LINE_END.length
+    const endOffset = this.#offset + length
+    if (this.#bytes.length < endOffset + LINE_END.length) {
+      this.#neededBytes = endOffset + LINE_END.length
       return undefined
     }
-    const text = this.#bytes.toString('utf8', this.#offset, end)
-    this.#offset = end + LINE_END.length
+    const text = this.#bytes.toString('utf8', this.#offset, endOffset)
+    this.#offset = endOffset + LINE_END.length
     return text
   }
 }

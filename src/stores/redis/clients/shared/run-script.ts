@@ -8,8 +8,8 @@ export interface ScriptConnection {
   readonly cluster: boolean
   readonly readiness: Readiness
   /**
-   * A counter that changes on every reconnect. If it is unknown, it is `NaN`, which never compares equal and
-   * so counts as a reconnect.
+   * A counter that changes on every reconnect. If reconnects cannot be detected, the value is `NaN`. Since
+   * `NaN` never equals itself, every call is then assumed to have spanned a reconnect.
    */
   readonly connectionGeneration: number
   /** Returns the monotonic time in milliseconds. */
@@ -30,8 +30,9 @@ export interface CommandConnection extends ScriptConnection {
 }
 
 /**
- * Runs a script with EVALSHA, falling back to EVAL after NOSCRIPT. It starts with EVAL if an earlier call got
- * NOSCRIPT but could not send the source. The first command is sent synchronously.
+ * Runs a script with EVALSHA, and resends it with EVAL if the server replies NOSCRIPT. If an earlier call of
+ * the script got NOSCRIPT too late to be resent, this call uses EVAL at once. The first command is sent
+ * synchronously.
  */
 export function runScript<R>(connection: ScriptConnection, call: ScriptCall, run: ScriptRun<R>): Promise<R> {
   const { delivery } = run
@@ -178,8 +179,8 @@ function notReadyError(sameConnection: boolean, cause: unknown): AdapterError {
 }
 
 /**
- * The scripts for which the server replied NOSCRIPT too late for a retry. The next call of such a script
- * sends its source. Otherwise a server whose replies always arrive after the caller's timeout would never
+ * For each connection, the scripts that got a NOSCRIPT reply too late to be resent. The next call of such a
+ * script uses EVAL. Otherwise a server whose replies always arrive after the caller's timeout would never
  * cache the script.
  */
 const uncachedScripts = new WeakMap<ScriptConnection, Set<string>>()

@@ -55,8 +55,9 @@ export class ShardedSubscriber implements SubscriberAdapter {
     try {
       await node.subscriber.subscribe(channel, 'shard')
     } catch (error) {
-      // After a refusal, perhaps because the slot has moved, the caller must subscribe again. After a
-      // connection error the channel is kept, because the node's subscriber reconnects automatically.
+      // If the server refused the subscription, perhaps because the slot has moved, forget the channel; the
+      // caller must subscribe again. After a connection error, keep the channel, because the node's
+      // subscriber reconnects automatically.
       const isPermanent = !(error instanceof AdapterError) || error.kind !== 'connection'
       // The channel may have been assigned to another node in the meantime.
       if (isPermanent && this.#nodeByChannel.get(channel) === node) this.#forget(channel)
@@ -112,7 +113,8 @@ export class ShardedSubscriber implements SubscriberAdapter {
         this.#schedulePoll()
       },
       onResync: (restored) => {
-        // A partial resync means that the node still refuses some channels, whose slots may have moved.
+        // If `restored` is set, only those channels were resubscribed. The node still refuses the others,
+        // whose slots may have moved.
         node.down = restored !== undefined
         this.#events.onResync(restored?.filter((channel) => channels.has(channel)) ?? [...channels])
       },
@@ -137,8 +139,8 @@ export class ShardedSubscriber implements SubscriberAdapter {
   }
 
   /**
-   * Refreshes the slot map, then polls once the reply has had time to arrive. A slot can move without any
-   * command from this process being redirected.
+   * Requests a new slot map and, after a short delay for the reply, checks which channels have moved. The
+   * refresh is needed because a slot can move without this process receiving a redirection.
    */
   readonly #refreshThenPoll = (): void => {
     this.#source.refresh()

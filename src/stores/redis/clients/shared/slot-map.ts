@@ -4,8 +4,11 @@ import { AdapterError, type PrimaryLocator, type RawReply } from '../adapter.js'
 import { slotOf } from '../slot.js'
 
 const MIN_REFRESH_INTERVAL_MS = 500
-/** A slot can move without notice, so a lookup triggers a refresh once the map is this old. */
-const MAX_AGE_MS = 4_000
+/**
+ * The age at which the cached slot map is refreshed by the next lookup. Slots can move without the client
+ * being notified.
+ */
+const MAX_MAP_AGE_MS = 4_000
 
 interface SlotRange {
   readonly from: number
@@ -53,7 +56,7 @@ export class SlotMap implements PrimaryLocator {
   }
 
   addressOf(key: string): string {
-    if (systemClock.now() - this.#requestedAtMs > MAX_AGE_MS) this.refresh()
+    if (systemClock.now() - this.#requestedAtMs > MAX_MAP_AGE_MS) this.refresh()
     const slot = slotOf(key)
     return this.#ranges?.find(({ from, to }) => from <= slot && slot <= to)?.address ?? ''
   }

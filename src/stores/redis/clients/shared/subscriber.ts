@@ -22,8 +22,9 @@ export function redisSubscriber(open: OpenSubscriberConnection, events: Subscrib
 }
 
 /**
- * SUBSCRIBE is considered unsupported after the server has closed this many connections in response to it.
- * From the second connection on, a close is counted only if the server answered PING first.
+ * If the server responds to SUBSCRIBE by closing the connection this many times in a row, SUBSCRIBE is
+ * considered unsupported. After the first time, a closed connection counts only if the server had answered
+ * PING on it.
  */
 const MAX_HANG_UPS = 3
 
@@ -66,7 +67,8 @@ class HangUpDetector implements SubscriberConnection {
         handlers.onDrop(cause)
       },
     })
-    // A load balancer without a server also accepts connections and closes them, but does not answer PING.
+    // If the server has closed a connection before, send PING first. That distinguishes a proxy without
+    // SUBSCRIBE from a load balancer without a server, which also closes connections but never answers PING.
     const { ready } = this.#connection
     this.ready = hangUpCounts.has(client) ? ready.then(() => this.ping().catch(ignoreErrorReply)) : ready
   }
@@ -91,7 +93,8 @@ class HangUpDetector implements SubscriberConnection {
   }
 
   close(): void {
-    // Some clients report a deliberate close as a drop, which must not be counted.
+    // Stop tracking SUBSCRIBE before closing. Some clients report our own close as a lost connection, which
+    // must not be counted against the server.
     this.#firstSubscribe = 'settled'
     this.#connection.close()
   }

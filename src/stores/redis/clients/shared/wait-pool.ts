@@ -27,10 +27,11 @@ interface QueuedRequest extends WaitRequest {
 }
 
 /**
- * Matches a MOVED reply. ASK is not followed, because a node that is importing a slot replies TRYAGAIN to a
- * script with any missing key, such as a tombstone.
+ * Matches a MOVED reply and captures the new address. ASK redirections are not followed: a node that is
+ * importing a slot rejects a script with TRYAGAIN if any of its keys is missing, as a tombstone key usually
+ * is.
  */
-const MOVED = /^-?MOVED \d+ (\S+:\d+)/
+const MOVED_REPLY_PATTERN = /^-?MOVED \d+ (\S+:\d+)/
 
 /**
  * Runs scripts followed by WAIT, with one dedicated connection per primary. WAIT blocks its connection, so
@@ -57,10 +58,10 @@ export class WaitPool {
       return await this.#runAt(this.#source.addressOf(call.keys[0] ?? ''), request)
     } catch (error) {
       if (error instanceof AdapterError && error.kind === 'connection') this.#source.refresh()
-      // Do not follow MOVED for a non-cluster client (kind `refused`), because that client could not renew or
-      // release a lock on another node.
+      // For a non-cluster client, MOVED is classified as `refused` and is not followed. Such a client could
+      // not renew or release a lock on another node.
       const isRefused = error instanceof AdapterError && error.kind === 'refused'
-      const address = isRefused ? undefined : MOVED.exec(causeMessage(error))?.[1]
+      const address = isRefused ? undefined : MOVED_REPLY_PATTERN.exec(causeMessage(error))?.[1]
       if (address === undefined || delivery.abandoned) throw asAdapterError(error)
       this.#source.refresh()
       // Retrying is safe: MOVED proves that the script did not run.
@@ -90,13 +91,13 @@ const CLOSED = { kind: 'closed', outcome: 'not-applied' } as const
 
 /** Queues the requests for one primary and sends them in batches, with one WAIT per batch. */
 class WaitBatcher {
-  readonly #open: () => WaitConnection
+  readonly #openConnection: () => WaitConnection
   #connection: WaitConnection | undefined
   readonly #queue: QueuedRequest[] = []
   #draining = false
 
   constructor(open: () => WaitConnection) {
-    this.#open = open
+    this.#openConnection = open
   }
 
   run(request: WaitRequest): Promise<ReplicatedReply> {
@@ -129,7 +130,7 @@ class WaitBatcher {
   async #connect(responseTimeoutMs: number): Promise<WaitConnection | AdapterError> {
     try {
       if (this.#connection !== undefined && this.#connection.readiness !== 'ready') this.close()
-      const connection = (this.#connection ??= this.#open())
+      const connection = (this.#connection ??= this.#openConnection())
       if (connection.readiness !== 'ready') await withTimeout(responseTimeoutMs, connection.ready, false)
       return connection
     } catch (error) {
@@ -140,8 +141,8 @@ class WaitBatcher {
   }
 
   /**
-   * Sends the scripts and WAIT in the same tick. A script that is resent after NOSCRIPT runs after that WAIT,
-   * so a second WAIT is sent.
+   * Sends a batch of scripts followed by WAIT, all in the same tick. If a script has to be resent after
+   * NOSCRIPT, the first WAIT does not cover it, so a second WAIT is sent.
    */
   async #send(connection: WaitConnection, batch: readonly QueuedRequest[]): Promise<void> {
     // Every await needs a timeout, because a half-open connection never replies.
@@ -158,8 +159,8 @@ class WaitBatcher {
       const outcome = sentAfterWait
         ? await withTimeout(responseTimeoutMs, sendWait(connection, batch), false)
         : firstWaitOutcome
-      // With Sentinels, missing acknowledgements may mean that this is a former primary whose replicas follow
-      // the new one. Close the connection so that the next one looks up the primary again.
+      // With Sentinels, too few acknowledgements may mean that this server is no longer the primary and has
+      // lost its replicas. Close the connection, so that the next connection looks up the current primary.
       const lacksAcks = batch.some(({ requirement }) => requirement.acks > outcome.acks)
       if (!connection.cluster && lacksAcks && outcome.waitError?.kind !== 'refused') this.close()
       for (const [index, request] of batch.entries()) settle(request, results[index], outcome)

@@ -1,5 +1,6 @@
--- Runs each given command with the caller's ACL permissions and returns its error message, or '' if it succeeded. The
--- doctor sends this script without its key, because the server would check the key before running any command.
+-- Runs each given command with the caller's ACL permissions and returns its error message, or '' if it
+-- succeeded. The doctor sends this script without any key, because the server would otherwise check access
+-- to the key before running any command.
 -- KEYS: unused
 -- ARGV: commands:string...
 -- RETURNS: errors:string...

@@ -41,7 +41,8 @@ end
 -- A retry gets a new token, because the earlier one may be in use and no token may be issued twice. INCR is the first
 -- write, so a server that is out of memory rejects the script before anything has changed.
 local token = redis.call('incr', KEYS[3])
--- The caller passes the new hold count instead of an increment, so a duplicate of this call does not increase it.
+-- The caller passes the new hold count instead of an increment, so a duplicate call does not raise the count
+-- twice.
 if not held or tonumber(held) < count then
   redis.call('hset', lock, owner, ARGV[2])
 end

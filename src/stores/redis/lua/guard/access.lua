@@ -1,5 +1,5 @@
--- Reads, writes or removes a guarded value, unless the fencing token is lower than the highest one seen. Every accepted
--- call, including a read, raises that high-water mark to its token.
+-- Reads, writes or removes a guarded value, unless the fencing token is lower than the highest one seen.
+-- Every accepted call, including a read, stores its token as the highest one seen.
 -- KEYS: guarded
 -- ARGV: token:integer, step:string, value:string
 -- RETURNS 1: passed values:string...

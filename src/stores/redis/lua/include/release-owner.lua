@@ -1,7 +1,8 @@
 -- Removes an owner from a lock's hash. If keepMs > 0, the lock stays held for that long (the remainder of a minimum
 -- hold). Returns two flags, each 1 or 0: whether the owner was found, and whether this call released it.
 local function releaseOwner(lock, owner, keepMs)
-  -- A minimum hold is stored under a different field, so that a delayed renewal or duplicate release cannot extend it.
+  -- For the rest of the minimum hold time, a placeholder field replaces the owner's field. A delayed renewal
+  -- or duplicate release by the owner therefore cannot extend that time.
   local suffix = ':0'
   if keepMs > 0 and redis.call('hexists', lock, owner) == 1 then
     -- Write the new field before removing the owner, which would delete the key: during slot migration a deleted key

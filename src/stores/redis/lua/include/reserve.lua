@@ -1,6 +1,6 @@
--- Creates, refreshes or removes a reservation, and wakes the waiters if it blocks fewer of them than before. `current`
--- is the stored '<waitedMs> <permits> <id>' or false, and `write` stores a new value. Returns 1 if the caller has the
--- reservation, 0 if another waiter keeps it, and 2 for a removal.
+-- Creates, refreshes or removes a reservation, and wakes the waiters if the change may unblock some of them.
+-- `current` is the stored '<waitedMs> <permits> <id>' or false, and `write` stores a new value. Returns 1 if
+-- the caller has the reservation, 0 if another waiter keeps it, and 2 for a removal.
 local function reserve(current, write)
   local id, waitedMs, permits = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
   local theirWaitedMs, theirPermits, theirId = string.match(current or '', '^(%d+) (%-?%d+) (.*)$')
@@ -12,8 +12,8 @@ local function reserve(current, write)
     return 2
   end
   if theirId and theirId ~= id then
-    -- Negative permits mark a suspended reservation, which a smaller request may take over until the larger one
-    -- resumes.
+    -- A negative permit count means that the waiter has suspended its reservation. Until that waiter resumes,
+    -- a waiter that needs fewer permits may take the reservation over.
     local borrows = permits > 0 and permits < -tonumber(theirPermits)
     local lends = math.abs(tonumber(theirPermits)) < -permits
     -- The stored waiting time may be one refresh interval out of date. Without this margin, two waiters would keep

@@ -16,7 +16,8 @@ redis.call('set', request, 'ended', 'px', ARGV[1])
 if not count or count < 1 or currentRound[1] and currentRound[1] ~= roundId then
   return 0
 end
--- Within a round only an undo raises the count, so a higher count means that a Redisson client started a new round.
+-- Detect whether a Redisson client, which does not record rounds, has set the latch again. Otherwise the
+-- count can have risen only by the number of count-downs that were undone.
 if count > tonumber(countAfter) + tonumber(currentRound[2] or '0') or not parseInteger(string.format('%.0f', count + 1)) then
   return 0
 end

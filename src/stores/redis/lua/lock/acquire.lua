@@ -25,7 +25,8 @@ if found == 0 or onlyReserved then
 end
 
 local count, leaseMs = tonumber(ARGV[2]), tonumber(ARGV[3])
--- The caller passes the new hold count instead of an increment, so a duplicate of this call does not increase it.
+-- The caller passes the new hold count instead of an increment, so a duplicate call does not raise the count
+-- twice.
 local held = redis.call('hget', lock, owner)
 if held then
   if redis.call('pttl', lock) < leaseMs then

@@ -15,7 +15,7 @@ for i = 1, size do
   -- HDEL deletes the key along with its last field, and is allowed when the server is out of memory.
   local found = redis.pcall('hdel', lock, owner)
   if found == 0 then
-    -- The owner may remain as a minimum hold, which is stored under this field.
+    -- If the owner was released with a minimum hold time, a placeholder field keeps the lock taken.
     found = redis.call('hdel', lock, owner .. ':0')
   end
   if type(found) == 'table' then

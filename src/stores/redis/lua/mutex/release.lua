@@ -9,7 +9,8 @@
 -- INCLUDE: tombstone
 -- BATCH: 32
 local mutex, keepMs = KEYS[1], tonumber(ARGV[4])
--- A minimum hold is stored under a different token, so that a delayed renewal or duplicate release cannot extend it.
+-- For the rest of the minimum hold time, a placeholder token replaces the owner's token. A delayed renewal or
+-- duplicate release by the owner therefore cannot extend that time.
 local suffix = ':0'
 local holder = redis.call('get', mutex)
 local ours = holder == ARGV[1] or holder == ARGV[1] .. suffix

@@ -40,7 +40,7 @@ end
 redis.call('set', request, ARGV[1], 'px', ARGV[3])
 -- Unlike SET, INCRBY keeps the key's TTL.
 redis.call('incrby', semaphore, value and ARGV[1] or sum)
--- A negative number would break Redisson's listeners.
+-- Never publish a negative number of permits, because Redisson's listeners would fail.
 local published = redis.pcall(ARGV[5], ARGV[4], tonumber(sum) < 0 and '0' or sum)
 if type(published) == 'table' then
   return 2

@@ -35,7 +35,7 @@ end
 redis.call('set', request, 'ended', 'px', ARGV[2])
 redis.call('incrby', semaphore, string.format('%.0f', refund))
 if refund > 0 then
-  -- A negative number would break Redisson's listeners.
+  -- Never publish a negative number of permits, because Redisson's listeners would fail.
   local published = redis.pcall(ARGV[4], ARGV[3], string.format('%.0f', math.max(newCount, 0)))
   if type(published) == 'table' then
     return 2

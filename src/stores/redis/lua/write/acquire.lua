@@ -26,7 +26,8 @@ if found == 0 or onlyReserved then
   return 1
 end
 
--- The caller passes the new hold count instead of an increment, so a duplicate of this call does not increase it.
+-- The caller passes the new hold count instead of an increment, so a duplicate call does not raise the count
+-- twice.
 local held = redis.call('hget', lock, writer)
 if held then
   if redis.call('pttl', lock) < leaseMs then

@@ -14,8 +14,9 @@ if redis.call('hget', lock, 'mode') ~= 'write' then
 end
 local removed = 0
 for i = 3, #ARGV do
-  -- A minimum hold or a write inside a Redisson transaction is listed by its full field name. For any other owner,
-  -- append ':write', because the field without that suffix is the owner's read hold.
+  -- Two kinds of owner are already full field names: the placeholder for a minimum hold time, and a writer
+  -- inside a Redisson transaction. For any other owner, append ':write', because the field without that
+  -- suffix is the owner's read hold.
   local isFullField = string.find(ARGV[i], ':00$') or isWriter(ARGV[i])
   local field = isFullField and ARGV[i] or ARGV[i] .. ':write'
   removed = removed + redis.call('hdel', lock, field)

@@ -18,7 +18,8 @@ local reply = {1, redis.call('pttl', lock)}
 local fields = redis.call('hgetall', lock)
 for i = 1, #fields, 2 do
   local field = fields[i]
-  -- A field that ends in ':00' is a writer's minimum hold.
+  -- A field that ends in ':00' is the placeholder that keeps a released write lock taken until its minimum
+  -- hold time ends.
   if mode == 'write' and (isWriter(field) or string.find(field, ':00$')) then
     reply[#reply + 1] = (string.gsub(field, ':write$', ''))
     reply[#reply + 1] = fields[i + 1]

@@ -12,7 +12,8 @@
 -- INCLUDE: read-write/writers
 -- BATCH: 32
 local lock, keepMs = KEYS[1], tonumber(ARGV[4])
--- A minimum hold is stored under a different field, so that a delayed renewal or duplicate release cannot extend it.
+-- For the rest of the minimum hold time, a placeholder field replaces the owner's field. A delayed renewal or
+-- duplicate release by the owner therefore cannot extend that time.
 local minHoldField = ARGV[1] .. ':00'
 -- Run HDEL first: a server that is out of memory accepts HDEL, and then accepts all later writes in the script.
 local found = redis.call('hdel', lock, ARGV[1] .. ':write')

@@ -33,8 +33,8 @@ local function dequeue(queue, deadlines, scratch, owner, waitMs, leaseEndMs)
   while owners[position] and owners[position] ~= owner do
     position = position + 1
   end
-  -- Without this correction, the deadlines in a queue that never empties would fall behind the clock, and live waiters
-  -- would be dropped.
+  -- Postpone the deadlines if they are too early. In a queue that never empties they would otherwise fall
+  -- behind the clock, and live waiters would be dropped.
   local lagMs = position == 1 and deadlineLagMs(deadlines, owner, waitMs, leaseEndMs) or 0
   shiftDeadlines(deadlines, scratch, owners, position + 1, lagMs - waitMs)
   local found = redis.call('zrem', deadlines, owner)

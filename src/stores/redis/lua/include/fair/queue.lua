@@ -1,6 +1,7 @@
 -- A fair lock's queue in Redisson's format: a list of owners, and a sorted set with each owner's deadline.
 
--- Restores one list entry and one deadline per owner if the two keys differ in size, e.g. after a manual change.
+-- Repairs the queue if its list of owners and its set of deadlines differ in size, e.g. after a manual
+-- change. Afterwards each owner has one list entry and one deadline.
 local function repairQueue(queue, deadlines)
   if redis.call('llen', queue) == redis.call('zcard', deadlines) then
     return

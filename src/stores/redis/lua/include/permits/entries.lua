@@ -1,4 +1,5 @@
--- Returns the ids that are already held, and the ZADD arguments for all ids. An existing expiry is never shortened.
+-- Prepares the ZADD that stores the given permits. Returns the permit ids that are already held, and the ZADD
+-- arguments for all of the permits. A permit that already has a later expiry keeps it.
 local function leaseEntries(leases, ids, expiresAtMs)
   local held, zaddArgs = {}, {}
   for i, id in ipairs(ids) do

@@ -1,5 +1,5 @@
--- Removes up to 1,000 permit ids from the leases and makes those that were present available again. Returns the new
--- number of available permits, or false if none was present.
+-- Removes up to 1,000 permit ids from the set of held permits, and adds the number removed to the counter.
+-- Returns the new number of available permits, or false if none of the ids was in the set.
 local function reclaim(counter, leases, ids, available)
   local removed = #ids == 0 and 0 or redis.call('zrem', leases, unpack(ids))
   return removed > 0 and returnPermits(counter, available, removed)

@@ -8,8 +8,8 @@ local function fromHex(hex)
   end))
 end
 
--- Returns the earlier and the later of the client's and the server's time. Expiry is checked against the earlier one
--- and new leases start from the later one, so clock skew never takes a permit from its holder.
+-- Returns the earlier and the later of the client's and the server's time. Expiries are checked against the
+-- earlier time and new leases start at the later time, so clock skew never takes a permit from its holder.
 local function clockBounds(clientMs)
   local time = redis.call('time')
   local serverMs = time[1] * 1000 + math.floor(time[2] / 1000)

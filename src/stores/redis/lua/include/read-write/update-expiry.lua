@@ -3,7 +3,8 @@ local SAMPLE_SIZE = 4
 -- Another reader's lease counts as similar to the departing reader's if it is at least this fraction as long. The
 -- watchdog renews a lease when two thirds of it are left, and 0.6 allows for network latency.
 local SIMILAR_LEASE_RATIO = 0.6
--- Waiters poll at least this often, so they need no message about an expiry that is further away.
+-- The longest interval between a waiter's polls, in ms. If the lock expires later than this, waiters need no
+-- wake-up.
 local POLL_INTERVAL_MS = 5000
 
 -- Whether any of a few random readers has a hold of at least minMs left. Always false before Redis 6.2, which lacks
@@ -18,10 +19,10 @@ local function sampleHasLongHold(lock, minMs)
   return false
 end
 
--- Called after a reader with leaverMs of lease left has been removed. Shortens the lock's TTL to the longest remaining
--- hold, or deletes the lock if no hold remains. Returns true if waiters must be woken, because the lock is free or will
--- expire before their next poll. To keep releases cheap with many readers, the scan runs only if the removed reader
--- determined the TTL, and stops at the first reader with a similar lease.
+-- Called after a reader with leaverMs of lease left has been removed. Shortens the lock's TTL to the longest
+-- remaining hold, or deletes the lock if no hold remains. Returns true if waiters must be woken, because the
+-- lock is free or will expire before their next poll. To keep releases cheap, the other readers are scanned
+-- only if the removed reader had the longest lease. The scan stops at the first reader with a similar lease.
 local function updateExpiry(lock, leaverMs)
   local readers = redis.call('hlen', lock) - 1
   local ttlMs = redis.call('pttl', lock)
