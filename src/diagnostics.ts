@@ -9,7 +9,10 @@ export interface NamedEvent {
   readonly lock: string
 }
 
-/** An object's type, named after its factory method; each side of a `readWriteLock` has its own. */
+/**
+ * The type of a lock, semaphore, latch or leader election, named after the `Holdfast` method that creates it.
+ * The two sides of a `readWriteLock` have the types `readLock` and `writeLock`.
+ */
 export type ObjectType =
   | 'lock'
   | 'fairLock'
@@ -27,21 +30,27 @@ export type ObjectType =
 
 /** The fields of events about a lock, semaphore, latch or leader election. */
 export interface ObjectEvent extends NamedEvent {
-  /** The object's type. */
+  /** The type of lock, semaphore, latch or leader election that the event is about. */
   readonly type: ObjectType
-  /** The store, e.g. `memory`, `redis (ioredis)`. */
+  /** The name of the store and its client library, e.g. `memory` or `redis (ioredis)`. */
   readonly engine: string
 }
 
 /** The fields of events about one call that acquires or waits. */
 export interface CallEvent extends ObjectEvent {
-  /** An object unique to the call: compare by identity to correlate events. Logs show it as `{ id }`. */
+  /**
+   * A marker object that is the same in all events of one call. Compare it with `===` to find the events that
+   * belong together. Logs show it as `{ id }`.
+   */
   readonly call: object
 }
 
 /** Fields of events about one holder. */
 export interface LockEvent extends ObjectEvent {
-  /** The owner in the store. For a semaphore, the id of the acquiring request; for a latch, empty. */
+  /**
+   * The owner id under which the store records the holder. For a semaphore, it is the id of the request that
+   * acquired the permits. For a latch, it is the empty string.
+   */
   readonly owner: string
 }
 
@@ -59,7 +68,10 @@ export interface AcquireStartEvent extends CallEvent {
 
 /** Published on `holdfast:acquire:wait` when the lock is busy and the call starts to wait. */
 export interface AcquireWaitEvent extends CallEvent {
-  /** The observed holder; undefined if the call joined a queue in its own process. */
+  /**
+   * The owner id of the holder that blocks the call. It is undefined if the call is queued behind other calls
+   * in its own process.
+   */
   readonly holder: string | undefined
   /** The holder's TTL in milliseconds, or -1 if its key has no TTL. */
   readonly holderTtl: number | undefined
@@ -67,9 +79,12 @@ export interface AcquireWaitEvent extends CallEvent {
 
 /** Published on `holdfast:acquire:granted` when a call acquires its lock or permits, or its latch opens. */
 export interface AcquireGrantedEvent extends LockEvent, WaitedEvent {
-  /** The owner's hold count. For a semaphore, the permits taken; for a latch, 0. */
+  /**
+   * How many times the owner has entered the lock. For a semaphore, it is the number of permits acquired. For
+   * a latch, it is 0.
+   */
   readonly holdCount: number
-  /** The fencing token, if the object has one. */
+  /** The fencing token of the lease, or undefined if this type of lock issues no tokens. */
   readonly token: number | undefined
 }
 
@@ -123,7 +138,7 @@ export interface ReleaseEvent extends LockEvent {
 
 /** The result of `release()`. */
 export type ReleaseOutcome =
-  /** The lock was held and is now free, or will be when `minHold` elapses. */
+  /** The lock was released. It is free now or, if the call set `minHold`, once that time has elapsed. */
   | 'released'
   /** This lease has ended; other leases of the same owner keep the lock. */
   | 'still-held'
@@ -131,7 +146,7 @@ export type ReleaseOutcome =
   | 'expired'
   /** The lock had been removed or has another owner. The release changed nothing. */
   | 'stolen'
-  /** No reply came in time, or the server may have received the release more than once. */
+  /** The result is not known: no reply came in time, or the server may have received the release twice. */
   | 'unknown'
 
 /** The result of releasing a `SemaphoreGrant`. */
@@ -154,7 +169,10 @@ export interface WakeupEvent extends ObjectEvent {
    * - `hand-off`: a caller in this process passed the lock on.
    */
   readonly cause: 'message' | 'poll' | 'expiry' | 'resync' | 'hand-off'
-  /** The retrying call, as in its other events; undefined if one poll serves all waiters. */
+  /**
+   * The marker object of the call that retries, which is the same as in that call's other events. It is
+   * undefined if a single poll is made on behalf of all waiters.
+   */
   readonly call: object | undefined
 }
 
@@ -206,7 +224,7 @@ export interface DiagnosisEvent extends NamedEvent {
 
 /** The payload of each diagnostics channel. */
 export interface HoldfastEvents {
-  /** A call begins. */
+  /** A call starts to acquire a lock or permits, or to wait for a latch. */
   'holdfast:acquire:start': AcquireStartEvent
   /** A call starts waiting. */
   'holdfast:acquire:wait': AcquireWaitEvent
@@ -236,14 +254,14 @@ export interface HoldfastEvents {
 class EventChannel<E extends object> {
   readonly #channel: Channel
   /**
-   * A second channel that gets the same events. An earlier release of `holdfast/otel` subscribes only to this
-   * channel, and must still observe every `Holdfast` in the process.
+   * A second channel that receives the same events. An earlier release of `holdfast/otel` subscribes only to
+   * this second channel. Publishing here lets that release observe this version of Holdfast too.
    */
-  readonly #alias: Channel
+  readonly #aliasChannel: Channel
 
   constructor(name: keyof HoldfastEvents) {
     this.#channel = channel(name)
-    this.#alias = channel(`${name}:listed`)
+    this.#aliasChannel = channel(`${name}:listed`)
   }
 
   /**
@@ -251,18 +269,18 @@ class EventChannel<E extends object> {
    * nothing.
    */
   get hasSubscribers(): boolean {
-    return this.#channel.hasSubscribers || this.#alias.hasSubscribers
+    return this.#channel.hasSubscribers || this.#aliasChannel.hasSubscribers
   }
 
   publish(event: E): void {
     this.#channel.publish(event)
-    this.#alias.publish(event)
+    this.#aliasChannel.publish(event)
   }
 }
 
 /**
- * Adds `toJSON` to an event that carries an error or an abort reason. That can be any value, including one
- * that `JSON.stringify` rejects or reduces to `{}`.
+ * Adds a `toJSON` method to an event that carries an error or an abort reason, so that the event can be
+ * logged. An abort reason can be any value, including one that `JSON.stringify` rejects or reduces to `{}`.
  */
 export function serialisable<E extends object>(event: E): E {
   return Object.defineProperty(event, 'toJSON', { value: eventToJson, configurable: true, writable: true })
@@ -290,18 +308,25 @@ type Channels = typeof CHANNELS
 
 /** The diagnostics channels, keyed by short name. */
 export const events = Object.fromEntries(
-  Object.entries(CHANNELS).map(([short, name]) => [short, new EventChannel(name)]),
+  Object.entries(CHANNELS).map(([shortName, name]) => [shortName, new EventChannel(name)]),
 ) as unknown as { readonly [Short in keyof Channels]: EventChannel<HoldfastEvents[Channels[Short]]> }
 
-const diagnoses = channel('holdfast:diagnosis')
+const diagnosisChannel = channel('holdfast:diagnosis')
 
-/** Publishes a diagnosis if the channel has subscribers. */
+/** Publishes a problem report on the `holdfast:diagnosis` channel, if that channel has subscribers. */
 export function diagnose(lock: string, kind: DiagnosisEvent['kind'], message: string): void {
-  if (diagnoses.hasSubscribers)
-    diagnoses.publish({ lock, kind, message: withPrintableName(message, lock) } satisfies DiagnosisEvent)
+  if (diagnosisChannel.hasSubscribers)
+    diagnosisChannel.publish({
+      lock,
+      kind,
+      message: withPrintableName(message, lock),
+    } satisfies DiagnosisEvent)
 }
 
-/** Emits a process warning. `lock` is a name in the message, which is made safe to print. */
+/**
+ * Emits a process warning. If the message contains the lock name given as `lock`, control characters in that
+ * name are replaced.
+ */
 export function warn(code: string, message: string, lock?: string): void {
   process.emitWarning(withPrintableName(message, lock), { type: 'HoldfastWarning', code })
 }

@@ -3,8 +3,8 @@ import { withPrintableName, printable } from './identity.js'
 import { isError } from './util/errors.js'
 
 /**
- * The codes of all errors that Holdfast itself raises. Test them with {@link isHoldfastError}: two copies of a
- * package break `instanceof`.
+ * The codes of all errors that Holdfast itself raises. Check for a code with {@link isHoldfastError}, because
+ * `instanceof` fails when a program loads two copies of the package.
  */
 export type HoldfastErrorCode =
   | 'HOLDFAST_WAIT_TIMEOUT'
@@ -43,8 +43,9 @@ export abstract class HoldfastError extends Error {
   }
 }
 
-// `toJSON` is not declared in the class, because that would break the compilation of a subclass with its own
-// `toJSON`, and of an object that implements an error's type.
+// Add `toJSON` to the prototype instead of declaring it in the class. A declared method would cause type
+// errors in user code that defines its own `toJSON` in a subclass, or that implements an error's type with a
+// plain object.
 Object.defineProperty(HoldfastError.prototype, 'toJSON', {
   value(this: HoldfastError): unknown {
     return errorToJson(this)
@@ -64,11 +65,11 @@ export class WaitTimeoutError extends HoldfastError {
   /** Only Holdfast creates this error. */
   constructor(lock: string, waitTime: number, seen: SeenHolder | string | undefined) {
     const holder = typeof seen === 'object' ? seen : undefined
-    const who = holder === undefined ? '' : ` by ${formatHolder(holder)}`
-    const what = typeof seen === 'string' ? seen : `Lock '${lock}' is still held${who}`
-    // A `waitTime` this short was probably meant to be in seconds.
-    const unit = waitTime > 0 && waitTime < 50 ? '; times are in milliseconds' : ''
-    super(`${what} after waiting ${String(Math.ceil(waitTime))} ms${unit}`, lock)
+    const holderText = holder === undefined ? '' : ` by ${formatHolder(holder)}`
+    const problem = typeof seen === 'string' ? seen : `Lock '${lock}' is still held${holderText}`
+    // The caller probably gave such a short `waitTime` in seconds by mistake, so mention the unit.
+    const unitHint = waitTime > 0 && waitTime < 50 ? '; times are in milliseconds' : ''
+    super(`${problem} after waiting ${String(Math.ceil(waitTime))} ms${unitHint}`, lock)
     this.holder = holder?.holder
     this.holderTtl = holder?.ttlMs
   }
@@ -131,7 +132,10 @@ export class LeaseLostError extends HoldfastError {
   /** What the callback of `using` returned, if it ended normally although the lease was lost. */
   readonly value: unknown
 
-  /** Only Holdfast creates this error. `loss` is the reason, optionally with the lease time. */
+  /**
+   * Only Holdfast creates this error. `loss` says why the lease was lost, and may include the lease time for
+   * the message.
+   */
   constructor(
     lock: string,
     loss: LossReason | { readonly reason: LossReason; readonly leaseMs: number | undefined },
@@ -141,7 +145,7 @@ export class LeaseLostError extends HoldfastError {
     const hasLeaseTime = reason === 'expired' && leaseMs !== undefined
     const advice = reason === 'unknown' ? '' : '. Stop its work: another holder may be running'
     super(
-      `The lease of '${lock}' is ${hasLeaseTime ? describeExpiry(leaseMs) : LOSS_TEXT[reason]}${advice}`,
+      `The lease of '${lock}' is ${hasLeaseTime ? describeExpiry(leaseMs) : LOSS_REASON_TEXTS[reason]}${advice}`,
       lock,
     )
     this.reason = reason
@@ -149,7 +153,7 @@ export class LeaseLostError extends HoldfastError {
   }
 }
 
-/** A loss reason and the lease time. */
+/** Describes a lost lease for a `LeaseLostError`: why it was lost, and how long its lease time was. */
 export interface Loss {
   readonly reason: LossReason
   /** The fixed lease time; undefined for a lease that the watchdog renewed. */
@@ -157,12 +161,12 @@ export interface Loss {
 }
 
 function describeExpiry(leaseMs: number): string {
-  // A `leaseTime` this short was probably meant to be in seconds.
-  const unit = leaseMs < 1_000 ? '; times are in milliseconds' : ''
-  return `lost: its time of ${String(leaseMs)} ms ran out before it was released${unit}`
+  // The caller probably gave such a short `leaseTime` in seconds by mistake, so mention the unit.
+  const unitHint = leaseMs < 1_000 ? '; times are in milliseconds' : ''
+  return `lost: its time of ${String(leaseMs)} ms ran out before it was released${unitHint}`
 }
 
-const LOSS_TEXT: Readonly<Record<LossReason, string>> = {
+const LOSS_REASON_TEXTS: Readonly<Record<LossReason, string>> = {
   expired: 'lost: its time ran out before it was renewed or released',
   stolen: 'lost: the key was removed or belongs to another owner',
   'max-hold': 'lost: it was held longer than maxHold allows',
@@ -172,8 +176,8 @@ const LOSS_TEXT: Readonly<Record<LossReason, string>> = {
 }
 
 /**
- * A lease was used after its release (by `assertHeld`, `extend` or re-entry), or a permit that the caller
- * tried to release is not held.
+ * Thrown when `assertHeld`, `extend` or a nested acquire uses a lease that was already released. It is also
+ * thrown when the caller releases a semaphore permit that is not held.
  */
 export class NotHeldError extends HoldfastError {
   readonly code = 'HOLDFAST_NOT_HELD'
@@ -228,7 +232,8 @@ export interface MemberResult {
 }
 
 /**
- * Too few members of a red lock were reachable. The lock is released or lost on the members that granted it.
+ * Thrown when too few members of a red lock are reachable to form a majority. The caller does not keep the
+ * lock on the members that did grant it.
  */
 export class QuorumError extends HoldfastError {
   readonly code = 'HOLDFAST_QUORUM'
@@ -237,12 +242,14 @@ export class QuorumError extends HoldfastError {
 
   /** Only Holdfast creates this error. */
   constructor(lock: string, quorum: number, members: readonly MemberResult[]) {
-    const failed = members.filter((result) => result.outcome === 'error')
-    const failures = failed.map(({ member, error }) => `member ${String(member)}: ${messageOf(error)}`)
+    const failedMembers = members.filter((result) => result.outcome === 'error')
+    const failureTexts = failedMembers.map(
+      ({ member, error }) => `member ${String(member)}: ${messageOf(error)}`,
+    )
     super(
-      `Lock '${lock}' needs ${String(quorum)} of its members, but too few answered (${failures.join('; ')})`,
+      `Lock '${lock}' needs ${String(quorum)} of its members, but too few answered (${failureTexts.join('; ')})`,
       lock,
-      failed[0]?.error,
+      failedMembers[0]?.error,
     )
     this.members = members
   }
@@ -254,7 +261,9 @@ function messageOf(error: unknown): string {
 
 const REPLICATION_ADVICE = 'Check the replicas, or require fewer with the replication option'
 
-/** Too few replicas acknowledged a grant, so the grant is undone. */
+/**
+ * Thrown when too few Redis replicas acknowledged an acquired lock in time. Holdfast undoes the acquisition.
+ */
 export class ReplicationError extends HoldfastError {
   readonly code = 'HOLDFAST_REPLICATION'
   /** How many replicas confirmed the last attempt in time. */
@@ -268,9 +277,9 @@ export class ReplicationError extends HoldfastError {
     { acks, wanted }: { readonly acks: number; readonly wanted: number },
     cause?: unknown,
   ) {
-    const counts = `only ${String(acks)} of ${String(wanted)} required replicas`
+    const ackCountText = `only ${String(acks)} of ${String(wanted)} required replicas`
     super(
-      `'${lock}' was granted, but ${counts} confirmed it in time; the grant was undone. ${REPLICATION_ADVICE}`,
+      `'${lock}' was granted, but ${ackCountText} confirmed it in time; the grant was undone. ${REPLICATION_ADVICE}`,
       lock,
       cause,
     )
@@ -280,8 +289,9 @@ export class ReplicationError extends HoldfastError {
 }
 
 /**
- * The caller requested the write lock while holding the read lock. That would deadlock with the caller's own
- * read or with another upgrading reader, so no request was sent.
+ * Thrown when the caller requests the write lock while holding the read lock. The request is not sent,
+ * because it would wait forever for the caller's own read lock, or deadlock with another reader that also
+ * upgrades.
  */
 export class UpgradeError extends HoldfastError {
   readonly code = 'HOLDFAST_UPGRADE'
@@ -315,8 +325,8 @@ export class WrongTypeError extends HoldfastError {
 }
 
 /**
- * A guarded store has seen a higher fencing token, so the caller's lease is stale even if it appears held.
- * Nothing was changed.
+ * Thrown when a guard rejects a fencing token because it has already seen a higher one. A newer holder has
+ * taken over, even if the caller's lease still appears held. The guarded data was not changed.
  */
 export class StaleTokenError extends HoldfastError {
   readonly code = 'HOLDFAST_STALE_TOKEN'
@@ -346,9 +356,9 @@ export class ClosedError extends HoldfastError {
 
   /** Only Holdfast creates this error. `waiting` is true if `close()` interrupted a waiting call. */
   constructor(lock?: string, waiting = false) {
-    const whileWaiting =
+    const whileWaitingMessage =
       'This Holdfast was closed while the call was still waiting: if that was not intended, an await is missing'
-    super(waiting ? whileWaiting : 'This Holdfast is closed: create a new instance to continue', lock)
+    super(waiting ? whileWaitingMessage : 'This Holdfast is closed: create a new instance to continue', lock)
   }
 }
 
@@ -411,7 +421,7 @@ for (const [name, { prototype }] of Object.entries(ERROR_CLASSES))
   Object.defineProperty(prototype, 'name', { value: name, configurable: true, writable: true })
 
 function formatHolder({ holder, ttlMs, who }: SeenHolder): string {
-  const ttl = ttlMs < 0 ? 'no TTL' : `TTL ${String(ttlMs)} ms`
+  const ttlText = ttlMs < 0 ? 'no TTL' : `TTL ${String(ttlMs)} ms`
   const owner = printable(holder)
-  return who === undefined ? `${owner} (${ttl})` : `${who} (owner ${owner}, ${ttl})`
+  return who === undefined ? `${owner} (${ttlText})` : `${who} (owner ${owner}, ${ttlText})`
 }

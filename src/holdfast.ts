@@ -65,7 +65,7 @@ export interface CloseOptions {
   /**
    * How long held leases may continue before they are ended, in milliseconds. If `close()` is called again,
    * the earliest deadline wins. Range: 0 to 2^53−1.
-   * @defaultValue 10 000, unless another call to `close()` sets it
+   * @defaultValue 10 000, unless another call to `close()` specifies `drain`
    */
   readonly drain?: number | undefined
 }
@@ -81,7 +81,10 @@ export interface DoctorOptions extends ExaminationOptions {
 
 /** Counts of the work that a `Holdfast` has in progress. */
 export interface HoldfastStats {
-  /** The number of owners that hold a lock or leased permits, plus unreleased grants of plain semaphores. */
+  /**
+   * The number of current holds. Each owner of a lock or of leased permits counts once, and so does each
+   * unreleased grant from `semaphore()`.
+   */
   readonly held: number
   /** The number of calls that are still waiting to acquire. */
   readonly waiting: number
@@ -91,15 +94,17 @@ export interface HoldfastStats {
   readonly contests: number
   /** The number of releases in progress. */
   readonly pending: number
-  /** The number of commands with an unknown outcome that are being undone in the background. */
+  /**
+   * The number of commands that got no definite reply, and that Holdfast is now undoing in the background.
+   */
   readonly compensating: number
 }
 
-const LOCK_KEYS: ReadonlySet<string> = new Set<keyof LockOptions>(['reentrant', 'nesting'])
-const NESTING_KEYS: ReadonlySet<string> = new Set<keyof NestingOptions>(['nesting'])
+const LOCK_OPTION_KEYS: ReadonlySet<string> = new Set<keyof LockOptions>(['reentrant', 'nesting'])
+const NESTING_OPTION_KEYS: ReadonlySet<string> = new Set<keyof NestingOptions>(['nesting'])
 const PERMIT_SEMAPHORE_KEYS: ReadonlySet<string> = new Set<keyof PermitSemaphoreOptions>(['permits'])
-const CLOSE_KEYS: ReadonlySet<string> = new Set<keyof CloseOptions>(['drain'])
-const SPIN_KEYS: ReadonlySet<string> = new Set<keyof SpinLockOptions>(['backoff', 'nesting'])
+const CLOSE_OPTION_KEYS: ReadonlySet<string> = new Set<keyof CloseOptions>(['drain'])
+const SPIN_LOCK_OPTION_KEYS: ReadonlySet<string> = new Set<keyof SpinLockOptions>(['backoff', 'nesting'])
 const DEFAULT_BACKOFF = exponentialBackoff()
 
 /**
@@ -194,8 +199,8 @@ export class Holdfast implements AsyncDisposable {
     settings?: HoldfastOptions,
   ): Promise<DoctorReport> {
     resolveDoctorOptions(options)
-    const ensemble = await collectZooKeeperFacts(url, resolveHoldfastOptions(settings))
-    if (ensemble !== undefined) return reportOnEnsemble(ensemble)
+    const ensembleFacts = await collectZooKeeperFacts(url, resolveHoldfastOptions(settings))
+    if (ensembleFacts !== undefined) return reportOnEnsemble(ensembleFacts)
     let holdfast: Holdfast | undefined
     try {
       holdfast = await Holdfast.connect(url, settings)
@@ -220,7 +225,7 @@ export class Holdfast implements AsyncDisposable {
    */
   lock(name: string, options: LockOptions = {}): Lock {
     const reentry = resolveReentry(options, 'lock options')
-    return new PlainLeaseLock(this.#runtime, this.#target('lock', name), reentry)
+    return new PlainLeaseLock(this.#runtime, this.#createTarget('lock', name), reentry)
   }
 
   /**
@@ -233,7 +238,7 @@ export class Holdfast implements AsyncDisposable {
    */
   fairLock(name: string, options: FairLockOptions = {}): FairLock {
     const reentry = resolveReentry(options, 'fair lock options')
-    return new PlainLeaseLock(this.#runtime, this.#target('fair', name), reentry)
+    return new PlainLeaseLock(this.#runtime, this.#createTarget('fair', name), reentry)
   }
 
   /**
@@ -252,7 +257,7 @@ export class Holdfast implements AsyncDisposable {
    */
   fencedLock(name: string, options: NestingOptions = {}): FencedLock {
     const nesting = resolveNestingOptions(options, 'fenced lock options')
-    return new FencedLockImpl(this.#runtime, this.#target('fenced', name), nesting)
+    return new FencedLockImpl(this.#runtime, this.#createTarget('fenced', name), nesting)
   }
 
   /**
@@ -264,7 +269,7 @@ export class Holdfast implements AsyncDisposable {
    * ```
    */
   leader(name: string): Leader {
-    return new LeaderElection(this.#runtime, this.#target('leader', name))
+    return new LeaderElection(this.#runtime, this.#createTarget('leader', name))
   }
 
   /**
@@ -277,9 +282,9 @@ export class Holdfast implements AsyncDisposable {
    * ```
    */
   spinLock(name: string, options: SpinLockOptions = {}): SpinLock {
-    rejectUnknownKeys(options, SPIN_KEYS, 'spin lock options')
+    rejectUnknownKeys(options, SPIN_LOCK_OPTION_KEYS, 'spin lock options')
     const backoff = options.backoff === undefined ? DEFAULT_BACKOFF : checkPolicy(options.backoff)
-    const target = this.#target('spin', name)
+    const target = this.#createTarget('spin', name)
     return new SingleLock<Lease>(this.#runtime, {
       target,
       reentrant: true,
@@ -301,9 +306,9 @@ export class Holdfast implements AsyncDisposable {
    */
   readWriteLock(name: string, options: NestingOptions = {}): ReadWriteLock {
     const reentry = { reentrant: true, nesting: resolveNestingOptions(options, 'read/write lock options') }
-    const read = new PlainLeaseLock(this.#runtime, this.#target('read', name), reentry)
-    const write = new PlainLeaseLock(this.#runtime, this.#target('write', name), reentry)
-    return { name, read, write }
+    const readLock = new PlainLeaseLock(this.#runtime, this.#createTarget('read', name), reentry)
+    const writeLock = new PlainLeaseLock(this.#runtime, this.#createTarget('write', name), reentry)
+    return { name, read: readLock, write: writeLock }
   }
 
   /**
@@ -318,7 +323,7 @@ export class Holdfast implements AsyncDisposable {
    */
   mutex(name: string, options: NestingOptions = {}): Mutex {
     const reentry = { reentrant: false, nesting: resolveNestingOptions(options, 'mutex options') }
-    return new PlainLeaseLock(this.#runtime, this.#target('mutex', name), reentry)
+    return new PlainLeaseLock(this.#runtime, this.#createTarget('mutex', name), reentry)
   }
 
   /**
@@ -373,7 +378,7 @@ export class Holdfast implements AsyncDisposable {
    */
   semaphore(name: string, options: SemaphoreOptions = {}): Semaphore {
     this.#backend.engine.checkObject?.('semaphore')
-    return new SemaphoreImpl(this.#runtime, { name: this.#storedName(name), displayName: name }, options)
+    return new SemaphoreImpl(this.#runtime, { name: this.#toStoredName(name), displayName: name }, options)
   }
 
   /**
@@ -389,7 +394,10 @@ export class Holdfast implements AsyncDisposable {
    */
   countDownLatch(name: string): CountDownLatch {
     this.#backend.engine.checkObject?.('countDownLatch')
-    return new CountDownLatchImpl(this.#runtime, { name: this.#storedName(name, 'latch'), displayName: name })
+    return new CountDownLatchImpl(this.#runtime, {
+      name: this.#toStoredName(name, 'latch'),
+      displayName: name,
+    })
   }
 
   /**
@@ -403,8 +411,11 @@ export class Holdfast implements AsyncDisposable {
    */
   permitSemaphore(name: string, options: PermitSemaphoreOptions = {}): PermitSemaphore {
     rejectUnknownKeys(options, PERMIT_SEMAPHORE_KEYS, 'permit semaphore options')
-    const total = options.permits === undefined ? undefined : checkInteger(options.permits, 'permits')
-    return new PermitSemaphoreImpl(this.#runtime, { ...this.#target('permits', name), total })
+    const totalPermits = options.permits === undefined ? undefined : checkInteger(options.permits, 'permits')
+    return new PermitSemaphoreImpl(this.#runtime, {
+      ...this.#createTarget('permits', name),
+      total: totalPermits,
+    })
   }
 
   /**
@@ -421,13 +432,13 @@ export class Holdfast implements AsyncDisposable {
    * ```
    */
   watch(keys: WatchKeys, options?: WatchOptions): Watch {
-    const resolved = resolveWatchOptions(options)
+    const watchOptions = resolveWatchOptions(options)
     const watchedKeys = resolveWatchKeys(keys)
     this.#backend.engine.checkWatch(watchedKeys)
-    const { under } = resolved
-    const lockName = under === undefined ? undefined : this.#target('lock', under.name).name
+    const { under } = watchOptions
+    const lockName = under === undefined ? undefined : this.#createTarget('lock', under.name).name
     if (this.#runtime.closing) throw new ClosedError()
-    return new DataWatch(this.#runtime, { keys: watchedKeys, options: resolved, lockName })
+    return new DataWatch(this.#runtime, { keys: watchedKeys, options: watchOptions, lockName })
   }
 
   /**
@@ -445,11 +456,11 @@ export class Holdfast implements AsyncDisposable {
    * ```
    */
   async doctor(options: DoctorOptions = {}): Promise<DoctorReport> {
-    const resolved = resolveDoctorOptions(options)
+    const doctorOptions = resolveDoctorOptions(options)
     const members = options.members === undefined ? [] : Holdfast.#checkMembers(options.members)
     const memberTargets = members.map((member) => member.#doctorTarget())
     if (this.#runtime.closing || members.some((member) => member.#runtime.closing)) throw new ClosedError()
-    return runDoctor(this.#doctorTarget(), memberTargets, resolved)
+    return runDoctor(this.#createDoctorTarget(), memberTargets, doctorOptions)
   }
 
   /**
@@ -488,7 +499,8 @@ export class Holdfast implements AsyncDisposable {
   }
 
   /**
-   * Lists what this instance holds and waits for, each with the call site that requested it. Does no I/O.
+   * Lists the locks, semaphores and latches that this instance holds or waits for. Each entry includes the
+   * source location of the call. This method does no I/O.
    * @example
    * ```ts
    * for (const { name, state, place } of holdfast.held()) console.log(name, state, place)
@@ -553,11 +565,11 @@ export class Holdfast implements AsyncDisposable {
    * ```
    */
   async close(options: CloseOptions = {}): Promise<void> {
-    const given = isSignalName(options) ? {} : options
-    rejectUnknownKeys(given, CLOSE_KEYS, 'close options')
-    const drainMs = checkDuration(given.drain, 'drain', { min: 0, max: Number.MAX_SAFE_INTEGER })
-    const closed = this.#runtime.close(drainMs)
-    await (this.#closePromise ??= closed.then(() => this.#backend.close()))
+    const closeOptions = isSignalName(options) ? {} : options
+    rejectUnknownKeys(closeOptions, CLOSE_OPTION_KEYS, 'close options')
+    const drainMs = checkDuration(closeOptions.drain, 'drain', { min: 0, max: Number.MAX_SAFE_INTEGER })
+    const runtimeClosePromise = this.#runtime.close(drainMs)
+    await (this.#closePromise ??= runtimeClosePromise.then(() => this.#backend.close()))
   }
 
   /**
@@ -580,40 +592,43 @@ export class Holdfast implements AsyncDisposable {
     })
   }
 
-  #doctorTarget(): DoctorTarget {
-    const nameOf = (name: string): string => this.#storedName(name)
+  #createDoctorTarget(): DoctorTarget {
+    const nameOf = (name: string): string => this.#toStoredName(name)
     const { engine, userSupplied } = this.#backend
     return { engine, userSupplied, settings: this.#settings, nameOf }
   }
 
-  #target(type: Target['type'], displayName: string): Target {
+  #createTarget(type: Target['type'], displayName: string): Target {
     this.#backend.engine.checkObject?.(LOCK_TYPES[type].eventType)
-    return { type, name: this.#storedName(displayName), displayName }
+    return { type, name: this.#toStoredName(displayName), displayName }
   }
 
   /** Returns the name as the store sees it, after `nameMapper` and the key prefixes are applied. */
-  #storedName(displayName: string, family?: Topic['family']): string {
+  #toStoredName(displayName: string, family?: Topic['family']): string {
     const { engine } = this.#backend
-    const mapped = checkMappedName(this.#settings.nameMapper(checkName(displayName)), displayName)
-    const name = engine.keyPrefix + this.#settings.keyPrefix + mapped
+    const mappedName = checkMappedName(this.#settings.nameMapper(checkName(displayName)), displayName)
+    const name = engine.keyPrefix + this.#settings.keyPrefix + mappedName
     engine.checkName(name, family)
     return name
   }
 }
 
-/** Whether the value is a name such as `SIGTERM`, which `close` receives when used as a signal listener. */
+/**
+ * Whether the value is the name of a process signal, such as `SIGTERM`. Node passes that name to `close` when
+ * `close` is registered with `process.on`.
+ */
 function isSignalName(value: unknown): boolean {
   return typeof value === 'string' && value.startsWith('SIG')
 }
 
 function resolveReentry(options: LockOptions, label: string): Reentry {
-  rejectUnknownKeys(options, LOCK_KEYS, label)
+  rejectUnknownKeys(options, LOCK_OPTION_KEYS, label)
   const { reentrant = true } = options
   if (typeof reentrant === 'boolean') return { reentrant, nesting: checkNesting(options.nesting) }
   throw new TypeError(`reentrant must be a boolean, but is ${describeValue(reentrant)}`)
 }
 
 function resolveNestingOptions(options: NestingOptions, label: string): Nesting | undefined {
-  rejectUnknownKeys(options, NESTING_KEYS, label)
+  rejectUnknownKeys(options, NESTING_OPTION_KEYS, label)
   return checkNesting(options.nesting)
 }

@@ -3,8 +3,8 @@ import { describeValue } from './util/errors.js'
 import { rejectUnknownKeys } from './options/option-checks.js'
 
 /**
- * What a `Holdfast` publishes about its process. Every store keeps exactly these fields, so manually created
- * tables stay valid.
+ * The details that a `Holdfast` publishes about its process, so that other processes can see who holds a
+ * lock. The set of fields is fixed and the same on every store, so a manually created table stays valid.
  */
 export interface Identity {
   /** The UUID of the `Holdfast` instance. The owner ids of its locks start with it. */
@@ -17,7 +17,10 @@ export interface Identity {
   readonly name: string | undefined
   /** The application's version, if set: 1 to 64 characters. */
   readonly version: string | undefined
-  /** When the `Holdfast` was created, in whole epoch milliseconds on its own clock. */
+  /**
+   * The time at which the `Holdfast` was created, in milliseconds since the epoch, by its own machine's
+   * clock.
+   */
   readonly since: number
 }
 
@@ -31,16 +34,19 @@ export interface IdentityOptions {
   readonly host?: string | undefined
 }
 
-/** Maximum lengths in UTF-16 code units. Control characters are not allowed. */
+/** The maximum length of each text field of an identity, in UTF-16 code units. */
 export const MAX_IDENTITY_LENGTHS = { host: 255, name: 64, version: 64 } as const
 
 /** The identity fields that describe the process rather than one `Holdfast` instance. */
 export type ProcessIdentity = Omit<Identity, 'client' | 'since'>
 
-const KEYS: ReadonlySet<string> = new Set<keyof IdentityOptions>(['name', 'version', 'host'])
+const IDENTITY_OPTION_KEYS: ReadonlySet<string> = new Set<keyof IdentityOptions>(['name', 'version', 'host'])
 const CONTROL_CHAR = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]/u
 const ALL_CONTROL_CHARS = new RegExp(CONTROL_CHAR, 'gu')
-/** The maximum length of one object's name. Only the joined name of a multi-lock or watch can exceed it. */
+/**
+ * Names longer than this are abbreviated in messages. A single lock's name is never longer, but the combined
+ * name of a multi-lock or a watch can be.
+ */
 const MAX_UNABBREVIATED_LENGTH = 1_024
 const ABBREVIATED_LENGTH = 200
 
@@ -48,7 +54,7 @@ const ABBREVIATED_LENGTH = 200
 export function resolveIdentity(value: false | IdentityOptions | undefined): ProcessIdentity | undefined {
   if (value === false) return undefined
   const options = value ?? {}
-  rejectUnknownKeys(options, KEYS, 'identity options')
+  rejectUnknownKeys(options, IDENTITY_OPTION_KEYS, 'identity options')
   return {
     host: checkIdentityField(options.host, 'host') ?? localHostName(),
     pid: process.pid,
@@ -85,8 +91,8 @@ export function withPrintableName(message: string, name = ''): string {
 
 function abbreviate(name: string): string {
   if (name.length <= MAX_UNABBREVIATED_LENGTH) return name
-  const head = name.slice(0, ABBREVIATED_LENGTH).replace(/[\uD800-\uDBFF]$/, '')
-  return `${head}… (${String(name.length)} characters)`
+  const namePrefix = name.slice(0, ABBREVIATED_LENGTH).replace(/[\uD800-\uDBFF]$/, '')
+  return `${namePrefix}… (${String(name.length)} characters)`
 }
 
 /** Formats an identity, e.g. `billing@host-3, pid 412`. */
@@ -99,12 +105,12 @@ function checkIdentityField(
   field: keyof typeof MAX_IDENTITY_LENGTHS,
 ): string | undefined {
   if (value === undefined || isValidIdentityField(value, field)) return value
-  const option = `identity.${field}`
+  const optionName = `identity.${field}`
   if (typeof value !== 'string')
-    throw new TypeError(`${option} must be a string, but is ${describeValue(value)}`)
+    throw new TypeError(`${optionName} must be a string, but is ${describeValue(value)}`)
   const maxLength = String(MAX_IDENTITY_LENGTHS[field])
   throw new RangeError(
-    `${option} must have 1 to ${maxLength} characters, none of them a control character, but is ${describeValue(value)}`,
+    `${optionName} must have 1 to ${maxLength} characters, none of them a control character, but is ${describeValue(value)}`,
   )
 }
 

@@ -46,24 +46,24 @@ export function checkMembers(members: readonly (MemberFacts | undefined)[]): rea
   ]
 }
 
-function toMemberServer(member: number, primary: MemberFacts['primaries'][number]): MemberServer {
+function toMemberServer(memberIndex: number, primary: MemberFacts['primaries'][number]): MemberServer {
   const info = 'down' in primary ? undefined : infoOf(primary)
-  return { member, address: primary.address, info }
+  return { member: memberIndex, address: primary.address, info }
 }
 
 function infoOf({ info }: Pick<PrimaryFacts, 'info'>): InfoFields | undefined {
   return 'value' in info ? info.value : undefined
 }
 
-function checkMemberCount(count: number): readonly Finding[] {
-  if (count > 1 && count % 2 === 1) return []
+function checkMemberCount(memberCount: number): readonly Finding[] {
+  if (memberCount > 1 && memberCount % 2 === 1) return []
   return [
     findingFactory('members')('warning', 'member-count', {
-      what: `The red lock has ${String(count)} ${count === 1 ? 'member' : 'members'}.`,
+      what: `The red lock has ${String(memberCount)} ${memberCount === 1 ? 'member' : 'members'}.`,
       consequence:
-        count === 1
+        memberCount === 1
           ? 'a red lock on one server is no safer than a plain lock, and costs more.'
-          : `it tolerates no more failures than a red lock with ${String(count - 1)}.`,
+          : `an even number of members tolerates no more failures than a red lock with ${String(memberCount - 1)}.`,
       remedy: 'use three or five members.',
     }),
   ]
@@ -138,8 +138,9 @@ function hostOf(address: string): string {
 }
 
 /**
- * Converts a store's facts into the form that `checkMembers` compares. A SQL database's identity is stored
- * under the field names of Redis INFO.
+ * Converts the facts collected from a store into the form that `checkMembers` compares. That form is modelled
+ * on Redis, so a SQL database's server id and data id are stored under the matching field names of Redis
+ * INFO.
  */
 export function toMemberFacts(facts: StoreFacts | undefined): MemberFacts | undefined {
   // Red locks do not support ZooKeeper, which has its own quorum.

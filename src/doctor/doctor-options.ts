@@ -5,8 +5,9 @@ import { describeValue } from '../util/errors.js'
 /** Options that control what the doctor checks. */
 export interface ExaminationOptions {
   /**
-   * The kinds of object in use. Only these are checked, and missing permissions are errors. By default all
-   * kinds are checked, and missing permissions are warnings.
+   * The kinds of lock and other features that the application uses. If this option is set, the doctor checks
+   * only these kinds, and reports missing permissions as errors. By default it checks all kinds, and reports
+   * missing permissions as warnings.
    */
   readonly objects?: readonly ObjectKind[] | undefined
   /**
@@ -25,7 +26,7 @@ export interface ExaminationOptions {
 /** Validated doctor options. */
 export interface ResolvedDoctorOptions {
   readonly objects: readonly ObjectKind[]
-  /** Whether the caller passed `objects`, which makes missing permissions errors. */
+  /** Whether the caller set the `objects` option. If so, missing permissions are reported as errors. */
   readonly objectsExplicit: boolean
   readonly name: string
   readonly clockToleranceMs: number
@@ -44,12 +45,13 @@ const DEFAULT_CLOCK_TOLERANCE_MS = 1_000
 export function resolveDoctorOptions(options: ExaminationOptions): ResolvedDoctorOptions {
   rejectUnknownKeys(options, OPTION_NAMES, 'doctor options')
   const { objects, name = 'holdfast:doctor', clockTolerance } = options
-  const range = { min: 0, max: MAX_DURATION_MS }
+  const toleranceRange = { min: 0, max: MAX_DURATION_MS }
   return {
     objects: objects === undefined ? OBJECT_KINDS : checkObjectKinds(objects),
     objectsExplicit: objects !== undefined,
     name: checkName(name),
-    clockToleranceMs: checkDuration(clockTolerance, 'clockTolerance', range) ?? DEFAULT_CLOCK_TOLERANCE_MS,
+    clockToleranceMs:
+      checkDuration(clockTolerance, 'clockTolerance', toleranceRange) ?? DEFAULT_CLOCK_TOLERANCE_MS,
   }
 }
 

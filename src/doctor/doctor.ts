@@ -28,12 +28,15 @@ export async function runDoctor(
   members: readonly DoctorTarget[],
   options: ResolvedDoctorOptions,
 ): Promise<DoctorReport> {
-  // Deduplicate by engine, not by address. Each member must be queried to find out whether two of them share
-  // a server.
+  // Examine each engine once. Do not skip an engine just because its address equals another's: every member
+  // must be queried to find out whether two members share a server.
   const instances = [...new Map([target, ...members].map((instance) => [instance.engine, instance])).values()]
-  const probes = instances.map((instance) => ({ instance, nameOf: probeNameFactory(instance, options.name) }))
+  const probeTargets = instances.map((instance) => ({
+    instance,
+    nameOf: probeNameFactory(instance, options.name),
+  }))
   const engineFactPairs = await Promise.all(
-    probes.map(async ({ instance, nameOf }) => {
+    probeTargets.map(async ({ instance, nameOf }) => {
       const request = {
         objects: options.objects,
         probeName: nameOf,
@@ -103,7 +106,10 @@ const MEMORY_STORE_FINDING: Finding = findingFactory('memory')('note', 'memory-e
   remedy: 'to share locks between processes, connect to Redis, Valkey, a database or ZooKeeper.',
 })
 
-/** Returns a function that generates unused names for permission probes. */
+/**
+ * Returns a function that generates random lock names. The doctor uses them to test permissions without
+ * touching real locks.
+ */
 function probeNameFactory({ nameOf }: DoctorTarget, name: string): (n: number) => string {
   const suffix = randomBytes(8).toString('hex')
   const probeName = (n: number): string => nameOf(`${name}:${suffix}:${String(n)}`)

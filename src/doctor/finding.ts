@@ -119,7 +119,10 @@ export function formatMs(ms: number): string {
 /** The text fields of a finding. */
 export type FindingText = Pick<Finding, 'what' | 'consequence' | 'remedy'>
 
-/** Creates a finding about the subject (such as a server) that was passed to `findingFactory`. */
+/**
+ * A function that creates a finding. The finding's subject, such as a server's address, was fixed when
+ * `findingFactory` returned the function.
+ */
 export type FindingFactory = (severity: FindingSeverity, code: FindingCode, text: FindingText) => Finding
 
 /** Returns a function that creates findings about `subject`, such as a server's address. */

@@ -18,45 +18,54 @@ const SEVERITY_ORDER: Readonly<Record<FindingSeverity, number>> = { error: 0, wa
 const MAX_LINE_LENGTH = 100
 
 /** Builds a report, with the most severe findings first. */
-export function createReport(places: readonly string[], unsortedFindings: readonly Finding[]): DoctorReport {
+export function createReport(
+  serverAddresses: readonly string[],
+  unsortedFindings: readonly Finding[],
+): DoctorReport {
   const findings = [...unsortedFindings].sort(
     (a, b) => SEVERITY_ORDER[a.severity] - SEVERITY_ORDER[b.severity],
   )
-  const text = (): string => formatReport(places, findings)
+  const text = (): string => formatReport(serverAddresses, findings)
   const ok = findings.every(({ severity }) => severity === 'note')
-  return Object.freeze({ findings, ok, places, text, toString: text })
+  return Object.freeze({ findings, ok, places: serverAddresses, text, toString: text })
 }
 
 function formatReport(addresses: readonly string[], findings: readonly Finding[]): string {
-  const [first, ...remainingFindings] = mergeBySubject(findings).map(formatFinding)
+  const [firstFinding, ...remainingFindings] = mergeBySubject(findings).map(formatFinding)
   const heading = wrap(
     `${formatCounts(findings)}. Checked: ${addresses.length === 0 ? 'no server' : addresses.join(', ')}.`,
     '',
   )
-  return first === undefined ? `${heading}\n` : [heading, first, ...remainingFindings].join('\n\n') + '\n'
+  return firstFinding === undefined
+    ? `${heading}\n`
+    : [heading, firstFinding, ...remainingFindings].join('\n\n') + '\n'
 }
 
 function formatCounts(findings: readonly Finding[]): string {
-  const counts = (['error', 'warning', 'note'] as const).flatMap((severity) => {
+  const countTexts = (['error', 'warning', 'note'] as const).flatMap((severity) => {
     const count = findings.filter((finding) => finding.severity === severity).length
     return count === 0 ? [] : [`${String(count)} ${severity}${count === 1 ? '' : 's'}`]
   })
-  return counts.length === 0 ? 'No findings' : counts.join(', ')
+  return countTexts.length === 0 ? 'No findings' : countTexts.join(', ')
 }
 
-/** Merges findings that differ only in their subject. */
+/**
+ * Merges findings that have the same text but different subjects, such as two servers with the same problem.
+ */
 function mergeBySubject(findings: readonly Finding[]): readonly Finding[] {
-  const merged = new Map<string, Finding>()
+  const findingsByDetails = new Map<string, Finding>()
   for (const finding of findings) {
     const { subject, ...details } = finding
     const key = JSON.stringify(details)
-    const existing = merged.get(key)
-    merged.set(
+    const existingFinding = findingsByDetails.get(key)
+    findingsByDetails.set(
       key,
-      existing === undefined ? finding : { ...existing, subject: `${existing.subject}, ${subject}` },
+      existingFinding === undefined
+        ? finding
+        : { ...existingFinding, subject: `${existingFinding.subject}, ${subject}` },
     )
   }
-  return [...merged.values()]
+  return [...findingsByDetails.values()]
 }
 
 function formatFinding({ severity, code, subject, what, consequence, remedy }: Finding): string {

@@ -113,22 +113,22 @@ export class RedisGuard implements AsyncDisposable {
     token: number,
     { step, value = '' }: { readonly step: AccessKind; readonly value?: string },
   ): Promise<Extract<GuardAccessReply, { readonly outcome: 'passed' }>> {
-    const guarded = this.#adapter.keyPrefix + key
-    const reply = await this.#runWithTimeout({ guarded, token: checkToken(token), step, value })
+    const prefixedKey = this.#adapter.keyPrefix + key
+    const reply = await this.#runWithTimeout({ guarded: prefixedKey, token: checkToken(token), step, value })
     switch (reply.outcome) {
       case 'passed':
         return reply
       case 'stale':
         throw new StaleTokenError(key, token, Number(reply.floor))
       case 'foreign':
-        throw new WrongTypeError(key, guarded, 'a guarded value')
+        throw new WrongTypeError(key, prefixedKey, 'a guarded value')
     }
   }
 
   async #runWithTimeout(args: Parameters<typeof guardAccess.encode>[0]): Promise<GuardAccessReply> {
     const delivery = newDelivery()
     let cancelTimer = (): void => undefined
-    const timeout = new Promise<never>((_, reject) => {
+    const timeoutPromise = new Promise<never>((_, reject) => {
       const timer = systemClock.setTimer(
         () => {
           abandon(delivery)
@@ -146,7 +146,7 @@ export class RedisGuard implements AsyncDisposable {
       }
     })
     try {
-      return await Promise.race([this.#execute(args, delivery, timeout), timeout])
+      return await Promise.race([this.#execute(args, delivery, timeoutPromise), timeoutPromise])
     } catch (error) {
       return translateFailure(error)
     } finally {
@@ -157,9 +157,9 @@ export class RedisGuard implements AsyncDisposable {
   async #execute(
     args: Parameters<typeof guardAccess.encode>[0],
     delivery: Delivery,
-    timeout: Promise<never>,
+    timeoutPromise: Promise<never>,
   ): Promise<GuardAccessReply> {
-    while (this.#adapter.readiness === 'waiting') await this.#waitUntilReady(timeout)
+    while (this.#adapter.readiness === 'waiting') await this.#waitUntilReady(timeoutPromise)
     const { readiness } = this.#adapter
     if (readiness !== 'ready')
       throw new UnavailableError(`RedisGuard's client cannot accept commands: ${readiness}`, undefined, {
@@ -172,13 +172,13 @@ export class RedisGuard implements AsyncDisposable {
   }
 
   /** Waits for the client to connect, so that no command is left in its offline queue after a timeout. */
-  async #waitUntilReady(timeout: Promise<never>): Promise<void> {
+  async #waitUntilReady(timeoutPromise: Promise<never>): Promise<void> {
     let removeListener = (): void => undefined
-    const ready = new Promise<void>((resolve) => {
+    const readyPromise = new Promise<void>((resolve) => {
       removeListener = this.#adapter.onceReady(resolve)
     })
     try {
-      await Promise.race([ready, timeout])
+      await Promise.race([readyPromise, timeoutPromise])
     } finally {
       removeListener()
     }

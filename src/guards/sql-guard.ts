@@ -20,16 +20,21 @@ const TABLE_NAME_PATTERN = /^[a-z_][a-z0-9_]*(\.[a-z_][a-z0-9_]*)?$/
 /** PostgreSQL's `no_active_sql_transaction`. */
 const NO_TRANSACTION_CODE = '25P01'
 
-interface Statements {
+interface DialectStatements {
   readonly schema: string
   readonly seal: string
-  /** Reads the highest token, for dialects in which `seal` cannot return it. */
+  /**
+   * The query that reads the highest token. It is needed only if the `seal` statement, which raises the
+   * token, cannot return the result.
+   */
   readonly read?: string
-  /** Rejects with a TypeError outside a transaction. */
+  /** Checks that a transaction is open on the connection, and rejects with a TypeError if not. */
   readonly requireTransaction: (query: SqlQuery) => Promise<void>
 }
 
-const DIALECTS: Readonly<Record<NonNullable<SqlGuardOptions['dialect']>, (table: string) => Statements>> = {
+const STATEMENTS_BY_DIALECT: Readonly<
+  Record<NonNullable<SqlGuardOptions['dialect']>, (table: string) => DialectStatements>
+> = {
   postgres: (table) => ({
     schema: `CREATE TABLE IF NOT EXISTS ${table} (resource text PRIMARY KEY, token bigint NOT NULL)`,
     seal:
@@ -83,21 +88,21 @@ const DIALECTS: Readonly<Record<NonNullable<SqlGuardOptions['dialect']>, (table:
 export class SqlGuard {
   /** The statement that creates the token table. Run it once, or add it to your migrations. */
   readonly schema: string
-  readonly #sealSql: string
-  readonly #readSql: string | undefined
-  readonly #requireTransaction: Statements['requireTransaction']
+  readonly #raiseTokenSql: string
+  readonly #readTokenSql: string | undefined
+  readonly #requireTransaction: DialectStatements['requireTransaction']
 
   /** Creates a guard, without any I/O. @throws TypeError or RangeError if an option is invalid */
   constructor(options: SqlGuardOptions = {}) {
     rejectUnknownKeys(options, OPTION_NAMES, 'SqlGuard options')
     const table = checkTableName(options.table)
     const { dialect = 'postgres' } = options
-    if (!Object.hasOwn(DIALECTS, dialect))
+    if (!Object.hasOwn(STATEMENTS_BY_DIALECT, dialect))
       throw new TypeError(`dialect must be 'postgres' or 'mysql', but is ${describeValue(dialect)}`)
-    const { schema, seal, read, requireTransaction } = DIALECTS[dialect](table)
+    const { schema, seal, read, requireTransaction } = STATEMENTS_BY_DIALECT[dialect](table)
     this.schema = schema
-    this.#sealSql = seal
-    this.#readSql = read
+    this.#raiseTokenSql = seal
+    this.#readTokenSql = read
     this.#requireTransaction = requireTransaction
   }
 
@@ -111,17 +116,17 @@ export class SqlGuard {
    * @throws any error that `query` rejects with
    */
   async seal(query: SqlQuery, resource: string, token: number): Promise<void> {
-    const sealResult = await query(this.#sealSql, [checkResource(resource), checkToken(token)])
-    const floor = parseFloor(
-      this.#readSql === undefined ? sealResult : await query(this.#readSql, [resource]),
+    const raiseResult = await query(this.#raiseTokenSql, [checkResource(resource), checkToken(token)])
+    const highestToken = parseHighestToken(
+      this.#readTokenSql === undefined ? raiseResult : await query(this.#readTokenSql, [resource]),
     )
-    if (token < floor) throw new StaleTokenError(resource, token, floor)
+    if (token < highestToken) throw new StaleTokenError(resource, token, highestToken)
   }
 
   /**
-   * Verifies that `token` is still the resource's highest, and blocks newer holders from sealing until the
-   * current transaction ends. Call it first in every transaction that writes. A token that was not sealed yet
-   * is sealed.
+   * Verifies that `token` is still the highest token of the resource. It also makes newer holders wait in
+   * `seal` until the current transaction ends. Call it first in every transaction that writes. If `seal` has
+   * not been called with this token yet, this call records the token too.
    *
    * It works at every isolation level because it rewrites the token row: a concurrent transaction either sees
    * the new row or is aborted by the database.
@@ -142,8 +147,8 @@ const NO_TRANSACTION_MESSAGE =
   'Pass a query function that uses the connection of that transaction, not the pool'
 
 /**
- * Requires an open transaction: PostgreSQL rejects LOCK TABLE outside one. Every write takes this lock mode
- * anyway, so it blocks nothing extra.
+ * Throws unless a PostgreSQL transaction is open. It runs LOCK TABLE, which PostgreSQL rejects outside a
+ * transaction. Every write takes the same ROW EXCLUSIVE lock anyway, so this blocks no additional statements.
  */
 async function lockTable(query: SqlQuery, table: string): Promise<void> {
   try {
@@ -156,10 +161,10 @@ async function lockTable(query: SqlQuery, table: string): Promise<void> {
 }
 
 /** Extracts the token from a one-row result. Drivers return a BIGINT as a number, a string or a bigint. */
-function parseFloor(result: unknown): number {
+function parseHighestToken(result: unknown): number {
   const value = singleValue(result, 'token')
-  const floor = typeof value === 'string' || typeof value === 'bigint' ? Number(value) : value
-  if (typeof floor === 'number' && Number.isSafeInteger(floor)) return floor
+  const highestToken = typeof value === 'string' || typeof value === 'bigint' ? Number(value) : value
+  if (typeof highestToken === 'number' && Number.isSafeInteger(highestToken)) return highestToken
   const resultDescription = value === undefined ? 'no token' : `the token ${describeValue(value)}`
   throw new TypeError(
     `The query must return one row with a whole-number token, but returned ${resultDescription}`,

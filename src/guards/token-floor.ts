@@ -2,8 +2,8 @@ import { StaleTokenError } from '../errors.js'
 import { describeValue } from '../util/errors.js'
 
 /**
- * Protects a resource that only one process accesses from a stale lock holder. It keeps the highest fencing
- * token seen so far (the floor) in memory, and rejects lower tokens.
+ * Stops a stale lock holder from accessing a resource that is managed by a single process. It keeps the
+ * highest fencing token seen so far (the floor) in memory, and rejects lower tokens.
  *
  * Call `pass` before every access, including reads. Otherwise a stale holder could write between the new
  * holder's read and write, and that update would be lost.
@@ -22,26 +22,28 @@ import { describeValue } from '../util/errors.js'
 export class TokenFloor {
   /** The name of the protected resource, used in error messages. */
   readonly resource: string
-  #floor = 0
+  #highestToken = 0
 
-  /** Creates a floor of 0, which accepts any token. */
+  /** Creates a guard for the named resource. It has seen no token yet, so it accepts any token at first. */
   constructor(resource: string) {
     this.resource = resource
   }
 
   /** The highest token accepted so far, or 0 if there is none. */
   get floor(): number {
-    return this.#floor
+    return this.#highestToken
   }
 
   /**
-   * Accepts a token that is at least as high as the floor, and raises the floor to it.
+   * Checks a fencing token before an access. The token is accepted if it is at least as high as every earlier
+   * one, and then becomes the new `floor`.
    * @throws StaleTokenError if the token is lower than the floor
    * @throws TypeError or RangeError if the token is not an integer from 1 to 2^53−1
    */
   pass(token: number): void {
-    if (checkToken(token) < this.#floor) throw new StaleTokenError(this.resource, token, this.#floor)
-    this.#floor = token
+    if (checkToken(token) < this.#highestToken)
+      throw new StaleTokenError(this.resource, token, this.#highestToken)
+    this.#highestToken = token
   }
 }
 

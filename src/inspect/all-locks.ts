@@ -37,13 +37,19 @@ export interface Waiter {
 export interface LockInUse {
   /** The name in the store, without the `keyPrefix` of this `Holdfast`. */
   readonly name: string
-  /** The type, inferred from stored data: a spin lock, or a fair lock without waiters, appears as `lock`. */
+  /**
+   * The type of lock, inferred from the stored data. A spin lock, and a fair lock without waiters, cannot be
+   * told from a plain lock and are reported as `lock`.
+   */
   readonly type: ObjectType
   /** The current holders. For a permit semaphore, at most 100 are listed. */
   readonly holders: readonly Holder[]
   /** Milliseconds until the lock expires; `Infinity` if its key has no TTL. */
   readonly remaining: number
-  /** Known waiters, in a fair lock's queue order or else oldest first; at most 100 per process. */
+  /**
+   * The known waiters, at most 100 per process. A fair lock's waiters are in queue order. For other locks,
+   * the longest-waiting caller comes first.
+   */
   readonly queue: readonly Waiter[]
 }
 
@@ -61,9 +67,11 @@ export function resolvePattern(options: LocksOptions, prefix: string): string {
   const { pattern = '*' } = options
   if (typeof pattern !== 'string')
     throw new TypeError(`pattern must be a string, but is ${describeValue(pattern)}`)
-  const mistake = findGlobMistake(pattern)
-  if (mistake !== undefined)
-    throw new RangeError(`pattern must be a glob pattern, but is ${describeValue(pattern)}: ${mistake}`)
+  const patternMistake = findGlobMistake(pattern)
+  if (patternMistake !== undefined)
+    throw new RangeError(
+      `pattern must be a glob pattern, but is ${describeValue(pattern)}: ${patternMistake}`,
+    )
   return globEscape(prefix) + pattern
 }
 
@@ -74,19 +82,19 @@ export async function* listAllLocks(
 ): AsyncGenerator<LockInUse, void, undefined> {
   const yieldedNames = new Set<string>()
   const literalName = globLiteral(pattern)
-  const subject: ErrorSubject =
+  const errorSubject: ErrorSubject =
     literalName === undefined
       ? { noun: 'Locks', displayName: pattern.slice(globEscape(prefix).length) }
       : { noun: 'Lock', displayName: literalName.slice(prefix.length) }
-  const allRecords = await fetchAllPresenceRecords(runtime, subject).catch((error: unknown) => {
+  const allPresenceRecords = await fetchAllPresenceRecords(runtime, errorSubject).catch((error: unknown) => {
     if (literalName === undefined || !isForbidden(error)) throw error
     // A user without permission to list all processes may still look up this lock's holders.
     return undefined
   })
-  // A literal name needs no scan.
-  const names =
+  // A pattern without wildcards names a single lock, so there is no need to scan the store.
+  const namePages =
     literalName === undefined ? runtime.commands.engine.scanNames(pattern) : singlePage(literalName)
-  for await (const page of withPublicErrors(runtime, names, subject)) {
+  for await (const page of withPublicErrors(runtime, namePages, errorSubject)) {
     const newNames = [...new Set(page)].filter((name) => !yieldedNames.has(name))
     const replies = await Promise.all(
       newNames.map((name) => inspectLock(runtime, name, literalName !== undefined)),
@@ -95,7 +103,7 @@ export async function* listAllLocks(
       const lock = replies[i]
       if (lock?.outcome !== 'held') continue
       yieldedNames.add(name)
-      const records = allRecords ?? (await fetchPresenceRecords(runtime, lock.holders.keys()))
+      const records = allPresenceRecords ?? (await fetchPresenceRecords(runtime, lock.holders.keys()))
       yield toLockInUse({ name, displayName: name.slice(prefix.length), lock, records })
     }
   }
@@ -114,7 +122,7 @@ async function inspectLock(
   try {
     return await runtime.commands.query({ op: 'list.describe', name }, name)
   } catch (error) {
-    // Skip names that the user has no permission for: they belong to someone else.
+    // Skip a lock that this store user may not read; it probably belongs to another application.
     if (!throwIfForbidden && isForbidden(error)) return { outcome: 'none' }
     throw error
   }
@@ -124,18 +132,25 @@ function isForbidden(error: unknown): boolean {
   return error instanceof UnavailableError && isRefusal(error)
 }
 
-/** Fetches the presence records of all processes that publish one. */
+/**
+ * Fetches the presence record of every process that publishes one. A presence record has the process's
+ * identity and lists the locks that it holds or waits for.
+ */
 async function fetchAllPresenceRecords(
   runtime: LockRuntime,
-  subject: ErrorSubject,
+  errorSubject: ErrorSubject,
 ): Promise<readonly PresenceRecord[]> {
   const records = new Map<string, PresenceRecord>()
-  for await (const clients of withPublicErrors(runtime, runtime.commands.engine.scanClients(), subject)) {
-    const page = await fetchPresenceRecords(
+  for await (const clients of withPublicErrors(
+    runtime,
+    runtime.commands.engine.scanClients(),
+    errorSubject,
+  )) {
+    const pageRecords = await fetchPresenceRecords(
       runtime,
       clients.map((client) => `${client}:`),
     )
-    for (const record of page) records.set(record.identity.client, record)
+    for (const record of pageRecords) records.set(record.identity.client, record)
   }
   return [...records.values()]
 }
@@ -148,7 +163,10 @@ async function fetchPresenceRecords(
   return records.filter((record) => record !== undefined)
 }
 
-/** Passes pages through, translating engine errors to public ones. */
+/**
+ * Yields the pages of a scan unchanged, and converts the engine's errors to `UnavailableError` or
+ * `ClosedError`.
+ */
 async function* withPublicErrors<T>(
   runtime: LockRuntime,
   pages: AsyncIterable<T>,
@@ -190,7 +208,8 @@ function toLockInUse({ name, displayName, lock, records }: InspectedLock): LockI
 }
 
 /**
- * Finds an owner's presence record by its client id prefix or, for a permit, by the record's list of holds.
+ * Finds the presence record of the process that an owner id belongs to. A lock's owner id starts with the
+ * client id of that process. A permit's id does not, so it is looked up in each record's list of holds.
  */
 function presenceRecordOf(owner: string, records: readonly PresenceRecord[]): PresenceRecord | undefined {
   return records.find(
@@ -201,8 +220,8 @@ function presenceRecordOf(owner: string, records: readonly PresenceRecord[]): Pr
 
 function toQueuedWaiter(owner: string, name: string, records: readonly PresenceRecord[]): Waiter {
   const record = presenceRecordOf(owner, records)
-  const since = record?.waiting.find((entry) => entry.name === name)?.since
-  return { owner, process: record?.identity, since }
+  const waitingSinceMs = record?.waiting.find((entry) => entry.name === name)?.since
+  return { owner, process: record?.identity, since: waitingSinceMs }
 }
 
 function listPublishedWaiters(name: string, records: readonly PresenceRecord[]): readonly Waiter[] {

@@ -11,7 +11,7 @@ import type { Runtime } from '../lease/runtime.js'
 export interface OwnLock {
   /** The name that was passed to the factory method, without any prefix. */
   readonly name: string
-  /** The object's type. */
+  /** The type of lock, semaphore or latch. */
   readonly type: ObjectType
   /** Whether the object is held or is being waited for. */
   readonly state: 'held' | 'waiting'
@@ -19,13 +19,15 @@ export interface OwnLock {
   readonly owner: string | undefined
   /** The hold count, or the number of permits taken; 0 while waiting. */
   readonly holdCount: number
-  /** Milliseconds spent in this state. */
+  /** How long the object has been held or waited for, in milliseconds. */
   readonly duration: number
-  /** The call site, formatted as in a stack trace. */
+  /**
+   * The source location of the call that acquired the object or waits for it, formatted as in a stack trace.
+   */
   readonly place: string
 }
 
-/** Lists a `Holdfast`'s holds, then its waiting calls, without I/O. */
+/** Lists the locks and permits that a `Holdfast` holds, followed by its waiting calls. It does no I/O. */
 export function listOwnLocks(runtime: Runtime): readonly OwnLock[] {
   const nowMs = runtime.clock.now()
   return [
@@ -38,7 +40,7 @@ export function listOwnLocks(runtime: Runtime): readonly OwnLock[] {
 }
 
 function describeHold({ target, owner, displayOwner, leases, grantedAtMs }: Hold, nowMs: number): OwnLock {
-  const origins = leases.flatMap((lease) => (lease instanceof HeldLease ? [lease.origin] : []))
+  const callSites = leases.flatMap((lease) => (lease instanceof HeldLease ? [lease.origin] : []))
   return {
     name: target.displayName,
     type: typeOf(target).eventType,
@@ -47,7 +49,7 @@ function describeHold({ target, owner, displayOwner, leases, grantedAtMs }: Hold
     // For permits, the owner is a comma-separated list of their ids.
     holdCount: target.type === 'permits' ? owner.split(',').length : leases.length,
     duration: nowMs - grantedAtMs,
-    place: String(origins[0] ?? SITE_NOT_CAPTURED),
+    place: String(callSites[0] ?? SITE_NOT_CAPTURED),
   }
 }
 
@@ -55,21 +57,21 @@ function describeGrant(
   { displayName, permits, grantedAtMs, origin }: UnleasedPermits,
   nowMs: number,
 ): OwnLock {
-  const duration = nowMs - grantedAtMs
-  const place = String(origin)
+  const heldMs = nowMs - grantedAtMs
+  const callSite = String(origin)
   return {
     name: displayName,
     type: 'semaphore',
     state: 'held',
     owner: undefined,
     holdCount: permits,
-    duration,
-    place,
+    duration: heldMs,
+    place: callSite,
   }
 }
 
 function describeCall({ displayName, type, waitedMs, site }: Call): OwnLock {
-  const place = String(site ?? SITE_NOT_CAPTURED)
+  const callSite = String(site ?? SITE_NOT_CAPTURED)
   return {
     name: displayName,
     type,
@@ -77,6 +79,6 @@ function describeCall({ displayName, type, waitedMs, site }: Call): OwnLock {
     owner: undefined,
     holdCount: 0,
     duration: waitedMs,
-    place,
+    place: callSite,
   }
 }

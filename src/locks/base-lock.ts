@@ -6,7 +6,10 @@ import { waitTimeOf, type AcquireOptions } from '../options/options.js'
 import type { TryUsingResult, UnderLease } from './lock.js'
 import { parseUsingArguments, runWithLease, type RunnableLease } from './run-with-lease.js'
 
-/** A lease whose `minHold` can be dropped when the callback of `using` fails. */
+/**
+ * A lease that can cancel its minimum hold time (`minHold`). `using` does that when its callback fails and
+ * `minHoldOnError` is false.
+ */
 interface LeaseWithMinHold extends RunnableLease {
   waiveMinHold(): void
 }
@@ -19,8 +22,8 @@ export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
   abstract readonly name: string
 
   protected abstract get runtime(): LockRuntime
-  /** Acquires the lock. With `trying`, `waitTime` defaults to 0. */
-  protected abstract acquireLease(options: AcquireOptions | undefined, trying: boolean): Promise<H | Busy>
+  /** Acquires the lock, or returns `Busy`. If `isTryCall` is true, `waitTime` defaults to 0. */
+  protected abstract acquireLease(options: AcquireOptions | undefined, isTryCall: boolean): Promise<H | Busy>
   /** Converts the internal lease to the type that callers receive. */
   protected abstract toPublicLease(lease: H): L
 
@@ -28,8 +31,8 @@ export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
   using<T>(options: AcquireOptions, callback: UnderLease<T, L>): Promise<T>
   async using<T>(first: AcquireOptions | UnderLease<T, L>, second?: UnderLease<T, L>): Promise<T> {
     const { options, callback, waiveMinHoldOnError } = parseUsingArguments(first, second)
-    const waitMs = waitTimeOf(options, this.runtime.settings)
-    const lease = this.leaseOrThrow(await this.acquireLease(options, false), waitMs)
+    const waitTimeMs = waitTimeOf(options, this.runtime.settings)
+    const lease = this.leaseOrThrow(await this.acquireLease(options, false), waitTimeMs)
     return this.runAndRelease(lease, callback, waiveMinHoldOnError)
   }
 
@@ -45,18 +48,21 @@ export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
     return { acquired: true, value: await this.runAndRelease(result, callback, waiveMinHoldOnError) }
   }
 
-  /** Returns the lease, or throws if the lock was still busy after `waitMs`. @throws WaitTimeoutError */
-  protected leaseOrThrow(result: H | Busy, waitMs: number): H {
+  /**
+   * Returns the lease of a successful acquire, or throws if the lock stayed busy for `waitTimeMs`.
+   * @throws WaitTimeoutError
+   */
+  protected leaseOrThrow(result: H | Busy, waitTimeMs: number): H {
     if (!(result instanceof Busy)) return result
     const { blocker } = result
     const holderDescription =
       blocker === undefined ? undefined : this.runtime.holderInfoCache.describe(blocker.holder)
-    throw new WaitTimeoutError(this.name, waitMs, blocker && { ...blocker, who: holderDescription })
+    throw new WaitTimeoutError(this.name, waitTimeMs, blocker && { ...blocker, who: holderDescription })
   }
 
   /**
-   * Runs a callback while holding a lease, then releases the lease. With `waiveMinHoldOnError`, a failure of
-   * the callback drops `minHold`.
+   * Runs a callback while holding a lease, then releases the lease. If the callback fails and
+   * `waiveMinHoldOnError` is true, the lock is freed immediately instead of after `minHold`.
    */
   protected runAndRelease<T>(lease: H, callback: UnderLease<T, L>, waiveMinHoldOnError: boolean): Promise<T> {
     const onFailure = waiveMinHoldOnError ? () => lease.waiveMinHold() : undefined

@@ -10,8 +10,8 @@ import type { CountingLock } from './lock.js'
 
 /**
  * A re-entrant lock whose leases carry increasing fencing tokens, compatible with Redisson's `RFencedLock`. A
- * lock alone cannot stop a holder from writing after its lease has expired. A store that rejects lower tokens
- * can: see `RedisGuard` and `SqlGuard`.
+ * lock alone cannot stop a holder from writing after its lease has expired. To prevent such writes, make your
+ * storage reject outdated tokens, for example with `RedisGuard` or `SqlGuard`.
  */
 export interface FencedLock extends CountingLock<FencedLease> {
   /**
@@ -20,7 +20,8 @@ export interface FencedLock extends CountingLock<FencedLease> {
    */
   token(): Promise<number>
   /**
-   * Makes all future tokens exceed `floor`, and resolves to the previous highest token.
+   * Raises the token counter so that all future tokens are greater than `floor`. Resolves to the highest
+   * token before the call.
    *
    * Use it when the lock's server has lost its data: tokens then restart at 1, and guarded stores reject
    * every holder. The counter is never lowered, so it is safe to call this on every `StaleTokenError` and

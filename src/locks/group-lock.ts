@@ -33,9 +33,9 @@ export abstract class GroupLock<L extends Lease, H extends GroupLease & L>
   abstract forceRelease(): Promise<boolean>
 
   async acquire(options?: AcquireOptions): Promise<L> {
-    // Read this first: the caller may mutate the options during the wait.
-    const waitMs = waitTimeOf(options, this.runtime.settings)
-    return this.leaseOrThrow(await this.acquireLease(options, false), waitMs)
+    // Read `waitTime` before waiting, because the caller may modify the options object during the wait.
+    const waitTimeMs = waitTimeOf(options, this.runtime.settings)
+    return this.leaseOrThrow(await this.acquireLease(options, false), waitTimeMs)
   }
 
   async tryAcquire(options?: AcquireOptions): Promise<L | null> {
@@ -44,14 +44,15 @@ export abstract class GroupLock<L extends Lease, H extends GroupLease & L>
   }
 
   /**
-   * Validates a call's options. `acquireLease` calls this rather than being wrapped by it, because call-site
-   * capture counts stack frames.
+   * Validates a call's options and fills in the defaults. Subclasses call this method from `acquireLease`. A
+   * wrapper around `acquireLease` would add a stack frame, and the code that records the caller's source
+   * location relies on the number of frames.
    */
-  protected resolveOptions(options: AcquireOptions | undefined, trying: boolean): ResolvedAcquireOptions {
-    return resolveAcquireOptions(options, this.runtime.settings, trying)
+  protected resolveOptions(options: AcquireOptions | undefined, isTryCall: boolean): ResolvedAcquireOptions {
+    return resolveAcquireOptions(options, this.runtime.settings, isTryCall)
   }
 
-  protected override toPublicLease(held: H): L {
-    return held
+  protected override toPublicLease(lease: H): L {
+    return lease
   }
 }

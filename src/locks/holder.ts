@@ -22,8 +22,8 @@ export interface Holder {
    */
   readonly since: number | undefined
   /**
-   * The kind of object that the holder acquired, published together with `since`. It distinguishes kinds that
-   * have the same representation in the store, such as `lock`, `fencedLock` and `leader`.
+   * The type of lock that the holder acquired. It tells apart types that look the same in the store, such as
+   * `lock`, `fencedLock` and `leader`. Like `since`, it is undefined until the holder publishes it.
    */
   readonly acquiredAs?: ObjectType | undefined
 }
@@ -40,20 +40,23 @@ export async function fetchHolder(runtime: LockRuntime, target: Target): Promise
   )
 }
 
-/** Combines an observed owner with what its process has published. */
+/**
+ * Builds the public `Holder` from the lock's state and from the details that the owner's process has
+ * published about itself.
+ */
 export function toHolder(
   { owner, holdCount, ttlMs }: { readonly owner: string; readonly holdCount: number; readonly ttlMs: number },
   presence: PresenceRecord | undefined,
 ): Holder {
-  const entry = presence?.holding.find((held) => held.owner === owner)
+  const publishedHold = presence?.holding.find((held) => held.owner === owner)
   // Ignore an unknown type: a process with a later version may have written it.
-  const type = Object.values(LOCK_TYPES).find(({ eventType }) => eventType === entry?.type)
+  const lockType = Object.values(LOCK_TYPES).find(({ eventType }) => eventType === publishedHold?.type)
   return {
     owner,
     holdCount,
     remaining: ttlMs < 0 ? Infinity : ttlMs,
     process: presence?.identity,
-    since: entry?.since,
-    acquiredAs: type?.eventType,
+    since: publishedHold?.since,
+    acquiredAs: lockType?.eventType,
   }
 }

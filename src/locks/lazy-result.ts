@@ -1,4 +1,7 @@
-/** Detects lazy callback results, whose work would start only after the release. */
+/**
+ * Detects when the callback of `using` returns a lazy value, such as a stream or a generator. The work of
+ * such a value would run only after the lock has been released.
+ */
 import { warn } from '../diagnostics.js'
 import { captureAwaitingSite, SITE_NOT_CAPTURED } from '../lease/commands/call-sites.js'
 
@@ -6,16 +9,21 @@ import { captureAwaitingSite, SITE_NOT_CAPTURED } from '../lease/commands/call-s
 export interface ResultOrigin {
   readonly displayName: string
   readonly callback: (...args: never[]) => unknown
-  /** The `Holdfast` option of the same name. */
+  /**
+   * Whether a lazy result causes a warning or an error. This is the `lazyResults` option of the `Holdfast`.
+   */
   readonly lazyResults: 'warn' | 'error'
-  /** The call site of the acquire, if the object records it. Formatted only on demand. */
+  /**
+   * The source location of the call that acquired the lock, if it was recorded. It is converted to a string
+   * only when a warning is needed.
+   */
   readonly site?: { toString(): string } | undefined
 }
 
-/** How many characters of a callback's source to quote. */
+/** The maximum number of characters of a callback's source code that the warning quotes. */
 const MAX_QUOTED_LENGTH = 80
 
-const REMEDIES = {
+const REMEDY_BY_LAZY_KIND = {
   'an Observable': 'return lastValueFrom(observable)',
   'a generator': 'iterate over it with for … of',
   'an async iterator': 'iterate over it with for await',
@@ -23,34 +31,40 @@ const REMEDIES = {
 } as const
 
 /**
- * The callbacks that have already caused a warning. Each is recorded twice: by its source text, and by call
- * site plus source text, because the same text may occur at many sites.
+ * Identifies the callbacks that have already caused a warning. Each callback has two entries. One is its call
+ * site plus its source text, because the same text may occur at many sites. The other is its source text
+ * alone, for calls whose site is unknown.
  */
 const reportedCallbacks = new Set<string>()
 
-/** Warns about a result whose work has not started. @throws TypeError if `lazyResults` is `'error'` */
+/**
+ * Warns if a callback returned a lazy value, such as an unread stream, whose work would run without the lock.
+ * @throws TypeError if `lazyResults` is `'error'`
+ */
 export function checkLazyResult(
   value: unknown,
   { displayName, callback, lazyResults, site }: ResultOrigin,
 ): void {
-  const kind = typeof value === 'object' && value !== null ? lazyKindOf(value) : undefined
-  if (kind === undefined) return
+  const lazyKind = typeof value === 'object' && value !== null ? lazyKindOf(value) : undefined
+  if (lazyKind === undefined) return
   const sourceCode = Function.prototype.toString.call(callback)
-  const text = sourceCode.replace(/\s+/g, ' ')
+  const singleLineSource = sourceCode.replace(/\s+/g, ' ')
   const message =
-    `The callback holding '${displayName}' returned ${kind}, whose work starts only when it is consumed: after the release, ` +
-    `without the lock. Consume it inside the callback: ${REMEDIES[kind]}. The callback: ` +
-    (text.length > MAX_QUOTED_LENGTH ? `${text.slice(0, MAX_QUOTED_LENGTH)}…` : text)
+    `The callback holding '${displayName}' returned ${lazyKind}, whose work starts only when it is consumed: after the release, ` +
+    `without the lock. Consume it inside the callback: ${REMEDY_BY_LAZY_KIND[lazyKind]}. The callback: ` +
+    (singleLineSource.length > MAX_QUOTED_LENGTH
+      ? `${singleLineSource.slice(0, MAX_QUOTED_LENGTH)}…`
+      : singleLineSource)
   if (lazyResults === 'error') throw new TypeError(message)
   const callSite = String(site ?? captureAwaitingSite())
-  // Under load, not every call site is recorded. If this one was not, warn only once per source text; a later
-  // call will have its call site.
+  // Under load, Holdfast does not record every call site. If the site is unknown, warn only once for this
+  // source text. A later call with a recorded site produces a warning that includes the location.
   if (reportedCallbacks.has(callSite === SITE_NOT_CAPTURED ? sourceCode : `${callSite} ${sourceCode}`)) return
   reportedCallbacks.add(sourceCode).add(`${callSite} ${sourceCode}`)
   warn('HOLDFAST_LAZY_RESULT', `${message}, at ${callSite}`, displayName)
 }
 
-function lazyKindOf(value: object): keyof typeof REMEDIES | undefined {
+function lazyKindOf(value: object): keyof typeof REMEDY_BY_LAZY_KIND | undefined {
   // Test with `in` first: some objects throw when a missing property is read.
   const hasMethod = (name: string | symbol): boolean =>
     name in value && typeof Reflect.get(value, name) === 'function'

@@ -36,10 +36,12 @@ export interface ObserveOptions {
 
 const OPTION_KEYS: ReadonlySet<string> = new Set<keyof ObserveOptions>(['signal', 'pollInterval'])
 const DEFAULT_POLL_MS = 1_000
-const STOPPED = Symbol('stopped')
+const STOPPED_REASON = Symbol('stopped')
 
 /**
- * Fetches the leader and the token of the same term. @throws UnavailableError, WrongTypeError, ClosedError
+ * Fetches the current leader with its fencing token, or undefined if there is no leader. It retries if the
+ * leader changes between the reads.
+ * @throws UnavailableError, WrongTypeError, ClosedError
  */
 export async function fetchCurrentLeader(
   runtime: LockRuntime,
@@ -48,10 +50,10 @@ export async function fetchCurrentLeader(
   for (let token = await fetchHighestToken(runtime, target); ;) {
     const holder = await fetchHolder(runtime, target)
     if (holder === undefined) return undefined
-    const tokenAfter = await fetchHighestToken(runtime, target)
-    // An election between the two reads would have raised the token.
-    if (tokenAfter === token) return { ...holder, token }
-    token = tokenAfter
+    const tokenAfterHolderRead = await fetchHighestToken(runtime, target)
+    // An unchanged token shows that no new leader was elected meanwhile, so the token belongs to this holder.
+    if (tokenAfterHolderRead === token) return { ...holder, token }
+    token = tokenAfterHolderRead
   }
 }
 
@@ -77,16 +79,19 @@ export function observeLeader(
   return changes
 }
 
-/** Reads the leader after each release message, and also polls, since elections are not published. */
+/**
+ * Detects changes of leader. It reads the leader whenever a release is published. It also polls, because no
+ * message is published when a new leader is elected.
+ */
 class LeaderObserver {
   readonly #runtime: LockRuntime
   readonly #target: Target
   readonly #pollMs: number
   readonly #interrupt = new Interrupt()
   readonly #subscription: WakeupSubscription
-  /** Whether a wake-up has arrived since the leader was last read. */
-  #notified = false
-  #wake: (() => void) | undefined
+  /** Whether a release notification has arrived since the leader was last read. */
+  #wasNotified = false
+  #wakeFromSleep: (() => void) | undefined
 
   constructor(runtime: LockRuntime, target: Target, pollMs: number) {
     this.#runtime = runtime
@@ -98,8 +103,8 @@ class LeaderObserver {
       topic: typeOf(target).topic(target),
       about: 'releases',
       onHint: () => {
-        this.#notified = true
-        this.#wake?.()
+        this.#wasNotified = true
+        this.#wakeFromSleep?.()
       },
     })
   }
@@ -108,8 +113,8 @@ class LeaderObserver {
     signal: AbortSignal | undefined,
   ): AsyncGenerator<CurrentLeader | undefined, void, undefined> {
     const stopSignals = [this.#runtime.closingSignal, ...(signal === undefined ? [] : [signal])]
-    const unsubscribe = new AbortController()
-    for (const stopSignal of stopSignals) this.#stopOnAbort(stopSignal, unsubscribe.signal)
+    const listenerCleanup = new AbortController()
+    for (const stopSignal of stopSignals) this.#stopOnAbort(stopSignal, listenerCleanup.signal)
     let lastYielded: CurrentLeader | 'nothing-yielded' | undefined = 'nothing-yielded'
     const retryDelays = new RetryDelays()
     try {
@@ -124,28 +129,28 @@ class LeaderObserver {
         // Poll faster while there is no leader: an election is likely soon.
         await this.#sleep(leader === undefined ? Math.min(retryDelays.next(), this.#pollMs) : this.#pollMs)
       }
-      if (this.#interrupt.reason !== STOPPED) throw this.#interrupt.reason
+      if (this.#interrupt.reason !== STOPPED_REASON) throw this.#interrupt.reason
     } finally {
-      unsubscribe.abort()
+      listenerCleanup.abort()
       this.#subscription.unsubscribe()
     }
   }
 
   /** Ends the iteration without an error. */
   stop(): void {
-    this.#interrupt.fire(STOPPED)
+    this.#interrupt.fire(STOPPED_REASON)
   }
 
-  #stopOnAbort(signal: AbortSignal, unsubscribe: AbortSignal): void {
+  #stopOnAbort(signal: AbortSignal, cleanupSignal: AbortSignal): void {
     const onAbort = (): void => {
       this.#interrupt.fire(abortReason(signal))
     }
     if (signal.aborted) onAbort()
-    else signal.addEventListener('abort', onAbort, { once: true, signal: unsubscribe })
+    else signal.addEventListener('abort', onAbort, { once: true, signal: cleanupSignal })
   }
 
   async #readLeader(): Promise<CurrentLeader | 'unknown' | undefined> {
-    this.#notified = false
+    this.#wasNotified = false
     try {
       return await fetchCurrentLeader(this.#runtime, this.#target)
     } catch (error) {
@@ -155,16 +160,16 @@ class LeaderObserver {
   }
 
   async #sleep(ms: number): Promise<void> {
-    if (this.#notified) return
+    if (this.#wasNotified) return
     await sleep(this.#interrupt, {
       clock: this.#runtime.clock,
       ms,
       wakeable: (wake: (reason: 'notified') => void) => {
-        this.#wake = () => {
+        this.#wakeFromSleep = () => {
           wake('notified')
         }
         return () => {
-          this.#wake = undefined
+          this.#wakeFromSleep = undefined
         }
       },
     })

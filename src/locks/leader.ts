@@ -20,8 +20,8 @@ import { sleepUnlessAborted } from '../lease/commands/sleep.js'
 export type UnderTerm<T> = (term: Term) => T | PromiseLike<T>
 
 /**
- * Elects one leader among the processes that campaign under a name. Stored as the fenced lock of that name,
- * renewed while the process leads.
+ * Elects one leader among the processes that campaign under the same name. The election is stored as a fenced
+ * lock with that name, which the leader holds and keeps renewing.
  */
 export interface Leader {
   /** The name that was passed to the factory method, without any prefix. */
@@ -95,15 +95,16 @@ export class LeaderElection extends SingleLock<Term> implements Leader {
   readonly #target: Target
 
   constructor(runtime: LockRuntime, target: Target) {
-    // Terms are open-ended, so the time limits configured for locks do not apply.
+    // A leader may keep its term indefinitely, so ignore the default time limits that are configured for
+    // locks.
     const defaults = { ...runtime.settings, leaseTime: undefined, waitTime: undefined, maxHold: Infinity }
     super(runtime, { target, reentrant: true, defaults, toPublicLease: asTerm })
     this.#target = target
   }
 
   async campaign(options?: WaitOptions): Promise<Term> {
-    const { waitTime, ...rest } = this.#resolveOptions(options)
-    return asTerm(this.leaseOrThrow(await this.acquireLease({ waitTime, ...rest }, false), waitTime))
+    const { waitTime, ...otherOptions } = this.#resolveOptions(options)
+    return asTerm(this.leaseOrThrow(await this.acquireLease({ waitTime, ...otherOptions }, false), waitTime))
   }
 
   run<T>(callback: UnderTerm<T>): Promise<T>
@@ -111,8 +112,8 @@ export class LeaderElection extends SingleLock<Term> implements Leader {
   async run<T>(first: WaitOptions | UnderTerm<T>, second?: UnderTerm<T>): Promise<T> {
     const { options, callback } = parseUsingArguments<UnderTerm<T>>(first, second)
     const campaignOptions = this.#resolveOptions(options)
-    for (let hasLed = false; ; hasLed = true) {
-      const term = await this.#campaignThroughOutages(campaignOptions, hasLed)
+    for (let hasBeenLeader = false; ; hasBeenLeader = true) {
+      const term = await this.#campaignThroughOutages(campaignOptions, hasBeenLeader)
       try {
         return await this.runAndRelease(term, callback, false)
       } catch (error) {
@@ -131,18 +132,19 @@ export class LeaderElection extends SingleLock<Term> implements Leader {
   }
 
   /**
-   * Campaigns, retrying through outages. Fails if the store has never answered, because its address may be
-   * wrong.
+   * Campaigns for leadership, and retries while the store is unavailable. It does not retry if the store has
+   * never answered, because the address may be wrong.
    */
-  async #campaignThroughOutages(options: CampaignOptions, hasLed: boolean): Promise<HeldLease> {
+  async #campaignThroughOutages(options: CampaignOptions, hasBeenLeader: boolean): Promise<HeldLease> {
     const { clock, closingSignal, commands } = this.runtime
     const retryDelays = new RetryDelays()
     for (;;) {
       try {
         return this.leaseOrThrow(await this.acquireLease(options, false), options.waitTime)
       } catch (error) {
-        // A finite `waitTime` has already elapsed here. A former leader keeps retrying regardless.
-        const shouldRetry = hasLed || (commands.reached && options.waitTime === Infinity)
+        // If `waitTime` is finite, it has elapsed by now, so give up. The exception is a process that was the
+        // leader before, which always keeps retrying.
+        const shouldRetry = hasBeenLeader || (commands.reached && options.waitTime === Infinity)
         if (!shouldRetry || !isTransient(error)) throw error
       }
       await sleepUnlessAborted([options.signal, closingSignal], { clock, ms: retryDelays.next() })
@@ -162,8 +164,8 @@ function asTerm(lease: HeldLease): Term {
 }
 
 /**
- * Whether the term was lost. Sometimes only the outcome of the release shows the loss. False after `close()`,
- * so that `run` does not campaign again.
+ * Whether the leader lost its term. This function may release the term, because some losses show only in the
+ * result of the release. It returns false if `close()` ended the term, so that `run` does not campaign again.
  */
 async function isLost(term: HeldLease): Promise<boolean> {
   const { lossReason } = term

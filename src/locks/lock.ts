@@ -208,8 +208,9 @@ export interface ReadWriteLock {
   /** The name that was passed to the factory method, without any prefix. */
   readonly name: string
   /**
-   * The shared lock. Even a lease with a `leaseTime` is confirmed with the server every third of
-   * `lockWatchdogTimeout`, since another reader's renewal may shorten the TTL for all.
+   * The shared lock, which many readers can hold at once. Each reader checks its lease with the server every
+   * third of `lockWatchdogTimeout`, even if it has a fixed `leaseTime`. That is necessary because all readers
+   * share one TTL, which another reader's renewal may shorten.
    */
   readonly read: CountingLock
   /** The exclusive lock: one writer and no readers. */

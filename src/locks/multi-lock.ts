@@ -22,7 +22,10 @@ import { RedLockImpl } from './red-lock.js'
  */
 export type MultiLock = ExclusiveLock<MultiLease>
 
-/** A lock passed by the caller, and the runtime's view of it. */
+/**
+ * One member of a multi-lock: the lock object that the caller passed, and the internal interface that is used
+ * to acquire it.
+ */
 interface MemberLock {
   readonly lock: Pick<ExclusiveLock, 'isLocked' | 'holder' | 'isHeldBy' | 'remainingTime' | 'forceRelease'>
   readonly member: GroupMember
@@ -34,7 +37,11 @@ export class MultiLockImpl extends GroupLock<MultiLease, HeldMultiLease> impleme
   readonly #members: readonly GroupMember[]
   readonly #acquireOrder: readonly GroupMember[]
 
-  /** @throws TypeError for a non-lock; RangeError for an empty list, or two types of lock with one name */
+  /**
+   * Creates a multi-lock from a list of locks.
+   * @throws TypeError if an element is not a lock
+   * @throws RangeError if the list is empty, or has two types of lock with the same name
+   */
   constructor(runtime: LockRuntime, locks: readonly unknown[]) {
     const memberLocks = deduplicate(flattenLocks(locks))
     super(runtime, memberLocks.map(({ member }) => member.target.displayName).join(' + '))
@@ -44,14 +51,14 @@ export class MultiLockImpl extends GroupLock<MultiLease, HeldMultiLease> impleme
   }
 
   async isLocked(): Promise<boolean> {
-    const locked = await Promise.all(mapLimited(this.memberLocks, ({ lock }) => lock.isLocked()))
-    return locked.includes(true)
+    const isLockedByMember = await Promise.all(mapLimited(this.memberLocks, ({ lock }) => lock.isLocked()))
+    return isLockedByMember.includes(true)
   }
 
   async isHeldBy(owner: string): Promise<boolean> {
     checkOwner(owner)
-    const held = await Promise.all(mapLimited(this.memberLocks, ({ lock }) => lock.isHeldBy(owner)))
-    return !held.includes(false)
+    const isHeldByMember = await Promise.all(mapLimited(this.memberLocks, ({ lock }) => lock.isHeldBy(owner)))
+    return !isHeldByMember.includes(false)
   }
 
   async holder(): Promise<Holder | undefined> {
@@ -60,8 +67,10 @@ export class MultiLockImpl extends GroupLock<MultiLease, HeldMultiLease> impleme
   }
 
   async remainingTime(): Promise<number> {
-    const times = await Promise.all(mapLimited(this.memberLocks, ({ lock }) => lock.remainingTime()))
-    return times.reduce((longest, time) => Math.max(longest, time))
+    const remainingTimesMs = await Promise.all(
+      mapLimited(this.memberLocks, ({ lock }) => lock.remainingTime()),
+    )
+    return remainingTimesMs.reduce((longest, time) => Math.max(longest, time))
   }
 
   async forceRelease(): Promise<boolean> {
@@ -72,14 +81,14 @@ export class MultiLockImpl extends GroupLock<MultiLease, HeldMultiLease> impleme
 
   protected override async acquireLease(
     options: AcquireOptions | undefined,
-    trying: boolean,
+    isTryCall: boolean,
   ): Promise<HeldMultiLease | Busy> {
-    const resolved = this.resolveOptions(options, trying)
+    const acquireOptions = this.resolveOptions(options, isTryCall)
     const request = {
       displayName: this.name,
       members: this.#members,
       acquireOrder: this.#acquireOrder,
-      options: resolved,
+      options: acquireOptions,
     }
     return acquireAll(this.runtime, request)
   }
@@ -98,19 +107,23 @@ function flattenLocks(locks: unknown): readonly MemberLock[] {
   })
 }
 
-/** Removes duplicate locks. If one duplicate is not re-entrant, that one is kept. */
+/**
+ * Removes duplicate locks. If a lock is listed both as re-entrant and as non-reentrant, the non-reentrant
+ * entry is kept.
+ */
 function deduplicate(memberLocks: readonly MemberLock[]): readonly MemberLock[] {
   const uniqueLocks: MemberLock[] = []
   const indicesByName = new Map<string, readonly number[]>()
   for (const memberLock of memberLocks) {
     const { name } = memberLock.member.target
-    const indices = indicesByName.get(name) ?? []
-    const index = indices.find(
+    const sameNameIndices = indicesByName.get(name) ?? []
+    const duplicateIndex = sameNameIndices.find(
       (i) => uniqueLocks[i] !== undefined && isSameMember(uniqueLocks[i].member, memberLock.member),
     )
-    if (index === undefined) indicesByName.set(name, [...indices, uniqueLocks.push(memberLock) - 1])
-    else if (uniqueLocks[index]?.member.reentrant === true && !memberLock.member.reentrant)
-      uniqueLocks[index] = memberLock
+    if (duplicateIndex === undefined)
+      indicesByName.set(name, [...sameNameIndices, uniqueLocks.push(memberLock) - 1])
+    else if (uniqueLocks[duplicateIndex]?.member.reentrant === true && !memberLock.member.reentrant)
+      uniqueLocks[duplicateIndex] = memberLock
   }
   return uniqueLocks
 }
@@ -120,9 +133,9 @@ function isSameMember(member: GroupMember, otherMember: GroupMember): boolean {
   if (member.runtime !== otherMember.runtime || member.quorumKey !== otherMember.quorumKey) return false
   if (!sameLock(member.target, otherMember.target)) return false
   if (member.target.type === otherMember.target.type) return true
-  const kinds = `${member.target.type} and ${otherMember.target.type}`
+  const lockTypesText = `${member.target.type} and ${otherMember.target.type}`
   throw new RangeError(
-    `locks contains '${member.target.displayName}' as two different types of lock: ${kinds}`,
+    `locks contains '${member.target.displayName}' as two different types of lock: ${lockTypesText}`,
   )
 }
 

@@ -49,48 +49,49 @@ export function createQuorumLock(
 ): QuorumLockConfig {
   rejectUnknownKeys(options, OPTION_KEYS, 'red lock options')
   const { memberTimeout } = options
-  const ids = members.map(({ runtime }) => runtime.clientId)
-  // A call must re-enter all members or none, so the strictest setting wins.
-  const requiresWithin = members.some(({ runtime }) => runtime.settings.nesting === 'within')
+  const clientIds = members.map(({ runtime }) => runtime.clientId)
+  // A nested call must re-enter the lock on all members or on none. So if any member uses the stricter
+  // `'within'` nesting, the whole red lock defaults to it.
+  const anyMemberUsesWithinNesting = members.some(({ runtime }) => runtime.settings.nesting === 'within')
   return {
     displayName: name,
     members,
     quorum: Math.floor(members.length / 2) + 1,
     memberTimeoutMs: checkDuration(memberTimeout, 'memberTimeout', { min: 1, max: Number.MAX_SAFE_INTEGER }),
-    nesting: checkNesting(options.nesting) ?? (requiresWithin ? 'within' : 'context'),
-    key: `red ${ids.join(' ')} ${name}`,
+    nesting: checkNesting(options.nesting) ?? (anyMemberUsesWithinNesting ? 'within' : 'context'),
+    key: `red ${clientIds.join(' ')} ${name}`,
   }
 }
 
 /** Implements `RedLock` by sending each operation to all members and counting their replies. */
 export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements RedLock {
-  readonly #lock: QuorumLockConfig
+  readonly #config: QuorumLockConfig
 
   constructor(runtime: LockRuntime, lock: QuorumLockConfig) {
     super(runtime, lock.displayName)
-    this.#lock = lock
+    this.#config = lock
   }
 
-  /** This lock as a member of a multi-lock. */
+  /** Returns the interface through which a multi-lock acquires this red lock as one of its members. */
   get asMember(): GroupMember {
-    const lock = this.#lock
-    const { displayName, members, key } = lock
+    const config = this.#config
+    const { displayName, members, key } = config
     return {
       runtime: this.runtime,
       target: { type: 'lock', name: displayName, displayName },
       reentrant: true,
       quorumKey: key,
       batchable: false,
-      wouldReenter: () => findReenterableVote(lock) !== undefined,
-      blockingLease: () => findBlockingVote(lock),
+      wouldReenter: () => findReenterableVote(config) !== undefined,
+      blockingLease: () => findBlockingVote(config),
       findOwnLease: (lease) =>
         members.some(({ runtime, target }) => findMemberLease(lease, runtime, target) !== undefined)
           ? lease
           : undefined,
-      // Use a separate owner: the multi-lock may also contain a plain lock of this name on one of the
-      // servers.
+      // Acquire the red lock under its own owner id, not the multi-lock's. The multi-lock may also contain a
+      // plain lock with the same name on one of the red lock's servers.
       acquire: (options, { parent }): Promise<GroupLease | Busy> =>
-        acquireQuorum(this.runtime, lock, { options, parent }),
+        acquireQuorum(this.runtime, config, { options, parent }),
     }
   }
 
@@ -108,18 +109,18 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
     const countVotes = (candidate: Holder): number =>
       holders.filter((other) => other?.owner === candidate.owner).length
     const majorityHolders = holders.filter(
-      (holder) => holder !== undefined && countVotes(holder) >= this.#lock.quorum,
+      (holder) => holder !== undefined && countVotes(holder) >= this.#config.quorum,
     )
-    // A process publishes its identity on only one of the servers.
+    // A process publishes its identity on only one of the servers, so prefer the reply that includes it.
     return majorityHolders.find((holder) => holder?.process !== undefined) ?? majorityHolders[0]
   }
 
   async remainingTime(): Promise<number> {
     const snapshots = await this.#queryAll((member) => inspectHolders(member.runtime, member.target))
-    const times = snapshots.map((snapshot) =>
+    const remainingTimesMs = snapshots.map((snapshot) =>
       snapshot === undefined ? 0 : snapshot.ttlMs < 0 ? Infinity : snapshot.ttlMs,
     )
-    return times.sort((a, b) => b - a)[this.#lock.quorum - 1] ?? 0
+    return remainingTimesMs.sort((a, b) => b - a)[this.#config.quorum - 1] ?? 0
   }
 
   async forceRelease(): Promise<boolean> {
@@ -129,13 +130,13 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
 
   protected override async acquireLease(
     options: AcquireOptions | undefined,
-    trying: boolean,
+    isTryCall: boolean,
   ): Promise<HeldQuorumLease | Busy> {
-    return acquireQuorum(this.runtime, this.#lock, { options: this.resolveOptions(options, trying) })
+    return acquireQuorum(this.runtime, this.#config, { options: this.resolveOptions(options, isTryCall) })
   }
 
   get #quorumInfo(): { readonly displayName: string; readonly quorum: number; readonly size: number } {
-    const { displayName, quorum, members } = this.#lock
+    const { displayName, quorum, members } = this.#config
     return { displayName, quorum, size: members.length }
   }
 
@@ -144,7 +145,7 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
    * @throws QuorumError
    */
   #isTrueOnMajority(predicate: (snapshot: Holders | undefined) => boolean): Promise<boolean> {
-    const { members, quorum } = this.#lock
+    const { members, quorum } = this.#config
     if (this.runtime.closed) return Promise.reject(new ClosedError(this.name))
     return new Promise((resolve, reject) => {
       const votes: (boolean | MemberResult)[] = []
@@ -173,13 +174,16 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
     })
   }
 
-  /** Collects the members' replies; a majority must answer. @throws QuorumError */
+  /**
+   * Runs a query on every member, and returns the successful replies.
+   * @throws QuorumError if no majority of the members answers
+   */
   async #queryAll<T>(query: (member: QuorumMember) => Promise<T>): Promise<readonly T[]> {
-    const { members, quorum } = this.#lock
+    const { members, quorum } = this.#config
     if (this.runtime.closed) throw new ClosedError(this.name)
     const results = await Promise.allSettled(members.map(query))
-    const answers = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
-    if (answers.length >= quorum) return answers
+    const replies = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
+    if (replies.length >= quorum) return replies
     const failures = results.flatMap((result, member): MemberResult[] =>
       result.status === 'rejected' ? [{ member, outcome: 'error', error: result.reason }] : [],
     )

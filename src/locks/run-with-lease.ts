@@ -8,14 +8,17 @@ import { checkLazyResult } from './lazy-result.js'
 
 /** A lease or semaphore grant that can run a callback, as `using` requires. */
 export interface RunnableLease {
-  /** The name of the object. */
+  /** The name of the lock or semaphore. */
   readonly lock: string
-  /** Suppresses the process warning for a loss that is reported another way. */
+  /** Suppresses the process warning about a lost lease, when the caller learns of the loss in another way. */
   muteLossWarning?(): void
-  /** The call site of the acquire, if recorded. */
+  /** The source location of the call that acquired the lease, if it was recorded. */
   readonly origin?: CallSite | string | undefined
   readonly lossReason: LossReason | undefined
-  /** Whether `confirm()` verified ownership for the callback's writes, even if the lease expired later. */
+  /**
+   * Whether the callback called `confirm()` successfully. Its database transaction is then protected, even if
+   * the lease expires afterwards.
+   */
   readonly confirmed?: boolean
   /** The fixed lease time, if there is one. */
   readonly fixedLeaseMs: number | undefined
@@ -38,32 +41,35 @@ export async function runWithLease<T, L>(
   publicLease: L,
   { callback, settings, onFailure }: RunOptions<T, L>,
 ): Promise<T> {
-  let value: T
-  let entered = false as boolean
+  let callbackResult: T
+  let callbackStarted = false as boolean
   lease.muteLossWarning?.()
   try {
-    const work = (): T | PromiseLike<T> => {
-      entered = true
+    const invokeCallback = (): T | PromiseLike<T> => {
+      callbackStarted = true
       return callback(publicLease)
     }
-    value = await lease.runCallback(work, { isAsync: isAsyncFunction(callback), reentrant: false })
+    callbackResult = await lease.runCallback(invokeCallback, {
+      isAsync: isAsyncFunction(callback),
+      reentrant: false,
+    })
     const { lock: displayName, origin: site } = lease
-    checkLazyResult(value, { displayName, callback, lazyResults: settings.lazyResults, site })
+    checkLazyResult(callbackResult, { displayName, callback, lazyResults: settings.lazyResults, site })
   } catch (error) {
     onFailure?.()
     await lease.release()
-    // `close()` may run between the grant and the callback.
-    throw !entered && lease.lossReason === 'closed' ? new ClosedError(lease.lock) : error
+    // If `close()` ended the lease before the callback could start, report that as a ClosedError.
+    throw !callbackStarted && lease.lossReason === 'closed' ? new ClosedError(lease.lock) : error
   }
   const { lossReason, fixedLeaseMs: leaseMs } = lease
   const outcome = await lease.release()
   const reason = lossReason ?? (outcome === 'expired' || outcome === 'stolen' ? outcome : undefined)
-  // Expiry after `confirm()` is not a loss: until the transaction commits, no other caller can acquire the
-  // lock.
+  // A lease that expires after `confirm()` does not count as lost. The confirming database transaction stops
+  // other callers from acquiring the lock until it commits.
   const expiredAfterConfirm = reason === 'expired' && lease.confirmed === true
   if (reason !== undefined && !expiredAfterConfirm)
-    throw new LeaseLostError(lease.lock, { reason, leaseMs }, value)
-  return value
+    throw new LeaseLostError(lease.lock, { reason, leaseMs }, callbackResult)
+  return callbackResult
 }
 
 /** The parsed arguments of `using`. */
@@ -76,15 +82,19 @@ interface UsingArguments<C> {
 
 /** Parses the arguments of `using`: `([options], callback)`. @throws TypeError */
 export function parseUsingArguments<C extends (...args: never[]) => unknown>(
-  first: AcquireOptions | C,
-  second: C | undefined,
+  optionsOrCallback: AcquireOptions | C,
+  callbackAfterOptions: C | undefined,
 ): UsingArguments<C> {
-  if (typeof first === 'function' && second !== undefined)
+  if (typeof optionsOrCallback === 'function' && callbackAfterOptions !== undefined)
     throw new TypeError('Options come before the callback: (options, callback)')
-  const [options, callback] = typeof first === 'function' ? [undefined, first] : [first, second]
+  const [options, callback] =
+    typeof optionsOrCallback === 'function'
+      ? [undefined, optionsOrCallback]
+      : [optionsOrCallback, callbackAfterOptions]
   if (typeof callback !== 'function') {
-    // If the first argument is an options object, the second is the one at fault.
-    const invalidValue: unknown = typeof first === 'object' ? second : first
+    // Name the right argument in the error: after an options object, the callback is the second argument.
+    const invalidValue: unknown =
+      typeof optionsOrCallback === 'object' ? callbackAfterOptions : optionsOrCallback
     throw new TypeError(`The callback must be a function, but is ${describeValue(invalidValue)}`)
   }
   return { options, callback, waiveMinHoldOnError: options?.minHoldOnError === false }

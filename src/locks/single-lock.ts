@@ -23,7 +23,7 @@ import { BaseLock } from './base-lock.js'
 /** Whether and how a holder may re-enter a lock. */
 export interface Reentry {
   readonly reentrant: boolean
-  /** @defaultValue the `Holdfast` setting */
+  /** Which nested calls re-enter the lock. @defaultValue the `nesting` option of the `Holdfast` */
   readonly nesting?: Nesting | undefined
 }
 
@@ -59,7 +59,7 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
     return this.#target.displayName
   }
 
-  /** This lock as a member of a multi-lock. */
+  /** Returns the interface through which a multi-lock acquires this lock as one of its members. */
   get asMember(): GroupMember {
     const runtime = this.#runtime
     const { target, reentrant, backoff } = this.#config
@@ -69,8 +69,8 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
       target,
       reentrant,
       quorumKey: undefined,
-      // Plain locks are acquired in one batch. A non-reentrant lock that the caller already holds is acquired
-      // separately, because that may throw.
+      // A multi-lock can acquire its plain locks in one batch. The exception is a non-reentrant lock that the
+      // caller already holds: acquiring it may throw, so it is acquired separately.
       get batchable() {
         return target.type === 'lock' && (reentrant || runtime.scope.find(target) === undefined)
       },
@@ -85,12 +85,12 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
     }
   }
 
-  // This is the fast path: every function call avoided here is saved on each acquire.
+  // This method is performance-critical, so it avoids helper calls and is not declared `async`.
   acquire(options?: AcquireOptions): Promise<L> {
-    const waitMs = waitTimeOf(options, this.#runtime.settings)
+    const waitTimeMs = waitTimeOf(options, this.#runtime.settings)
     try {
       return acquire(this.#runtime, this.#buildManualRequest(options, false), (result) =>
-        this.#config.toPublicLease(this.leaseOrThrow(result, waitMs)),
+        this.#config.toPublicLease(this.leaseOrThrow(result, waitTimeMs)),
       )
     } catch (error) {
       return Promise.resolve().then(() => {
@@ -140,9 +140,9 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
 
   protected override acquireLease(
     options: AcquireOptions | undefined,
-    trying: boolean,
+    isTryCall: boolean,
   ): Promise<HeldLease | Busy> {
-    return acquire(this.#runtime, this.#buildRequest(options, trying), passThrough)
+    return acquire(this.#runtime, this.#buildRequest(options, isTryCall), passThrough)
   }
 
   protected override toPublicLease(lease: HeldLease): L {
@@ -150,21 +150,22 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
   }
 
   /** Builds the request for `acquire` and `tryAcquire`, whose caller releases the lease manually. */
-  #buildManualRequest(options: AcquireOptions | undefined, trying: boolean): AcquireRequest {
-    const request = this.#buildRequest(options, trying)
-    // Record the read, so that further reads in this async call tree can overtake waiting writers.
+  #buildManualRequest(options: AcquireOptions | undefined, isTryCall: boolean): AcquireRequest {
+    const request = this.#buildRequest(options, isTryCall)
+    // Track a read lock in the async scope. Nested calls can then acquire the read lock too, without queuing
+    // behind waiting writers.
     return typeOf(this.#target).isReadLock === true
       ? { ...request, readStep: this.#runtime.scope.trackRead(this.#target) }
       : request
   }
 
-  #buildRequest(options: AcquireOptions | undefined, trying: boolean): AcquireRequest {
+  #buildRequest(options: AcquireOptions | undefined, isTryCall: boolean): AcquireRequest {
     const { settings, scope } = this.#runtime
     const { reentrant, backoff, defaults = settings } = this.#config
     return {
       target: this.#target,
       nesting: this.#nesting,
-      options: resolveAcquireOptions(options, defaults, trying),
+      options: resolveAcquireOptions(options, defaults, isTryCall),
       reentrant,
       backoff,
       callerPath: scope.current,
@@ -174,7 +175,9 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
 
 /** A `SingleLock` whose leases have no fencing token: a lock, fair lock, mutex, read lock or write lock. */
 export class PlainLeaseLock extends SingleLock<Lease> {
-  /** A boolean `reentry` is short for `{ reentrant }`. */
+  /**
+   * `reentry` configures re-entry. Passing a boolean is the same as passing `{ reentrant }` with that value.
+   */
   constructor(runtime: LockRuntime, target: Target, reentry: Reentry | boolean) {
     const { reentrant, nesting } = typeof reentry === 'boolean' ? { reentrant: reentry } : reentry
     super(runtime, { target, reentrant, nesting, toPublicLease: asPlainLease })

@@ -11,7 +11,8 @@ export interface DatabaseOptions {
    */
   readonly table?: string | undefined
   /**
-   * Whether to create the table if it is missing. If false, reads of a missing table find nothing, and writes reject.
+   * Whether to create the lock table if it is missing. If this is false and the table is missing, queries
+   * report no locks, and calls that write reject with an error.
    * @defaultValue `true`
    */
   readonly createTable?: boolean | undefined
@@ -39,8 +40,8 @@ export interface ResolvedDatabase {
 /** The options that apply only to databases. */
 export const DATABASE_KEYS = ['table', 'createTable', 'connections'] as const
 
-const IDENTIFIER = String.raw`\w+|"(?:[^"\p{Cc}]|"")+"`
-const TABLE_NAME = new RegExp(`^(?:(${IDENTIFIER})\\.)?(${IDENTIFIER})$`, 'u')
+const IDENTIFIER_PATTERN = String.raw`\w+|"(?:[^"\p{Cc}]|"")+"`
+const TABLE_NAME_PATTERN = new RegExp(`^(?:(${IDENTIFIER_PATTERN})\\.)?(${IDENTIFIER_PATTERN})$`, 'u')
 const MAX_CONNECTIONS = 100
 
 /**
@@ -65,7 +66,7 @@ export function formatTableName({ schema, name }: TableName): string {
 
 function parseTableName(table: unknown = 'holdfast_locks'): TableName {
   if (typeof table !== 'string') throw new TypeError(`table must be a string, but is ${describeValue(table)}`)
-  const [, schema, name] = TABLE_NAME.exec(table) ?? []
+  const [, schema, name] = TABLE_NAME_PATTERN.exec(table) ?? []
   if (name === undefined)
     throw new RangeError(
       `table must be a name or schema.name, each made of letters, digits and _ or in double quotes, but is ${JSON.stringify(table)}`,
@@ -73,6 +74,6 @@ function parseTableName(table: unknown = 'holdfast_locks'): TableName {
   return schema === undefined ? { name: unquote(name) } : { schema: unquote(schema), name: unquote(name) }
 }
 
-function unquote(part: string): string {
-  return part.startsWith('"') ? part.slice(1, -1).replaceAll('""', '"') : part
+function unquote(identifier: string): string {
+  return identifier.startsWith('"') ? identifier.slice(1, -1).replaceAll('""', '"') : identifier
 }

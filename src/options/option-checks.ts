@@ -13,12 +13,12 @@ export const MAX_DURATION_MS: number = Number.MAX_SAFE_INTEGER
  * Checks that a value is a safe integer of at least `min`.
  * @throws TypeError or RangeError naming the option, the bounds and the value
  */
-export function checkInteger(value: unknown, option: string, min = 1): number {
+export function checkInteger(value: unknown, optionName: string, min = 1): number {
   if (typeof value !== 'number' || Number.isNaN(value))
-    throw new TypeError(`${option} must be a number, but is ${describeValue(value)}`)
+    throw new TypeError(`${optionName} must be a number, but is ${describeValue(value)}`)
   if (Number.isSafeInteger(value) && value >= min) return value
   throw new RangeError(
-    `${option} must be a whole number from ${String(min)} to ${String(MAX_DURATION_MS)}, but is ${String(value)}`,
+    `${optionName} must be a whole number from ${String(min)} to ${String(MAX_DURATION_MS)}, but is ${String(value)}`,
   )
 }
 
@@ -29,18 +29,18 @@ export function checkName(name: unknown, label = "A lock's name"): string {
   if (name.length === 0) throw new RangeError(`${label} must not be empty`)
   if (!name.isWellFormed())
     throw new RangeError(`${label} must be valid Unicode, but ${JSON.stringify(name)} has a lone surrogate`)
-  // A UTF-16 code unit takes at most three bytes in UTF-8, so short names need no measuring.
-  const bytes = name.length * 3 <= 1_024 ? 0 : Buffer.byteLength(name)
-  if (bytes > 1_024)
-    throw new RangeError(`${label} must not exceed 1024 bytes in UTF-8, but has ${String(bytes)}`)
+  // Skip counting the bytes of a short name. A UTF-16 code unit takes at most three bytes in UTF-8.
+  const byteLength = name.length * 3 <= 1_024 ? 0 : Buffer.byteLength(name)
+  if (byteLength > 1_024)
+    throw new RangeError(`${label} must not exceed 1024 bytes in UTF-8, but has ${String(byteLength)}`)
   return name
 }
 
 /** Validates the result of `nameMapper`. @throws TypeError or RangeError naming the mapper */
-export function checkMappedName(mapped: unknown, name: string): string {
-  if (mapped === name) return name
+export function checkMappedName(mappedName: unknown, name: string): string {
+  if (mappedName === name) return name
   try {
-    return checkName(mapped)
+    return checkName(mappedName)
   } catch (error) {
     if (isError(error)) error.message += ` (returned by nameMapper for '${name}')`
     throw error
@@ -51,17 +51,25 @@ export function checkMappedName(mapped: unknown, name: string): string {
  * Checks a duration in milliseconds and rounds fractions up; undefined stays undefined.
  * @throws TypeError or RangeError
  */
-export function checkDuration(value: number | undefined, option: string, range: Range): number | undefined {
-  return value === undefined ? undefined : Math.ceil(checkRange(value, option, range))
+export function checkDuration(
+  value: number | undefined,
+  optionName: string,
+  range: Range,
+): number | undefined {
+  return value === undefined ? undefined : Math.ceil(checkRange(value, optionName, range))
 }
 
-/** Rejects unknown keys: ignoring a mistyped `leaseTime` would be dangerous. @throws TypeError */
-export function rejectUnknownKeys(options: object, known: ReadonlySet<string>, label: string): void {
+/**
+ * Throws if an options object has an unknown key. Silently ignoring a misspelt option, such as `leaseTime`,
+ * would be dangerous.
+ * @throws TypeError
+ */
+export function rejectUnknownKeys(options: object, knownKeys: ReadonlySet<string>, label: string): void {
   if (typeof options !== 'object' || (options as object | null) === null || Array.isArray(options))
     throw new TypeError(`${label} must be an object, but are ${describeValue(options)}`)
   for (const key of Object.keys(options)) {
-    if (!known.has(key))
-      throw new TypeError(`Unknown key '${key}' in ${label}; known are ${[...known].join(', ')}`)
+    if (!knownKeys.has(key))
+      throw new TypeError(`Unknown key '${key}' in ${label}; known are ${[...knownKeys].join(', ')}`)
   }
 }
 
@@ -69,23 +77,26 @@ export function rejectUnknownKeys(options: object, known: ReadonlySet<string>, l
  * Checks that a value is a number within the bounds.
  * @throws TypeError or RangeError naming the option, its bounds and the value
  */
-export function checkRange(value: unknown, option: string, { min, max }: Range): number {
+export function checkRange(value: unknown, optionName: string, { min, max }: Range): number {
   if (typeof value !== 'number' || Number.isNaN(value))
-    throw new TypeError(`${option} must be a number, but is ${describeValue(value)}`)
+    throw new TypeError(`${optionName} must be a number, but is ${describeValue(value)}`)
   if (value < min || value > max)
-    throw new RangeError(`${option} must be from ${String(min)} to ${String(max)}, but is ${String(value)}`)
+    throw new RangeError(
+      `${optionName} must be from ${String(min)} to ${String(max)}, but is ${String(value)}`,
+    )
   return value
 }
 
 /** Checks that a value is an `AbortSignal`. @throws TypeError */
 export function checkAbortSignal(value: unknown): AbortSignal {
-  // Duck-typed, because test environments have their own AbortSignal class.
-  const shape = value as Partial<AbortSignal> | null
+  // Check the properties instead of using `instanceof`, because test environments have their own AbortSignal
+  // class.
+  const candidate = value as Partial<AbortSignal> | null
   if (
-    typeof shape === 'object' &&
-    typeof shape?.aborted === 'boolean' &&
-    typeof shape.addEventListener === 'function' &&
-    typeof shape.removeEventListener === 'function'
+    typeof candidate === 'object' &&
+    typeof candidate?.aborted === 'boolean' &&
+    typeof candidate.addEventListener === 'function' &&
+    typeof candidate.removeEventListener === 'function'
   )
     return value as AbortSignal
   throw new TypeError(`signal must be an AbortSignal, but is ${describeValue(value)}`)

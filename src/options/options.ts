@@ -22,7 +22,10 @@ import {
 } from './replication-options.js'
 import { resolveZooKeeper, type ResolvedZooKeeper, type ZooKeeperOptions } from './zookeeper-options.js'
 
-/** Which calls implicitly re-enter an enclosing lease: see {@link HoldfastOptions.nesting}. */
+/**
+ * Selects which nested calls re-enter a lock that the caller already holds. See
+ * {@link HoldfastOptions.nesting}.
+ */
 export type Nesting = 'context' | 'within'
 
 /** Options of a re-entrant lock. */
@@ -49,7 +52,10 @@ export interface AcquireDefaults {
 export interface HoldfastOptions extends DatabaseOptions {
   /** A prefix for the name of every object in the store. @defaultValue `''` */
   readonly keyPrefix?: string | undefined
-  /** Maps every name before `keyPrefix` is added. @defaultValue the name itself */
+  /**
+   * A function that transforms each lock name before `keyPrefix` is added.
+   * @defaultValue names are unchanged
+   */
   readonly nameMapper?: ((name: string) => string) | undefined
   /**
    * The TTL, in milliseconds, of leases without a `leaseTime`. The watchdog renews them every third of this
@@ -96,8 +102,8 @@ export interface HoldfastOptions extends DatabaseOptions {
    */
   readonly subscriber?: 'auto' | 'off' | object | undefined
   /**
-   * Whether a cluster uses sharded pub/sub (`SPUBLISH`). All processes must agree. `'auto'` follows Redisson:
-   * on if the servers support it.
+   * Whether to use sharded pub/sub (`SPUBLISH`) on a Redis cluster. All processes must use the same mode.
+   * With `'auto'`, Holdfast uses it if the servers support it, as Redisson does.
    * @defaultValue `'auto'`
    */
   readonly shardedPubSub?: 'auto' | 'on' | 'off' | undefined
@@ -111,16 +117,16 @@ export interface HoldfastOptions extends DatabaseOptions {
    */
   readonly batching?: 'auto' | 'on' | 'off' | undefined
   /**
-   * How many Redis replicas must acknowledge a grant, and how long to wait for them. By default, if the
-   * server has replicas, a grant waits up to a second for the first. Redisson gives the same guarantee more
-   * slowly: it waits up to a second for all, then requires one.
+   * How many Redis replicas must acknowledge an acquired lock, and how long to wait for them. By default, if
+   * the server has replicas, Holdfast waits up to one second until one replica has acknowledged. Redisson
+   * also requires only one acknowledgement, but is slower because it waits up to one second for all replicas.
    * @defaultValue `{ acks: 'any', timeout: 1_000 }`
    */
   readonly replication?: ReplicationOptions | undefined
   /**
    * Whether a released lock passes directly to the next waiter in this process, without a round trip to the
-   * server. Each queued caller gets the lock once before other processes can compete for it, and hand-offs
-   * stop 10 ms after the server's grant.
+   * server. Each local waiter gets the lock once before other processes can compete for it. To avoid starving
+   * other processes, the lock is no longer passed on once 10 ms have elapsed since the server granted it.
    * @defaultValue true
    */
   readonly handOff?: boolean | undefined
@@ -141,8 +147,9 @@ export interface HoldfastOptions extends DatabaseOptions {
    */
   readonly lazyResults?: 'warn' | 'error' | undefined
   /**
-   * After waiting this many milliseconds, a call reports once what blocks it, as a process warning and a
-   * `long-wait` diagnosis. Calls that wait for the same object share one report. 0 disables the report.
+   * How many milliseconds a call may wait before Holdfast reports what is blocking it. The report is a
+   * process warning and a `long-wait` event on `holdfast:diagnosis`. It is made once for all calls that wait
+   * for the same lock, semaphore or latch. 0 disables the report.
    * @defaultValue 30 000
    */
   readonly longWait?: number | undefined
@@ -153,13 +160,16 @@ export interface HoldfastOptions extends DatabaseOptions {
    * @defaultValue the host name and process id
    */
   readonly identity?: false | IdentityOptions | undefined
-  /** Defaults for options that a call omits; `waitTime` is for `acquire` and `using` only. */
+  /**
+   * Default values for the acquire options that a call omits. The default `waitTime` applies to `acquire` and
+   * `using`, but not to `tryAcquire` and `tryUsing`.
+   */
   readonly defaults?: AcquireDefaults | undefined
   /** ZooKeeper authentication, access control and TLS. */
   readonly zookeeper?: ZooKeeperOptions | undefined
   /**
-   * A module's absolute path or file URL, such as `import.meta.url`. `connect()` then finds client packages as
-   * that module would. For tools that bring their own clients.
+   * The location from which `connect()` resolves client packages such as ioredis: the absolute path or file
+   * URL of a module, e.g. `import.meta.url`. Use it in tools that ship their own client packages.
    * @defaultValue Holdfast's own location
    */
   readonly resolveFrom?: string | undefined
@@ -193,9 +203,9 @@ export interface AcquireOptions {
   /** A held lease of the same lock. The call re-enters that lease instead of waiting for it. */
   readonly within?: AnyLease | undefined
   /**
-   * Keeps the lock taken for this many milliseconds after the grant, even if it is released earlier. For a
-   * scheduled job that several hosts start, choose more than their clock skew and well below the job's
-   * period. Range: 0 to 2^53−1, and at most `leaseTime`.
+   * Keeps the lock taken for at least this many milliseconds after it was acquired, even if it is released
+   * earlier. Use it so that a job scheduled on several hosts runs only once: choose a value above the clock
+   * skew between the hosts, and well below the job's period. Range: 0 to 2^53−1, and at most `leaseTime`.
    * @defaultValue 0
    */
   readonly minHold?: number | undefined
@@ -252,7 +262,7 @@ export interface ResolvedHoldfastOptions {
   readonly handOff: boolean
   readonly nesting: Nesting
   readonly lazyResults: 'warn' | 'error'
-  /** 0 disables long-wait warnings. */
+  /** The milliseconds that a call may wait before a warning is emitted. 0 disables the warning. */
   readonly longWait: number
   /** Undefined if the process publishes no identity. */
   readonly identity: ProcessIdentity | undefined
@@ -269,7 +279,7 @@ export interface ResolvedHoldfastOptions {
 /** Validated acquire options, with the defaults applied. */
 export interface ResolvedAcquireOptions {
   readonly waitTimeMs: number
-  /** Undefined if the watchdog renews the lease. */
+  /** The fixed lease time, or undefined if the watchdog renews the lease. */
   readonly leaseMs: number | undefined
   readonly signal: AbortSignal | undefined
   readonly within: object | undefined
@@ -285,10 +295,10 @@ export interface ResolvedWaitOptions {
   readonly pollMs: number | undefined
 }
 
-const POSITIVE_FINITE: Range = { min: 1, max: MAX_DURATION_MS }
-const ZERO_TO_INFINITY: Range = { min: 0, max: Infinity }
+const POSITIVE_FINITE_RANGE: Range = { min: 1, max: MAX_DURATION_MS }
+const NON_NEGATIVE_RANGE: Range = { min: 0, max: Infinity }
 
-const HOLDFAST_KEYS: ReadonlySet<string> = new Set<keyof HoldfastOptions>([
+const HOLDFAST_OPTION_KEYS: ReadonlySet<string> = new Set<keyof HoldfastOptions>([
   'keyPrefix',
   'nameMapper',
   'lockWatchdogTimeout',
@@ -313,7 +323,7 @@ const HOLDFAST_KEYS: ReadonlySet<string> = new Set<keyof HoldfastOptions>([
   ...DATABASE_KEYS,
 ])
 
-const ACQUIRE_KEYS: ReadonlySet<string> = new Set<keyof AcquireOptions>([
+const ACQUIRE_OPTION_KEYS: ReadonlySet<string> = new Set<keyof AcquireOptions>([
   'waitTime',
   'leaseTime',
   'signal',
@@ -324,7 +334,11 @@ const ACQUIRE_KEYS: ReadonlySet<string> = new Set<keyof AcquireOptions>([
   'pollInterval',
 ])
 
-const WAIT_KEYS: ReadonlySet<string> = new Set<keyof WaitOptions>(['waitTime', 'signal', 'pollInterval'])
+const WAIT_OPTION_KEYS: ReadonlySet<string> = new Set<keyof WaitOptions>([
+  'waitTime',
+  'signal',
+  'pollInterval',
+])
 
 const DEFAULTS_KEYS: ReadonlySet<string> = new Set(['waitTime', 'leaseTime'])
 
@@ -333,10 +347,11 @@ const DEFAULTS_KEYS: ReadonlySet<string> = new Set(['waitTime', 'leaseTime'])
  * @throws TypeError or RangeError naming the option
  */
 export function resolveHoldfastOptions(options: HoldfastOptions = {}): ResolvedHoldfastOptions {
-  rejectUnknownKeys(options, HOLDFAST_KEYS, 'Holdfast options')
+  rejectUnknownKeys(options, HOLDFAST_OPTION_KEYS, 'Holdfast options')
   const defaults = options.defaults === undefined ? {} : options.defaults
   rejectUnknownKeys(defaults, DEFAULTS_KEYS, 'defaults')
-  const commandTimeout = checkDuration(options.commandTimeout, 'commandTimeout', POSITIVE_FINITE) ?? 3_000
+  const commandTimeout =
+    checkDuration(options.commandTimeout, 'commandTimeout', POSITIVE_FINITE_RANGE) ?? 3_000
   return Object.freeze({
     keyPrefix: options.keyPrefix === undefined ? '' : checkString(options.keyPrefix, 'keyPrefix'),
     nameMapper: options.nameMapper === undefined ? keepName : checkFunction(options.nameMapper, 'nameMapper'),
@@ -344,9 +359,10 @@ export function resolveHoldfastOptions(options: HoldfastOptions = {}): ResolvedH
       checkDuration(options.lockWatchdogTimeout, 'lockWatchdogTimeout', { min: 100, max: MAX_DURATION_MS }) ??
       30_000,
     fairLockWaitTimeout:
-      checkDuration(options.fairLockWaitTimeout, 'fairLockWaitTimeout', POSITIVE_FINITE) ?? 300_000,
+      checkDuration(options.fairLockWaitTimeout, 'fairLockWaitTimeout', POSITIVE_FINITE_RANGE) ?? 300_000,
     commandTimeout,
-    unavailableAfter: checkDuration(options.unavailableAfter, 'unavailableAfter', ZERO_TO_INFINITY) ?? 10_000,
+    unavailableAfter:
+      checkDuration(options.unavailableAfter, 'unavailableAfter', NON_NEGATIVE_RANGE) ?? 10_000,
     maxHold: checkDuration(options.maxHold, 'maxHold', { min: 1, max: Infinity }) ?? Infinity,
     clockDrift:
       options.clockDrift === undefined
@@ -360,9 +376,9 @@ export function resolveHoldfastOptions(options: HoldfastOptions = {}): ResolvedH
     nesting: checkNesting(options.nesting) ?? 'context',
     lazyResults: resolveLazyResults(options.lazyResults),
     identity: resolveIdentity(options.identity),
-    longWait: checkDuration(options.longWait, 'longWait', ZERO_TO_INFINITY) ?? 30_000,
-    waitTime: checkDuration(defaults.waitTime, 'defaults.waitTime', ZERO_TO_INFINITY),
-    leaseTime: checkDuration(defaults.leaseTime, 'defaults.leaseTime', POSITIVE_FINITE),
+    longWait: checkDuration(options.longWait, 'longWait', NON_NEGATIVE_RANGE) ?? 30_000,
+    waitTime: checkDuration(defaults.waitTime, 'defaults.waitTime', NON_NEGATIVE_RANGE),
+    leaseTime: checkDuration(defaults.leaseTime, 'defaults.leaseTime', POSITIVE_FINITE_RANGE),
     clock: options.clock === undefined ? systemClock : checkClock(options.clock),
     database: resolveDatabase(options),
     zookeeper: resolveZooKeeper(options.zookeeper),
@@ -379,29 +395,30 @@ export function resolveHoldfastOptions(options: HoldfastOptions = {}): ResolvedH
 export function resolveAcquireOptions(
   options: AcquireOptions | undefined,
   settings: ResolvedHoldfastOptions,
-  trying: boolean,
+  isTryCall: boolean,
 ): ResolvedAcquireOptions {
   if (options === undefined && settings.waitTime === undefined && settings.leaseTime === undefined)
-    return trying ? defaultTryOptions(settings) : defaultAcquireOptions(settings)
-  const given = options === undefined ? {} : options
-  rejectUnknownKeys(given, ACQUIRE_KEYS, 'acquire options')
-  if (given.minHoldOnError !== undefined) checkBoolean(given.minHoldOnError, 'minHoldOnError')
-  const leaseMs = checkDuration(given.leaseTime, 'leaseTime', POSITIVE_FINITE) ?? settings.leaseTime
-  const minHoldMs = checkDuration(given.minHold, 'minHold', { min: 0, max: MAX_DURATION_MS }) ?? 0
+    return isTryCall ? defaultTryOptions(settings) : defaultAcquireOptions(settings)
+  const callOptions = options === undefined ? {} : options
+  rejectUnknownKeys(callOptions, ACQUIRE_OPTION_KEYS, 'acquire options')
+  if (callOptions.minHoldOnError !== undefined) checkBoolean(callOptions.minHoldOnError, 'minHoldOnError')
+  const leaseMs =
+    checkDuration(callOptions.leaseTime, 'leaseTime', POSITIVE_FINITE_RANGE) ?? settings.leaseTime
+  const minHoldMs = checkDuration(callOptions.minHold, 'minHold', { min: 0, max: MAX_DURATION_MS }) ?? 0
   if (leaseMs !== undefined && minHoldMs > leaseMs)
     throw new RangeError(
       `minHold must not exceed leaseTime (${String(leaseMs)}), but is ${String(minHoldMs)}`,
     )
   return {
     waitTimeMs:
-      checkDuration(given.waitTime, 'waitTime', ZERO_TO_INFINITY) ??
-      (trying ? 0 : (settings.waitTime ?? Infinity)),
+      checkDuration(callOptions.waitTime, 'waitTime', NON_NEGATIVE_RANGE) ??
+      (isTryCall ? 0 : (settings.waitTime ?? Infinity)),
     leaseMs,
-    signal: given.signal === undefined ? undefined : checkAbortSignal(given.signal),
-    within: given.within,
+    signal: callOptions.signal === undefined ? undefined : checkAbortSignal(callOptions.signal),
+    within: callOptions.within,
     minHoldMs,
-    maxHoldMs: checkDuration(given.maxHold, 'maxHold', { min: 1, max: Infinity }) ?? settings.maxHold,
-    pollMs: checkDuration(given.pollInterval, 'pollInterval', POSITIVE_FINITE),
+    maxHoldMs: checkDuration(callOptions.maxHold, 'maxHold', { min: 1, max: Infinity }) ?? settings.maxHold,
+    pollMs: checkDuration(callOptions.pollInterval, 'pollInterval', POSITIVE_FINITE_RANGE),
   }
 }
 
@@ -421,13 +438,13 @@ const defaultOptionsCache = new WeakMap<
   { readonly once: ResolvedAcquireOptions; readonly long: ResolvedAcquireOptions }
 >()
 
-function defaultOptions(settings: ResolvedHoldfastOptions): {
+function getDefaultOptions(settings: ResolvedHoldfastOptions): {
   readonly once: ResolvedAcquireOptions
   readonly long: ResolvedAcquireOptions
 } {
-  const cached = defaultOptionsCache.get(settings)
-  if (cached !== undefined) return cached
-  const common = {
+  const cachedDefaults = defaultOptionsCache.get(settings)
+  if (cachedDefaults !== undefined) return cachedDefaults
+  const sharedDefaults = {
     leaseMs: undefined,
     signal: undefined,
     within: undefined,
@@ -435,17 +452,20 @@ function defaultOptions(settings: ResolvedHoldfastOptions): {
     maxHoldMs: settings.maxHold,
     pollMs: undefined,
   }
-  const callOptions = { once: { ...common, waitTimeMs: 0 }, long: { ...common, waitTimeMs: Infinity } }
-  defaultOptionsCache.set(settings, callOptions)
-  return callOptions
+  const defaultsByCallKind = {
+    once: { ...sharedDefaults, waitTimeMs: 0 },
+    long: { ...sharedDefaults, waitTimeMs: Infinity },
+  }
+  defaultOptionsCache.set(settings, defaultsByCallKind)
+  return defaultsByCallKind
 }
 
 function defaultTryOptions(settings: ResolvedHoldfastOptions): ResolvedAcquireOptions {
-  return defaultOptions(settings).once
+  return getDefaultOptions(settings).once
 }
 
 function defaultAcquireOptions(settings: ResolvedHoldfastOptions): ResolvedAcquireOptions {
-  return defaultOptions(settings).long
+  return getDefaultOptions(settings).long
 }
 
 /**
@@ -453,18 +473,19 @@ function defaultAcquireOptions(settings: ResolvedHoldfastOptions): ResolvedAcqui
  * @throws TypeError or RangeError naming the option
  */
 export function resolveWaitOptions(
-  given: WaitOptions | undefined,
+  givenOptions: WaitOptions | undefined,
   settings: ResolvedHoldfastOptions,
-  trying: boolean,
+  isTryCall: boolean,
 ): ResolvedWaitOptions {
-  const options = given === undefined ? {} : given
-  rejectUnknownKeys(options, WAIT_KEYS, 'wait options')
+  const options = givenOptions === undefined ? {} : givenOptions
+  rejectUnknownKeys(options, WAIT_OPTION_KEYS, 'wait options')
   const { waitTime, signal, pollInterval } = options
   return {
     waitTimeMs:
-      checkDuration(waitTime, 'waitTime', ZERO_TO_INFINITY) ?? (trying ? 0 : (settings.waitTime ?? Infinity)),
+      checkDuration(waitTime, 'waitTime', NON_NEGATIVE_RANGE) ??
+      (isTryCall ? 0 : (settings.waitTime ?? Infinity)),
     signal: signal === undefined ? undefined : checkAbortSignal(signal),
-    pollMs: checkDuration(pollInterval, 'pollInterval', POSITIVE_FINITE),
+    pollMs: checkDuration(pollInterval, 'pollInterval', POSITIVE_FINITE_RANGE),
   }
 }
 
@@ -472,20 +493,20 @@ function explicitKeysOf(options: object): ReadonlySet<string> {
   return new Set(Object.entries(options).flatMap(([key, value]) => (value === undefined ? [] : [key])))
 }
 
-function checkString(value: unknown, option: string): string {
+function checkString(value: unknown, optionName: string): string {
   if (typeof value !== 'string' || !value.isWellFormed())
-    throw new TypeError(`${option} must be a valid string, but is ${describeValue(value)}`)
+    throw new TypeError(`${optionName} must be a valid string, but is ${describeValue(value)}`)
   return value
 }
 
-function checkBoolean(value: unknown, option: string): boolean {
+function checkBoolean(value: unknown, optionName: string): boolean {
   if (typeof value === 'boolean') return value
-  throw new TypeError(`${option} must be a boolean, but is ${describeValue(value)}`)
+  throw new TypeError(`${optionName} must be a boolean, but is ${describeValue(value)}`)
 }
 
-function checkFunction(value: unknown, option: string): (name: string) => string {
+function checkFunction(value: unknown, optionName: string): (name: string) => string {
   if (typeof value !== 'function')
-    throw new TypeError(`${option} must be a function, but is ${describeValue(value)}`)
+    throw new TypeError(`${optionName} must be a function, but is ${describeValue(value)}`)
   return value as (name: string) => string
 }
 
@@ -496,10 +517,10 @@ function resolveSubscriber(value: unknown): 'auto' | 'off' | object {
   throw new TypeError(`subscriber must be 'auto', 'off' or a client, but is ${describeValue(value)}`)
 }
 
-function resolveAutoOption(value: unknown, option: string): 'auto' | 'on' | 'off' {
+function resolveAutoOption(value: unknown, optionName: string): 'auto' | 'on' | 'off' {
   if (value === undefined) return 'auto'
   if (value === 'auto' || value === 'on' || value === 'off') return value
-  throw new TypeError(`${option} must be 'auto', 'on' or 'off', but is ${describeValue(value)}`)
+  throw new TypeError(`${optionName} must be 'auto', 'on' or 'off', but is ${describeValue(value)}`)
 }
 
 /** Validates the `nesting` option. @throws TypeError */
@@ -515,8 +536,8 @@ function resolveLazyResults(value: unknown): 'warn' | 'error' {
 }
 
 function checkClock(value: unknown): Clock {
-  const shape = value as Partial<Clock> | null
-  const methods = [shape?.now, shape?.wall, shape?.uptime, shape?.setTimer]
+  const candidate = value as Partial<Clock> | null
+  const methods = [candidate?.now, candidate?.wall, candidate?.uptime, candidate?.setTimer]
   if (methods.every((method) => typeof method === 'function')) return value as Clock
   throw new TypeError(`clock must be a Clock, but is ${describeValue(value)}`)
 }

@@ -1,7 +1,9 @@
 import { describeValue } from '../util/errors.js'
 import { checkDuration, checkInteger, MAX_DURATION_MS, rejectUnknownKeys } from './option-checks.js'
 
-/** How a grant waits for the server's replicas. */
+/**
+ * Options for how long, and for how many Redis replicas, Holdfast waits before it treats a lock as acquired.
+ */
 export interface ReplicationOptions {
   /**
    * How many replicas must acknowledge a grant before the caller receives it:
@@ -27,7 +29,7 @@ export interface ResolvedReplication {
   readonly explicit: boolean
 }
 
-const KEYS: ReadonlySet<string> = new Set<keyof ReplicationOptions>(['acks', 'timeout'])
+const REPLICATION_OPTION_KEYS: ReadonlySet<string> = new Set<keyof ReplicationOptions>(['acks', 'timeout'])
 const ACKS_KEYWORDS: ReadonlySet<unknown> = new Set(['any', 'majority', 'all'])
 
 /**
@@ -35,11 +37,11 @@ const ACKS_KEYWORDS: ReadonlySet<unknown> = new Set(['any', 'majority', 'all'])
  * @throws TypeError or RangeError naming the option, its bound and the value
  */
 export function resolveReplication(
-  given: ReplicationOptions | undefined,
+  givenOptions: ReplicationOptions | undefined,
   commandTimeout: number,
 ): ResolvedReplication {
-  const options = given === undefined ? {} : given
-  rejectUnknownKeys(options, KEYS, 'replication')
+  const options = givenOptions === undefined ? {} : givenOptions
+  rejectUnknownKeys(options, REPLICATION_OPTION_KEYS, 'replication')
   const timeoutMs =
     checkDuration(options.timeout, 'replication.timeout', { min: 1, max: MAX_DURATION_MS }) ??
     Math.max(1, Math.min(1_000, Math.floor(commandTimeout / 3)))

@@ -33,7 +33,7 @@ const INAPPLICABLE_OPTIONS: Readonly<
 /** Rejects options that would have no effect on this kind of store. @throws TypeError */
 export function rejectInapplicableOptions({ explicitKeys }: ResolvedHoldfastOptions, store: StoreKind): void {
   for (const { keys, reason } of INAPPLICABLE_OPTIONS[store]) {
-    const inapplicable = keys.find((key) => explicitKeys.has(key))
-    if (inapplicable !== undefined) throw new TypeError(`${inapplicable} ${reason}`)
+    const inapplicableKey = keys.find((key) => explicitKeys.has(key))
+    if (inapplicableKey !== undefined) throw new TypeError(`${inapplicableKey} ${reason}`)
   }
 }

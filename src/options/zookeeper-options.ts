@@ -26,22 +26,24 @@ export interface ZooKeeperOptions {
    */
   readonly login?: 'digest' | 'sasl' | undefined
   /**
-   * Who may access the nodes Holdfast creates: anyone, or only the same user. All processes sharing a lock
-   * must agree.
+   * Who may access the nodes that Holdfast creates: anyone (`'open'`), or only the user that created them
+   * (`'creator'`). All processes that share a lock must use the same value.
    * @defaultValue `'open'`
    */
   readonly acl?: 'open' | 'creator' | undefined
   /** TLS settings, for addresses that start with `zookeepers:`. */
   readonly tls?: TlsOptions | undefined
   /**
-   * The maximum total size, in bytes, of the paths of the session's ephemeral nodes. A call that would exceed
-   * it rejects with `UnavailableError`. Keep it below the servers' `jute.maxbuffer`: ZooKeeper closes a
-   * session in one transaction that lists these paths, and cannot read back an oversized transaction.
+   * The maximum combined size, in bytes, of the paths of all ephemeral nodes in one session. A call that
+   * would exceed this limit rejects with `UnavailableError`. Keep the limit below the servers'
+   * `jute.maxbuffer`. When a session closes, ZooKeeper writes all these paths in one transaction, and it
+   * cannot read that transaction back if it is larger than `jute.maxbuffer`.
    * @defaultValue 1 000 000
    */
   readonly maxEphemeralBytes?: number | undefined
   /**
-   * Whether connecting creates the address's path if it is missing. Reads of a missing path find nothing.
+   * Whether `connect()` creates the ZooKeeper path in the address if it does not exist. While the path is
+   * missing, queries report no locks.
    * @defaultValue `true`
    */
   readonly createRoot?: boolean | undefined
@@ -67,7 +69,7 @@ export interface ResolvedTls {
   readonly servername?: string
 }
 
-const KEYS: ReadonlySet<string> = new Set<keyof ZooKeeperOptions>([
+const ZOOKEEPER_OPTION_KEYS: ReadonlySet<string> = new Set<keyof ZooKeeperOptions>([
   'login',
   'acl',
   'tls',
@@ -82,19 +84,19 @@ const TLS_KEYS: ReadonlySet<string> = new Set<keyof TlsOptions>([
   'servername',
 ])
 
-const LOGINS = ['digest', 'sasl'] as const
-const ACLS = ['open', 'creator'] as const
+const LOGIN_SCHEMES = ['digest', 'sasl'] as const
+const ACL_MODES = ['open', 'creator'] as const
 
 /** Checks the options and fills in the defaults. @throws TypeError or RangeError naming the option */
 export function resolveZooKeeper(options: ZooKeeperOptions = {}): ResolvedZooKeeper {
-  rejectUnknownKeys(options, KEYS, 'zookeeper options')
+  rejectUnknownKeys(options, ZOOKEEPER_OPTION_KEYS, 'zookeeper options')
   const { login, acl = 'open', tls, maxEphemeralBytes: bytes, createRoot = true } = options
   if (typeof createRoot !== 'boolean')
     throw new TypeError(`zookeeper.createRoot must be a boolean, but is ${describeValue(createRoot)}`)
   if (tls !== undefined) rejectUnknownKeys(tls, TLS_KEYS, 'zookeeper.tls options')
   return {
-    login: login === undefined ? undefined : checkChoice(LOGINS, login, 'zookeeper.login'),
-    acl: checkChoice(ACLS, acl, 'zookeeper.acl'),
+    login: login === undefined ? undefined : checkChoice(LOGIN_SCHEMES, login, 'zookeeper.login'),
+    acl: checkChoice(ACL_MODES, acl, 'zookeeper.acl'),
     tls: tls === undefined ? undefined : resolveTls(tls),
     maxEphemeralBytes: bytes === undefined ? undefined : checkInteger(bytes, 'zookeeper.maxEphemeralBytes'),
     createRoot,
@@ -108,14 +110,14 @@ function resolveTls(tls: TlsOptions): ResolvedTls {
   )
 }
 
-function checkPem(value: unknown, option: string): string {
+function checkPem(value: unknown, optionName: string): string {
   if (typeof value === 'string') return value
   if (value instanceof Uint8Array) return Buffer.from(value).toString()
-  throw new TypeError(`${option} must be text or bytes, but is ${describeValue(value)}`)
+  throw new TypeError(`${optionName} must be text or bytes, but is ${describeValue(value)}`)
 }
 
-function checkChoice<T extends string>(choices: readonly T[], value: unknown, option: string): T {
+function checkChoice<T extends string>(choices: readonly T[], value: unknown, optionName: string): T {
   const choice = choices.find((candidate) => candidate === value)
   if (choice !== undefined) return choice
-  throw new TypeError(`${option} must be '${choices.join("' or '")}', but is ${describeValue(value)}`)
+  throw new TypeError(`${optionName} must be '${choices.join("' or '")}', but is ${describeValue(value)}`)
 }

@@ -5,32 +5,34 @@ import { runSafely } from './channels.js'
 /** Whether to report lock names, or a function mapping them to labels. */
 export type NamesOption = boolean | ((name: string) => string | undefined)
 
-/** Returns the metric and span attributes for an event's object. */
+/** Returns the metric and span attributes that describe the lock, semaphore or latch of an event. */
 export type AttributesOf = (event: ObjectEvent) => Attributes
 
-const MAX_CACHED_SETS = 2_000
+const MAX_CACHED_ATTRIBUTE_SETS = 2_000
 
 /**
- * Returns a function that builds an event's attributes. Until its cache is full, it returns the same object
- * for equal attributes.
+ * Returns a function that builds the OpenTelemetry attributes of an event. The function caches its results,
+ * so equal attributes are the same object and can serve as map keys. Once the cache is full, new attribute
+ * sets are not cached.
  */
-export function createAttributeCache(names: NamesOption): AttributesOf {
+export function createAttributeCache(namesOption: NamesOption): AttributesOf {
   const cache = new Map<string, Attributes>()
   return ({ lock, type, engine }) => {
-    const name = labelOf(names, lock)
-    const key = `${type}\n${engine}${name === undefined ? '' : `\n${name}`}`
-    const cachedAttributes = cache.get(key)
+    const nameLabel = labelOf(namesOption, lock)
+    const cacheKey = `${type}\n${engine}${nameLabel === undefined ? '' : `\n${nameLabel}`}`
+    const cachedAttributes = cache.get(cacheKey)
     if (cachedAttributes !== undefined) return cachedAttributes
     const attributes = { 'holdfast.lock.type': type, 'holdfast.engine': engine }
-    const attributesWithName = name === undefined ? attributes : { ...attributes, 'holdfast.lock.name': name }
-    if (cache.size < MAX_CACHED_SETS) cache.set(key, attributesWithName)
+    const attributesWithName =
+      nameLabel === undefined ? attributes : { ...attributes, 'holdfast.lock.name': nameLabel }
+    if (cache.size < MAX_CACHED_ATTRIBUTE_SETS) cache.set(cacheKey, attributesWithName)
     return attributesWithName
   }
 }
 
-function labelOf(names: NamesOption, lock: string): string | undefined {
-  if (typeof names === 'boolean') return names ? lock : undefined
-  const label: unknown = runSafely(() => names(lock))
+function labelOf(namesOption: NamesOption, lockName: string): string | undefined {
+  if (typeof namesOption === 'boolean') return namesOption ? lockName : undefined
+  const label: unknown = runSafely(() => namesOption(lockName))
   return typeof label === 'string' ? label : undefined
 }
 

@@ -17,16 +17,19 @@ export class BatchQueue {
   }
 
   /** Queues a task, and flushes the queue if it is full. */
-  add(work: () => void): void {
-    this.#tasks.push(work)
+  add(task: () => void): void {
+    this.#tasks.push(task)
     if (this.#tasks.length >= MAX_BATCH_SIZE) this.flush()
   }
 
-  /** Runs all queued work now, in the root context. */
+  /**
+   * Runs all queued tasks now. They run in OpenTelemetry's root context, so they are not attributed to the
+   * currently active span.
+   */
   readonly flush = (): void => {
     const tasks = this.#tasks.splice(0)
     context.with(ROOT_CONTEXT, () => {
-      for (const work of tasks) runSafely(work)
+      for (const task of tasks) runSafely(task)
       runSafely(this.#afterBatch)
     })
   }

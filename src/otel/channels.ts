@@ -31,8 +31,8 @@ type Listener = (event: object) => void
 function subscribeSafely(channel: string, listener: Listener): () => void {
   const onMessage = (message: unknown): void => {
     runSafely(() => {
-      // The first Holdfast version may be loaded in the same process. Skip its events, which lack the fields
-      // that observers need.
+      // An older version of Holdfast may be loaded in the same process. Skip its events, which lack `engine`
+      // and other fields that observers need.
       if ('engine' in (message as object)) listener(message as object)
     })
   }
@@ -43,8 +43,8 @@ function subscribeSafely(channel: string, listener: Listener): () => void {
 }
 
 /**
- * Runs `work`; on error, logs it and returns undefined. An error thrown by a channel subscriber would crash
- * the process.
+ * Runs `work` and returns its result. If `work` throws, logs the error and returns undefined. Errors must not
+ * escape, because an error in a diagnostics channel subscriber would crash the process.
  */
 export function runSafely<T>(work: () => T): T | undefined {
   try {

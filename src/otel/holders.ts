@@ -29,19 +29,22 @@ export class Holders<T> {
     const holder = this.#holders.get(key)
     if (holder === undefined) return undefined
     holder.leases -= 1
-    // For a multi-lock or red lock, use the lease count instead of the release's outcome. The outcome
-    // describes the member locks, which may still be held separately.
+    // For a multi-lock or red lock, use the count of leases to decide whether the hold has ended. The outcome
+    // of the release is no guide: it describes the member locks, which the same owner may still hold
+    // separately.
     const isGroupLock = event.type === 'multiLock' || event.type === 'redLock'
-    if (isGroupLock || event.outcome === 'unknown') return holder.leases > 0 ? undefined : this.#forget(key)
-    if (event.outcome !== 'still-held') return this.#forget(key)
-    // A member of a group lock publishes a release but no grant, so the count may be too low.
+    if (isGroupLock || event.outcome === 'unknown')
+      return holder.leases > 0 ? undefined : this.#removeHolder(key)
+    if (event.outcome !== 'still-held') return this.#removeHolder(key)
+    // The lock is still held, so keep the count at 1 or more. The count can be too low, because a member of a
+    // multi-lock or red lock publishes a release event but no grant event.
     holder.leases = Math.max(holder.leases, 1)
     return undefined
   }
 
   /** Records the loss of all of a holder's leases. Returns its state, if it was tracked. */
   lose(event: LockEvent): T | undefined {
-    return this.#forget(keyOf(event))
+    return this.#removeHolder(keyOf(event))
   }
 
   /** Removes all holders and returns their states. */
@@ -51,7 +54,7 @@ export class Holders<T> {
     return states
   }
 
-  #forget(key: string): T | undefined {
+  #removeHolder(key: string): T | undefined {
     const holder = this.#holders.get(key)
     this.#holders.delete(key)
     return holder?.state
@@ -72,19 +75,22 @@ export interface HoldEnd {
   readonly reason?: string
 }
 
-const RELEASED: HoldEnd = { outcome: 'released' }
+const RELEASED_END: HoldEnd = { outcome: 'released' }
 
 const END_BY_RELEASE_OUTCOME: Readonly<Record<ReleaseEvent['outcome'], HoldEnd>> = {
-  released: RELEASED,
-  'still-held': RELEASED,
+  released: RELEASED_END,
+  'still-held': RELEASED_END,
   // Permits of a plain semaphore have no lease, so they cannot be lost.
-  gone: RELEASED,
+  gone: RELEASED_END,
   expired: { outcome: 'lost', reason: 'expired' },
   stolen: { outcome: 'lost', reason: 'stolen' },
   unknown: { outcome: 'unknown' },
 }
 
-/** Classifies a hold's last event. Some losses are only discovered on release. */
+/**
+ * Returns whether a hold ended by release or by loss, given its last event. A release event can also mean a
+ * loss, because some losses are discovered only when the lock is released.
+ */
 export function endOfHold(event: LostEvent | ReleaseEvent): HoldEnd {
   return 'reason' in event ? { outcome: 'lost', reason: event.reason } : END_BY_RELEASE_OUTCOME[event.outcome]
 }

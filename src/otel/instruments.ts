@@ -3,10 +3,11 @@ import type { Attributes, Counter, Histogram, Meter, Observable, UpDownCounter }
 /** Buckets in seconds. Wait and hold times range from under a millisecond to minutes. */
 const DURATION_BUCKETS = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300]
 /**
- * Buckets in seconds for the time left on a lease when it is renewed. They are finest below 20 s, which
- * indicates a late renewal with the default 30 s watchdog timeout.
+ * The histogram buckets, in seconds, for the time left on a lease when it is renewed. With the default
+ * watchdog timeout of 30 s, a punctual renewal has 20 s left. Most buckets are below that, to show how late
+ * renewals are.
  */
-const SLACK_BUCKETS = [0.1, 0.5, 1, 2.5, 5, 7.5, 10, 15, 20, 30, 60, 300]
+const REMAINING_LEASE_BUCKETS = [0.1, 0.5, 1, 2.5, 5, 7.5, 10, 15, 20, 30, 60, 300]
 
 /** The OpenTelemetry instruments that Holdfast records. */
 export interface Instruments {
@@ -58,7 +59,7 @@ export function createInstruments(meter: Meter): Instruments {
     renewals: createCounter('renewals', '{renewal}', 'Lease renewals, including failed attempts'),
     slack: createSecondsHistogram(
       'renew.slack',
-      SLACK_BUCKETS,
+      REMAINING_LEASE_BUCKETS,
       'Time remaining on a lease when it was renewed',
     ),
     held: new SummedCounter(
@@ -76,7 +77,7 @@ export function createInstruments(meter: Meter): Instruments {
  */
 class SummedCounter {
   readonly #counter: Counter | UpDownCounter
-  readonly #sums = new Map<Attributes, number>()
+  readonly #sumsByAttributes = new Map<Attributes, number>()
 
   constructor(counter: Counter | UpDownCounter) {
     this.#counter = counter
@@ -84,12 +85,12 @@ class SummedCounter {
 
   /** Like `Counter.add`. Attributes are compared by identity. */
   add(value: number, attributes: Attributes): void {
-    this.#sums.set(attributes, (this.#sums.get(attributes) ?? 0) + value)
+    this.#sumsByAttributes.set(attributes, (this.#sumsByAttributes.get(attributes) ?? 0) + value)
   }
 
   /** Writes the sums to the counter. */
   flush(): void {
-    for (const [attributes, sum] of this.#sums) this.#counter.add(sum, attributes)
-    this.#sums.clear()
+    for (const [attributes, sum] of this.#sumsByAttributes) this.#counter.add(sum, attributes)
+    this.#sumsByAttributes.clear()
   }
 }

@@ -23,10 +23,16 @@ const LOSS_REASONS: Readonly<Record<LossReason, true>> = {
   unknown: true,
 }
 
-/** The maximum number of attribute sets whose counters start at 0. Matches the SDK's cardinality limit. */
-const MAX_INITIALISED_SETS = 2_000
+/**
+ * The maximum number of attribute sets for which the counters are initialised to 0. It equals the
+ * OpenTelemetry SDK's default limit on the number of time series per metric.
+ */
+const MAX_INITIALISED_ATTRIBUTE_SETS = 2_000
 
-/** Records lock metrics. Events are processed in batches, and always before metrics are collected. */
+/**
+ * Records lock metrics. Events are queued and processed in batches. The queue is also flushed just before
+ * OpenTelemetry collects the metrics, so the values are up to date.
+ */
 export class LockMetrics implements EventObserver {
   readonly listeners: Listeners = this.#deferListeners({
     'holdfast:acquire:wait': (event) => {
@@ -36,18 +42,22 @@ export class LockMetrics implements EventObserver {
       this.#onGranted(event)
     },
     'holdfast:acquire:timeout': (event) => {
-      this.#endAcquire(event, { ...this.#attributes(event), 'holdfast.outcome': 'timeout' })
+      this.#endAcquire(event, { ...this.#attributesOf(event), 'holdfast.outcome': 'timeout' })
     },
     'holdfast:acquire:aborted': (event) => {
-      this.#endAcquire(event, { ...this.#attributes(event), 'holdfast.outcome': 'aborted' })
+      this.#endAcquire(event, { ...this.#attributesOf(event), 'holdfast.outcome': 'aborted' })
     },
     'holdfast:acquire:failed': (event) => {
-      const error = errorAttributes(event.error)
-      this.#endAcquire(event, { ...this.#attributes(event), 'holdfast.outcome': 'failed', ...error })
+      const failureAttributes = errorAttributes(event.error)
+      this.#endAcquire(event, {
+        ...this.#attributesOf(event),
+        'holdfast.outcome': 'failed',
+        ...failureAttributes,
+      })
     },
     'holdfast:renew:ok': (event) => {
       this.#countRenewal(event, 'ok')
-      this.#instruments.slack.record(toSeconds(event.slack), this.#attributes(event))
+      this.#instruments.slack.record(toSeconds(event.slack), this.#attributesOf(event))
     },
     'holdfast:renew:failed': (event) => {
       this.#countRenewal(event, 'failed')
@@ -59,38 +69,39 @@ export class LockMetrics implements EventObserver {
       this.#endHold(event, this.#holders.leave(event))
     },
     'holdfast:wakeup': (event) => {
-      this.#instruments.wakeups.add(1, { ...this.#attributes(event), 'holdfast.cause': event.cause })
+      this.#instruments.wakeups.add(1, { ...this.#attributesOf(event), 'holdfast.cause': event.cause })
     },
   })
-  readonly #attributes: AttributesOf
-  readonly #meter: () => Meter
+  readonly #attributesOf: AttributesOf
+  readonly #getMeter: () => Meter
   /** Created on the first event, since the global provider may be set up after `observeLocks`. */
   #createdInstruments: Instruments | undefined
   /**
    * The attributes of each waiting acquire call. They are stored so that the gauge is decremented with the
    * same attributes, even if the `names` function later returns another label.
    */
-  readonly #waitingCalls = new Map<object, Attributes>()
+  readonly #attributesByWaitingCall = new Map<object, Attributes>()
   readonly #holders = new Holders<Attributes>()
   readonly #initialisedAttributes = new Set<Attributes>()
-  readonly #queue = new BatchQueue(() => {
+  readonly #eventQueue = new BatchQueue(() => {
     this.#createdInstruments?.acquisitions.flush()
     this.#createdInstruments?.held.flush()
   })
 
-  constructor(meter: () => Meter, attributes: AttributesOf) {
-    this.#meter = meter
-    this.#attributes = attributes
+  constructor(getMeter: () => Meter, attributesOf: AttributesOf) {
+    this.#getMeter = getMeter
+    this.#attributesOf = attributesOf
   }
 
   end(): void {
-    this.#queue.add(() => {
-      for (const attributes of this.#waitingCalls.values()) this.#instruments.waiting.add(-1, attributes)
+    this.#eventQueue.add(() => {
+      for (const attributes of this.#attributesByWaitingCall.values())
+        this.#instruments.waiting.add(-1, attributes)
       for (const attributes of this.#holders.clear()) this.#instruments.held.add(-1, attributes)
-      this.#waitingCalls.clear()
+      this.#attributesByWaitingCall.clear()
     })
-    this.#queue.flush()
-    this.#createdInstruments?.collectionHook.removeCallback(this.#queue.flush)
+    this.#eventQueue.flush()
+    this.#createdInstruments?.collectionHook.removeCallback(this.#eventQueue.flush)
   }
 
   get #instruments(): Instruments {
@@ -98,8 +109,8 @@ export class LockMetrics implements EventObserver {
   }
 
   #createInstruments(): Instruments {
-    const instruments = createInstruments(this.#meter())
-    instruments.collectionHook.addCallback(this.#queue.flush)
+    const instruments = createInstruments(this.#getMeter())
+    instruments.collectionHook.addCallback(this.#eventQueue.flush)
     return instruments
   }
 
@@ -109,9 +120,10 @@ export class LockMetrics implements EventObserver {
       entries.map(([channel, listener]) => [
         channel,
         (event: object) => {
-          // Create the instruments now: without their callback, a collection would not flush the queue.
+          // Create the instruments before queuing the event. Creating them also registers the callback that
+          // flushes the queue when metrics are collected.
           this.#createdInstruments ??= this.#createInstruments()
-          this.#queue.add(() => {
+          this.#eventQueue.add(() => {
             listener(event)
           })
         },
@@ -120,20 +132,20 @@ export class LockMetrics implements EventObserver {
   }
 
   #onWait(event: AcquireWaitEvent): void {
-    const attributes = this.#attributes(event)
-    this.#waitingCalls.set(event.call, attributes)
+    const attributes = this.#attributesOf(event)
+    this.#attributesByWaitingCall.set(event.call, attributes)
     this.#instruments.waiting.add(1, attributes)
     this.#instruments.contentions.add(1, attributes)
   }
 
   #endAcquire(event: WaitedEvent, attributes: Attributes): void {
-    const waiting = this.#waitingCalls.get(event.call)
-    if (this.#waitingCalls.delete(event.call)) this.#instruments.waiting.add(-1, waiting)
+    const waitAttributes = this.#attributesByWaitingCall.get(event.call)
+    if (this.#attributesByWaitingCall.delete(event.call)) this.#instruments.waiting.add(-1, waitAttributes)
     this.#instruments.waitTime.record(toSeconds(event.waited), attributes)
   }
 
   #onGranted(event: AcquireGrantedEvent): void {
-    const attributes = this.#attributes(event)
+    const attributes = this.#attributesOf(event)
     this.#endAcquire(event, { ...attributes, 'holdfast.outcome': 'granted' })
     this.#instruments.acquisitions.add(1, attributes)
     this.#holders.enter(event, () => {
@@ -143,11 +155,14 @@ export class LockMetrics implements EventObserver {
     })
   }
 
-  /** Starts the counters at 0; otherwise the first event would show no increase and trigger no alert. */
+  /**
+   * Records 0 in the counters for a new set of attributes. Without an initial 0, a monitoring system would
+   * see no increase at the first real event, and would raise no alert.
+   */
   #initialiseCounters(attributes: Attributes): void {
     if (
       this.#initialisedAttributes.has(attributes) ||
-      this.#initialisedAttributes.size === MAX_INITIALISED_SETS
+      this.#initialisedAttributes.size === MAX_INITIALISED_ATTRIBUTE_SETS
     )
       return
     this.#initialisedAttributes.add(attributes)
@@ -169,7 +184,7 @@ export class LockMetrics implements EventObserver {
   }
 
   #countRenewal(event: ObjectEvent, outcome: 'ok' | 'failed'): void {
-    this.#instruments.renewals.add(1, { ...this.#attributes(event), 'holdfast.outcome': outcome })
+    this.#instruments.renewals.add(1, { ...this.#attributesOf(event), 'holdfast.outcome': outcome })
   }
 }
 

@@ -24,8 +24,9 @@ interface AcquireSpan {
 }
 
 /**
- * Creates one span per acquire call and one per hold. Both are children of the caller's span, because the
- * hold starts only when the acquire ends. The hold span links to the acquire span.
+ * Creates two kinds of span: one for each acquire call, and one for the time that the lock is then held. Both
+ * are children of the caller's span. The hold span cannot be a child of the acquire span, which ends when the
+ * hold starts, so it has a link to the acquire span instead.
  */
 export class LockSpans implements EventObserver {
   readonly listeners: Listeners = {
@@ -54,25 +55,25 @@ export class LockSpans implements EventObserver {
       this.#endAcquire(event, { 'holdfast.outcome': 'failed', ...errorAttributes(event.error) })
     },
     'holdfast:lost': (event) => {
-      endHoldSpan(event, this.#holds.lose(event))
+      endHoldSpan(event, this.#holdSpans.lose(event))
     },
     'holdfast:release': (event) => {
-      endHoldSpan(event, this.#holds.leave(event))
+      endHoldSpan(event, this.#holdSpans.leave(event))
     },
   }
   readonly #tracer: Tracer
-  readonly #attributes: AttributesOf
+  readonly #attributesOf: AttributesOf
   readonly #spansByCall = new Map<object, AcquireSpan>()
-  readonly #holds = new Holders<Span>()
+  readonly #holdSpans = new Holders<Span>()
 
-  constructor(tracer: Tracer, attributes: AttributesOf) {
+  constructor(tracer: Tracer, attributesOf: AttributesOf) {
     this.#tracer = tracer
-    this.#attributes = attributes
+    this.#attributesOf = attributesOf
   }
 
   end(): void {
     for (const { span } of this.#spansByCall.values()) span.end()
-    for (const span of this.#holds.clear()) span.end()
+    for (const span of this.#holdSpans.clear()) span.end()
     this.#spansByCall.clear()
   }
 
@@ -80,28 +81,28 @@ export class LockSpans implements EventObserver {
     const parentContext = context.active()
     const span = this.#tracer.startSpan(
       'holdfast.acquire',
-      { attributes: this.#attributes(event) },
+      { attributes: this.#attributesOf(event) },
       parentContext,
     )
-    // Unsampled calls need no further tracking.
+    // Track the span only if the tracer is recording it.
     if (span.isRecording()) this.#spansByCall.set(event.call, { span, parentContext })
   }
 
   #onGranted(event: AcquireGrantedEvent): void {
-    const token = event.token === undefined ? {} : { 'holdfast.token': event.token }
-    const acquireSpan = this.#endAcquire(event, { 'holdfast.outcome': 'granted', ...token })
+    const tokenAttributes = event.token === undefined ? {} : { 'holdfast.token': event.token }
+    const acquireSpan = this.#endAcquire(event, { 'holdfast.outcome': 'granted', ...tokenAttributes })
     if (acquireSpan === undefined) return
-    const attributes = { ...this.#attributes(event), ...token }
+    const attributes = { ...this.#attributesOf(event), ...tokenAttributes }
     const links = [{ context: acquireSpan.span.spanContext() }]
-    this.#holds.enter(event, () =>
+    this.#holdSpans.enter(event, () =>
       this.#tracer.startSpan('holdfast.hold', { attributes, links }, acquireSpan.parentContext),
     )
   }
 
-  #endAcquire({ call }: WaitedEvent, outcome: Attributes): AcquireSpan | undefined {
+  #endAcquire({ call }: WaitedEvent, outcomeAttributes: Attributes): AcquireSpan | undefined {
     const acquireSpan = this.#spansByCall.get(call)
     this.#spansByCall.delete(call)
-    acquireSpan?.span.setAttributes(outcome)
+    acquireSpan?.span.setAttributes(outcomeAttributes)
     acquireSpan?.span.end()
     return acquireSpan
   }

@@ -10,7 +10,7 @@ import { LockSpans } from './lock-spans.js'
 export interface ObserveOptions {
   /**
    * The meter to use; `false` disables metrics.
-   * @defaultValue a meter of the global provider at the time of the first lock use
+   * @defaultValue a meter from the global meter provider, which is looked up when a lock is first used
    */
   readonly meter?: Meter | false | undefined
   /** The tracer to use; `false` disables spans. @defaultValue a tracer of the global provider */
@@ -46,31 +46,36 @@ export function observeLocks(options: ObserveOptions = {}): () => void {
   rejectUnknownKeys(options, OPTION_NAMES, 'options of observeLocks')
   const meter = checkMeterOrTracer(options.meter, 'meter', 'createHistogram')
   const tracer = checkMeterOrTracer(options.tracer, 'tracer', 'startSpan')
-  const attributes = createAttributeCache(checkNamesOption(options.names))
+  const attributesOf = createAttributeCache(checkNamesOption(options.names))
   const observers = [
-    ...(meter === false ? [] : [new LockMetrics(() => meter ?? metrics.getMeter(SCOPE), attributes)]),
-    ...(tracer === false ? [] : [new LockSpans(tracer ?? trace.getTracer(SCOPE), attributes)]),
+    ...(meter === false
+      ? []
+      : [new LockMetrics(() => meter ?? metrics.getMeter(INSTRUMENTATION_SCOPE), attributesOf)]),
+    ...(tracer === false
+      ? []
+      : [new LockSpans(tracer ?? trace.getTracer(INSTRUMENTATION_SCOPE), attributesOf)]),
   ]
   const unsubscribeFunctions = observers.map((observer) => subscribeObserver(observer))
   return () => {
-    for (const stop of unsubscribeFunctions.splice(0)) stop()
+    for (const unsubscribe of unsubscribeFunctions.splice(0)) unsubscribe()
   }
 }
 
 /** The instrumentation scope name. */
-const SCOPE = 'holdfast'
+const INSTRUMENTATION_SCOPE = 'holdfast'
 
 function checkMeterOrTracer<T extends Meter | Tracer>(
   value: T | false | undefined,
-  option: 'meter' | 'tracer',
+  optionName: 'meter' | 'tracer',
   method: keyof T,
 ): T | false | undefined {
   if (value === undefined || value === false) return value
-  // Duck-typed, because a program may load several copies of the API.
-  const shape = value as Partial<T> | null
-  if (typeof shape === 'object' && typeof shape?.[method] === 'function') return value
-  const kind = option === 'meter' ? 'Meter (from getMeter())' : 'Tracer (from getTracer())'
-  throw new TypeError(`${option} must be a ${kind} or false, but is ${describeValue(value)}`)
+  // Check for a method instead of a class, because a program may load several copies of the OpenTelemetry
+  // API.
+  const candidate = value as Partial<T> | null
+  if (typeof candidate === 'object' && typeof candidate?.[method] === 'function') return value
+  const expectedType = optionName === 'meter' ? 'Meter (from getMeter())' : 'Tracer (from getTracer())'
+  throw new TypeError(`${optionName} must be a ${expectedType} or false, but is ${describeValue(value)}`)
 }
 
 function checkNamesOption(names: ObserveOptions['names']): NamesOption {

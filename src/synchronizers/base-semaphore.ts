@@ -26,8 +26,8 @@ export abstract class BaseSemaphore<H extends RunnableLease, O extends WaitOptio
     this.#settings = settings
   }
 
-  /** Acquires the permits. With `trying`, `waitTime` defaults to 0. */
-  protected abstract take(request: PermitArguments<O>, trying: boolean): Promise<H | TooFewPermits>
+  /** Acquires the permits, or returns `TooFewPermits`. If `isTryCall` is true, `waitTime` defaults to 0. */
+  protected abstract take(request: PermitArguments<O>, isTryCall: boolean): Promise<H | TooFewPermits>
   /** Describes the shortage of permits for a timeout message. The text follows the semaphore's name. */
   protected abstract describeShortage(permits: number, shortage: TooFewPermits): string
 
@@ -56,10 +56,10 @@ export abstract class BaseSemaphore<H extends RunnableLease, O extends WaitOptio
   }
 
   async #acquire(request: PermitArguments<O>): Promise<H> {
-    const waitMs = waitTimeOf(request.options, this.#settings)
+    const waitTimeMs = waitTimeOf(request.options, this.#settings)
     const result = await this.take(request, false)
     if (!(result instanceof TooFewPermits)) return result
     const problem = `Semaphore '${this.name}' ${this.describeShortage(request.permits, result)}`
-    throw new WaitTimeoutError(this.name, waitMs, problem)
+    throw new WaitTimeoutError(this.name, waitTimeMs, problem)
   }
 }

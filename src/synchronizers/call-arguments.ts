@@ -14,15 +14,16 @@ export interface PermitUsingArguments<F, O extends object> extends PermitArgumen
 
 /** Parses the arguments of `acquire`: `([permits], [options])`. @throws TypeError or RangeError */
 export function parsePermitArguments<O extends object>(args: readonly unknown[]): PermitArguments<O> {
-  const [first, second, ...rest] = args
-  const optionsFirst = typeof first === 'object' && first !== null && !Array.isArray(first)
-  if (rest.length > 0 || (optionsFirst && second !== undefined))
+  const [firstArgument, secondArgument, ...extraArguments] = args
+  const startsWithOptions =
+    typeof firstArgument === 'object' && firstArgument !== null && !Array.isArray(firstArgument)
+  if (extraArguments.length > 0 || (startsWithOptions && secondArgument !== undefined))
     throw new TypeError(
       `Expected a number of permits and options, in this order, but here are ${describeArguments(args)}`,
     )
   return {
-    permits: optionsFirst || first === undefined ? 1 : checkInteger(first, 'permits'),
-    options: (optionsFirst ? first : second) as O | undefined,
+    permits: startsWithOptions || firstArgument === undefined ? 1 : checkInteger(firstArgument, 'permits'),
+    options: (startsWithOptions ? firstArgument : secondArgument) as O | undefined,
   }
 }
 

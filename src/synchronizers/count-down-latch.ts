@@ -26,9 +26,9 @@ export interface CountDownLatch {
   /** The name that was passed to the factory method, without any prefix. */
   readonly name: string
   /**
-   * Sets the count if the latch is open, and resolves to whether it did. A count of 0 leaves the latch open.
-   * False means that a count exists, possibly one left by a crashed process. With `ttl` (in milliseconds) the
-   * count expires, which opens the latch.
+   * Sets the count if the latch is open, and resolves to true if it did. Setting a count of 0 leaves the
+   * latch open. The result is false if the latch already has a count, which a crashed process may have left
+   * behind. If `ttl` is given, the count expires after that many milliseconds, which opens the latch.
    *
    * If the call rejects with `outcome: 'unknown'`, retry it. The count may have been set, and is not undone
    * because other processes may rely on it.
@@ -88,26 +88,26 @@ export interface CountDownLatch {
 /** Implements `CountDownLatch`. Creating one does no I/O and registers nothing. */
 export class CountDownLatchImpl implements CountDownLatch {
   readonly #runtime: LockRuntime
-  readonly #subject: RequestTarget
+  readonly #requestTarget: RequestTarget
 
   constructor(runtime: LockRuntime, target: { readonly name: string; readonly displayName: string }) {
     this.#runtime = runtime
-    this.#subject = { noun: 'Latch', ...target }
-    // Bound because it is often passed as a completion callback.
+    this.#requestTarget = { noun: 'Latch', ...target }
+    // Bind `countDown`, because it is often passed as a callback that runs when a task completes.
     this.countDown = this.countDown.bind(this)
   }
 
   get name(): string {
-    return this.#subject.displayName
+    return this.#requestTarget.displayName
   }
 
   async trySetCount(count: number, options?: TrySetOptions): Promise<boolean> {
     const checkedCount = checkInteger(count, 'count', 0)
     const ttlMs = resolveTtlMs('trySetCount', options)
-    const identity = newRequest(this.#runtime, this.#subject)
-    const { outcome } = await this.#change(identity, (delivery, sendOptions) =>
+    const requestIdentity = newRequest(this.#runtime, this.#requestTarget)
+    const { outcome } = await this.#applyChange(requestIdentity, (delivery, sendOptions) =>
       this.#runtime.commands.send(
-        { op: 'latch.set', ...identity, count: checkedCount, ttlMs },
+        { op: 'latch.set', ...requestIdentity, count: checkedCount, ttlMs },
         delivery,
         sendOptions,
       ),
@@ -117,9 +117,9 @@ export class CountDownLatchImpl implements CountDownLatch {
   }
 
   async countDown(): Promise<number> {
-    const identity = newRequest(this.#runtime, this.#subject)
-    const reply = await this.#change(identity, (delivery, sendOptions) =>
-      this.#runtime.commands.send({ op: 'latch.countDown', ...identity }, delivery, sendOptions),
+    const requestIdentity = newRequest(this.#runtime, this.#requestTarget)
+    const reply = await this.#applyChange(requestIdentity, (delivery, sendOptions) =>
+      this.#runtime.commands.send({ op: 'latch.countDown', ...requestIdentity }, delivery, sendOptions),
     )
     this.#reportIfUnpublished(reply.outcome)
     return reply.outcome === 'counted' ? reply.left : 0
@@ -127,8 +127,8 @@ export class CountDownLatchImpl implements CountDownLatch {
 
   async getCount(): Promise<number> {
     const { commands } = this.#runtime
-    const { name } = this.#subject
-    const reply = await queryTarget(this.#runtime, this.#subject, (delivery, sendOptions) =>
+    const { name } = this.#requestTarget
+    const reply = await queryTarget(this.#runtime, this.#requestTarget, (delivery, sendOptions) =>
       commands.send({ op: 'latch.inspect', name }, delivery, sendOptions),
     )
     return reply.outcome === 'counted' ? Math.max(reply.count, 0) : 0
@@ -147,25 +147,25 @@ export class CountDownLatchImpl implements CountDownLatch {
   }
 
   async delete(): Promise<boolean> {
-    const identity = newRequest(this.#runtime, this.#subject)
-    const { outcome } = await this.#change(identity, (delivery, sendOptions) =>
-      this.#runtime.commands.send({ op: 'latch.delete', ...identity }, delivery, sendOptions),
+    const requestIdentity = newRequest(this.#runtime, this.#requestTarget)
+    const { outcome } = await this.#applyChange(requestIdentity, (delivery, sendOptions) =>
+      this.#runtime.commands.send({ op: 'latch.delete', ...requestIdentity }, delivery, sendOptions),
     )
     this.#reportIfUnpublished(outcome)
     return outcome !== 'missing'
   }
 
-  #newWaiter(options: WaitOptions | undefined, trying: boolean): LatchCall {
+  #newWaiter(options: WaitOptions | undefined, isTryCall: boolean): LatchCall {
     const { settings, clock } = this.#runtime
-    const resolved = resolveWaitOptions(options, settings, trying)
-    checkCallMayStart(this.#runtime, { displayName: this.name, options: resolved })
-    return new LatchCall(this.name, resolved, { clock })
+    const waitOptions = resolveWaitOptions(options, settings, isTryCall)
+    checkCallMayStart(this.#runtime, { displayName: this.name, options: waitOptions })
+    return new LatchCall(this.name, waitOptions, { clock })
   }
 
   #wait(waiter: LatchCall): Promise<boolean> {
     const runtime = this.#runtime
     return runCall(runtime, waiter, async () => {
-      const isOpen = await this.#queue().wait(waiter)
+      const isOpen = await this.#getWaiterQueue().wait(waiter)
       if (waiter.fired) throw waiter.reason
       if (isOpen) publishGranted(runtime, waiter, { owner: '', holdCount: 0 })
       else publishTimeout(runtime, waiter)
@@ -173,25 +173,25 @@ export class CountDownLatchImpl implements CountDownLatch {
     })
   }
 
-  #queue(): LatchQueue {
+  #getWaiterQueue(): LatchQueue {
     const runtime = this.#runtime
-    const { name } = this.#subject
+    const { name } = this.#requestTarget
     return runtime.sharedQueue(`latch ${name}`, (onEmpty) => {
       const topic = { family: 'latch', name } as const
-      const read: ReadCount = (delivery, sendOptions) =>
+      const readCount: ReadCount = (delivery, sendOptions) =>
         runtime.commands.send({ op: 'latch.inspect', name }, delivery, sendOptions)
-      return new LatchQueue(runtime, { subject: this.#subject, topic, readCount: read, onEmpty })
+      return new LatchQueue(runtime, { subject: this.#requestTarget, topic, readCount, onEmpty })
     })
   }
 
-  #change<R extends { readonly outcome: string }>(
-    identity: RequestIdentity,
+  #applyChange<R extends { readonly outcome: string }>(
+    requestIdentity: RequestIdentity,
     send: Send<R>,
   ): Promise<Exclude<R, { readonly outcome: 'foreign' | 'dead' }>> {
-    return requestChange(this.#runtime, this.#subject, {
+    return requestChange(this.#runtime, this.#requestTarget, {
       send,
       undo: (delivery, sendOptions) =>
-        this.#runtime.commands.send({ op: 'latch.cancel', ...identity }, delivery, sendOptions),
+        this.#runtime.commands.send({ op: 'latch.cancel', ...requestIdentity }, delivery, sendOptions),
     })
   }
 

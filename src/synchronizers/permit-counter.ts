@@ -8,24 +8,24 @@ import { addIfNew } from '../util/objects.js'
 /** Deletes a semaphore's counter, at most once. @throws UnavailableError, WrongTypeError, ClosedError */
 export function deleteCounter(
   runtime: LockRuntime,
-  subject: RequestTarget,
+  requestTarget: RequestTarget,
 ): Promise<Exclude<SemaphoreDeleteReply, { readonly outcome: 'foreign' | 'dead' }>> {
-  const operation = { op: 'semaphore.delete', ...newRequest(runtime, subject) } as const
-  return requestChange(runtime, subject, {
+  const operation = { op: 'semaphore.delete', ...newRequest(runtime, requestTarget) } as const
+  return requestChange(runtime, requestTarget, {
     send: (delivery, sendOptions) => runtime.commands.send(operation, delivery, sendOptions),
-    undo: buildReleaseCommand(runtime, { subject, request: operation.request, permits: 0 }),
+    undo: buildReleaseCommand(runtime, { subject: requestTarget, request: operation.request, permits: 0 }),
   })
 }
 
 /**
- * The maximum number of semaphores that one `Holdfast` warns about. Changing a per-user limit would otherwise
- * flood the log.
+ * The maximum number of semaphores that one `Holdfast` warns about. An application may have one semaphore per
+ * user; without this limit, changing their `permits` option would flood the log.
  */
 const MAX_WARNED_SEMAPHORES = 10
-/** How long a call may wait for more permits than are free before a warning. */
+/** If a call has waited this long while some permits are free, but too few, a warning is emitted. */
 const LONG_WAIT_MS = 10_000
 
-const warnedNames = new WeakMap<LockRuntime, Set<string>>()
+const warnedNamesByRuntime = new WeakMap<LockRuntime, Set<string>>()
 
 /** A semaphore as the caller configured it. */
 export interface SemaphoreConfig {
@@ -38,20 +38,20 @@ export interface SemaphoreConfig {
 export function warnIfTotalDiffers(
   runtime: LockRuntime,
   { displayName, configuredPermits }: SemaphoreConfig,
-  total: number,
+  storedTotal: number,
 ): void {
-  if (configuredPermits === undefined || configuredPermits === total) return
+  if (configuredPermits === undefined || configuredPermits === storedTotal) return
   warnOnce(
     runtime,
     displayName,
     () =>
-      `${describeMismatch(displayName, String(total), configuredPermits)} call set(${String(configuredPermits)}) to change the total`,
+      `${describeMismatch(displayName, String(storedTotal), configuredPermits)} call set(${String(configuredPermits)}) to change the total`,
   )
 }
 
 /**
- * Warns if a plain semaphore has more permits than its `permits` option. It stores no total, so the permits
- * that are free or were just acquired serve as a lower bound.
+ * Warns if a plain semaphore has more permits than its `permits` option specifies. A plain semaphore does not
+ * store its total, so the caller passes a lower bound: the free permits plus those it has just acquired.
  */
 export function warnIfMoreThanConfigured(
   runtime: LockRuntime,
@@ -71,34 +71,34 @@ export function warnIfMoreThanConfigured(
 export function warnIfPermitsMissing(
   runtime: LockRuntime,
   call: SemaphoreConfig & { readonly permits: number; readonly waitedMs: number },
-  free: number,
+  freePermits: number,
 ): void {
   const { displayName, configuredPermits, permits, waitedMs } = call
-  // If no permit is free, assume ordinary contention.
-  if (configuredPermits === undefined || free < 1 || waitedMs < LONG_WAIT_MS) return
+  // Do not warn if no permit is free: other callers probably hold them all, which is normal.
+  if (configuredPermits === undefined || freePermits < 1 || waitedMs < LONG_WAIT_MS) return
   warnOnce(
     runtime,
     displayName,
     () =>
-      `A call waits for ${String(permits)} permits of semaphore '${displayName}', and ${String(free)} are free. If nobody holds the ` +
-      `others, there are fewer than the ${String(configuredPermits)} given in the permits option, ${INITIAL_ONLY_TEXT}: call add() to raise the total`,
+      `A call waits for ${String(permits)} permits of semaphore '${displayName}', and ${String(freePermits)} are free. If nobody holds the ` +
+      `others, there are fewer than the ${String(configuredPermits)} given in the permits option, ${PERMITS_OPTION_EXPLANATION}: call add() to raise the total`,
   )
 }
 
-const INITIAL_ONLY_TEXT = 'which applies only if no total has been set yet'
+const PERMITS_OPTION_EXPLANATION = 'which applies only if no total has been set yet'
 
-function describeMismatch(displayName: string, total: string, configuredPermits: number): string {
+function describeMismatch(displayName: string, totalText: string, configuredPermits: number): string {
   return (
-    `Semaphore '${displayName}' has ${total} permits in all, not the ${String(configuredPermits)} given in the permits option, ${INITIAL_ONLY_TEXT}. ` +
+    `Semaphore '${displayName}' has ${totalText} permits in all, not the ${String(configuredPermits)} given in the permits option, ${PERMITS_OPTION_EXPLANATION}. ` +
     'Another semaphore, a latch or a counter may have the same name. If not,'
   )
 }
 
-function warnOnce(runtime: LockRuntime, displayName: string, message: () => string): void {
-  const names = warnedNames.get(runtime) ?? new Set<string>()
-  warnedNames.set(runtime, names)
-  if (names.size >= MAX_WARNED_SEMAPHORES || !addIfNew(names, displayName)) return
-  const text = message()
+function warnOnce(runtime: LockRuntime, displayName: string, buildMessage: () => string): void {
+  const warnedSemaphores = warnedNamesByRuntime.get(runtime) ?? new Set<string>()
+  warnedNamesByRuntime.set(runtime, warnedSemaphores)
+  if (warnedSemaphores.size >= MAX_WARNED_SEMAPHORES || !addIfNew(warnedSemaphores, displayName)) return
+  const text = buildMessage()
   diagnose(displayName, 'permits', text)
   warn('HOLDFAST_PERMITS', text, displayName)
 }

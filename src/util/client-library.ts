@@ -8,28 +8,35 @@ import { isError } from './errors.js'
  * Matches the error thrown by the stub that Vite 8 substitutes for an optional peer dependency that is not
  * installed.
  */
-const VITE_STUB = /^Could not resolve "[^"]+" imported by "holdfast"/
+const VITE_STUB_ERROR_PATTERN = /^Could not resolve "[^"]+" imported by "holdfast"/
 /**
  * Matches the error thrown in an ESM bundle by `eval('require')(name)`, which ncc substitutes for a package
  * that is not installed.
  */
-const NCC_STUB = /ReferenceError: require is not defined.*\n\s+at eval /
+const NCC_STUB_ERROR_PATTERN = /ReferenceError: require is not defined.*\n\s+at eval /
 
-/** Whether loading a package failed because it is not installed. Under Jest the error is not an `instanceof Error`. */
+/**
+ * Whether loading a package failed because the package is not installed. It checks properties instead of
+ * using `instanceof Error`, which fails under Jest.
+ */
 export function isPackageMissing(error: unknown): boolean {
   const { code, message, stack } = Object(error) as { code?: unknown; message?: unknown; stack?: unknown }
   return (
-    /MODULE_NOT_FOUND/.test(String(code)) || VITE_STUB.test(String(message)) || NCC_STUB.test(String(stack))
+    /MODULE_NOT_FOUND/.test(String(code)) ||
+    VITE_STUB_ERROR_PATTERN.test(String(message)) ||
+    NCC_STUB_ERROR_PATTERN.test(String(stack))
   )
 }
 
 /**
- * Returns the loaded package, or undefined if it is the `{ default: {} }` stub that Vite 7 substitutes for a
- * missing one.
+ * Returns the loaded package, or undefined if the value is only a stub. Vite 7 replaces a package that is not
+ * installed with the stub `{ default: {} }`.
  */
 export function undefinedIfStub(library: unknown): unknown {
-  const exported = library as { default?: unknown }
-  return Object.keys(exported).length === 1 && isDeepStrictEqual(exported.default, {}) ? undefined : library
+  const moduleExports = library as { default?: unknown }
+  return Object.keys(moduleExports).length === 1 && isDeepStrictEqual(moduleExports.default, {})
+    ? undefined
+    : library
 }
 
 /**
@@ -44,7 +51,7 @@ export function undefinedIfMissing(error: unknown): unknown {
 /**
  * Retries a failed import with Node's own loader. Jest's CommonJS mode has no `import()`, and cannot
  * `require` an ES module such as postgres.js.
- * @throws the given error, if the missing `import()` did not cause it
+ * @throws the given error, unless it was caused by the lack of `import()` support
  */
 export async function importOutsideJest(name: string, error: unknown): Promise<unknown> {
   const { code } = Object(error) as { code?: unknown }
@@ -62,7 +69,8 @@ const ESM_BUNDLE_ADVICE =
   '. Write the bundle as CommonJS, or give it a `require`: see "Bundles" in docs/clients.md of the package holdfast'
 
 /**
- * Builds the error for an installed package that fails to load: a `TypeError`, since no server is at fault.
+ * Builds the error for a client package that is installed but fails to load. It is a `TypeError` rather than
+ * an `UnavailableError`, because the problem is in the program's setup and not in the server.
  */
 export function createLoadError(name: string, error: unknown): TypeError {
   const causeMessage = isError(error) ? error.message : String(error)
@@ -83,6 +91,6 @@ export function createPackageLoader(
     throw new TypeError(
       `resolveFrom must be an absolute path or a file URL, but is ${JSON.stringify(location)}`,
     )
-  const load = process.getBuiltinModule('node:module').createRequire(location)
-  return (name) => Promise.resolve(name).then<unknown>(load).catch(undefinedIfMissing)
+  const requireFromLocation = process.getBuiltinModule('node:module').createRequire(location)
+  return (name) => Promise.resolve(name).then<unknown>(requireFromLocation).catch(undefinedIfMissing)
 }

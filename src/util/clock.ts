@@ -34,24 +34,31 @@ export function pause(clock: Clock, ms: number, keepAlive: boolean): Promise<voi
   })
 }
 
-/** The longest delay that Node's timers take; longer ones are re-armed in steps. */
-const MAX_STEP_MS = 2 ** 31 - 1
+/** The longest delay that Node's `setTimeout` supports. A longer delay is split into consecutive timers. */
+const MAX_TIMER_DELAY_MS = 2 ** 31 - 1
 
-/** Jest and Vitest both use @sinonjs/fake-timers, which puts its `clock` on the functions that it installs. */
+/**
+ * Whether a test runner has installed fake timers. Jest and Vitest both use @sinonjs/fake-timers, which adds
+ * a `clock` property to the timer functions that it installs.
+ */
 function timersAreFake(): boolean {
   return 'clock' in setTimeout
 }
 
 /**
- * Whether a timer that was left running for later use can be relied on to fire. A test runner drops its fake
- * timers when it resets them, and a timer set before it installed them runs on a different clock.
+ * Whether an existing timer can still be expected to fire. It cannot if fake timers are involved. A test
+ * runner discards all fake timers when it restores the real ones. Conversely, a real timer does not advance
+ * with the fake clock that a test installs later.
  */
 export function isReusable(timer: Timer): boolean {
   return !(timer instanceof SystemTimer) || (timer.clear === clearTimeout && !timersAreFake())
 }
 
 class SystemTimer implements Timer {
-  /** The `clearTimeout` that belongs to the handle, even if a test has since replaced the global one. */
+  /**
+   * The `clearTimeout` function at the time this timer was created. It is saved because a test may later
+   * replace the global function with one that cannot cancel this timer.
+   */
   readonly clear = clearTimeout
   #handle: NodeJS.Timeout
   readonly #callback: () => void
@@ -60,16 +67,16 @@ class SystemTimer implements Timer {
   constructor(callback: () => void, delayMs: number, keepAlive: boolean) {
     this.#callback = callback
     this.#keepAlive = keepAlive
-    this.#handle = this.#arm(delayMs)
+    this.#handle = this.#startTimeout(delayMs)
   }
 
-  #arm(delayMs: number): NodeJS.Timeout {
+  #startTimeout(delayMs: number): NodeJS.Timeout {
     const handle =
-      delayMs <= MAX_STEP_MS
+      delayMs <= MAX_TIMER_DELAY_MS
         ? setTimeout(this.#callback, Math.ceil(delayMs))
         : setTimeout(() => {
-            this.#handle = this.#arm(delayMs - MAX_STEP_MS)
-          }, MAX_STEP_MS)
+            this.#handle = this.#startTimeout(delayMs - MAX_TIMER_DELAY_MS)
+          }, MAX_TIMER_DELAY_MS)
     if (!this.#keepAlive) handle.unref()
     return handle
   }
@@ -90,7 +97,8 @@ class SystemTimer implements Timer {
 export const systemClock: Clock = {
   now: () => performance.now(),
   wall: () => Date.now(),
-  // Under fake timers, real uptime would advance while `now()` does not, which looks like a suspension.
+  // Under fake timers, use the fake clock for the uptime too. The real uptime would advance while `now()`
+  // stands still, and Holdfast would conclude that the machine had been suspended.
   uptime: () => (timersAreFake() ? performance.now() : uptime() * 1_000),
   setTimer: (callback, delayMs, keepAlive) => new SystemTimer(callback, delayMs, keepAlive),
 }
@@ -114,8 +122,8 @@ interface ManualTimer extends Timer {
  */
 export class ManualClock implements Clock {
   #nowMs = 0
-  #sleptMs = 0
-  #sequence = 0
+  #suspendedMs = 0
+  #nextTimerSequence = 0
   readonly #startWallMs: number
   readonly #timers = new Set<ManualTimer>()
 
@@ -131,12 +139,12 @@ export class ManualClock implements Clock {
 
   /** The wall time in epoch milliseconds: the start time plus all elapsed time, including simulated sleep. */
   wall(): number {
-    return this.#startWallMs + this.#nowMs + this.#sleptMs
+    return this.#startWallMs + this.#nowMs + this.#suspendedMs
   }
 
   /** Milliseconds since the clock was created, including simulated sleep. */
   uptime(): number {
-    return this.#nowMs + this.#sleptMs
+    return this.#nowMs + this.#suspendedMs
   }
 
   /** How many timers are pending. */
@@ -148,7 +156,7 @@ export class ManualClock implements Clock {
   setTimer(callback: () => void, delayMs: number): Timer {
     const timer: ManualTimer = {
       dueMs: this.#nowMs + Math.max(0, delayMs),
-      sequence: this.#sequence++,
+      sequence: this.#nextTimerSequence++,
       callback,
       cancel: () => this.#timers.delete(timer),
       keepAlive: () => undefined,
@@ -158,26 +166,27 @@ export class ManualClock implements Clock {
   }
 
   /**
-   * Moves time forward by `ms` and fires what is due, in order, letting pending promises settle before
-   * and after each timer.
+   * Moves time forward by `ms` milliseconds, and fires the timers that become due, in order. Pending promises
+   * settle before and after each timer.
    */
   async advance(ms: number): Promise<void> {
-    checkStep(ms)
-    const targetMs = this.#nowMs + ms
-    await settle()
+    checkTimeStep(ms)
+    const targetTimeMs = this.#nowMs + ms
+    await settlePromises()
     for (
-      let timer = this.#nextDueTimer(targetMs);
+      let timer = this.#nextDueTimer(targetTimeMs);
       timer !== undefined;
-      timer = this.#nextDueTimer(targetMs)
+      timer = this.#nextDueTimer(targetTimeMs)
     ) {
       this.#timers.delete(timer)
       this.#nowMs = Math.max(this.#nowMs, timer.dueMs)
       timer.callback()
-      await settle()
+      await settlePromises()
     }
-    // A concurrent `advance`, or a `block` inside a timer, may have moved the clock past the target.
-    this.#nowMs = Math.max(this.#nowMs, targetMs)
-    await settle()
+    // Never move the clock backwards. A concurrent `advance()`, or a timer that called `block()`, may already
+    // have moved it past the target time.
+    this.#nowMs = Math.max(this.#nowMs, targetTimeMs)
+    await settlePromises()
   }
 
   /**
@@ -185,7 +194,7 @@ export class ManualClock implements Clock {
    * the next {@link advance}.
    */
   block(ms: number): void {
-    checkStep(ms)
+    checkTimeStep(ms)
     this.#nowMs += ms
   }
 
@@ -193,31 +202,31 @@ export class ManualClock implements Clock {
    * Simulates a suspended machine: wall time and uptime advance by `ms`, but the monotonic clock does not.
    */
   sleepMachine(ms: number): void {
-    checkStep(ms)
-    this.#sleptMs += ms
+    checkTimeStep(ms)
+    this.#suspendedMs += ms
   }
 
   #nextDueTimer(untilMs: number): ManualTimer | undefined {
-    let next: ManualTimer | undefined
+    let earliestTimer: ManualTimer | undefined
     for (const timer of this.#timers) {
       if (timer.dueMs > untilMs) continue
       if (
-        next === undefined ||
-        timer.dueMs < next.dueMs ||
-        (timer.dueMs === next.dueMs && timer.sequence < next.sequence)
+        earliestTimer === undefined ||
+        timer.dueMs < earliestTimer.dueMs ||
+        (timer.dueMs === earliestTimer.dueMs && timer.sequence < earliestTimer.sequence)
       )
-        next = timer
+        earliestTimer = timer
     }
-    return next
+    return earliestTimer
   }
 }
 
-function checkStep(ms: number): void {
+function checkTimeStep(ms: number): void {
   if (!Number.isFinite(ms) || ms < 0)
     throw new RangeError(`ms must be a finite number of at least 0, but is ${String(ms)}`)
 }
 
 /** Waits for two event-loop turns, which lets promise chains of any length settle. */
-function settle(): Promise<void> {
+function settlePromises(): Promise<void> {
   return afterTurns(2)
 }

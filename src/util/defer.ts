@@ -1,11 +1,11 @@
-/** Deferred calls that also run under a test runner's fake timers. */
+/** Helpers that run code later. They keep working when a test runner has installed fake timers. */
 import { scheduler } from 'node:timers/promises'
 
-const RESOLVED = Promise.resolve()
+const RESOLVED_PROMISE = Promise.resolve()
 
 /** Runs the callback in a microtask. Jest's fake timers replace `queueMicrotask`, but not promise jobs. */
 export function defer(callback: () => void): void {
-  void RESOLVED.then(callback)
+  void RESOLVED_PROMISE.then(callback)
 }
 
 /** Resolves after `count` event-loop turns. Fake timers replace every `setImmediate`, but not `scheduler.yield`. */
@@ -15,11 +15,11 @@ export async function afterTurns(count: number): Promise<void> {
 
 /** Runs asynchronous tasks one at a time, in the order of the calls. A failed task does not stop later ones. */
 export class SerialQueue {
-  #tail: Promise<unknown> = Promise.resolve()
+  #lastTaskPromise: Promise<unknown> = Promise.resolve()
 
   run<T>(task: () => Promise<T>): Promise<T> {
-    const result = this.#tail.then(task)
-    this.#tail = result.catch(() => undefined)
+    const result = this.#lastTaskPromise.then(task)
+    this.#lastTaskPromise = result.catch(() => undefined)
     return result
   }
 }

@@ -1,8 +1,14 @@
-/** Converts errors to plain data for logs, without cycles, BigInt or the internals of a client. */
+/**
+ * Converts errors to plain data for logging. The result contains no cycles, no BigInt values and no internal
+ * objects of a client library.
+ */
 import { EventEmitter } from 'node:events'
 import { isError, withoutSecrets } from './errors.js'
 
-/** Bounds the output for a long cause chain or a large callback result. */
+/**
+ * The maximum nesting depth that is copied. It limits the output for a long chain of causes or a large
+ * callback result.
+ */
 const MAX_DEPTH = 16
 const MAX_VALUES = 10_000
 
@@ -22,7 +28,10 @@ const CAUSE_FIELDS = [
   'outcome',
 ]
 
-/** Whether a value is a `HoldfastError` of any copy of the package. Process warnings have no `lock`. */
+/**
+ * Whether a value is a `HoldfastError`, even one from another copy of this package. Holdfast's process
+ * warnings have similar codes, so the `lock` property is checked to exclude them.
+ */
 export function isFromHoldfast(value: unknown): value is Error & { readonly code: string } {
   if (!isError(value) || !('lock' in value) || !('code' in value)) return false
   return typeof value.code === 'string' && value.code.startsWith('HOLDFAST_')
@@ -30,21 +39,27 @@ export function isFromHoldfast(value: unknown): value is Error & { readonly code
 
 /** Returns an error's name, code, message, own fields and causes. */
 export function errorToJson(error: Error): unknown {
-  return new JsonCopy().copyHoldfastError(error)
+  return new JsonCopier().copyHoldfastError(error)
 }
 
-/** Returns a copy of any value that `JSON.stringify` accepts. Errors in it keep their message and causes. */
+/**
+ * Converts any value to a form that `JSON.stringify` accepts. Errors inside the value keep their message and
+ * causes.
+ */
 export function toJsonValue(value: unknown): unknown {
-  return new JsonCopy().copy(value)
+  return new JsonCopier().copy(value)
 }
 
-/** One conversion, with the state that detects cycles and limits the size. */
-class JsonCopy {
+/**
+ * Copies one value into a JSON-safe form. It tracks the objects being copied to detect cycles, and counts
+ * values to limit the size of the output.
+ */
+class JsonCopier {
   readonly #ancestors = new Set<object>()
   #valueCount = 0
 
   copyHoldfastError(error: Error): unknown {
-    return this.#descend(error, () => this.#copyError(error, Object.keys(error)))
+    return this.#copyWithinLimits(error, () => this.#copyError(error, Object.keys(error)))
   }
 
   copy(value: unknown): unknown {
@@ -52,15 +67,15 @@ class JsonCopy {
     if (typeof value === 'bigint' || typeof value === 'symbol') return value.toString()
     if (typeof value === 'function') return undefined
     if (typeof value !== 'object' || value === null) return value
-    return this.#descend(value, () => this.#copyObject(value))
+    return this.#copyWithinLimits(value, () => this.#copyObject(value))
   }
 
-  #descend(value: object, copy: () => unknown): unknown {
+  #copyWithinLimits(value: object, makeCopy: () => unknown): unknown {
     if (this.#ancestors.has(value)) return '[Circular]'
     if (this.#ancestors.size >= MAX_DEPTH || this.#valueCount > MAX_VALUES) return '[Truncated]'
     this.#ancestors.add(value)
     try {
-      return copy()
+      return makeCopy()
     } catch {
       // A getter or proxy threw. Logging an error must not raise another one.
       return '[Unreadable]'
@@ -73,10 +88,12 @@ class JsonCopy {
     if (isFromHoldfast(value)) return this.#copyError(value, Object.keys(value))
     if (isError(value)) return this.#copyExternalError(value)
     if (Array.isArray(value)) return value.map((item) => this.copy(item))
-    // What remains is the user's data, such as a callback's result. Its `toJSON` may be there to omit secrets.
+    // Any other object is user data, such as a callback's result. Respect its `toJSON` method, which may
+    // exist to hide secrets.
     const json: unknown = hasToJson(value) ? value.toJSON() : value
     if (json !== value) return this.copy(json)
-    // Sockets and most clients are event emitters.
+    // Replace an event emitter with its class name. It is probably a socket or a client, which may hold
+    // secrets.
     return value instanceof EventEmitter ? placeholderFor(value) : this.#copyFields(value, Object.keys(value))
   }
 
@@ -101,16 +118,17 @@ class JsonCopy {
   }
 
   /**
-   * Copies an error's cause. A cause that is not an error is also limited to `CAUSE_FIELDS`, because it may
-   * be a client's options.
+   * Copies the `cause` of an error. If the cause is a plain object, only the fields in `CAUSE_FIELDS` are
+   * copied, because the object may be a client's options and contain a password.
    */
   #copyCause(cause: unknown): unknown {
     if (typeof cause === 'string') return redact(cause)
-    if (Array.isArray(cause)) return this.#descend(cause, () => cause.map((item) => this.#copyCause(item)))
+    if (Array.isArray(cause))
+      return this.#copyWithinLimits(cause, () => cause.map((item) => this.#copyCause(item)))
     if (typeof cause !== 'object' || cause === null || isError(cause)) return this.copy(cause)
     this.#valueCount += 1
-    return this.#descend(cause, () =>
-      isPlain(cause) ? this.#copyExternalError(cause) : placeholderFor(cause),
+    return this.#copyWithinLimits(cause, () =>
+      isPlainObject(cause) ? this.#copyExternalError(cause) : placeholderFor(cause),
     )
   }
 
@@ -140,7 +158,7 @@ function placeholderFor(instance: object): string {
 /**
  * Whether a value is a plain object. Prototypes are not compared by identity, so this works across realms.
  */
-function isPlain(value: object): boolean {
+function isPlainObject(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value)
   return prototype === null || Object.getPrototypeOf(prototype) === null
 }

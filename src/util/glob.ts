@@ -1,10 +1,11 @@
 /**
- * Redis glob patterns, matched on UTF-8 bytes as Redis does: `*` anything, `?` one byte, `[abc]` or `[a-c]` a
- * set, `[^abc]` a negated set, `\x` a literal character.
+ * Implements Redis glob patterns. As in Redis, patterns are matched against UTF-8 bytes. `*` matches any
+ * sequence, `?` matches one byte, `[abc]` and `[a-c]` match a byte in the set, and `[^abc]` matches a byte
+ * outside it. A backslash escapes the next character.
  */
 
-interface Token {
-  /** Tests one character; undefined for `*`. */
+interface GlobToken {
+  /** Whether this token matches the given character. It is undefined for the wildcard `*`. */
   readonly matches: ((character: string) => boolean) | undefined
 }
 
@@ -13,13 +14,15 @@ export function findGlobMistake(pattern: string): string | undefined {
   const characters = bytesOf(pattern)
   for (let index = 0; index < characters.length; index += 1) {
     if (characters[index] === '[') {
-      const set = parseSet(characters, index)
-      if (set === undefined) return "its '[' is never closed"
-      if (set.ranges.length === 0) return 'it has an empty set'
-      // Redis matches single bytes. A non-ASCII character has several, and their order in a range depends on
-      // whether the CPU's `char` is signed.
-      if (set.ranges.flat().some((end) => end > '\x7f')) return 'it has a character outside ASCII in a set'
-      index = set.end
+      const characterSet = parseSet(characters, index)
+      if (characterSet === undefined) return "its '[' is never closed"
+      if (characterSet.ranges.length === 0) return 'it has an empty set'
+      // Reject non-ASCII characters in a set. Redis matches single bytes, but such a character has several.
+      // Also, the order of these bytes in a range depends on whether `char` is signed on the server's
+      // platform.
+      if (characterSet.ranges.flat().some((end) => end > '\x7f'))
+        return 'it has a character outside ASCII in a set'
+      index = characterSet.end
     } else if (characters[index] === '\\') {
       if (index === characters.length - 1) return 'it ends with a backslash'
       index += 1
@@ -33,51 +36,56 @@ export function globEscape(text: string): string {
   return text.replace(/[\\*?[\]^]/g, '\\$&')
 }
 
-/** The only text a pattern matches, or undefined if it has wildcards. */
+/**
+ * Returns the exact text that a pattern without wildcards matches, or undefined if the pattern has wildcards.
+ */
 export function globLiteral(pattern: string): string | undefined {
   const withoutEscapes = pattern.replace(/\\([^])/g, '')
   return /[*?[]/.test(withoutEscapes) ? undefined : pattern.replace(/\\([^])/g, '$1')
 }
 
-/** Compiles a pattern in which `findGlobMistake` found no mistake. */
+/**
+ * Returns a function that tests text against a glob pattern. Validate the pattern with `findGlobMistake`
+ * first.
+ */
 export function globMatcher(pattern: string): (text: string) => boolean {
   const tokens = tokenize(pattern)
   return (text) => matchesTokens(tokens, bytesOf(text))
 }
 
-function matchesTokens(tokens: readonly Token[], text: readonly string[]): boolean {
-  let [tokenIndex, index, lastStarIndex, backtrackIndex] = [0, 0, -1, 0]
-  while (index < text.length) {
-    const current = tokens[tokenIndex]
-    if (current !== undefined && current.matches === undefined) {
+function matchesTokens(tokens: readonly GlobToken[], text: readonly string[]): boolean {
+  let [tokenIndex, textIndex, lastStarIndex, backtrackIndex] = [0, 0, -1, 0]
+  while (textIndex < text.length) {
+    const currentToken = tokens[tokenIndex]
+    if (currentToken !== undefined && currentToken.matches === undefined) {
       lastStarIndex = tokenIndex
       tokenIndex += 1
-      backtrackIndex = index
-    } else if (current?.matches?.(text[index] ?? '') === true) {
+      backtrackIndex = textIndex
+    } else if (currentToken?.matches?.(text[textIndex] ?? '') === true) {
       tokenIndex += 1
-      index += 1
+      textIndex += 1
     } else if (lastStarIndex >= 0) {
       // Backtrack: the last star consumes one more character.
       backtrackIndex += 1
-      index = backtrackIndex
+      textIndex = backtrackIndex
       tokenIndex = lastStarIndex + 1
     } else return false
   }
-  return tokens.slice(tokenIndex).every((rest) => rest.matches === undefined)
+  return tokens.slice(tokenIndex).every((token) => token.matches === undefined)
 }
 
-function tokenize(pattern: string): readonly Token[] {
-  const tokens: Token[] = []
+function tokenize(pattern: string): readonly GlobToken[] {
+  const tokens: GlobToken[] = []
   const characters = bytesOf(pattern)
   for (let index = 0; index < characters.length; index += 1) {
     const character = characters[index] ?? ''
     if (character === '*') tokens.push({ matches: undefined })
     else if (character === '?') tokens.push({ matches: () => true })
     else if (character === '[') {
-      const set = parseSet(characters, index)
-      if (set === undefined) return tokens
-      tokens.push({ matches: (byte) => setContains(set, byte) })
-      index = set.end
+      const characterSet = parseSet(characters, index)
+      if (characterSet === undefined) return tokens
+      tokens.push({ matches: (byte) => setContains(characterSet, byte) })
+      index = characterSet.end
     } else {
       const literal = character === '\\' ? characters[(index += 1)] : character
       tokens.push({ matches: (byte) => byte === literal })
@@ -109,7 +117,7 @@ function parseSet(pattern: readonly string[], start: number): CharacterSet | und
       ranges.push([second, second])
       index += 1
     } else if (second === '-' && third !== undefined) {
-      // The third character ends the range, even if it is `]`.
+      // In a range such as `a-c`, Redis takes the character after `-` as the upper bound, even if it is `]`.
       ranges.push(first <= third ? [first, third] : [third, first])
       index += 2
     } else ranges.push([first, first])

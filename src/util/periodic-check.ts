@@ -8,32 +8,36 @@ import { isReusable, type Clock, type Timer } from './clock.js'
 export class PeriodicCheck {
   readonly #clock: Clock
   readonly #intervalMs: number
-  readonly #check: () => boolean
+  readonly #runCheck: () => boolean
   /** Runs the timer in the async context of the `Holdfast`, not of the request that happened to start it. */
-  readonly #context = new AsyncResource('HoldfastPeriodicCheck')
+  readonly #asyncContext = new AsyncResource('HoldfastPeriodicCheck')
   #timer: Timer | undefined
   #dueAtMs = 0
   #closed = false
 
-  /** `check` returns whether another check is needed. */
+  /**
+   * Creates a stopped periodic check. The `check` callback returns true if it should run again after the next
+   * interval.
+   */
   constructor(clock: Clock, intervalMs: number, check: () => boolean) {
     this.#clock = clock
     this.#intervalMs = intervalMs
-    this.#check = check
+    this.#runCheck = check
   }
 
   /** Starts the periodic check, unless it is already running. */
   start(): void {
     if (this.#closed || (this.#timer !== undefined && isReusable(this.#timer))) return
     const nowMs = this.#clock.now()
-    // A replacement timer keeps the due time, so that frequent calls cannot postpone the check.
+    // When an existing timer is replaced, keep its due time. Otherwise frequent calls to `start()` could
+    // postpone the check indefinitely.
     this.#dueAtMs = Math.min(this.#timer === undefined ? Infinity : this.#dueAtMs, nowMs + this.#intervalMs)
     this.#timer?.cancel()
-    this.#timer = this.#context.runInAsyncScope(() =>
+    this.#timer = this.#asyncContext.runInAsyncScope(() =>
       this.#clock.setTimer(
         () => {
           this.#timer = undefined
-          if (this.#check()) this.start()
+          if (this.#runCheck()) this.start()
         },
         Math.max(0, this.#dueAtMs - nowMs),
         false,
@@ -47,6 +51,6 @@ export class PeriodicCheck {
     this.#closed = true
     this.#timer?.cancel()
     this.#timer = undefined
-    this.#context.emitDestroy()
+    this.#asyncContext.emitDestroy()
   }
 }

@@ -1,36 +1,37 @@
 import { systemClock, type Timer } from './clock.js'
 
-/** Keeps the process alive while its count is above zero. */
+/** Keeps the Node.js process alive while there have been more calls to `ref()` than to `unref()`. */
 export class ProcessRef {
   #enabled: boolean
-  #count = 0
-  #timer: Timer | undefined
+  #refCount = 0
+  #keepAliveTimer: Timer | undefined
 
   constructor(enabled: boolean) {
     this.#enabled = enabled
   }
 
-  /** Adds one to the count. */
+  /** Keeps the process alive until a matching call to `unref()`. */
   ref(): void {
-    this.#count += 1
+    this.#refCount += 1
     // Use the system clock, because the timers of a user-supplied clock may not keep the process alive.
-    if (this.#enabled) this.#timer ??= systemClock.setTimer(() => undefined, Number.MAX_SAFE_INTEGER, true)
+    if (this.#enabled)
+      this.#keepAliveTimer ??= systemClock.setTimer(() => undefined, Number.MAX_SAFE_INTEGER, true)
   }
 
   /** Undoes one call of {@link ref}. */
   unref(): void {
-    this.#count -= 1
-    if (this.#count === 0) this.#cancel()
+    this.#refCount -= 1
+    if (this.#refCount === 0) this.#cancelTimer()
   }
 
   /** Lets the process exit from now on, whatever the count. */
   close(): void {
     this.#enabled = false
-    this.#cancel()
+    this.#cancelTimer()
   }
 
-  #cancel(): void {
-    this.#timer?.cancel()
-    this.#timer = undefined
+  #cancelTimer(): void {
+    this.#keepAliveTimer?.cancel()
+    this.#keepAliveTimer = undefined
   }
 }

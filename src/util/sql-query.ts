@@ -13,14 +13,18 @@ export interface SqlResult {
   readonly rows: readonly unknown[]
 }
 
-/** Bounds the walk through nested results and wrapped errors, either of which may be cyclic. */
+/**
+ * The maximum nesting depth that is searched in a query result or a chain of wrapped errors. The limit
+ * prevents an endless loop on cyclic data.
+ */
 const MAX_DEPTH = 6
 /** MySQL's `ER_CANT_CHANGE_TX_CHARACTERISTICS`. */
-const TRANSACTION_IN_PROGRESS = '1568'
+const TRANSACTION_IN_PROGRESS_CODE = '1568'
 
 /**
- * Extracts the value from the result of a statement with one column; undefined if there is no row. Clients may rename
- * the column, nest it under its table, return rows as arrays or text as bytes, and pair the rows with metadata.
+ * Returns the first row's value from the result of a one-column query, or undefined if there is no row. It
+ * accepts the formats of different drivers: the column may be renamed or nested under its table name, a row
+ * may be an array, text may arrive as bytes, and the rows may be paired with metadata.
  * @throws TypeError if the result has no list of rows
  */
 export function singleValue(result: unknown, column: string): unknown {
@@ -37,53 +41,54 @@ export function singleValue(result: unknown, column: string): unknown {
 }
 
 /**
- * Checks whether a MySQL or MariaDB connection has an open transaction. Prefers the methods that cause no error inside
- * one: clients log errors, and Prisma skips the statements that it batched with a failed one.
+ * Checks whether a MySQL or MariaDB connection has an open transaction. It first tries the checks that cause
+ * no SQL error inside a transaction. Errors are undesirable because clients log them, and because Prisma
+ * skips the other statements in a batch when one fails.
  * @throws what the query rejects with
  */
 export async function isInMysqlTransaction(query: SqlQuery): Promise<boolean> {
   // Only MariaDB has `@@in_transaction`, and only MariaDB executes the `/*M!` comment in this statement.
-  const state = await query("SELECT concat('open' /*M! , @@in_transaction */) AS state", [])
-  if (singleValue(state, 'state') === 'open1') return true
+  const stateResult = await query("SELECT concat('open' /*M! , @@in_transaction */) AS state", [])
+  if (singleValue(stateResult, 'state') === 'open1') return true
   return (await keepsSavepoint(query)) || refusesTransactionOptions(query)
 }
 
 /**
- * Whether a savepoint survives until the next statement, which it does only inside a transaction. Also false
- * if the client prepares statements on MySQL.
+ * Detects an open transaction by creating a savepoint and releasing it, which succeeds only inside a
+ * transaction. On MySQL the result is always false if the client uses prepared statements.
  */
 async function keepsSavepoint(query: SqlQuery): Promise<boolean> {
   // Queue both statements together, so that a concurrent check in the same transaction cannot release the
   // savepoint in between.
-  const [, released] = await Promise.allSettled([
+  const [, releaseResult] = await Promise.allSettled([
     query('SAVEPOINT holdfast', []),
     query('RELEASE SAVEPOINT holdfast', []),
   ])
-  return released.status === 'fulfilled'
+  return releaseResult.status === 'fulfilled'
 }
 
 /**
- * Whether the server rejects `SET TRANSACTION`. Inside a transaction it does, without aborting the
- * transaction.
+ * Detects an open transaction by running `SET TRANSACTION`. The server rejects that statement inside a
+ * transaction, and the transaction continues unharmed.
  */
 async function refusesTransactionOptions(query: SqlQuery): Promise<boolean> {
   try {
     await query('SET TRANSACTION READ WRITE', [])
     return false
   } catch (error) {
-    if (hasErrorCode(error, TRANSACTION_IN_PROGRESS)) return true
+    if (hasErrorCode(error, TRANSACTION_IN_PROGRESS_CODE)) return true
     throw error
   }
 }
 
 /** Whether an error has this SQLSTATE (PostgreSQL) or number (MySQL), even if an ORM has wrapped it. */
 export function hasErrorCode(error: unknown, code: string): boolean {
-  for (let depth = 0, current = error; depth < MAX_DEPTH && current !== undefined; depth++) {
-    if (fieldOf(current, 'code') === code || fieldOf(current, 'errno') === Number(code)) return true
+  for (let depth = 0, currentError = error; depth < MAX_DEPTH && currentError !== undefined; depth++) {
+    if (fieldOf(currentError, 'code') === code || fieldOf(currentError, 'errno') === Number(code)) return true
     // Prisma uses its own error codes, and quotes the server's code in the message.
-    if (String(fieldOf(current, 'message')).includes(`Code: \`${code}\``)) return true
+    if (String(fieldOf(currentError, 'message')).includes(`Code: \`${code}\``)) return true
     // Sequelize calls the cause `parent`.
-    current = fieldOf(current, 'cause') ?? fieldOf(current, 'parent')
+    currentError = fieldOf(currentError, 'cause') ?? fieldOf(currentError, 'parent')
   }
   return false
 }

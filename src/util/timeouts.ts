@@ -1,8 +1,8 @@
 import { systemClock, type Clock } from './clock.js'
 
 /**
- * Awaits `work`, but rejects after `timeoutMs`. Clients would wait forever on a server that accepts
- * connections and never replies.
+ * Awaits `work`, but rejects after `timeoutMs`. Without a timeout, a client library would wait forever for a
+ * server that accepts connections and never replies.
  */
 export function withTimeout<T>(timeoutMs: number, work: Promise<T>, keepAlive: boolean): Promise<T> {
   return new Promise((resolve, reject) => {

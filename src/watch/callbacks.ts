@@ -10,8 +10,9 @@ import type { ResolvedWatchOptions } from './watch-options.js'
 type CallbackRunner = (work: () => Promise<void>) => Promise<void>
 
 /**
- * Runs the callbacks of a watch. The callbacks for one change start in order and run concurrently. The next
- * change of the same key waits for them; changes of other keys do not.
+ * Stores and runs the callbacks of a watch. The callbacks for one change start in the order of registration
+ * and run concurrently. Changes of the same key are handled one at a time. Changes of different keys are
+ * handled concurrently.
  */
 export class Callbacks {
   readonly #displayName: string
@@ -22,14 +23,14 @@ export class Callbacks {
     expire: [],
   }
   readonly #errorCallbacks: WatchErrorCallback[] = []
-  readonly #busyKeys = new Set<string>()
-  readonly #frames = new Set<HolderFrame>()
+  readonly #keysBeingHandled = new Set<string>()
+  readonly #runningCallbackFrames = new Set<HolderFrame>()
   #idleWaiters: (() => void)[] = []
-  #warned = false
+  #hasWarned = false
 
-  constructor(displayName: string, limit: number) {
+  constructor(displayName: string, bufferLimit: number) {
     this.#displayName = displayName
-    this.#buffer = new ChangeBuffer(limit)
+    this.#buffer = new ChangeBuffer(bufferLimit)
   }
 
   /** The number of registered callbacks, excluding error callbacks. */
@@ -42,25 +43,25 @@ export class Callbacks {
   }
 
   add(event: WatchEvent | 'error', callback: WatchCallback | WatchErrorCallback): void {
-    this.#listFor(event).push(callback)
+    this.#getCallbacksFor(event).push(callback)
   }
 
   remove(event: WatchEvent | 'error', callback: WatchCallback | WatchErrorCallback): void {
-    const list = this.#listFor(event)
-    const index = list.lastIndexOf(callback)
-    if (index >= 0) list.splice(index, 1)
+    const eventCallbacks = this.#getCallbacksFor(event)
+    const index = eventCallbacks.lastIndexOf(callback)
+    if (index >= 0) eventCallbacks.splice(index, 1)
   }
 
   /**
    * Queues a change. Its callbacks are invoked through `run` once the key's earlier changes have been
    * handled.
    */
-  push(pending: PendingChange, run: CallbackRunner): void {
-    const { key } = pending.change
-    this.#buffer.push(pending)
-    if (this.#busyKeys.has(key)) return
-    this.#busyKeys.add(key)
-    void this.#drain(key, run)
+  push(pendingChange: PendingChange, run: CallbackRunner): void {
+    const { key } = pendingChange.change
+    this.#buffer.push(pendingChange)
+    if (this.#keysBeingHandled.has(key)) return
+    this.#keysBeingHandled.add(key)
+    void this.#handleQueuedChanges(key, run)
   }
 
   /** Discards the queued changes whose callbacks have not started. */
@@ -68,15 +69,18 @@ export class Callbacks {
     this.#buffer.clear()
   }
 
-  /** Whether the current call was made from one of the watch's callbacks, which is awaiting its result. */
+  /**
+   * Whether one of the watch's callbacks is awaiting the current call. `close()` uses this to avoid a
+   * deadlock.
+   */
   async isCalledFromCallback(): Promise<boolean> {
-    const awaiting = await awaitingFunctionNames()
-    return [...this.#frames].some(({ name }) => awaiting.has(name))
+    const awaitingCallerNames = await awaitingFunctionNames()
+    return [...this.#runningCallbackFrames].some(({ name }) => awaitingCallerNames.has(name))
   }
 
   /** Resolves once no callback is running. */
   idle(): Promise<void> {
-    if (this.#busyKeys.size === 0) return Promise.resolve()
+    if (this.#keysBeingHandled.size === 0) return Promise.resolve()
     return new Promise((resolve) => this.#idleWaiters.push(resolve))
   }
 
@@ -85,10 +89,10 @@ export class Callbacks {
    * callbacks, it emits a process warning once. Never throws.
    */
   report(error: unknown, change: Change | undefined): void {
-    const reason = isError(error) ? error.message : String(error)
+    const causeMessage = isError(error) ? error.message : String(error)
     const problem =
       change === undefined ? 'cannot read its keys' : `a callback for '${printable(change.key)}' failed`
-    const message = `The watch of ${this.#displayName}: ${problem}: ${reason}`
+    const message = `The watch of ${this.#displayName}: ${problem}: ${causeMessage}`
     diagnose(this.#displayName, change === undefined ? 'watch-trouble' : 'watch-callback', message)
     if (this.#errorCallbacks.length === 0) this.#warnOnce(message)
     for (const callback of [...this.#errorCallbacks]) {
@@ -100,32 +104,36 @@ export class Callbacks {
     }
   }
 
-  async #drain(key: string, run: CallbackRunner): Promise<void> {
-    for (let pending = this.#buffer.take(key); pending !== undefined; pending = this.#buffer.take(key)) {
-      const { change, handled } = pending
+  async #handleQueuedChanges(key: string, run: CallbackRunner): Promise<void> {
+    for (
+      let pendingChange = this.#buffer.take(key);
+      pendingChange !== undefined;
+      pendingChange = this.#buffer.take(key)
+    ) {
+      const { change, handled } = pendingChange
       try {
-        await run(() => this.#call(change))
+        await run(() => this.#invokeCallbacks(change))
         await handled?.()
       } catch (error) {
         this.report(error, change)
       }
     }
-    this.#busyKeys.delete(key)
-    if (this.#busyKeys.size > 0) return
+    this.#keysBeingHandled.delete(key)
+    if (this.#keysBeingHandled.size > 0) return
     const idleWaiters = this.#idleWaiters
     this.#idleWaiters = []
     for (const resolve of idleWaiters) resolve()
   }
 
-  async #call(change: Change): Promise<void> {
+  async #invokeCallbacks(change: Change): Promise<void> {
     const callIsolated = async (callback: WatchCallback): Promise<void> => {
       const frame = takeFrame()
-      this.#frames.add(frame)
+      this.#runningCallbackFrames.add(frame)
       try {
         await frame.wait(
           () => callback(change),
           () => {
-            this.#frames.delete(frame)
+            this.#runningCallbackFrames.delete(frame)
             returnFrame(frame)
           },
         )
@@ -136,14 +144,14 @@ export class Callbacks {
     await Promise.all([...this.#callbacksByEvent[change.event]].map(callIsolated))
   }
 
-  #listFor(event: WatchEvent | 'error'): (WatchCallback | WatchErrorCallback)[] {
+  #getCallbacksFor(event: WatchEvent | 'error'): (WatchCallback | WatchErrorCallback)[] {
     // Widening the element type is safe: each list is only called with the arguments of its own event.
     return event === 'error' ? this.#errorCallbacks : this.#callbacksByEvent[event]
   }
 
   #warnOnce(message: string): void {
-    if (this.#warned) return
-    this.#warned = true
+    if (this.#hasWarned) return
+    this.#hasWarned = true
     warn('HOLDFAST_WATCH', message, this.#displayName)
   }
 }

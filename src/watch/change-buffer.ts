@@ -8,32 +8,33 @@ export interface PendingChange {
 }
 
 /**
- * A FIFO queue of changes. When it is full, a new change replaces the last queued change of the same key.
- * Each key's newest change is therefore kept, and the size never exceeds the limit plus one per key.
+ * A FIFO queue of changes with a size limit. When the queue is full, a new change replaces the last queued
+ * change of the same key. If that key has no queued change, the new one is added anyway, so that no key's
+ * newest change is lost. The queue can therefore exceed its limit by one entry per key.
  */
 export class ChangeBuffer {
-  readonly #limit: number
+  readonly #maxSize: number
   readonly #queue: PendingChange[] = []
 
-  constructor(limit: number) {
-    this.#limit = limit
+  constructor(maxSize: number) {
+    this.#maxSize = maxSize
   }
 
   get size(): number {
     return this.#queue.length
   }
 
-  push(pending: PendingChange): void {
-    const { change } = pending
-    const index = this.#queue.length < this.#limit ? -1 : this.#lastIndexOf(change.key)
-    const replacedEntry = this.#queue[index]
+  push(pendingChange: PendingChange): void {
+    const { change } = pendingChange
+    const replacedIndex = this.#queue.length < this.#maxSize ? -1 : this.#lastIndexOf(change.key)
+    const replacedEntry = this.#queue[replacedIndex]
     if (replacedEntry === undefined) {
-      this.#queue.push(pending)
+      this.#queue.push(pendingChange)
       return
     }
-    const merged = replacedEntry.change.merged + 1
-    this.#queue.splice(index, 1)
-    this.#queue.push({ ...pending, change: { ...change, merged } })
+    const mergedCount = replacedEntry.change.merged + 1
+    this.#queue.splice(replacedIndex, 1)
+    this.#queue.push({ ...pendingChange, change: { ...change, merged: mergedCount } })
   }
 
   /** Removes and returns the oldest change, or the oldest change of `key` if it is given. */

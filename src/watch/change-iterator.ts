@@ -1,7 +1,7 @@
 import { ChangeBuffer } from './change-buffer.js'
 import type { Change } from './change.js'
 
-interface PendingNext {
+interface PendingNextCall {
   resolve(result: IteratorResult<Change, undefined>): void
   reject(reason: Error): void
 }
@@ -9,22 +9,25 @@ interface PendingNext {
 /** How a watch or an iterator ended: normally, or with a reason to reject with. */
 export type EndState = { readonly reason: unknown } | 'done'
 
-const DONE: IteratorResult<Change, undefined> = { done: true, value: undefined }
+const DONE_RESULT: IteratorResult<Change, undefined> = { done: true, value: undefined }
 
 /** An async iterator over the changes of a watch. It buffers changes from the moment it is created. */
 export class ChangeIterator implements AsyncIterableIterator<Change> {
   readonly #buffer: ChangeBuffer
-  readonly #requests: PendingNext[] = []
+  readonly #pendingNextCalls: PendingNextCall[] = []
   readonly #onWaitingChange: () => void
   readonly #onReturn: (iterator: ChangeIterator) => void
   #endState: EndState | undefined
 
   /**
-   * `onWaitingChange` is called when a `next()` call starts or stops waiting, `onReturn` when the loop is
-   * left.
+   * Creates an iterator that buffers up to `bufferLimit` changes. The `onWaitingChange` hook is called when a
+   * `next()` call starts or stops waiting. The `onReturn` hook is called when the `for await` loop exits.
    */
-  constructor(limit: number, hooks: { onWaitingChange(): void; onReturn(iterator: ChangeIterator): void }) {
-    this.#buffer = new ChangeBuffer(limit)
+  constructor(
+    bufferLimit: number,
+    hooks: { onWaitingChange(): void; onReturn(iterator: ChangeIterator): void },
+  ) {
+    this.#buffer = new ChangeBuffer(bufferLimit)
     this.#onWaitingChange = () => {
       hooks.onWaitingChange()
     }
@@ -35,11 +38,11 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
 
   /** Whether a `next()` call is waiting for a change. */
   get waiting(): boolean {
-    return this.#requests.length > 0
+    return this.#pendingNextCalls.length > 0
   }
 
   push(change: Change): void {
-    const request = this.#requests.shift()
+    const request = this.#pendingNextCalls.shift()
     if (request === undefined) {
       this.#buffer.push({ change })
       return
@@ -52,21 +55,21 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
   end(endState: EndState): void {
     this.#endState ??= endState
     this.#buffer.clear()
-    const [first, ...rest] = this.#requests.splice(0)
-    if (first !== undefined) this.#finish(first)
-    for (const request of rest) request.resolve(DONE)
+    const [firstRequest, ...otherRequests] = this.#pendingNextCalls.splice(0)
+    if (firstRequest !== undefined) this.#settleAfterEnd(firstRequest)
+    for (const request of otherRequests) request.resolve(DONE_RESULT)
   }
 
   next(): Promise<IteratorResult<Change, undefined>> {
-    const pending = this.#buffer.take()
-    if (pending !== undefined) return Promise.resolve({ done: false, value: pending.change })
+    const bufferedChange = this.#buffer.take()
+    if (bufferedChange !== undefined) return Promise.resolve({ done: false, value: bufferedChange.change })
     return new Promise((resolve, reject) => {
       const request = { resolve, reject }
       if (this.#endState !== undefined) {
-        this.#finish(request)
+        this.#settleAfterEnd(request)
         return
       }
-      this.#requests.push(request)
+      this.#pendingNextCalls.push(request)
       this.#onWaitingChange()
     })
   }
@@ -74,18 +77,21 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
   return(): Promise<IteratorResult<Change, undefined>> {
     this.end('done')
     this.#onReturn(this)
-    return Promise.resolve(DONE)
+    return Promise.resolve(DONE_RESULT)
   }
 
   [Symbol.asyncIterator](): this {
     return this
   }
 
-  /** Settles a `next()` call after the end. Only the first such call rejects; later ones return `done`. */
-  #finish(request: PendingNext): void {
+  /**
+   * Settles a `next()` call once the iteration has ended. If it ended with an error, only the first call
+   * rejects with that error; later calls resolve with `done: true`.
+   */
+  #settleAfterEnd(request: PendingNextCall): void {
     const endState = this.#endState
     this.#endState = 'done'
-    if (endState === undefined || endState === 'done') request.resolve(DONE)
+    if (endState === undefined || endState === 'done') request.resolve(DONE_RESULT)
     // An abort reason is passed on unchanged, even if it is not an Error.
     else request.reject(endState.reason as Error)
   }

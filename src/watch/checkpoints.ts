@@ -5,7 +5,10 @@ import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { toObservation, type Observation } from './compare.js'
 import type { Baseline } from './observer.js'
 
-/** The minimum time for which checkpoints outlive the last process that watched. */
+/**
+ * The minimum TTL of the checkpoints. They are kept for at least this long after the last watch refreshed
+ * them.
+ */
 const MIN_TTL_MS = 86_400_000
 const MAX_CHECKPOINTS_PER_COMMAND = 200
 const ABSENT_MARKER = '-'
@@ -16,7 +19,10 @@ export interface CheckpointsConfig {
   readonly name: string
   readonly displayName: string
   readonly pattern: string | undefined
-  /** Returns the time between TTL refreshes. The checkpoints' TTL is at least three times as long. */
+  /**
+   * Returns the interval at which the watch refreshes the TTL of the checkpoints. The TTL is set to at least
+   * three times this interval.
+   */
   checkIntervalMs(): number
 }
 
@@ -27,57 +33,70 @@ export interface CheckpointsConfig {
 export class Checkpoints {
   readonly #runtime: LockRuntime
   readonly #config: CheckpointsConfig
-  readonly #prefix: string
-  /** The hash field that is set once every matching key has a checkpoint. */
-  readonly #completeField: string
+  readonly #fieldPrefix: string
+  /** The name of the hash field that marks the checkpoints as complete: every watched key has one. */
+  readonly #completionFieldName: string
 
   constructor(runtime: LockRuntime, config: CheckpointsConfig) {
     const { pattern } = config
     this.#runtime = runtime
     this.#config = config
     // Include the pattern's length, so that the hash fields of different patterns can never be confused.
-    this.#completeField = pattern === undefined ? 'keys' : `pattern ${String(pattern.length)} ${pattern}`
-    this.#prefix = `${this.#completeField} `
+    this.#completionFieldName =
+      pattern === undefined ? 'keys' : `pattern ${String(pattern.length)} ${pattern}`
+    this.#fieldPrefix = `${this.#completionFieldName} `
   }
 
-  /** Reads the checkpoints as the baseline for a new observer. @throws EngineError, WrongTypeError */
+  /**
+   * Reads the checkpoints, and returns them as the previous state with which a new observer compares the
+   * keys.
+   * @throws EngineError, WrongTypeError
+   */
   async read(): Promise<Baseline> {
     const { name, displayName } = this.#config
     const reply = await this.#runtime.commands.query({ op: 'watch.readCheckpoints', name }, displayName)
     if (reply.outcome === 'foreign')
       throw new WrongTypeError(displayName, reply.key, 'the checkpoints of a watch')
-    const keys = new Map<string, Observation>()
+    const observationsByKey = new Map<string, Observation>()
     for (const [field, value] of reply.checkpoints)
-      if (field.startsWith(this.#prefix)) keys.set(field.slice(this.#prefix.length), this.#decode(value))
+      if (field.startsWith(this.#fieldPrefix))
+        observationsByKey.set(field.slice(this.#fieldPrefix.length), this.#decode(value))
     return {
-      keys,
-      complete: reply.checkpoints.has(this.#completeField) && this.#config.pattern !== undefined,
+      keys: observationsByKey,
+      complete: reply.checkpoints.has(this.#completionFieldName) && this.#config.pattern !== undefined,
     }
   }
 
-  /** Writes checkpoints for the keys that the baseline does not cover. @throws EngineError, WrongTypeError */
+  /**
+   * Writes a first checkpoint for each key that had none when the watch acquired its lock.
+   * @throws EngineError, WrongTypeError
+   */
   async writeInitial(
     observations: Iterable<readonly [string, Observation]>,
     baseline: Baseline,
   ): Promise<void> {
-    const atMs = this.#runtime.clock.wall()
+    const wallTimeMs = this.#runtime.clock.wall()
     const entries = Array.from(observations).flatMap(([key, { snapshot }]) =>
-      // A key missing from a complete baseline is new. It gets its checkpoint only after it has been handled.
-      baseline.complete || baseline.keys.has(key) ? [] : [this.#prefix + key, encode(snapshot, atMs)],
+      // If the stored checkpoints were complete, a key without one was created since they were written. Its
+      // checkpoint is written later, once the callbacks have handled the creation.
+      baseline.complete || baseline.keys.has(key)
+        ? []
+        : [this.#fieldPrefix + key, encode(snapshot, wallTimeMs)],
     )
     // Write the completion field last, so that it is set only if all checkpoints were written.
-    await this.#write([...entries, this.#completeField, '1'])
+    await this.#write([...entries, this.#completionFieldName, '1'])
   }
 
   /**
-   * Records a handled change. `atMs` is the wall-clock time of the snapshot.
+   * Updates a key's checkpoint after its change has been handled. `snapshotAtMs` is the wall-clock time of
+   * the snapshot.
    * @throws EngineError, WrongTypeError
    */
-  async handled(key: string, snapshot: KeySnapshot, atMs: number): Promise<void> {
+  async handled(key: string, snapshot: KeySnapshot, snapshotAtMs: number): Promise<void> {
     const removedMarker = this.#config.pattern === undefined ? ABSENT_MARKER : ''
     await this.#write([
-      this.#prefix + key,
-      snapshot.type === undefined ? removedMarker : encode(snapshot, atMs),
+      this.#fieldPrefix + key,
+      snapshot.type === undefined ? removedMarker : encode(snapshot, snapshotAtMs),
     ])
   }
 
@@ -117,8 +136,8 @@ export class Checkpoints {
 }
 
 /** Serialises a snapshot. The expiry is a wall-clock time, because processes share no monotonic clock. */
-function encode({ type, fingerprint, exact, ttlMs }: KeySnapshot, atMs: number): string {
+function encode({ type, fingerprint, exact, ttlMs }: KeySnapshot, snapshotAtMs: number): string {
   if (type === undefined) return ABSENT_MARKER
-  const expiry = ttlMs < 0 ? ABSENT_MARKER : String(Math.ceil(atMs + ttlMs))
+  const expiry = ttlMs < 0 ? ABSENT_MARKER : String(Math.ceil(snapshotAtMs + ttlMs))
   return `${exact ? '1' : '0'} ${expiry} ${type} ${fingerprint}`
 }

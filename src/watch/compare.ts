@@ -43,19 +43,19 @@ const NON_WRITE_EVENTS = /^(expire|persist|new|keymiss|keyhit|xgroup.*)$/
 const CLOCK_TOLERANCE_MS = 2
 
 /** Returns the summary, updated with one more keyspace event. */
-export function addNotification(before: NotificationSummary, event: string): NotificationSummary {
+export function addNotification(summary: NotificationSummary, event: string): NotificationSummary {
   const removalEvent = REMOVAL_EVENTS[event]
-  if (removalEvent !== undefined) return { gone: removalEvent, written: before.written }
-  return NON_WRITE_EVENTS.test(event) ? before : { ...before, written: true }
+  if (removalEvent !== undefined) return { gone: removalEvent, written: summary.written }
+  return NON_WRITE_EVENTS.test(event) ? summary : { ...summary, written: true }
 }
 
 /**
- * Returns the events that explain the difference between two snapshots of a key. Notifications add what
- * snapshots cannot show: whether the key expired or was deleted, whether it was recreated, and writes to a
- * sampled value.
+ * Compares two snapshots of a key, and returns the events that explain the difference. Keyspace notifications
+ * supply three facts that snapshots cannot show: whether a missing key expired or was deleted, whether the
+ * key was removed and then recreated, and whether a value that is too large to compare in full was written.
  */
 export function findDifferences(
-  before: Observation,
+  previousObservation: Observation,
   {
     snapshot,
     notified,
@@ -66,23 +66,24 @@ export function findDifferences(
     readonly receivedAtMs: number
   },
 ): readonly Difference[] {
-  const previous = before.snapshot
-  const exists = snapshot.type !== undefined
-  if (previous.type === undefined) {
-    if (exists) return [{ event: 'change', created: true, snapshot }]
+  const previousSnapshot = previousObservation.snapshot
+  const keyExists = snapshot.type !== undefined
+  if (previousSnapshot.type === undefined) {
+    if (keyExists) return [{ event: 'change', created: true, snapshot }]
     return notified.gone !== undefined && notified.written
-      ? [{ event: notified.gone, created: false, snapshot: previous }]
+      ? [{ event: notified.gone, created: false, snapshot: previousSnapshot }]
       : []
   }
   const removalEvent =
-    notified.gone ?? (before.earliestExpiryMs <= receivedAtMs + CLOCK_TOLERANCE_MS ? 'expire' : 'delete')
-  if (!exists) return [{ event: removalEvent, created: false, snapshot: previous }]
+    notified.gone ??
+    (previousObservation.earliestExpiryMs <= receivedAtMs + CLOCK_TOLERANCE_MS ? 'expire' : 'delete')
+  if (!keyExists) return [{ event: removalEvent, created: false, snapshot: previousSnapshot }]
   if (notified.gone !== undefined)
     return [
-      { event: notified.gone, created: false, snapshot: previous },
+      { event: notified.gone, created: false, snapshot: previousSnapshot },
       { event: 'change', created: true, snapshot },
     ]
-  return valuesDiffer(previous, snapshot) || (notified.written && !snapshot.exact)
+  return valuesDiffer(previousSnapshot, snapshot) || (notified.written && !snapshot.exact)
     ? [{ event: 'change', created: false, snapshot }]
     : []
 }
@@ -95,7 +96,10 @@ function valuesDiffer(previous: KeySnapshot, current: KeySnapshot): boolean {
   )
 }
 
-/** Derives the expiry bounds of a snapshot from the times at which its read was sent and answered. */
+/**
+ * Combines a snapshot with the earliest and latest time at which its key can expire. The server measured the
+ * TTL at some point between `sentAtMs` and `receivedAtMs`.
+ */
 export function toObservation(snapshot: KeySnapshot, sentAtMs: number, receivedAtMs: number): Observation {
   if (snapshot.ttlMs < 0) return { snapshot, earliestExpiryMs: Infinity, latestExpiryMs: Infinity }
   return {

@@ -15,18 +15,18 @@ export interface KeyspaceListenerEvents {
 export class KeyspaceListener {
   readonly #engine: Engine
   readonly #clock: Clock
-  readonly #events: KeyspaceListenerEvents
+  readonly #callbacks: KeyspaceListenerEvents
   #subscriptions: readonly Subscription[] = []
   /**
-   * The topics whose subscription is not live. They are tracked in a set so that `live`, which is read for
-   * every notification, is cheap.
+   * The keys and patterns whose subscription is currently not active. Keeping them in a set makes the `live`
+   * getter cheap; it is read for every notification.
    */
   #inactiveTopics: ReadonlySet<KeyTopic> = new Set()
 
   constructor(engine: Engine, clock: Clock, events: KeyspaceListenerEvents) {
     this.#engine = engine
     this.#clock = clock
-    this.#events = events
+    this.#callbacks = events
   }
 
   /** Whether every subscription is active. */
@@ -36,7 +36,7 @@ export class KeyspaceListener {
 
   /** Replaces the subscriptions. Resolves once each has succeeded or failed, or after `timeoutMs`. */
   async open(topics: readonly KeyTopic[], timeoutMs: number): Promise<void> {
-    const previous = this.#subscriptions
+    const previousSubscriptions = this.#subscriptions
     const inactiveTopics = new Set(topics)
     const topicSubscriptions = topics.map((topic) => ({
       topic,
@@ -45,7 +45,7 @@ export class KeyspaceListener {
     this.#subscriptions = topicSubscriptions.map(({ subscription }) => subscription)
     this.#inactiveTopics = inactiveTopics
     // Close the old subscriptions last, so that channels common to both sets stay subscribed.
-    for (const subscription of previous) subscription.close()
+    for (const subscription of previousSubscriptions) subscription.close()
     const allSettled = Promise.all(
       topicSubscriptions.map(async ({ topic, subscription }) => {
         if (await subscription.live) inactiveTopics.delete(topic)
@@ -69,11 +69,11 @@ export class KeyspaceListener {
     return this.#engine.subscribeToKeys(topic, (notification) => {
       if (notification === 'resync') {
         inactiveTopics.delete(topic)
-        this.#events.onGap()
+        this.#callbacks.onGap()
       } else if (notification === 'down') {
         inactiveTopics.add(topic)
-        this.#events.onDown()
-      } else this.#events.onNotification(notification)
+        this.#callbacks.onDown()
+      } else this.#callbacks.onNotification(notification)
     })
   }
 }

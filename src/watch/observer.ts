@@ -22,8 +22,9 @@ import { KeyspaceListener } from './keyspace-listener.js'
 export type ObserverMode = 'notifications' | 'polling'
 
 /**
- * The state against which the first read is compared. If `complete` is true, `keys` lists every matching key
- * that existed, so any other matching key is new.
+ * The previously known state of the watched keys, with which the observer compares its first read. If
+ * `complete` is true, `keys` contains every key that matched the pattern at that time, so any other matching
+ * key is reported as new.
  */
 export interface Baseline {
   readonly keys: ReadonlyMap<string, Observation>
@@ -46,7 +47,10 @@ export interface KeyObserverConfig {
   onReady(): void
   /** Called for the first failed poll of each outage. */
   onOutage(error: unknown): void
-  /** Called after each successful check of the notification settings, which runs every 10 intervals. */
+  /**
+   * Called after each successful check of the server's keyspace notification settings. That check runs once
+   * every 10 poll intervals.
+   */
   onCheck(): void
 }
 
@@ -59,40 +63,46 @@ interface TrackedKey extends Scheduled {
  * The minimum time between reads triggered by notifications. It limits the cost of a frequently written key.
  */
 const MIN_READ_GAP_MS = 20
-/** The number of poll intervals between checks of the notification settings, and between safety polls. */
+/**
+ * The observer checks the server's notification settings once in this many poll intervals. While
+ * notifications work, it also re-reads all keys at this rate, in case a notification was lost.
+ */
 const INTERVALS_PER_CHECK = 10
 const MAX_KEYS_PER_READ = 100
-const RETRY_MS = 1_000
+const RETRY_DELAY_MS = 1_000
 
 /**
- * Reads keys repeatedly and reports how they differ from the previous read. Notifications only trigger
- * earlier reads, so losing one is harmless: all keys are also read periodically, and after each gap in the
- * subscription.
+ * Reads keys repeatedly and reports how they differ from the previous read. A keyspace notification only
+ * makes the next read happen sooner, so a lost notification is harmless. All keys are also read periodically,
+ * and whenever an interrupted subscription is restored.
  */
 export class KeyObserver {
   readonly #runtime: LockRuntime
   readonly #config: KeyObserverConfig
   readonly #listener: KeyspaceListener
-  readonly #stop = new Interrupt()
+  readonly #stopInterrupt = new Interrupt()
   readonly #trackedKeys = new Map<string, TrackedKey>()
   /** The keys that have a TTL, ordered by expiry. */
-  readonly #expiries = new Schedule<TrackedKey>()
+  readonly #expirySchedule = new Schedule<TrackedKey>()
   #notificationsByKey = new Map<string, NotificationSummary>()
   readonly #sampledKeys = new Set<string>()
-  #coverage: WatchNotificationsReply['coverage'] = 'none'
-  /** Whether a read found a change that had no notification. The observer then polls until the next check. */
+  #notificationCoverage: WatchNotificationsReply['coverage'] = 'none'
+  /**
+   * Whether a read found a change for which no notification arrived. If so, the observer polls until it next
+   * checks the server's notification settings.
+   */
   #missedNotification = false
   #ready = false
   #inOutage = false
-  /** Whether notifications may have been lost since the last full read. */
-  #mayHaveGap = true
+  /** Whether notifications may have been lost since the last time that all keys were read. */
+  #mayHaveLostNotifications = true
   #lastReadAtMs = -Infinity
   #lastFullReadAtMs = -Infinity
   #lastCoverageCheckAtMs = -Infinity
   #fullReadDue = true
   #retryAtMs = -Infinity
   #timer: Timer | undefined
-  #resume: (() => void) | undefined
+  #resumeFromSleep: (() => void) | undefined
 
   constructor(runtime: LockRuntime, config: KeyObserverConfig) {
     this.#runtime = runtime
@@ -102,7 +112,7 @@ export class KeyObserver {
         this.#onNotification(notification)
       },
       onGap: () => {
-        this.#mayHaveGap = true
+        this.#mayHaveLostNotifications = true
         this.#fullReadDue = true
         this.#scheduleNextPoll()
       },
@@ -113,7 +123,7 @@ export class KeyObserver {
   }
 
   get mode(): ObserverMode {
-    return this.#coverage === 'all' && this.#listener.live && !this.#missedNotification
+    return this.#notificationCoverage === 'all' && this.#listener.live && !this.#missedNotification
       ? 'notifications'
       : 'polling'
   }
@@ -136,10 +146,10 @@ export class KeyObserver {
 
   /** Ends `run()`, interrupting any command in flight. */
   stop(): void {
-    this.#stop.fire(new Error('the watch has ended'))
+    this.#stopInterrupt.fire(new Error('the watch has ended'))
     this.#timer?.cancel()
     this.#listener.close()
-    this.#resume?.()
+    this.#resumeFromSleep?.()
   }
 
   /** Restarts the poll timer after the interval or the keep-alive state has changed. */
@@ -148,7 +158,7 @@ export class KeyObserver {
   }
 
   #onNotification({ key, event }: KeyEvent): void {
-    if (this.#stop.fired) return
+    if (this.#stopInterrupt.fired) return
     this.#notificationsByKey.set(
       key,
       addNotification(this.#notificationsByKey.get(key) ?? NO_NOTIFICATIONS, event),
@@ -157,52 +167,56 @@ export class KeyObserver {
   }
 
   async #tryPoll(): Promise<void> {
-    const notified = this.#notificationsByKey
+    const notificationsByKey = this.#notificationsByKey
     this.#notificationsByKey = new Map()
     try {
-      await this.#poll(notified)
+      await this.#poll(notificationsByKey)
       this.#inOutage = false
     } catch (error) {
-      if (this.#stop.fired) return
+      if (this.#stopInterrupt.fired) return
       if (error instanceof EngineError && error.kind === 'closed') throw error
-      this.#retryLater(notified)
+      this.#retryLater(notificationsByKey)
       if (!this.#inOutage) this.#config.onOutage(error)
       this.#inOutage = true
     }
   }
 
-  #retryLater(notified: ReadonlyMap<string, NotificationSummary>): void {
-    for (const [key, older] of notified) {
-      const newer = this.#notificationsByKey.get(key) ?? NO_NOTIFICATIONS
+  #retryLater(notificationsByKey: ReadonlyMap<string, NotificationSummary>): void {
+    for (const [key, olderSummary] of notificationsByKey) {
+      const newerSummary = this.#notificationsByKey.get(key) ?? NO_NOTIFICATIONS
       this.#notificationsByKey.set(key, {
-        gone: newer.gone ?? older.gone,
-        written: newer.written || older.written,
+        gone: newerSummary.gone ?? olderSummary.gone,
+        written: newerSummary.written || olderSummary.written,
       })
     }
-    this.#mayHaveGap = true
+    this.#mayHaveLostNotifications = true
     this.#fullReadDue = true
-    this.#retryAtMs = this.#runtime.clock.now() + Math.min(this.#config.intervalMs(), RETRY_MS)
+    this.#retryAtMs = this.#runtime.clock.now() + Math.min(this.#config.intervalMs(), RETRY_DELAY_MS)
   }
 
-  async #poll(notified: ReadonlyMap<string, NotificationSummary>): Promise<void> {
+  async #poll(notificationsByKey: ReadonlyMap<string, NotificationSummary>): Promise<void> {
     const { clock } = this.#runtime
     if (clock.now() >= this.#nextCoverageCheckAtMs) await this.#checkCoverage()
     this.#lastReadAtMs = clock.now()
     if (!this.#fullReadDue && clock.now() < this.#nextFullReadAtMs) {
-      await this.#readKeys([...new Set([...notified.keys(), ...this.#takeExpiredKeys()])], notified)
+      await this.#readKeys(
+        [...new Set([...notificationsByKey.keys(), ...this.#takeExpiredKeys()])],
+        notificationsByKey,
+      )
       return
     }
-    const hadGap = this.#mayHaveGap
-    this.#mayHaveGap = false
+    const mayHaveLostNotifications = this.#mayHaveLostNotifications
+    this.#mayHaveLostNotifications = false
     this.#fullReadDue = false
     this.#lastFullReadAtMs = clock.now()
-    const missedKey = await this.#readKeys(await this.#listKeys(), notified)
+    const unnotifiedChangedKey = await this.#readKeys(await this.#listKeys(), notificationsByKey)
     if (!this.#ready) {
       this.#ready = true
       if (this.#config.pattern === undefined)
         warnAboutLiteralPatterns(this.#runtime.commands.engine.keyPrefix, this.observations())
       this.#config.onReady()
-    } else if (missedKey !== undefined && !hadGap) this.#onMissedChange(missedKey)
+    } else if (unnotifiedChangedKey !== undefined && !mayHaveLostNotifications)
+      this.#onMissedChange(unnotifiedChangedKey)
   }
 
   get #nextCoverageCheckAtMs(): number {
@@ -217,8 +231,8 @@ export class KeyObserver {
   }
 
   /**
-   * Queries the server's notification settings, which can change at run time, and subscribes if any are
-   * enabled.
+   * Queries which keyspace notifications the server sends, and subscribes if it sends any. The query is
+   * repeated periodically, because the server's configuration can change at run time.
    */
   async #checkCoverage(): Promise<void> {
     const { notifications, displayName } = this.#config
@@ -226,12 +240,12 @@ export class KeyObserver {
     const coverage =
       notifications === 'off' ? 'none' : (await this.#send({ op: 'watch.notifications' })).coverage
     this.#lastCoverageCheckAtMs = this.#runtime.clock.now()
-    this.#coverage = coverage
+    this.#notificationCoverage = coverage
     this.#missedNotification = false
     if (coverage === 'none') this.#listener.close()
     else if (!this.#listener.live) {
-      await this.#listener.open(this.#topics(), this.#runtime.commands.timeoutMs)
-      this.#mayHaveGap = true
+      await this.#listener.open(this.#listTopics(), this.#runtime.commands.timeoutMs)
+      this.#mayHaveLostNotifications = true
       this.#fullReadDue = true
     }
     if (isFirstCheck && this.mode === 'polling' && notifications === 'auto')
@@ -243,15 +257,15 @@ export class KeyObserver {
     this.#config.onCheck()
   }
 
-  #topics(): readonly KeyTopic[] {
+  #listTopics(): readonly KeyTopic[] {
     const { keys, pattern } = this.#config
     if (pattern !== undefined) return [{ kind: 'pattern', name: pattern }]
     return keys.map((name) => ({ kind: 'key', name }))
   }
 
   /**
-   * Falls back to polling after a change that had no notification. Either the command sends none (FLUSHDB,
-   * for example), or the subscriber connection is dead.
+   * Switches to polling after a key changed without a notification. Either the command that changed the key
+   * sends no notification (FLUSHDB, for example), or the subscriber connection is dead.
    */
   #onMissedChange(key: string): void {
     if (this.mode !== 'notifications') return
@@ -266,7 +280,8 @@ export class KeyObserver {
   }
 
   /**
-   * Lists the keys for a full read. For a pattern, previously seen keys are included to detect their removal.
+   * Lists all keys that the watch must read. For a pattern, the list also includes the keys that matched
+   * earlier, so that their removal is detected.
    */
   async #listKeys(): Promise<readonly string[]> {
     const { keys, pattern, baseline } = this.#config
@@ -285,12 +300,12 @@ export class KeyObserver {
     const nowMs = this.#runtime.clock.now()
     const keys: string[] = []
     for (
-      let first = this.#expiries.first;
-      first !== undefined && first.dueAtMs <= nowMs;
-      first = this.#expiries.first
+      let nextToExpire = this.#expirySchedule.first;
+      nextToExpire !== undefined && nextToExpire.dueAtMs <= nowMs;
+      nextToExpire = this.#expirySchedule.first
     ) {
-      this.#expiries.remove(first)
-      keys.push(first.key)
+      this.#expirySchedule.remove(nextToExpire)
+      keys.push(nextToExpire.key)
     }
     return keys
   }
@@ -300,10 +315,10 @@ export class KeyObserver {
    */
   async #readKeys(
     keys: readonly string[],
-    notified: ReadonlyMap<string, NotificationSummary>,
+    notificationsByKey: ReadonlyMap<string, NotificationSummary>,
   ): Promise<string | undefined> {
     const { exactBytes } = this.#config
-    let missedKey: string | undefined
+    let unnotifiedChangedKey: string | undefined
     for (const batch of this.#splitIntoBatches(keys)) {
       for (let unreadKeys = batch; unreadKeys.length > 0;) {
         const sentAtMs = this.#runtime.clock.now()
@@ -313,15 +328,15 @@ export class KeyObserver {
         snapshots.forEach((snapshot, i) => {
           const key = unreadKeys[i] ?? ''
           const wasMissed = this.#compare(key, toObservation(snapshot, sentAtMs, receivedAtMs), {
-            notified: notified.get(key),
+            notified: notificationsByKey.get(key),
             receivedAtMs,
           })
-          if (wasMissed) missedKey ??= key
+          if (wasMissed) unnotifiedChangedKey ??= key
         })
         unreadKeys = unreadKeys.slice(snapshots.length)
       }
     }
-    return missedKey
+    return unnotifiedChangedKey
   }
 
   #splitIntoBatches(keys: readonly string[]): readonly (readonly string[])[] {
@@ -347,54 +362,58 @@ export class KeyObserver {
    */
   #compare(
     key: string,
-    current: Observation,
+    observation: Observation,
     { notified, receivedAtMs }: { notified: NotificationSummary | undefined; receivedAtMs: number },
   ): boolean {
-    const before = this.#previousObservation(key)
-    this.#storeObservation(key, current)
-    if (before === undefined) return false
-    const changes = findDifferences(before, {
-      snapshot: current.snapshot,
+    const previousObservation = this.#previousObservation(key)
+    this.#storeObservation(key, observation)
+    if (previousObservation === undefined) return false
+    const differences = findDifferences(previousObservation, {
+      snapshot: observation.snapshot,
       notified: notified ?? NO_NOTIFICATIONS,
       receivedAtMs,
     })
-    for (const difference of changes) this.#config.onDifference(key, difference)
+    for (const difference of differences) this.#config.onDifference(key, difference)
     return (
       notified === undefined &&
       !this.#notificationsByKey.has(key) &&
-      changes.some(({ event }) => event !== 'expire')
+      differences.some(({ event }) => event !== 'expire')
     )
   }
 
-  /** Returns the observation to compare against, or undefined on a first read that has no baseline. */
+  /**
+   * Returns the previous state of a key, to compare with the new one. Returns undefined if the key is being
+   * read for the first time and no earlier state is known.
+   */
   #previousObservation(key: string): Observation | undefined {
-    const tracked = this.#trackedKeys.get(key)
-    if (tracked !== undefined) return tracked.observation
+    const trackedKey = this.#trackedKeys.get(key)
+    if (trackedKey !== undefined) return trackedKey.observation
     const { pattern, baseline } = this.#config
-    const absent = toObservation(ABSENT, 0, 0)
-    if (this.#ready) return pattern === undefined ? undefined : absent
-    return baseline?.keys.get(key) ?? (baseline?.complete === true ? absent : undefined)
+    const absentObservation = toObservation(ABSENT, 0, 0)
+    if (this.#ready) return pattern === undefined ? undefined : absentObservation
+    return baseline?.keys.get(key) ?? (baseline?.complete === true ? absentObservation : undefined)
   }
 
-  #storeObservation(key: string, current: Observation): void {
-    const tracked = this.#trackedKeys.get(key) ?? { key, observation: current, dueAtMs: 0, heapIndex: -1 }
-    tracked.observation = current
-    this.#expiries.remove(tracked)
-    if (current.snapshot.type === undefined && this.#config.pattern !== undefined) {
+  #storeObservation(key: string, observation: Observation): void {
+    const trackedKey = this.#trackedKeys.get(key) ?? { key, observation, dueAtMs: 0, heapIndex: -1 }
+    trackedKey.observation = observation
+    this.#expirySchedule.remove(trackedKey)
+    if (observation.snapshot.type === undefined && this.#config.pattern !== undefined) {
       this.#trackedKeys.delete(key)
       return
     }
-    this.#trackedKeys.set(key, tracked)
-    if (current.latestExpiryMs !== Infinity) this.#expiries.put(tracked, current.latestExpiryMs + 1)
-    this.#reportSampling(key, current.snapshot)
+    this.#trackedKeys.set(key, trackedKey)
+    if (observation.latestExpiryMs !== Infinity)
+      this.#expirySchedule.put(trackedKey, observation.latestExpiryMs + 1)
+    this.#reportSampling(key, observation.snapshot)
   }
 
   #reportSampling(key: string, { exact, type }: KeySnapshot): void {
     if (exact || type === 'stream' || this.#sampledKeys.has(key)) return
     this.#sampledKeys.add(key)
     const { displayName, exactBytes } = this.#config
-    const why = `'${printable(key)}' is larger than ${String(exactBytes)} bytes (exactUpTo), so only a sample of it is compared`
-    diagnose(displayName, 'watch-sampled', `The watch of ${displayName}: ${why}`)
+    const samplingNotice = `'${printable(key)}' is larger than ${String(exactBytes)} bytes (exactUpTo), so only a sample of it is compared`
+    diagnose(displayName, 'watch-sampled', `The watch of ${displayName}: ${samplingNotice}`)
   }
 
   #send<O extends Operation>(operation: O): Promise<ReplyOf<O>> {
@@ -402,21 +421,21 @@ export class KeyObserver {
     return commands.send(operation, newDelivery(), {
       deadlineMs: clock.now() + commands.timeoutMs,
       keepAlive: this.#config.keepAlive(),
-      interrupt: this.#stop,
+      interrupt: this.#stopInterrupt,
     })
   }
 
   /** Waits until the next poll is due. Returns false if the observer was stopped. */
   async #sleep(): Promise<boolean> {
     await new Promise<void>((resolve) => {
-      this.#resume = () => {
-        this.#resume = undefined
+      this.#resumeFromSleep = () => {
+        this.#resumeFromSleep = undefined
         resolve()
       }
-      if (this.#stop.fired) this.#resume()
+      if (this.#stopInterrupt.fired) this.#resumeFromSleep()
       else this.#scheduleNextPoll()
     })
-    return !this.#stop.fired
+    return !this.#stopInterrupt.fired
   }
 
   /**
@@ -424,22 +443,23 @@ export class KeyObserver {
    */
   #scheduleNextPoll(): void {
     this.#timer?.cancel()
-    if (this.#resume === undefined) return
-    const delayMs = this.#nextPollAtMs() - this.#runtime.clock.now()
-    if (delayMs <= 0) {
-      this.#resume()
+    if (this.#resumeFromSleep === undefined) return
+    const msUntilNextPoll = this.#nextPollAtMs() - this.#runtime.clock.now()
+    if (msUntilNextPoll <= 0) {
+      this.#resumeFromSleep()
       return
     }
-    const timer = (): void => this.#resume?.()
-    this.#timer = this.#runtime.clock.setTimer(timer, delayMs, this.#config.keepAlive())
+    const onPollDue = (): void => this.#resumeFromSleep?.()
+    this.#timer = this.#runtime.clock.setTimer(onPollDue, msUntilNextPoll, this.#config.keepAlive())
   }
 
   #nextPollAtMs(): number {
-    const earliestMs = this.#lastReadAtMs + MIN_READ_GAP_MS
-    const nextNotifiedMs = this.#notificationsByKey.size > 0 || this.#fullReadDue ? earliestMs : Infinity
-    const nextExpiryMs = Math.max(this.#expiries.first?.dueAtMs ?? Infinity, earliestMs)
+    const earliestReadAtMs = this.#lastReadAtMs + MIN_READ_GAP_MS
+    const notifiedReadAtMs =
+      this.#notificationsByKey.size > 0 || this.#fullReadDue ? earliestReadAtMs : Infinity
+    const expiryReadAtMs = Math.max(this.#expirySchedule.first?.dueAtMs ?? Infinity, earliestReadAtMs)
     return Math.max(
-      Math.min(this.#nextFullReadAtMs, this.#nextCoverageCheckAtMs, nextNotifiedMs, nextExpiryMs),
+      Math.min(this.#nextFullReadAtMs, this.#nextCoverageCheckAtMs, notifiedReadAtMs, expiryReadAtMs),
       this.#retryAtMs,
     )
   }
@@ -448,8 +468,11 @@ export class KeyObserver {
 const warnedNames = new Set<string>()
 
 /** Warns, once per name, about a missing key whose name contains `*`: the caller probably meant a pattern. */
-function warnAboutLiteralPatterns(prefix: string, snapshots: Iterable<readonly [string, Observation]>): void {
-  for (const [key, { snapshot }] of snapshots) {
+function warnAboutLiteralPatterns(
+  prefix: string,
+  observations: Iterable<readonly [string, Observation]>,
+): void {
+  for (const [key, { snapshot }] of observations) {
     const name = key.slice(prefix.length)
     if (snapshot.type !== undefined || !name.includes('*') || warnedNames.has(name)) continue
     warnedNames.add(name)

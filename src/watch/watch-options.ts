@@ -27,8 +27,8 @@ export interface WatchOptions {
    */
   readonly onError?: WatchErrorCallback | readonly WatchErrorCallback[] | undefined
   /**
-   * The poll interval in milliseconds, from 10 to 2^53−1. With keyspace notifications, a safety poll runs
-   * every 10 intervals.
+   * The poll interval in milliseconds, from 10 to 2^53−1. When keyspace notifications are available, the
+   * watch polls only once every 10 intervals, to catch changes whose notifications were lost.
    * @defaultValue 1 000
    */
   readonly interval?: number | undefined
@@ -49,8 +49,8 @@ export interface WatchOptions {
   /** Ends the watch when aborted. Iterators then reject with the signal's reason. */
   readonly signal?: AbortSignal | undefined
   /**
-   * Whether a watch with callbacks keeps the process alive. An iterator that is waiting for a change always
-   * does.
+   * Whether a watch with callbacks keeps the process alive. Regardless of this option, an iterator that is
+   * waiting for a change keeps the process alive.
    * @defaultValue true
    */
   readonly keepAlive?: boolean | undefined
@@ -130,8 +130,9 @@ export function resolveWatchKeys(keys: WatchKeys): string | readonly string[] {
     throw new TypeError(`What is watched must be a key, keys or { pattern }, but is ${describeValue(keys)}`)
   rejectUnknownKeys(keys, new Set(['pattern']), 'what is watched')
   const pattern = checkKey(keys.pattern, 'A pattern')
-  const mistake = findGlobMistake(pattern)
-  if (mistake !== undefined) throw new RangeError(`The pattern ${JSON.stringify(pattern)} is bad: ${mistake}`)
+  const patternMistake = findGlobMistake(pattern)
+  if (patternMistake !== undefined)
+    throw new RangeError(`The pattern ${JSON.stringify(pattern)} is bad: ${patternMistake}`)
   return pattern
 }
 
@@ -146,19 +147,21 @@ function isList(keys: WatchKeys): keys is readonly string[] {
 }
 
 function checkKey(value: unknown, label: unknown = 'A key'): string {
-  const name = typeof label === 'string' ? label : 'A key'
+  const errorLabel = typeof label === 'string' ? label : 'A key'
   if (typeof value !== 'string')
-    throw new TypeError(`${name} must be a string, but is ${describeValue(value)}`)
-  if (value.length === 0) throw new RangeError(`${name} must not be empty`)
+    throw new TypeError(`${errorLabel} must be a string, but is ${describeValue(value)}`)
+  if (value.length === 0) throw new RangeError(`${errorLabel} must not be empty`)
   if (!value.isWellFormed())
-    throw new RangeError(`${name} must be valid Unicode, but ${JSON.stringify(value)} has a lone surrogate`)
+    throw new RangeError(
+      `${errorLabel} must be valid Unicode, but ${JSON.stringify(value)} has a lone surrogate`,
+    )
   return value
 }
 
-function checkCallbacksOption<F>(value: F | readonly F[] | undefined, option: string): readonly F[] {
+function checkCallbacksOption<F>(value: F | readonly F[] | undefined, optionName: string): readonly F[] {
   if (value === undefined) return []
-  const list: readonly F[] = Array.isArray(value) ? (value as readonly F[]) : [value as F]
-  return list.map((callback) => checkCallback(callback, option))
+  const callbacks: readonly F[] = Array.isArray(value) ? (value as readonly F[]) : [value as F]
+  return callbacks.map((callback) => checkCallback(callback, optionName))
 }
 
 function checkNotificationsOption(value: unknown): 'auto' | 'off' {
@@ -174,11 +177,11 @@ function checkKeepAliveOption(value: unknown): boolean {
 }
 
 function checkLockOption(value: unknown): ExclusiveLock {
-  const shape = value as Partial<ExclusiveLock> | null
+  const candidate = value as Partial<ExclusiveLock> | null
   if (
-    typeof shape === 'object' &&
-    typeof shape?.acquire === 'function' &&
-    typeof shape.tryAcquire === 'function'
+    typeof candidate === 'object' &&
+    typeof candidate?.acquire === 'function' &&
+    typeof candidate.tryAcquire === 'function'
   )
     return value as ExclusiveLock
   throw new TypeError(`under must be a lock, but is ${describeValue(value)}`)

@@ -42,8 +42,9 @@ export type WatchMode = 'starting' | 'waiting' | 'notifications' | 'polling' | '
  */
 export interface Watch extends AsyncIterable<Change>, AsyncDisposable {
   /**
-   * Resolves once every key has been read, so that later changes are reported. With `under`, it also resolves
-   * if another process holds the lock. If the watch ends first, it rejects with the reason.
+   * Resolves once every key has been read for the first time; changes after that point are reported. If the
+   * watch has the `under` option and another process holds that lock, it resolves without reading. It rejects
+   * if the watch ends before it is ready.
    */
   readonly ready: Promise<void>
   /** How the watch currently detects changes. */
@@ -62,13 +63,14 @@ export interface Watch extends AsyncIterable<Change>, AsyncDisposable {
   /** Removes an error callback. Does nothing if the callback is not registered. */
   off(event: 'error', callback: WatchErrorCallback): this
   /**
-   * Ends the watch and its iterators, and discards queued changes. Resolves once no callback is running,
-   * except that a callback that awaits `close()` does not wait. Idempotent; never rejects.
+   * Ends the watch and its iterators, and discards queued changes. Resolves once all running callbacks have
+   * finished. If one of those callbacks awaits `close()` itself, the call resolves without waiting, to avoid
+   * a deadlock. It is safe to call again, and never rejects.
    */
   close(): Promise<void>
   /**
-   * Returns an iterator over the changes from now on. On a watch without callbacks, the first iterator also
-   * yields the earlier changes, and leaving the last loop ends the watch.
+   * Returns an iterator over the changes from now on. If the watch has no callbacks, its first iterator also
+   * yields the changes since the watch started. Such a watch ends when its last `for await` loop exits.
    * @throws TypeError if the watch has the `under` option
    */
   [Symbol.asyncIterator](): AsyncIterableIterator<Change>
@@ -79,21 +81,24 @@ export interface WatchRequest {
   /** A glob pattern (string) or a list of keys, without the client's key prefix. */
   readonly keys: string | readonly string[]
   readonly options: ResolvedWatchOptions
-  /** The stored name of the `under` lock, including the key prefix. */
+  /** The name in the store, including the key prefix, of the lock that was passed as the `under` option. */
   readonly lockName: string | undefined
 }
 
-const EVENTS: ReadonlySet<string> = new Set(['change', 'delete', 'expire', 'error'])
+const EVENT_NAMES: ReadonlySet<string> = new Set(['change', 'delete', 'expire', 'error'])
 const INTERVALS_PER_CHECK = 10
-const RETRY_MS = 1_000
+const RETRY_DELAY_MS = 1_000
 const ignore = (): void => undefined
 const runDirectly = (work: () => Promise<void>): Promise<void> => work()
 
-/** How changes reach the callbacks: directly, or while holding the `under` lock. */
+/** Controls how a watch runs its callbacks: directly, or while holding the lock from the `under` option. */
 interface DeliveryContext {
   readonly signal: AbortSignal
   run(work: () => Promise<void>): Promise<void>
-  /** Writes the checkpoint for a handled change. `atMs` is the wall-clock time at which it was detected. */
+  /**
+   * Records in the store that a change has been handled, so that the next lock holder does not handle it
+   * again. `atMs` is the wall-clock time at which the change was detected.
+   */
   handled?(key: string, difference: Difference, atMs: number): Promise<void>
 }
 
@@ -113,9 +118,9 @@ export class DataWatch implements Watch {
   #observer: KeyObserver | undefined
   #isReady = false
   #isWaitingForLock = false
-  #settleReady: { resolve(): void; reject(reason: unknown): void } = { resolve: ignore, reject: ignore }
+  #readyResolvers: { resolve(): void; reject(reason: unknown): void } = { resolve: ignore, reject: ignore }
   readonly #removeClosingHook: () => void
-  readonly #running: Promise<void>
+  readonly #runPromise: Promise<void>
 
   constructor(runtime: LockRuntime, request: WatchRequest) {
     const { options, keys } = request
@@ -126,7 +131,7 @@ export class DataWatch implements Watch {
     this.#intervalMs = options.intervalMs
     this.#callbacks = createCallbacks(this.#displayName, options)
     this.ready = new Promise((resolve, reject) => {
-      this.#settleReady = { resolve, reject }
+      this.#readyResolvers = { resolve, reject }
     })
     // Avoid an unhandled rejection if the caller never awaits `ready`.
     this.ready.catch(ignore)
@@ -137,7 +142,7 @@ export class DataWatch implements Watch {
       return this.#callbacks.idle()
     })
     this.#endOnAbort(options.signal)
-    this.#running = this.#start()
+    this.#runPromise = this.#start()
     this.close = this.close.bind(this)
   }
 
@@ -172,7 +177,7 @@ export class DataWatch implements Watch {
     this.#end('done')
     // A callback that awaits `close()` would deadlock if `close()` waited for that callback.
     if (this.#callbacks.size > 0 && (await this.#callbacks.isCalledFromCallback())) return
-    await Promise.all([this.#callbacks.idle(), this.#running])
+    await Promise.all([this.#callbacks.idle(), this.#runPromise])
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -193,8 +198,8 @@ export class DataWatch implements Watch {
   #createIterator(): ChangeIterator {
     const iterator = new ChangeIterator(this.#request.options.buffer, {
       onWaitingChange: () => this.#observer?.reschedule(),
-      onReturn: (returned) => {
-        this.#iterators.delete(returned)
+      onReturn: (finishedIterator) => {
+        this.#iterators.delete(finishedIterator)
         if (this.#iterators.size === 0 && this.#callbacks.size === 0) this.#end('done')
       },
     })
@@ -224,7 +229,7 @@ export class DataWatch implements Watch {
       endState === 'done' ? new DOMException('The watch was closed', 'AbortError') : endState.reason
     this.#endController.abort(reason)
     for (const iterator of this.#iterators) iterator.end(endState)
-    this.#settleReady.reject(reason)
+    this.#readyResolvers.reject(reason)
   }
 
   async #start(): Promise<void> {
@@ -252,14 +257,14 @@ export class DataWatch implements Watch {
     if (this.#endState !== undefined || context.signal.aborted) return
     const observer = this.#createObserver(context, baseline, checkpoints)
     this.#observer = observer
-    const stop = (): void => {
+    const stopObserver = (): void => {
       observer.stop()
     }
-    context.signal.addEventListener('abort', stop)
+    context.signal.addEventListener('abort', stopObserver)
     try {
       await observer.run()
     } finally {
-      context.signal.removeEventListener('abort', stop)
+      context.signal.removeEventListener('abort', stopObserver)
       this.#observer = undefined
     }
   }
@@ -304,11 +309,11 @@ export class DataWatch implements Watch {
   }
 
   /**
-   * Marks the watch ready once a checkpoint write has settled. A failed write is only reported: at worst, the
-   * next lock holder handles a change again.
+   * Marks the watch as ready once the write of its checkpoints has finished. If the write fails, the error is
+   * reported and the watch continues. At worst, the next lock holder then handles a change a second time.
    */
-  #markReadyAfter(work: Promise<void>): void {
-    work.then(
+  #markReadyAfter(checkpointWrite: Promise<void>): void {
+    checkpointWrite.then(
       () => {
         this.#markReady()
       },
@@ -321,7 +326,7 @@ export class DataWatch implements Watch {
 
   #markReady(): void {
     this.#isReady = true
-    this.#settleReady.resolve()
+    this.#readyResolvers.resolve()
   }
 
   #deliver(
@@ -342,12 +347,13 @@ export class DataWatch implements Watch {
     })
     for (const iterator of this.#iterators) iterator.push(change)
     if (this.#callbacks.size === 0 && context.handled === undefined) return
-    const atMs = this.#runtime.clock.wall()
-    const handled = (): Promise<void> => context.handled?.(key, difference, atMs) ?? Promise.resolve()
-    this.#callbacks.push({ change, handled }, (work) => context.run(work))
+    const detectedAtMs = this.#runtime.clock.wall()
+    const markHandled = (): Promise<void> =>
+      context.handled?.(key, difference, detectedAtMs) ?? Promise.resolve()
+    this.#callbacks.push({ change, handled: markHandled }, (work) => context.run(work))
   }
 
-  /** Acquires the `under` lock, and observes the keys for as long as it is held. */
+  /** Acquires the lock from the `under` option, and watches the keys for as long as the lock is held. */
   async #acquireAndObserve(lock: ExclusiveLock): Promise<void> {
     const { signal } = this.#endController
     let lease: Lease | null
@@ -355,7 +361,7 @@ export class DataWatch implements Watch {
       lease = await lock.tryAcquire({ signal })
       if (lease === null) {
         this.#isWaitingForLock = true
-        this.#settleReady.resolve()
+        this.#readyResolvers.resolve()
         lease = await lock.acquire({ signal })
       }
     } catch (error) {
@@ -376,7 +382,7 @@ export class DataWatch implements Watch {
   async #onAcquireFailed(error: unknown): Promise<void> {
     if (error instanceof HoldfastError && error.code === 'HOLDFAST_CLOSED') throw error
     this.#callbacks.report(error, undefined)
-    await this.#pause(Math.max(this.#intervalMs, RETRY_MS))
+    await this.#pause(Math.max(this.#intervalMs, RETRY_DELAY_MS))
   }
 
   async #observeAsHolder(lease: Lease): Promise<void> {
@@ -392,7 +398,8 @@ export class DataWatch implements Watch {
       // `lease.run` throws if the lease is lost, which leaves the change to the next holder.
       run: (work) => lease.run(work),
       handled: async (key, { event, snapshot }, atMs) => {
-        // Do not overwrite the checkpoints of a newer holder.
+        // If the lease is lost, do not write: another process may hold the lock and have written newer
+        // checkpoints.
         if (!lease.held) return
         await checkpoints.handled(key, event === 'change' ? snapshot : { ...snapshot, type: undefined }, atMs)
       },
@@ -406,14 +413,17 @@ export class DataWatch implements Watch {
       diagnose(this.#displayName, 'watch-trouble', `The watch of ${this.#displayName} lost its lock`)
   }
 
-  /** Reads the checkpoints, retrying on errors. Returns undefined if the lease or the watch ends first. */
+  /**
+   * Reads the checkpoints, which record the state of each key as the previous lock holder last handled it.
+   * Retries on errors. Returns undefined if the lease is lost or the watch ends first.
+   */
   async #loadBaseline(checkpoints: Checkpoints, lease: Lease): Promise<Baseline | undefined> {
-    for (let reported = false; this.#endState === undefined && lease.held; reported = true) {
+    for (let errorWasReported = false; this.#endState === undefined && lease.held; errorWasReported = true) {
       try {
         return await checkpoints.read()
       } catch (error) {
-        if (!reported) this.#callbacks.report(error, undefined)
-        await this.#pause(Math.min(this.#intervalMs, RETRY_MS))
+        if (!errorWasReported) this.#callbacks.report(error, undefined)
+        await this.#pause(Math.min(this.#intervalMs, RETRY_DELAY_MS))
       }
     }
     return undefined
@@ -431,14 +441,14 @@ export class DataWatch implements Watch {
 
   #toHoldfastError(error: unknown): Error {
     if (error instanceof HoldfastError) return error
-    const reason = isError(error) ? error.message : String(error)
+    const causeMessage = isError(error) ? error.message : String(error)
     const details = { outcome: 'not-applied', cause: error } as const
-    const message = withPrintableName(`The watch of ${this.#displayName}: ${reason}`, this.#displayName)
+    const message = withPrintableName(`The watch of ${this.#displayName}: ${causeMessage}`, this.#displayName)
     return new UnavailableError(message, undefined, details)
   }
 }
 
 function checkEvent(event: unknown): WatchEvent | 'error' {
-  if (typeof event === 'string' && EVENTS.has(event)) return event as WatchEvent | 'error'
-  throw new TypeError(`There is no event ${String(event)}; expected one of: ${[...EVENTS].join(', ')}`)
+  if (typeof event === 'string' && EVENT_NAMES.has(event)) return event as WatchEvent | 'error'
+  throw new TypeError(`There is no event ${String(event)}; expected one of: ${[...EVENT_NAMES].join(', ')}`)
 }

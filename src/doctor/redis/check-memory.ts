@@ -6,20 +6,22 @@ const NEARLY_FULL_RATIO = 0.9
 /** Checks whether the server can evict locks or is about to run out of memory. */
 export function checkMemory(info: InfoFields, finding: FindingFactory): readonly Finding[] {
   const policy = info.get('maxmemory_policy') ?? 'noeviction'
-  const limitBytes = Number(info.get('maxmemory') ?? 0)
+  const maxMemoryBytes = Number(info.get('maxmemory') ?? 0)
   if (policy !== 'noeviction')
     return [
-      limitBytes > 0 ? evictionFinding(finding, policy, limitBytes) : latentEvictionFinding(finding, policy),
+      maxMemoryBytes > 0
+        ? evictionFinding(finding, policy, maxMemoryBytes)
+        : latentEvictionFinding(finding, policy),
     ]
   const usedBytes = Number(info.get('used_memory') ?? 0)
-  return limitBytes > 0 && usedBytes > limitBytes * NEARLY_FULL_RATIO
-    ? [memoryFullFinding(finding, usedBytes, limitBytes)]
+  return maxMemoryBytes > 0 && usedBytes > maxMemoryBytes * NEARLY_FULL_RATIO
+    ? [memoryFullFinding(finding, usedBytes, maxMemoryBytes)]
     : []
 }
 
-function evictionFinding(finding: FindingFactory, policy: string, limitBytes: number): Finding {
+function evictionFinding(finding: FindingFactory, policy: string, maxMemoryBytes: number): Finding {
   return finding('error', 'eviction', {
-    what: `maxmemory is ${formatMegabytes(limitBytes)} and maxmemory-policy is ${policy}.`,
+    what: `maxmemory is ${formatMegabytes(maxMemoryBytes)} and maxmemory-policy is ${policy}.`,
     consequence:
       'when memory is full the server evicts keys, including locks, so a second process can acquire a lock that is still held. All lock keys have a TTL, so the volatile policies evict them first.',
     remedy: 'CONFIG SET maxmemory-policy noeviction, or keep locks on a server that is not a cache.',
@@ -34,9 +36,9 @@ function latentEvictionFinding(finding: FindingFactory, policy: string): Finding
   })
 }
 
-function memoryFullFinding(finding: FindingFactory, usedBytes: number, limitBytes: number): Finding {
+function memoryFullFinding(finding: FindingFactory, usedBytes: number, maxMemoryBytes: number): Finding {
   return finding('warning', 'memory-full', {
-    what: `${formatMegabytes(usedBytes)} of maxmemory (${formatMegabytes(limitBytes)}) are in use, and eviction is disabled.`,
+    what: `${formatMegabytes(usedBytes)} of maxmemory (${formatMegabytes(maxMemoryBytes)}) are in use, and eviction is disabled.`,
     consequence: 'once memory is full, no lock can be acquired (OOM); releases and renewals still work.',
     remedy: 'raise maxmemory, or remove data.',
   })

@@ -3,8 +3,8 @@ import type { MissingPermissions, PrimaryFacts } from '../../engine/facts.js'
 import type { FindingFactory, Finding } from '../finding.js'
 
 /**
- * Checks ACL permissions. If the caller listed the objects in use (`objectsExplicit`), a missing permission
- * is an error instead of a warning.
+ * Checks the Redis user's ACL permissions. A missing permission is normally a warning. It is an error if the
+ * caller listed the types of lock in use with the `objects` option (`objectsExplicit`).
  */
 export function checkPermissions(
   primary: PrimaryFacts,
@@ -24,18 +24,18 @@ export function checkPermissions(
   return [...databaseFindings, ...permissionFindings]
 }
 
-function selectDeniedFinding(why: string, finding: FindingFactory): Finding {
+function selectDeniedFinding(reason: string, finding: FindingFactory): Finding {
   return finding('error', 'acl-database', {
-    what: `The client cannot select its database: ${why}`,
+    what: `The client cannot select its database: ${reason}`,
     consequence:
       'some clients silently stay in database 0: they take locks there, while other processes hold the same locks in the intended database.',
     remedy: 'grant the user +select.',
   })
 }
 
-function scriptsDeniedFinding(why: string, finding: FindingFactory): Finding {
+function scriptsDeniedFinding(reason: string, finding: FindingFactory): Finding {
   return finding('error', 'acl-scripts', {
-    what: `Scripts cannot be run: ${why}`,
+    what: `Scripts cannot be run: ${reason}`,
     consequence: 'Holdfast does not work, because its operations run as scripts.',
     remedy: 'grant the user +eval and +evalsha.',
   })
@@ -49,23 +49,28 @@ function objectDeniedFinding(
   { user, objectsExplicit }: { readonly user: string; readonly objectsExplicit: boolean },
   finding: FindingFactory,
 ): Finding {
-  const parts = [labelledList('commands', commands), labelledList('keys', keys)].filter((part) => part !== '')
-  const rules = [...commands.map((command) => `+${command}`), ...keys.map((key) => `~${key}`)]
+  const deniedLists = [labelledList('commands', commands), labelledList('keys', keys)].filter(
+    (part) => part !== '',
+  )
+  const aclRules = [...commands.map((command) => `+${command}`), ...keys.map((key) => `~${key}`)]
   return finding(objectsExplicit ? 'error' : 'warning', 'acl-object', {
-    what: `${user} lacks permissions for ${object}: ${parts.join('; ')}.`,
+    what: `${user} lacks permissions for ${object}: ${deniedLists.join('; ')}.`,
     consequence: MINOR_CONSEQUENCES[object] ?? defaultConsequence(object),
-    remedy: `ACL SETUSER … ${rules.join(' ')}${keys.includes('<your names>') ? NAME_OPTION_ADVICE : ''}.`,
+    remedy: `ACL SETUSER … ${aclRules.join(' ')}${keys.includes('<your names>') ? NAME_OPTION_ADVICE : ''}.`,
   })
 }
 
-/** Consequences of missing permissions that do not break locks. */
+/**
+ * The consequences to report for missing permissions that affect only an optional feature, not locking
+ * itself.
+ */
 const MINOR_CONSEQUENCES: Readonly<Partial<Record<string, string>>> = {
   identity: 'other processes see only the owner id of a lock, not which process holds it.',
   locks: 'holdfast.locks() fails or returns incomplete results.',
 }
 
-function defaultConsequence(object: string): string {
-  return `without these permissions a ${object} fails (UnavailableError with NOPERM), possibly not until it is released or renewed.`
+function defaultConsequence(objectKind: string): string {
+  return `without these permissions a ${objectKind} fails (UnavailableError with NOPERM), possibly not until it is released or renewed.`
 }
 
 function channelDeniedFinding(
@@ -90,11 +95,11 @@ export function checkMissingCommands(
   finding: FindingFactory,
 ): readonly Finding[] {
   if ('why' in missing || missing.value.size === 0) return []
-  const objects = [...new Set([...missing.value.values()].flat())]
+  const affectedFeatures = [...new Set([...missing.value.values()].flat())]
   return [
     finding('error', 'command-missing', {
       what: `The server lacks these commands: ${[...missing.value.keys()].join(', ')}.`,
-      consequence: `these features do not work: ${objects.join(', ')}.`,
+      consequence: `these features do not work: ${affectedFeatures.join(', ')}.`,
       remedy:
         'use a server that has them (Redis 7.0 or Valkey 8.0 or later), or remove the rename-command settings for them.',
     }),

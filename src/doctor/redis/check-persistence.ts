@@ -1,4 +1,4 @@
-/** Checks what a restart would lose. */
+/** Checks whether a Redis server's persistence settings keep locks through a restart. */
 import type { ProbeResult, InfoFields } from '../../engine/facts.js'
 import type { FindingFactory, Finding } from '../finding.js'
 
@@ -22,8 +22,9 @@ export function checkPersistence(facts: PersistenceFacts, finding: FindingFactor
 }
 
 /**
- * Reports failed writes to disk. On the server, a failed snapshot blocks writes (MISCONF) only if `save` is
- * set, and a failed AOF rewrite never blocks them.
+ * Reports that Redis failed to save its data to disk. The failure is an error if it makes Redis reject writes
+ * (MISCONF). A failed snapshot does that only if `save` is set. A failed rewrite of the append-only file
+ * never does, so it is a warning.
  */
 function checkWriteFailures({ info, save }: PersistenceFacts, finding: FindingFactory): readonly Finding[] {
   const hasFailed = (field: string): boolean => (info.get(field) ?? 'ok') !== 'ok'
@@ -37,9 +38,9 @@ function checkWriteFailures({ info, save }: PersistenceFacts, finding: FindingFa
   return hasFailed('aof_last_bgrewrite_status') && aofEnabled ? [rewriteFailedFinding(finding)] : []
 }
 
-function writesBlockedFinding(finding: FindingFactory, failed: readonly string[]): Finding {
+function writesBlockedFinding(finding: FindingFactory, failedWrites: readonly string[]): Finding {
   return finding('error', 'persistence-failing', {
-    what: `The server could not save its data: ${failed.join(' and ')} failed.`,
+    what: `The server could not save its data: ${failedWrites.join(' and ')} failed.`,
     consequence:
       'by default the server then rejects writes (MISCONF), so locks cannot be acquired, renewed or released. A restart loads outdated data.',
     remedy: CHECK_LOG_REMEDY,

@@ -32,22 +32,22 @@ export function checkPrimary(
   const finding = findingFactory(serverLabel(primary.address))
   if ('down' in primary) return [unreachableFinding(primary.down, facts.cluster, finding)]
   const { info, settings } = primary
-  const fields = 'value' in info ? info.value : new Map<string, string>()
-  const setting = (name: string): ProbeResult<string> | undefined => settings.get(name)
+  const infoFields = 'value' in info ? info.value : new Map<string, string>()
+  const getSetting = (name: string): ProbeResult<string> | undefined => settings.get(name)
   return [
     ...checkProxy(facts.proxiedShards, finding),
     ...checkPermissions(primary, options.objectsExplicit, finding),
     ...checkMissingCommands(primary, finding),
     ...checkTrialWrite(primary, finding),
-    ...checkMemory(fields, finding),
+    ...checkMemory(infoFields, finding),
     ...checkPersistence(
-      { info: fields, save: setting('save'), appendfsync: setting('appendfsync') },
+      { info: infoFields, save: getSetting('save'), appendfsync: getSetting('appendfsync') },
       finding,
     ),
     ...checkReplication(
       {
-        info: fields,
-        minReplicas: setting('min-replicas-to-write'),
+        info: infoFields,
+        minReplicas: getSetting('min-replicas-to-write'),
         wait: primary.wait,
         replication: options.replication,
       },
@@ -62,21 +62,21 @@ export function checkPrimary(
   ]
 }
 
-function unreachableFinding(why: string, cluster: boolean, finding: FindingFactory): Finding {
+function unreachableFinding(reason: string, isCluster: boolean, finding: FindingFactory): Finding {
   return finding('error', 'unreachable', {
-    what: `The server is unreachable or not serving requests: ${why.replace(/\.$/, '')}.`,
-    consequence: cluster
+    what: `The server is unreachable or not serving requests: ${reason.replace(/\.$/, '')}.`,
+    consequence: isCluster
       ? 'locks whose names hash to this node cannot be acquired, and held ones are lost when their leases expire. Other locks keep working.'
       : 'no lock can be acquired, and held locks are lost when their leases expire.',
     remedy: 'start the server or promote a replica, and check the address, password and network.',
   })
 }
 
-function checkProxy(shards: number | undefined, finding: FindingFactory): readonly Finding[] {
-  if (shards === undefined) return []
+function checkProxy(shardCount: number | undefined, finding: FindingFactory): readonly Finding[] {
+  if (shardCount === undefined) return []
   return [
     finding('error', 'sharding-proxy', {
-      what: `This address is a sharding proxy: scripts with different keys ran on ${String(shards)} servers.`,
+      what: `This address is a sharding proxy: scripts with different keys ran on ${String(shardCount)} servers.`,
       consequence:
         'a lock gets a second holder when the proxy moves its name to another server, or when any program batches locks in one script. Waiters may have to poll, and grants may not wait for replicas.',
       remedy:
@@ -116,7 +116,7 @@ function checkCluster({ cluster }: PrimaryFacts, finding: FindingFactory): reado
 
 const CLUSTER_SLOTS = 16_384
 
-/** Reports the probes that the server refused, and the checks that were therefore skipped. */
+/** Reports which of the doctor's commands the server refused, and which checks were skipped as a result. */
 function checkFailedProbes(
   { info, settings, clock, missingCommands, missingPermissions, scripts }: PrimaryFacts,
   finding: FindingFactory,

@@ -56,23 +56,23 @@ export function checkShardedPubSub(
   return []
 }
 
-function shardedSupportUnknownFinding(why: string, finding: FindingFactory): Finding {
+function shardedSupportUnknownFinding(reason: string, finding: FindingFactory): Finding {
   return finding('warning', 'sharded-differs', {
-    what: `PUBSUB SHARDNUMSUB is refused: ${why}`,
+    what: `PUBSUB SHARDNUMSUB is refused: ${reason}`,
     consequence:
       'Holdfast publishes to the whole cluster. Redisson uses sharded pub/sub if its user may run that command; then neither side is notified of the other’s releases.',
     remedy: "grant the user +pubsub, or set shardedPubSub to match Redisson ('on' with Redis 7.0 or later).",
   })
 }
 
-/** Checks that the keyspace notifications that watches use are enabled. */
+/** Checks that the server sends keyspace notifications, which `holdfast.watch()` uses to avoid polling. */
 export function checkKeyspaceEvents({ settings }: PrimaryFacts, finding: FindingFactory): readonly Finding[] {
-  const events = settings.get('notify-keyspace-events')
-  if (events === undefined || 'why' in events) return []
-  if (events.value.includes('K') && events.value.includes('A')) return []
+  const keyspaceEventsSetting = settings.get('notify-keyspace-events')
+  if (keyspaceEventsSetting === undefined || 'why' in keyspaceEventsSetting) return []
+  if (keyspaceEventsSetting.value.includes('K') && keyspaceEventsSetting.value.includes('A')) return []
   return [
     finding('note', 'keyspace-events', {
-      what: `notify-keyspace-events is ${events.value === '' ? 'empty' : events.value}.`,
+      what: `notify-keyspace-events is ${keyspaceEventsSetting.value === '' ? 'empty' : keyspaceEventsSetting.value}.`,
       consequence: 'watches miss some or all write notifications, and poll instead. Locks are not affected.',
       remedy: 'CONFIG SET notify-keyspace-events KA, if watches are in use.',
     }),

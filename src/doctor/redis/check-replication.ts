@@ -18,12 +18,12 @@ export function checkReplication(facts: ReplicationFacts, finding: FindingFactor
   if (!info.has('role')) return []
   if (info.get('role') !== 'master') return [notPrimaryFinding(finding, info)]
   const replicaList = listedReplicas(info)
-  const replicas = replicaList.online + replicaList.syncing.length
-  const acks = typeof replication.acks === 'number' ? replication.acks : 0
-  if (replicas === 0 && acks === 0)
-    return [...checkMinReplicas(facts, replicas, finding), noReplicaFinding(finding)]
+  const replicaCount = replicaList.online + replicaList.syncing.length
+  const fixedAckCount = typeof replication.acks === 'number' ? replication.acks : 0
+  if (replicaCount === 0 && fixedAckCount === 0)
+    return [...checkMinReplicas(facts, replicaCount, finding), noReplicaFinding(finding)]
   return [
-    ...checkMinReplicas(facts, replicas, finding),
+    ...checkMinReplicas(facts, replicaCount, finding),
     ...checkSyncState(replicaList, finding),
     ...checkAcks(replication, replicaList, finding),
     ...checkWaitPermission(facts, finding),
@@ -31,9 +31,9 @@ export function checkReplication(facts: ReplicationFacts, finding: FindingFactor
 }
 
 function notPrimaryFinding(finding: FindingFactory, info: InfoFields): Finding {
-  const primary = `${info.get('master_host') ?? '?'}:${info.get('master_port') ?? '?'}`
+  const primaryAddress = `${info.get('master_host') ?? '?'}:${info.get('master_port') ?? '?'}`
   return finding('error', 'not-primary', {
-    what: `The server is a replica (of ${primary}).`,
+    what: `The server is a replica (of ${primaryAddress}).`,
     consequence:
       'a replica accepts no writes: every acquire fails, or waits until there is a primary at this address.',
     remedy: 'connect to the primary, preferably through its Sentinels or with a cluster client.',
@@ -51,12 +51,12 @@ function noReplicaFinding(finding: FindingFactory): Finding {
 
 function checkMinReplicas(
   { info, minReplicas }: ReplicationFacts,
-  replicas: number,
+  replicaCount: number,
   finding: FindingFactory,
 ): readonly Finding[] {
   // INFO has this field only when min-replicas-to-write is in effect.
   const inSyncCount = info.get('min_slaves_good_slaves')
-  if (inSyncCount === undefined) return replicas === 0 ? [] : [minReplicasOffFinding(finding)]
+  if (inSyncCount === undefined) return replicaCount === 0 ? [] : [minReplicasOffFinding(finding)]
   const requiredCount = minReplicas !== undefined && 'value' in minReplicas ? Number(minReplicas.value) : 1
   if (Number(inSyncCount) >= requiredCount) return []
   return [
@@ -83,7 +83,8 @@ function checkSyncState({ syncing }: ListedReplicas, finding: FindingFactory): r
   return [
     finding('warning', 'replica-behind', {
       what: `These replicas are not in sync: ${syncing.join(', ')}.`,
-      consequence: 'such a replica lacks recent grants, which are lost if it is promoted.',
+      consequence:
+        'a replica that is not in sync lacks recently acquired locks, which are lost if it is promoted.',
       remedy: 'wait for the replica to sync with the primary, or check its log.',
     }),
   ]
@@ -91,28 +92,28 @@ function checkSyncState({ syncing }: ListedReplicas, finding: FindingFactory): r
 
 function checkAcks(
   { acks }: ResolvedReplication,
-  { online: replicas, syncing }: ListedReplicas,
+  { online: onlineCount, syncing }: ListedReplicas,
   finding: FindingFactory,
 ): readonly Finding[] {
   if (acks === 0)
     return [
       finding('warning', 'replication-off', {
-        what: `There are ${String(replicas + syncing.length)} replicas, but the replication option is { acks: 0 }.`,
+        what: `There are ${String(onlineCount + syncing.length)} replicas, but the replication option is { acks: 0 }.`,
         consequence:
           'a promoted replica may lack the latest grants, so locks that are still held can be granted again.',
         remedy: "remove the option (the default is 'any'), or set 'majority' or 'all'.",
       }),
     ]
-  if (typeof acks === 'number' && acks > replicas)
+  if (typeof acks === 'number' && acks > onlineCount)
     return [
       finding('error', 'replication-unmet', {
-        what: `The replication option asks for ${String(acks)} replicas, and ${String(replicas)} are in sync.`,
+        what: `The replication option asks for ${String(acks)} replicas, and ${String(onlineCount)} are in sync.`,
         consequence: 'no lock can be acquired: every attempt fails with a ReplicationError.',
         remedy:
           "bring the replicas back, lower acks, or use 'majority' or 'all', which count the available replicas.",
       }),
     ]
-  if (replicas === 1 && syncing.length === 0)
+  if (onlineCount === 1 && syncing.length === 0)
     return [
       finding('note', 'replication-single', {
         what: 'There is one replica, and every grant waits for it.',
@@ -122,11 +123,11 @@ function checkAcks(
       }),
     ]
   // The primary counts towards the majority.
-  const requiredAckCount = acks === 'majority' ? Math.floor((replicas + 1) / 2) : acks
-  if (replicas < 2 || acks === 'all' || (typeof acks === 'number' && acks >= replicas)) return []
+  const requiredAckCount = acks === 'majority' ? Math.floor((onlineCount + 1) / 2) : acks
+  if (onlineCount < 2 || acks === 'all' || (typeof acks === 'number' && acks >= onlineCount)) return []
   return [
     finding('note', 'replication-any', {
-      what: `There are ${String(replicas)} replicas, and a grant waits for ${String(requiredAckCount)} of them.`,
+      what: `There are ${String(onlineCount)} replicas, and a grant waits for ${String(requiredAckCount)} of them.`,
       consequence: 'a grant can be lost if a replica that has not acknowledged it is promoted.',
       remedy:
         "set replication to { acks: 'all' } if that risk is unacceptable; one slow replica then delays every grant.",

@@ -1,4 +1,6 @@
-/** Checks clock offset and notifications between a database and this process. */
+/**
+ * Checks the clock offset between the database and this process, and that notifications reach this process.
+ */
 import type { DatabaseFacts } from '../../engine/facts.js'
 import { findingFactory, formatMs, type FindingFactory, type Finding, type FindingText } from '../finding.js'
 
@@ -23,7 +25,7 @@ export function checkDatabaseClock(
 
 const NO_LISTENER_CONSEQUENCE =
   'waiters are not notified of releases: they poll, can be up to half a second late, and cost the database up to 50 reads a second each.'
-const USE_DIRECT_POOL = 'pass a pool that connects directly to the database as the subscriber option'
+const DIRECT_POOL_REMEDY = 'pass a pool that connects directly to the database as the subscriber option'
 
 /** Checks that a test notification arrived. */
 export function checkNotifications(
@@ -45,7 +47,7 @@ export function checkNotifications(
       finding('warning', 'subscriber-fails', {
         what: `Cannot listen for notifications: ${notificationReceived.why.replace(/\.$/, '')}.`,
         consequence: NO_LISTENER_CONSEQUENCE,
-        remedy: `allow one more connection, or ${USE_DIRECT_POOL}.`,
+        remedy: `allow one more connection, or ${DIRECT_POOL_REMEDY}.`,
       }),
     ]
   return notificationReceived.value
@@ -60,8 +62,8 @@ export function checkNotifications(
 }
 
 /**
- * The consequence of lost notifications. Because LISTEN succeeded, waiters expect notifications and poll only
- * rarely.
+ * The consequence to report when LISTEN succeeds but notifications do not arrive. The delay is long in that
+ * case, because waiters rely on notifications and poll only rarely.
  */
 const LOST_NOTIFICATION_CONSEQUENCE =
   'waiters are not notified of releases: they poll, and can be up to five seconds late.'
@@ -69,7 +71,7 @@ const LOST_NOTIFICATION_CONSEQUENCE =
 const POOLER_FINDING_TEXT: FindingText = {
   what: 'LISTEN succeeds, but a test notification does not arrive: a pooler such as PgBouncer is in between.',
   consequence: LOST_NOTIFICATION_CONSEQUENCE,
-  remedy: `${USE_DIRECT_POOL}. Locks themselves may go through the pooler.`,
+  remedy: `${DIRECT_POOL_REMEDY}. Locks themselves may go through the pooler.`,
 }
 
 const WRONG_SUBSCRIBER_FINDING_TEXT: FindingText = {

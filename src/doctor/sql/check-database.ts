@@ -37,15 +37,15 @@ export function checkDatabase(
 
 const READ_ONLY_CODES: ReadonlySet<string> = new Set(['not-primary', 'read-only'])
 
-function unreachableFinding(why: string, finding: FindingFactory): Finding {
+function unreachableFinding(reason: string, finding: FindingFactory): Finding {
   return finding('error', 'unreachable', {
-    what: `The database is unreachable or not serving requests: ${why.replace(/\.$/, '')}.`,
+    what: `The database is unreachable or not serving requests: ${reason.replace(/\.$/, '')}.`,
     consequence: 'no lock can be acquired, and held locks are lost when their leases expire.',
     remedy: 'start the server or promote a replica, and check the address, password and network.',
   })
 }
 
-/** Reports the probes that the database refused or did not answer. */
+/** Reports which of the doctor's queries the database refused or did not answer. */
 function checkFailedProbes(facts: DatabaseFacts, finding: FindingFactory): readonly Finding[] {
   const { settings, replicaOf, replicas, oldestTransactionMs, table, clock } = facts
   const storage = 'value' in table ? table.value.storage : table

@@ -9,8 +9,8 @@ export function checkPostgres(
   finding: FindingFactory,
 ): readonly Finding[] {
   if ('why' in settings) return []
-  const values = settings.value
-  if (values.get('pg_is_in_recovery') === 'true')
+  const settingValues = settings.value
+  if (settingValues.get('pg_is_in_recovery') === 'true')
     return [
       finding('error', 'not-primary', {
         what: 'The client is connected to a replica.',
@@ -20,9 +20,9 @@ export function checkPostgres(
       }),
     ]
   return [
-    ...checkReadOnly(values, finding),
-    ...checkDurability(values, finding),
-    ...('value' in replicas ? checkStandbys(values, replicas.value, finding) : []),
+    ...checkReadOnly(settingValues, finding),
+    ...checkDurability(settingValues, finding),
+    ...('value' in replicas ? checkStandbys(settingValues, replicas.value, finding) : []),
   ]
 }
 
@@ -33,7 +33,7 @@ function checkReadOnly(settings: InfoFields, finding: FindingFactory): readonly 
       what: 'default_transaction_read_only is on.',
       consequence: 'the server rejects writes, so no lock can be acquired.',
       remedy:
-        'ALTER ROLE … SET default_transaction_read_only = off; a provider may have set it because the disk is full.',
+        'ALTER ROLE … SET default_transaction_read_only = off. Also check the disk: some hosting providers turn this setting on when it is full.',
     }),
   ]
 }
@@ -56,25 +56,28 @@ function checkStandbys(
   { count, synchronous }: { readonly count: number; readonly synchronous: number },
   finding: FindingFactory,
 ): readonly Finding[] {
-  const names = settings.get('synchronous_standby_names') ?? ''
-  if (names === '') {
+  const standbyNames = settings.get('synchronous_standby_names') ?? ''
+  if (standbyNames === '') {
     if (count === 0) return [noReplicaFinding(finding)]
     const what = 'synchronous_standby_names is empty'
     return [asyncReplicationFinding({ count, what, remedy: 'set synchronous_standby_names' }, finding)]
   }
-  const requiredCount = parseRequiredStandbyCount(names)
+  const requiredCount = parseRequiredStandbyCount(standbyNames)
   if (synchronous >= requiredCount) return []
   return [
     finding('error', 'replication-unmet', {
-      what: `synchronous_standby_names is ${names}, which requires ${String(requiredCount)}, but ${String(synchronous)} of the connected replicas can confirm commits.`,
+      what: `synchronous_standby_names is ${standbyNames}, which requires ${String(requiredCount)}, but ${String(synchronous)} of the connected replicas can confirm commits.`,
       consequence: 'every commit waits for a missing replica, so no lock can be acquired.',
       remedy: 'bring the replicas back, or remove them from synchronous_standby_names and reload.',
     }),
   ]
 }
 
-/** Parses the required count from `a, b` or `[FIRST|ANY] 2 (a, b, c)`. */
-function parseRequiredStandbyCount(names: string): number {
-  const [, count = '1'] = /^\s*(?:(?:first|any)\s+)?(\d+)\s*\(/i.exec(names) ?? []
+/**
+ * Returns how many standbys must confirm a commit, given the value of `synchronous_standby_names`. A plain
+ * list such as `a, b` requires one; `[FIRST|ANY] 2 (a, b, c)` requires two.
+ */
+function parseRequiredStandbyCount(standbyNames: string): number {
+  const [, count = '1'] = /^\s*(?:(?:first|any)\s+)?(\d+)\s*\(/i.exec(standbyNames) ?? []
   return Number(count)
 }

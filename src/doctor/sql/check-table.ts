@@ -10,7 +10,10 @@ const MAX_LISTED_TABLES = 10
 /** The columns that every INSERT of a lock sets. */
 const WRITTEN_COLUMNS = ['id', 'name', 'version', 'until_ms', 'gone_ms', 'doc']
 
-/** Checks the lock table. A missing table is not reported on a read-only server, which has its own finding. */
+/**
+ * Checks the lock table. On a read-only server, a missing table is not reported, because a separate finding
+ * already reports that the server is read-only.
+ */
 export function checkTable(
   facts: DatabaseFacts,
   readOnly: boolean,
@@ -35,13 +38,13 @@ function tableSummaryFinding(
   { name, state, storage }: TableFacts,
   finding: FindingFactory,
 ): Finding {
-  const size = storage !== undefined && 'value' in storage ? ` of ${formatSize(storage.value.bytes)}` : ''
+  const sizeText = storage !== undefined && 'value' in storage ? ` of ${formatSize(storage.value.bytes)}` : ''
   const creationNote = state === 'creatable' ? ', which the first lock will create' : ''
-  const where = database === '' ? 'no database' : `database ${database}`
+  const databaseText = database === '' ? 'no database' : `database ${database}`
   return finding('note', 'database-table', {
-    what: `${product}, ${where}, user ${user}: the locks are in the table ${name}${size}${creationNote}.`,
+    what: `${product}, ${databaseText}, user ${user}: the locks are in the table ${name}${sizeText}${creationNote}.`,
     consequence: 'programs that use another table, schema or database do not share these locks.',
-    remedy: 'compare this line between programs that share locks.',
+    remedy: 'check that all programs that share locks report the same database and table.',
   })
 }
 
@@ -68,11 +71,11 @@ function skippedHooksFinding({ name, skippedHooks }: TableFacts, finding: Findin
 
 function missingTableFinding(
   { name, createStatement }: TableFacts,
-  why: string,
+  reason: string,
   finding: FindingFactory,
 ): Finding {
   return finding('error', 'table-missing', {
-    what: `There is no table ${name}, and it will not be created: ${why.replace(/\.$/, '')}.`,
+    what: `There is no table ${name}, and it will not be created: ${reason.replace(/\.$/, '')}.`,
     consequence: 'no lock can be acquired.',
     remedy: `create it once, as a user with that privilege: ${createStatement.replace(/\s+/g, ' ')}`,
   })
@@ -84,10 +87,10 @@ function missingPrivilegesFinding(
   finding: FindingFactory,
 ): Finding {
   const privileges = missingPrivileges.join(', ')
-  const onlyDelete = privileges === 'DELETE'
-  return finding(onlyDelete ? 'warning' : 'error', 'table-rights', {
+  const lacksOnlyDelete = privileges === 'DELETE'
+  return finding(lacksOnlyDelete ? 'warning' : 'error', 'table-rights', {
     what: `${user} lacks privileges on ${name}: ${privileges}.`,
-    consequence: onlyDelete
+    consequence: lacksOnlyDelete
       ? 'the rows of unused locks cannot be deleted.'
       : 'locks cannot be acquired, or cannot be renewed and released.',
     remedy: `GRANT ${privileges} ON ${name} TO …`,

@@ -6,7 +6,7 @@ export function noReplicaFinding(finding: FindingFactory): Finding {
   return finding('note', 'no-replica', {
     what: 'The server reports no replica.',
     consequence:
-      'no lock can be acquired while the server is down. A provider may replicate its disk instead, which the doctor cannot detect.',
+      'no lock can be acquired while the server is down. If your hosting provider replicates the server’s disk, the doctor cannot detect that.',
     remedy: 'add a replica, unless this is intended.',
   })
 }

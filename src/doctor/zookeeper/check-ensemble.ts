@@ -38,7 +38,8 @@ export function checkEnsemble(ensemble: Ensemble): readonly Finding[] {
 }
 
 /**
- * Checks one server. If a session was established, another server is working, so a failure is only a warning.
+ * Checks that one ZooKeeper server is serving requests. If the doctor could open a session, another server
+ * must be working, so a problem with this one is a warning instead of an error.
  */
 function checkServer(server: EnsembleServer | UnavailableServer, hasSession: boolean): readonly Finding[] {
   const finding = findingFactory(server.address)
@@ -78,9 +79,9 @@ function checkServer(server: EnsembleServer | UnavailableServer, hasSession: boo
   ]
 }
 
-function sessionRefusedFinding(why: string, finding: FindingFactory): Finding {
+function sessionRefusedFinding(reason: string, finding: FindingFactory): Finding {
   return finding('error', 'unreachable', {
-    what: `A server is running, but no session could be opened: ${why.replace(/\.$/, '')}.`,
+    what: `A server is running, but no session could be opened: ${reason.replace(/\.$/, '')}.`,
     consequence: 'no process with these settings can connect, or replace a session that has expired.',
     remedy: 'check the user, the password and zookeeper.login, and the server log.',
   })
@@ -101,23 +102,23 @@ function ensembleSummaryFinding(
 ): Finding {
   const version = servers.flatMap((server) => ('version' in server ? (server.version ?? []) : [])).at(0)
   const product = version === undefined ? 'ZooKeeper' : `ZooKeeper ${version}`
-  const login = user === undefined ? 'no login' : `user ${user}`
+  const loginText = user === undefined ? 'no login' : `user ${user}`
   return finding('note', 'ensemble-path', {
-    what: `${product}, ${login}, session timeout ${formatSeconds(negotiatedTimeoutMs)}: the locks are below ${path}.`,
+    what: `${product}, ${loginText}, session timeout ${formatSeconds(negotiatedTimeoutMs)}: the locks are below ${path}.`,
     consequence: 'programs that use another path or other servers do not share these locks.',
-    remedy: 'compare this line between programs that share locks.',
+    remedy: 'check that all programs that share locks report the same servers and path.',
   })
 }
 
 /** Checks the ensemble's size, and that the address lists all its servers. */
 function checkEnsembleSize(
-  listedCount: number,
+  serversInAddressCount: number,
   { members }: EnsembleSession,
   finding: FindingFactory,
 ): readonly Finding[] {
   if ('why' in members) return []
-  const count = members.value
-  if (count === 1)
+  const votingServerCount = members.value
+  if (votingServerCount === 1)
     return [
       finding('note', 'no-replica', {
         what: 'ZooKeeper runs as a single server, not an ensemble.',
@@ -126,11 +127,11 @@ function checkEnsembleSize(
         remedy: 'run three servers, unless this is intended.',
       }),
     ]
-  if (listedCount >= count) return []
+  if (serversInAddressCount >= votingServerCount) return []
   return [
     finding('note', 'ensemble-partial', {
-      what: `The ensemble has ${String(count)} voting servers, but the address lists ${String(listedCount)}.`,
-      consequence: `if the listed ${listedCount === 1 ? 'server goes' : 'servers go'} down, this process loses its locks, even if the others are up.`,
+      what: `The ensemble has ${String(votingServerCount)} voting servers, but the address lists ${String(serversInAddressCount)}.`,
+      consequence: `if the listed ${serversInAddressCount === 1 ? 'server goes' : 'servers go'} down, this process loses its locks, even if the others are up.`,
       remedy: 'list every server in the address, or use a host name that resolves to all of them.',
     }),
   ]

@@ -8,28 +8,30 @@ const MAX_NAME_LENGTH = 60
 /** Checks that the lock path exists, can be listed, and contains only locks that this user can access. */
 export function checkPath(
   path: string,
-  root: ProbeResult<EnsemblePath>,
+  pathProbe: ProbeResult<EnsemblePath>,
   finding: FindingFactory,
 ): readonly Finding[] {
-  if ('why' in root)
+  if ('why' in pathProbe)
     return [
       finding('note', 'not-told', {
-        what: `The nodes below ${path} could not be read: ${root.why.replace(/\.$/, '')}.`,
+        what: `The nodes below ${path} could not be read: ${pathProbe.why.replace(/\.$/, '')}.`,
         consequence: 'the path was not checked.',
         remedy: 'run the doctor again.',
       }),
     ]
-  if (root.value === 'missing') return [missingPathFinding(path, finding)]
-  if (root.value === 'unreadable') return [missingPermissionFinding(path, 'READ', finding)]
-  if (root.value === 'too-large') return [tooManyNodesFinding(path, finding)]
-  const { unrelated, denied } = root.value
+  if (pathProbe.value === 'missing') return [missingPathFinding(path, finding)]
+  if (pathProbe.value === 'unreadable') return [missingPermissionFinding(path, 'READ', finding)]
+  if (pathProbe.value === 'too-large') return [tooManyNodesFinding(path, finding)]
+  const { unrelated, denied } = pathProbe.value
   return [
     ...(denied.length > 0 ? [deniedNodesFinding(path, denied, finding)] : []),
     ...(unrelated.length > 0 ? [unrelatedNodesFinding(path, unrelated, finding)] : []),
   ]
 }
 
-/** Reports a failed trial lock, which is always an error. */
+/**
+ * Creates the error finding for when the doctor tried to create a test lock, and ZooKeeper refused or failed.
+ */
 export function trialFailureFinding({ kind, parent, why }: TrialFailure, finding: FindingFactory): Finding {
   if (kind === 'acl') return missingPermissionFinding(parent, 'CREATE', finding)
   if (kind === 'quota')
@@ -91,7 +93,7 @@ function unrelatedNodesFinding(path: string, names: readonly string[], finding: 
   return finding('warning', 'path-foreign', {
     what: `These nodes below ${path} are not locks: ${formatNames(names)}.`,
     consequence:
-      'locks with these names cannot be acquired, and the other program may mistake lock nodes for its own.',
+      'locks with these names cannot be acquired, and the program that created these nodes may mistake lock nodes for its own.',
     remedy: 'use a dedicated path for locks in the address, such as /locks.',
   })
 }

@@ -4,8 +4,8 @@ import type { Target } from '../../lease/targets/target.js'
 import { wallOffset, type Hold } from '../../lease/hold/hold.js'
 
 /**
- * The leases of this `Holdfast` that hold any of the given permits. Updates them while those permits are
- * released or changed by id, because a lease must not appear held once one of its permits is gone.
+ * Keeps the leases of this `Holdfast` up to date when their permits are released or changed by id. A lease
+ * must not appear held once one of its permits is gone.
  */
 export class LocalPermitLeases {
   readonly #runtime: LockRuntime
@@ -28,12 +28,15 @@ export class LocalPermitLeases {
       )
   }
 
-  /** Marks the leases as in doubt until the engine replies. Call it before sending the release. */
+  /**
+   * Makes the leases report that they are not held until the store confirms them again. Call it before
+   * sending the release.
+   */
   markInDoubt(): void {
     for (const hold of this.#holds) hold.invalidateAcknowledgements()
   }
 
-  /** Rechecks each lease with the engine, which may not have released the permits. */
+  /** Schedules a prompt renewal of each lease, to find out whether the store still holds its permits. */
   recheck(): void {
     for (const hold of this.#holds) this.#runtime.watchdog.renewSoon(hold)
   }
@@ -47,7 +50,10 @@ export class LocalPermitLeases {
     }
   }
 
-  /** Caps the leases at `ms` from now. Call it before setting a permit to expire at that time. */
+  /**
+   * Makes the leases end at most `ms` milliseconds from now. Call it before sending the command that shortens
+   * a permit's lease time.
+   */
   shorten(ms: number): void {
     const { watchdog } = this.#runtime
     for (const hold of this.#holds) {
@@ -58,15 +64,18 @@ export class LocalPermitLeases {
     }
   }
 
-  /** Runs a command on one permit after its lease's pending commands, so that replies stay in order. */
+  /**
+   * Runs a command for one permit after the pending commands of the lease that owns the permit. This keeps
+   * the replies in order.
+   */
   serially<T>(command: () => Promise<T>): Promise<T> {
     const [hold] = this.#holds
     return hold === undefined ? command() : hold.enqueue(command)
   }
 
   /**
-   * Records that the permit expires `ttlMs` after the request. This can extend a lease only if the lease has
-   * a single permit.
+   * Updates the leases after the store has set a permit to expire `ttlMs` after the request was sent. A lease
+   * with several permits can only be shortened; a lease with one permit can also be extended.
    */
   recordNewTtl(ttlMs: number): void {
     for (const hold of this.#holds) {

@@ -6,10 +6,13 @@ import type { PermitArguments } from '../call-arguments.js'
 /** Options for acquiring leased permits. All times are in milliseconds; fractions are rounded up. */
 export type PermitOptions = Omit<AcquireOptions, 'within' | 'minHold' | 'minHoldOnError'>
 
-/** The most permits one call may acquire or release: each is a separate entry in Redis. */
+/**
+ * The maximum number of permits that one call may acquire or release. The limit exists because each permit is
+ * a separate entry in Redis.
+ */
 const MAX_PERMITS_PER_CALL = 1_000
 
-const PERMIT_KEYS: ReadonlySet<string> = new Set<keyof PermitOptions>([
+const PERMIT_OPTION_KEYS: ReadonlySet<string> = new Set<keyof PermitOptions>([
   'waitTime',
   'leaseTime',
   'signal',
@@ -23,7 +26,7 @@ export type LeasedPermitArguments = PermitArguments<AcquireOptions>
 /** Validates the arguments of `acquire`. @throws TypeError or RangeError */
 export function checkPermitArguments<W extends LeasedPermitArguments>(args: W): W {
   const { permits, options } = args
-  if (options !== undefined) rejectUnknownKeys(options, PERMIT_KEYS, 'permit options')
+  if (options !== undefined) rejectUnknownKeys(options, PERMIT_OPTION_KEYS, 'permit options')
   if (permits <= MAX_PERMITS_PER_CALL) return args
   throw new RangeError(
     `permits must not be more than ${String(MAX_PERMITS_PER_CALL)} in one call, but is ${String(permits)}`,
@@ -49,10 +52,10 @@ export function checkPermitIds(value: unknown): readonly string[] {
     )
   // `Array.from` rather than `map`, which would skip the holes of a sparse array.
   const ids = Array.from(value as readonly unknown[], checkPermitId)
-  const seen = new Set<string>()
+  const seenIds = new Set<string>()
   for (const id of ids) {
-    if (seen.has(id)) throw new RangeError(`Permit ids must be unique, but ${id} is listed twice`)
-    seen.add(id)
+    if (seenIds.has(id)) throw new RangeError(`Permit ids must be unique, but ${id} is listed twice`)
+    seenIds.add(id)
   }
   return ids
 }

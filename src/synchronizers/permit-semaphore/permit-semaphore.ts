@@ -29,9 +29,9 @@ import { TooFewPermits, BaseSemaphore } from '../base-semaphore.js'
 /** Options of a permit semaphore. */
 export interface PermitSemaphoreOptions {
   /**
-   * The total number of permits, used if the semaphore has none yet. A different existing total is kept
-   * (change it with `set`) and causes a `HOLDFAST_PERMITS` process warning. With this option, requests above
-   * the total are rejected. Range: 1 to 2^53−1.
+   * The total number of permits, which is stored if the semaphore has no total yet. If a different total is
+   * already stored, Holdfast keeps it and emits a `HOLDFAST_PERMITS` process warning; use `set` to change it.
+   * When this option is set, a request for more permits than the total is rejected. Range: 1 to 2^53−1.
    * @defaultValue none: acquiring fails until `trySet` or `set` is called
    */
   readonly permits?: number | undefined
@@ -140,15 +140,17 @@ export interface PermitSemaphore {
    */
   release(id: string): Promise<void>
   /**
-   * Releases up to 1 000 permits by id: all or none. During the call, affected leases of this `Holdfast`
-   * report `held` as false; they recover if nothing was released.
+   * Releases up to 1 000 permits by their ids. If any of them is not held, none is released. While the call
+   * is in progress, local leases that own these permits report `held` as false. They become held again if
+   * nothing was released.
    * @throws NotHeldError if any permit is not held
    * @throws UnavailableError, WrongTypeError, ClosedError
    */
   releaseAll(ids: readonly string[]): Promise<void>
   /**
-   * Releases those of the given permits (at most 1 000) that are held, and resolves to their number. The
-   * number may be too low after a dropped connection. Their leases are lost, as with `release`.
+   * Releases each of the given permits (at most 1 000) that is still held, and resolves to the number
+   * released. That number may be too low if the connection dropped during the call. The leases that own these
+   * permits are lost, as with `release`.
    * @throws UnavailableError, WrongTypeError, ClosedError
    */
   tryRelease(ids: readonly string[]): Promise<number>
@@ -188,7 +190,8 @@ export interface PermitSemaphore {
    */
   total(): Promise<number>
   /**
-   * Sets the total number of permits (0 or more) unless one is already set. Resolves to whether it did.
+   * Sets the total number of permits (0 or more), unless a total is already set. Resolves to true if this
+   * call set the total.
    * @throws UnavailableError, WrongTypeError, ClosedError
    * @example
    * ```ts
@@ -237,14 +240,14 @@ export class PermitSemaphoreImpl
 {
   readonly #runtime: LockRuntime
   readonly #target: Target
-  readonly #subject: RequestTarget
+  readonly #requestTarget: RequestTarget
 
   constructor(runtime: LockRuntime, target: Target) {
     super(runtime.settings)
     const { name, displayName } = target
     this.#runtime = runtime
     this.#target = target
-    this.#subject = { noun: 'Semaphore', name, displayName, expected: typeOf(target).expectedData }
+    this.#requestTarget = { noun: 'Semaphore', name, displayName, expected: typeOf(target).expectedData }
     this.release = this.release.bind(this)
   }
 
@@ -266,14 +269,14 @@ export class PermitSemaphoreImpl
 
   async updateLeaseTime(id: string, ms: number): Promise<boolean> {
     const leaseMs = checkExtendMs(ms)
-    const permit = checkPermitId(id)
-    const leases = new LocalPermitLeases(this.#runtime, this.#target, [permit])
-    leases.shorten(leaseMs)
-    const { outcome } = await leases.serially(() =>
-      this.#change({ op: 'permits.update', ...this.#newRequest(), id: permit, leaseMs }),
+    const permitId = checkPermitId(id)
+    const localLeases = new LocalPermitLeases(this.#runtime, this.#target, [permitId])
+    localLeases.shorten(leaseMs)
+    const { outcome } = await localLeases.serially(() =>
+      this.#applyChange({ op: 'permits.update', ...this.#newRequest(), id: permitId, leaseMs }),
     )
-    if (outcome === 'updated') leases.recordNewTtl(leaseMs)
-    else leases.markLost()
+    if (outcome === 'updated') localLeases.recordNewTtl(leaseMs)
+    else localLeases.markLost()
     return outcome === 'updated'
   }
 
@@ -283,39 +286,48 @@ export class PermitSemaphoreImpl
   }
 
   async available(): Promise<number> {
-    const reply = await this.#count()
+    const reply = await this.#countPermits()
     if (reply.outcome === 'counted') return reply.available
     const { total } = this.#target
     return total === undefined ? 0 : total - reply.acquired
   }
 
   async acquired(): Promise<number> {
-    return (await this.#count()).acquired
+    return (await this.#countPermits()).acquired
   }
 
   async total(): Promise<number> {
-    const reply = await this.#count()
+    const reply = await this.#countPermits()
     return reply.outcome === 'counted' ? reply.available + reply.acquired : (this.#target.total ?? 0)
   }
 
   async trySet(permits: number): Promise<boolean> {
-    const count = checkInteger(permits, 'permits', 0)
-    const reply = await this.#change({ op: 'permits.try-set', ...this.#newRequest(), permits: count })
+    const totalPermits = checkInteger(permits, 'permits', 0)
+    const reply = await this.#applyChange({
+      op: 'permits.try-set',
+      ...this.#newRequest(),
+      permits: totalPermits,
+    })
     return this.#reportIfUnpublished(reply).outcome !== 'exists'
   }
 
   async set(permits: number): Promise<void> {
-    const count = checkInteger(permits, 'permits', 0)
+    const totalPermits = checkInteger(permits, 'permits', 0)
     this.#reportIfUnpublished(
-      await this.#change({ op: 'permits.set', ...this.#newRequest(), permits: count }),
+      await this.#applyChange({ op: 'permits.set', ...this.#newRequest(), permits: totalPermits }),
     )
   }
 
   async add(permits: number): Promise<void> {
     if (permits === 0) throw new RangeError('permits must be a whole number other than 0, but is 0')
     const { total } = this.#target
-    const count = checkInteger(permits, 'permits', Number.MIN_SAFE_INTEGER)
-    const reply = await this.#change({ op: 'permits.add', ...this.#newRequest(), permits: count, total })
+    const permitDelta = checkInteger(permits, 'permits', Number.MIN_SAFE_INTEGER)
+    const reply = await this.#applyChange({
+      op: 'permits.add',
+      ...this.#newRequest(),
+      permits: permitDelta,
+      total,
+    })
     const { outcome } = this.#reportIfUnpublished(reply)
     if (outcome === 'overflow')
       throw new RangeError(
@@ -324,9 +336,12 @@ export class PermitSemaphoreImpl
   }
 
   async delete(): Promise<boolean> {
-    // Counting first purges the expired permits that dead processes left behind.
-    await this.#count()
-    return this.#reportIfUnpublished(await deleteCounter(this.#runtime, this.#subject)).outcome !== 'missing'
+    // Count the permits before deleting, because counting also removes the expired permits of crashed
+    // processes.
+    await this.#countPermits()
+    return (
+      this.#reportIfUnpublished(await deleteCounter(this.#runtime, this.#requestTarget)).outcome !== 'missing'
+    )
   }
 
   protected override describeShortage(permits: number): string {
@@ -335,12 +350,12 @@ export class PermitSemaphoreImpl
 
   protected override take(
     args: LeasedPermitArguments,
-    trying: boolean,
+    isTryCall: boolean,
   ): Promise<HeldPermitLease | TooFewPermits> {
     const { permits, options } = checkPermitArguments(args)
     const request = {
       target: this.#target,
-      options: resolveAcquireOptions(options, this.#runtime.settings, trying),
+      options: resolveAcquireOptions(options, this.#runtime.settings, isTryCall),
       reentrant: false,
       owner: newPermitIds(permits),
       permits,
@@ -351,20 +366,21 @@ export class PermitSemaphoreImpl
   }
 
   async #releaseAllOrThrow(ids: readonly string[]): Promise<void> {
-    const { released, once } = await this.#sendRelease(ids, true)
-    // If the command was resent, an earlier copy of it may have released the permits.
-    if (released === 0 && once) throw new NotHeldError(this.name, notHeldMessage(ids, this.name))
+    const { released, once: sentOnlyOnce } = await this.#sendRelease(ids, true)
+    // Throw only if the command was sent once. If it was resent, the first copy may have released the
+    // permits.
+    if (released === 0 && sentOnlyOnce) throw new NotHeldError(this.name, notHeldMessage(ids, this.name))
   }
 
   async #sendRelease(
     ids: readonly string[],
     allOrNone: boolean,
   ): Promise<{ readonly released: number; readonly once: boolean }> {
-    const leases = new LocalPermitLeases(this.#runtime, this.#target, ids)
+    const localLeases = new LocalPermitLeases(this.#runtime, this.#target, ids)
     const deliveries: Delivery[] = []
-    leases.markInDoubt()
+    localLeases.markInDoubt()
     try {
-      const reply = await queryTarget(this.#runtime, this.#subject, (delivery, sendOptions) => {
+      const reply = await queryTarget(this.#runtime, this.#requestTarget, (delivery, sendOptions) => {
         deliveries.push(delivery)
         const operation = {
           op: 'permits.releaseByIds',
@@ -375,36 +391,38 @@ export class PermitSemaphoreImpl
         return this.#runtime.commands.send(operation, delivery, sendOptions)
       })
       const noneReleased = this.#reportIfUnpublished(reply).outcome === 'none'
-      // If an all-or-none release of several permits was refused, some may still be held.
-      if (!noneReleased || !allOrNone || ids.length === 1) leases.markLost()
+      // Mark the local leases as lost, unless the server refused an all-or-none release of several permits.
+      // In that case some of the permits may still be held.
+      if (!noneReleased || !allOrNone || ids.length === 1) localLeases.markLost()
       return { released: reply.outcome === 'none' ? 0 : reply.number, once: wasSentOnce(deliveries) }
     } finally {
-      leases.recheck()
+      localLeases.recheck()
     }
   }
 
-  #count(): Promise<Exclude<PermitsCountReply, { readonly outcome: 'foreign' }>> {
+  #countPermits(): Promise<Exclude<PermitsCountReply, { readonly outcome: 'foreign' }>> {
     return this.#query({ op: 'permits.count', name: this.#target.name })
   }
 
   #query<O extends PermitQuery>(
     operation: O,
   ): Promise<Exclude<ReplyOf<O>, { readonly outcome: 'foreign' | 'dead' }>> {
-    return queryTarget(this.#runtime, this.#subject, (delivery, sendOptions) =>
+    return queryTarget(this.#runtime, this.#requestTarget, (delivery, sendOptions) =>
       this.#runtime.commands.send(operation, delivery, sendOptions),
     )
   }
 
   /**
-   * Applies a change at most once. Without a reply, cancels the request so that a late copy has no effect.
+   * Sends a command that modifies the semaphore, and ensures that it is applied at most once. If no reply
+   * arrives, the request is cancelled, so that a delayed copy has no effect.
    */
-  #change<C extends PermitChange>(
+  #applyChange<C extends PermitChange>(
     operation: C,
   ): Promise<Exclude<ReplyOf<C>, { readonly outcome: 'foreign' | 'dead' }>> {
     const { request } = operation
-    return requestChange(this.#runtime, this.#subject, {
+    return requestChange(this.#runtime, this.#requestTarget, {
       send: (delivery, sendOptions) => this.#runtime.commands.send(operation, delivery, sendOptions),
-      undo: buildReleaseCommand(this.#runtime, { subject: this.#subject, request, permits: 0 }),
+      undo: buildReleaseCommand(this.#runtime, { subject: this.#requestTarget, request, permits: 0 }),
     })
   }
 

@@ -11,7 +11,11 @@ import {
   type PermitAttemptResult,
 } from '../../lease/waiting/wait-for-permits.js'
 
-/** Acquires leased permits, in one attempt or through this process's queue. @throws as `acquire` */
+/**
+ * Acquires leased permits. If `waitTime` is 0 it makes one attempt; otherwise it waits in this process's
+ * queue for the semaphore.
+ * @throws the same errors as `PermitSemaphore.acquire`
+ */
 export async function takePermits(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy> {
   if (call.options.waitTimeMs === 0) return attemptOnce(runtime, call, { attempt: tryPermits })
   const lease = await waitForPermits<HeldLease>({
@@ -28,34 +32,43 @@ async function attemptFromQueue(
   call: LockCall,
 ): Promise<PermitAttemptResult<HeldLease>> {
   const result = await tryPermits(runtime, call)
-  const count = call.permitCount ?? { free: 0, nextExpiryMs: undefined }
+  const permitCount = call.permitCount ?? { free: 0, nextExpiryMs: undefined }
   const grant = result instanceof Busy ? undefined : result
-  return { grant, releasable: typeof grant === 'object' ? grant.hold : undefined, ...count }
+  return { grant, releasable: typeof grant === 'object' ? grant.hold : undefined, ...permitCount }
 }
 
 async function tryPermits(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'retry'> {
   const result = await attempt(runtime, call)
   const { permits, permitCount, target } = call
-  const total = permitCount?.total
-  if (total === undefined) return result
-  warnIfTotalDiffers(runtime, { displayName: target.displayName, configuredPermits: target.total }, total)
-  if (result instanceof Busy) rejectIfAboveTotal(target, permits, total)
+  const totalPermits = permitCount?.total
+  if (totalPermits === undefined) return result
+  warnIfTotalDiffers(
+    runtime,
+    { displayName: target.displayName, configuredPermits: target.total },
+    totalPermits,
+  )
+  if (result instanceof Busy) rejectIfAboveTotal(target, permits, totalPermits)
   return result
 }
 
 /**
- * With the `permits` option, rejects a request above the total, which would wait forever. A total of 0 or
- * less means that the semaphore is paused, so a request that does not exceed the option still waits.
+ * Throws if a call requests more permits than the semaphore has in total, because the call would wait
+ * forever. The check applies only if the `permits` option is set. A total of 0 or less means that the
+ * semaphore is paused; a request for at most `permits` is then allowed to wait.
  */
-function rejectIfAboveTotal(target: Target, permits: number, total: number): void {
+function rejectIfAboveTotal(target: Target, permits: number, totalPermits: number): void {
   const { total: configuredPermits } = target
-  if (configuredPermits === undefined || permits <= total || (permits <= configuredPermits && total < 1))
+  if (
+    configuredPermits === undefined ||
+    permits <= totalPermits ||
+    (permits <= configuredPermits && totalPermits < 1)
+  )
     return
   const advice =
     permits > configuredPermits
       ? ''
       : `; the permits option (${String(configuredPermits)}) does not change an existing total: call set()`
   throw new RangeError(
-    `permits must not be more than semaphore '${target.displayName}' has in all (${String(total)}), but is ${String(permits)}${advice}`,
+    `permits must not be more than semaphore '${target.displayName}' has in all (${String(totalPermits)}), but is ${String(permits)}${advice}`,
   )
 }

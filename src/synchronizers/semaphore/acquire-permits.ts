@@ -31,7 +31,7 @@ import { TooFewPermits } from '../base-semaphore.js'
 export interface PermitAcquisition {
   readonly subject: RequestTarget
   readonly permits: number
-  /** The initial count for an unset semaphore; undefined leaves it unset. */
+  /** The number of permits to store if the semaphore has no count yet. If undefined, no count is stored. */
   readonly initial: number | undefined
   readonly options: ResolvedWaitOptions
 }
@@ -42,9 +42,12 @@ class PermitCall extends Call<ResolvedWaitOptions> {
   readonly permits: number
   readonly initial: number
   readonly configuredPermits: number | undefined
-  /** The request id, reused across attempts as long as they get replies. */
+  /**
+   * The id that identifies this request to the server. Retries reuse it until the request has to be
+   * cancelled.
+   */
   request: string
-  /** When the first command with an unknown outcome was sent. */
+  /** The time at which the first command without a definite reply was sent, or undefined if there is none. */
   outcomeUnknownSinceMs: number | undefined = undefined
   available: number | undefined = undefined
 
@@ -88,11 +91,11 @@ export async function acquirePermits(
   const { subject, options } = acquisition
   checkCallMayStart(runtime, { displayName: subject.displayName, options })
   const call = new PermitCall(runtime, acquisition)
-  const acquireFn = options.waitTimeMs === 0 ? tryOnce : waitInQueue
-  const work = async (): Promise<HeldPermits | TooFewPermits> =>
-    finishCall(runtime, call, await acquireFn(runtime, call))
+  const acquireOnceOrWait = options.waitTimeMs === 0 ? tryOnce : waitInQueue
+  const acquireAndFinish = async (): Promise<HeldPermits | TooFewPermits> =>
+    finishCall(runtime, call, await acquireOnceOrWait(runtime, call))
   try {
-    return await runCall(runtime, call, work)
+    return await runCall(runtime, call, acquireAndFinish)
   } finally {
     if (call.outcomeUnknown) abandonRequest(runtime, call)
   }
@@ -131,26 +134,31 @@ async function attemptFromQueue(
 }
 
 /**
- * Finds a grant of this instance that blocks the call, which would be a self-deadlock. That is a grant whose
- * callback awaits the call, or a grant from `acquire()` if such grants hold so many permits that releases by
- * other processes cannot satisfy the call.
+ * Detects a self-deadlock: returns a grant of this `Holdfast` that keeps the call from getting its permits.
+ * There are two cases. In the first, the grant's `using` callback is awaiting the call. In the second, grants
+ * from `acquire()` hold so many permits that too few would be free even if all other holders released theirs.
  */
 async function findBlockingOwnGrant(
   { openPermits }: LockRuntime,
   call: PermitCall,
 ): Promise<HeldPermits | undefined> {
-  const awaitingNames = await awaitingFunctionNames()
+  const awaitingCallerNames = await awaitingFunctionNames()
   const ownGrants = [...openPermits.open()]
     .filter((grant) => grant instanceof HeldPermits)
     .filter(({ displayName }) => displayName === call.displayName)
-  const enclosingGrant = ownGrants.find(({ frame }) => frame !== undefined && awaitingNames.has(frame.name))
+  const enclosingGrant = ownGrants.find(
+    ({ frame }) => frame !== undefined && awaitingCallerNames.has(frame.name),
+  )
   if (enclosingGrant !== undefined || call.initial < 0) return enclosingGrant
   const manualGrants = ownGrants.filter(({ running }) => !running)
-  const remainingPermits = manualGrants.reduce((rest, { permits }) => rest - permits, call.initial)
+  const remainingPermits = manualGrants.reduce((remaining, { permits }) => remaining - permits, call.initial)
   return remainingPermits < call.permits ? manualGrants[0] : undefined
 }
 
-/** Makes one attempt. `left` is absent if too few permits were free, or if they are reserved. */
+/**
+ * Makes one attempt to acquire the permits. On success, `left` is the number of permits that remain free. On
+ * failure `left` is absent, and `heldBack` is true if the free permits are reserved for another waiter.
+ */
 async function attempt(
   runtime: LockRuntime,
   call: PermitCall,
@@ -163,8 +171,8 @@ async function attempt(
     warnIfMoreThanConfigured(runtime, call, reply.left + call.permits)
     return { left: reply.left }
   }
-  // A delayed duplicate of this request could still take permits, and would go unnoticed because only the
-  // head of the queue retries. So cancel the request.
+  // If the request may have been sent more than once, cancel it. A delayed duplicate could still take
+  // permits. This call might not notice, because only the first waiter in the queue sends further attempts.
   if (!delivery.atMostOnce || call.outcomeUnknown) replaceRequest(runtime, call)
   switch (reply.outcome) {
     case 'busy':
@@ -194,13 +202,14 @@ async function send(
   delivery: Delivery,
 ): Promise<SemaphoreAcquireReply> {
   const { commands, clock } = runtime
-  // The server's record of the request may have expired, so a resend could be applied twice.
+  // The server remembers a request id only for a limited time. After that it could apply a resent request
+  // twice, so switch to a new id.
   if (clock.now() >= (call.outcomeUnknownSinceMs ?? Infinity) + RESEND_WINDOW_MS)
     replaceRequest(runtime, call)
   const { permits, initial, request } = call
-  const limitMs = (call.outcomeUnknownSinceMs ?? Infinity) + RESEND_WINDOW_MS
+  const resendDeadlineMs = (call.outcomeUnknownSinceMs ?? Infinity) + RESEND_WINDOW_MS
   const { name } = call.subject
-  const deadlineMs = Math.min(call.attemptDeadline(commands.timeoutMs), limitMs)
+  const deadlineMs = Math.min(call.attemptDeadline(commands.timeoutMs), resendDeadlineMs)
   const waitedMs = waitedMsOf(call, clock.now())
   try {
     return await commands.send(

@@ -13,8 +13,10 @@ import {
   type RequestTarget,
 } from '../../lease/commands/request.js'
 
-/** How long an unanswered release is retried in the background, if it has not been sent yet. */
-const RELEASE_RETRY_MS = 300_000
+/**
+ * The maximum time for which a release is retried in the background while it cannot be sent to the server.
+ */
+const RELEASE_RETRY_WINDOW_MS = 300_000
 
 /** A handle to acquired permits. They have no lease: if this process dies, they are lost. */
 export interface SemaphoreGrant extends AsyncDisposable {
@@ -41,13 +43,13 @@ export interface SemaphoreGrant extends AsyncDisposable {
   [Symbol.asyncDispose](): Promise<void>
 }
 
-/** Identifies acquired permits. */
+/** Describes the permits that one request acquired, with the details needed to release them. */
 export interface AcquiredPermits {
   readonly subject: RequestTarget
   /** The id of the acquiring request, reused for the release. */
   readonly request: string
   readonly permits: number
-  /** The call site of the acquire, if recorded. */
+  /** The source location of the call that acquired the permits, if it was recorded. */
   readonly origin?: CallSite | undefined
 }
 
@@ -58,7 +60,10 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
   readonly fixedLeaseMs = undefined
   readonly permits: number
   readonly request: string
-  /** The holder frame awaiting the callback, while one is running. */
+  /**
+   * The async stack frame that awaits the callback of `using`, while that callback runs. It is used to detect
+   * a nested call that waits for these same permits.
+   */
   frame: HolderFrame | undefined = undefined
   #onRelease: (() => void) | undefined = undefined
   readonly #runtime: LockRuntime
@@ -67,13 +72,13 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
   readonly origin: CallSite | string
   #releasePromise: Promise<GiveBackOutcome> | undefined
 
-  constructor(runtime: LockRuntime, acquired: AcquiredPermits) {
-    this.permits = acquired.permits
-    this.request = acquired.request
+  constructor(runtime: LockRuntime, acquiredPermits: AcquiredPermits) {
+    this.permits = acquiredPermits.permits
+    this.request = acquiredPermits.request
     this.#runtime = runtime
-    this.#acquiredPermits = acquired
+    this.#acquiredPermits = acquiredPermits
     this.grantedAtMs = runtime.clock.now()
-    this.origin = acquired.origin ?? SITE_NOT_CAPTURED
+    this.origin = acquiredPermits.origin ?? SITE_NOT_CAPTURED
     runtime.openPermits.add(this)
   }
 
@@ -110,7 +115,7 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
     return this.#releasePromise !== undefined
   }
 
-  /** What `JSON.stringify` and loggers show. */
+  /** Returns the fields that `JSON.stringify` and loggers show for this grant. */
   toJSON(): Pick<SemaphoreGrant, 'semaphore' | 'permits' | 'released'> {
     return { semaphore: this.semaphore, permits: this.permits, released: this.released }
   }
@@ -126,7 +131,7 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
     return this.#releasePromise
   }
 
-  /** Calls back when the release begins. */
+  /** Registers a listener that is called when the release of the permits begins. */
   onceEnded(listener: () => void): void {
     this.#onRelease = listener
   }
@@ -139,8 +144,15 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
     if (events.release.hasSubscribers) {
       const { clock, commands } = this.#runtime
       const { semaphore: lock, request: owner } = this
-      const held = clock.now() - this.grantedAtMs
-      events.release.publish({ lock, owner, outcome, held, type: 'semaphore', engine: commands.engine.name })
+      const heldMs = clock.now() - this.grantedAtMs
+      events.release.publish({
+        lock,
+        owner,
+        outcome,
+        held: heldMs,
+        type: 'semaphore',
+        engine: commands.engine.name,
+      })
     }
     return outcome
   }
@@ -151,7 +163,7 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
     const retriedRelease = new RetriedRequest(runtime, buildReleaseCommand(runtime, this.#acquiredPermits))
     runtime.beginRelease()
     try {
-      return releaseOutcome(
+      return toReleaseOutcome(
         this.semaphore,
         await retriedRelease.sendUntil(clock.now() + commands.timeoutMs, true),
       )
@@ -159,7 +171,7 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
       runtime.compensations.background(
         this.semaphore,
         'A release of permits got no reply and is being retried',
-        () => retriedRelease.sendUntil(clock.now() + RELEASE_RETRY_MS, false),
+        () => retriedRelease.sendUntil(clock.now() + RELEASE_RETRY_WINDOW_MS, false),
       )
       return 'unknown'
     } finally {
@@ -169,7 +181,10 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
   }
 }
 
-/** Builds the release command. With 0 permits, it undoes whatever the request took. */
+/**
+ * Builds the command that releases permits. If `permits` is 0, the command instead cancels the original
+ * request, and undoes any change that the request made.
+ */
 export function buildReleaseCommand(
   { commands }: LockRuntime,
   { subject: { name }, request, permits }: AcquiredPermits,
@@ -182,7 +197,7 @@ export function buildReleaseCommand(
     )
 }
 
-function releaseOutcome(displayName: string, { outcome }: SemaphoreEndReply): GiveBackOutcome {
+function toReleaseOutcome(displayName: string, { outcome }: SemaphoreEndReply): GiveBackOutcome {
   reportIfUnannounced(displayName, 'the release', outcome)
   return outcome === 'gone' || outcome === 'foreign' ? 'gone' : 'released'
 }

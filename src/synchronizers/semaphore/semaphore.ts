@@ -20,9 +20,9 @@ import { BaseSemaphore, type TooFewPermits } from '../base-semaphore.js'
 /** Options of a semaphore. */
 export interface SemaphoreOptions {
   /**
-   * The initial number of permits, used if the semaphore has none yet. It is also the most that one call may
-   * acquire. An existing count is kept (change it with `add`), and a higher one causes a `HOLDFAST_PERMITS`
-   * process warning. Range: 1 to 2^53−1.
+   * The initial number of permits, which is stored if the semaphore has no count yet. One call may not
+   * acquire more than this number. If a count is already stored, Holdfast keeps it; use `add` to change it. A
+   * stored count above this number causes a `HOLDFAST_PERMITS` process warning. Range: 1 to 2^53−1.
    * @defaultValue none: acquiring fails until `trySet` is called
    */
   readonly permits?: number | undefined
@@ -37,8 +37,9 @@ export type UnderPermits<T> = (grant: SemaphoreGrant) => T | PromiseLike<T>
  * `PermitSemaphore`.
  *
  * Permit counts are integers from 1 to 2^53−1; other values throw `RangeError` or `TypeError` before any I/O.
- * So does a request above the `permits` option, which would wait forever. If `add` raises the total, pass the
- * highest total as `permits`, or omit the option, in which case oversized requests wait.
+ * A request for more permits than the `permits` option also throws, because it would wait forever. If you
+ * raise the total with `add`, set the option to the highest total. Without the option, oversized requests
+ * wait.
  *
  * A change that rejects with `outcome: 'unknown'` is undone in the background, except `trySet` and `delete`.
  */
@@ -110,8 +111,8 @@ export interface Semaphore {
    * Releases permits (one by default) regardless of who acquired them, e.g. a Redisson client or `drain`. For
    * permits from `acquire`, use the grant's `release()` instead.
    *
-   * If the semaphore has no count yet, this sets it to `permits`. With the `permits` option, it changes
-   * nothing in that case.
+   * If the semaphore has no count yet, this call sets the count to the number released. However, if the
+   * semaphore was created with the `permits` option, a missing count stays missing.
    * @throws RangeError if the count would exceed 2^53−1
    * @throws UnavailableError, WrongTypeError, ClosedError
    * @example
@@ -122,8 +123,8 @@ export interface Semaphore {
    */
   release(permits?: number): Promise<void>
   /**
-   * Releases permits as `release` does, but only if the semaphore has a count. Resolves to whether it had
-   * one.
+   * Releases permits as `release` does, but only if the semaphore's counter exists. Resolves to whether the
+   * counter existed.
    * @throws the errors of `release`
    */
   releaseIfExists(permits?: number): Promise<boolean>
@@ -145,8 +146,8 @@ export interface Semaphore {
    */
   available(): Promise<number>
   /**
-   * Sets the number of permits (0 or more) unless the semaphore already has a count. Resolves to whether it
-   * did.
+   * Sets the number of permits (0 or more), unless the semaphore already has a count. Resolves to true if
+   * this call set the count.
    *
    * If the call rejects with `outcome: 'unknown'`, retry it. The count may have been set, and is not undone
    * because other processes may rely on it.
@@ -183,8 +184,8 @@ const SEMAPHORE_KEYS: ReadonlySet<string> = new Set<keyof SemaphoreOptions>(['pe
 /** Implements `Semaphore`. Creating one does no I/O and registers nothing. */
 export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> implements Semaphore {
   readonly #runtime: LockRuntime
-  readonly #subject: RequestTarget
-  readonly #initial: number | undefined
+  readonly #requestTarget: RequestTarget
+  readonly #initialPermits: number | undefined
 
   constructor(
     runtime: LockRuntime,
@@ -194,19 +195,21 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
     super(runtime.settings)
     rejectUnknownKeys(options, SEMAPHORE_KEYS, 'semaphore options')
     this.#runtime = runtime
-    this.#subject = { noun: 'Semaphore', ...target }
-    this.#initial = options.permits === undefined ? undefined : checkInteger(options.permits, 'permits')
+    this.#requestTarget = { noun: 'Semaphore', ...target }
+    this.#initialPermits =
+      options.permits === undefined ? undefined : checkInteger(options.permits, 'permits')
     this.release = this.release.bind(this)
   }
 
   get name(): string {
-    return this.#subject.displayName
+    return this.#requestTarget.displayName
   }
 
   async release(permits = 1): Promise<void> {
-    const count = checkInteger(permits, 'permits')
-    // With the `permits` option, do not create a missing counter: the released count would become the total.
-    await this.#add(count, this.#initial === undefined ? 0 : -1)
+    const permitCount = checkInteger(permits, 'permits')
+    // If the `permits` option is set, pass -1 so that a missing counter is not created. Otherwise the number
+    // of released permits would become the semaphore's total.
+    await this.#add(permitCount, this.#initialPermits === undefined ? 0 : -1)
   }
 
   async releaseIfExists(permits = 1): Promise<boolean> {
@@ -214,30 +217,34 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
   }
 
   async drain(): Promise<number> {
-    const initial = this.#initial ?? 0
-    const identity = newRequest(this.#runtime, this.#subject)
-    const { permits } = await this.#change(identity, (delivery, sendOptions) =>
-      this.#runtime.commands.send({ op: 'semaphore.drain', ...identity, initial }, delivery, sendOptions),
+    const initialPermits = this.#initialPermits ?? 0
+    const requestIdentity = newRequest(this.#runtime, this.#requestTarget)
+    const { permits } = await this.#applyChange(requestIdentity, (delivery, sendOptions) =>
+      this.#runtime.commands.send(
+        { op: 'semaphore.drain', ...requestIdentity, initial: initialPermits },
+        delivery,
+        sendOptions,
+      ),
     )
     return permits
   }
 
   async available(): Promise<number> {
     const { commands } = this.#runtime
-    const { name } = this.#subject
-    const reply = await queryTarget(this.#runtime, this.#subject, (delivery, sendOptions) =>
+    const { name } = this.#requestTarget
+    const reply = await queryTarget(this.#runtime, this.#requestTarget, (delivery, sendOptions) =>
       commands.send({ op: 'semaphore.inspect', name }, delivery, sendOptions),
     )
-    return reply.outcome === 'counted' ? reply.count : (this.#initial ?? 0)
+    return reply.outcome === 'counted' ? reply.count : (this.#initialPermits ?? 0)
   }
 
   async trySet(permits: number, options?: TrySetOptions): Promise<boolean> {
-    const count = checkInteger(permits, 'permits', 0)
+    const permitCount = checkInteger(permits, 'permits', 0)
     const ttlMs = resolveTtlMs('trySet', options)
-    const identity = newRequest(this.#runtime, this.#subject)
-    const { outcome } = await this.#change(identity, (delivery, sendOptions) =>
+    const requestIdentity = newRequest(this.#runtime, this.#requestTarget)
+    const { outcome } = await this.#applyChange(requestIdentity, (delivery, sendOptions) =>
       this.#runtime.commands.send(
-        { op: 'semaphore.set', ...identity, permits: count, ttlMs },
+        { op: 'semaphore.set', ...requestIdentity, permits: permitCount, ttlMs },
         delivery,
         sendOptions,
       ),
@@ -248,48 +255,48 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
 
   async add(permits: number): Promise<void> {
     if (permits === 0) throw new RangeError('permits must be a whole number other than 0, but is 0')
-    const change = checkInteger(permits, 'permits', Number.MIN_SAFE_INTEGER)
-    await this.#add(change, this.#initial ?? 0)
+    const permitDelta = checkInteger(permits, 'permits', Number.MIN_SAFE_INTEGER)
+    await this.#add(permitDelta, this.#initialPermits ?? 0)
   }
 
   async delete(): Promise<boolean> {
-    const { outcome } = await deleteCounter(this.#runtime, this.#subject)
+    const { outcome } = await deleteCounter(this.#runtime, this.#requestTarget)
     this.#reportIfUnpublished(outcome)
     return outcome !== 'missing'
   }
 
   protected override describeShortage(permits: number, { available }: TooFewPermits): string {
-    const free =
+    const freePermitsText =
       available === undefined ? '' : `; ${available === 1 ? '1 is' : `${String(available)} are`} free`
-    return `has ${permits === 1 ? 'no permit' : `fewer than ${String(permits)} permits`}${free},`
+    return `has ${permits === 1 ? 'no permit' : `fewer than ${String(permits)} permits`}${freePermitsText},`
   }
 
   protected override take(
     { permits, options }: PermitArguments<WaitOptions>,
-    trying: boolean,
+    isTryCall: boolean,
   ): Promise<HeldPermits | TooFewPermits> {
-    const initial = this.#initial
-    if (initial !== undefined && permits > initial)
+    const initialPermits = this.#initialPermits
+    if (initialPermits !== undefined && permits > initialPermits)
       throw new RangeError(
-        `permits must not be more than the semaphore's own (${String(initial)}), but is ${String(permits)}`,
+        `permits must not be more than the semaphore's own (${String(initialPermits)}), but is ${String(permits)}`,
       )
     return acquirePermits(this.#runtime, {
-      subject: this.#subject,
+      subject: this.#requestTarget,
       permits,
-      initial,
-      options: resolveWaitOptions(options, this.#runtime.settings, trying),
+      initial: initialPermits,
+      options: resolveWaitOptions(options, this.#runtime.settings, isTryCall),
     })
   }
 
   /**
-   * Adds to the counter, and resolves to false if it is missing and was not created. A missing counter starts
-   * at `initial`, or stays missing if `initial` is -1.
+   * Adds permits to the counter. A missing counter is first created with the value `initialPermits`. If
+   * `initialPermits` is -1, a missing counter is not created, and the result is false.
    */
-  async #add(permits: number, initial: number): Promise<boolean> {
-    const identity = newRequest(this.#runtime, this.#subject)
-    const { outcome } = await this.#change(identity, (delivery, sendOptions) =>
+  async #add(permits: number, initialPermits: number): Promise<boolean> {
+    const requestIdentity = newRequest(this.#runtime, this.#requestTarget)
+    const { outcome } = await this.#applyChange(requestIdentity, (delivery, sendOptions) =>
       this.#runtime.commands.send(
-        { op: 'semaphore.add', ...identity, permits, initial },
+        { op: 'semaphore.add', ...requestIdentity, permits, initial: initialPermits },
         delivery,
         sendOptions,
       ),
@@ -302,12 +309,12 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
     return outcome !== 'missing'
   }
 
-  #change<R extends { readonly outcome: string }>(
+  #applyChange<R extends { readonly outcome: string }>(
     { request }: RequestIdentity,
     send: Send<R>,
   ): Promise<Exclude<R, { readonly outcome: 'foreign' | 'dead' }>> {
-    const undo = buildReleaseCommand(this.#runtime, { subject: this.#subject, request, permits: 0 })
-    return requestChange(this.#runtime, this.#subject, { send, undo })
+    const undo = buildReleaseCommand(this.#runtime, { subject: this.#requestTarget, request, permits: 0 })
+    return requestChange(this.#runtime, this.#requestTarget, { send, undo })
   }
 
   #reportIfUnpublished(outcome: string): void {
