@@ -4,53 +4,51 @@ import type { Table } from '../table.js'
 import { PeriodicCheck } from '../../../util/periodic-check.js'
 
 const HEARTBEAT_PREFIX = 'holdfast_waits:'
-/** How long a heartbeat stays valid. A killed process blocks a fair lock's queue for at most this long. */
+/** A killed process blocks the waiters queued after it for at most this long. */
 const HEARTBEAT_TTL_MS = 30_000
 const HEARTBEAT_INTERVAL_MS = HEARTBEAT_TTL_MS / 3
+
+/** The local state of one heartbeat row. */
+interface HeartbeatRow {
+  writtenAtMs: number
+  pendingWrite: Promise<void> | undefined
+  /** The number of waiters in fair queues that depend on the row. */
+  waiterCount: number
+}
 
 /**
  * Refreshes a heartbeat row while this process waits for a fair lock. A database cannot report who is subscribed, so
  * other waiters use this row to detect a dead process and skip its queue entries.
+ *
+ * There is one row per client id, because a multi-lock of another `Holdfast` instance waits here under its own id.
  */
 export class Heartbeat {
   readonly #clock: Clock
   readonly #table: Table
-  #writtenAtMs = -Infinity
-  #pendingWrite: Promise<void> | undefined
-  /** The number of this process's waiters in fair queues. */
-  #waiterCount = 0
-  /** Refreshes the heartbeat periodically. Created when the first waiter arrives. */
-  #refresher: PeriodicCheck | undefined
+  readonly #rowsByName = new Map<string, HeartbeatRow>()
+  readonly #refresher: PeriodicCheck
 
   constructor(clock: Clock, table: Table) {
     this.#clock = clock
     this.#table = table
+    this.#refresher = new PeriodicCheck(clock, HEARTBEAT_INTERVAL_MS, () => this.#refreshAll())
   }
 
   /**
-   * Writes this process's heartbeat row, unless it was written recently. A waiter calls this before joining a
-   * queue, so that other processes do not mistake it for a dead waiter.
+   * Writes the owner's heartbeat unless it is recent. Called before joining a queue, so that a new entry never appears
+   * to be dead.
    */
-  async write(owner: string): Promise<void> {
-    const nowMs = this.#clock.now()
-    if (nowMs - this.#writtenAtMs < HEARTBEAT_INTERVAL_MS) return
-    const name = heartbeatName(owner)
-    const row = { id: rowIdOf(name), name, version: newVersion(), doc: '{}' }
-    this.#pendingWrite ??= this.#table.upsert(row, HEARTBEAT_TTL_MS).finally(() => {
-      this.#pendingWrite = undefined
-    })
-    await this.#pendingWrite
-    this.#writtenAtMs = nowMs
+  write(owner: string): Promise<void> {
+    return this.#writeIfDue(heartbeatName(owner))
   }
 
-  /** Refreshes the heartbeat periodically until the returned function is called. */
+  /** Refreshes the owner's heartbeat periodically until the returned function is called. */
   keepAlive(owner: string): () => void {
-    this.#waiterCount += 1
-    this.#refresher ??= new PeriodicCheck(this.#clock, HEARTBEAT_INTERVAL_MS, () => this.#refresh(owner))
-    this.#refresher.start()
+    const row = this.#track(heartbeatName(owner))
+    row.waiterCount += 1
     let isActive = true
     return () => {
-      if (isActive) this.#waiterCount -= 1
+      if (isActive) row.waiterCount -= 1
       isActive = false
     }
   }
@@ -61,21 +59,45 @@ export class Heartbeat {
   }
 
   close(): void {
-    this.#refresher?.close()
+    this.#refresher.close()
   }
 
-  /** Writes the heartbeat if this process still has waiters. Returns false if it has none. */
-  #refresh(owner: string): boolean {
-    if (this.#waiterCount === 0) return false
-    this.write(owner).catch(() => undefined)
-    return true
+  /** Returns a row's local state, and starts the periodic refresh, which also removes unused state. */
+  #track(name: string): HeartbeatRow {
+    const row = this.#rowsByName.get(name) ?? {
+      writtenAtMs: -Infinity,
+      pendingWrite: undefined,
+      waiterCount: 0,
+    }
+    this.#rowsByName.set(name, row)
+    this.#refresher.start()
+    return row
+  }
+
+  async #writeIfDue(name: string): Promise<void> {
+    const row = this.#track(name)
+    const nowMs = this.#clock.now()
+    if (nowMs - row.writtenAtMs < HEARTBEAT_INTERVAL_MS) return
+    const columns = { id: rowIdOf(name), name, version: newVersion(), doc: '{}' }
+    row.pendingWrite ??= this.#table.upsert(columns, HEARTBEAT_TTL_MS).finally(() => {
+      row.pendingWrite = undefined
+    })
+    await row.pendingWrite
+    row.writtenAtMs = nowMs
+  }
+
+  /** Refreshes the rows that have waiters. Returns whether there are any. */
+  #refreshAll(): boolean {
+    for (const [name, { waiterCount }] of this.#rowsByName) {
+      if (waiterCount === 0) this.#rowsByName.delete(name)
+      // The next refresh retries a failed write.
+      else this.#writeIfDue(name).catch(() => undefined)
+    }
+    return this.#rowsByName.size > 0
   }
 }
 
-/**
- * Returns the name of the heartbeat row for the process that `owner` belongs to. The part of an owner id
- * before the first colon identifies the process.
- */
+/** Returns the name of the heartbeat row of an owner's process. An owner id starts with the client id. */
 function heartbeatName(owner: string): string {
   return HEARTBEAT_PREFIX + (owner.split(':', 1)[0] ?? '')
 }
