@@ -51,7 +51,7 @@ export class Runtime implements LockRuntime {
   readonly presence: Presence
   readonly holderInfoCache: HolderInfoCache
   readonly clientId: string = randomUUID()
-  /** Whether shutdown is complete except for closing the connections. */
+  /** Whether `close` has finished all of its steps, except perhaps closing the connections. */
   closed = false
   readonly #calls = new LinkedList<Call>()
   readonly #sharedQueues = new Map<string, object>()
@@ -63,7 +63,7 @@ export class Runtime implements LockRuntime {
   #entropyOffset = 0
   readonly #closeController = new AbortController()
   readonly #drain: Drain
-  #closing: Promise<void> | undefined
+  #closePromise: Promise<void> | undefined
 
   constructor(engine: Engine, settings: ResolvedHoldfastOptions) {
     const { clock } = settings
@@ -114,24 +114,24 @@ export class Runtime implements LockRuntime {
   /** Creates a unique owner: the client id and a random number below 2^53, mixed with the current time. */
   newOwner(): string {
     if (this.#entropyOffset === 0) randomFillSync(this.#entropy)
-    const high = this.#entropy[this.#entropyOffset] ?? 0
-    const low = this.#entropy[this.#entropyOffset + 1] ?? 0
+    const highRandomBits = this.#entropy[this.#entropyOffset] ?? 0
+    const lowRandomBits = this.#entropy[this.#entropyOffset + 1] ?? 0
     this.#entropyOffset = (this.#entropyOffset + 2) % this.#entropy.length
     // Mix in the time, because processes restored from the same snapshot have the same buffered random bytes.
-    const ticks = (this.clock.now() * 1e6) >>> 0
+    const clockBits = (this.clock.now() * 1e6) >>> 0
     // Format the number in two parts, because small integers convert to strings ten times as fast as large
     // ones.
-    return `${this.clientId}:${String(1_000_000 + (high % 8_000_000))}${String(100_000_000 + (((low ^ ticks) >>> 0) % 900_000_000))}`
+    return `${this.clientId}:${String(1_000_000 + (highRandomBits % 8_000_000))}${String(100_000_000 + (((lowRandomBits ^ clockBits) >>> 0) % 900_000_000))}`
   }
 
   /**
-   * Returns the queue that this process's callers share for one object. The queue is created on first use and
-   * dropped when it calls `onEmpty`.
+   * Returns the queue that the callers in this process share for the lock, semaphore or latch that `key`
+   * identifies. The queue is created on first use and dropped when it calls `onEmpty`.
    */
   sharedQueue<T extends object>(key: string, create: (onEmpty: () => void) => T): T {
-    const existing = this.#sharedQueues.get(key)
+    const existingQueue = this.#sharedQueues.get(key)
     // The cast is safe, because each key is used by only one class.
-    if (existing !== undefined) return existing as T
+    if (existingQueue !== undefined) return existingQueue as T
     const queue = create(() => this.#sharedQueues.delete(key))
     this.#sharedQueues.set(key, queue)
     return queue
@@ -212,11 +212,12 @@ export class Runtime implements LockRuntime {
     this.#drain.endIn(drainMs)
     if (!this.closing) {
       this.#closeController.abort(new ClosedError())
-      this.#closing = this.#close()
+      this.#closePromise = this.#close()
     }
-    // An abort listener that calls `close` gets here before `#closing` is assigned.
+    // Wait one microtask. If an abort listener calls `close` again, it gets here before `#closePromise`
+    // is assigned.
     await Promise.resolve()
-    await this.#closing
+    await this.#closePromise
   }
 
   async #close(): Promise<void> {
@@ -233,7 +234,7 @@ export class Runtime implements LockRuntime {
     this.#drain.undoAll()
     const holds = this.watchdog.holds()
     const observedLeases = holds.flatMap(leasesOf).filter(({ observed }) => observed)
-    await Promise.all([...holds.map((hold) => this.#evict(hold)), this.openPermits.evict()])
+    await Promise.all([...holds.map((hold) => this.#evictHold(hold)), this.openPermits.evict()])
     await this.#waitForAbortedWork(observedLeases)
     await this.#waitAtMost(this.settings.commandTimeout, this.#waitUntilIdle())
     await this.#waitAtMost(this.settings.commandTimeout, this.compensations.settled())
@@ -282,7 +283,7 @@ export class Runtime implements LockRuntime {
    * Marks the hold as lost and releases it. If a callback is still running, the lock stays taken until the
    * callback ends or the TTL expires, so that no other holder can enter meanwhile.
    */
-  async #evict(hold: Hold): Promise<void> {
+  async #evictHold(hold: Hold): Promise<void> {
     const leases = leasesOf(hold)
     const hasRunningCallback = leases.some((lease) => lease.running)
     hold.lose('closed')

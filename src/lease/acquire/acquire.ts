@@ -25,7 +25,10 @@ export interface SubCall {
   readonly parent: Call
   /** The owner ID for the first attempt, shared by all members of the group. */
   readonly owner: string
-  /** Lets the parent decide when to undo a failed attempt. If absent, the attempt is undone immediately. */
+  /**
+   * Receives the function that undoes a failed attempt, so that the group's call can decide when to run it.
+   * If this property is absent, the attempt is undone immediately.
+   */
   readonly deferUndo?: (undo: () => void) => void
 }
 
@@ -48,21 +51,21 @@ export interface AcquireRequest extends NestableLock {
   /** Set if this call acquires one member of a multi-lock or quorum lock. */
   readonly subCall?: SubCall | undefined
   /**
-   * Set if the parent call checks whether the holder awaits this call. A sub-call cannot check that itself,
-   * because its async stack trace does not reach the holder.
+   * Set if the group's call checks whether the holder of the enclosing lease awaits it. The call for a member
+   * cannot make that check, because its async stack trace does not reach the holder.
    */
   readonly parentChecksNesting?: true
   /** The leases that enclosed the calling code when it made this call. */
   readonly callerPath: LeasePath | undefined
   /**
-   * The entry that tracks a read lock from `acquire()` in the caller's async context. The lease is stored in
-   * that entry when the call ends.
+   * The record of this call in the caller's async context, if the call is `acquire()` on a read lock. The
+   * lease is stored in the record, so that later calls know that the caller holds the read lock.
    */
   readonly readStep?: PathStep | undefined
 }
 
 /**
- * Acquires a lock and passes the result through `convert`. The call either re-enters an enclosing lease or
+ * Acquires a lock and returns the output of `convertResult`. The call either re-enters an enclosing lease or
  * competes as a new owner.
  *
  * This function contains the whole fast path for a free lock, whose first attempt is sent synchronously.
@@ -72,7 +75,7 @@ export interface AcquireRequest extends NestableLock {
 export function acquire<R>(
   runtime: LockRuntime,
   request: AcquireRequest,
-  convert: (result: HeldLease | Busy) => R,
+  convertResult: (result: HeldLease | Busy) => R,
 ): Promise<R> {
   const call = createCall(runtime, request)
   const pendingResult = canUseFastPath(runtime, call, request)
@@ -85,7 +88,7 @@ export function acquire<R>(
     (result) => {
       finishCall(runtime, call, request)
       settleRead(request.readStep, result instanceof Busy ? null : result)
-      return convert(deliverResult(runtime, call, result))
+      return convertResult(deliverResult(runtime, call, result))
     },
     (error: unknown) => {
       const failure = call.toCallerError(error)
@@ -163,27 +166,28 @@ function findLeaseToReenter(runtime: LockRuntime, request: AcquireRequest): Encl
   const { within } = options
   if (typeOf(target).shared !== undefined) return undefined
   if (within !== undefined) return leaseFromWithin(runtime, request, within)
-  const step = findReenterableLease(runtime, request)
-  return step === undefined ? undefined : checkReentry(runtime, request, step)
+  const enclosingLease = findReenterableLease(runtime, request)
+  return enclosingLease === undefined ? undefined : checkReentry(runtime, request, enclosingLease)
 }
 
 /**
- * Checks that the call may re-enter `outer`, and returns the lease to re-enter.
- * @throws SelfHeldError if the lock is not re-entrant; UpgradeError for a write inside a read
+ * Checks that the call may re-enter the enclosing `outerLease`, and returns the lease to re-enter.
+ * @throws SelfHeldError if the lock is not re-entrant; UpgradeError if a reader requests the write lock
  */
 function checkReentry(
   runtime: LockRuntime,
   { target, reentrant }: AcquireRequest,
-  outer: EnclosingLease,
+  outerLease: EnclosingLease,
 ): EnclosingLease {
   if (!reentrant) throw new SelfHeldError(target.displayName, NOT_REENTRANT_ADVICE)
-  return selectLease(runtime, target, outer)
+  return selectLease(runtime, target, outerLease)
 }
 
 /** Picks the lease to re-enter. The two sides of a read/write lock are one lock, but have separate leases. */
-function selectLease(runtime: LockRuntime, target: Target, outer: EnclosingLease): EnclosingLease {
-  const isOtherSide = typeOf(target).keyspace === 'read-write' && outer.lease.hold.target.type !== target.type
-  return isOtherSide ? selectReadWriteLease(runtime, target, outer) : outer
+function selectLease(runtime: LockRuntime, target: Target, outerLease: EnclosingLease): EnclosingLease {
+  const isOtherSide =
+    typeOf(target).keyspace === 'read-write' && outerLease.lease.hold.target.type !== target.type
+  return isOtherSide ? selectReadWriteLease(runtime, target, outerLease) : outerLease
 }
 
 /** Validates the `within` option and returns the lease to re-enter. */
@@ -213,17 +217,17 @@ async function reenter(
   request: AcquireRequest,
 ): Promise<HeldLease | Busy> {
   for (;;) {
-    const outer = findLeaseToReenter(runtime, request)
-    if (outer === undefined) break
+    const outerLease = findLeaseToReenter(runtime, request)
+    if (outerLease === undefined) break
 
-    const { lease, entry } = outer
+    const { lease, entry } = outerLease
     const insideRun = (entry ?? runtime.scope.find(call.target)?.entry)?.reentrant === true
     const isDowngrade = lease.hold.target.type === 'write' && call.target.type === 'read'
     const result = await (isDowngrade ? downgrade : enterNested)(runtime, call, lease)
     if (result instanceof HeldLease) {
       if (insideRun) result.markInsideRun()
       if (request.parentChecksNesting !== true && !areBothReads(call.target, lease))
-        await warnIfNotAwaited(call, outer)
+        await warnIfNotAwaited(call, outerLease)
     }
     if (result !== 'closed') return result
     if (isDowngrade) break
@@ -244,8 +248,8 @@ function acquireAsNewOwner(
 }
 
 /**
- * Waits, like any other caller, for an enclosing lease that `nesting: 'within'` does not let the call
- * re-enter.
+ * Waits for a lock that is held by a lease that encloses the calling code. The option `nesting: 'within'`
+ * forbids implicit re-entry, so the call waits like any other caller.
  * @throws SelfHeldError or UpgradeError if the holder awaits this call and re-entry would be refused anyway
  */
 async function waitForEnclosingLease(

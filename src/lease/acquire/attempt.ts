@@ -27,8 +27,8 @@ const BUSY_RESERVED = new Busy(undefined, {
 })
 
 /**
- * Sends one acquire command. Resolves to `retry` if the grant had already expired on arrival, the owner ID
- * has a tombstone, or a hand-off failed.
+ * Sends one acquire command. Resolves to `retry` if the grant had already expired on arrival, if the engine
+ * refused the owner ID as already released, or if a hand-off from a local holder failed.
  */
 export function attempt(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'retry'> {
   const { clock, commands } = runtime
@@ -79,18 +79,21 @@ function buildAcquireOperation(
     type.engineQueue === true
       ? { waitMs: queueEntryTtlMs(runtime, call), join: options.waitTimeMs > 0, wasQueued: call.queued }
       : undefined
-  const alreadyReading = reader !== undefined && holdsRead(call.callerPath, target)
+  const holdsReadLock = reader !== undefined && holdsRead(call.callerPath, target)
   return type.acquire(target, owner, {
     count: 1,
     leaseMs,
     queue: queueParams,
     writer: reader?.writerOwner,
-    holdsReadLock: alreadyReading && runtime.commands.engine.ordered === true,
-    waitedMs: alreadyReading ? undefined : waitedMs,
+    holdsReadLock: holdsReadLock && runtime.commands.engine.ordered === true,
+    waitedMs: holdsReadLock ? undefined : waitedMs,
   })
 }
 
-/** Builds the operation that replaces the previous holder's owner in a local hand-off, if there is one. */
+/**
+ * Builds the operation that passes the lock directly from a holder in this process to this call. Returns
+ * undefined if no holder is handing the lock off.
+ */
 function buildHandOffOperation(
   call: LockCall,
   previousHolder: PreviousHolder | undefined,
@@ -118,7 +121,7 @@ interface AttemptReply {
   readonly delivery: Delivery
   readonly wallOffsetMs: number
   readonly ttlMs: number
-  /** Whether the attempt was a local hand-off. */
+  /** Whether the attempt tried to take the lock directly from another holder in this process. */
   readonly isHandOff: boolean
 }
 
@@ -154,8 +157,8 @@ function interpretReply(
       if (!delivery.atMostOnce) call.markUnsure()
       if ('holder' in reply) return new Busy(reply.holder === '' ? undefined : reply)
       call.recordPermitCount({ free: reply.available, total: reply.total, nextExpiryMs: reply.ttlMs })
-      // A duplicate of the command may have taken permits. Undo it now: only the head of the queue retries,
-      // so this call might never notice those permits.
+      // A duplicate of the command may have taken permits for this call. Release them now, because only the
+      // first caller in the local queue retries, so this call might never discover them.
       if (call.outcomeUnknown) undoAndReplaceOwner(runtime, call, ttlMs)
       return new Busy(undefined)
     case 'reserved':
@@ -176,7 +179,8 @@ function interpretReply(
     case 'badToken':
       throw invalidTokenError(call.target, reply.key)
     default:
-      // The engine refused the owner because it has a tombstone, so retry with a new owner.
+      // The engine refused the owner ID because it was already released (it has a tombstone). Retry with a
+      // new owner ID.
       replaceOwner(runtime, call)
       return 'retry'
   }
@@ -185,8 +189,8 @@ function interpretReply(
 function isTransferable({ settings, queues }: LockRuntime, call: LockCall, isHandOff: boolean): boolean {
   // The members of a group share one owner, so that owner cannot be handed to another caller.
   if (!settings.handOff || call.parent !== undefined) return false
-  // A run of hand-offs ends when the queue empties. Otherwise two local callers could keep starting new runs,
-  // and waiters in other processes would never see a release.
+  // If no other local caller is waiting, this holder must release the lock instead of handing it off.
+  // Otherwise two local callers could pass the lock back and forth and starve other processes.
   return !isHandOff || (queues.find(call.target)?.size ?? 0) > 1
 }
 
@@ -262,7 +266,8 @@ export function createLease(runtime: LockRuntime, call: LockCall, grant: Grant):
     return 'retry'
   }
   hold.recordToken(grant.token)
-  // From here on, releasing the lease removes the owner, so the call has nothing left to undo.
+  // The call no longer needs to undo its attempts, because releasing the lease will remove the owner ID from
+  // the engine.
   call.clearUndoState()
   const watched = options.leaseMs === undefined
   return makeLease(runtime, { target, hold, watched, maxHoldMs: options.maxHoldMs, atMs: nowMs })

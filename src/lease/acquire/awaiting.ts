@@ -2,7 +2,8 @@ import type { CallbackEntry } from '../hold/callback-entry.js'
 import { libraryPath } from '../commands/call-sites.js'
 
 /**
- * Whether a lock's holder awaits the running code. `unseen` means that stack traces cannot show the answer.
+ * Whether a lock's holder awaits the running code. `unseen` means that this is unknown, because async stack
+ * traces are missing or incomplete.
  */
 export type AwaitStatus = 'yes' | 'no' | 'unseen'
 
@@ -13,9 +14,9 @@ export type AwaitStatus = 'yes' | 'no' | 'unseen'
 const MAX_STACK_FRAMES = 1_000
 
 /**
- * Checks the async stack trace to see whether a holder awaits the calling async function, which makes that
- * function the holder's own work. Code that a queue, timer or server merely runs in the holder's async
- * context is awaited elsewhere, or not at all.
+ * Checks the async stack trace to see whether a lock's holder awaits the calling async function. If so, the
+ * function is part of the holder's work. Unrelated code can inherit the holder's async context from a queue,
+ * timer or server, but the holder does not await such code.
  */
 export async function isAwaitedByHolder({
   frame,
@@ -29,9 +30,9 @@ export async function isAwaitedByHolder({
   const awaitingFrames = trace.filter((site) => site.isAsync())
   if (frame !== undefined && awaitingFrames.some((site) => site.getFunctionName() === frame.name))
     return 'yes'
-  // Without async stack traces, not even this function's own caller appears.
+  // The trace has no async frames at all, which means that async stack traces are not available.
   if (awaitingFrames.length === 0) return 'unseen'
-  return isAsync || awaitingFrames.some(userFramePredicate(trace)) || isPublicMethodAwaited(awaitingFrames)
+  return isAsync || awaitingFrames.some(createUserFrameTest(trace)) || isPublicMethodAwaited(awaitingFrames)
     ? 'no'
     : 'unseen'
 }
@@ -59,11 +60,14 @@ export async function awaitingFunctionNames(): Promise<ReadonlySet<string | null
 }
 
 /**
- * Returns a predicate that matches frames of user code. If any user frame appears in the await chain, the
- * program uses native async functions, so an awaiting holder would appear too.
+ * Returns a predicate that tests whether a stack frame belongs to user code. An async frame of user code
+ * proves that the program uses native async functions, so a holder that awaits the call would be visible in
+ * the trace.
  */
-function userFramePredicate([nearest]: readonly NodeJS.CallSite[]): (site: NodeJS.CallSite) => boolean {
-  const libraryPrefix = libraryPath(nearest?.getFileName() ?? '')
+function createUserFrameTest([innermostFrame]: readonly NodeJS.CallSite[]): (
+  site: NodeJS.CallSite,
+) => boolean {
+  const libraryPrefix = libraryPath(innermostFrame?.getFileName() ?? '')
   return (site) => {
     const file = site.getFileName()
     return typeof file === 'string' && !file.startsWith(libraryPrefix) && !file.startsWith('node:')
@@ -82,7 +86,7 @@ function captureCallSites(): readonly NodeJS.CallSite[] {
   ]
   Error.captureStackTrace(stackHolder, captureCallSites)
   const { stack } = stackHolder
-  for (const undo of restoreFunctions) undo()
+  for (const restore of restoreFunctions) restore()
   // If the formatter cannot be replaced, the stack is a string.
   return Array.isArray(stack) ? (stack as readonly NodeJS.CallSite[]) : []
 }
@@ -92,9 +96,9 @@ function captureCallSites(): readonly NodeJS.CallSite[] {
  * because `delete` would deoptimize the object.
  */
 function overrideErrorProperty(key: 'prepareStackTrace' | 'stackTraceLimit', value: unknown): () => void {
-  const original: unknown = Reflect.get(Error, key)
+  const originalValue: unknown = Reflect.get(Error, key)
   Reflect.set(Error, key, value)
   return () => {
-    Reflect.set(Error, key, original)
+    Reflect.set(Error, key, originalValue)
   }
 }

@@ -9,12 +9,16 @@ import { typeOf } from '../targets/target.js'
 const LAST_ATTEMPT_LEAD_MS = 250
 const MIN_POLL_MS = 50
 const WITH_JITTER = { jitter: true } as const
-/** How long the head of the queue may leave a free lock unclaimed before it is suspected to have crashed. */
+/**
+ * How long the first waiter in the engine's queue may take to acquire a free lock. After this time, other
+ * waiters suspect that its process has crashed.
+ */
 const IDLE_HEAD_TIMEOUT_MS = 5_000
 
 /**
- * Returns how long the engine keeps the call's queue entry. All attempts must send the same value, because
- * leaving the queue subtracts it from the timeouts of later entries.
+ * Returns how long the engine keeps the call's queue entry. Every attempt of the call must send the same
+ * value, because the engine subtracts that value from the timeouts of later entries when the call leaves the
+ * queue.
  */
 export function queueEntryTtlMs(runtime: LockRuntime, call: LockCall): number {
   const { waitTimeMs } = call.options
@@ -32,23 +36,25 @@ export function busyInEngineQueue(
   entryTtlMs: number,
 ): Busy {
   const blocker = holder === '' ? undefined : { holder, ttlMs }
-  const lastAttemptInMs = untilLastAttemptMs(call)
+  const lastAttemptInMs = timeUntilLastAttemptMs(call)
   if (head === call.owner) {
-    // The head's entry expires `entryTtlMs` after the holder's TTL ends.
+    // This call is first in the queue, so its entry expires `entryTtlMs` after the holder's TTL ends. Poll
+    // well before then.
     const maxDelayMs = Math.min(clampPollInterval(Math.max(0, ttlMs) + entryTtlMs / 3), lastAttemptInMs)
     return new Busy(blocker, { expiresInMs: ttlMs, minDelayMs: 5, maxDelayMs, strictMax: true })
   }
-  // This waiter can become the head at any moment without a message, and its queue entry may then expire
-  // after `entryTtlMs`. With a finite `waitTime`, the entry outlasts the call.
+  // This waiter can become first in the queue without being notified, and its entry may then expire after
+  // `entryTtlMs`. It must therefore poll more often, unless it has a finite `waitTime`, in which case the
+  // call ends before the entry expires.
   const entryCanExpire = typeOf(call.target).engineQueue === true && call.options.waitTimeMs === Infinity
   const maxDelayMs = Math.min(clampPollInterval(entryCanExpire ? entryTtlMs / 3 : Infinity), lastAttemptInMs)
-  const jitter = ttlMs !== -2 && maxDelayMs < lastAttemptInMs
+  const needsJitter = ttlMs !== -2 && maxDelayMs < lastAttemptInMs
   return new Busy(blocker, {
     expiresInMs: headMs,
     minDelayMs: MIN_POLL_MS,
     maxDelayMs,
     strictMax: true,
-    ...(jitter ? WITH_JITTER : {}),
+    ...(needsJitter ? WITH_JITTER : {}),
   })
 }
 
@@ -57,29 +63,32 @@ function clampPollInterval(intervalMs: number): number {
 }
 
 /**
- * Returns the time until a fair lock's waiter makes its last attempt, or `Infinity` if no further one is
- * needed. Without that attempt, a lost message could make the waiter time out while the lock is kept free for
- * it.
+ * Returns the time until a fair lock's waiter should make a final attempt, shortly before `waitTime` ends.
+ * Returns `Infinity` if none is needed. Without the final attempt, a waiter that missed its notification
+ * could time out although its turn had come.
  */
-function untilLastAttemptMs({ target, remainingMs }: LockCall): number {
+function timeUntilLastAttemptMs({ target, remainingMs }: LockCall): number {
   const needsLastAttempt = typeOf(target).engineQueue === true && remainingMs > 2 * LAST_ATTEMPT_LEAD_MS
   return needsLastAttempt ? remainingMs - LAST_ATTEMPT_LEAD_MS : Infinity
 }
 
-/** For each call, the queue head that it saw while the lock was free, and when it first saw that head. */
+/**
+ * For each waiting call, the owner ID that was first in the engine's queue while the lock was free, and the
+ * time at which the call first saw that owner there.
+ */
 const idleHeads = new WeakMap<LockCall, { readonly head: string; readonly sinceMs: number }>()
 
 /**
- * Asks the engine to skip the head of its queue if that waiter has left a free lock unclaimed for too long.
- * Its process may have been killed, and its entry could block the queue for minutes. The engine keeps a head
- * whose channel still has a subscriber.
+ * Asks the engine to remove the first waiter from its queue if that waiter has not acquired the free lock for
+ * too long. The waiter's process may have been killed, and its entry could block the queue for minutes. The
+ * engine keeps the waiter if it is still subscribed to its channel.
  */
 export function skipHeadIfIdle(runtime: LockRuntime, call: LockCall, { ttlMs, head }: QueuedReply): void {
-  const previous = idleHeads.get(call)
+  const idleHead = idleHeads.get(call)
   const nowMs = runtime.clock.now()
   if (ttlMs !== -2 || head === call.owner) idleHeads.delete(call)
-  else if (previous?.head !== head) idleHeads.set(call, { head, sinceMs: nowMs })
-  else if (nowMs - previous.sinceMs >= IDLE_HEAD_TIMEOUT_MS) {
+  else if (idleHead?.head !== head) idleHeads.set(call, { head, sinceMs: nowMs })
+  else if (nowMs - idleHead.sinceMs >= IDLE_HEAD_TIMEOUT_MS) {
     idleHeads.set(call, { head, sinceMs: nowMs })
     sendSkip(runtime, call, head)
   }

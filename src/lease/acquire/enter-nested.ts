@@ -12,7 +12,7 @@ import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { typeOf } from '../targets/target.js'
 import { wallOffset, type Hold } from '../hold/hold.js'
 
-const EARLIER_COMMANDS_TIMEOUT = new EngineError(
+const EARLIER_COMMANDS_TIMEOUT_ERROR = new EngineError(
   'Timed out waiting for replies to earlier commands of the enclosing lease',
   {
     kind: 'unavailable',
@@ -21,8 +21,8 @@ const EARLIER_COMMANDS_TIMEOUT = new EngineError(
 )
 
 /**
- * Re-enters the `outer` lease, after any other call that is nested in that lease has released. Resolves to
- * `closed` if the outer lease ended meanwhile.
+ * Re-enters the `outer` lease. If another nested call is inside that lease, first waits until that call has
+ * released. Resolves to `closed` if the outer lease ends meanwhile.
  */
 export async function enterNested(
   runtime: LockRuntime,
@@ -105,26 +105,26 @@ async function createNestedLease(
  */
 async function incrementSerially(runtime: LockRuntime, call: LockCall, hold: Hold): Promise<void> {
   const { clock, commands } = runtime
-  const slot = { started: false, timedOut: false, onStart: (): void => undefined }
-  const increment = hold.enqueue(async () => {
-    slot.started = true
-    slot.onStart()
-    if (!slot.timedOut) await incrementHoldCount(runtime, call, hold)
+  const queuedCommandState = { started: false, timedOut: false, onStart: (): void => undefined }
+  const pendingIncrement = hold.enqueue(async () => {
+    queuedCommandState.started = true
+    queuedCommandState.onStart()
+    if (!queuedCommandState.timedOut) await incrementHoldCount(runtime, call, hold)
   })
-  if (slot.started) return increment
+  if (queuedCommandState.started) return pendingIncrement
   const outcome = await sleep<'started'>(call, {
     clock,
     ms: call.attemptDeadline(commands.timeoutMs) - clock.now(),
     wakeable: (wake) => {
-      slot.onStart = () => {
+      queuedCommandState.onStart = () => {
         wake('started')
       }
       return () => undefined
     },
   })
-  if (outcome === 'started') return increment
-  slot.timedOut = true
-  continueWithoutReply(call, hold, { error: EARLIER_COMMANDS_TIMEOUT, sent: false })
+  if (outcome === 'started') return pendingIncrement
+  queuedCommandState.timedOut = true
+  continueWithoutReply(call, hold, { error: EARLIER_COMMANDS_TIMEOUT_ERROR, sent: false })
 }
 
 async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Hold): Promise<void> {

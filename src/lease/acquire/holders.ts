@@ -30,9 +30,9 @@ export async function inspectHolders(runtime: CallRuntime, target: Target): Prom
  * @throws UnavailableError, WrongTypeError, ClosedError
  */
 export async function forceRelease(runtime: CallRuntime, target: Target): Promise<boolean> {
-  const current = await inspectHolders(runtime, target)
-  if (current === undefined) return false
-  const operation = typeOf(target).force(target, [...current.holders.keys()])
+  const currentHolders = await inspectHolders(runtime, target)
+  if (currentHolders === undefined) return false
+  const operation = typeOf(target).force(target, [...currentHolders.holders.keys()])
   if (operation === undefined) return false
   const reply = await runtime.commands.query(operation, target.displayName)
   if (reply.outcome === 'foreign') throw wrongLockTypeError(target, reply)
@@ -51,7 +51,8 @@ export async function fetchHighestToken(runtime: CallRuntime, target: Target): P
 }
 
 /**
- * Ensures that the next token is higher than `floor`. Resolves to the value that the next token will exceed.
+ * Ensures that the next fencing token is higher than the number `floor`. Resolves to the value that the next
+ * token will exceed.
  * @throws UnavailableError, WrongTypeError, ClosedError
  */
 export async function raiseToken(runtime: CallRuntime, target: Target, floor: number): Promise<number> {

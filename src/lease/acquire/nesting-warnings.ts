@@ -36,8 +36,8 @@ export async function warnIfNotAwaited(call: LockCall, { lease, entry }: Enclosi
 }
 
 /**
- * The text of `HOLDFAST_AWAITS_UNSEEN`, which is emitted once per process because many correct call sites may
- * trigger it.
+ * The explanation in the `HOLDFAST_AWAITS_UNSEEN` warning. That warning is emitted only once per process,
+ * because correct code can trigger it at many call sites.
  */
 const AWAITS_UNSEEN_EXPLANATION =
   '. Holdfast cannot check whether the holder awaits this or other nested calls, because the program is bundled into ' +
@@ -85,9 +85,9 @@ function holderSiteOf({ origin }: HeldLease): string {
  * Emits a warning once per code and call site, and returns the message if it was emitted. The message is
  * built lazily, because resolving a call site is slow.
  */
-function warnOnce(code: string, site: string, message: () => string): string | undefined {
+function warnOnce(code: string, site: string, buildMessage: () => string): string | undefined {
   if (!addIfNew(emittedWarnings, `${code} ${site}`)) return undefined
-  const sanitized = printable(message())
-  warn(code, sanitized)
-  return sanitized
+  const printableMessage = printable(buildMessage())
+  warn(code, printableMessage)
+  return printableMessage
 }

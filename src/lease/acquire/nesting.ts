@@ -15,8 +15,10 @@ export interface NestableLock {
  * Returns the enclosing lease that the running code would re-enter implicitly, without the `within` option.
  */
 export function findReenterableLease(runtime: LockRuntime, lock: NestableLock): LiveStep | undefined {
-  const step = runtime.scope.find(lock.target)
-  return step !== undefined && allowsImplicitReentry(lock, step) ? step : undefined
+  const enclosingLease = runtime.scope.find(lock.target)
+  return enclosingLease !== undefined && allowsImplicitReentry(lock, enclosingLease)
+    ? enclosingLease
+    : undefined
 }
 
 /**
@@ -25,10 +27,12 @@ export function findReenterableLease(runtime: LockRuntime, lock: NestableLock): 
  */
 export function findBlockingLease(runtime: LockRuntime, lock: NestableLock): LiveStep | undefined {
   if (lock.nesting !== 'within') return undefined
-  const step = runtime.scope.find(lock.target)
-  return step === undefined || allowsImplicitReentry(lock, step) || areBothReads(lock.target, step.lease)
+  const enclosingLease = runtime.scope.find(lock.target)
+  return enclosingLease === undefined ||
+    allowsImplicitReentry(lock, enclosingLease) ||
+    areBothReads(lock.target, enclosingLease.lease)
     ? undefined
-    : step
+    : enclosingLease
 }
 
 /** Whether the target and the lease are both reads, which do not block each other. */

@@ -18,8 +18,8 @@ import { Outage } from '../waiting/outage.js'
 import { sleep } from '../commands/sleep.js'
 
 /**
- * The retry plan used after a reader times out while a waiting writer holds it back. The next reader will be
- * held back too, without sending a command, so it may retry soon.
+ * When to retry after a reader has timed out because a local writer had priority. A quick retry is cheap,
+ * because the next reader also waits for that writer before it sends a command.
  */
 const HELD_BACK_RETRY_PLAN: RetryPlan = { expiresInMs: 0, minDelayMs: 50, maxDelayMs: 5_000 }
 
@@ -34,7 +34,10 @@ export const READ_STRATEGY: AcquireStrategy<HeldLease> = {
   },
 }
 
-/** The strategy for write locks, which are exclusive but let waiting local readers go first after a write. */
+/**
+ * The strategy for write locks. They are exclusive, but after each write the readers that are waiting in this
+ * process go before the next writer.
+ */
 const WRITE_STRATEGY: AcquireStrategy<HeldLease> = { ...EXCLUSIVE_STRATEGY, attempt: attemptToWrite }
 
 /** Returns the acquire strategy for the target's lock type. */
@@ -49,26 +52,27 @@ export function strategyFor(target: Target): AcquireStrategy<HeldLease> {
  * precedence.
  */
 export function waitToRead(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy> {
-  // A caller that already holds the read lock must not queue behind readers that are held back.
+  // A caller that already holds the read lock skips the local queue. The queued readers may be waiting for a
+  // writer, which in turn is waiting for this caller.
   if (holdsRead(call.callerPath, call.target)) return attemptThenQueue(runtime, call, READ_STRATEGY)
-  const heldBack = findOrder(runtime, call.target)?.holdsBackReaders() === true
-  return heldBack
+  const mustWaitForWriter = findOrder(runtime, call.target)?.holdsBackReaders() === true
+  return mustWaitForWriter
     ? waitInQueue(runtime, call, READ_STRATEGY)
     : waitForSharedLock(runtime, call, READ_STRATEGY)
 }
 
 /**
- * Picks the lease to enter when `outer` holds the other side of the same read/write lock. A read inside a
- * write is admitted alongside it. A write inside a read can only re-enter a write that encloses both.
- * @throws UpgradeError
+ * Picks the lease to re-enter when `outer` holds the other side of the same read/write lock. A reader may
+ * enter an enclosing write lease. A writer inside a read lease needs a write lease further out.
+ * @throws UpgradeError if a writer has no such write lease
  */
 export function selectReadWriteLease(
   runtime: LockRuntime,
   target: Target,
   outer: EnclosingLease,
 ): EnclosingLease {
-  const sameSide = runtime.scope.find(target, ({ hold }) => hold.target.type === target.type)
-  if (sameSide !== undefined) return sameSide
+  const sameSideLease = runtime.scope.find(target, ({ hold }) => hold.target.type === target.type)
+  if (sameSideLease !== undefined) return sameSideLease
   if (target.type === 'write') throw new UpgradeError(target.displayName)
   return outer
 }
@@ -109,21 +113,21 @@ export async function downgrade(
 
 async function attemptToRead(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'retry'> {
   const { target, options } = call
-  const order = findOrder(runtime, target)
+  const readWriteOrder = findOrder(runtime, target)
   const hasPrecedence = call.reader?.takePrecedence() === true
-  // A caller that already holds the read lock must not be held back, because the writer is waiting for that
-  // read to end.
-  if (!hasPrecedence && order?.holdsBackReaders() === true && !holdsRead(call.callerPath, target)) {
+  // Make the reader wait for a local writer, unless the caller already holds the read lock. That would
+  // deadlock, because the writer is waiting for the caller to release.
+  if (!hasPrecedence && readWriteOrder?.holdsBackReaders() === true && !holdsRead(call.callerPath, target)) {
     if (options.waitTimeMs === 0) return new Busy(undefined)
     runtime.waitMonitor.begin()
-    await order.waitForAdmission(call)
+    await readWriteOrder.waitForAdmission(call)
     if (call.fired) throw call.reason
     if (call.overdue) return new Busy(call.lastBlocker, HELD_BACK_RETRY_PLAN)
   }
-  const writesBefore = order?.completedWrites ?? 0
+  const writeCountAtStart = readWriteOrder?.completedWrites ?? 0
   const result = await attempt(runtime, call)
   if (result === 'retry') return result
-  if (result instanceof Busy) recordBusyReader(runtime, call, writesBefore)
+  if (result instanceof Busy) recordBusyReader(runtime, call, writeCountAtStart)
   else {
     getOrCreateOrder(runtime, target).recordGrant('read', result.hold)
     if (runtime.queues.has(target)) runtime.queues.getOrCreate(target).wakeAll()
@@ -131,8 +135,8 @@ async function attemptToRead(runtime: LockRuntime, call: LockCall): Promise<Held
   return result
 }
 
-function recordBusyReader(runtime: LockRuntime, call: LockCall, writesBefore: number): void {
-  findOrder(runtime, call.target)?.recordReaderRefusal(writesBefore)
+function recordBusyReader(runtime: LockRuntime, call: LockCall, writeCountAtStart: number): void {
+  findOrder(runtime, call.target)?.recordReaderRefusal(writeCountAtStart)
   if (call.options.waitTimeMs > 0) getOrCreateOrder(runtime, call.target).addWaitingReader(call)
 }
 
@@ -155,9 +159,9 @@ function findOrder(runtime: LockRuntime, { name }: Target): ReadWriteOrder | und
 
 function getOrCreateOrder(runtime: LockRuntime, target: Target): ReadWriteOrder {
   const { name, displayName } = target
-  const existing = runtime.readWriteOrders.get(name)
-  if (existing !== undefined) return existing
-  const order = new ReadWriteOrder({
+  const existingOrder = runtime.readWriteOrders.get(name)
+  if (existingOrder !== undefined) return existingOrder
+  const readWriteOrder = new ReadWriteOrder({
     clock: runtime.clock,
     maxHoldBackMs: runtime.settings.lockWatchdogTimeout,
     attemptTimeoutMs: runtime.commands.timeoutMs,
@@ -166,9 +170,9 @@ function getOrCreateOrder(runtime: LockRuntime, target: Target): ReadWriteOrder 
       if (runtime.queues.has(sideTarget)) runtime.queues.getOrCreate(sideTarget).wakeHead()
     },
     onIdle: () => {
-      if (runtime.readWriteOrders.get(name) === order) runtime.readWriteOrders.delete(name)
+      if (runtime.readWriteOrders.get(name) === readWriteOrder) runtime.readWriteOrders.delete(name)
     },
   })
-  runtime.readWriteOrders.set(name, order)
-  return order
+  runtime.readWriteOrders.set(name, readWriteOrder)
+  return readWriteOrder
 }

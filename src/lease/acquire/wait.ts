@@ -22,7 +22,8 @@ export interface AcquireStrategy<G extends object> {
   /** Notifies the local queue that its first caller (the head) has acquired the lock. */
   onGranted(runtime: LockRuntime, call: LockCall, queue: LockQueue): void
   /**
-   * Called when another local caller got a shared lock, just before this call leaves the queue to try too.
+   * Called just before a waiting call leaves the queue to make its own attempt, because another local caller
+   * has acquired the shared lock.
    */
   onAdmitted?(call: LockCall): void
   /** Returns the grant that another local caller has handed off to this call, if any. */
@@ -161,11 +162,10 @@ function joinAfterAttempt<G extends object>(
 ): Promise<G | Busy> {
   const context = createWaitContext(runtime, call, strategy)
   const { queue } = context
-  // If a queue formed during a sole caller's attempt, that caller is already its head.
+  // The call is already the head of the queue if a second caller created the queue during its attempt.
   if (queue.has(call)) return waitAsHead(context, outcome)
-  // Record the finished attempt in the new queue, so that the head subscribes before it retries. The
-  // subscription's acknowledgement triggers a retry, which detects any release that happened before the queue
-  // existed.
+  // This call is the head of a new queue. Record its attempt there, so that it subscribes before it retries.
+  // It retries once the subscription is confirmed, and so notices any release that it missed.
   if (queue.join(call)) {
     queue.beginAttempt()
     return waitAsHead(context, outcome)
@@ -181,7 +181,7 @@ async function waitBehindHead<G extends object>(context: WaitContext<G>): Promis
     context.strategy.onAdmitted?.(call)
     return attemptThenQueue(runtime, call, context.strategy)
   }
-  // A holder that offered this call a hand-off is waiting for the outcome.
+  // If a local holder was about to hand the lock to this call, notify it that the hand-off did not happen.
   call.takePreviousHolder()?.settle('not-replaced')
   queue.leave(call)
   return endWait(context)
@@ -271,8 +271,8 @@ function recordBusy({ runtime, call, queue }: WaitContext<object>, result: Busy)
 }
 
 /**
- * Ends the wait. A lease that was handed over meanwhile still goes to the caller. Otherwise the last attempt
- * decides between `Busy` and an error.
+ * Returns the result of a call that stops waiting: a lease if one was handed off to the call meanwhile, and
+ * otherwise `Busy`. Throws if the call was aborted or its last attempt failed with an error.
  */
 function endWait<G extends object>({ call, queue, strategy }: WaitContext<G>): G | Busy {
   const handedOffGrant = strategy.handedOffGrant?.(call)

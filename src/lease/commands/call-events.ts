@@ -1,4 +1,7 @@
-/** Publishes the events of a call on the diagnostics channels. A sub-call is reported through its parent. */
+/**
+ * Publishes the events of a call on the diagnostics channels. A call for one member of a multi-lock or quorum
+ * lock is reported as part of the call for the whole group.
+ */
 import { diagnose, events, serialisable, type WakeupEvent } from '../../diagnostics.js'
 import type { CallRuntime } from './call-runtime.js'
 import type { Call } from './call.js'
@@ -24,7 +27,8 @@ export function beginWait(
 ): void {
   runtime.waitMonitor.begin()
   const rootCall = call.parent ?? call
-  // The reply to a poll that all waiters share may arrive after this call has ended.
+  // Skip the event if it was already published or the call has ended. A call can end before the reply to a
+  // shared poll arrives.
   if (!events.wait.hasSubscribers || !rootCall.takeWaitEvent()) return
   const { displayName: lock, type } = rootCall
   const event = {
@@ -49,7 +53,7 @@ export function publishWakeup(
   events.wakeup.publish({ lock, cause, type, engine: engineName(runtime), call })
 }
 
-/** Publishes the `granted` event. `token` is 0 or omitted if the object has no fencing tokens. */
+/** Publishes the `granted` event. `token` is 0 or omitted if the lock or semaphore has no fencing tokens. */
 export function publishGranted(
   runtime: CallRuntime,
   call: Call,
@@ -57,7 +61,7 @@ export function publishGranted(
 ): void {
   if (call.parent !== undefined || !events.granted.hasSubscribers) return
   const { owner, holdCount, token = 0 } = grant
-  // A single object literal, because merging several objects is many times slower.
+  // Build the event as a single object literal, because merging several objects is many times slower.
   events.granted.publish({
     lock: call.displayName,
     owner,
@@ -87,7 +91,10 @@ export function publishFailure(runtime: CallRuntime, call: Call, error: unknown)
   return error
 }
 
-/** Reports a diagnostic if the server applied an operation but refused to publish its message. */
+/**
+ * Emits a diagnostic event if the server applied an operation but refused to publish the notification that
+ * wakes waiters.
+ */
 export function reportIfUnannounced(displayName: string, change: string, outcome: string): void {
   if (outcome === 'unannounced')
     diagnose(

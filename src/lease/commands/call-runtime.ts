@@ -10,13 +10,13 @@ export interface CallRuntime {
   readonly settings: ResolvedHoldfastOptions
   readonly clock: Clock
   readonly commands: Commands
-  /** The prefix of the owners that `newOwner` creates. */
+  /** The ID of this `Holdfast` instance. Every owner ID from `newOwner` starts with it. */
   readonly clientId: string
   /** Whether `close` was called. */
   readonly closing: boolean
   /** Aborts as soon as `close` is called, while running work may still be draining. */
   readonly closingSignal: AbortSignal
-  /** Whether shutdown is complete except for closing the connections. */
+  /** Whether `close` has finished all of its steps, except perhaps closing the connections. */
   readonly closed: boolean
   readonly callSites: CallSites
   readonly waitMonitor: {
@@ -42,8 +42,8 @@ export interface CallRuntime {
   /** Registers a callback that runs when closing begins. Returns a function that unregisters it. */
   onClosing(callback: () => Promise<void>): () => void
   /**
-   * Returns the queue that this process's callers share for one object. The queue is created on first use and
-   * dropped when it calls `onEmpty`.
+   * Returns the queue that the callers in this process share for the lock, semaphore or latch that `key`
+   * identifies. The queue is created on first use and dropped when it calls `onEmpty`.
    */
   sharedQueue<T extends object>(key: string, create: (onEmpty: () => void) => T): T
 }

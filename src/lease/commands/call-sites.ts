@@ -1,18 +1,18 @@
 /** A location in the user's code. The stack is captured at once, but formatted only on demand. */
 export class CallSite {
   readonly #trace: { readonly stack?: string } = {}
-  readonly #libraryFrames: number
+  readonly #libraryFrameCount: number
 
   /**
    * Captures the stack. `libraryFrames` is the number of frames to skip if file names cannot identify them.
    */
   constructor(libraryFrames: number) {
-    this.#libraryFrames = libraryFrames
-    const limit = Error.stackTraceLimit
+    this.#libraryFrameCount = libraryFrames
+    const originalStackTraceLimit = Error.stackTraceLimit
     // Capture no more frames than needed, because each frame slows down the acquire.
     Error.stackTraceLimit = libraryFrames + 1
     Error.captureStackTrace(this.#trace, CallSite)
-    Error.stackTraceLimit = limit
+    Error.stackTraceLimit = originalStackTraceLimit
   }
 
   /** Returns the user's stack frame as the stack trace prints it. */
@@ -21,7 +21,9 @@ export class CallSite {
     // A custom `Error.prepareStackTrace` can return any value.
     if (typeof stack !== 'string') return UNKNOWN_SITE
     const lines = stack.split('\n').filter((line) => line.trimStart().startsWith('at '))
-    return (firstUserFrame(lines) ?? lines[this.#libraryFrames])?.trim().replace(/^at /, '') ?? UNKNOWN_SITE
+    return (
+      (firstUserFrame(lines) ?? lines[this.#libraryFrameCount])?.trim().replace(/^at /, '') ?? UNKNOWN_SITE
+    )
   }
 }
 
@@ -31,7 +33,7 @@ const UNKNOWN_SITE = 'an unknown call site'
  * Matches the stack frame of one of the library's public methods. Bundlers rename functions and classes, but
  * not methods.
  */
-const PUBLIC_METHOD =
+const PUBLIC_METHOD_FRAME_PATTERN =
   /^\s*at (?:async )?[^\s(]+\.(?:acquire|tryAcquire|using|tryUsing|campaign|run|wait|tryWait) /
 
 /**
@@ -48,7 +50,8 @@ function firstUserFrame(lines: readonly string[]): string | undefined {
   const file = /([^\s(]+):\d+:\d+\)?$/.exec(lines[0] ?? '')?.[1]
   if (file === undefined) return undefined
   const libraryPrefix = libraryPath(file)
-  const methodIndex = libraryPrefix === file ? lines.findIndex((line) => PUBLIC_METHOD.test(line)) : -1
+  const methodIndex =
+    libraryPrefix === file ? lines.findIndex((line) => PUBLIC_METHOD_FRAME_PATTERN.test(line)) : -1
   if (methodIndex !== -1) return lines[methodIndex + 1]
   const userLines = lines.filter((line) => !line.includes(libraryPrefix))
   // In an async trace, a Node-internal frame may precede the program's function.
@@ -57,7 +60,7 @@ function firstUserFrame(lines: readonly string[]): string | undefined {
 
 /** Captures the call site that awaits the running code. Must be called from within a public method. */
 export function captureAwaitingSite(): CallSite {
-  return new CallSite(AWAITED_FRAMES)
+  return new CallSite(AWAITING_SITE_FRAME_COUNT)
 }
 
 /** Placeholder for a call site that was not captured. */
@@ -66,12 +69,12 @@ export const SITE_NOT_CAPTURED = 'an unrecorded call site'
 /** An upper bound on the library frames between the user's call and `CallSites.capture`. */
 const MAX_LIBRARY_FRAMES = 10
 /**
- * The stack frames to skip: `captureAwaitingSite`, its caller, the function that awaited the callback, a
- * Node-internal frame and `tryUsing`.
+ * The number of stack frames between `captureAwaitingSite` and the user's code. They are that function, its
+ * caller, the function that awaited the callback, a Node.js-internal frame and `tryUsing`.
  */
-const AWAITED_FRAMES = 5
-const MAX_BURST = 20
-const REFILL_MS = 10
+const AWAITING_SITE_FRAME_COUNT = 5
+const MAX_CAPTURE_BURST = 20
+const CAPTURE_REFILL_INTERVAL_MS = 10
 
 /** The members of `Call` that are needed to capture its call site. */
 export interface TracedCall {
@@ -86,20 +89,20 @@ export interface TracedCall {
  * are rate-limited: a short burst, then one every 10 ms.
  */
 export class CallSites {
-  #remainingCaptures = MAX_BURST
+  #remainingCaptures = MAX_CAPTURE_BURST
   #refilledAtMs = -Infinity
 
   /**
-   * Captures a call's site. The rate limit does not apply inside a lease of the same lock. Sub-calls use
-   * their parent's site.
+   * Records where the user's code made a call. The rate limit does not apply to a call made inside a lease of
+   * the same lock. A call for one member of a group is skipped, because the group's call has the site.
    */
   capture(call: TracedCall): void {
     if (call.parent !== undefined) return
     const nowMs = call.startedMs
-    if (this.#remainingCaptures < MAX_BURST) {
-      const refillCount = Math.floor((nowMs - this.#refilledAtMs) / REFILL_MS)
+    if (this.#remainingCaptures < MAX_CAPTURE_BURST) {
+      const refillCount = Math.floor((nowMs - this.#refilledAtMs) / CAPTURE_REFILL_INTERVAL_MS)
       if (refillCount > 0) {
-        this.#remainingCaptures = Math.min(MAX_BURST, this.#remainingCaptures + refillCount)
+        this.#remainingCaptures = Math.min(MAX_CAPTURE_BURST, this.#remainingCaptures + refillCount)
         this.#refilledAtMs = nowMs
       }
     } else this.#refilledAtMs = nowMs

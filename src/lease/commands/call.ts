@@ -12,7 +12,7 @@ import { toUnavailableError } from './failures.js'
 /**
  * A first attempt may take this long even if `waitTime` is shorter, so that a healthy server can answer it.
  */
-const FIRST_ATTEMPT_MS = 100
+const FIRST_ATTEMPT_TIMEOUT_MS = 100
 
 let lastCallId = 0
 
@@ -27,7 +27,10 @@ export interface CallContext {
   readonly clock: Clock
   /** Whether the call re-enters a lease that is already held. */
   readonly nested?: boolean | undefined
-  /** The parent of a sub-call, or `background` if no caller waits for this call. */
+  /**
+   * The group's call, if this call acquires one member of a group. The value `background` means that no
+   * caller waits for this call.
+   */
   readonly parent?: Call | 'background' | undefined
 }
 
@@ -37,15 +40,15 @@ export interface CallContext {
 export abstract class Call<O extends CallOptions = CallOptions> extends Interrupt implements ListNode<Call> {
   previous: Call | undefined = undefined
   next: Call | undefined = undefined
-  /** The name of the object, as the caller gave it. */
+  /** The name of the lock, semaphore or latch, as the caller gave it. */
   readonly displayName: string
   readonly options: O
   readonly startedMs: number
   /** The monotonic time at which `waitTime` runs out. */
   readonly deadlineMs: number
   /**
-   * The parent of a sub-call. Only the parent publishes events and counts as waiting. A background call is
-   * its own parent.
+   * The group's call, if this call acquires one member of a multi-lock or quorum lock. A call that has a
+   * parent does not count as waiting or publish its own events. A background call is its own parent.
    */
   readonly parent: Call | undefined
   /** Whether the call re-enters a held lease. `close` does not interrupt a nested call. */
@@ -55,8 +58,8 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
   /** Whether the call has ended, with or without success. */
   ended = false
   /**
-   * A lower bound for the waiting time that the next attempt reports to the engine. It lets the call bypass a
-   * reservation that this process made for another caller.
+   * The minimum waiting time that the next attempt reports to the engine. The engine favors longer waits, so
+   * this lets the call use permits that this process has reserved for an older caller.
    */
   inheritedWaitMs = 0
   readonly #clock: Clock
@@ -65,12 +68,12 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
   #handle: { readonly id: number } | undefined = undefined
   #warned = false
   #selfWaitChecked = false
-  #waitEventTaken = false
+  #waitEventPublished = false
   /**
-   * The required and actual acknowledgement counts of the last attempt that too few replicas confirmed.
-   * Cleared by the next reply.
+   * How many replicas had to acknowledge a write and how many did, for the last attempt that failed to
+   * replicate. Cleared by the next reply.
    */
-  #shortfall: ReplicaShortfall | undefined = undefined
+  #replicaShortfall: ReplicaShortfall | undefined = undefined
   /** The latest error with a `cause` since the engine last answered. */
   #lastFailure: EngineError | undefined = undefined
   #endListeners: (() => void)[] | undefined = undefined
@@ -97,10 +100,10 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
     }
   }
 
-  /** The type of the awaited object, as named in events. */
+  /** The type of lock, semaphore or latch that the call waits for, as events name it. */
   abstract get type(): ObjectType
 
-  /** The kind of the awaited object, as named in messages. */
+  /** The word that messages use for what the call waits for. */
   abstract get objectKind(): 'lock' | 'semaphore' | 'latch'
 
   /** Whether an attempt may have been applied without a reply, or may still be in flight. */
@@ -111,7 +114,10 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
     this.inheritedWaitMs = ms
   }
 
-  /** Identifies the call in events. The call itself has cycles and internal state, so it cannot be logged. */
+  /**
+   * A small object that identifies this call in events. Events do not expose the call itself, because its
+   * circular references and internal state make it unsuitable for logging.
+   */
   get handle(): object {
     return (this.#handle ??= { id: ++lastCallId })
   }
@@ -138,8 +144,8 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
 
   /** Whether to publish the `wait` event. Returns true at most once, and never after the call has ended. */
   takeWaitEvent(): boolean {
-    if (this.#waitEventTaken || this.ended) return false
-    this.#waitEventTaken = true
+    if (this.#waitEventPublished || this.ended) return false
+    this.#waitEventPublished = true
     return true
   }
 
@@ -148,14 +154,17 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
     return false
   }
 
-  /** Describes what blocks the call, as a phrase that follows the object's name in a warning. */
+  /**
+   * Describes why the call is blocked, for a long-wait warning. The result is a phrase such as "is not
+   * available".
+   */
   describeBlocker(runtime: { readonly commands: Commands }): Promise<string> {
     return Promise.resolve(`is not available (${runtime.commands.engine.name})`)
   }
 
   /**
-   * Whether the call cannot succeed because a client that it needs is closed. `closed` says whether the
-   * client of the call's own `Holdfast` is closed.
+   * Whether the call cannot succeed because a store client that it needs has been closed. The argument is
+   * true if the client of the call's own `Holdfast` instance is closed.
    */
   isBlockedByClosedClient(closed: boolean): boolean {
     return closed
@@ -166,12 +175,18 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
     return this.#warned
   }
 
-  /** Whether the call has already been checked for waiting on itself. */
+  /**
+   * Whether the self-wait check has run. That check detects a call that waits for a lock or permits that this
+   * process already holds.
+   */
   get selfWaitChecked(): boolean {
     return this.#selfWaitChecked
   }
 
-  /** Whether to run the self-wait check now. True at most once, after the call has waited `afterMs`. */
+  /**
+   * Returns true if it is time to check whether the call waits for something that this process holds. Returns
+   * true at most once, after the call has waited `afterMs`.
+   */
   takeSelfWaitCheck(afterMs: number): boolean {
     if (this.#selfWaitChecked || this.waitedMs < afterMs) return false
     this.#selfWaitChecked = true
@@ -205,11 +220,14 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
     if (waitTimeMs === 0) return this.startedMs + commandTimeoutMs
     return Math.min(
       timeoutAtMs,
-      this.startedMs + Math.max(waitTimeMs, Math.min(commandTimeoutMs, FIRST_ATTEMPT_MS)),
+      this.startedMs + Math.max(waitTimeMs, Math.min(commandTimeoutMs, FIRST_ATTEMPT_TIMEOUT_MS)),
     )
   }
 
-  /** Releases the grant and returns true if the call was interrupted in the tick in which it succeeded. */
+  /**
+   * Releases the grant if the call was interrupted just as it succeeded. Returns whether the call was
+   * interrupted.
+   */
   releaseIfInterrupted(grant: { release(): Promise<unknown> }): boolean {
     if (this.fired) void grant.release()
     return this.fired
@@ -217,17 +235,17 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
 
   /** Records that the engine replied to an attempt, so that earlier failures are no longer reported. */
   attemptAnswered(): void {
-    this.#shortfall = undefined
+    this.#replicaShortfall = undefined
     this.#lastFailure = undefined
   }
 
   /**
-   * Records why an attempt failed. The cause is reported later if the last attempt times out without a cause
-   * of its own.
+   * Records why an attempt failed. If the call's final attempt merely times out, the caller's error includes
+   * this earlier failure as its cause.
    */
   attemptFailed(error: unknown): void {
     if (!(error instanceof EngineError)) return
-    if (error.shortfall !== undefined) this.#shortfall = error.shortfall
+    if (error.shortfall !== undefined) this.#replicaShortfall = error.shortfall
     if (error.cause !== undefined) this.#lastFailure = error
   }
 
@@ -241,9 +259,10 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
       earlierFailure === undefined
         ? error.message
         : `${error.message}; before that: ${earlierFailure.message}`
-    // The last attempt may not have been sent; what matters is whether any attempt may have been applied.
+    // Report the outcome as unknown if any attempt may have been applied, even if the last one was never
+    // sent.
     const outcome = this.outcomeUnknown ? 'unknown' : error.outcome
-    const shortfall = kind === 'unavailable' ? (error.shortfall ?? this.#shortfall) : error.shortfall
+    const shortfall = kind === 'unavailable' ? (error.shortfall ?? this.#replicaShortfall) : error.shortfall
     const { cause } = earlierFailure ?? error
     return toUnavailableError(
       new EngineError(message, { kind, outcome, cause, shortfall }),

@@ -40,8 +40,8 @@ export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
   readonly clock: Clock
   readonly timeoutMs: number
   /**
-   * The deadlines of commands in flight. A command whose deadline is earlier than the last one in this list
-   * uses its own timer.
+   * Tracks the deadlines of commands in flight with one shared timer. The deadlines must be added in order,
+   * so a command with an earlier deadline uses a timer of its own.
    */
   readonly deadlines: Deadlines
   readonly #silenceTracker = new SilenceTracker()
@@ -78,7 +78,8 @@ export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
   }
 
   /**
-   * Subscribes to releases, and registers this instance for fair ordering with others in the same process.
+   * Subscribes to release notifications. Also registers this `Holdfast` instance as a waiter, so that
+   * instances in the same process take turns at the lock.
    */
   subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
     return registerSibling({ name: topic.name, instance: this }, this.engine.subscribe(topic, listener))
@@ -147,13 +148,16 @@ export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
     this.#silenceTracker.reset()
   }
 
-  /** Returns the error for a command that timed out, and reconnects if several in a row have. */
+  /**
+   * Returns the error for a command that timed out. Also reopens the connection after several consecutive
+   * timeouts.
+   */
   timeoutError(delivery: Delivery): EngineError {
     if (delivery.sends === 0) return noConnectionError()
     const silentMs = this.#silenceTracker.recordTimeout(delivery.lastSentAtMs, this.clock.now())
     if (silentMs === undefined || this.engine.connected !== true) return noAnswerError('')
     this.engine.reopen?.()
-    // This is the symptom of a silently dead connection, which the client does not drop by itself.
+    // Mention the silence in the message. It points to a dead connection that the client has not noticed.
     return noAnswerError(
       `: the client is connected, but silent for ${String(Math.round(silentMs / 1_000))} s`,
     )
@@ -173,7 +177,7 @@ class Command<R> implements PendingCommand {
   readonly #options: LateReplyOptions<R>
   readonly #commands: Commands
   #timer: Timer | undefined
-  #pending = true
+  #isPending = true
   #reject: ((error: Error) => void) | undefined
 
   constructor(commands: Commands, delivery: Delivery, options: LateReplyOptions<R>) {
@@ -245,8 +249,8 @@ class Command<R> implements PendingCommand {
   }
 
   #finish(): boolean {
-    if (!this.#pending) return false
-    this.#pending = false
+    if (!this.#isPending) return false
+    this.#isPending = false
     this.#options.interrupt?.unlisten(this.#onInterrupt)
     if (this.#timer !== undefined) this.#timer.cancel()
     else this.#commands.deadlines.remove(this)
@@ -255,13 +259,13 @@ class Command<R> implements PendingCommand {
 }
 
 /** The number of consecutive command timeouts after which the connection is considered dead. */
-const MIN_TIMEOUTS = 3
+const TIMEOUTS_BEFORE_RECONNECT = 3
 
 /** Detects a dead connection by counting consecutive command timeouts. */
 class SilenceTracker {
   /** The number of consecutive timeouts. Commands that were in flight together count as one. */
   #timeoutCount = 0
-  #sinceMs = 0
+  #silentSinceMs = 0
   #lastTimeoutAtMs = -Infinity
 
   /** Records a reply. Called for every command, so it must be cheap. */
@@ -271,12 +275,12 @@ class SilenceTracker {
 
   /** Records a command that timed out. After several in a row, returns how long the silence has lasted. */
   recordTimeout(sentAtMs: number, nowMs: number): number | undefined {
-    if (this.#timeoutCount === 0) this.#sinceMs = sentAtMs
+    if (this.#timeoutCount === 0) this.#silentSinceMs = sentAtMs
     if (this.#timeoutCount === 0 || sentAtMs >= this.#lastTimeoutAtMs) {
       this.#timeoutCount += 1
       this.#lastTimeoutAtMs = nowMs
     }
-    return this.#timeoutCount < MIN_TIMEOUTS ? undefined : nowMs - this.#sinceMs
+    return this.#timeoutCount < TIMEOUTS_BEFORE_RECONNECT ? undefined : nowMs - this.#silentSinceMs
   }
 }
 

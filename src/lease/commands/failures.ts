@@ -23,7 +23,10 @@ export function toEngineError(error: unknown): EngineError {
   return new EngineError(message, { kind: 'refused', outcome: 'unknown', cause: error })
 }
 
-/** Returns the error for a call that timed out before any attempt from its local queue got a reply. */
+/**
+ * Returns the error for a call that timed out before the engine answered any attempt, either its own or that
+ * of a caller ahead of it in the local queue.
+ */
 export function noReplyError(): EngineError {
   return new EngineError('No answer in time', { kind: 'unavailable', outcome: 'not-applied' })
 }
@@ -48,12 +51,12 @@ export function withEndpoint(error: Error, { endpoint }: Engine): Error {
   })
 }
 
-/** Caller-facing errors for which a retry is pointless. */
-const refusals = new WeakSet()
+/** The errors that are marked as permanent, so that retry loops give up on them. */
+const permanentErrors = new WeakSet()
 
 /** Whether the error is a permanent refusal, which a retry cannot overcome. */
 export function isRefusal(error: UnavailableError): boolean {
-  return refusals.has(error)
+  return permanentErrors.has(error)
 }
 
 /** The errors that a caller sees when servers fail to serve a request. */
@@ -68,12 +71,12 @@ export function isServerFailure(error: unknown): error is ServerFailure {
 
 /** Whether the error is a server failure that a retry may overcome. */
 export function isTransient(error: unknown): error is ServerFailure {
-  return isServerFailure(error) && !refusals.has(error)
+  return isServerFailure(error) && !permanentErrors.has(error)
 }
 
 /** Marks the error as not worth retrying, and returns it. */
 export function asRefusal<E extends Error>(error: E): E {
-  refusals.add(error)
+  permanentErrors.add(error)
   return error
 }
 

@@ -8,21 +8,30 @@ import type { CallRuntime } from './call-runtime.js'
 
 /** How long the server remembers a request, in order to recognize duplicates. */
 export const REQUEST_TTL_MS = 60_000
-/** How long after the first send a request may be resent, well within the server's {@link REQUEST_TTL_MS}. */
+/**
+ * How long after the first send a request may be resent. This is well below {@link REQUEST_TTL_MS}, so the
+ * server still recognizes the duplicate.
+ */
 export const RESEND_WINDOW_MS = 30_000
 
-/** How long an undo is retried. Clients may resend in-flight commands after a reconnect. */
-const UNDO_RETRY_MS = 300_000
+/**
+ * How long to keep trying to undo a request. The time is long because a client may resend the original
+ * request after it reconnects.
+ */
+const UNDO_RETRY_WINDOW_MS = 300_000
 
 /** The semaphore or latch that a request operates on. */
 export interface RequestTarget {
-  /** The kind of object, as messages name it. */
+  /** The word that error messages use for the semaphore or latch. */
   readonly noun: 'Semaphore' | 'Latch'
-  /** The base name in the engine. */
+  /** The name under which the engine stores the semaphore or latch. */
   readonly name: string
   /** The name as the caller gave it. */
   readonly displayName: string
-  /** Describes the data that the object stores, for `WrongTypeError`. @defaultValue a whole number */
+  /**
+   * Describes the data that should be stored under the name, for the message of `WrongTypeError`.
+   * @defaultValue a whole number
+   */
   readonly expected?: string
 }
 
@@ -50,7 +59,10 @@ export class RetriedRequest<R> {
   readonly #idempotent: boolean
   #resendUntilMs = Infinity
 
-  /** `idempotent` means that duplicates are harmless even after the server has forgotten the request. */
+  /**
+   * Creates the request without sending it. Set `idempotent` if a duplicate is harmless even after the server
+   * has forgotten the request ID; resending then has no time limit.
+   */
   constructor(runtime: CallRuntime, send: Send<R>, idempotent = false) {
     this.#runtime = runtime
     this.#send = send
@@ -60,10 +72,10 @@ export class RetriedRequest<R> {
   /** Retries until the request is answered or `untilMs` is reached. @throws EngineError */
   sendUntil(untilMs: number, keepAlive: boolean): Promise<R> {
     const { commands } = this.#runtime
-    const deadlineMs = (): number => Math.min(untilMs, this.#resendUntilMs)
+    const getDeadlineMs = (): number => Math.min(untilMs, this.#resendUntilMs)
     return retry(commands, {
-      attempt: () => this.#sendOnce(deadlineMs(), keepAlive),
-      shouldRetry: (error, atMs) => !this.#runtime.closed && atMs < deadlineMs() && isRetryable(error),
+      attempt: () => this.#sendOnce(getDeadlineMs(), keepAlive),
+      shouldRetry: (error, atMs) => !this.#runtime.closed && atMs < getDeadlineMs() && isRetryable(error),
       keepAlive,
     })
   }
@@ -125,7 +137,8 @@ export function undoInBackground(runtime: CallRuntime, target: RequestTarget, se
   runtime.compensations.background(
     target.displayName,
     'A request has an unknown outcome; undoing it in the background',
-    () => new RetriedRequest(runtime, send, true).sendUntil(runtime.clock.now() + UNDO_RETRY_MS, false),
+    () =>
+      new RetriedRequest(runtime, send, true).sendUntil(runtime.clock.now() + UNDO_RETRY_WINDOW_MS, false),
   )
 }
 
@@ -145,7 +158,7 @@ export async function queryTarget<R extends { readonly outcome: string }>(
 /** Converts an engine error to the error that the caller sees. */
 function toCallerError(target: RequestTarget, error: EngineError, outcomeUnknown: boolean): Error {
   const { message, kind, cause, shortfall } = error
-  // The last attempt may not have been sent; what matters is whether any attempt may have been applied.
+  // Report the outcome as unknown if any attempt may have been applied, even if the last one was never sent.
   const outcome = outcomeUnknown ? 'unknown' : error.outcome
   return toUnavailableError(
     new EngineError(message, { kind, outcome, cause, shortfall }),

@@ -1,16 +1,16 @@
 import type { Clock } from '../../util/clock.js'
 import { backoffMs } from '../../util/timeouts.js'
 
-const FIRST_DELAY_MS = 50
-const MAX_DELAY_MS = 1_000
+const FIRST_RETRY_DELAY_MS = 50
+const MAX_RETRY_DELAY_MS = 1_000
 
 /** Exponential backoff: each delay is twice the previous one, up to a limit. */
 export class RetryDelays {
   #retryCount = 0
 
   /** Returns the delay before the next attempt, at most `maxMs`. */
-  next(maxMs: number = MAX_DELAY_MS): number {
-    return backoffMs(this.#retryCount++, FIRST_DELAY_MS, maxMs)
+  next(maxMs: number = MAX_RETRY_DELAY_MS): number {
+    return backoffMs(this.#retryCount++, FIRST_RETRY_DELAY_MS, maxMs)
   }
 
   /** Resets to the shortest delay. Call it after an attempt got a reply. */

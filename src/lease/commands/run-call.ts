@@ -17,9 +17,9 @@ export function checkCallMayStart<E>(
   findEnclosingLease?: () => E | undefined,
 ): E | undefined {
   if (signal?.aborted === true) throw abortReason(signal)
-  const enclosing = findEnclosingLease?.()
-  if (runtime.closing && enclosing === undefined) throw new ClosedError(displayName)
-  return enclosing
+  const enclosingLease = findEnclosingLease?.()
+  if (runtime.closing && enclosingLease === undefined) throw new ClosedError(displayName)
+  return enclosingLease
 }
 
 /**

@@ -1,18 +1,20 @@
 /**
- * Fairness among sibling instances: `Holdfast` instances of one process that wait for the same lock. Between
- * processes, chance decides which is first after a release. Within a process, the holder's reply and the
- * siblings' messages are read in the same event-loop turn and always in the same order, so one instance would
- * win nearly every time. Therefore the least recently served instance tries at once, and each of the others
- * tries a few event-loop turns later.
+ * Keeps the order fair among siblings, which are `Holdfast` instances in one process that wait for the same
+ * lock. Siblings always receive a release notification in the same order, so one of them would win nearly
+ * every time. To prevent that, the instance that was served least recently tries at once, and each of the
+ * others tries a few event-loop turns later.
  */
 import type { Engine, Subscription } from '../../engine/engine.js'
 import { isGrant } from '../../engine/grants.js'
 import type { Operation } from '../../engine/operations.js'
 import { afterTurns } from '../../util/defer.js'
 
-/** The event-loop turns needed to read a message that has already arrived and write the next attempt. */
-const TURNS_PER_SIBLING = 3
-/** Caps the delay: an attempt waits for at most this many siblings. */
+/**
+ * How many event-loop turns an attempt is delayed for each instance ahead of it. That gives the other
+ * instance time to read its notification and send its own attempt.
+ */
+const LOOP_TURNS_PER_SIBLING = 3
+/** Limits the delay of an attempt: it yields to at most this many other `Holdfast` instances. */
 const MAX_SIBLINGS_AHEAD = 8
 
 /**
@@ -31,34 +33,34 @@ interface Instance {
 }
 
 /**
- * For each server and object name: the subscribed instances, least recently served first, each with its
- * number of subscriptions.
+ * The `Holdfast` instances that wait for each lock, keyed by server address and lock name. Each inner map
+ * lists the least recently served instance first, and stores each instance's subscription count.
  */
 const siblingQueues = new Map<string, Map<Instance, number>>()
 
-/** An instance, and the name of the object that it waits for. */
+/** A `Holdfast` instance, and the name of the lock or semaphore that it waits for. */
 export interface Contender {
   readonly name: string
   readonly instance: Instance
 }
 
 /** Each instance's server address. Cached, because every attempt needs it while any caller is waiting. */
-const addresses = new WeakMap<Instance, string>()
+const addressByInstance = new WeakMap<Instance, string>()
 
 /**
  * Returns the key into `siblingQueues`. It includes the server address, because the same name on another
  * server is a different lock.
  */
 function keyOf({ name, instance }: Contender): string {
-  let address = addresses.get(instance)
+  let address = addressByInstance.get(instance)
   if (address === undefined) {
     address = instance.engine.endpoint?.address ?? ''
-    addresses.set(instance, address)
+    addressByInstance.set(instance, address)
   }
   return `${address} ${name}`
 }
 
-/** Adds the instance to the queue of siblings until the returned subscription is closed. */
+/** Registers a `Holdfast` instance as waiting for a lock, until the returned subscription is closed. */
 export function registerSibling({ name, instance }: Contender, subscription: Subscription): Subscription {
   // The memory engine needs no ordering, because it delivers a release message during the release itself.
   if (instance.engine.remote !== true) return subscription
@@ -84,8 +86,8 @@ export function registerSibling({ name, instance }: Contender, subscription: Sub
 }
 
 /**
- * Returns the name of a lock that the operation acquires and that another instance in this process is waiting
- * for, if any.
+ * Returns the name of a lock that this operation acquires, if another `Holdfast` instance in this process is
+ * waiting for the same lock. Otherwise returns undefined.
  */
 export function findContestedName(instance: Instance, operation: Operation): string | undefined {
   // The common case is that no caller is waiting.
@@ -94,19 +96,22 @@ export function findContestedName(instance: Instance, operation: Operation): str
   return namesOf(operation).find((name) => hasSiblings({ name, instance }))
 }
 
-/** An attempt to acquire an object that sibling instances may be waiting for. */
+/** An attempt to acquire a lock that other `Holdfast` instances in this process may also be waiting for. */
 export interface SiblingAttempt<R> extends Contender {
   run(): Promise<R>
   isGrant(result: R): boolean
 }
 
-/** Runs the attempt after the siblings ahead in the queue have had time to make theirs. */
+/**
+ * Runs an attempt after a short delay, so that `Holdfast` instances that were served less recently can try
+ * first. There is no delay if no other instance is waiting.
+ */
 export function runFairly<R>(attempt: SiblingAttempt<R>): Promise<R> {
   return hasSiblings(attempt) ? runAfterSiblings(attempt) : attempt.run()
 }
 
 async function runAfterSiblings<R>(attempt: SiblingAttempt<R>): Promise<R> {
-  const turnCount = TURNS_PER_SIBLING * Math.min(siblingsAhead(attempt), MAX_SIBLINGS_AHEAD)
+  const turnCount = LOOP_TURNS_PER_SIBLING * Math.min(countSiblingsAhead(attempt), MAX_SIBLINGS_AHEAD)
   if (turnCount > 0) await afterTurns(turnCount)
   const result = await attempt.run()
   if (attempt.isGrant(result)) moveToBack(attempt)
@@ -131,7 +136,7 @@ function hasSiblings({ name, instance }: Contender): boolean {
   return queue !== undefined && (queue.size > 1 || !queue.has(instance))
 }
 
-function siblingsAhead({ name, instance }: Contender): number {
+function countSiblingsAhead({ name, instance }: Contender): number {
   const queue = [...(siblingQueues.get(keyOf({ name, instance }))?.keys() ?? [])]
   const index = queue.indexOf(instance)
   return index < 0 ? queue.length : index

@@ -44,7 +44,10 @@ export function sleep<W = never>(
   })
 }
 
-/** A {@link sleep} for code that has no call: it ends early when any of the signals aborts. */
+/**
+ * Sleeps like {@link sleep}, but ends early when any of the signals aborts. Used by code that does not belong
+ * to a `Call`.
+ */
 export async function sleepUnlessAborted(
   signals: readonly (AbortSignal | undefined)[],
   options: SleepOptions<never>,

@@ -7,10 +7,10 @@ const MAX_LOCKS_IN_FLIGHT = 100
  * once, because an outage would otherwise cost one timeout for every hundred members.
  */
 export class ConcurrencyLimiter {
-  readonly #queue: { readonly lockCount: number; readonly start: () => void }[] = []
+  readonly #queuedTasks: { readonly lockCount: number; readonly start: () => void }[] = []
   #nextIndex = 0
   #locksInFlight = 0
-  #limit = MAX_LOCKS_IN_FLIGHT
+  #maxLocksInFlight = MAX_LOCKS_IN_FLIGHT
 
   /**
    * Runs a task that covers `lockCount` locks, synchronously if the limit allows. `isFailure` identifies
@@ -24,23 +24,27 @@ export class ConcurrencyLimiter {
         succeeded = isFailure?.(result) !== true
         return result
       } finally {
-        if (!succeeded) this.#limit = Infinity
+        if (!succeeded) this.#maxLocksInFlight = Infinity
         this.#locksInFlight -= lockCount
         this.#startQueuedTasks()
       }
     }
     return new Promise((resolve, reject) => {
-      this.#queue.push({ lockCount, start: () => void runAndTrack().then(resolve, reject) })
+      this.#queuedTasks.push({ lockCount, start: () => void runAndTrack().then(resolve, reject) })
       this.#startQueuedTasks()
     })
   }
 
   #startQueuedTasks(): void {
-    for (let next = this.#queue[this.#nextIndex]; next !== undefined; next = this.#queue[this.#nextIndex]) {
-      if (this.#locksInFlight > 0 && this.#locksInFlight + next.lockCount > this.#limit) return
+    for (
+      let nextTask = this.#queuedTasks[this.#nextIndex];
+      nextTask !== undefined;
+      nextTask = this.#queuedTasks[this.#nextIndex]
+    ) {
+      if (this.#locksInFlight > 0 && this.#locksInFlight + nextTask.lockCount > this.#maxLocksInFlight) return
       this.#nextIndex += 1
-      this.#locksInFlight += next.lockCount
-      next.start()
+      this.#locksInFlight += nextTask.lockCount
+      nextTask.start()
     }
   }
 }

@@ -7,7 +7,7 @@ import type { MemberLease } from './member.js'
 import { mapLimited } from './concurrency-limiter.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 
-/** How long a caller waits for partial grants to be released before it continues. */
+/** How long a failed group attempt waits for the release of the members that it did acquire. */
 const PARTIAL_RELEASE_TIMEOUT_MS = 100
 
 /**

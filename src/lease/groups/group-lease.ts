@@ -28,7 +28,7 @@ export interface GroupLeaseConfig {
 export abstract class GroupLease implements MemberLease {
   readonly lock: string
   readonly owner: string
-  /** Whether the last `confirm` succeeded, as for a single lease. */
+  /** Whether the last call of `confirm` verified the lease inside a database transaction. */
   confirmed = false
   protected readonly quorum: number
   protected readonly members: MemberLease[]
@@ -42,13 +42,13 @@ export abstract class GroupLease implements MemberLease {
   readonly #type: GroupLeaseConfig['type']
   readonly #grantedAtMs: number
   /**
-   * Whether the group publishes `lost` and `release` events. False if a member with the same name publishes
-   * them.
+   * Whether the group publishes its own `lost` and `release` events. False if a member has the same name as
+   * the group, because the member's events would be duplicated.
    */
   readonly #publishesEvents: boolean
   readonly #maxHoldAtMs: number
   readonly #maxHoldTimer: Timer | undefined
-  readonly #loss: LeaseLoss
+  readonly #lossReporter: LeaseLoss
   #releasePromise: Promise<ReleaseOutcome> | undefined
   #keepUntilMs = 0
   #runningCallbackCount = 0
@@ -64,7 +64,7 @@ export abstract class GroupLease implements MemberLease {
     const { clock } = runtime
     this.lock = config.displayName
     this.owner = config.owner
-    this.#loss = new LeaseLoss(config.displayName)
+    this.#lossReporter = new LeaseLoss(config.displayName)
     this.quorum = config.quorum
     this.members = [...members]
     this.#runtime = runtime
@@ -92,11 +92,11 @@ export abstract class GroupLease implements MemberLease {
 
   /** Suppresses the process warning, for a loss that is reported in another way. */
   muteLossWarning(): void {
-    this.#loss.mute()
+    this.#lossReporter.mute()
   }
 
   get live(): boolean {
-    return this.#releasePromise === undefined && this.#loss.loss === undefined
+    return this.#releasePromise === undefined && this.#lossReporter.loss === undefined
   }
 
   /** Whether a callback of `using` or `run` has not settled. */
@@ -106,9 +106,9 @@ export abstract class GroupLease implements MemberLease {
 
   /** Why the lease was lost, if it was. */
   get lossReason(): LossReason | undefined {
-    this.#loss.observe()
+    this.#lossReporter.observe()
     this.#stillHeld()
-    return this.#loss.loss?.reason
+    return this.#lossReporter.loss?.reason
   }
 
   get fixedLeaseMs(): number | undefined {
@@ -116,48 +116,48 @@ export abstract class GroupLease implements MemberLease {
   }
 
   get held(): boolean {
-    this.#loss.observe()
+    this.#lossReporter.observe()
     return this.#releasePromise === undefined && this.#stillHeld()
   }
 
   get remaining(): number {
     return this.held
       ? Math.min(
-          this.#quorumValue((member) => member.remaining),
+          this.#valueReachedByQuorum((member) => member.remaining),
           this.#maxHoldRemainingMs(),
         )
       : 0
   }
 
   get holdCount(): number {
-    return this.held ? this.#quorumValue((member) => member.holdCount) : 0
+    return this.held ? this.#valueReachedByQuorum((member) => member.holdCount) : 0
   }
 
   /**
-   * The hold count for the `granted` event. Unlike reading `holdCount`, reading this does not mark the lease
-   * as checked by its holder.
+   * The hold count to report in the `granted` event. It is separate from `holdCount`, because reading
+   * `holdCount` suppresses the warning about a loss that the holder never noticed.
    */
   get grantedHoldCount(): number {
-    return this.#quorumValue((member) => member.holdCount)
+    return this.#valueReachedByQuorum((member) => member.holdCount)
   }
 
   get signal(): AbortSignal {
-    this.#loss.observe()
+    this.#lossReporter.observe()
     for (const member of this.allMembers()) if (member instanceof HeldLease) member.markSignalRead()
     if (this.#releasePromise === undefined) this.#stillHeld()
-    return this.#loss.signal
+    return this.#lossReporter.signal
   }
 
   assertHeld(): void {
-    this.#loss.observe()
+    this.#lossReporter.observe()
     this.assertLive()
-    if (!this.#stillHeld()) throw new LeaseLostError(this.lock, this.#loss.loss ?? 'unknown')
+    if (!this.#stillHeld()) throw new LeaseLostError(this.lock, this.#lossReporter.loss ?? 'unknown')
   }
 
   async extend(ms: number): Promise<void> {
     const ttlMs = checkExtendMs(ms)
     this.assertLive()
-    await this.#loss.runThrowingCall(() => this.ensureTtl(ttlMs))
+    await this.#lossReporter.runThrowingCall(() => this.ensureTtl(ttlMs))
     this.assertLive()
     // Stop every watchdog, including those of members that the extension did not reach.
     this.letExpire()
@@ -168,7 +168,7 @@ export abstract class GroupLease implements MemberLease {
       throw new TypeError(
         'confirm() requires all locks to be in one database, but the members of a red lock are on several servers',
       )
-    this.#loss.observe()
+    this.#lossReporter.observe()
     this.assertLive()
     this.confirmed = false
     for (const member of this.members) await member.confirm(query)
@@ -221,7 +221,7 @@ export abstract class GroupLease implements MemberLease {
   }
 
   watchLoss(listener: (reason: LossReason) => void, isObserved: () => boolean): void {
-    this.#loss.watch(listener, isObserved)
+    this.#lossReporter.watch(listener, isObserved)
   }
 
   /** Returns all member leases, including nested groups and their members. */
@@ -231,7 +231,7 @@ export abstract class GroupLease implements MemberLease {
     )
   }
 
-  /** Returns the single leases whose lock has this name in the engine, including those in nested groups. */
+  /** Returns the single-lock leases, including those in nested groups, whose lock is stored under `name`. */
   leasesNamed(name: string): readonly HeldLease[] {
     this.#leasesByName ??= groupBy(
       this.allMembers().filter((member) => member instanceof HeldLease),
@@ -247,7 +247,7 @@ export abstract class GroupLease implements MemberLease {
   protected assertLive(): void {
     if (this.#releasePromise !== undefined) throw new NotHeldError(this.lock)
     this.#stillHeld()
-    const { loss } = this.#loss
+    const { loss } = this.#lossReporter
     if (loss !== undefined) throw new LeaseLostError(this.lock, loss)
   }
 
@@ -270,15 +270,15 @@ export abstract class GroupLease implements MemberLease {
   }
 
   /**
-   * Returns the single leases that a callback must enter, and adds this group and its nested groups to
-   * `groups`.
+   * Returns the single-lock leases that must enclose a callback of this group. Also appends this group and
+   * its nested groups to `groups`.
    * @throws LeaseLostError or NotHeldError if the lease has ended
    */
   #collectLeasesToEnter(groups: GroupLease[]): readonly HeldLease[] {
     this.assertLive()
     groups.push(this)
     return this.members.flatMap((member) => {
-      // Read `held` first, so that a member past its deadline expires here and not while being entered.
+      // Skip members that have ended. Read `held` first, because that marks an overdue member as expired.
       if (!member.held && !member.live) return []
       if (member instanceof GroupLease) return member.#collectLeasesToEnter(groups)
       return member instanceof HeldLease ? [member] : []
@@ -294,11 +294,11 @@ export abstract class GroupLease implements MemberLease {
       if (this.members.filter(({ live }) => live).length < this.quorum) this.#lose(reason)
       else this.onMemberLost?.(member)
     }
-    member.watchLoss(onLoss, () => this.#loss.observed)
+    member.watchLoss(onLoss, () => this.#lossReporter.observed)
   }
 
   #stillHeld(): boolean {
-    if (this.#loss.loss !== undefined) return false
+    if (this.#lossReporter.loss !== undefined) return false
     if (this.#maxHoldRemainingMs() <= 0) this.#lose('max-hold')
     const heldCount = this.members.filter((member) => member.held).length
     return this.live && heldCount >= this.quorum
@@ -308,8 +308,11 @@ export abstract class GroupLease implements MemberLease {
     return this.#maxHoldAtMs - this.#runtime.clock.now()
   }
 
-  /** Returns the highest value that at least a quorum of members reaches. */
-  #quorumValue(value: (member: MemberLease) => number): number {
+  /**
+   * Reads a number from each member, and returns the highest number that at least `quorum` members reach or
+   * exceed.
+   */
+  #valueReachedByQuorum(value: (member: MemberLease) => number): number {
     return this.members.map(value).sort((a, b) => b - a)[this.quorum - 1] ?? 0
   }
 
@@ -324,7 +327,7 @@ export abstract class GroupLease implements MemberLease {
 
   #lose(reason: LossReason): void {
     if (!this.live) return
-    this.#loss.record({ reason, leaseMs: this.fixedLeaseMs })
+    this.#lossReporter.record({ reason, leaseMs: this.fixedLeaseMs })
     this.#maxHoldTimer?.cancel()
     if (reason === 'max-hold')
       for (const member of this.allMembers()) if (member instanceof HeldLease) member.hold.lose(reason)
@@ -333,17 +336,17 @@ export abstract class GroupLease implements MemberLease {
     this.onLost?.()
     if (this.#publishesEvents && events.lost.hasSubscribers)
       events.lost.publish({ ...this.#eventFields, reason })
-    this.#loss.report(this.#origin)
+    this.#lossReporter.report(this.#acquireCallSite)
   }
 
   /** The call site that acquired the group, which every member lease records. */
-  get #origin(): HeldLease['origin'] {
+  get #acquireCallSite(): HeldLease['origin'] {
     return this.allMembers().find((member) => member instanceof HeldLease)?.origin
   }
 
   #end(): Promise<ReleaseOutcome> {
     this.#maxHoldTimer?.cancel()
-    this.#loss.end()
+    this.#lossReporter.end()
     this.#runtime.beginRelease()
     return this.releaseMembers().then((outcome) => {
       this.#runtime.endRelease()

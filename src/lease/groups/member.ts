@@ -44,7 +44,8 @@ export interface GroupMember {
   /** Returns an enclosing lease of this lock that the calling code may not re-enter and must wait for. */
   blockingLease(): LiveStep | undefined
   /**
-   * Given the lease that was passed as `within`, returns the member lease that belongs to this lock, if any.
+   * Finds this lock's lease in the lease that the caller passed as the `within` option, which may be a group
+   * lease. Returns undefined if there is none.
    */
   findOwnLease(lease: object): object | undefined
   /**

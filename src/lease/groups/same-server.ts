@@ -40,8 +40,9 @@ async function isSameServer(location: LockLocation, otherLocation: LockLocation)
 /** Fetches a server's identity; undefined if that fails. Never rejects. */
 export function identifyServer({ runtime, target }: LockLocation): Promise<ServerIdentifyReply | undefined> {
   const { clock, commands } = runtime
-  const cached = identityCache.get(runtime)
-  if (cached !== undefined && clock.now() - cached.atMs < IDENTITY_CACHE_MS) return cached.identity
+  const cachedIdentity = identityCache.get(runtime)
+  if (cachedIdentity !== undefined && clock.now() - cachedIdentity.atMs < IDENTITY_CACHE_MS)
+    return cachedIdentity.identity
   const deadlineMs = clock.now() + commands.timeoutMs
   const operation = { op: 'server.identify', name: target.name } as const
   const identity = commands
@@ -84,10 +85,10 @@ export function correctSameServerOutcomes(
     releases.map(async (release) => {
       const { lease, outcome } = release
       if ((outcome !== 'stolen' && outcome !== 'expired') || !(lease instanceof HeldLease)) return release
-      const matches = (releasedByName.get(lease.location.target.name) ?? []).map((releasedOwner) =>
+      const sharedKeyChecks = (releasedByName.get(lease.location.target.name) ?? []).map((releasedOwner) =>
         sharesKey(lease, releasedOwner),
       )
-      return (await Promise.all(matches)).includes(true)
+      return (await Promise.all(sharedKeyChecks)).includes(true)
         ? { ...release, outcome: 'released' as const }
         : release
     }),
@@ -96,8 +97,8 @@ export function correctSameServerOutcomes(
 
 async function sharesKey(lease: HeldLease, releasedOwner: ReleasedOwner): Promise<boolean> {
   const [location, otherLocation] = [lease.location, releasedOwner.location]
-  // If both leases belong to the same `Holdfast`, the earlier lease really was lost and the later lease
-  // replaced it.
+  // Two leases share a key only if they have the same owner ID and come from different `Holdfast` instances.
+  // Within one instance, the earlier lease really was lost and then replaced.
   if (lease.owner !== releasedOwner.owner || location.runtime === otherLocation.runtime) return false
   return isSameServer(location, otherLocation)
 }

@@ -2,9 +2,15 @@ import { groupBy } from '../../util/objects.js'
 import type { Target } from '../targets/target.js'
 import type { HolderFrame } from './holder-frame.js'
 
-/** One callback of `using` or `lease.run`, as seen by the code in its async context. */
+/**
+ * Describes a running callback of `using` or `lease.run`. Nested calls find this entry in their async context
+ * and use it to decide whether to re-enter the lease.
+ */
 export interface CallbackEntry {
-  /** The frame in which the holder awaits the callback; undefined once the callback has ended. */
+  /**
+   * The uniquely named function that awaits the callback, which identifies the holder in async stack traces.
+   * Undefined once the callback has ended.
+   */
   frame: HolderFrame | undefined
   /** Whether the callback is an async function, so that async stack traces show what it awaits. */
   readonly isAsync: boolean

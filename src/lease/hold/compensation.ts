@@ -44,12 +44,12 @@ export class Compensations {
       `The acquire by owner ${displayOwner(target, owner)} has an unknown outcome; undoing it in the background`,
     )
     const operation = typeOf(target).release(target, owner, { keepMs: 0, tombstoneMs: TOMBSTONE_MS })
-    this.#start(() => operation, leaseMs + TOMBSTONE_MS)
+    this.#startRetrying(() => operation, leaseMs + TOMBSTONE_MS)
   }
 
   /** Removes an owner that gave up waiting from the engine's queue, and from the lock if it was granted. */
   abandon(operation: Operation, retryForMs: number): void {
-    this.#start(() => operation, retryForMs)
+    this.#startRetrying(() => operation, retryForMs)
   }
 
   /** Keeps retrying an unanswered release until the key must have expired anyway. */
@@ -60,7 +60,7 @@ export class Compensations {
       `The release by owner ${hold.displayOwner} got no reply; retrying in the background`,
     )
     const remainingMs = Math.max(hold.deadlineMs - this.#clock.now(), 0)
-    this.#start(() => buildReleaseOperation(hold, tombstoneMs), remainingMs + TOMBSTONE_MS)
+    this.#startRetrying(() => buildReleaseOperation(hold, tombstoneMs), remainingMs + TOMBSTONE_MS)
   }
 
   /** Runs other work in the background. Rejections are ignored, since no caller is left to receive them. */
@@ -89,27 +89,27 @@ export class Compensations {
     this.#closed = true
   }
 
-  #start(operation: () => Operation, retryForMs: number): void {
-    const run = this.#run(operation, this.#clock.now() + retryForMs).finally(() =>
+  #startRetrying(operation: () => Operation, retryForMs: number): void {
+    const run = this.#retryUntilAnswered(operation, this.#clock.now() + retryForMs).finally(() =>
       this.#pendingTasks.delete(run),
     )
     this.#pendingTasks.add(run)
   }
 
-  async #run(operation: () => Operation, untilMs: number): Promise<void> {
+  async #retryUntilAnswered(operation: () => Operation, untilMs: number): Promise<void> {
     const commands = this.#commands
     const clock = this.#clock
     let answered = false
     // Accept late replies. Otherwise a server slower than `commandTimeout` would receive endless retries of
     // work that it has already done.
-    const onLateReply = (delivery: Delivery) => (): void => {
+    const createLateReplyHandler = (delivery: Delivery) => (): void => {
       answered ||= delivery.atMostOnce
     }
     const attempt = async (): Promise<void> => {
       if (answered || this.#closed) return
       const delivery = newDelivery()
       const options = { deadlineMs: clock.now() + commands.timeoutMs, keepAlive: false }
-      await commands.send(operation(), delivery, { ...options, onLate: onLateReply(delivery) })
+      await commands.send(operation(), delivery, { ...options, onLate: createLateReplyHandler(delivery) })
     }
     const shouldRetry = (error: unknown, atMs: number): boolean =>
       atMs < untilMs && !(this.#closing && error instanceof EngineError && error.kind === 'closed')

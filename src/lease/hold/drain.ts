@@ -11,10 +11,10 @@ export class Drain {
   #deadlineMs = Infinity
   #timer: Timer | undefined
   #onExpired: (() => void) | undefined
-  /** The callbacks to run if the drain period ends while they are still registered. */
+  /** The undo callbacks that are currently registered. They run when the drain period ends. */
   readonly #undoCallbacks = new Set<() => void>()
-  #onSettled: (() => void) | undefined
-  #undone = false
+  #onAllUnregistered: (() => void) | undefined
+  #undoHasRun = false
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -26,14 +26,14 @@ export class Drain {
   }
 
   /**
-   * Ends the drain in `ms`, unless it already ends sooner. Undefined keeps an existing deadline, or else sets
-   * the default.
+   * Sets the drain period to end `ms` milliseconds from now, unless it already ends sooner. If `ms` is
+   * undefined, an existing deadline is kept; without one, the default period applies.
    */
   endIn(ms: number | undefined): void {
-    const untilMs = this.#clock.now() + (ms ?? DEFAULT_DRAIN_MS)
-    if (untilMs >= this.#deadlineMs || (ms === undefined && this.#deadlineMs !== Infinity)) return
+    const newDeadlineMs = this.#clock.now() + (ms ?? DEFAULT_DRAIN_MS)
+    if (newDeadlineMs >= this.#deadlineMs || (ms === undefined && this.#deadlineMs !== Infinity)) return
     this.#timer?.cancel()
-    this.#deadlineMs = untilMs
+    this.#deadlineMs = newDeadlineMs
     // End a drain of 0 ms without a timer, so that it also ends when a test clock is not advancing.
     if (ms === 0) this.#end()
     else
@@ -41,24 +41,27 @@ export class Drain {
         () => {
           this.#end()
         },
-        untilMs - this.#clock.now(),
+        newDeadlineMs - this.#clock.now(),
         true,
       )
   }
 
-  /** Registers `undo` to run if the drain period ends first. Returns a function that unregisters it. */
+  /**
+   * Registers an `undo` callback, and returns a function that unregisters it. The callback runs if it is
+   * still registered when the drain period ends.
+   */
   registerUndo(undo: () => void): () => void {
-    if (this.#undone) undo()
+    if (this.#undoHasRun) undo()
     this.#undoCallbacks.add(undo)
     return () => {
       this.#undoCallbacks.delete(undo)
-      if (this.#undoCallbacks.size === 0) this.#onSettled?.()
+      if (this.#undoCallbacks.size === 0) this.#onAllUnregistered?.()
     }
   }
 
   /** Runs all registered undo callbacks. Callbacks registered later run immediately. */
   undoAll(): void {
-    this.#undone = true
+    this.#undoHasRun = true
     for (const undo of this.#undoCallbacks) undo()
   }
 
@@ -69,7 +72,7 @@ export class Drain {
     })
     const allUnregistered = new Promise<void>((resolve) => {
       if (this.#undoCallbacks.size === 0) resolve()
-      else this.#onSettled = resolve
+      else this.#onAllUnregistered = resolve
     })
     if (!this.expired) await Promise.race([Promise.all([work, allUnregistered]), expiry])
     this.#end()

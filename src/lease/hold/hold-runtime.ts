@@ -11,7 +11,9 @@ export interface HoldRuntime extends CallRuntime {
   readonly watchdog: Watchdog
   readonly compensations: Compensations
   readonly openPermits: OpenPermits
-  /** Keeps the process alive while a callback is running or a leader's term lasts. */
+  /**
+   * Keeps the process alive while a lease's callback is running, or while this process is an elected leader.
+   */
   readonly processRef: ProcessRef
   /**
    * Returns the local waiter that gets the lock when the hold's last lease ends. Undefined if there is none,

@@ -14,7 +14,10 @@ export interface HoldLease {
   onLost(reason: LossReason): void
 }
 
-/** The server's acknowledgement that it set an owner's TTL, with the send time by both clocks. */
+/**
+ * Records that the server set the TTL of a lock, and when the command was sent. The local deadline of the
+ * hold is computed from this record.
+ */
 export interface TtlAcknowledgement {
   /** Monotonic time just before the command was sent. */
   readonly sentAtMs: number
@@ -47,7 +50,10 @@ export class Hold implements Scheduled {
   readonly target: Target
   readonly owner: string
   readonly grantedAtMs: number
-  /** Whether the acquire surely reached the engine only once; otherwise the release leaves a tombstone. */
+  /**
+   * Whether the acquire command is known to have reached the engine only once. If not, the release leaves a
+   * tombstone, which makes the engine refuse a late duplicate.
+   */
   readonly sentOnce: boolean
   /** Whether this hold may be handed off to another caller in this process. */
   readonly transferable: boolean
@@ -58,8 +64,8 @@ export class Hold implements Scheduled {
   /** The monotonic time at which this process treats the lock as lost, before it can expire on the server. */
   deadlineMs = 0
   /**
-   * The longest time for which one acknowledged renewal keeps the hold valid. It reflects any TTL limit that
-   * the engine has reported.
+   * The longest time for which this process considers the lock held after one acknowledged renewal. It is
+   * lowered if the engine grants a shorter TTL than was requested.
    */
   maxValidityMs: number
   /** The longest TTL that the hold was granted or extended for. */
@@ -87,16 +93,22 @@ export class Hold implements Scheduled {
   #ownerShared = false
   readonly #clock: Clock
   readonly #engineName: string
-  readonly #drift: number
-  readonly #trustMs: number
+  readonly #clockDriftFactor: number
+  readonly #ackValidityMs: number
   /** When the lease ends according to the TTL on the server; the deadline may be earlier. */
-  #endMs = 0
-  /** When the hold was last shortened or put in doubt. Replies to commands sent earlier are ignored. */
+  #ttlEndsAtMs = 0
+  /**
+   * When the hold was last shortened, or its earlier acknowledgements were invalidated. Replies to commands
+   * that were sent before this time are ignored.
+   */
   #invalidatedAtMs = -Infinity
   /** When the most recently acknowledged command was sent. */
   #lastAckSentAtMs: number
   #wallOffsetMs = 0
-  /** How far the wall clock may jump ahead before the hold is in doubt. */
+  /**
+   * How far the wall clock may jump ahead before this process suspects that the machine slept, and stops
+   * trusting the deadline.
+   */
   #toleranceMs = 0
   #lastCommand: Promise<unknown> | undefined = undefined
   #onEnd: ((hold: Hold) => void) | undefined
@@ -108,9 +120,9 @@ export class Hold implements Scheduled {
     this.transferable = grant.transferable === true
     this.#clock = grant.clock
     this.#engineName = grant.engine
-    this.#drift = grant.drift
-    this.#trustMs = grant.trustMs ?? Infinity
-    this.maxValidityMs = this.#trustMs
+    this.#clockDriftFactor = grant.drift
+    this.#ackValidityMs = grant.trustMs ?? Infinity
+    this.maxValidityMs = this.#ackValidityMs
     this.#onEnd = grant.onEnd
     this.grantedAtMs = grant.atMs ?? grant.clock.now()
     this.#lastAckSentAtMs = grant.acknowledgement.sentAtMs
@@ -129,16 +141,16 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * Called before a transaction confirms the hold. From then on a release must go to the database, which
-   * knows when the transaction ends.
+   * Records that a database transaction is about to confirm the hold. From then on the lock is never handed
+   * off locally, because only the database knows when the transaction ends.
    */
   joinTransaction(): void {
     this.inTransaction = true
   }
 
   /**
-   * Whether a read lock inside this write lock may use the same owner. Only the first read lock may, because
-   * a released owner cannot acquire again.
+   * Returns true if a read lock taken inside this write lock may reuse the writer's owner ID. Only the first
+   * call returns true, because an owner ID cannot acquire again once it is released.
    */
   shareOwner(): boolean {
     const isFirst = !this.#ownerShared
@@ -180,11 +192,11 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * Returns the {@link driftAllowance} of a TTL. As in the Kubernetes client-go library, the holder gives up
-   * before others can take over.
+   * Returns the safety margin for clock drift: how long before a TTL of `ttlMs` ends the holder considers the
+   * lock lost. See {@link driftAllowance}. The Kubernetes client-go library uses the same approach.
    */
   allowance(ttlMs: number): number {
-    return driftAllowance(ttlMs, this.#drift)
+    return driftAllowance(ttlMs, this.#clockDriftFactor)
   }
 
   /**
@@ -209,40 +221,44 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * Shortens the hold because of a command, sent at `atMs` or about to be sent, that sets a TTL of `ttlMs` on
-   * some of its permits. Replies to earlier commands are ignored from now on.
+   * Moves the deadline earlier because a command sets a TTL of `ttlMs` on some of the hold's permits. `atMs`
+   * is the time at which the command is sent. Replies to earlier commands are ignored from now on.
    */
   shorten(ttlMs: number, atMs: number = this.#clock.now()): void {
     const endMs = atMs + ttlMs - this.allowance(ttlMs)
     this.#invalidatedAtMs = this.#clock.now()
-    if (endMs >= this.#endMs) return
-    this.#endMs = endMs
+    if (endMs >= this.#ttlEndsAtMs) return
+    this.#ttlEndsAtMs = endMs
     this.deadlineMs = Math.min(this.deadlineMs, endMs)
   }
 
-  /** Records that the server has set a new end for the whole hold, earlier or later than the previous one. */
+  /**
+   * Replaces the hold's expiry time with one that the server has acknowledged, even if the new time is
+   * earlier.
+   */
   resetEnd(acknowledgement: TtlAcknowledgement): void {
     this.#invalidatedAtMs = this.#clock.now()
     if (this.#invalidatedAtMs >= this.deadlineMs) this.lose('expired')
     else {
-      this.#endMs = this.deadlineMs = -Infinity
+      this.#ttlEndsAtMs = this.deadlineMs = -Infinity
       this.#extendDeadline(acknowledgement)
     }
   }
 
   #extendDeadline({ sentAtMs, wallOffsetMs, ttlMs: requestedTtlMs, grantedTtlMs }: TtlAcknowledgement): void {
     const ttlMs = grantedTtlMs ?? requestedTtlMs
-    if (grantedTtlMs !== undefined) this.maxValidityMs = Math.min(grantedTtlMs, this.#trustMs)
+    if (grantedTtlMs !== undefined) this.maxValidityMs = Math.min(grantedTtlMs, this.#ackValidityMs)
     if (ttlMs > this.longestTtlMs) this.longestTtlMs = ttlMs
     const endMs = sentAtMs + ttlMs - this.allowance(ttlMs)
     // A deadline from before the machine slept is no longer reliable, so it is replaced even by an earlier
     // one.
     const slept = wallOffsetMs - this.#wallOffsetMs > this.#toleranceMs
-    if (!slept && endMs < this.#endMs && this.#trustMs === Infinity) return
-    if (slept || endMs > this.#endMs) this.#endMs = endMs
-    const trustedMs = Math.min(ttlMs, this.#trustMs)
+    if (!slept && endMs < this.#ttlEndsAtMs && this.#ackValidityMs === Infinity) return
+    if (slept || endMs > this.#ttlEndsAtMs) this.#ttlEndsAtMs = endMs
+    const trustedMs = Math.min(ttlMs, this.#ackValidityMs)
     const toleranceMs = this.allowance(trustedMs)
-    const deadlineMs = ttlMs > trustedMs ? Math.min(this.#endMs, sentAtMs + trustedMs - toleranceMs) : endMs
+    const deadlineMs =
+      ttlMs > trustedMs ? Math.min(this.#ttlEndsAtMs, sentAtMs + trustedMs - toleranceMs) : endMs
     this.#wallOffsetMs = wallOffsetMs
     this.#toleranceMs = toleranceMs
     this.deadlineMs = slept ? deadlineMs : Math.max(this.deadlineMs, deadlineMs)
@@ -260,16 +276,16 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * Whether the hold needs periodic renewals: it uses the watchdog, or its last acknowledgement becomes stale
-   * before its fixed lease time ends.
+   * Whether the watchdog must renew the hold periodically. That is true if a lease has no fixed lease time.
+   * It is also true if the fixed time is longer than one acknowledgement can be trusted.
    */
   get renewable(): boolean {
-    return this.watched || this.#endMs - this.deadlineMs > this.#toleranceMs
+    return this.watched || this.#ttlEndsAtMs - this.deadlineMs > this.#toleranceMs
   }
 
   /** Returns the TTL for a renewal: at least `ttlMs`, and long enough not to shorten the lease. */
   ttlToRequest(ttlMs: number, nowMs: number = this.#clock.now()): number {
-    return Math.max(ttlMs, Math.ceil(this.#endMs - nowMs))
+    return Math.max(ttlMs, Math.ceil(this.#ttlEndsAtMs - nowMs))
   }
 
   /**
@@ -348,8 +364,8 @@ export class Hold implements Scheduled {
    * adjustment is indistinguishable from a suspended machine, so the whole jump counts.
    */
   #missedMs(wallOffsetMs: number): number {
-    const aheadMs = wallOffsetMs - this.#wallOffsetMs
-    return aheadMs > this.#toleranceMs ? aheadMs : 0
+    const wallClockJumpMs = wallOffsetMs - this.#wallOffsetMs
+    return wallClockJumpMs > this.#toleranceMs ? wallClockJumpMs : 0
   }
 
   /**
@@ -400,7 +416,10 @@ export class Hold implements Scheduled {
     return this.#lastCommand === undefined
   }
 
-  /** Like {@link enqueue}, for the owner's final command, which no later command has to wait for. */
+  /**
+   * Like {@link enqueue}, but does not record the command as in flight. Use it only for the owner's final
+   * command.
+   */
   enqueueLast<T>(command: () => Promise<T>): Promise<T> {
     return this.#lastCommand === undefined ? command() : this.#lastCommand.then(command, command)
   }

@@ -1,6 +1,6 @@
 /**
- * The function in which a holder awaits its callback. Its name is unique in the process, so an async stack
- * trace shows whether this holder is awaiting the running code.
+ * A uniquely named async function that awaits a lock holder's callback. If its name appears in an async stack
+ * trace, that holder is awaiting the running code.
  */
 export interface HolderFrame {
   readonly name: string

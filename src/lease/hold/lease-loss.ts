@@ -4,7 +4,10 @@ import { warn } from '../../diagnostics.js'
 import { LeaseLostError, type Loss, type LossReason } from '../../errors.js'
 import type { CallSite } from '../commands/call-sites.js'
 
-/** The call site that acquired a lease; undefined if none was recorded, as for a sub-call. */
+/**
+ * The call site that acquired a lease. Undefined if none was recorded, for example for a member of a group
+ * lease that is still being acquired.
+ */
 type Origin = CallSite | string | undefined
 
 /**
@@ -25,7 +28,7 @@ export class LeaseLoss {
   #isGroupObserved: (() => boolean) | undefined
   #groupListener: ((reason: LossReason) => void) | undefined
 
-  /** `lock` is the lock's name, for messages. */
+  /** Creates the loss reporter of one lease. `lock` is the name of the lock, which appears in messages. */
   constructor(lock: string) {
     this.#lock = lock
   }
@@ -40,7 +43,10 @@ export class LeaseLoss {
     this.#muted = true
   }
 
-  /** Records that the holder checks the lease, and so can notice a loss without a warning. */
+  /**
+   * Records that the holder has checked the state of the lease. Such a holder can notice a loss by itself, so
+   * no process warning is emitted.
+   */
   observe(): void {
     this.#observed = true
   }

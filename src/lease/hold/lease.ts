@@ -126,7 +126,10 @@ export interface LeaseRuntime extends HoldRuntime {
   readonly scope: CallbackScope<HeldLease>
 }
 
-/** The traits of a callback that decide how nested calls inside it are handled. */
+/**
+ * The properties of a lease's callback that decide whether nested calls re-enter the lease, and whether they
+ * cause a warning.
+ */
 export type CallbackTraits = Pick<CallbackEntry, 'isAsync' | 'reentrant'>
 
 /** The constructor arguments of a {@link HeldLease}. */
@@ -181,7 +184,7 @@ export class HeldLease implements Lease, HoldLease {
   #lossReporter: LeaseLoss | undefined
   #nestedQueue: NestedQueue | undefined
   #runningCallbackCount = 0
-  #insideRun = false
+  #acquiredInsideRun = false
   #releasePromise: Promise<ReleaseOutcome> | undefined
 
   constructor(runtime: LeaseRuntime, init: LeaseInit) {
@@ -206,20 +209,23 @@ export class HeldLease implements Lease, HoldLease {
     return this.hold.displayOwner
   }
 
-  /** Records the call site. For a sub-call, the parent does this. */
+  /**
+   * Records where the user's code acquired the lease. Does nothing if the call acquired one member of a
+   * group, because the group's call records the site later.
+   */
   recordCallSite({ parent, site }: Call): void {
     if (parent === undefined) this.origin = site ?? SITE_NOT_CAPTURED
   }
 
   /**
-   * Records that the lease was acquired inside a `lease.run` of the same lock, so its callbacks may re-enter
-   * too.
+   * Records that the lease was acquired inside a `lease.run` callback of the same lock. Calls nested in this
+   * lease may then re-enter too, whatever the `nesting` option says.
    */
   markInsideRun(): void {
-    this.#insideRun = true
+    this.#acquiredInsideRun = true
   }
 
-  /** Makes this lease a vote of a quorum lease. */
+  /** Records that this lease is one server's part (a vote) of a quorum lease. */
   voteFor(quorumHold: QuorumHold): void {
     this.voteOf = quorumHold
   }
@@ -230,8 +236,8 @@ export class HeldLease implements Lease, HoldLease {
   }
 
   /**
-   * Applies `minHold` as the lease is handed to its caller. A grant released before this point frees the lock
-   * at once.
+   * Applies the `minHold` option, which keeps the lock taken for a minimum time even after a release. It is
+   * applied only when the caller receives the lease, so an aborted acquire still frees the lock at once.
    */
   withMinHold(minHoldMs: number): this {
     if (minHoldMs > 0) this.hold.keepUntil(this.#grantedAtMs + minHoldMs, this)
@@ -288,7 +294,10 @@ export class HeldLease implements Lease, HoldLease {
     return this.#releasePromise === undefined && this.hold.state === 'held'
   }
 
-  /** This lease, or the vote that replaced it. Code inside a lost vote counts as inside its replacement. */
+  /**
+   * The lease that currently stands for this one. It is this lease, unless this lease was part of a quorum
+   * lease, was lost, and has been replaced by a new lease on the same server.
+   */
   get current(): HeldLease {
     return this.voteOf?.successorOf(this) ?? this
   }
@@ -405,7 +414,7 @@ export class HeldLease implements Lease, HoldLease {
    */
   runCallback<T>(callback: () => T | PromiseLike<T>, { isAsync, reentrant }: CallbackTraits): Promise<T> {
     const frame = takeFrame()
-    const entry: CallbackEntry = { frame, isAsync, reentrant: reentrant || this.#insideRun }
+    const entry: CallbackEntry = { frame, isAsync, reentrant: reentrant || this.#acquiredInsideRun }
     this.#runningCallbackCount += 1
     this.#runtime.processRef.ref()
     return frame.wait(
@@ -484,7 +493,10 @@ export class HeldLease implements Lease, HoldLease {
     this.#loss.report(this.origin)
   }
 
-  /** @throws LeaseLostError or NotHeldError */
+  /**
+   * Checks that the lease has been neither lost nor released.
+   * @throws LeaseLostError if it was lost; NotHeldError if it was released
+   */
   assertLive(): void {
     const error = this.#endedError()
     if (error !== undefined) throw error
@@ -543,7 +555,8 @@ export class HeldLease implements Lease, HoldLease {
     }
   }
 
-  // Everything up to the first command runs synchronously, so no renewal or re-entry can follow the release.
+  // Releases this lease. The local state changes synchronously, so no renewal or re-entry can start after
+  // this call.
   #release(releaseOwner: typeof endHold): Promise<ReleaseOutcome> {
     const { hold } = this
     const last = hold.remove(this)

@@ -6,7 +6,7 @@ const CHECK_INTERVAL_MS = 60_000
 
 /** A grant of permits that have no owner and no expiry, and have not been released yet. */
 export interface UnleasedPermits {
-  /** The name of the object, as the caller gave it. */
+  /** The name of the semaphore, as the caller gave it. */
   readonly displayName: string
   /** The number of permits in the grant. */
   readonly permits: number
@@ -28,7 +28,9 @@ export class OpenPermits {
   readonly #periodicCheck: PeriodicCheck
   #onEmpty: (() => void) | undefined
 
-  /** `check` is called once a minute while any grant is open. */
+  /**
+   * Creates an empty registry. The `check` callback is called once a minute while any permits are unreleased.
+   */
   constructor(clock: Clock, check: (open: Iterable<UnleasedPermits>, nowMs: number) => void) {
     this.#periodicCheck = new PeriodicCheck(clock, CHECK_INTERVAL_MS, () => {
       check(this.#openGrants, clock.now())

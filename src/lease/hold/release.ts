@@ -23,8 +23,8 @@ export function endHold(runtime: HoldRuntime, hold: Hold): Promise<ReleaseOutcom
   if (outcomeOfLoss !== undefined) {
     // The key may outlive the local deadline because of the drift allowance or a suspended machine, and some
     // permits of a lost lease may still exist. Release them, so that other callers need not wait.
-    const mayRemain = hold.lossReason === 'expired' || typeOf(hold.target).shared !== undefined
-    if (mayRemain) void hold.enqueueLast(() => sendRelease(runtime, hold, false))
+    const mayRemainInStore = hold.lossReason === 'expired' || typeOf(hold.target).shared !== undefined
+    if (mayRemainInStore) void hold.enqueueLast(() => sendRelease(runtime, hold, false))
     return Promise.resolve(outcomeOfLoss)
   }
   // Fast path: there is nearly always no other command of this owner in flight.
@@ -40,8 +40,8 @@ function lossOutcome(hold: Hold): ReleaseOutcome | undefined {
     case 'unknown':
       return hold.lossReason
     default:
-      // After `max-hold` and `closed`, the server still has the owner until its TTL expires, so a normal
-      // release is still needed.
+      // If the hold was lost to `maxHold` or `close()`, the server still stores the owner, so it needs a
+      // normal release. The same applies to a hold that was not lost.
       return undefined
   }
 }
@@ -117,9 +117,9 @@ export function outcomeOfRelease(
 ): ReleaseOutcome {
   reportIfUnannounced(hold.target.displayName, 'the release', reply.outcome)
   if (reply.outcome === 'released' || reply.outcome === 'unannounced') return 'released'
-  const inTime = delivery.firstSentAtMs < hold.deadlineMs
-  // The command was sent more than once, and an earlier copy may have removed the owner.
-  if (!delivery.atMostOnce) return inTime ? 'released' : 'unknown'
+  const wasSentBeforeDeadline = delivery.firstSentAtMs < hold.deadlineMs
+  // The owner was not found, but the release was sent more than once, so an earlier copy may have removed it.
+  if (!delivery.atMostOnce) return wasSentBeforeDeadline ? 'released' : 'unknown'
   // If the reply came after the deadline, the lease may have expired while the release was in flight.
   return nowMs < hold.deadlineMs ? 'stolen' : 'expired'
 }

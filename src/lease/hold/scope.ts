@@ -7,9 +7,12 @@ import { sameLock, type Target } from '../targets/target.js'
 /** A lease that the running code has inherited through its async context. */
 export interface PathLease {
   readonly target: Target
-  /** The callback through which the lease was entered; undefined for a read lock from `acquire()`. */
+  /**
+   * The callback of `using` or `lease.run` that runs inside the lease. Undefined for a read lock that was
+   * taken by `acquire()`.
+   */
   readonly entry: CallbackEntry | undefined
-  /** Undefined while the acquire is pending; null if it got no lease. */
+  /** The lease itself. It is undefined while the acquire is pending, and null if the acquire failed. */
   lease: HeldLease | null | undefined
 }
 
@@ -19,11 +22,14 @@ export interface PathLease {
  */
 export interface PathStep extends PathLease {
   previous: PathStep | undefined
-  /** The other leases of the group, by name, innermost first. */
+  /**
+   * If this node represents a group lease: the group's other member leases, keyed by lock name, innermost
+   * first.
+   */
   readonly others: ReadonlyMap<string, readonly PathLease[]> | undefined
   /**
-   * The number of steps in the path up to this one, when last counted. When it reaches `limit`, finished
-   * steps are removed.
+   * The number of nodes in the list up to and including this one, when last counted. When it reaches `limit`,
+   * nodes whose leases have ended are removed.
    */
   length: number
   limit: number
@@ -50,14 +56,15 @@ export interface LeasePath {
 
 const EMPTY_PATH: LeasePath = { entered: undefined, reads: undefined }
 /**
- * Finished steps are pruned when a path grows to twice its unfinished steps plus this number. That keeps the
- * amortized cost per step constant.
+ * Controls how often ended leases are pruned from the list of inherited leases. The list is pruned when it
+ * reaches twice its length after the last pruning, plus this number. The amortized cost per node is therefore
+ * constant.
  */
 const PRUNE_SLACK = 8
 
 /**
- * Tracks which leases of one `Holdfast` enclose the running code. Callers must allow for a lost async
- * context.
+ * Tracks which leases of one `Holdfast` enclose the running code, using `AsyncLocalStorage`. Code can lose
+ * its async context, so an enclosing lease is not always found.
  */
 export class Scope {
   readonly #storage = new AsyncLocalStorage<LeasePath>()
@@ -77,11 +84,14 @@ export class Scope {
   /**
    * Returns the innermost live lease of the same lock that encloses the running code and matches `predicate`.
    */
-  find(target: Target, predicate: (lease: HeldLease) => boolean = isAny): LiveStep | undefined {
+  find(target: Target, predicate: (lease: HeldLease) => boolean = matchAnyLease): LiveStep | undefined {
     return findLive(this.current?.entered, target, predicate)
   }
 
-  /** Runs a callback inside a lease, and inside `others` of its group, which are given outermost first. */
+  /**
+   * Runs a callback in an async context that contains the lease in `step`. For a group lease, `others` lists
+   * the remaining member leases, outermost first.
+   */
   enter<T>(step: LiveStep, callback: () => T, others?: readonly LiveStep[]): T {
     if (this.#closed) return callback()
     const { entered, reads } = this.current ?? EMPTY_PATH
@@ -92,10 +102,10 @@ export class Scope {
   }
 
   /**
-   * Records that the calling async tree takes a read lock by `acquire()`. Must run synchronously in the
-   * caller, so that the caller's continuation inherits the record. The storage is private, so no user context
-   * changes. Used only where the record is needed later, because an active `AsyncLocalStorage` slows down
-   * every promise in the process.
+   * Records in the caller's async context that it is taking a read lock with `acquire()`. Call it
+   * synchronously, so that the code after the caller's `await` inherits the record. The user's own async
+   * contexts are not affected. Use it only when the record is needed, because an active `AsyncLocalStorage`
+   * slows down every promise in the process.
    */
   trackRead(target: Target): PathStep | undefined {
     if (this.#closed) return undefined
@@ -105,35 +115,44 @@ export class Scope {
     return step
   }
 
-  /** Disables the storage permanently, because each active one slows down every promise in the process. */
+  /**
+   * Disables the `AsyncLocalStorage` permanently, because an active one slows down every promise in the
+   * process.
+   */
   close(): void {
     this.#closed = true
     this.#storage.disable()
   }
 }
 
-/** Completes a step from {@link Scope.trackRead} with the read's lease, or with null if it got none. */
+/**
+ * Stores the result of acquiring a read lock in the record that {@link Scope.trackRead} created. `lease` is
+ * null if the acquire failed.
+ */
 export function settleRead(step: PathStep | undefined, lease: HeldLease | null): void {
   if (step !== undefined) step.lease = lease
 }
 
-/** Whether a path has a live read of this lock, either taken by `acquire()` or entered through a callback. */
+/**
+ * Whether the inherited leases in `path` include a read lease of this lock that is still held. The lease may
+ * come from `acquire()` or from an enclosing callback.
+ */
 export function holdsRead(path: LeasePath | undefined, target: Target): boolean {
   const isRead = ({ hold }: HeldLease): boolean => hold.target.type === 'read'
   return (
-    findLive(path?.reads, target, isAny) !== undefined ||
+    findLive(path?.reads, target, matchAnyLease) !== undefined ||
     findLive(path?.entered, target, isRead) !== undefined
   )
 }
 
 /** Yields all leases in a linked list of steps, innermost first. */
-export function* leasesOn(last: PathStep | undefined): Generator<PathLease, void, undefined> {
-  for (let step = last; step !== undefined; step = step.previous) yield* leasesOf(step)
+export function* leasesOn(innermostStep: PathStep | undefined): Generator<PathLease, void, undefined> {
+  for (let step = innermostStep; step !== undefined; step = step.previous) yield* leasesOf(step)
 }
 
 function* leasesOf(step: PathStep): Generator<PathLease, void, undefined> {
   yield step
-  for (const sameName of step.others?.values() ?? []) yield* sameName
+  for (const sameNameLeases of step.others?.values() ?? []) yield* sameNameLeases
 }
 
 function groupByName(leases: readonly PathLease[]): ReadonlyMap<string, readonly PathLease[]> {
@@ -141,13 +160,13 @@ function groupByName(leases: readonly PathLease[]): ReadonlyMap<string, readonly
 }
 
 function findLive(
-  last: PathStep | undefined,
+  innermostStep: PathStep | undefined,
   target: Target,
   predicate: (lease: HeldLease) => boolean,
 ): LiveStep | undefined {
   const matches = (pathLease: PathLease): pathLease is LiveStep =>
     sameLock(pathLease.target, target) && isLive(pathLease) && predicate(pathLease.lease)
-  for (let step = last; step !== undefined; step = step.previous) {
+  for (let step = innermostStep; step !== undefined; step = step.previous) {
     const stepLease: PathLease = step
     const match = matches(stepLease) ? stepLease : step.others?.get(target.name)?.find(matches)
     if (match !== undefined) return match
@@ -159,7 +178,7 @@ function isLive(step: PathLease): step is LiveStep {
   const { lease } = step
   if (lease === undefined || lease === null) return false
   if (lease.live) return true
-  // A lost vote of a quorum lease may have been replaced.
+  // The lease has ended. If it was one server's part of a quorum lease, use its replacement, if there is one.
   step.lease = lease.current
   return step.lease !== lease && step.lease.live
 }
@@ -175,7 +194,7 @@ function mayBeLive(pathLease: PathLease): boolean {
   return pathLease.lease === undefined || isLive(pathLease) || pathLease.lease?.voteOf?.live === true
 }
 
-function isAny(): boolean {
+function matchAnyLease(): boolean {
   return true
 }
 
@@ -189,16 +208,16 @@ function appendStep(
   return { previous, others, target, lease, entry, length: previous.length + 1, limit: previous.limit }
 }
 
-/** Prunes finished steps, so that the path of a long loop does not grow. */
-function prune(last: PathStep): void {
+/** Removes nodes whose leases have ended, so that the list does not grow without limit in a long loop. */
+function prune(innermostStep: PathStep): void {
   let length = 1
-  for (let step = last; step.previous !== undefined;) {
+  for (let step = innermostStep; step.previous !== undefined;) {
     const { previous } = step
     if (isOpen(previous)) {
       step = previous
       length += 1
     } else step.previous = previous.previous
   }
-  last.length = length
-  last.limit = 2 * length + PRUNE_SLACK
+  innermostStep.length = length
+  innermostStep.limit = 2 * length + PRUNE_SLACK
 }

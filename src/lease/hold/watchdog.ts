@@ -11,19 +11,29 @@ import { wallOffset, type TtlAcknowledgement, type Hold } from './hold.js'
 
 const MAX_BATCH_SIZE = 100
 /**
- * A batch is full once its owners exceed this many characters, since an owner of permits is a list of ids.
+ * A renewal batch is full once its owner IDs total more than this many characters. The limit matters for
+ * permit leases, whose owner ID is a list of permit IDs.
  */
 const MAX_BATCH_CHARS = 20_000
 /** Renewals that are due within this fraction of the renewal period are sent together. */
 const LOOKAHEAD_FRACTION = 0.1
-/** The usual limit of batches per tick. The rest wait for a fraction of the period, to spread the load. */
+/**
+ * The number of renewal batches that one timer tick normally sends at most. Further renewals are postponed
+ * briefly, to spread the load.
+ */
 const BATCHES_PER_TICK = 10
-/** After a tick that reaches its limit, renewals pause for the renewal period divided by this. */
+/**
+ * Sets the pause after a timer tick that sent its maximum number of renewals. The pause is the renewal period
+ * divided by this number.
+ */
 const TICKS_PER_PERIOD = 100
 /** The longest delay before a failed renewal is retried. */
-const FAST_RETRY_MS = 1_000
-/** How often the clocks are compared while anything is held. No event reports a sleep or a clock change. */
-const CLOCK_CHECK_MS = 1_000
+const MAX_RENEWAL_RETRY_MS = 1_000
+/**
+ * How often the wall clock and uptime are compared with the monotonic clock while any lock is held. Polling
+ * is necessary because Node.js has no event for a machine sleep or a clock change.
+ */
+const CLOCK_CHECK_INTERVAL_MS = 1_000
 /**
  * The tolerance when comparing uptime with the monotonic clock. `os.uptime()` counts whole seconds on some
  * systems.
@@ -68,7 +78,10 @@ export class Watchdog {
   #wallOffsetMs: number
   #onEmpty: (() => void) | undefined
   readonly #onRenewed: WatchdogOptions['onRenewed']
-  /** When the latest renewal of all holds after a reconnect was, or is, due. */
+  /**
+   * The time for which the latest renewal of all holds was scheduled. Such a renewal follows each reconnect,
+   * and this time limits its rate.
+   */
   #renewAllAtMs = -Infinity
   /** The time of the last reconnect or wake from sleep. Late replies to commands sent earlier are ignored. */
   #lastDisruptionAtMs = -Infinity
@@ -124,7 +137,10 @@ export class Watchdog {
     this.renewSoon(hold)
   }
 
-  /** Brings the renewal of a doubtful hold forward to `atMs`, by default now. */
+  /**
+   * Schedules the next renewal of a hold no later than `atMs`, which defaults to now. Used when the hold may
+   * have been lost.
+   */
   renewSoon(hold: Hold, atMs: number = this.#clock.now()): void {
     if (hold.state !== 'held' || hold.renewal.inFlight) return
     hold.renewal.planFor(Math.min(hold.renewal.atMs, atMs))
@@ -169,7 +185,7 @@ export class Watchdog {
     this.#unsubscribe?.()
     if (this.#closed) return
     this.#closed = true
-    // Otherwise open-handle detectors such as Jest's would report the async resource.
+    // Destroy the async resource, so that open-handle detectors such as Jest's do not report it.
     this.#context.emitDestroy()
   }
 
@@ -195,7 +211,7 @@ export class Watchdog {
     this.#unsubscribe ??= this.#subscribe()
     this.#timer?.cancel()
     const nowMs = this.#clock.now()
-    this.#timerAtMs = Math.min(dueAtMs, nowMs + CLOCK_CHECK_MS)
+    this.#timerAtMs = Math.min(dueAtMs, nowMs + CLOCK_CHECK_INTERVAL_MS)
     this.#timer = this.#context.runInAsyncScope(() =>
       this.#clock.setTimer(
         () => {
@@ -221,7 +237,7 @@ export class Watchdog {
     }
   }
 
-  /** Marks all holds as lost when the session ends, without waiting for each renewal to fail. */
+  /** Marks all holds as lost when the engine reports that its session with the server has ended. */
   readonly #loseAll = (): void => {
     for (const hold of this.#schedule.entries()) hold.lose('expired')
   }
@@ -267,7 +283,7 @@ export class Watchdog {
     // Limit the rate, so that a connection that keeps reconnecting causes no more renewals than one that
     // stays down.
     if (this.#renewAllAtMs > nowMs) return
-    this.#renewAllAtMs = Math.max(nowMs, this.#renewAllAtMs + FAST_RETRY_MS)
+    this.#renewAllAtMs = Math.max(nowMs, this.#renewAllAtMs + MAX_RENEWAL_RETRY_MS)
     for (const hold of this.#schedule.entries()) this.renewSoon(hold, this.#renewAllAtMs)
   }
 
@@ -298,7 +314,8 @@ export class Watchdog {
     for (const hold of dueHolds) {
       const { type, name } = hold.target
       const slot = this.#commands.engine.batchKey(name)
-      // A lease with a fixed time only needs a new acknowledgement, so it requests just its remaining time.
+      // A lease with a fixed lease time must not be extended. Its renewal only confirms the lock, so it
+      // requests just the remaining time.
       const ttlMs = hold.ttlToRequest(hold.watched ? this.timeoutMs : 1, nowMs)
       if (hold.renewal.unbatched || hold.inTransaction) {
         void this.#renewBatch([hold], { slot, ttlMs })
@@ -402,7 +419,7 @@ export class Watchdog {
       const slack = hold.deadlineMs - nowMs
       events.renewFailed.publish(serialisable({ ...this.#eventFields(hold), slack, error }))
     }
-    hold.renewal.planFor(nowMs + Math.min(FAST_RETRY_MS, this.#periodMs / 10))
+    hold.renewal.planFor(nowMs + Math.min(MAX_RENEWAL_RETRY_MS, this.#periodMs / 10))
     this.#reschedule(hold)
   }
 }
@@ -423,8 +440,8 @@ interface RenewalGroup {
 
 function getOrAddGroup(groups: Map<string, RenewalGroup>, emptyGroup: RenewalGroup): RenewalGroup {
   const key = `${emptyGroup.type} ${emptyGroup.slot} ${String(emptyGroup.ttlMs)}`
-  const existing = groups.get(key)
-  if (existing !== undefined) return existing
+  const existingGroup = groups.get(key)
+  if (existingGroup !== undefined) return existingGroup
   groups.set(key, emptyGroup)
   return emptyGroup
 }

@@ -6,7 +6,7 @@ import { parsePresence, type PresenceRecord } from '../targets/presence-record.j
 /** The maximum number of entries in each cache. */
 const MAX_ENTRIES = 500
 /** A cached presence record older than this is fetched again. */
-const FRESH_MS = 1_000
+const RECORD_MAX_AGE_MS = 1_000
 /** Matches the client id that prefixes a lock's owner, including Redisson's. Permit ids have none. */
 const CLIENT_ID_PREFIX = /^([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}):/
 
@@ -27,7 +27,7 @@ export class HolderInfoCache {
   /** When each owner was first seen with a lock. */
   readonly #firstSeenAtMs = new Map<string, number>()
   /** Whether the server has refused a lookup, typically because the user lacks permission. */
-  #refused = false
+  #lookupWasRefused = false
 
   constructor(commands: Commands) {
     this.#commands = commands
@@ -41,7 +41,8 @@ export class HolderInfoCache {
       evictOldestIfFull(this.#firstSeenAtMs)
       this.#firstSeenAtMs.set(owner, this.#commands.clock.now())
     }
-    // Refetch until the record lists this hold: it may have been published just before the hold began.
+    // Fetch the holder's presence record again if the cached copy does not list this owner. That copy may
+    // have been published before the owner acquired the lock.
     const isListed = this.#records.get(client)?.record.holding.some((entry) => entry.owner === owner)
     if (isListed !== true) void this.#cachedLookup(client)
   }
@@ -53,11 +54,12 @@ export class HolderInfoCache {
     const { record, receivedAtMs } = cached
     const holdEntry = record.holding.find((entry) => entry.owner === owner)
     const nowMs = this.#commands.clock.now()
-    // Subtract only times from the same clock, since two machines may be minutes apart. The record's age on
-    // arrival is unknown, so the result is a lower bound.
-    const reportedMs = holdEntry === undefined ? 0 : record.at - holdEntry.since + nowMs - receivedAtMs
+    // Compute the duration without comparing the clocks of two machines, which may be minutes apart. The
+    // result is a lower bound, because the record's age on arrival is unknown.
+    const reportedHoldTimeMs =
+      holdEntry === undefined ? 0 : record.at - holdEntry.since + nowMs - receivedAtMs
     const seconds = Math.floor(
-      Math.max(reportedMs, nowMs - (this.#firstSeenAtMs.get(owner) ?? nowMs)) / 1_000,
+      Math.max(reportedHoldTimeMs, nowMs - (this.#firstSeenAtMs.get(owner) ?? nowMs)) / 1_000,
     )
     return `${formatIdentity(record.identity)}${seconds > 0 ? `, for at least ${String(seconds)} s` : ''}`
   }
@@ -74,7 +76,7 @@ export class HolderInfoCache {
   #cachedLookup(client: string): Promise<PresenceRecord | undefined> {
     const nowMs = this.#commands.clock.now()
     const lookup = this.#lookups.get(client)
-    if (lookup !== undefined && nowMs - lookup.startedAtMs < FRESH_MS) return lookup.record
+    if (lookup !== undefined && nowMs - lookup.startedAtMs < RECORD_MAX_AGE_MS) return lookup.record
     const record = this.#fetch(client)
     evictOldestIfFull(this.#lookups)
     this.#lookups.delete(client)
@@ -83,7 +85,7 @@ export class HolderInfoCache {
   }
 
   async #fetch(client: string): Promise<PresenceRecord | undefined> {
-    if (this.#refused) return undefined
+    if (this.#lookupWasRefused) return undefined
     const { clock, timeoutMs } = this.#commands
     const options = { deadlineMs: clock.now() + timeoutMs, keepAlive: false }
     try {
@@ -96,7 +98,7 @@ export class HolderInfoCache {
     } catch (error) {
       // Presence records only improve messages, so errors are ignored. Stop after a refusal, because the
       // server logs every refusal.
-      this.#refused ||= error instanceof EngineError && error.kind === 'refused'
+      this.#lookupWasRefused ||= error instanceof EngineError && error.kind === 'refused'
       return undefined
     }
   }
@@ -108,6 +110,6 @@ function clientOf(owner: string | undefined): string | undefined {
 
 function evictOldestIfFull(map: Map<string, unknown>): void {
   if (map.size < MAX_ENTRIES) return
-  const [oldest = ''] = map.keys()
-  map.delete(oldest)
+  const [oldestKey = ''] = map.keys()
+  map.delete(oldestKey)
 }

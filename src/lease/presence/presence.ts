@@ -14,7 +14,10 @@ import {
   type PresenceEntry,
 } from '../targets/presence-record.js'
 
-/** The interval between checks for changes, and the minimum age of a hold or wait in the presence record. */
+/**
+ * How often the presence record is checked for changes. A hold or wait is listed in the record only after it
+ * has lasted this long.
+ */
 const CHECK_INTERVAL_MS = 1_000
 /** How long `close` waits for the presence record to be removed. */
 const REMOVAL_TIMEOUT_MS = 250
@@ -77,9 +80,9 @@ export class Presence {
     this.#periodicCheck.close()
     const { commands, ttlMs } = this.#options
     // Skip the removal if the record has expired or the server is unreachable: the TTL removes it.
-    const removable =
+    const shouldRemoveRecord =
       commands.clock.now() - this.#publishedAtMs < ttlMs && commands.engine.connected !== false
-    if (identity !== undefined && removable)
+    if (identity !== undefined && shouldRemoveRecord)
       await this.#send(
         { op: 'presence.delete', client: identity.client },
         Math.min(commands.timeoutMs, REMOVAL_TIMEOUT_MS),
@@ -97,7 +100,7 @@ export class Presence {
     const { commands, identity, ttlMs } = this.#options
     if (identity === undefined || this.#ended) return
     const nowMs = commands.clock.now()
-    const holdsAndWaits = { ...this.#holding(nowMs), waiting: this.#waiting() }
+    const holdsAndWaits = { ...this.#listHolds(nowMs), waiting: this.#listWaits() }
     const content = serializePresence({ identity, at: 0, ...holdsAndWaits })
     if (content === this.#lastPublishedContent && nowMs - this.#publishedAtMs < ttlMs / 3) return
     this.#lastPublishedContent = content
@@ -110,7 +113,7 @@ export class Presence {
    * Lists the locks that this process waits for. Each lock gets one entry, so that many waiters for one lock
    * do not crowd out the other locks.
    */
-  #waiting(): readonly PresenceEntry[] {
+  #listWaits(): readonly PresenceEntry[] {
     const entries = new Map<string, PresenceEntry>()
     for (const call of this.#options.calls()) {
       if (!(call instanceof LockCall) || call.parent !== undefined || call.waitedMs < CHECK_INTERVAL_MS)
@@ -119,18 +122,18 @@ export class Presence {
         const { name } = target
         const type = typeOf(target).eventType
         const key = `${type} ${name}`
-        // The oldest call comes first.
-        const existing = entries.get(key)
-        if (existing === undefined)
+        // The calls are ordered oldest first, so the first call for a lock provides the start time.
+        const existingEntry = entries.get(key)
+        if (existingEntry === undefined)
           entries.set(key, { type, name, since: this.#wallClockStart(call, call.startedMs) })
-        else entries.set(key, { ...existing, count: (existing.count ?? 1) + 1 })
+        else entries.set(key, { ...existingEntry, count: (existingEntry.count ?? 1) + 1 })
       }
     }
     return [...entries.values()]
   }
 
   /** Lists the oldest holds and counts the rest. Listing thousands would cost as much as renewing them. */
-  #holding(nowMs: number): Pick<PresenceRecord, 'holding' | 'more'> {
+  #listHolds(nowMs: number): Pick<PresenceRecord, 'holding' | 'more'> {
     const longHolds = this.#options
       .holds()
       .filter(({ grantedAtMs }) => nowMs - grantedAtMs >= CHECK_INTERVAL_MS)
@@ -142,11 +145,11 @@ export class Presence {
         ? hold.owner.split(',').map((owner) => ({ type, name, owner, since }))
         : { type, name, owner: hold.owner, since }
     })
-    const total = longHolds.reduce(
+    const totalOwnerCount = longHolds.reduce(
       (sum, hold) => sum + (holdsPermits(hold) ? hold.owner.split(',').length : 1),
       0,
     )
-    return { holding, more: total - holding.length }
+    return { holding, more: totalOwnerCount - holding.length }
   }
 
   /**

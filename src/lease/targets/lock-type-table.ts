@@ -6,9 +6,9 @@ import type { LockTypeName, LockType } from './lock-type.js'
 const NO_QUEUE = { waitMs: 0, join: false, wasQueued: false }
 
 /**
- * The engine notifies a waiter that becomes the head of the queue if the lock or a queue entry expires within
- * this time. The value is the longest poll interval of any released version, because all versions share the
- * queue.
+ * When a waiter becomes first in a fair lock's queue, the engine notifies it if the lock or a queue entry
+ * will expire within this time, because the waiter might not poll soon enough. The value is the longest poll
+ * interval of any Holdfast release, since different releases can share one queue.
  */
 const NOTIFY_WITHIN_MS = 10_000
 

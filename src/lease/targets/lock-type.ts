@@ -12,13 +12,13 @@ import type {
   SpinOperation,
 } from '../../engine/operations.js'
 
-/** The types of object that an owner can hold. */
+/** The names of the lock and semaphore types that are held under an owner ID. */
 export type LockTypeName =
   'fair' | 'permits' | 'lock' | 'mutex' | 'fenced' | 'leader' | 'spin' | 'read' | 'write'
 
 /** The fields of a lock or semaphore that operations are built from. */
 export interface StoredObject {
-  /** The base name in the engine. */
+  /** The name under which the engine stores the lock or semaphore. */
   readonly name: string
   /** The total number of permits, if the object is a semaphore that was created with a total. */
   readonly total?: number | undefined
@@ -34,7 +34,7 @@ export interface AcquireParameters {
    * the queue.
    */
   readonly queue?: QueueParameters | undefined
-  /** The owner of the write lock inside which this read is taken; empty if there is none. */
+  /** For a read lock taken inside a write lock, the owner ID of that write lock. Otherwise empty. */
   readonly writer?: string | undefined
   /**
    * Whether the caller already holds a read lock. If so, it must not queue behind writers that are waiting
@@ -100,7 +100,10 @@ export type ForceOperation = Extract<AnyOperation, { readonly op: `${string}.for
 export interface LockType {
   /** The type's name in events. */
   readonly eventType: ObjectType
-  /** Objects with the same keyspace and name are the same lock, whatever their class. */
+  /**
+   * The namespace of this type's lock names. Two locks with the same keyspace and name are the same lock in
+   * the store, even if their types differ.
+   */
   readonly keyspace: string
   /** Describes the data that this type stores, for `WrongTypeError`. */
   readonly expectedData: string
@@ -113,8 +116,8 @@ export interface LockType {
   /** What the object is called in messages. @defaultValue `'Lock'` */
   readonly noun?: 'Semaphore'
   /**
-   * Set if several callers hold the object at once, with owners in a format specific to the type. Nested
-   * calls neither re-enter an outer lease nor count as waiting for it.
+   * Set for permit semaphores, which several callers hold at once and whose owner IDs have their own format.
+   * A nested call takes additional permits instead of re-entering the outer lease.
    */
   readonly shared?: {
     /** Creates an owner for the same number of permits, to replace one that was released. */
@@ -129,8 +132,8 @@ export interface LockType {
    */
   readonly isReadLock?: true
   /**
-   * What a waiter reserves after later callers have overtaken it. Absent if the type has no reservations, as
-   * when the engine queues its waiters.
+   * Describes the reservation that a starving waiter makes, so that newer callers cannot keep overtaking it.
+   * Absent if the type has no reservations, for example because the engine queues its waiters.
    */
   readonly reserves?: { readonly family: Topic['family']; readonly permits: number } | undefined
   /** The topic on which releases are published; undefined if they are not. */

@@ -23,9 +23,9 @@ export interface PresenceRecord {
   readonly at: number
   /** Locks held for longer than a second, oldest first. */
   readonly holding: readonly PresenceEntry[]
-  /** Locks waited for longer than a second, oldest first. */
+  /** The locks for which the process has been waiting for more than a second, oldest first. */
   readonly waiting: readonly PresenceEntry[]
-  /** How many entries were left out. */
+  /** How many holds and waits are omitted from the two lists because of their size limits. */
   readonly more: number
 }
 

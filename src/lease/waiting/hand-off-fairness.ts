@@ -1,21 +1,30 @@
 import type { Clock, Timer } from '../../util/clock.js'
 import { afterTurns } from '../../util/defer.js'
 
-/** A run of hand-offs ends this long after the grant, even if local callers are still waiting. */
-const MAX_RUN_MS = 10
+/**
+ * How long after a grant the lock may still be passed directly between callers in this process. After this
+ * time it is released, even if local callers are still waiting.
+ */
+const MAX_HAND_OFF_RUN_MS = 10
 
-/** The hand-offs allowed in a row when no other process waits. The limit lets this process do other work. */
-const UNCONTENDED_HAND_OFFS = 64
+/**
+ * How many consecutive local hand-offs are allowed when no other process is waiting. The limit keeps
+ * hand-offs from monopolizing the event loop.
+ */
+const MAX_UNCONTENDED_HAND_OFFS = 64
 
 /** Limits a run of consecutive local hand-offs, during which no other process can get the lock. */
 export class HandOffBudget {
   #remainingHandOffs: number
   readonly #deadlineMs: number
 
-  /** Allows one hand-off per waiting caller, or more if no other process waits. */
+  /**
+   * Creates a budget of one hand-off per waiting local caller. The budget is larger if no other process is
+   * waiting.
+   */
   constructor(waiterCount: number, grantedAtMs: number, uncontended: boolean) {
-    this.#remainingHandOffs = uncontended ? Math.max(waiterCount, UNCONTENDED_HAND_OFFS) : waiterCount
-    this.#deadlineMs = grantedAtMs + MAX_RUN_MS
+    this.#remainingHandOffs = uncontended ? Math.max(waiterCount, MAX_UNCONTENDED_HAND_OFFS) : waiterCount
+    this.#deadlineMs = grantedAtMs + MAX_HAND_OFF_RUN_MS
   }
 
   /** Uses up one hand-off. Returns false if the count or the time limit is exhausted. */
@@ -35,14 +44,14 @@ export interface HandOffCooldownDependencies {
   readonly onEnd: () => void
 }
 
-const TIMEOUT_ROUND_TRIPS = 3
+const COOLDOWN_TIMEOUT_IN_ROUND_TRIPS = 3
 
 /**
- * Lets other processes go first after a run of local hand-offs. Otherwise this process's next attempt would
- * directly follow its own release and always win. The cooldown skips enough release messages to give each
- * other process a turn. It ends early if no message arrives for about three round trips, because those
- * processes may have left. This keeps waits short for processes near the server; processes with a higher
- * latency rely on reservations instead.
+ * Lets other processes acquire the lock after this process has passed it between its own callers. Otherwise
+ * this process would retry directly after its own release, and always win. During the cooldown, the local
+ * queue ignores about one release notification per waiting process. The cooldown ends early if no
+ * notification arrives for about three round trips, because the other processes may have left. Processes with
+ * a higher latency miss this chance and rely on reservations instead.
  */
 export class HandOffCooldown {
   /** Whether no other process was subscribed when the last run of hand-offs ended. */
@@ -54,7 +63,7 @@ export class HandOffCooldown {
   #active = false
   /** Whether the message for this process's own release is still to come. */
   #expectsOwnRelease = false
-  /** How many more releases to leave to other processes. */
+  /** How many more release notifications to ignore, so that other processes can take the lock. */
   #releasesToSkip = 0
   #otherSubscriberCount = 1
 
@@ -72,7 +81,8 @@ export class HandOffCooldown {
     void this.#dependencies.countOtherSubscribers().then((count) => {
       this.uncontended = count === 0
       this.#otherSubscriberCount = Math.max(1, count ?? 1)
-      // Start the timer only after this reply: if this process was stalled, its release was sent late.
+      // Start the timeout only now that the server has replied. If the event loop was stalled, the release
+      // was sent late, and an earlier timeout could end before other processes saw it.
       if (this.#active && this.#timer === undefined) this.#restartTimer()
     })
   }
@@ -109,11 +119,11 @@ export class HandOffCooldown {
     // Add 1 ms, because timers count from the last whole millisecond.
     const timer = this.#dependencies.clock.setTimer(
       resume,
-      Math.ceil(TIMEOUT_ROUND_TRIPS * this.#minRoundTripMs) + 1,
+      Math.ceil(COOLDOWN_TIMEOUT_IN_ROUND_TRIPS * this.#minRoundTripMs) + 1,
       false,
     )
     this.#timer = timer
     // A round trip of 0 ms implies a test clock, which may never advance, so count event-loop turns instead.
-    if (this.#minRoundTripMs === 0) void afterTurns(TIMEOUT_ROUND_TRIPS).then(resume)
+    if (this.#minRoundTripMs === 0) void afterTurns(COOLDOWN_TIMEOUT_IN_ROUND_TRIPS).then(resume)
   }
 }

@@ -27,7 +27,8 @@ export function nextCallerOf(runtime: LockRuntime, hold: Hold): NextCaller | und
 }
 
 /**
- * Whether the hold can be handed off: certainly held, with no duplicate or pending command and no `minHold`.
+ * Whether the hold can be passed directly to another local caller. The lock must certainly still be held. No
+ * command for it, or duplicate of one, may be in flight, and no `minHold` may apply.
  */
 function isSafeToHandOff(hold: Hold): boolean {
   const { held, doubtful, sentOnce, countFrozen, idle, keepMs } = hold
@@ -55,8 +56,8 @@ class QueuedCaller implements NextCaller {
 
   takeOver(hold: Hold): void {
     const { target, options } = this.#call
-    const params = { target, hold, watched: true, maxHoldMs: options.maxHoldMs }
-    this.#queue.handOffLease(this.#call, new HeldLease(this.#runtime, params))
+    const leaseInit = { target, hold, watched: true, maxHoldMs: options.maxHoldMs }
+    this.#queue.handOffLease(this.#call, new HeldLease(this.#runtime, leaseInit))
   }
 
   replace(hold: Hold): Promise<ReleaseOutcome> {

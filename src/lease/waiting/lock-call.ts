@@ -39,7 +39,10 @@ export interface PermitCount {
 
 /** The state that lets a reader go ahead of waiting writers of this process. */
 class ReaderPrecedence {
-  /** The owner of the write lock inside which this read is taken; empty if there is none. */
+  /**
+   * If the caller requests the read lock while it holds the write lock, the owner ID of that write lock.
+   * Otherwise empty.
+   */
   writerOwner = ''
   #hasPrecedence = false
 
@@ -144,8 +147,8 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
   }
 
   /**
-   * The leases that enclose the calling code. Undefined during re-entry, when the call competes with no other
-   * caller.
+   * The leases that enclose the calling code. Undefined while the call is re-entering a lease, because it
+   * then does not compete for the lock.
    */
   get callerPath(): LeasePath | undefined {
     return this.nested ? undefined : this.#callerPath
@@ -176,7 +179,10 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     return this.#owner
   }
 
-  /** Makes the next attempt replace the owner of a holder in this process. */
+  /**
+   * Makes the call's next attempt take the lock directly from `previousHolder`, a holder in this process that
+   * is releasing it.
+   */
   setPreviousHolder(previousHolder: PreviousHolder): void {
     this.#previousHolder = previousHolder
   }

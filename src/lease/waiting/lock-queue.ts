@@ -49,7 +49,7 @@ export class LockQueue {
   readonly #dependencies: LockQueueDependencies
   readonly #subscription: WakeupSubscription
   readonly #schedule: PollSchedule
-  readonly #missedRelease = new MissedReleaseDetector()
+  readonly #missedReleaseDetector = new MissedReleaseDetector()
   #head: LockCall | undefined
   /** The callers behind the head. Created on first use. */
   #followers: Set<LockCall> | undefined
@@ -63,19 +63,22 @@ export class LockQueue {
   /** The remaining budget of the current run of local hand-offs. */
   #handOffBudget: HandOffBudget | undefined
   /**
-   * Whether the next grant comes from a hand-off command that replaces the owner, and so continues the
-   * current run of hand-offs.
+   * Whether the head is about to take the lock from a local holder with a hand-off command. If so, the next
+   * grant does not reset the budget of consecutive hand-offs.
    */
   #ownerHandOffPending = false
   /** Lets other processes go first after a run of hand-offs. Created on first use. */
   #cooldown: HandOffCooldown | undefined
-  /** Reserves the lock for a head that is being overtaken. Created on first use. */
+  /**
+   * Reserves the lock in the store when the first caller keeps losing it to other callers. Created on first
+   * use.
+   */
   #reserver: Reserver | undefined
   /** The holder in the last reply; empty if the lock was free but reserved. */
   #lastHolder: string | undefined
   /** Maps each explicit `pollInterval` to the number of callers that set it. */
   #pollIntervalCounts: Map<number, number> | undefined
-  #reportedNoTtl = false
+  #hasReportedMissingTtl = false
 
   constructor(target: Target, dependencies: LockQueueDependencies) {
     const { pubSub, topic, runtime } = dependencies
@@ -128,7 +131,8 @@ export class LockQueue {
   }
 
   /**
-   * Sleeps until the caller becomes the head or `wakeAll` removes it (both `turn`), or until its wait ends.
+   * Sleeps until the caller may make an attempt, or until its wait ends. Resolves to `turn` when the caller
+   * has become the head of the queue, or when `wakeAll` has woken it.
    */
   waitForTurn(call: LockCall): Promise<WakeReason | 'timeout' | 'interrupted'> {
     return this.#sleepingFollowers.sleep(call, call.remainingMs)
@@ -138,8 +142,8 @@ export class LockQueue {
   leave(call: LockCall): void {
     const wasHead = call === this.#head
     if (wasHead) {
-      // The leaving head may have used a wake-up for an attempt that is still unanswered, so the next head
-      // must try at once.
+      // If the head leaves during an attempt, the queue never learns the result. The lock may be free, so the
+      // next head must try at once.
       if (this.#attemptInFlight) this.#attemptDue = true
       this.#attemptInFlight = false
     }
@@ -207,8 +211,8 @@ export class LockQueue {
     this.#trackHolder(blocker)
     const expiresInMs = retryPlan?.expiresInMs ?? blocker?.ttlMs ?? -1
     this.#schedule.recordReply(this.#dependencies.runtime.clock.now(), expiresInMs, retryPlan)
-    if (expiresInMs >= 0 || this.#reportedNoTtl) return
-    this.#reportedNoTtl = true
+    if (expiresInMs >= 0 || this.#hasReportedMissingTtl) return
+    this.#hasReportedMissingTtl = true
     diagnose(
       this.target.displayName,
       'no-ttl',
@@ -223,20 +227,21 @@ export class LockQueue {
   checkForMissedRelease(holder: ObservedHolder | undefined): void {
     const nowMs = this.#dependencies.runtime.clock.now()
     const { polls, engineQueue, keyspace } = typeOf(this.target)
-    // Other lock types do not publish every release to every waiter.
+    // A change of holder proves a missed notification only for plain locks. Fair locks and the other types do
+    // not notify every waiter of every release.
     const releaseIsPublished = holder === undefined || (keyspace === 'lock' && engineQueue !== true)
-    if (releaseIsPublished && this.#missedRelease.wasMissed(nowMs, holder?.holder))
+    if (releaseIsPublished && this.#missedReleaseDetector.wasMissed(nowMs, holder?.holder))
       this.#subscription.checkConnection()
-    // Do not expect a release message if a wake-up is pending: that wake-up may already be the message for
-    // this holder's release.
+    // Expect a notification when this holder releases, but only if a missing one would be meaningful. For
+    // example, a wake-up that is already pending may be that notification.
     if (holder === undefined || !this.#subscription.live || this.#attemptDue || polls)
-      this.#missedRelease.reset()
-    else this.#missedRelease.expect(holder, nowMs)
+      this.#missedReleaseDetector.reset()
+    else this.#missedReleaseDetector.expect(holder, nowMs)
   }
 
   /**
-   * Records a grant that had expired on arrival. An immediate retry would expire too, so the backoff keeps
-   * growing.
+   * Records that the head's grant had already expired when the reply arrived. The backoff is not reset,
+   * because an immediate retry would probably have the same result.
    */
   recordLateGrant(): void {
     this.#outage.endOutage()
@@ -257,8 +262,8 @@ export class LockQueue {
   }
 
   /**
-   * Ends a wait: throws the abort reason or the last attempt's error, and returns if the lock was merely
-   * busy.
+   * Throws the reason why a call's wait failed: the abort reason or the last attempt's error. Returns
+   * normally if the lock was merely busy.
    */
   throwIfFailed(call: LockCall): void {
     this.#outage.throwIfFailed(call)
@@ -267,7 +272,8 @@ export class LockQueue {
   /** Pauses the head before a retry, longer each time. Returns false if its wait has ended. */
   async backOff(call: LockCall): Promise<boolean> {
     this.#attemptDue = true
-    // If a grant was undone, the next attempt uses a new owner, which may have its own channel.
+    // The call has a new owner ID if its grant was undone. Fair locks have one channel per owner ID, so the
+    // subscription may have to change.
     this.#subscription.switchOwner(call.owner)
     await this.#pause(call, Math.min(this.#outage.nextBackoffMs(), this.#outage.remainingGraceMs(call)))
     return !call.overdue && !call.fired
@@ -279,7 +285,7 @@ export class LockQueue {
    */
   async sleep(call: LockCall): Promise<boolean> {
     this.#subscription.subscribe()
-    // The lease may have been handed off before the call began to sleep, when there was no sleeper to wake.
+    // Do not sleep if an attempt is due, or if a local holder has already handed this call a lease.
     if (this.#attemptDue || call.handedOffLease !== undefined) return true
     const { backoff, deadlineMs } = call
     // The head polls for the whole queue, so the shortest interval applies.
@@ -338,7 +344,10 @@ export class LockQueue {
     return isIdle && head.parent === undefined ? head : undefined
   }
 
-  /** Passes the current holder to the reserver. A change of holder means that this queue was overtaken. */
+  /**
+   * Reports the lock's current holder to the `Reserver`, which protects the head from starvation. If the
+   * holder has changed, another caller got the lock ahead of this queue.
+   */
   #trackHolder(blocker: Busy['blocker']): void {
     const { runtime } = this.#dependencies
     const { reserves } = typeOf(this.target)
@@ -400,7 +409,7 @@ export class LockQueue {
   }
 
   #onHint(hint: WakeHint): void {
-    this.#missedRelease.reset()
+    this.#missedReleaseDetector.reset()
     if (hint === 'down') {
       this.#schedule.recordSubscriptionDown()
       this.#wakeHead?.('poll')

@@ -7,8 +7,9 @@ import type { LockTypeName } from '../targets/lock-type.js'
 type QueuesByName = Map<string, LockQueue | LockCall>
 
 /**
- * The callers of this process, by lock. Nearly always a lock has one caller, whose first attempt succeeds, so
- * only that call is recorded. A queue is created when the call has to wait or a second caller arrives.
+ * Tracks the callers in this process that are acquiring each lock. Usually a lock has a single caller whose
+ * first attempt succeeds, so only that call is stored. A queue is created when the call has to wait or a
+ * second caller arrives.
  */
 export class LockQueues {
   readonly #runtime: CallRuntime
@@ -18,7 +19,7 @@ export class LockQueues {
     this.#runtime = runtime
   }
 
-  /** The number of queues plus the number of sole callers. */
+  /** The number of local queues, plus the number of calls that are acquiring a lock without a queue. */
   get size(): number {
     let size = 0
     for (const queues of this.#byType.values()) size += queues.size

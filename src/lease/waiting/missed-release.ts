@@ -6,8 +6,9 @@ export interface ObservedHolder {
 }
 
 /**
- * Detects a release whose message never arrived. Expiry publishes no message, so a holder's disappearance
- * counts only before its last known TTL runs out.
+ * Detects that a release notification was lost. If the holder disappears before its TTL ends and no
+ * notification arrived, one was lost. A later disappearance proves nothing, because expiry sends no
+ * notification.
  */
 export class MissedReleaseDetector {
   #holderClientId = ''
@@ -26,7 +27,7 @@ export class MissedReleaseDetector {
 
   /** Whether the expected holder's release was missed. `holder` is the current holder, if any. */
   wasMissed(nowMs: number, holder: string | undefined): boolean {
-    // A hand-off within one process publishes no message.
+    // Ignore a new holder from the same client, because a hand-off within one process sends no notification.
     return nowMs < this.#expiresAtMs && (holder === undefined || clientIdOf(holder) !== this.#holderClientId)
   }
 }

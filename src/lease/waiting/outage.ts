@@ -33,7 +33,7 @@ export class Outage<E = unknown> {
   readonly #backoff = new RetryDelays()
   #hasReplied = false
   #error: E | undefined = undefined
-  #sinceMs: number | undefined = undefined
+  #failingSinceMs: number | undefined = undefined
 
   constructor(runtime: OutageDependencies) {
     this.#runtime = runtime
@@ -46,7 +46,7 @@ export class Outage<E = unknown> {
 
   /** When the current run of failed attempts began; undefined if the last attempt was answered. */
   get sinceMs(): number | undefined {
-    return this.#sinceMs
+    return this.#failingSinceMs
   }
 
   /** Whether any attempt has been answered or has failed. */
@@ -64,13 +64,13 @@ export class Outage<E = unknown> {
   endOutage(): void {
     this.#hasReplied = true
     this.#error = undefined
-    this.#sinceMs = undefined
+    this.#failingSinceMs = undefined
   }
 
   /** Records a failed attempt. The outage dates from the start of the first such attempt. */
   recordFailure(error: E, startedAtMs: number): void {
     this.#error = error
-    this.#sinceMs ??= startedAtMs
+    this.#failingSinceMs ??= startedAtMs
   }
 
   /**
@@ -87,7 +87,8 @@ export class Outage<E = unknown> {
   }
 
   /**
-   * Ends a call's wait, and returns normally if the object was merely busy.
+   * Throws the reason why a call's wait failed. Returns normally if the lock, semaphore or latch was merely
+   * unavailable.
    * @throws the abort reason, or the error of the last attempt
    */
   throwIfFailed(call: Call): void {
@@ -113,8 +114,9 @@ export class Outage<E = unknown> {
   }
 
   /**
-   * Whether a call without a `waitTime` should give up because the outage has lasted too long. Queues apply
-   * this to their sleeping calls too, because an attempt by each call would add one timeout per call.
+   * Whether a call without a `waitTime` should give up because the outage has lasted too long. Queues also
+   * apply this test to calls that are still waiting for their turn, so that each of them need not run into a
+   * timeout of its own.
    */
   readonly shouldGiveUp = (call: Call): boolean => this.remainingGraceMs(call) <= 0
 
@@ -124,8 +126,8 @@ export class Outage<E = unknown> {
    */
   remainingGraceMs({ options, startedMs }: Call): number {
     const { clock, settings } = this.#runtime
-    if (this.#sinceMs === undefined || options.waitTimeMs !== Infinity) return Infinity
-    return Math.max(this.#sinceMs, startedMs) + settings.unavailableAfter - clock.now()
+    if (this.#failingSinceMs === undefined || options.waitTimeMs !== Infinity) return Infinity
+    return Math.max(this.#failingSinceMs, startedMs) + settings.unavailableAfter - clock.now()
   }
 }
 

@@ -14,11 +14,11 @@ import { PollTimer, type PollCause } from './poll-timer.js'
 /** The maximum number of concurrent attempts while the number of free permits is unknown. */
 const MAX_INITIAL_ATTEMPTS = 64
 /**
- * The margin added to the waiting time that a caller reports when it may bypass this process's own
- * reservation. Without the margin, a refresh of the reservation could arrive first, report a longer wait, and
- * block the caller.
+ * Extra waiting time that a caller reports when it is allowed to use permits that this process has reserved
+ * for an older caller. The engine admits the caller only if it reports a longer wait than the reservation.
+ * The margin covers a refresh of the reservation that reaches the engine first.
  */
-const REFRESH_LEAD_MS = 200
+const RESERVATION_BYPASS_MARGIN_MS = 200
 
 /** A call that waits for permits. */
 export interface PermitWaiter extends Call<ResolvedWaitOptions> {
@@ -34,7 +34,7 @@ export interface PermitAvailability {
   readonly total?: number | undefined
   /** The grant, if the attempt succeeded. */
   readonly grant?: unknown
-  /** Notifies the queue when the granted permits are released or lost. */
+  /** The grant's notification hook. The queue uses it to learn when the permits are released or lost. */
   readonly releasable?: Releasable | undefined
 }
 
@@ -73,16 +73,19 @@ export class PermitQueue {
   /** The free permits according to the last reply, minus those requested by attempts in flight. */
   #freePermits = 0
   /**
-   * Callers whose last attempt went unanswered. They may unknowingly hold permits that others are waiting
-   * for.
+   * The callers whose last attempt got no reply. Those attempts may have taken permits that other callers are
+   * waiting for.
    */
   readonly #unansweredCallers = new Set<PermitWaiter>()
   /**
    * The caller that is polling despite a live subscription. If that caller gets permits, a release message
    * was probably missed.
    */
-  #subscribedPoller: PermitWaiter | undefined
-  /** Reserves permits for a head that is being overtaken. Created on first use. */
+  #callerPollingWhileSubscribed: PermitWaiter | undefined
+  /**
+   * Reserves permits in the store when the first caller keeps losing them to other callers. Created on first
+   * use.
+   */
   #reserver: Reserver | undefined
   readonly #backfillRounds = new BackfillRounds<PermitWaiter>()
   /** Whether a release message has arrived since the head's last reply. */
@@ -120,8 +123,8 @@ export class PermitQueue {
       this.#sleepers.size === 0 &&
       this.#callersInFlight.size < MAX_INITIAL_ATTEMPTS &&
       this.#outage.error === undefined
-    // While this queue has reserved permits for its head, a new caller must wait until it is allowed to
-    // overtake the head.
+    // A new caller must queue if there is contention. It must also queue while permits are reserved for an
+    // earlier caller.
     if (!uncontended || this.#reserver?.reservesPermits === true) return false
     this.#beginAttempt(waiter)
     return true
@@ -144,8 +147,8 @@ export class PermitQueue {
       this.#reserver?.headChanged()
       this.#backfillRounds.reset()
     }
-    // The leaving caller may have used a wake-up for an attempt that is still unanswered, so the next caller
-    // must poll.
+    // If the caller leaves during an attempt, the queue never learns the result. Permits may be free, so the
+    // next caller must poll.
     if (this.#endAttempt(waiter)) this.#pollTimer.request()
     if (this.#callers.size > 0) {
       this.#dispatch()
@@ -172,13 +175,15 @@ export class PermitQueue {
       if (grant === undefined) this.#recordHeadRefusal(waiter, free)
       this.#releaseAnnounced = false
     } else if (grant !== undefined) this.#pollIfHeadStarves()
-    if (waiter === this.#subscribedPoller && grant !== undefined) this.#subscription.checkConnection()
-    this.#subscribedPoller = undefined
+    if (waiter === this.#callerPollingWhileSubscribed && grant !== undefined)
+      this.#subscription.checkConnection()
+    this.#callerPollingWhileSubscribed = undefined
     this.#outage.recordReply()
     this.#pollTimer.recordReply(nextExpiryMs)
     // The reported count does not yet reflect the attempts still in flight.
     this.#freePermits = free - this.#permitsInFlight
-    // Waiters that need more than is left must find out when the next permit expires.
+    // The reply did not say when the next permit expires. Request a poll to find out, because some waiters
+    // may need more permits than are free.
     if (nextExpiryMs === undefined && this.#freePermits > 0 && this.#sleepers.size > 0)
       this.#pollTimer.request()
   }
@@ -195,11 +200,12 @@ export class PermitQueue {
    * Records that an attempt failed with an error.
    * @throws the error, if the call should not retry; see {@link Outage.handleFailure}
    */
-  recordFailure(failed: FailedAttempt & { readonly call: PermitWaiter }): void {
-    if (failed.call === this.#head || failed.call === this.#reservingWaiter) this.#reserver?.reset()
-    this.#outage.handleFailure(failed, () => {
-      this.#endAttempt(failed.call)
-      if (maybeApplied(failed.error)) this.#unansweredCallers.add(failed.call)
+  recordFailure(failedAttempt: FailedAttempt & { readonly call: PermitWaiter }): void {
+    if (failedAttempt.call === this.#head || failedAttempt.call === this.#reservingWaiter)
+      this.#reserver?.reset()
+    this.#outage.handleFailure(failedAttempt, () => {
+      this.#endAttempt(failedAttempt.call)
+      if (maybeApplied(failedAttempt.error)) this.#unansweredCallers.add(failedAttempt.call)
       this.#pollTimer.backOff(this.#outage)
       this.#sleepers.wakeAll('give-up', this.#outage.shouldGiveUp)
     })
@@ -245,7 +251,7 @@ export class PermitQueue {
       // replies.
       if (this.#outage.error === undefined)
         for (const waiter of this.#unansweredCallers) if (this.#sleepers.has(waiter)) this.#wake(waiter)
-      this.#wakeSatisfiable()
+      this.#wakeCallersThatFit()
     }
     this.#updateTimer(nowMs)
   }
@@ -264,15 +270,15 @@ export class PermitQueue {
     const first = this.#firstSleeper()
     if (first === undefined) return
     if (cause !== 'local') publishWakeup(this.#config.runtime, first, cause)
-    this.#subscribedPoller = cause === 'poll' && this.#subscription.live ? first : undefined
+    this.#callerPollingWhileSubscribed = cause === 'poll' && this.#subscription.live ? first : undefined
     this.#wake(first)
   }
 
   /**
-   * Wakes, in order, the callers whose requests fit the free permits. A caller may overtake a larger request
-   * that has a reservation only when {@link BackfillRounds} allows it.
+   * Wakes the callers for which enough permits are free, in arrival order. If permits are reserved for an
+   * earlier, larger request, smaller requests go ahead only when {@link BackfillRounds} allows it.
    */
-  #wakeSatisfiable(): void {
+  #wakeCallersThatFit(): void {
     let overtakenWaiter: PermitWaiter | undefined
     for (const waiter of this.#callers) {
       if (this.#freePermits < 1) return
@@ -280,7 +286,7 @@ export class PermitQueue {
       if (waiter.permits <= this.#freePermits) {
         if (overtakenWaiter !== undefined) {
           this.#backfillRounds.admit(waiter)
-          waiter.inheritWait(overtakenWaiter.waitedMs + REFRESH_LEAD_MS)
+          waiter.inheritWait(overtakenWaiter.waitedMs + RESERVATION_BYPASS_MARGIN_MS)
         }
         this.#wake(waiter)
       } else if (
@@ -295,12 +301,12 @@ export class PermitQueue {
   }
 
   /**
-   * Makes the head retry once all the callers that were allowed to overtake it have released their permits.
-   * See {@link BackfillRounds}.
+   * Watches the permits of a small request that was allowed to go ahead of a larger one. Once all such small
+   * requests have released their permits, the larger request retries. See {@link BackfillRounds}.
    */
   #retryAfterRound(admittedCaller: PermitWaiter, releasable: Releasable): void {
     releasable.onceEnded(() => {
-      // The attempt must follow the release, which is sent later in this tick.
+      // Defer the retry until the release command has been sent, which happens later in this tick.
       defer(() => {
         if (!this.#backfillRounds.recordRelease(admittedCaller)) return
         this.#pollTimer.request()
@@ -310,16 +316,16 @@ export class PermitQueue {
   }
 
   /**
-   * Records that the head was refused. A semaphore's replies do not identify the holders, so the head counts
-   * as overtaken if permits were released since its last refusal, or if it has waited long without a
-   * subscription.
+   * Records that the first caller did not get its permits, and decides whether it needs a reservation.
+   * Replies do not show who holds the permits. The caller is assumed to have been overtaken if permits were
+   * released since its last attempt, or if it has waited long and receives no notifications.
    */
   #recordHeadRefusal(head: PermitWaiter, free: number): void {
     const { runtime, topic } = this.#config
     const wasOvertaken =
       this.#releaseAnnounced || (!this.#subscription.live && head.waitedMs >= STARVATION_THRESHOLD_MS)
-    const freeWithoutRound = this.#backfillRounds.recordHeadRefusal(free)
-    if (freeWithoutRound !== undefined) this.#reserver?.recordProgress(freeWithoutRound)
+    const freePermitsIgnoringBackfill = this.#backfillRounds.recordHeadRefusal(free)
+    if (freePermitsIgnoringBackfill !== undefined) this.#reserver?.recordProgress(freePermitsIgnoringBackfill)
     if (!wasOvertaken) return
     this.#reserver ??= new Reserver({
       runtime,
@@ -336,8 +342,9 @@ export class PermitQueue {
   }
 
   /**
-   * Requests a poll for a starving head that has no subscription. Each reply postpones the next poll, so a
-   * stream of overtaking callers would otherwise keep the head asleep.
+   * Makes the first caller retry if it has waited long and the queue receives no notifications. Every reply
+   * postpones the next poll, so a stream of successful smaller requests could otherwise keep that caller
+   * asleep.
    */
   #pollIfHeadStarves(): void {
     if (this.#subscription.live || this.#reserver?.reservesPermits === true) return
@@ -350,8 +357,8 @@ export class PermitQueue {
   }
 
   /**
-   * The caller to reserve for: the first whose request does not exceed the total. A larger request would
-   * block others in vain.
+   * The caller for which permits should be reserved. It is the first caller that requests no more permits
+   * than the semaphore has in total, because a larger request could never succeed.
    */
   get #reservingWaiter(): PermitWaiter | undefined {
     for (const waiter of this.#callers) if (waiter.permits <= this.#totalPermits) return waiter
@@ -371,7 +378,7 @@ export class PermitQueue {
   }
 
   #onHint(hint: WakeHint): void {
-    this.#subscribedPoller = undefined
+    this.#callerPollingWhileSubscribed = undefined
     this.#releaseAnnounced ||= hint === 'one' || hint === 'all'
     this.#pollTimer.recordHint(hint)
     this.#dispatch()

@@ -10,7 +10,8 @@ export const DEFAULT_MAX_POLL_MS = 5_000
 const UNSUBSCRIBED_INITIAL_POLL_MS = 20
 const UNSUBSCRIBED_MAX_POLL_MS = 500
 /**
- * The minimum delay before polling for an expiry. It doubles each time the expected expiry fails to happen.
+ * The minimum delay before polling to see whether the holder's TTL has run out. The delay doubles each time
+ * such a poll finds that the TTL is still about to run out.
  */
 const MIN_EXPIRY_DELAY_MS = 5
 
@@ -18,11 +19,14 @@ const MIN_EXPIRY_DELAY_MS = 5
 export interface RetryPlan {
   /** The time until the next expected expiry; -1 if none is known. */
   readonly expiresInMs: number
-  /** The minimum delay before polling for that expiry. It grows while the expiry fails to happen. */
+  /**
+   * The minimum delay before polling to see whether the expiry has happened. The delay grows each time such a
+   * poll comes too early.
+   */
   readonly minDelayMs: number
   /** The maximum delay between polls, unless the caller sets `pollInterval`. */
   readonly maxDelayMs: number
-  /** If set, `pollInterval` can shorten `maxDelayMs` but not extend it. */
+  /** If set, `maxDelayMs` is a hard limit: a larger `pollInterval` option does not override it. */
   readonly strictMax?: true
   /** Adds jitter, because many waiters may have the same plan. */
   readonly jitter?: true
@@ -64,11 +68,11 @@ const DEFAULT_LIMITS: Omit<RetryPlan, 'expiresInMs'> = {
 export class PollSchedule {
   readonly #isSubscribed: () => boolean
   #limits = DEFAULT_LIMITS
-  #pollMs = UNSUBSCRIBED_INITIAL_POLL_MS
+  #unsubscribedPollIntervalMs = UNSUBSCRIBED_INITIAL_POLL_MS
   #minDelayMs = MIN_EXPIRY_DELAY_MS
   #expiryAtMs = Infinity
   /** The delay until the next poll. Cleared when the engine replies. */
-  #delay: PollDelay | undefined
+  #nextPollDelay: PollDelay | undefined
   /** The cause of the last poll; undefined if something other than this schedule triggered it. */
   #lastPollCause: ScheduledPoll['cause'] | undefined
 
@@ -85,13 +89,13 @@ export class PollSchedule {
     expiresInMs: number | undefined,
     limits: Omit<RetryPlan, 'expiresInMs'> = DEFAULT_LIMITS,
   ): void {
-    this.#delay = undefined
+    this.#nextPollDelay = undefined
     this.#limits = limits
     if (expiresInMs === undefined) return
     if (expiresInMs > this.#minDelayMs) this.#minDelayMs = limits.minDelayMs
     else if (this.#lastPollCause === 'expiry') {
       this.#minDelayMs = Math.min(this.#minDelayMs * 2, DEFAULT_MAX_POLL_MS)
-      // Double the minimum delay only once per premature poll.
+      // Clear the cause, so that one early poll doubles the minimum delay only once.
       this.#lastPollCause = undefined
     }
     this.#minDelayMs = Math.max(limits.minDelayMs, this.#minDelayMs)
@@ -106,17 +110,20 @@ export class PollSchedule {
 
   /** Restarts fast polling, because the subscription is down. */
   recordSubscriptionDown(): void {
-    this.#pollMs = UNSUBSCRIBED_INITIAL_POLL_MS
-    this.#delay = undefined
+    this.#unsubscribedPollIntervalMs = UNSUBSCRIBED_INITIAL_POLL_MS
+    this.#nextPollDelay = undefined
   }
 
   /** Returns the next poll, which happens unless something wakes the queue first. */
   next(nowMs: number, options: PollOptions): ScheduledPoll {
-    const { startMs, intervalMs, maxDelayMs } = (this.#delay ??= this.#planDelay(nowMs, options.backoff))
+    const { startMs, intervalMs, maxDelayMs } = (this.#nextPollDelay ??= this.#planDelay(
+      nowMs,
+      options.backoff,
+    ))
     const { pollMs } = options
-    const limitMs =
+    const maxIntervalMs =
       this.#limits.strictMax === true ? Math.min(maxDelayMs, pollMs ?? Infinity) : (pollMs ?? maxDelayMs)
-    const pollAtMs = startMs + Math.min(intervalMs, limitMs)
+    const pollAtMs = startMs + Math.min(intervalMs, maxIntervalMs)
     return this.#expiryAtMs < pollAtMs && options.backoff === undefined
       ? { atMs: this.#expiryAtMs, cause: 'expiry' }
       : { atMs: pollAtMs, cause: 'poll' }
@@ -142,8 +149,8 @@ export class PollSchedule {
   }
 
   #nextPollIntervalMs(): number {
-    const ms = this.#pollMs
-    this.#pollMs = Math.min(ms * 1.5, UNSUBSCRIBED_MAX_POLL_MS)
+    const ms = this.#unsubscribedPollIntervalMs
+    this.#unsubscribedPollIntervalMs = Math.min(ms * 1.5, UNSUBSCRIBED_MAX_POLL_MS)
     return ms * (0.75 + Math.random() / 2)
   }
 }

@@ -4,18 +4,21 @@ import type { LockCall } from './lock-call.js'
 import { Sleepers } from '../commands/sleep.js'
 import type { Hold } from '../hold/hold.js'
 
-/** A local writer that has waited this long holds back new local readers. */
+/** Once a writer in this process has waited this long, new readers in this process must wait for it. */
 const HOLD_BACK_DELAY_MS = 50
 /**
- * The upper limit for `HOLD_BACK_DELAY_MS`. The delay doubles whenever holding back readers fails to get a
- * writer the lock.
+ * The longest time that a writer waits before new readers must wait for it. That time starts at
+ * `HOLD_BACK_DELAY_MS`, and doubles whenever blocking readers does not get the writer the lock.
  */
 const MAX_HOLD_BACK_DELAY_MS = 5_000
-/** If a writer does not get the lock this soon after the last local reader left, another process has it. */
+/**
+ * How long new readers stay blocked after the last local reader has released. If the writer does not get the
+ * lock in this time, another process is assumed to hold it.
+ */
 const WRITER_GRACE_MS = 50
 /**
- * If no active reader releases for this long, new readers are admitted again. If readers are slower than
- * that, the writer relies on its reservation in the store.
+ * How long new readers stay blocked for a writer while none of the active readers releases. After this time
+ * new readers are admitted again, and the writer relies on its reservation in the store.
  */
 const READER_STALL_TIMEOUT_MS = 1_000
 
@@ -46,14 +49,20 @@ export class ReadWriteOrder {
   #activeWriterCount = 0
   readonly #waitingReaders = new Set<LockCall>()
   readonly #waitingWriters = new Set<LockCall>()
-  /** Whether the last local hold was a write and no waiting reader has had a chance since. */
+  /**
+   * Whether waiting readers go before the next writer. Set when a local write lock ends, and cleared once a
+   * reader has made an attempt.
+   */
   #isReadersTurn = false
   #completedWriteCount = 0
   /** The time from which new readers are held back. */
   #holdBackFromMs = Infinity
   #holdBackDelayMs = HOLD_BACK_DELAY_MS
   #holdBackTimer: Timer | undefined
-  /** When holding back ends at the latest, even if readers keep leaving. */
+  /**
+   * The latest time until which new readers are blocked for a waiting writer, even if active readers keep
+   * releasing.
+   */
   #holdBackDeadlineMs = 0
   readonly #heldBackReaders: Sleepers<LockCall, 'resume'>
   readonly #yieldingWriters: Sleepers<LockCall, 'resume'>
@@ -92,8 +101,9 @@ export class ReadWriteOrder {
   }
 
   /**
-   * Ends the readers' turn after a reader found the lock busy. `writesBefore` is `completedWrites` at the
-   * start of its attempt: if another write has ended since, the readers keep their turn.
+   * Records that a reader found the lock busy, which lets waiting writers go next. `writesBefore` is the
+   * value of `completedWrites` when the reader's attempt began. If another write has ended since then, the
+   * readers keep their priority.
    */
   recordReaderRefusal(writesBefore: number): void {
     if (writesBefore >= this.#completedWriteCount) this.#endReadersTurn()
@@ -131,8 +141,8 @@ export class ReadWriteOrder {
   }
 
   /**
-   * After a write, waits until the next attempt of a queued reader is answered. Returns undefined if there is
-   * no need to wait.
+   * Makes a writer wait after a local write has ended, until a waiting reader has made an attempt. Returns
+   * undefined if the writer need not wait.
    */
   yieldToReaders(call: LockCall): Promise<void> | undefined {
     if (!this.#isReadersTurn || this.#activeWriterCount > 0 || this.#waitingReaders.size === 0)
@@ -181,7 +191,8 @@ export class ReadWriteOrder {
     this.#notifyIfIdle()
   }
 
-  // The wake-up is deferred until the release has been sent, which happens later in this tick.
+  // Wakes the waiting readers or writers after the release command has been sent, which happens later in this
+  // tick.
   #wakeAfterRelease(side: 'read' | 'write'): void {
     defer(() => {
       this.#config.wakeWaiters(side)

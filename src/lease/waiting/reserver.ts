@@ -14,14 +14,16 @@ export const RESERVED_RETRY_MS = 500
 /** The TTL of a reservation, which limits how long it blocks others after its waiter has crashed. */
 const RESERVATION_TTL_MS = 2_000
 const REFRESH_INTERVAL_MS = 250
-/** How often a starving caller tries to take over a reservation from a caller that has waited longer. */
-const CHALLENGE_INTERVAL_MS = 500
+/**
+ * How often a starving caller requests the reservation while another caller, which has waited longer, has it.
+ */
+const TAKEOVER_INTERVAL_MS = 500
 /**
  * After a caller has held or competed for a reservation this long, it sends its reservation command less
  * often, because the current holder is probably a long-running job.
  */
-const SLOW_AFTER_MS = 5_000
-const SLOW_INTERVAL_MS = 1_000
+const SLOW_REFRESH_AFTER_MS = 5_000
+const SLOW_REFRESH_INTERVAL_MS = 1_000
 /**
  * The shortest retry delay of a caller that has the reservation. It is short because a released lock stays
  * idle until that caller retries.
@@ -29,10 +31,16 @@ const SLOW_INTERVAL_MS = 1_000
 const MIN_RETRY_MS = 20
 /** The initial time for which a reservation may block other callers while no holder releases. */
 const INITIAL_STALL_TIMEOUT_MS = 1_000
-/** The upper limit for the stall timeout while there is no evidence that holders ever release. */
+/**
+ * The longest time for which a reservation may block other callers without progress, as long as no holder has
+ * been seen to release.
+ */
 const MAX_STALL_WITHOUT_TURNOVER_MS = 5_000
 
-/** Returns the wait time that an attempt reports, which the engine compares with any reservation. */
+/**
+ * Returns the waiting time that an attempt sends to the engine. If another caller has reserved the lock, the
+ * engine compares the two waiting times to decide which caller goes first.
+ */
 export function waitedMsOf({ options, parent, startedMs, inheritedWaitMs }: Call, nowMs: number): number {
   if (options.waitTimeMs === 0) return SINGLE_ATTEMPT
   return Math.floor(Math.max(inheritedWaitMs, parent?.waitedMs ?? nowMs - startedMs))
@@ -44,14 +52,20 @@ export interface ReservingWaiter {
   readonly permits: number
 }
 
-/** The object that a {@link Reserver} reserves, and its access to the local queue. */
+/**
+ * Identifies the lock or semaphore that a {@link Reserver} reserves, and provides the callbacks through which
+ * the reserver accesses the local queue.
+ */
 export interface ReserverConfig {
   readonly runtime: Pick<CallRuntime, 'clock' | 'settings' | 'commands' | 'compensations' | 'newOwner'>
   readonly family: Topic['family']
   readonly name: string
-  /** The queue's first caller; undefined if there is none, or if it never reserves. */
+  /**
+   * Returns the queue's first caller. Returns undefined if the queue is empty or that caller cannot make
+   * reservations.
+   */
   readonly head: () => ReservingWaiter | undefined
-  /** Whether releases are being announced to the queue. */
+  /** Returns whether the queue currently receives release notifications. */
   readonly subscribed: () => boolean
   /** Makes the first caller try again. */
   readonly retry: () => void
@@ -68,15 +82,15 @@ export interface ReserverConfig {
  */
 export class Reserver {
   readonly #config: ReserverConfig
-  #id: string | undefined
+  #reservationId: string | undefined
   #overtakenAtMs = -Infinity
   #behindReaders = false
-  /** The last command; undefined while idle. */
+  /** The last reservation command that was sent. Undefined while no reservation is requested. */
   #lastCommand: { readonly operation: ReservationSet; readonly atMs: number; answered: boolean } | undefined
   /** When the store confirmed this queue's reservation; undefined while the queue has none. */
   #reservedAtMs: number | undefined
   /** When the first caller first requested the reservation. */
-  #beganAtMs: number | undefined
+  #firstRequestedAtMs: number | undefined
   #stallDetector: StallDetector | undefined
   #timer: Timer | undefined
   #timerAtMs = Infinity
@@ -93,13 +107,14 @@ export class Reserver {
   /** Records that another caller was served while the queue waited. */
   recordOvertaken(): void {
     this.#overtakenAtMs = this.#config.runtime.clock.now()
-    // The previous reservation may have just ended, so request the reservation at once.
+    // If this queue has no reservation yet, request one at once. The caller that was just served may have
+    // given up its reservation.
     this.#update(this.#reservedAtMs === undefined)
   }
 
   /**
-   * Records whether readers block the waiting writer. Such a writer counts as overtaken, because it cannot
-   * see new readers arrive.
+   * Records whether the first caller is a writer that is blocked by readers. Such a writer is always treated
+   * as overtaken, because it cannot detect whether new readers keep arriving.
    */
   setBehindReaders(behindReaders: boolean): void {
     if (behindReaders === this.#behindReaders) return
@@ -115,7 +130,7 @@ export class Reserver {
   /** Updates the reservation after the queue's first caller has changed or left. */
   headChanged(): void {
     this.#stallDetector = undefined
-    this.#beganAtMs = undefined
+    this.#firstRequestedAtMs = undefined
     this.#update(false)
   }
 
@@ -126,7 +141,7 @@ export class Reserver {
     this.headChanged()
   }
 
-  #update(challenge: boolean): void {
+  #update(requestImmediately: boolean): void {
     const head = this.#config.head()
     if (head === undefined) {
       this.#cancelReservation()
@@ -137,7 +152,7 @@ export class Reserver {
     const waitedMs = Math.floor(nowMs - head.startedMs)
     const wasOvertaken = this.#behindReaders || this.#overtakenAtMs >= head.startedMs
     if (wasOvertaken && waitedMs >= STARVATION_THRESHOLD_MS) {
-      this.#refresh({ waitedMs, permits: this.#permitsToReserve(head, nowMs) }, nowMs, challenge)
+      this.#refresh({ waitedMs, permits: this.#permitsToReserve(head, nowMs) }, nowMs, requestImmediately)
       return
     }
     this.#cancelReservation()
@@ -145,51 +160,57 @@ export class Reserver {
   }
 
   /**
-   * Returns the `permits` value to send. A suspended reservation stays in the store, with 0 or a negative
-   * value, so that only a smaller request can replace it.
+   * Returns the `permits` value for the reservation command. Normally this is the number of permits that the
+   * caller needs. While the reservation is suspended to let other callers through, the value is 1 for a
+   * writer, and 0 or negative for a semaphore. A negative value lets only a smaller request replace the
+   * reservation.
    */
   #permitsToReserve({ permits }: ReservingWaiter, nowMs: number): number {
-    const isOurs = this.#reservedAtMs !== undefined
-    if (permits === 1 || (!isOurs && this.#stallDetector === undefined)) return permits
+    const hasReservation = this.#reservedAtMs !== undefined
+    if (permits === 1 || (!hasReservation && this.#stallDetector === undefined)) return permits
     const isWriter = permits === ALL_PERMITS
     this.#stallDetector ??= new StallDetector(
       nowMs,
       this.#config.runtime.settings.lockWatchdogTimeout,
       isWriter,
     )
-    this.#stallDetector.excludeDisplacedTime(nowMs, isOurs)
+    this.#stallDetector.excludeDisplacedTime(nowMs, hasReservation)
     if (!this.#stallDetector.isSuspended(nowMs, this.#overtakenAtMs)) return permits
-    // A writer admits readers again, but stays ahead of later writers.
+    // A reservation of one permit lets readers in again, but still keeps later writers out.
     if (isWriter) return 1
     return this.#stallDetector.allowsSmallerReservations(nowMs) ? -permits : 0
   }
 
-  #refresh(request: Pick<ReservationSet, 'waitedMs' | 'permits'>, nowMs: number, challenge: boolean): void {
+  #refresh(
+    request: Pick<ReservationSet, 'waitedMs' | 'permits'>,
+    nowMs: number,
+    requestImmediately: boolean,
+  ): void {
     const command = this.#lastCommand
     const reservedAtMs = this.#reservedAtMs
     const intervalMs = this.#intervalMs(nowMs)
-    // After a change of head, the stored wait of the previous head would block the new one, so resend at
-    // once.
+    // Resend at once if the request has changed. In particular, the store may still have the longer waiting
+    // time of the previous first caller, which would block the new one.
     const isOutdated =
       command === undefined ||
       request.waitedMs < command.operation.waitedMs ||
       request.permits !== command.operation.permits
-    if (isOutdated || (command.answered && (challenge || nowMs >= command.atMs + intervalMs)))
+    if (isOutdated || (command.answered && (requestImmediately || nowMs >= command.atMs + intervalMs)))
       this.#send(request, nowMs)
-    const dueMs = (this.#lastCommand?.atMs ?? nowMs) + intervalMs - nowMs
+    const nextRefreshInMs = (this.#lastCommand?.atMs ?? nowMs) + intervalMs - nowMs
     const retryMs = reservedAtMs === undefined ? Infinity : Math.max(MIN_RETRY_MS, (nowMs - reservedAtMs) / 2)
-    this.#startTimer(nowMs, Math.min(dueMs > 0 ? dueMs : intervalMs, retryMs))
+    this.#startTimer(nowMs, Math.min(nextRefreshInMs > 0 ? nextRefreshInMs : intervalMs, retryMs))
   }
 
   #intervalMs(nowMs: number): number {
-    this.#beganAtMs ??= nowMs
-    if (nowMs - this.#beganAtMs >= SLOW_AFTER_MS) return SLOW_INTERVAL_MS
-    return this.#reservedAtMs === undefined ? CHALLENGE_INTERVAL_MS : REFRESH_INTERVAL_MS
+    this.#firstRequestedAtMs ??= nowMs
+    if (nowMs - this.#firstRequestedAtMs >= SLOW_REFRESH_AFTER_MS) return SLOW_REFRESH_INTERVAL_MS
+    return this.#reservedAtMs === undefined ? TAKEOVER_INTERVAL_MS : REFRESH_INTERVAL_MS
   }
 
   #send(request: Pick<ReservationSet, 'waitedMs' | 'permits'>, nowMs: number): void {
     const { runtime, family, name } = this.#config
-    const id = (this.#id ??= runtime.newOwner())
+    const id = (this.#reservationId ??= runtime.newOwner())
     const operation: ReservationSet = {
       op: 'reservation.set',
       family,
@@ -200,12 +221,12 @@ export class Reserver {
     }
     const command = { operation, atMs: nowMs, answered: false }
     this.#lastCommand = command
-    const settle = (isOurs: boolean): void => {
+    const settle = (hasReservation: boolean): void => {
       command.answered = true
-      if (this.#lastCommand !== command || isOurs === (this.#reservedAtMs !== undefined)) return
-      this.#reservedAtMs = isOurs ? runtime.clock.now() : undefined
-      // Keep the stall detector. Waiters with high latency can keep replacing each other's reservation, and
-      // each of them must still suspend its reservation after a stall.
+      if (this.#lastCommand !== command || hasReservation === (this.#reservedAtMs !== undefined)) return
+      this.#reservedAtMs = hasReservation ? runtime.clock.now() : undefined
+      // Update the reservation without resetting the stall detector. Waiters with high latency can keep
+      // replacing each other's reservation, and a reset each time would hide a stall.
       this.#update(false)
     }
     const deadlineMs = nowMs + runtime.commands.timeoutMs
@@ -213,7 +234,7 @@ export class Reserver {
       ({ outcome }) => {
         settle(outcome === 'ours')
       },
-      // The reservation is advisory, and the caller's own attempts report any outage.
+      // Treat a failure as not having the reservation. The caller's own acquire attempts report any outage.
       () => {
         settle(false)
       },
@@ -231,7 +252,8 @@ export class Reserver {
   }
 
   /**
-   * Sets the timer unless it would fire earlier anyway, so that a busy queue does not create one per caller.
+   * Sets the timer to fire in `ms`, unless it is already set to fire sooner. This avoids creating a timer for
+   * every caller of a busy queue.
    */
   #startTimer(nowMs: number, ms: number): void {
     if (this.#timerAtMs <= nowMs + ms) return
@@ -251,8 +273,8 @@ export class Reserver {
     this.#update(false)
     if (this.#reservedAtMs === undefined) return
     const { head, subscribed, retry } = this.#config
-    // Writers and large requests also poll: stall detection needs the holders' progress, which no message
-    // shows.
+    // Retry if no notifications arrive. Writers and requests for several permits always retry, because only a
+    // reply shows whether the current holders are making progress.
     if (!subscribed() || head()?.permits !== 1) retry()
   }
 }
@@ -268,17 +290,17 @@ class StallDetector {
   readonly #maxTimeoutMs: number
   #timeoutMs = INITIAL_STALL_TIMEOUT_MS
   #phaseEndMs: number
-  /** When the suspension began; undefined while holding back. */
+  /** When the reservation was suspended. Undefined while the reservation is blocking other callers. */
   #stalledAtMs: number | undefined
   #holdingBackSinceMs: number
   /** When another waiter was last seen to have the reservation; undefined while this queue has it. */
-  #displacedAtMs: number | undefined
+  #lostReservationAtMs: number | undefined
   #maxFreePermits = 0
   /**
-   * Whether slow holders are known to release eventually. A permit count alone does not distinguish them from
-   * one long job.
+   * Whether holders have been seen to release, even if slowly. If so, the stall timeout may grow longer,
+   * because waiting is likely to succeed.
    */
-  #turnoverSeen: boolean
+  #hasSeenHoldersRelease: boolean
 
   /**
    * `repliesNameHolders` is true if the engine's replies identify the holder. Being overtaken then proves
@@ -286,32 +308,34 @@ class StallDetector {
    */
   constructor(nowMs: number, maxTimeoutMs: number, repliesNameHolders: boolean) {
     this.#maxTimeoutMs = Math.max(maxTimeoutMs, MAX_STALL_WITHOUT_TURNOVER_MS)
-    this.#turnoverSeen = repliesNameHolders
+    this.#hasSeenHoldersRelease = repliesNameHolders
     this.#holdingBackSinceMs = nowMs
     this.#phaseEndMs = nowMs + INITIAL_STALL_TIMEOUT_MS
   }
 
   recordProgress(nowMs: number, free: number | undefined): void {
-    if (this.#stalledAtMs !== undefined || this.#displacedAtMs !== undefined) return
-    // Only a new maximum of free permits is progress, because clients that ignore reservations make the count
-    // go up and down. With no free permit, the reservation blocks no caller, so it need not time out.
+    if (this.#stalledAtMs !== undefined || this.#lostReservationAtMs !== undefined) return
+    // Count only a new maximum of free permits as progress, because clients that ignore reservations make the
+    // number go up and down. Zero free permits also restarts the timeout, because the reservation then blocks
+    // no caller.
     if (free !== undefined && free > 0 && free <= this.#maxFreePermits) return
-    this.#turnoverSeen ||= (free ?? 0) > 0 && nowMs - this.#holdingBackSinceMs > INITIAL_STALL_TIMEOUT_MS
+    this.#hasSeenHoldersRelease ||=
+      (free ?? 0) > 0 && nowMs - this.#holdingBackSinceMs > INITIAL_STALL_TIMEOUT_MS
     this.#maxFreePermits = Math.max(this.#maxFreePermits, free ?? 0)
     this.#phaseEndMs = nowMs + this.#timeoutMs
   }
 
   /** Pauses the stall timeout while another waiter has the reservation. */
-  excludeDisplacedTime(nowMs: number, isOurs: boolean): void {
-    const displacedMs = this.#stalledAtMs === undefined ? nowMs - (this.#displacedAtMs ?? nowMs) : 0
+  excludeDisplacedTime(nowMs: number, hasReservation: boolean): void {
+    const displacedMs = this.#stalledAtMs === undefined ? nowMs - (this.#lostReservationAtMs ?? nowMs) : 0
     this.#phaseEndMs += displacedMs
     this.#holdingBackSinceMs += displacedMs
-    this.#displacedAtMs = isOurs ? undefined : nowMs
+    this.#lostReservationAtMs = hasReservation ? undefined : nowMs
   }
 
   /**
-   * Whether smaller requests may take over the suspended reservation. They may not at the start of a
-   * suspension, so that the callers that were blocked can acquire first.
+   * Whether a smaller request may replace the suspended reservation. This is not allowed at the start of a
+   * suspension, so that the callers that the reservation blocked can acquire first.
    */
   allowsSmallerReservations(nowMs: number): boolean {
     return nowMs >= (this.#stalledAtMs ?? Infinity) + INITIAL_STALL_TIMEOUT_MS
@@ -328,7 +352,7 @@ class StallDetector {
       this.#maxFreePermits = 0
       this.#timeoutMs = Math.min(
         2 * this.#timeoutMs,
-        this.#turnoverSeen ? this.#maxTimeoutMs : MAX_STALL_WITHOUT_TURNOVER_MS,
+        this.#hasSeenHoldersRelease ? this.#maxTimeoutMs : MAX_STALL_WITHOUT_TURNOVER_MS,
       )
     }
     this.#phaseEndMs = nowMs + this.#timeoutMs
@@ -357,39 +381,46 @@ export class BackfillRounds<W extends { readonly permits: number }> {
   readonly #admittedCallers = new Map<W, 'trying' | 'holding'>()
   #canStart = false
   /**
-   * Whether the large request's reply will show a reliable count of free permits: no admitted caller has
-   * tried or released since that attempt began.
+   * Whether the reply to the large request's attempt will show a reliable number of free permits. It is
+   * unreliable if a small request was acquiring or releasing permits at the same time.
    */
   #countIsReliable = true
-  /** Whether any round has started, which shows that the reservation holds back free permits. */
+  /**
+   * Whether any small request has been allowed to go ahead. If so, permits have been free while the
+   * reservation was in place.
+   */
   #anyRoundStarted = false
 
-  /** Whether a round may begin. */
+  /** Whether a new batch of small requests may go ahead of the large request. */
   get canStart(): boolean {
     return this.#canStart && this.#admittedCallers.size === 0
   }
 
-  /** Adds a caller to the round. */
+  /** Records that a small request is allowed to go ahead of the large request. */
   admit(waiter: W): void {
     this.#admittedCallers.set(waiter, 'trying')
     this.#canStart = this.#countIsReliable = false
     this.#anyRoundStarted = true
   }
 
-  /** Records that a caller got its permits. Returns whether that caller was admitted in the current round. */
+  /**
+   * Records that a caller got its permits. Returns whether the caller is one of the small requests that were
+   * allowed to go ahead.
+   */
   recordGrant(waiter: W): boolean {
     if (!this.#admittedCallers.has(waiter)) return false
     this.#admittedCallers.set(waiter, 'holding')
     return true
   }
 
-  /** Records the end of an attempt. A caller that got no permits leaves the round. */
+  /** Records the end of a caller's attempt. A small request that got no permits is no longer tracked. */
   recordAttemptEnd(waiter: W): void {
     if (this.#admittedCallers.get(waiter) === 'trying') this.#admittedCallers.delete(waiter)
   }
 
   /**
-   * Records that an admitted caller has released or lost its permits. Returns whether that ends the round.
+   * Records that a small request has released or lost its permits. Returns true if it was the last of the
+   * small requests that went ahead.
    */
   recordRelease(waiter: W): boolean {
     if (!this.#admittedCallers.delete(waiter)) return false
@@ -404,21 +435,22 @@ export class BackfillRounds<W extends { readonly permits: number }> {
   }
 
   /**
-   * Records a refusal of the large request. Returns how many permits would be free without the round, or
-   * undefined if the reply does not show that. If a round's releases counted as progress, the reservation
-   * would never be suspended.
+   * Records that the large request did not get its permits. Returns the number of free permits plus those
+   * that the admitted small requests hold, or undefined if that number is unreliable. Adding them keeps the
+   * releases of small requests from counting as progress, which would hide a stall.
    */
   recordHeadRefusal(free: number): number | undefined {
     if (!this.#countIsReliable) return undefined
     this.#canStart = this.#admittedCallers.size === 0
     const total = [...this.#admittedCallers.keys()].reduce((sum, { permits }) => sum + permits, free)
-    // A lease ends locally a little before the store frees its permits.
+    // Treat a total of 0 as unreliable. A small request's lease ends locally shortly before the store frees
+    // its permits, so the count may be too low.
     return this.#anyRoundStarted && total < 1 ? undefined : total
   }
 
   /**
-   * Ends the round and stops tracking its callers, so that a caller that never releases cannot prevent later
-   * rounds.
+   * Forgets the small requests that went ahead, so that one that never releases cannot keep later ones from
+   * being admitted.
    */
   reset(): void {
     if (this.#admittedCallers.size > 0) this.#countIsReliable = false

@@ -22,8 +22,8 @@ export interface PermitWaitContext<G extends object> {
 }
 
 /**
- * Returns this process's queue for a semaphore. `kind` separates the two semaphore types, which share a
- * channel.
+ * Returns this process's queue of waiters for a semaphore. `kind` is needed because a plain semaphore and a
+ * permit semaphore with the same name share a notification channel but need separate queues.
  */
 export function getPermitQueue(
   runtime: LockRuntime,

@@ -34,8 +34,8 @@ export class WakeupSubscription {
   }
 
   /**
-   * Subscribes, unless already subscribed. The server's acknowledgement counts as a wake-up, because a
-   * message may have been published before it.
+   * Subscribes, unless already subscribed. The queue is woken when the server confirms the subscription,
+   * because it may have missed a notification until then.
    */
   subscribe(): void {
     const topic = this.#topic

@@ -22,8 +22,8 @@ interface HoldNode {
 }
 
 /**
- * The calls already checked. One check per call is enough, because the last call to start waiting closes the
- * cycle.
+ * The calls that were already checked for a deadlock. One check per call is enough, because a cycle is found
+ * when its last call is checked.
  */
 const checkedCalls = new WeakSet<LockCall>()
 
@@ -38,17 +38,17 @@ export function warnOfDeadlocks(waitingCalls: readonly LockCall[]): void {
   for (const call of waitingCalls) {
     if (checkedCalls.has(call) || call.selfWaitChecked) continue
     checkedCalls.add(call)
-    const cycle = findCycle(call, (from) => edgesFrom(from, nodes))
+    const cycle = findCycle(call, (waitingCall) => edgesFrom(waitingCall, nodes))
     if (cycle !== undefined) warnOfCycle(cycle)
   }
 }
 
 function addToGraph(nodes: Map<string, HoldNode[]>, hold: Hold, call: LockCall): void {
   const { name } = hold.target
-  const sameName = nodes.get(name) ?? []
-  nodes.set(name, sameName)
-  const node = sameName.find((candidate) => candidate.holder === hold)
-  if (node === undefined) sameName.push({ holder: hold, calls: [call] })
+  const sameNameNodes = nodes.get(name) ?? []
+  nodes.set(name, sameNameNodes)
+  const node = sameNameNodes.find((candidate) => candidate.holder === hold)
+  if (node === undefined) sameNameNodes.push({ holder: hold, calls: [call] })
   else node.calls.push(call)
 }
 
@@ -61,15 +61,16 @@ export function enclosingHolds({ callerPath }: LockCall): ReadonlySet<Hold> {
 }
 
 /**
- * Returns the edges of the wait-for graph that start at a call. Each edge leads to a hold that blocks the
- * call, and on to a waiting call that was made while that hold's lock was held.
+ * Returns the edges of the wait-for graph that start at `call`. Each edge names a hold that blocks `call`,
+ * and a waiting call that the owner of that hold has made.
  */
 function edgesFrom(
   call: LockCall,
   nodes: ReadonlyMap<string, readonly HoldNode[]>,
 ): readonly (WaitEdge & { readonly next: LockCall })[] {
   const { target, group } = call
-  // A group call releases its partial grants, so it does not keep blocking others.
+  // A multi-lock or quorum call releases the members that it acquired whenever an attempt fails, so it is
+  // left out of the graph.
   if (group !== undefined) return []
   return (nodes.get(target.name) ?? []).flatMap(({ holder: hold, calls }) => {
     const bothReads = typeOf(target).isReadLock === true && typeOf(hold.target).isReadLock === true
@@ -81,7 +82,7 @@ function edgesFrom(
 
 /** Finds a path in the wait-for graph from a call back to itself. */
 function findCycle(
-  start: LockCall,
+  startCall: LockCall,
   edgesOf: (call: LockCall) => readonly (WaitEdge & { readonly next: LockCall })[],
 ): readonly WaitEdge[] | undefined {
   const visitedCalls = new Set<LockCall>()
@@ -89,14 +90,14 @@ function findCycle(
     if (visitedCalls.has(call) || path.length === MAX_CYCLE_LENGTH) return undefined
     visitedCalls.add(call)
     for (const { next, ...edge } of edgesOf(call)) {
-      if (next === start) return [...path, edge]
+      if (next === startCall) return [...path, edge]
       const cyclePath = walk(next, [...path, edge])
       if (cyclePath !== undefined) return cyclePath
     }
     return undefined
   }
-  const cycle = walk(start, [])
-  // A call that waits for its own outer hold gets a separate warning.
+  const cycle = walk(startCall, [])
+  // Ignore a cycle of one call, which waits for its own enclosing lease. That case has a separate warning.
   return cycle !== undefined && cycle.length > 1 ? cycle : undefined
 }
 

@@ -7,12 +7,12 @@ import { HeldLease } from '../hold/lease.js'
 import { SITE_NOT_CAPTURED } from '../commands/call-sites.js'
 
 /** The maximum number of holders or call sites that a message lists. */
-const MAX_LISTED = 3
+const MAX_LISTED_HOLDERS = 3
 const OPPOSITE_SIDE: Readonly<Partial<Record<Target['type'], Target['type']>>> = {
   read: 'write',
   write: 'read',
 }
-const NOT_HELD = 'is not held right now'
+const NOT_HELD_PHRASE = 'is not held right now'
 
 /** Every `Holdfast` of this process, by the id that its owners begin with. */
 const runtimes = new Map<string, WeakRef<LockRuntime>>()
@@ -49,9 +49,9 @@ export async function describeHolders(runtime: LockRuntime, call: LockCall): Pro
     })),
   )
   const heldDescriptions = statuses
-    .filter(({ status }) => status !== NOT_HELD)
+    .filter(({ status }) => status !== NOT_HELD_PHRASE)
     .map(({ displayName, status }) => `'${printable(displayName)}', which ${status}`)
-  return heldDescriptions.length === 0 ? NOT_HELD : `needs ${heldDescriptions.join('; and ')}`
+  return heldDescriptions.length === 0 ? NOT_HELD_PHRASE : `needs ${heldDescriptions.join('; and ')}`
 }
 
 async function describeLock(runtime: HolderInfoRuntime, target: Target): Promise<string> {
@@ -62,14 +62,15 @@ async function describeLock(runtime: HolderInfoRuntime, target: Target): Promise
     (oppositeSide === undefined
       ? undefined
       : await inspectHolders(runtime, { ...target, type: oppositeSide }))
-  if (snapshot === undefined) return NOT_HELD
+  if (snapshot === undefined) return NOT_HELD_PHRASE
   const owners = [...snapshot.holders.keys()]
   const descriptions = await Promise.all(
-    owners.slice(0, MAX_LISTED).map((owner) => describeOwner(runtime, owner)),
+    owners.slice(0, MAX_LISTED_HOLDERS).map((owner) => describeOwner(runtime, owner)),
   )
-  const moreSuffix = owners.length > MAX_LISTED ? ` and ${String(owners.length - MAX_LISTED)} more` : ''
-  const ttl = snapshot.ttlMs < 0 ? 'no TTL' : `TTL ${String(snapshot.ttlMs)} ms`
-  return `is held by ${descriptions.join(', ')}${moreSuffix} (${ttl})`
+  const moreSuffix =
+    owners.length > MAX_LISTED_HOLDERS ? ` and ${String(owners.length - MAX_LISTED_HOLDERS)} more` : ''
+  const ttlText = snapshot.ttlMs < 0 ? 'no TTL' : `TTL ${String(snapshot.ttlMs)} ms`
+  return `is held by ${descriptions.join(', ')}${moreSuffix} (${ttlText})`
 }
 
 async function describeOwner({ holderInfoCache }: HolderInfoRuntime, owner: string): Promise<string> {
@@ -89,8 +90,8 @@ async function describePermits(runtime: LockRuntime, { target, permits }: LockCa
   const { name, displayName } = target
   const reply = await runtime.commands.query({ op: 'permits.count', name }, displayName)
   if (reply.outcome !== 'counted') return 'is not initialised'
-  const counts = `${String(reply.available)} permits available and ${String(reply.acquired)} acquired`
-  return `has ${counts} (holdfast.locks() lists the holders), and ${describeRequest(permits)}${describeLocalPermits(runtime, name)}`
+  const countsText = `${String(reply.available)} permits available and ${String(reply.acquired)} acquired`
+  return `has ${countsText} (holdfast.locks() lists the holders), and ${describeRequest(permits)}${describeLocalPermits(runtime, name)}`
 }
 
 /** Describes how many permits a call is waiting for, for use in a warning. */
@@ -107,5 +108,5 @@ function describeLocalPermits({ watchdog }: LockRuntime, name: string): string {
     )
   const sites = new Set(leases.map((lease) => String('origin' in lease ? lease.origin : undefined)))
   if (sites.size === 0) return ''
-  return `; this process acquired permits at ${[...sites].slice(0, MAX_LISTED).join(', ')}`
+  return `; this process acquired permits at ${[...sites].slice(0, MAX_LISTED_HOLDERS).join(', ')}`
 }

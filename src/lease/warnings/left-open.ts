@@ -7,16 +7,16 @@ import type { UnleasedPermits } from '../hold/open-permits.js'
 import type { CallSite } from '../commands/call-sites.js'
 import type { Hold } from '../hold/hold.js'
 
-/** How long `close` may wait before a warning. */
+/** How long `close()` may wait for unreleased leases or permits before a warning is emitted. */
 const WARN_AFTER_MS = 1_000
 /** The maximum number of leases and permit grants that the warning lists. */
-const MAX_LISTED = 3
-const CLOCK_STOPPED =
+const MAX_LISTED_GRANTS = 3
+const CLOCK_STOPPED_ADVICE =
   'The clock is not advancing, so the drain never ends: advance the clock, or call close({ drain: 0 })'
 
 /**
- * Warns once if `close` is waiting for leases or permits that were taken by `acquire()`, are not released and
- * have no running callback, or if it is waiting on a stopped clock. Returns a function that cancels the warning.
+ * Emits one warning if `close()` is blocked for too long. That happens if leases or permits from `acquire()`
+ * were never released, or if a manual clock is not advancing. Returns a function that cancels the warning.
  */
 export function warnIfCloseBlocks(runtime: LockRuntime): () => void {
   const { clock } = runtime
@@ -30,12 +30,12 @@ export function warnIfCloseBlocks(runtime: LockRuntime): () => void {
     warn('HOLDFAST_LEFT_OPEN', printable(message))
   }
   const watchClock = (): void => {
-    const sinceMs = clock.now()
+    const lastClockReadingMs = clock.now()
     const check = (): void => {
-      if (clock.now() !== sinceMs) watchClock()
+      if (clock.now() !== lastClockReadingMs) watchClock()
       else
         report(
-          `${describeLeftOpen(runtime) ?? 'close() is waiting for running work to end'}. ${CLOCK_STOPPED}`,
+          `${describeLeftOpen(runtime) ?? 'close() is waiting for running work to end'}. ${CLOCK_STOPPED_ADVICE}`,
         )
     }
     // A manual clock's timers do not keep the process alive, so use the system clock; otherwise the process
@@ -51,8 +51,10 @@ function describeLeftOpen(runtime: LockRuntime): string | undefined {
   const descriptions = [...describeOpenGrants(runtime)]
   if (descriptions.length === 0) return undefined
   const moreSuffix =
-    descriptions.length > MAX_LISTED ? `, and ${String(descriptions.length - MAX_LISTED)} more` : ''
-  return `close() is waiting for leases or permits from acquire() that were not released: ${descriptions.slice(0, MAX_LISTED).join(', ')}${moreSuffix}`
+    descriptions.length > MAX_LISTED_GRANTS
+      ? `, and ${String(descriptions.length - MAX_LISTED_GRANTS)} more`
+      : ''
+  return `close() is waiting for leases or permits from acquire() that were not released: ${descriptions.slice(0, MAX_LISTED_GRANTS).join(', ')}${moreSuffix}`
 }
 
 function* describeOpenGrants({ watchdog, openPermits }: LockRuntime): Iterable<string> {
@@ -64,7 +66,10 @@ function* describeOpenGrants({ watchdog, openPermits }: LockRuntime): Iterable<s
     if (!running) yield `permits of '${displayName}' at ${String(origin)}`
 }
 
-/** How long a grant from `acquire()` may go unchecked by its holder before a warning. */
+/**
+ * A warning is emitted if a lease or permit from `acquire()` is held this long without being checked or
+ * released.
+ */
 const FORGOTTEN_AFTER_MS = 300_000
 
 /** The call sites already reported, so that each site gets only one warning. */

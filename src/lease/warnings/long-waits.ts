@@ -25,12 +25,18 @@ export class WaitMonitor {
   readonly #runtime: LockRuntime
   readonly #calls: () => readonly Call[]
   readonly #periodicCheck: PeriodicCheck
-  /** The objects whose holders are currently being fetched. */
+  /**
+   * The locks, semaphores and latches for which a warning is being prepared. This prevents a second warning
+   * while the holders are being fetched.
+   */
   readonly #keysBeingDescribed = new Set<string>()
-  /** Stops listening for the client to close. Listening starts with the first wait. */
+  /**
+   * Removes the listener for the closing of the store's client. The listener is added when a call first has
+   * to wait.
+   */
   #unsubscribe: (() => void) | undefined
 
-  /** `calls` returns all calls in progress. */
+  /** Creates the monitor without starting it. The `calls` function returns all calls in progress. */
   constructor(runtime: LockRuntime, calls: () => readonly Call[]) {
     const { longWait, lockWatchdogTimeout } = runtime.settings
     const intervalMs = Math.min(
@@ -73,7 +79,8 @@ export class WaitMonitor {
   }
 
   /**
-   * Groups each long-waiting call with the other calls for the same object, so that one warning covers them.
+   * Finds the calls that have waited longer than the `longWait` option. Groups each with the other calls for
+   * the same lock, semaphore or latch, so that one warning covers them all.
    */
   #groupLongWaits(calls: readonly Call[]): readonly (readonly Call[])[] {
     const { longWait } = this.#runtime.settings

@@ -7,7 +7,7 @@ import { SITE_NOT_CAPTURED } from '../commands/call-sites.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { typeOf, sameLock, type Target } from '../targets/target.js'
 
-const REMEDY = {
+const REMEDY_BY_KIND = {
   lock:
     'this is a deadlock: re-enter with lease.run(), using() or the within option. If two callers each hold a lock that the ' +
     'other needs, acquire locks in the same order everywhere, or together with multiLock()',
@@ -44,7 +44,7 @@ export function warnOfSelfWait(call: Call, holder: Pick<HeldLease, 'running' | '
   const acquiredText = holder.running ? 'acquired' : 'taken by acquire()'
   const message =
     `Waiting for ${objectKind} '${displayName}' at ${String(call.site ?? SITE_NOT_CAPTURED)}, which this process already holds, ${acquiredText} at ${String(holder.origin)}. ` +
-    `If the holder awaits this call, ${REMEDY[objectKind === 'semaphore' ? objectKind : 'lock']}`
+    `If the holder awaits this call, ${REMEDY_BY_KIND[objectKind === 'semaphore' ? objectKind : 'lock']}`
   diagnose(displayName, 'self-wait', message)
   warn('HOLDFAST_SELF_WAIT', message, displayName)
 }
@@ -55,14 +55,14 @@ export function warnOfSelfWait(call: Call, holder: Pick<HeldLease, 'running' | '
  */
 function findManualLease(runtime: LockRuntime, { target, group }: LockCall): HeldLease | undefined {
   for (const member of group?.locks ?? [{ runtime, target }])
-    for (const lease of blockingLeases(member)) if (isManual(lease)) return lease
+    for (const lease of blockingLeases(member)) if (needsManualRelease(lease)) return lease
   return undefined
 }
 
 /**
  * Whether the lease came from `acquire()` and has no running callback, so that its holder must release it.
  */
-function isManual(lease: HeldLease): boolean {
+function needsManualRelease(lease: HeldLease): boolean {
   return lease.origin !== undefined && !lease.running
 }
 
@@ -75,13 +75,14 @@ function blockingLeases({ runtime, target }: LockGroup['locks'][number]): readon
 }
 
 /** Whether both targets are read locks, which do not block each other. */
-function areBothReads(held: Target, requested: Target): boolean {
-  return typeOf(requested).isReadLock === true && held.type === requested.type
+function areBothReads(heldTarget: Target, requestedTarget: Target): boolean {
+  return typeOf(requestedTarget).isReadLock === true && heldTarget.type === requestedTarget.type
 }
 
 /**
- * Finds an outer lease of the same semaphore. Failing that, finds a lease from `acquire()`, if such leases
- * hold so many permits that the rest cannot satisfy the call.
+ * Finds a permit lease of this process that may be blocking the call. A lease of the same semaphore that
+ * encloses the call is preferred. Otherwise a lease from `acquire()` is returned, if such leases together
+ * leave too few permits for the call.
  */
 function findPermitLease(
   runtime: LockRuntime,
@@ -89,7 +90,7 @@ function findPermitLease(
 ): HeldLease | undefined {
   for (const step of leasesOn(callerPath?.entered))
     if (step.lease?.live === true && sameLock(step.target, target)) return step.lease
-  const manualLeases = blockingLeases({ runtime, target }).filter(isManual)
+  const manualLeases = blockingLeases({ runtime, target }).filter(needsManualRelease)
   const total = permitCount?.total ?? target.total ?? Infinity
   const heldPermitCount = manualLeases.reduce((sum, { hold }) => sum + hold.owner.split(',').length, 0)
   return total - heldPermitCount < permits ? manualLeases[0] : undefined

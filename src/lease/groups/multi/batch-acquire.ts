@@ -17,8 +17,9 @@ export type BatchResult =
   | { readonly busy: Busy; readonly index: number }
 
 /**
- * Whether one command can acquire all of these locks. They must be plain locks of one engine whose keys share
- * a slot, within the engine's batch limit, and the caller must not be re-entering any of them.
+ * Whether one command can acquire all of these locks. They must be plain locks on the same engine and in the
+ * same hash slot. Their number must not exceed the engine's batch limit, and the caller must not be
+ * re-entering any of them.
  */
 export function canAcquireInBatch(members: readonly GroupMember[]): boolean {
   const [first] = members
@@ -95,7 +96,8 @@ export async function attemptBatch(
   )
   if ('busy' in result) {
     replaceOwner(runtime, call)
-    // A call that does not wait gets no second attempt, so fail on the first late grant.
+    // A call with a `waitTime` of 0 gets no second attempt, so it fails as soon as one grant has expired on
+    // arrival.
     throwIfLeaseTooShort(call, clock.now() - delivery.firstSentAtMs, options.waitTimeMs === 0 ? 1 : undefined)
   }
   return result

@@ -56,9 +56,9 @@ function isUnknown(outcome: ReleaseOutcome): boolean {
 
 /** Splits a group that is too large for one operation of its engine. */
 function splitIntoBatches(group: readonly PendingRelease[]): readonly (readonly PendingRelease[])[] {
-  const size = group[0]?.runtime.commands.engine.maxNames ?? group.length
-  return Array.from({ length: Math.ceil(group.length / size) }, (_, i) =>
-    group.slice(i * size, (i + 1) * size),
+  const maxBatchSize = group[0]?.runtime.commands.engine.maxNames ?? group.length
+  return Array.from({ length: Math.ceil(group.length / maxBatchSize) }, (_, i) =>
+    group.slice(i * maxBatchSize, (i + 1) * maxBatchSize),
   )
 }
 

@@ -3,7 +3,8 @@ import type { MemberLease } from '../member.js'
 import { mapLimited } from '../concurrency-limiter.js'
 
 /**
- * Keeps extending the members already acquired with a fixed `leaseTime` while a round waits for the others.
+ * Keeps the acquired members of a multi-lock from expiring while the call waits for the remaining members.
+ * Only needed with a fixed `leaseTime`, because the watchdog does not renew such leases.
  */
 export class LeaseExtender {
   readonly #clock: Clock
@@ -32,7 +33,8 @@ export class LeaseExtender {
   #scheduleExtension(): void {
     this.#timer = this.#clock.setTimer(
       () => {
-        // Failures can be ignored, because the round finally checks that every lease is still held.
+        // Ignore failures. Once all members are acquired, the multi-lock checks that every lease is still
+        // held.
         void Promise.allSettled(mapLimited([...this.#leases.values()], (lease) => this.#extend(lease)))
         this.#scheduleExtension()
       },

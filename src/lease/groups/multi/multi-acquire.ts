@@ -54,7 +54,8 @@ export async function acquireAll(
 }
 
 /**
- * The group's type in events. A sole member publishes its own release, so the group uses that member's type.
+ * Returns the lock type that the multi-lock's events report. With only one member, this is the member's type,
+ * so that the events match the `release` event that the member publishes.
  */
 function eventTypeOf([first, ...others]: readonly GroupMember[]): ObjectType {
   return first === undefined || others.length > 0 ? 'multiLock' : typeOf(first.target).eventType

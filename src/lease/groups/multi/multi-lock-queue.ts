@@ -15,12 +15,15 @@ export interface MemberFailure {
   readonly members: readonly GroupMember[]
 }
 
-/** A multi-lock call that has its turn or is waiting for it. */
+/**
+ * A multi-lock call in the local queue. It is either trying to acquire its locks or waiting for earlier
+ * callers.
+ */
 interface MultiLockWaiter {
   readonly call: LockCall
   /**
-   * The outage state of the servers that this caller needs, learned from its last attempt or from callers
-   * ahead of it. Each caller has its own, because callers may need different servers.
+   * Tracks failures of the servers that this caller needs, as seen by its own attempts or by earlier callers.
+   * The state is not shared, because callers may need different servers.
    */
   readonly outage: Outage<MemberFailure>
   readonly keys: ReadonlySet<string>
@@ -53,9 +56,9 @@ export class MultiLockQueue {
   }
 
   /**
-   * Takes a turn, at once or after waiting, and returns the function that ends it. Resolves to undefined if
-   * the wait ends first; `outage` then has any server failure. Rejects with the reason if the call is
-   * interrupted.
+   * Waits until no earlier caller needs any of the same locks, and returns a function that ends this caller's
+   * turn. Resolves to undefined if the call times out or gives up first; any server failure is then recorded
+   * in `outage`. Rejects with the abort reason if the call is interrupted.
    */
   takeTurn(
     call: LockCall,
@@ -77,7 +80,7 @@ export class MultiLockQueue {
     beginWait(this.#runtime, call)
     const wakeReason = await this.#sleepers.sleep(call, call.remainingMs)
     if (wakeReason === 'turn') return leave
-    if (wakeReason === 'timeout') this.#findTimeoutCause(waiter)
+    if (wakeReason === 'timeout') this.#recordOutageIfTimedOut(waiter)
     leave()
     if (call.fired) throw call.reason
     return undefined
@@ -104,17 +107,18 @@ export class MultiLockQueue {
   }
 
   /**
-   * Determines whether a caller that timed out before its first attempt did so because of an outage. Outage
-   * state is normally passed on when a caller leaves, but the caller ahead may not have left yet.
+   * Records a server failure for a caller that timed out in the queue, if an outage caused the timeout. A
+   * caller normally passes its failure on when it leaves the queue, but the earlier callers may still be
+   * there.
    */
-  #findTimeoutCause(waiter: MultiLockWaiter): void {
+  #recordOutageIfTimedOut(waiter: MultiLockWaiter): void {
     const { call, outage } = waiter
     for (const otherWaiter of this.#waiters) {
       if (outage.hasOutcome) return
       inheritOutage(otherWaiter, waiter)
     }
-    const noOutcomes = this.#waiters.every((otherWaiter) => !otherWaiter.outage.hasOutcome)
-    if (!noOutcomes || call.waitedMs < UNRESPONSIVE_AFTER_MS) return
+    const noAttemptHasFinished = this.#waiters.every((otherWaiter) => !otherWaiter.outage.hasOutcome)
+    if (!noAttemptHasFinished || call.waitedMs < UNRESPONSIVE_AFTER_MS) return
     outage.recordFailure(
       { error: toUnavailableError(noReplyError(), call.displayName), members: [] },
       call.startedMs,
@@ -131,9 +135,9 @@ function inheritOutage(source: MultiLockWaiter, { call, outage, keys }: MultiLoc
     outage.recordFailure({ ...failure, error: withLockName(failure.error, call.displayName) }, sinceMs)
 }
 
-/** Copies another call's error, replacing the lock name with `displayName`. */
+/** Copies the error of another call so that it names this call's lock, `displayName`. */
 function withLockName(error: ServerFailure, displayName: string): ServerFailure {
-  // A `QuorumError` describes the servers, not the call.
+  // Reuse a `QuorumError` unchanged, because it describes the servers rather than one call.
   if (error instanceof QuorumError) return error
   if (error instanceof ReplicationError) return new ReplicationError(displayName, error, error.cause)
   const detail = error.message.replace(`Lock '${String(error.lock)}': `, '')

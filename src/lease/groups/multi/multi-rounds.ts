@@ -31,7 +31,10 @@ const LATER_MEMBER_WAIT: BackoffRange = { initialMs: 25, maxMs: 2_000 }
 /** The pause between two rounds. */
 const ROUND_PAUSE: BackoffRange = { initialMs: 5, maxMs: 100 }
 
-/** The member that stopped a round, and its holder or error. */
+/**
+ * Why a round of acquiring all members failed: the member that was not acquired, and its holder or the server
+ * error.
+ */
 interface RoundFailure {
   readonly member: GroupMember | undefined
   readonly blocker?: Busy['blocker']
@@ -50,7 +53,7 @@ export class MultiLockRounds {
   readonly #members: readonly GroupMember[]
   readonly #call: LockCall
   readonly #outage: Outage<MemberFailure>
-  #round = 0
+  #roundIndex = 0
   #lastRequestAtMs = 0
 
   constructor(runtime: LockRuntime, members: readonly GroupMember[], call: LockCall) {
@@ -63,7 +66,7 @@ export class MultiLockRounds {
   /** Runs rounds until all members are acquired or the wait ends. */
   async run(): Promise<MemberLeases | Busy> {
     const call = this.#call
-    for (let blockedMember: GroupMember | undefined; ; this.#round += 1) {
+    for (let blockedMember: GroupMember | undefined; ; this.#roundIndex += 1) {
       const turn = this.#skipsQueue
         ? undefined
         : MultiLockQueue.of(this.#runtime).takeTurn(call, this.#members, this.#outage)
@@ -92,8 +95,8 @@ export class MultiLockRounds {
   }
 
   /**
-   * Whether the call skips the queue: it tries only once, wants a single lock, or runs inside a lease that
-   * queued callers may be waiting for.
+   * Whether the call bypasses the local queue of multi-lock callers. It does so if it tries only once, needs
+   * only one lock, or runs inside a lease that the queued callers may be waiting for.
    */
   get #skipsQueue(): boolean {
     const { options, nested } = this.#call
@@ -116,10 +119,10 @@ export class MultiLockRounds {
     const previousError = this.#outage.error?.error
     // Keep an earlier ReplicationError: this attempt may merely have been cut short before the replicas
     // answered.
-    const keepPrevious = previousError instanceof ReplicationError && error instanceof UnavailableError
+    const keepsPreviousError = previousError instanceof ReplicationError && error instanceof UnavailableError
     return {
-      error: keepPrevious ? previousError : error,
-      // Members that share a command are on one server, so its failure affects them all.
+      error: keepsPreviousError ? previousError : error,
+      // If one command acquires all members, they are on the same server, so the failure affects them all.
       members: member === undefined || this.#canUseBatch ? this.#members : [member],
     }
   }
@@ -152,9 +155,9 @@ export class MultiLockRounds {
     if (batchResult !== undefined && (this.#call.options.waitTimeMs === 0 || this.#call.overdue))
       return batchResult
     if (batchResult?.blocker !== undefined) beginWait(this.#runtime, this.#call, batchResult.blocker)
-    // The batch stops at the first busy member, so a later member that blocked the last round may still be
-    // busy. Start with whichever of the two comes later. Otherwise callers would keep passing the earlier
-    // member between them and starve its other waiters.
+    // Choose the member to wait for first. There are two candidates: the member that blocked the previous
+    // round, and the first busy member of the batch. Take the later one in the acquire order. Otherwise
+    // multi-lock callers would keep taking and releasing the earlier member, and starve its other waiters.
     const firstMember = this.#members
       .filter((member) => member === blockedMember || member === batchResult?.member)
       .at(-1)
@@ -222,9 +225,9 @@ export class MultiLockRounds {
     signal: AbortSignal,
   ): Promise<RoundFailure | undefined> {
     const owner = this.#runtime.newOwner()
-    const order = blockedMember === undefined ? [] : [blockedMember]
-    for (const member of this.#members) if (member !== blockedMember) order.push(member)
-    for (const member of order) {
+    const acquireOrder = blockedMember === undefined ? [] : [blockedMember]
+    for (const member of this.#members) if (member !== blockedMember) acquireOrder.push(member)
+    for (const member of acquireOrder) {
       const waitRange = acquiredLeases.size === 0 ? FIRST_MEMBER_WAIT : LATER_MEMBER_WAIT
       const result = await this.#acquireMember(member, {
         owner,
@@ -235,7 +238,7 @@ export class MultiLockRounds {
       acquiredLeases.set(member, result.lease)
     }
     await this.#restartLeaseTimes([...acquiredLeases.values()])
-    const lostMember = order.find((member) => acquiredLeases.get(member)?.held !== true)
+    const lostMember = acquireOrder.find((member) => acquiredLeases.get(member)?.held !== true)
     return lostMember === undefined ? undefined : { member: lostMember }
   }
 
@@ -279,7 +282,7 @@ export class MultiLockRounds {
   }
 
   #backoffForRound({ initialMs, maxMs }: BackoffRange): number {
-    return backoffMs(this.#round, initialMs, maxMs) * (0.5 + Math.random() / 2)
+    return backoffMs(this.#roundIndex, initialMs, maxMs) * (0.5 + Math.random() / 2)
   }
 }
 

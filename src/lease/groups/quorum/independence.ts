@@ -4,14 +4,15 @@ import type { QuorumLockConfig, QuorumMember } from './quorum.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 
 /**
- * For each runtime, the runtimes whose servers it has already been compared with. A runtime is listed under
- * itself once the member count has been reported.
+ * For each `Holdfast` runtime, the other runtimes whose servers were already compared with its server. A
+ * runtime's set contains the runtime itself once an unsuitable number of members has been reported.
  */
 const checkedPairs = new WeakMap<LockRuntime, WeakSet<LockRuntime>>()
 
 /**
- * Checks in the background that the members are independent servers, and reports a member count of one or an
- * even number. Each pair of members is checked once.
+ * Warns if two members of a quorum lock are the same server, or a primary and its replica. Each pair is
+ * checked once, in the background. Also emits a diagnostic event if the lock has only one member or an even
+ * number of members.
  */
 export function checkIndependence(lock: QuorumLockConfig): void {
   const { members } = lock

@@ -28,7 +28,10 @@ export interface QuorumAcquireRequest {
   readonly parent?: Call | undefined
 }
 
-/** A call for a quorum lock. It fails with the members' error, unwrapped from the attempt's `cause`. */
+/**
+ * A call that acquires a quorum lock. If the member servers fail, the caller receives their error directly
+ * instead of an `UnavailableError` that wraps it.
+ */
 class QuorumCall extends LockCall {
   override toCallerError(error: unknown): unknown {
     const failure = super.toCallerError(error)
@@ -62,10 +65,10 @@ export async function acquireQuorum(
     group: { type: 'redLock', locks: lock.members, quorum: lock.quorum },
   })
   scheduleSelfWaitWarning(runtime, call)
-  const outer = reenteredLease?.voteOf instanceof HeldQuorumLease ? reenteredLease.voteOf : undefined
+  const outerLease = reenteredLease?.voteOf instanceof HeldQuorumLease ? reenteredLease.voteOf : undefined
   return runCall(runtime, call, async () => {
-    const wait = options.waitTimeMs === 0 ? attemptOnce : waitInQueue
-    const result = await wait(runtime, call, quorumStrategy(lock, outer))
+    const acquireWithStrategy = options.waitTimeMs === 0 ? attemptOnce : waitInQueue
+    const result = await acquireWithStrategy(runtime, call, quorumStrategy(lock, outerLease))
     if (result instanceof HeldQuorumLease && enclosingStep !== undefined)
       await warnIfNotAwaited(call, enclosingStep)
     return deliverGroupResult(runtime, call, result)
@@ -73,7 +76,7 @@ export async function acquireQuorum(
 }
 
 /**
- * Returns the member lease that the `within` option is or contains.
+ * Returns the lease on one of the member servers, taken from the lease that was passed as `within`.
  * @throws TypeError if `within` is unrelated to the lock; LeaseLostError or NotHeldError if it has ended
  */
 function leaseFromWithin(
@@ -108,16 +111,17 @@ function findOnMembers(
 
 function quorumStrategy(
   lock: QuorumLockConfig,
-  outer: HeldQuorumLease | undefined,
+  outerLease: HeldQuorumLease | undefined,
 ): AcquireStrategy<HeldQuorumLease> {
-  // The prefix keeps the members' own locks, which have the same name, from counting as competing callers.
+  // Prefix the name for fair ordering within this process. Without the prefix, the quorum lock would be
+  // confused with the lock of the same name on each member.
   const name = `red ${lock.displayName}`
   return {
     attempt: (runtime, call) =>
       runFairly<HeldQuorumLease | Busy | 'retry'>({
         name,
         instance: runtime.commands,
-        run: () => new QuorumAttempt(runtime, lock, { call, outer }).run(),
+        run: () => new QuorumAttempt(runtime, lock, { call, outer: outerLease }).run(),
         isGrant: (result) => result instanceof HeldQuorumLease,
       }),
     openQueue: (runtime, call) => {

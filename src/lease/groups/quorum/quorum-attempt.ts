@@ -22,7 +22,7 @@ import type { LockRuntime } from '../../waiting/lock-runtime.js'
 
 /** How long a member that did not answer is skipped, provided that the others can form a quorum. */
 const SKIP_UNRESPONSIVE_MS = 1_000
-const skipUntilMs = new WeakMap<LockRuntime, number>()
+const skipDeadlineByRuntime = new WeakMap<LockRuntime, number>()
 
 /** The holders that blocked a call's earlier attempts, by member index. */
 const previousBlockers = new WeakMap<LockCall, Map<number, string | undefined>>()
@@ -50,17 +50,20 @@ export class QuorumAttempt {
   readonly #lock: QuorumLockConfig
   readonly #call: LockCall
   /** The outer lease of the same lock, if the call is nested. */
-  readonly #outer: HeldQuorumLease | undefined
+  readonly #outerLease: HeldQuorumLease | undefined
   readonly #owner: string
   readonly #votes: Vote[] = []
   /**
-   * Unanswered attempts, by member index. They are not undone while a majority holds: if the members are
-   * really one server, undoing one would release every vote.
+   * The attempts that got no reply, by member index. They are not undone while the quorum lease is held. If
+   * several members are in fact the same server, undoing one attempt would release the lock on all of them.
    */
-  readonly #unanswered = new Map<number, UnansweredAttempt>()
-  /** For each member whose vote is still in flight, the function that lets its `Holdfast` finish closing. */
+  readonly #unansweredAttempts = new Map<number, UnansweredAttempt>()
+  /**
+   * A member's `close()` waits while a request to that member is in flight. This map holds the functions that
+   * end those waits, by member index.
+   */
   readonly #allowCloseByMember = new Map<number, () => void>()
-  readonly #controller = new AbortController()
+  readonly #abortController = new AbortController()
   #timer: Timer | undefined
   #result: HeldQuorumLease | 'refused' | undefined
 
@@ -68,12 +71,12 @@ export class QuorumAttempt {
     this.#runtime = runtime
     this.#lock = lock
     this.#call = call
-    this.#outer = outer?.live === true ? outer : undefined
+    this.#outerLease = outer?.live === true ? outer : undefined
     this.#owner = runtime.newOwner()
   }
 
   readonly #abort = (reason: unknown): void => {
-    this.#controller.abort(reason)
+    this.#abortController.abort(reason)
   }
 
   /**
@@ -87,7 +90,7 @@ export class QuorumAttempt {
     const waitMs = this.#call.attemptDeadline(timeoutMs) - clock.now()
     this.#timer = clock.setTimer(
       () => {
-        this.#controller.abort(memberTimeoutError(this.#lock.displayName))
+        this.#abortController.abort(memberTimeoutError(this.#lock.displayName))
       },
       Math.max(0, waitMs),
       true,
@@ -104,12 +107,12 @@ export class QuorumAttempt {
 
   async #requestVote(member: QuorumMember, index: number): Promise<Vote> {
     const { runtime, target } = member
-    const errorVote = (error: unknown): Vote => ({ result: { member: index, outcome: 'error', error } })
-    const outerVote = this.#outer?.voteOn(member)
-    // If the outer lease has no vote on this member, skip the member. The outer lease has a majority anyway,
-    // and recovers the vote itself.
+    const createErrorVote = (error: unknown): Vote => ({ result: { member: index, outcome: 'error', error } })
+    const outerVote = this.#outerLease?.voteOn(member)
+    // Skip a server that recently failed to answer, or on which the outer lease does not hold the lock. The
+    // outer lease already has a majority, and reacquires the missing server itself.
     if (outerVote === null || this.#shouldSkip(member))
-      return errorVote(memberTimeoutError(target.displayName))
+      return createErrorVote(memberTimeoutError(target.displayName))
     try {
       const request: AcquireRequest = {
         target,
@@ -122,7 +125,7 @@ export class QuorumAttempt {
             // If the member's `Holdfast` is closing, undo the attempt now, while its connection is still
             // open.
             if (runtime.closing && !this.#allowCloseByMember.has(index)) undo()
-            else this.#unanswered.set(index, { owner: this.#owner, undo })
+            else this.#unansweredAttempts.set(index, { owner: this.#owner, undo })
           },
         },
         nesting: this.#lock.nesting,
@@ -130,22 +133,23 @@ export class QuorumAttempt {
         callerPath: runtime.scope.current,
       }
       const result = await acquire<HeldLease | Busy>(runtime, request, (outcome) => outcome)
-      skipUntilMs.delete(runtime)
+      skipDeadlineByRuntime.delete(runtime)
       if (!(result instanceof Busy)) return { result: { member: index, outcome: 'granted' }, lease: result }
       const { holder, ttlMs = -1 } = result.blocker ?? { holder: undefined }
       return { result: { member: index, outcome: 'busy', holder }, ttlMs }
     } catch (error) {
-      const { signal } = this.#controller
+      const { signal } = this.#abortController
       if (signal.aborted && !this.#call.fired)
-        skipUntilMs.set(runtime, this.#runtime.clock.now() + SKIP_UNRESPONSIVE_MS)
-      return errorVote(error)
+        skipDeadlineByRuntime.set(runtime, this.#runtime.clock.now() + SKIP_UNRESPONSIVE_MS)
+      return createErrorVote(error)
     }
   }
 
   /** Whether to skip a member: it recently failed to answer, and the others can form a quorum. */
   #shouldSkip({ runtime }: QuorumMember): boolean {
     const nowMs = this.#runtime.clock.now()
-    const isUnresponsive = (candidate: LockRuntime): boolean => (skipUntilMs.get(candidate) ?? 0) > nowMs
+    const isUnresponsive = (candidate: LockRuntime): boolean =>
+      (skipDeadlineByRuntime.get(candidate) ?? 0) > nowMs
     if (!isUnresponsive(runtime)) return false
     return this.#lock.members.filter((other) => !isUnresponsive(other.runtime)).length >= this.#lock.quorum
   }
@@ -156,15 +160,16 @@ export class QuorumAttempt {
       ...options,
       waitTimeMs: 0,
       within: this.#explicitOuterLease(member, outerVote),
-      signal: this.#controller.signal,
+      signal: this.#abortController.signal,
       minHoldMs: 0,
       maxHoldMs: Infinity,
     }
   }
 
   /**
-   * Returns the lease to re-enter on a member if the async scope does not supply it. Such a lease was passed
-   * as `within`, or was added to the outer lease after the callback started.
+   * Returns the lease to re-enter on one member server, if the async context does not provide it. That is the
+   * case if the caller passed `within`, or if the outer lease acquired this server after its callback
+   * started.
    */
   #explicitOuterLease(
     { runtime, target }: QuorumMember,
@@ -205,8 +210,8 @@ export class QuorumAttempt {
 
   #handleLateVote({ lease, result }: Vote): void {
     const quorumLease = this.#result instanceof HeldQuorumLease ? this.#result : undefined
-    const unanswered = this.#unanswered.get(result.member)
-    this.#unanswered.delete(result.member)
+    const unanswered = this.#unansweredAttempts.get(result.member)
+    this.#unansweredAttempts.delete(result.member)
     if (quorumLease === undefined) {
       unanswered?.undo()
       void lease?.release()
@@ -219,20 +224,21 @@ export class QuorumAttempt {
     const { leaseMs, maxHoldMs } = this.#call.options
     this.#detachFromCall()
     const owner = this.#grantedLeases()[0]?.owner ?? this.#owner
-    const config = { lock: this.#lock, owner, leaseMs, maxHoldMs, outer: this.#outer }
+    const config = { lock: this.#lock, owner, leaseMs, maxHoldMs, outer: this.#outerLease }
     const votes = new Map<number, HeldLease>()
     for (const { lease, result } of this.#votes) if (lease !== undefined) votes.set(result.member, lease)
     const quorumLease = new HeldQuorumLease(this.#runtime, config, votes)
     for (const { lease, result } of this.#votes)
-      if (lease === undefined) quorumLease.startRecovery(result.member, this.#unanswered.get(result.member))
+      if (lease === undefined)
+        quorumLease.startRecovery(result.member, this.#unansweredAttempts.get(result.member))
     this.#result = quorumLease
     this.#delayCloseForPendingVotes()
     return quorumLease
   }
 
   /**
-   * Makes `close()` of each member wait for its pending vote. Otherwise the member would undo that vote
-   * before its drain ends, while work still runs under the lease.
+   * Makes `close()` on each member that has not answered wait for the answer. Otherwise closing would undo
+   * that member's grant at once, while the holder is still working.
    */
   #delayCloseForPendingVotes(): void {
     for (const [index, { runtime }] of this.#lock.members.entries())
@@ -247,8 +253,8 @@ export class QuorumAttempt {
     this.#result = 'refused'
     const result = this.#classifyFailure()
     this.#detachFromCall()
-    for (const unanswered of this.#unanswered.values()) unanswered.undo()
-    this.#unanswered.clear()
+    for (const unanswered of this.#unansweredAttempts.values()) unanswered.undo()
+    this.#unansweredAttempts.clear()
     await releasePartialGrants(this.#runtime, this.#grantedLeases())
     if (this.#call.fired) throw this.#call.reason
     if (result instanceof Error) throw result
@@ -269,7 +275,7 @@ export class QuorumAttempt {
   #classifyFailure(): Busy | 'retry' | Error {
     const { members, quorum, displayName } = this.#lock
     const errors = this.#votes.flatMap(({ result }) => (result.outcome === 'error' ? [result.error] : []))
-    if (this.#grantedLeases().length + errors.length < quorum) return this.#busyOrRetry()
+    if (this.#grantedLeases().length + errors.length < quorum) return this.#chooseBusyOrRetry()
     const results = this.#votes.map(({ result }) => result).sort((a, b) => a.member - b.member)
     const quorumFailure = createQuorumError({ displayName, quorum, size: members.length }, results)
     const permanentErrors = errors.filter((error) => !isTransient(error))
@@ -285,10 +291,11 @@ export class QuorumAttempt {
   }
 
   /**
-   * Returns `Busy` to wait for a stable holder, or `retry` after a split vote, because competing attempts
-   * release their votes just as this one does.
+   * Chooses how to continue when too many members were busy. Returns `Busy` if one holder has the lock, so
+   * the call waits. Returns `retry` if competing attempts split the votes, because they will all release
+   * their votes.
    */
-  #busyOrRetry(): Busy | 'retry' {
+  #chooseBusyOrRetry(): Busy | 'retry' {
     const votes = this.#votes.flatMap(({ result, ttlMs = -1 }) =>
       result.outcome === 'busy' ? [{ index: result.member, holder: result.holder, ttlMs }] : [],
     )
@@ -305,18 +312,18 @@ export class QuorumAttempt {
   }
 
   /**
-   * Whether the busy votes belong to a real holder and not to competing attempts: they show a single owner,
-   * or the same owners as in earlier attempts. Redisson holds a lock with a different owner on each server,
-   * whereas each Holdfast attempt uses a new owner.
+   * Whether the busy members are held by an established holder rather than by competing attempts. That is
+   * assumed if they all report one owner ID, or the same IDs as in the previous attempt. The second case
+   * covers Redisson, which uses a different ID on each server.
    */
   #hasStableHolder(votes: readonly BusyVote[]): boolean {
     const blockers = previousBlockers.get(this.#call) ?? new Map<number, string | undefined>()
-    const unchanged = votes.every(
+    const holdersAreUnchanged = votes.every(
       ({ index, holder }) => blockers.has(index) && blockers.get(index) === holder,
     )
     for (const { index, holder } of votes) blockers.set(index, holder)
     previousBlockers.set(this.#call, blockers)
-    return unchanged || new Set(votes.map(({ holder }) => holder)).size === 1
+    return holdersAreUnchanged || new Set(votes.map(({ holder }) => holder)).size === 1
   }
 }
 

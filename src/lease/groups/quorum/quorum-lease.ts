@@ -25,8 +25,8 @@ export interface QuorumLeaseConfig {
 }
 
 /**
- * The lease of a red lock. It consists of one lease (a vote) per server, and is held while a majority of
- * those is held.
+ * The lease of a quorum lock (red lock). It consists of one lease per server, called a vote. It is held while
+ * a majority of the servers' votes are held.
  */
 export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolder {
   readonly #runtime: LockRuntime
@@ -34,10 +34,10 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolde
   /** The votes by member index. A lost vote stays until it is replaced. */
   readonly #votes: Map<number, HeldLease>
   /**
-   * The member index of each vote, including replaced votes, so that code running inside a replaced vote can
-   * find the replacement.
+   * Maps each vote (the lease on one server) to that server's member index. Lost votes stay in the map, so
+   * that `successorOf` can find their replacements.
    */
-  readonly #indices = new WeakMap<HeldLease, number>()
+  readonly #memberIndexByVote = new WeakMap<HeldLease, number>()
   readonly #recoveries = new Map<number, VoteRecovery>()
   /**
    * The pending releases of votes that never became part of this lease. Each promise resolves to the owners
@@ -73,7 +73,8 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolde
   }
 
   /**
-   * Adds a vote that was granted after the majority was reached. It can make up for one that is lost later.
+   * Adds the lease from a server that granted the lock after the majority was reached. The extra vote keeps
+   * the majority intact if another vote is lost later.
    */
   addVote(vote: HeldLease, index: number): void {
     this.#recoveries.delete(index)
@@ -121,8 +122,8 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolde
   }
 
   /**
-   * Returns the live vote on a server: null if there is none at present, or undefined if the server is not a
-   * member.
+   * Returns this lease's vote (its lease on one server). Returns null if the lock is not currently held on
+   * that server, and undefined if the server is not a member.
    */
   voteOn({ runtime, target }: QuorumMember): HeldLease | null | undefined {
     const index = this.#config.lock.members.findIndex(
@@ -134,7 +135,7 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolde
   }
 
   successorOf(vote: HeldLease): HeldLease | undefined {
-    return this.#votes.get(this.#indices.get(vote) ?? -1)
+    return this.#votes.get(this.#memberIndexByVote.get(vote) ?? -1)
   }
 
   /** Checks with the servers that a majority of the votes has been held without a gap. Never rejects. */
@@ -171,14 +172,14 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolde
   }
 
   #registerVote(vote: HeldLease, index: number): void {
-    this.#indices.set(vote, index)
+    this.#memberIndexByVote.set(vote, index)
     vote.voteFor(this)
   }
 
   /** The outcome on which a quorum of members agrees, if any. */
   #majorityOutcome(finishedReleases: readonly MemberRelease[]): ReleaseOutcome | undefined {
-    const countOutcomes = (...accepted: readonly ReleaseOutcome[]): number =>
-      finishedReleases.filter(({ outcome }) => accepted.includes(outcome)).length
+    const countOutcomes = (...acceptedOutcomes: readonly ReleaseOutcome[]): number =>
+      finishedReleases.filter(({ outcome }) => acceptedOutcomes.includes(outcome)).length
     if (countOutcomes('released') >= this.quorum) return 'released'
     return countOutcomes('released', 'still-held') >= this.quorum ? 'still-held' : undefined
   }

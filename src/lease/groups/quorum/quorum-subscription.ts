@@ -4,9 +4,9 @@ import type { QuorumLockConfig } from './quorum.js'
 import { typeOf } from '../../targets/target.js'
 
 /**
- * Subscribes on all members, and wakes the listener once a majority has published, as it does when a holder
- * releases. Messages from a minority come from undoing a failed attempt, and waking on them would only
- * trigger another failed attempt.
+ * Creates the pub/sub interface of a quorum lock. It subscribes on every member server, and wakes the
+ * listener only after a majority of them has published a release. Releases on fewer servers come from the
+ * rollback of a failed attempt, so retrying after them would fail too.
  */
 export function createQuorumPubSub(lock: QuorumLockConfig, contender: Contender): Pick<Engine, 'subscribe'> {
   return {
@@ -39,15 +39,17 @@ function subscribeOnAllMembers(lock: QuorumLockConfig, listener: (hint: WakeHint
       }),
     ]
   })
-  // Some members publish no messages by design. If the others cannot form a quorum, missing messages are
-  // expected and are not reported.
-  const silentCount = subscriptions.filter((subscription) => subscription.silent).length
+  // Count the members that never publish releases. If the remaining members are fewer than a quorum, the
+  // subscription cannot work, and its failure is not reported.
+  const nonPublishingMemberCount = subscriptions.filter((subscription) => subscription.silent).length
   return {
     live: whenMajoritySubscribed(lock, subscriptions, subscribedMembers),
-    ...(silentCount > lock.members.length - lock.quorum ? { silent: true } : {}),
+    ...(nonPublishingMemberCount > lock.members.length - lock.quorum ? { silent: true } : {}),
     check: async () => {
-      const answers = subscriptions.map(async (subscription) => (await subscription.check?.()) ?? true)
-      return (await Promise.all(answers)).every(Boolean)
+      const connectionChecks = subscriptions.map(
+        async (subscription) => (await subscription.check?.()) ?? true,
+      )
+      return (await Promise.all(connectionChecks)).every(Boolean)
     },
     close: () => {
       for (const subscription of subscriptions) subscription.close()

@@ -7,8 +7,8 @@ import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { RetryDelays } from '../../commands/retry.js'
 
 /**
- * How often a nested lease checks whether its outer lease has the vote. This sends no command, so it can be
- * frequent.
+ * How often a nested quorum lease checks whether its outer lease has reacquired the lock on a missing server.
+ * The check sends no command, so it can be frequent.
  */
 const OUTER_LEASE_POLL_MS = 1_000
 
@@ -39,18 +39,18 @@ export interface VoteRecoveryConfig {
 }
 
 /**
- * Recovers a vote that a quorum lease is missing. While the other votes form a majority, it retries at once
- * and then at growing intervals, at least once per renewal period, and acquires the vote when it is free.
- * Otherwise a long lease would survive only a fixed number of failures, however far apart.
+ * Reacquires a quorum lock on one server where the lease does not hold it (a missing vote). It retries with
+ * backoff, at least once per renewal period, for as long as the other votes form a majority. Without
+ * recovery, a long lease would lose its majority after a few server failures, however far apart they were.
  *
  *     missing ──free──▶ acquired ──existing majority confirmed──▶ counted
  *        └─────────────────┴──the lease ends──▶ released
  *
- * A server that has lost its data may have forgotten another owner's vote, so it must not contribute to a new
- * majority for the longest lease time. Recovery creates no new majority: a majority that is confirmed after
- * the vote was acquired has existed all along, so the vote's previous owner had none. Without that
- * confirmation, a lock that was force-released, or freed on several servers at once, could be reassembled
- * vote by vote even though other owners held it in between.
+ * A recovered vote counts only after the lease has confirmed that its other votes are still a majority. A
+ * server that lost its data may have forgotten another owner's vote, so it must not help to form a new
+ * majority for the longest lease time. The confirmation proves that this lease had the majority all along, so
+ * no other owner had one. Without it, a lock that was force-released, or freed on several servers at once,
+ * could be reacquired server by server although other owners had held it in between.
  */
 export class VoteRecovery {
   readonly #runtime: LockRuntime
@@ -58,8 +58,11 @@ export class VoteRecovery {
   /** The owner ID to request the vote for, initially the one that holds the other votes. */
   #owner: string
   /** An attempt of this owner that may have been applied or may still be in flight. */
-  #unanswered: UnansweredAttempt | undefined
-  /** Lets the member's `Holdfast` finish closing. Set while an attempt may need to be undone. */
+  #unansweredAttempt: UnansweredAttempt | undefined
+  /**
+   * Ends the delay of `close()` on the member's `Holdfast`. Closing is delayed while an attempt may still
+   * need to be undone.
+   */
   #allowClose: (() => void) | undefined
   #vote: HeldLease | undefined
   #timer: Timer | undefined
@@ -87,8 +90,8 @@ export class VoteRecovery {
 
   get #maxIntervalMs(): number {
     const { lock, outer } = this.#config
-    const renewalMs = initialTtlMs(lock, undefined) / 3
-    return outer?.live === true ? Math.min(OUTER_LEASE_POLL_MS, renewalMs / 10) : renewalMs
+    const renewalPeriodMs = initialTtlMs(lock, undefined) / 3
+    return outer?.live === true ? Math.min(OUTER_LEASE_POLL_MS, renewalPeriodMs / 10) : renewalPeriodMs
   }
 
   #scheduleRetry(ms: number): void {
@@ -120,12 +123,12 @@ export class VoteRecovery {
 
   async #requestVote({ runtime, target }: QuorumMember): Promise<HeldLease | undefined> {
     const leaseMs = this.#config.lease.majorityRemainingMs
-    // Do not request the vote while an undo is pending: the undo could remove the new vote, and its tombstone
-    // then blocks this owner for a while.
+    // Do not send a request while an earlier attempt is being undone. The undo could release the new grant,
+    // and the server would then refuse this owner ID for a while.
     if (runtime.closing || runtime.compensations.size > 0 || leaseMs === 0) return undefined
     const config = { clock: runtime.clock, owner: this.#owner, parent: 'background' } as const
     const call = new LockCall(target, { ...SINGLE_ATTEMPT_OPTIONS, leaseMs }, config)
-    if (this.#unanswered !== undefined) call.markUnsure()
+    if (this.#unansweredAttempt !== undefined) call.markUnsure()
     runtime.begin(call)
     this.#delayClose()
     try {
@@ -146,7 +149,7 @@ export class VoteRecovery {
    * Records or clears the unanswered attempt, and delays the member's `close()` while there is one to undo.
    */
   #setUnanswered(unanswered: UnansweredAttempt | undefined): void {
-    this.#unanswered = unanswered
+    this.#unansweredAttempt = unanswered
     if (unanswered !== undefined) this.#delayClose()
     else {
       this.#allowClose?.()
@@ -162,7 +165,7 @@ export class VoteRecovery {
 
   #undoUnanswered(): void {
     const { lease, member } = this.#config
-    const unanswered = this.#unanswered
+    const unanswered = this.#unansweredAttempt
     if (unanswered !== undefined) lease.undoUnanswered(member, unanswered)
     this.#setUnanswered(undefined)
   }
