@@ -52,7 +52,7 @@ export function aborting({ harness, newLock }: LockHarness): void {
     ]),
     ...[1, 2, 3, 5].map((n): [string, number, number] => [`${n} event loop turns after the call`, 0, n]),
   ])(
-    'an abort %s rejects acquire() unless the lock was already granted',
+    'when the signal aborts %s, acquire() rejects unless the lock was already granted',
     async ([, microtasks, macrotasks]) => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
@@ -94,7 +94,7 @@ export function aborting({ harness, newLock }: LockHarness): void {
   })
 
   test.for(['before', 'after'])(
-    "an abort immediately %s the holder's release rejects the waiter and leaves the lock free",
+    "a waiter rejects and leaves the lock free when its signal aborts immediately %s the holder's release",
     async (order) => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire()
@@ -110,7 +110,7 @@ export function aborting({ harness, newLock }: LockHarness): void {
     },
   )
 
-  test('an abort during the wakeup event rejects the waiter and leaves the lock free', async () => {
+  test('a waiter rejects and leaves the lock free when a listener of the wakeup event aborts its signal', async () => {
     const name = harness.uniqueName()
     const lease = await (await newLock(name)).acquire()
     const mine = await newLock(name)

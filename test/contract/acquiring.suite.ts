@@ -105,7 +105,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
   })
 
   describe('tryAcquire()', () => {
-    test('returns null after one operation if the lock is held, ignoring the default waitTime', async () => {
+    test('makes one attempt and returns null when the lock is held, even if a default waitTime is set', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire()
       const other = await newLock(name, { defaults: { waitTime: 60_000 } })
@@ -173,7 +173,7 @@ export function acquiring({ harness, kind, newLock }: LockHarness): void {
     })
   })
 
-  describe('from another process', () => {
+  describe('a lock that is accessed from another process', () => {
     test('isLocked(), isHeldBy() and remainingTime() report the current holder', async () => {
       const name = harness.uniqueName()
       const observer = await newLock(name)

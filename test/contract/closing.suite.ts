@@ -34,7 +34,7 @@ export function closing({ harness, kind }: LockHarness): void {
       await harness.env.settled(closed)
     })
 
-    test('does not mask the errors for invalid options or an aborted signal', async () => {
+    test('does not replace the error of a call that has invalid options or an aborted signal', async () => {
       const { holdfast, lock } = await make()
       await harness.env.settled(holdfast.close())
       const signal = AbortSignal.abort(new Error('gone'))
@@ -98,7 +98,7 @@ export function closing({ harness, kind }: LockHarness): void {
       },
     )
 
-    test('waits for the release of a callback that returns in response to its aborted signal', async () => {
+    test('waits for the lock to be released when a callback returns because its signal aborted', async () => {
       const { name, holdfast, lock } = await make()
       const work = new TrackedPromise(
         lock.using(async ({ signal }) => {
@@ -112,7 +112,7 @@ export function closing({ harness, kind }: LockHarness): void {
       await expect(work.promise).rejects.toMatchObject({ reason: 'closed' })
     })
 
-    test('uses the shorter `drain` of a second close(), but ignores a second close() without `drain`', async () => {
+    test('uses the `drain` period of a second close() call if it is shorter, and keeps the period if that call sets none', async () => {
       const { holdfast, lock } = await make()
       const lease = await lock.acquire()
       const closed = new TrackedPromise(holdfast.close({ drain: 1_000_000 }))
@@ -175,7 +175,7 @@ export function closing({ harness, kind }: LockHarness): void {
     })
   })
 
-  test("close() disconnects its own subscriber but leaves the user's client open", async () => {
+  test("close() disconnects the subscriber connection that Holdfast opened, but leaves the user's client open", async () => {
     // The test needs a lock type that subscribes to a shared channel.
     if (harness.env.server === undefined || TRAITS[kind].channelPrefix === undefined) return
     const { holdfast, lock } = await make()

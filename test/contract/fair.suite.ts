@@ -202,7 +202,7 @@ function longWaits(harness: Harness): void {
   )
 
   harness.slow(
-    "each fair lock waiter is woken by the previous holder's expiry if no holder releases",
+    "each fair lock waiter acquires the lock when the previous holder's lease expires without a release",
     async () => {
       const name = harness.uniqueName()
       const locks = await locksOf(harness, name, 4)
@@ -240,7 +240,7 @@ function longWaits(harness: Harness): void {
 }
 
 function optionsAndInterop(harness: Harness): void {
-  describe('options and other lock types', () => {
+  describe('a fair lock', () => {
     const make = async (name: string, options?: FairLockOptions) =>
       (await harness.env.holdfast()).fairLock(name, options)
 

@@ -127,7 +127,7 @@ function tokens(harness: Harness): void {
       expect(ranked(harness, seen)).toEqual([1, 2, 2, 3, 3, 3, 3])
     })
 
-    test('is issued inside a plain lock of the same name, and a nested plain lock does not increase the token', async () => {
+    test('is issued to a fenced lock nested in a plain lock of the same name, and is not increased by a nested plain lock', async () => {
       const { name, holdfast, lock } = await make()
       const plain = holdfast.lock(name)
       const seen: number[] = []
@@ -220,7 +220,7 @@ function tokens(harness: Harness): void {
     },
   )
 
-  test('a corrupted token key fails a re-entry but does not end the outer lease', async () => {
+  test("a nested acquire fails when the fencing token's key is corrupted, but the outer lease stays held", async () => {
     if (harness.env.server === undefined) return
     const { name, lock } = await make()
     await lock.using(async (outer) => {

@@ -39,7 +39,7 @@ function counting(harness: Harness): void {
     expect(await other.trySetCount(5)).toBe(true)
   })
 
-  test('a count set with a ttl expires, so that a new count can be set', async () => {
+  test('a latch count that was set with a TTL expires, after which a new count can be set', async () => {
     const name = harness.uniqueName()
     const latch = await latchOf(harness, name)
     expect(await latch.trySetCount(5, { ttl: 50_000 })).toBe(true)
@@ -54,7 +54,7 @@ function counting(harness: Harness): void {
     expect(await brief.getCount()).toBe(10)
   })
 
-  test('countDown() on an open latch returns 0 and stores nothing', async () => {
+  test('countDown() returns 0 and stores nothing when the latch is already open', async () => {
     const name = harness.uniqueName()
     const latch = await latchOf(harness, name)
     expect(await latch.getCount()).toBe(0)
@@ -62,7 +62,7 @@ function counting(harness: Harness): void {
     expect(await harness.env.read(name)).toBeUndefined()
   })
 
-  test('trySetCount(0) leaves the latch open and does not block a later count', async () => {
+  test('trySetCount(0) leaves the latch open, so a later call can still set a count', async () => {
     const name = harness.uniqueName()
     const latch = await latchOf(harness, name)
     expect(await latch.trySetCount(0)).toBe(true)

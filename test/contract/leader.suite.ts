@@ -58,7 +58,7 @@ function terms(harness: Harness): void {
     expect([await term.resign(), await inner]).toEqual(['released', 'released'])
   })
 
-  test("a term's signal that is first read after the term has ended carries the earliest abort reason", async () => {
+  test("the signal of a leader's term has the first abort reason, even if the signal is not read until the term has ended", async () => {
     const { holdfast, leader } = await make()
     const resigned = await leader.campaign()
     await resigned.resign()
@@ -100,7 +100,7 @@ function terms(harness: Harness): void {
     expect(await harness.env.operationCount()).toBe(before)
   })
 
-  test("a leader's term holds the fenced lock of the same name, which the callback can re-enter", async () => {
+  test("a leader holds the fenced lock that has the election's name, and its callback can re-enter that lock", async () => {
     const { name, holdfast, leader } = await make()
     const other = await make(name)
     await leader.run(async (term) => {
@@ -109,18 +109,21 @@ function terms(harness: Harness): void {
     })
   })
 
-  harness.slow('a waiting candidate does not trigger a long-wait diagnosis', async () => {
-    const { name, leader } = await make()
-    const other = await make(name, { longWait: 50 })
-    const received = collectEvents('holdfast:diagnosis', name)
-    await leader.campaign()
-    const waits = [
-      other.leader.campaign({ waitTime: SHORT_LEASE_MS }),
-      other.holdfast.fencedLock(name).acquire({ waitTime: SHORT_LEASE_MS }),
-    ]
-    await harness.env.settled(Promise.allSettled(waits))
-    expect(received.filter(({ kind }) => kind === 'long-wait')).toHaveLength(1)
-  })
+  harness.slow(
+    'a candidate that waits for leadership does not trigger a long-wait diagnostic event',
+    async () => {
+      const { name, leader } = await make()
+      const other = await make(name, { longWait: 50 })
+      const received = collectEvents('holdfast:diagnosis', name)
+      await leader.campaign()
+      const waits = [
+        other.leader.campaign({ waitTime: SHORT_LEASE_MS }),
+        other.holdfast.fencedLock(name).acquire({ waitTime: SHORT_LEASE_MS }),
+      ]
+      await harness.env.settled(Promise.allSettled(waits))
+      expect(received.filter(({ kind }) => kind === 'long-wait')).toHaveLength(1)
+    },
+  )
 
   harness.slow('campaign() ignores the default leaseTime and waitTime', async () => {
     const { name, leader } = await make(undefined, {
@@ -164,7 +167,7 @@ function running(harness: Harness): void {
       },
     )
 
-    test('rejects a waiting candidate on close(), and the error has no hint about a missing await', async () => {
+    test('rejects when close() is called while it waits for leadership, and the error does not suggest a missing await', async () => {
       const { name, leader } = await make()
       const standby = await make(name)
       await leader.campaign()

@@ -59,7 +59,7 @@ export function multiLockSuite(harness: Harness): void {
       expect(await stored(lockNames)).toEqual([undefined, undefined, undefined])
     })
 
-    test('a multi-lock runs two scripts in total if its members are known to share a server and slot, otherwise two per member', async () => {
+    test('a multi-lock needs two scripts to acquire and release members that are known to share a hash slot, and otherwise two per member', async () => {
       if (harness.env.server === undefined) return
       const tag = harness.uniqueName()
       const { multi } = await newMultiLock([`{${tag}}:1`, `{${tag}}:2`, `{${tag}}:3`])
@@ -153,7 +153,7 @@ export function multiLockSuite(harness: Harness): void {
       expect(await stored(lockNames)).toEqual(lockNames.map(() => undefined))
     })
 
-    test('a multi-lock acquires a lock that is listed twice through two Holdfast instances on one server', async () => {
+    test('a multi-lock can be acquired when two of its members are the same lock, created by different Holdfast instances', async () => {
       const [name, other] = threeNames()
       const [one, two] = [await harness.env.holdfast(), await harness.env.holdfast()]
       const multi = one.multiLock([one.lock(name), one.lock(other), two.lock(name)])
@@ -235,7 +235,7 @@ export function multiLockSuite(harness: Harness): void {
       })
     })
 
-    test('the `within` option re-enters the multi-lock or one member, and rejects an unrelated lease', async () => {
+    test("a call re-enters a multi-lock or one of its members when `within` is the multi-lock's lease, and rejects for an unrelated lease", async () => {
       const { multi, lockNames, holdfast } = await newMultiLock()
       const lease = await multi.acquire()
       expect(await multi.using({ within: lease }, (again) => again.holdCount)).toBe(2)

@@ -52,7 +52,7 @@ function mutexSpecifics(harness: Harness): void {
     expect(await harness.env.read(name)).toBeUndefined()
   })
 
-  test('a mutex waiter polls, so it detects a release by a library that publishes no message', async () => {
+  test('a mutex waiter polls, so it acquires the mutex when another library releases it without publishing a message', async () => {
     const name = harness.uniqueName()
     const holdfast = await harness.env.holdfast()
     await harness.env.steal(name, 'a token of another library', { kind: 'mutex', ttlMs: 60_000 })

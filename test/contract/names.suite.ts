@@ -24,7 +24,7 @@ const BAD_IN_CLUSTERS: ReadonlySet<string> = new Set(['{}orders', 'orders{42', '
 /** Tests which lock names are accepted and how they map to keys. */
 export function names({ harness, kind, newLock }: LockHarness): void {
   describe.for(UNUSUAL_NAMES)('a lock name with %s', ([, name]) => {
-    test('supports acquiring, waiting and releasing, unless a cluster rejects the name', async () => {
+    test('can be acquired, waited for and released, unless Redis Cluster does not allow the name', async () => {
       if (harness.cluster && BAD_IN_CLUSTERS.has(name)) {
         await expect(newLock(name)).rejects.toThrow(/cannot be used in a cluster/)
         return
@@ -67,7 +67,7 @@ export function names({ harness, kind, newLock }: LockHarness): void {
     for (const name of alike) expect(await lockOf(kind, holdfast, name).tryAcquire()).not.toBeNull()
   })
 
-  test("a lock's key is keyPrefix plus the mapped name, while lock.name stays unchanged", async () => {
+  test("a lock's key is keyPrefix followed by the result of nameMapper, and lock.name keeps the original name", async () => {
     const name = harness.uniqueName()
     const mine = await newLock(name, { keyPrefix: 'shop:', nameMapper: (given) => `${given}/mapped` })
     expect(mine.name).toBe(name)

@@ -43,7 +43,7 @@ export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): voi
       await harness.env.until(async () => (await mine.available()) === 3, 'the other permit is released too')
     })
 
-    test("is lost immediately if the same process releases one of the lease's permits by id; other leases are unaffected", async () => {
+    test('is lost immediately when its own process releases one of its permits by id, while other leases stay held', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 4 })
       const [lease, other] = [await mine.acquire(2), await mine.acquire()]
       const { signal } = lease
@@ -103,17 +103,20 @@ export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): voi
       await harness.env.until(async () => (await mine.available()) === 1, 'the permit is back')
     })
 
-    harness.slow('queries exclude expired permits without waiting for a write', async () => {
-      const name = harness.uniqueName()
-      const mine = await semaphore(name, { permits: 5 })
-      const { ids } = await mine.acquire(3, { leaseTime: SHORT_LEASE_MS })
-      await mine.acquire({ leaseTime: 600_000 })
-      await harness.env.advance(SHORT_LEASE_MS + 50)
-      expect([await mine.available(), await mine.acquired(), await mine.total()]).toEqual([4, 1, 5])
-      expect(await mine.remainingTime(ids[0] ?? '')).toBe(0)
-      await expect(mine.releaseAll(ids)).rejects.toMatchObject({ code: 'HOLDFAST_NOT_HELD' })
-      expect([await mine.available(), await mine.total()]).toEqual([4, 5])
-    })
+    harness.slow(
+      'is no longer counted by queries once it has expired, even if nothing has been written since',
+      async () => {
+        const name = harness.uniqueName()
+        const mine = await semaphore(name, { permits: 5 })
+        const { ids } = await mine.acquire(3, { leaseTime: SHORT_LEASE_MS })
+        await mine.acquire({ leaseTime: 600_000 })
+        await harness.env.advance(SHORT_LEASE_MS + 50)
+        expect([await mine.available(), await mine.acquired(), await mine.total()]).toEqual([4, 1, 5])
+        expect(await mine.remainingTime(ids[0] ?? '')).toBe(0)
+        await expect(mine.releaseAll(ids)).rejects.toMatchObject({ code: 'HOLDFAST_NOT_HELD' })
+        expect([await mine.available(), await mine.total()]).toEqual([4, 5])
+      },
+    )
 
     test('serialises to JSON with only the lock name and owner', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 1 })

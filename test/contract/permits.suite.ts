@@ -69,7 +69,7 @@ function acquiring(harness: Harness, semaphore: SemaphoreFactory): void {
       expect((await mine.tryAcquire(1))?.ids).toHaveLength(1)
     })
 
-    test('costs one command, even if that command also initialises the permit total', async () => {
+    test('takes one command, even when that command also sets the total number of permits', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 3 })
       const before = await harness.env.operationCount()
       await mine.acquire()
@@ -126,7 +126,7 @@ function acquiring(harness: Harness, semaphore: SemaphoreFactory): void {
 }
 
 function totals(harness: Harness, semaphore: SemaphoreFactory): void {
-  describe('the permit total', () => {
+  describe('the total number of permits of a permit semaphore', () => {
     const counts = async (mine: PermitSemaphore) => [await mine.available(), await mine.total()]
 
     test('is set by the first trySet() and ignores later values', async () => {
@@ -181,7 +181,7 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await counts(mine)).toEqual([max, max])
     })
 
-    test('limits the size of a request, also after set() has changed the total', async () => {
+    test('is the most that one call may request, even after set() has changed the total', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 3 })
       const tooMany = {
         name: 'RangeError',
@@ -211,7 +211,7 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await late.total()).toBe(2)
     })
 
-    test('is not raised by the `permits` option; a request above the total is rejected, unless the total is 0, in which case it waits', async () => {
+    test('is not raised by the `permits` option, so a larger request is rejected (or waits, if the total is 0)', async () => {
       const name = harness.uniqueName()
       await (await semaphore(name)).trySet(8)
       const late = await semaphore(name, { permits: 16 })
@@ -227,7 +227,7 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
       expect((await harness.env.settled(waiter.promise)).ids).toHaveLength(12)
     })
 
-    test('accounts for held permits when the counter is deleted and recreated', async () => {
+    test('still includes the held permits after the counter key is deleted and recreated', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 3 })
       const lease = await mine.acquire(2)
@@ -279,7 +279,7 @@ function waiting(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(wakeups.at(-1)).toMatchObject({ cause: 'message' })
     })
 
-    test('that need several permits are served after several single releases', async () => {
+    test('acquire several permits at once after those permits are released one by one', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 2 })
       const leases = [await mine.acquire(), await mine.acquire()]
@@ -304,7 +304,7 @@ function waiting(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(order).toEqual([0, 1, 2])
     })
 
-    test('that need few permits overtake a larger request, so nested calls do not deadlock', async () => {
+    test('overtake an earlier waiter that needs more permits, so that nested calls do not deadlock', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 3 })
       const inside = new Gate()
@@ -319,7 +319,7 @@ function waiting(harness: Harness, semaphore: SemaphoreFactory): void {
       expect((await harness.env.settled(large)).ids).toHaveLength(3)
     })
 
-    test('in one process are all served by one release of enough permits', async () => {
+    test('are all served when a single release frees enough permits for every waiter in the process', async () => {
       const name = harness.uniqueName()
       const holder = await semaphore(name, { permits: 5 })
       const all = await holder.acquire(5)
@@ -358,7 +358,7 @@ function waiting(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await mine.available()).toBe(1)
     })
 
-    test('that abort take no permits and do not block the next waiter', async () => {
+    test('take no permits and do not block the next waiter when their signal aborts', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 2 })
       const lease = await mine.acquire()
@@ -437,7 +437,7 @@ function cancellation(harness: Harness, semaphore: SemaphoreFactory): void {
 
 function using(harness: Harness, semaphore: SemaphoreFactory): void {
   describe('using() on a permit semaphore', () => {
-    test('accepts an optional permit count and optional options', async () => {
+    test('can be called with or without a permit count, and with or without options', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 5 })
       const count = ({ ids }: { readonly ids: readonly string[] }) => ids.length
       expect(await mine.using(count)).toBe(1)

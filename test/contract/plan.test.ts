@@ -11,7 +11,7 @@ function pairs(one: readonly string[], other: readonly string[]): readonly strin
 }
 
 describe('the contract test plan', () => {
-  it('pairs each object with each client, on a topology that the client supports', () => {
+  it('pairs each lock or synchronizer type with each client library, on a topology that the client supports', () => {
     expect(Object.keys(PLAN)).toEqual(OBJECT_NAMES)
     for (const object of OBJECT_NAMES) expect(PLAN[object]).toHaveLength(CLIENT_NAMES.length)
     const reached = cells.filter(({ client, topology }) =>
@@ -20,7 +20,7 @@ describe('the contract test plan', () => {
     expect(reached).toEqual(cells)
   })
 
-  it('runs each object on each topology', () => {
+  it('tests each lock or synchronizer type on each server topology', () => {
     const met = new Set(cells.map(({ object, topology }) => `${object} and ${String(topology)}`))
     expect(pairs(OBJECT_NAMES, TOPOLOGY_NAMES).filter((pair) => !met.has(pair))).toEqual([])
   })
@@ -32,14 +32,14 @@ describe('the contract test plan', () => {
   })
 })
 
-test('the quick test run covers each object, each client and each topology', () => {
+test('the quick test run covers each lock or synchronizer type, each client library and each server topology', () => {
   const sampled = cells.filter(({ object, client }) => SAMPLE[object] === client)
   expect(sampled.map(({ object }) => object)).toEqual(OBJECT_NAMES)
   expect(new Set(sampled.map(({ client }) => client))).toEqual(new Set(CLIENT_NAMES))
   expect(new Set(sampled.map(({ topology }) => topology))).toEqual(new Set(TOPOLOGY_NAMES))
 })
 
-describe('the quick and the full run together', () => {
+describe('the quick and full test runs together', () => {
   const selected = cells.filter(({ object, client }) =>
     [SAMPLE[object], ...FULL_RUN[object]].includes(client),
   )

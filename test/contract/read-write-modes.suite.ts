@@ -15,7 +15,7 @@ export function readWriteModes(harness: Harness): void {
   }
   const valueOf = async (name: string) => (await harness.env.read(name))?.value
 
-  describe('a read inside a read', () => {
+  describe('a read lock acquired inside another read lock', () => {
     test('increments the hold count, and its release decrements it', async () => {
       const { name, read } = await make()
       await read.using(async (outer) => {
@@ -55,7 +55,7 @@ export function readWriteModes(harness: Harness): void {
     })
   })
 
-  describe('a read inside a write (downgrade)', () => {
+  describe('a read lock acquired inside a write lock (downgrade)', () => {
     harness.testWithMessages(
       "uses the writer's owner and outlives the write, whose release wakes other readers",
       async () => {
@@ -90,7 +90,7 @@ export function readWriteModes(harness: Harness): void {
       },
     )
 
-    test('can be released and acquired repeatedly, and gets a new owner id each time after the first', async () => {
+    test("can be acquired and released repeatedly, and only the first read shares the writer's owner id", async () => {
       const { name, read, write } = await make()
       const other = await make(name)
       await write.using(async (writing) => {
@@ -160,7 +160,7 @@ export function readWriteModes(harness: Harness): void {
       await harness.env.settled(closed)
     })
 
-    harness.slow('a read inside a stolen write lock waits like any other caller', async () => {
+    harness.slow('waits like any other caller when the enclosing write lock was stolen', async () => {
       const { name, read, write } = await make()
       const lease = await write.acquire()
       await harness.env.steal(name, OTHER_OWNER, { kind: 'write', ttlMs: 60_000 })
@@ -173,7 +173,7 @@ export function readWriteModes(harness: Harness): void {
       })
     })
 
-    harness.slow('a read inside a write is still renewed after the write is released', async () => {
+    harness.slow('is still renewed after the write lock is released', async () => {
       const { name, read, write } = await make(undefined, { lockWatchdogTimeout: 900 })
       await write.using(async (writing) => {
         const reading = await read.acquire()
@@ -186,7 +186,7 @@ export function readWriteModes(harness: Harness): void {
     })
   })
 
-  describe('a write inside a read (upgrade)', () => {
+  describe('a write lock requested inside a read lock (upgrade)', () => {
     test('rejects with UpgradeError from every method and sends nothing', async () => {
       const { name, read, write } = await make()
       await read.using(async (reading) => {
@@ -204,7 +204,7 @@ export function readWriteModes(harness: Harness): void {
       })
     })
 
-    test('re-enters a write lock that encloses the read, but only while that write lock is held', async () => {
+    test('is granted as a re-entry when the read lock is itself nested in a write lock that is still held', async () => {
       const { name, read, write } = await make()
       await write.using(async (writing) => {
         await read.using(async () => {
@@ -229,7 +229,7 @@ export function readWriteModes(harness: Harness): void {
     })
 
     harness.slow(
-      'a writer outside the scope of a read held in the same process waits, and its timeout error names the reader',
+      'waits instead of rejecting when an unrelated caller in the process holds the read lock, and the timeout error names that reader',
       async () => {
         const { read, write } = await make()
         const reading = await read.acquire()
@@ -285,7 +285,7 @@ export function readWriteModes(harness: Harness): void {
   })
 
   describe('forceRelease()', () => {
-    test('on the read lock or the write lock frees only the holds of that mode', async () => {
+    test('frees only readers when called on the read lock, and only the writer when called on the write lock', async () => {
       const { name, read, write } = await make()
       const observer = await make(name)
       expect([await observer.read.forceRelease(), await observer.write.forceRelease()]).toEqual([
@@ -305,7 +305,7 @@ export function readWriteModes(harness: Harness): void {
       expect(await valueOf(name)).toBeUndefined()
     })
 
-    test('on the read lock removes all readers and wakes a writer', async () => {
+    test('removes all readers and wakes a waiting writer when called on the read lock', async () => {
       const { name, read } = await make()
       const other = await make(name)
       const readers = [await read.acquire(), await other.read.acquire()]
@@ -316,7 +316,7 @@ export function readWriteModes(harness: Harness): void {
       for (const reader of readers) expect(await reader.release()).toBe('stolen')
     })
 
-    test('on the write lock keeps a read that is nested in the write', async () => {
+    test('keeps a nested read lock held when called on the write lock', async () => {
       const { name, read, write } = await make()
       const observer = await make(name)
       await write.acquire().then((writing) =>
@@ -335,7 +335,7 @@ export function readWriteModes(harness: Harness): void {
   })
 
   describe('the minHold option', () => {
-    test('on a released read blocks writers but not readers', async () => {
+    test('blocks writers but not readers after a read lock is released early', async () => {
       const { name, read } = await make()
       const other = await make(name)
       const lease = await read.acquire({ minHold: 60_000 })
@@ -350,7 +350,7 @@ export function readWriteModes(harness: Harness): void {
       expect(await other.write.tryAcquire()).not.toBeNull()
     })
 
-    test('on a released write blocks readers and writers', async () => {
+    test('blocks both readers and writers after a write lock is released early', async () => {
       const { name, write } = await make()
       const other = await make(name)
       const lease = await write.acquire({ minHold: 60_000 })
@@ -362,7 +362,7 @@ export function readWriteModes(harness: Harness): void {
       expect(await other.read.tryAcquire()).not.toBeNull()
     })
 
-    test('on a released write with a nested read blocks only writers, until minHold ends', async () => {
+    test('blocks only writers after a write lock with a nested read lock is released early', async () => {
       const { name, read, write } = await make()
       const other = await make(name)
       await write.using({ minHold: 10_000 }, async (writing) => {
@@ -380,7 +380,7 @@ export function readWriteModes(harness: Harness): void {
       expect(await other.write.tryAcquire()).not.toBeNull()
     })
 
-    test('on a write lock has no effect once the time has passed, so releasing the nested read frees the lock', async () => {
+    test('has no effect on a write lock once the time has passed, so releasing the nested read lock frees the key', async () => {
       const { name, read, write } = await make()
       const other = await make(name)
       const writing = await write.acquire({ minHold: 200 })

@@ -76,7 +76,7 @@ export function concurrentReaders(harness: Harness): void {
       },
     )
 
-    test('that wait in one process all acquire the lock, even if a reader in another process gets it first', async () => {
+    test('all acquire the lock after waiting in one process, even if a reader in another process acquires it first', async () => {
       const name = harness.uniqueName()
       const [one, other] = [await make(name), await make(name)]
       const writer = await one.write.acquire()
@@ -129,7 +129,7 @@ export function concurrentReaders(harness: Harness): void {
       },
     )
 
-    test('and writers that are waiting are rejected by close() and leave no local state', async () => {
+    test('close() rejects waiting readers and writers, which leave no local state', async () => {
       const name = harness.uniqueName()
       await (await make(name)).write.acquire()
       const holdfast = await harness.env.holdfast()
@@ -150,8 +150,8 @@ export function concurrentReaders(harness: Harness): void {
     })
   })
 
-  describe("the key's TTL", () => {
-    test('follows the longest remaining read hold', async () => {
+  describe("the TTL of a read/write lock's key", () => {
+    test('matches the read lease that has the most time remaining', async () => {
       const name = harness.uniqueName()
       const { read } = await make(name)
       const long = await read.acquire({ leaseTime: 60_000 })
@@ -176,7 +176,7 @@ export function concurrentReaders(harness: Harness): void {
     })
 
     harness.slow(
-      'a read lease with a long leaseTime is confirmed periodically, and lease.remaining stays below lockWatchdogTimeout',
+      'a read lease with a long leaseTime is renewed periodically, and lease.remaining stays below lockWatchdogTimeout',
       async () => {
         const name = harness.uniqueName()
         const { read } = await make(name, { lockWatchdogTimeout: 900 })
@@ -269,7 +269,7 @@ export function concurrentReaders(harness: Harness): void {
       expect((await harness.env.settled(late.promise)).held).toBe(true)
     })
 
-    test('a caller that holds a read lease can read again while a writer waits, and no diagnosis is published', async () => {
+    test('a reader can re-enter the read lock while a writer waits, and no diagnostic event is published', async () => {
       const name = harness.uniqueName()
       const { read, write } = await make(name)
       const first = await read.acquire()
@@ -374,7 +374,7 @@ export function concurrentReaders(harness: Harness): void {
   })
 
   harness.slow(
-    'a waiting writer delays a new reader only briefly if an active reader is waiting for that new reader',
+    'a waiting writer delays a new reader only briefly, so an active reader that depends on the new reader does not deadlock',
     async () => {
       const name = harness.uniqueName()
       // Simulates an HTTP call to the same process, a job queue or a DataLoader.

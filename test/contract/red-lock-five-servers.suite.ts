@@ -21,7 +21,7 @@ export function redLockFiveServersSuite(openEnvironment: () => Promise<RedLockEn
   }
 
   describe('RedLock on five servers', () => {
-    test('is acquired if another owner holds two servers, but not three', async () => {
+    test('is acquired when another owner holds the lock on two servers, but not when that owner holds it on three', async () => {
       const red = await newRedLock('five:busy')
       for (const serverIndex of MINORITY) await env.steal(serverIndex, 'five:busy', OTHER_OWNER)
       const lease = await red.acquire({ waitTime: 20_000 })

@@ -184,7 +184,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, NONE)
     })
 
-    test('a failed red lock attempt that releases a minority of servers does not keep waking other waiters', async () => {
+    test('red lock waiters do not keep waking each other when their failed attempts acquire and release a minority of servers', async () => {
       const name = newName()
       await env().steal(0, name, OTHER_OWNER)
       await env().steal(1, name, OTHER_OWNER)
@@ -234,7 +234,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, NONE)
     })
 
-    test('a held red lock is also acquired on an initially busy server once that server is free', async () => {
+    test('a held red lock is also acquired on the remaining server once another owner releases the lock there', async () => {
       const name = newName()
       await env().steal(0, name, OTHER_OWNER)
       const held = await newRedLock(name, { lockWatchdogTimeout: 2_000 }).then((red) => red.acquire())
@@ -380,7 +380,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, NONE)
     })
 
-    test('re-entering a red lock uses a server that was acquired while the callback ran', async () => {
+    test('a nested call re-enters a red lock whose majority depends on a server that was acquired after the callback started', async () => {
       const name = newName()
       const { red } = await setUp(name, { lockWatchdogTimeout: 2_000 })
       await env().steal(0, name, OTHER_OWNER)
@@ -447,7 +447,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
   }
 
   function queries(): void {
-    test('isLocked(), isHeldBy(), remainingTime() and forceRelease() on a red lock go by the majority of servers', async () => {
+    test('isLocked(), isHeldBy(), remainingTime() and forceRelease() on a red lock return the result for the majority of servers', async () => {
       const name = newName()
       const red = await newRedLock(name)
       expect([await red.isLocked(), await red.remainingTime(), await red.forceRelease()]).toEqual([
@@ -516,7 +516,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       expect(await red?.isLocked()).toBe(false)
     })
 
-    test('a red lock publishes a diagnosis for an even number of members', async () => {
+    test('a red lock publishes a diagnostic event when it has an even number of members', async () => {
       const name = newName()
       const { members, first } = await setUp(name)
       const diagnoses = collectEvents('holdfast:diagnosis', name)

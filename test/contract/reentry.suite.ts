@@ -29,7 +29,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       kind === 'write' ? `${owner}:write` : owner
     ]
 
-  describe('nested use', () => {
+  describe('a nested call on a held lock', () => {
     test('re-enters with the same owner and counts each hold', async () => {
       const { name, lock } = await make()
       await lock.using(async (outer) => {
@@ -108,7 +108,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       },
     )
 
-    test('with its own leaseTime can lengthen the hold, but never shortens it', async () => {
+    test("can extend the lock's TTL with its own leaseTime, but never shortens the TTL", async () => {
       const { name, lock } = await make()
       await lock.using({ leaseTime: 20_000 }, async (outer) => {
         await lock.using({ leaseTime: 60_000 }, () => 0)
@@ -316,7 +316,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       },
     )
 
-    test('wait as a new owner if they start after the outer release', async () => {
+    test('wait for the lock as a new owner when they start after the outer lease was released', async () => {
       const { name, lock } = await make()
       const gate = new Gate()
       const detached: Promise<Lease>[] = []
@@ -335,7 +335,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       )
     })
 
-    test('wait as a new owner if they were still queued at the outer release', async () => {
+    test('wait for the lock as a new owner when they were still queued as the outer lease was released', async () => {
       const { lock } = await make()
       const parent = await lock.acquire()
       const [gate, late] = [new Gate(), new Gate()]
@@ -437,7 +437,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       expect(await outer.release()).toBe('stolen')
     })
 
-    test('makes queued nested calls compete as new owners', async () => {
+    test('makes the queued nested calls wait for the lock as new owners', async () => {
       const { name, lock } = await make()
       const gate = new Gate()
       const work = lock.using(async (outer) => {
@@ -487,7 +487,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       expect(await harness.env.read(name)).toBeUndefined()
     })
 
-    test('throws SelfHeldError inside a re-entrant lock of the same name, but not the other way round', async () => {
+    test('throws SelfHeldError inside a re-entrant lock of the same name, although the re-entrant lock can be nested inside it', async () => {
       // A read/write lock does not share its key with a plain lock.
       if (kind === 'read' || kind === 'write') return
       const { name, holdfast, lock } = await make()
@@ -504,7 +504,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
   })
 
   harness.slow(
-    'waiting for a lock that the same caller took with acquire() emits a self-wait warning with both call sites',
+    'a caller that waits for a lock that it already took with acquire() triggers a warning that names both call sites',
     async () => {
       const { name, lock } = await make({ lockWatchdogTimeout: 1_500 })
       const diagnoses = collectEvents('holdfast:diagnosis', name)

@@ -118,7 +118,7 @@ function acquiring(harness: Harness): void {
 }
 
 function counter(harness: Harness): void {
-  test('deleting a semaphore wakes a caller that is waiting for permits that were never released', async () => {
+  test('deleting a semaphore lets a waiter acquire a permit, even though the previous holder never released it', async () => {
     const name = harness.uniqueName()
     await (await semaphoreOf(harness, name, { permits: 1 })).acquire()
     const mine = await semaphoreOf(harness, name, { permits: 1 })
@@ -183,7 +183,7 @@ function counter(harness: Harness): void {
     expect(await storedCount(harness, name)).toBe('4')
   })
 
-  test('with the `permits` option, a missing semaphore counter counts as full and release() does not create it', async () => {
+  test('a semaphore with the `permits` option reports all permits as available when its counter is missing, and release() does not create the counter', async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name, { permits: 5 })
     expect(await semaphore.available()).toBe(5)

@@ -103,7 +103,7 @@ function backoff(harness: Harness): void {
   }
 
   harness.slow(
-    'each call that waits for a spin lock starts its own backoff sequence, and calls that do not wait start none',
+    'each call that waits for a spin lock starts its own backoff sequence, and a call that does not wait starts no sequence',
     async () => {
       const policy = new RecordingPolicy(() => 50)
       const { name, lease, lock } = await heldByOther(policy)

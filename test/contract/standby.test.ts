@@ -8,7 +8,7 @@ import { TrackedPromise } from './concurrency.js'
 
 standbySuite(() => startRedis())
 
-test('with a user-supplied client, leader.run() waits through an outage only if the store has answered before', async ({
+test('leader.run() on a user-supplied client keeps waiting during an outage only if the server has replied at least once', async ({
   onTestFinished,
 }) => {
   const port = await freePort()

@@ -49,7 +49,7 @@ export function using({ harness, kind, newLock }: LockHarness): void {
     })
 
     harness.slow(
-      `${method} aborts the signal when the lease is lost, waits for the callback, then rejects with LeaseLostError carrying the callback's value`,
+      `${method} aborts the signal when the lease is lost, and rejects with a LeaseLostError that contains the callback's return value`,
       async () => {
         const name = harness.uniqueName()
         const gate = new Gate()

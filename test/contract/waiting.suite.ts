@@ -296,7 +296,7 @@ export function waiting(locks: LockHarness): void {
   )
 
   if (subscribes(locks))
-    test('a waiter retries when its subscription is confirmed, so it detects an earlier release without polling', async () => {
+    test('a waiter retries once its subscription is confirmed, so it does not miss a release that happened before it subscribed', async () => {
       const name = harness.uniqueName()
       const lease = await (await newLock(name)).acquire()
       const holdfast = await harness.env.holdfast({ commandTimeout: 20_000 })
@@ -310,7 +310,7 @@ export function waiting(locks: LockHarness): void {
       expect(wakeups.map(({ cause }) => cause)).toEqual(['resync'])
     })
 
-  test('a waiter gets a lock that is released within a few event loop turns of its call', async () => {
+  test('a waiter acquires a lock that is released only a few event loop turns after the waiter called acquire()', async () => {
     const name = harness.uniqueName()
     const [holder, waiter] = [await newLock(name), await newLock(name)]
     for (let i = 0; i < 20; i++) {

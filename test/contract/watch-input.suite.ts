@@ -87,7 +87,7 @@ export function watchInput(harness: Harness): void {
     expect(silent).toEqual([])
   })
 
-  test('a watch throws on an unknown event name, and on iteration if it has the `under` option', async () => {
+  test('a watch throws when given an unknown event name, and a watch with the `under` option throws when iterated', async () => {
     const holdfast = await harness.env.holdfast()
     const watch = holdfast.watch(harness.uniqueName())
     expect(() => watch.on('changed' as 'change', () => 0)).toThrow('There is no event changed')

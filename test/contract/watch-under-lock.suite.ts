@@ -12,7 +12,7 @@ export function watchUnder(fixture: WatchFixture): void {
     return fixture.watch(key, { under: holdfast.lock(lockName), ...options }, holdfast)
   }
 
-  describe('a watch with the `under` option', () => {
+  describe('a watch that is tied to a lock by the `under` option', () => {
     test('runs callbacks only while it holds the lock, and the next holder takes over afterwards', async () => {
       const [key, lock] = [harness.uniqueName(), harness.uniqueName()]
       await fixture.put(key, 'one')
@@ -30,7 +30,7 @@ export function watchUnder(fixture: WatchFixture): void {
       expect([...first.log.errors, ...second.log.errors]).toEqual([])
     })
 
-    test('delivers changes made while the lock was free to the next holder', async () => {
+    test("delivers changes to the lock's next holder when they were made while the lock was free", async () => {
       const [key, other, lock] = [harness.uniqueName(), harness.uniqueName(), harness.uniqueName()]
       await fixture.put(key, 'one')
       await fixture.put(other, 'one', 2_000)
@@ -55,7 +55,7 @@ export function watchUnder(fixture: WatchFixture): void {
     })
 
     if (!harness.cluster)
-      test('with a key pattern, delivers changes made while the lock was free to the next holder', async () => {
+      test("delivers changes of keys that match a pattern to the lock's next holder when they were made while the lock was free", async () => {
         const [base, lock] = [harness.uniqueName(), harness.uniqueName()]
         const watch = async () =>
           fixture.watch({ pattern: `${base}:*` }, { under: (await harness.env.holdfast()).lock(lock) })

@@ -195,7 +195,7 @@ function reporting(fixture: WatchFixture): void {
     await fixture.expectLog(log, `create ${name}`, `delete ${name}`)
   })
 
-  test('a watch publishes a watch-polling diagnosis only when it falls back to polling', async () => {
+  test('a watch publishes the watch-polling diagnostic event only when it falls back to polling', async () => {
     const key = harness.uniqueName()
     const diagnoses = collectEvents('holdfast:diagnosis', `'${key}'`)
     await fixture.watch(key, mode === 'polling' ? { notifications: 'auto' } : {})

@@ -79,7 +79,7 @@ test.each(TYPES)('acquire events of a %s include its type and engine', async (ty
   expect(Object.keys(received[0]?.event ?? {})).toEqual(['lock', 'waitTime', 'type', 'engine', 'call'])
 })
 
-test('release events include the object type', async () => {
+test('release events include the type of the lock or semaphore', async () => {
   const received = collect('holdfast:release')
   const holdfast = await inMemory()
   await holdfast.readWriteLock('n').read.using(noop)

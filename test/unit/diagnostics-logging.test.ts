@@ -86,14 +86,14 @@ test('serialised failure events from a real server have a message and cause, but
   }
 })
 
-test('holdfast/otel from an earlier release still receives events on the channel that it subscribes to', async () => {
+test('an earlier release of holdfast/otel still receives events on the diagnostics channel that it subscribes to', async () => {
   const events = collect('holdfast:acquire:granted:listed')
   expect(channel('holdfast:acquire:granted').hasSubscribers).toBe(false)
   await (await inMemory()).lock('job').acquire()
   expect(events).toMatchObject([{ lock: 'job', type: 'lock', engine: 'memory' }])
 })
 
-test('a serialised lease has its token and members, and a serialised semaphore grant has its name', async () => {
+test("a lease serialised as JSON includes its token and members, and a serialised semaphore grant includes the semaphore's name", async () => {
   const holdfast = await inMemory()
   const multi = await holdfast.multiLock([holdfast.fencedLock('a'), holdfast.mutex('b')]).acquire()
   const [a, b] = multi.leases

@@ -49,7 +49,7 @@ it('error messages replace control characters in the lock name, but not in the `
   expect(new StaleTokenError(NAME, 1, 2).message).toContain(`'${SANITISED}' has seen 2`)
 })
 
-it('warnings and diagnoses replace control characters in the lock name, but not in the `lock` field', async () => {
+it('warnings and diagnostic events replace control characters in the lock name, but keep them in the `lock` field', async () => {
   const [events, warnings, clock] = [collectDiagnoses(), collectWarnings(), new ManualClock()]
   const holdfast = await Holdfast.connect('memory:', { clock, longWait: 500 })
   onTestFinished(() => holdfast.close({ drain: 0 }))
@@ -65,7 +65,7 @@ it('warnings and diagnoses replace control characters in the lock name, but not 
   expect(warnings).toContainEqual(expect.stringContaining(`The lease of '${SANITISED}' was lost`))
 })
 
-it('the warning for a failed watch callback sanitises the key and quotes the error unchanged', async () => {
+it('the warning for a failed watch callback replaces control characters in the key, and quotes the error unchanged', async () => {
   const [events, warnings] = [collectDiagnoses(), collectWarnings()]
   const change = { key: NAME, event: 'change' } as Parameters<Callbacks['report']>[1]
   new Callbacks("pattern '*'", 1).report(new Error(QUOTED_TEXT), change)

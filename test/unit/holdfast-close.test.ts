@@ -17,7 +17,7 @@ it('close() releases the permits of a callback that stops when its signal aborts
   await rejected
 })
 
-it('close() on a manual clock stops waiting for a callback that ignores its signal', async () => {
+it('close() stops waiting for a callback that ignores its abort signal when Holdfast uses a ManualClock', async () => {
   const clock = new ManualClock()
   const holdfast = await Holdfast.connect('memory:', { clock })
   const signals: AbortSignal[] = []

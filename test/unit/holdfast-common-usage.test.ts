@@ -58,7 +58,7 @@ it("acquire() fails with outcome 'unknown' if an earlier attempt may have been a
   expect(attempts).toBeGreaterThan(1)
 })
 
-it('the constructor rejects the command client as `subscriber`', async () => {
+it('the Holdfast constructor throws when `subscriber` is the same client that sends the commands', async () => {
   await using server = await startRedis()
   const redis = new Redis(server.url)
   await once(redis, 'ready')

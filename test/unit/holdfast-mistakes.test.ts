@@ -15,7 +15,7 @@ it('a call interrupted by close() rejects with a hint about a missing await', as
   )
 })
 
-it('a timeout after a very short waitTime points out that times are in milliseconds', async () => {
+it('the timeout error explains that times are in milliseconds when waitTime is very short', async () => {
   const clock = new ManualClock()
   const holdfast = await Holdfast.connect('memory:', { clock })
   await holdfast.lock('x').acquire()

@@ -44,7 +44,7 @@ describe('the identity option', () => {
   })
 })
 
-describe('a presence record', () => {
+describe('the presence record that describes a process and its locks', () => {
   const entry: fc.Arbitrary<PresenceEntry> = fc.record(
     {
       type: fc.constantFrom('lock', 'readLock'),

@@ -27,7 +27,7 @@ describe('listedReplicas()', () => {
     },
   )
 
-  it("counts Valkey's two sync channels as one replica, and ignores a replica that has no line in INFO", () => {
+  it("counts the two connections of Valkey's dual-channel sync as one replica, and ignores a replica that INFO does not describe", () => {
     const twice = [
       'wait_bgsave,offset=0,lag=0,type=rdb-channel',
       'bg_transfer,offset=0,lag=0,type=main-channel',

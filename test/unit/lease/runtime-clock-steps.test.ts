@@ -16,7 +16,7 @@ function renewals({ engine }: RuntimeFixture): number {
   return engine.requests.filter(({ op }) => op === 'lock.renew').length
 }
 
-it('a small wall clock step keeps the lease held, and shortens `remaining` only until the server confirms the lease', async () => {
+it('a lease stays held after a small jump of the system clock, and `remaining` is reduced only until the next renewal', async () => {
   const fixture = withSteppableClock()
   const lease = await fixture.lock().acquire()
   fixture.stepWallClock(500)
@@ -27,7 +27,7 @@ it('a small wall clock step keeps the lease held, and shortens `remaining` only 
   expect(lease.remaining).toBe(30_000 - 302 - 1)
 })
 
-it('a wall clock step triggers exactly one confirming renewal per lease', async () => {
+it('a jump of the system clock triggers exactly one extra renewal for each lease', async () => {
   const fixture = withSteppableClock()
   const lease = await fixture.lock().acquire()
   const timed = await fixture.lock('timed').acquire({ leaseTime: 60_000 })
@@ -42,7 +42,7 @@ it('a wall clock step triggers exactly one confirming renewal per lease', async 
   expect(renewals(fixture)).toBe(2)
 })
 
-it("a lease that is unconfirmed after a clock step makes assertHeld() throw with reason 'unknown', but does not abort its signal", async () => {
+it("after a jump of the system clock, assertHeld() throws with reason 'unknown' until the lease is renewed, but the signal does not abort", async () => {
   const fixture = withSteppableClock()
   const lease = await fixture.lock().acquire()
   fixture.stepWallClock(3_600_000)
@@ -62,7 +62,7 @@ it("a lease that is unconfirmed after a clock step makes assertHeld() throw with
   lease.assertHeld()
 })
 
-it('a renewal in flight during a wall clock step is followed by another renewal', async () => {
+it('a lease is renewed again when the system clock jumps while a renewal is in flight', async () => {
   const fixture = withSteppableClock()
   const lease = await fixture.lock().acquire()
   fixture.engine.interceptor = async (_operation, run) => {
@@ -77,7 +77,7 @@ it('a renewal in flight during a wall clock step is followed by another renewal'
   expect(lease.held).toBe(true)
 })
 
-it('the renewal after a wall clock step detects that a lease was force-released', async () => {
+it('the renewal that follows a jump of the system clock detects that the lock was force-released', async () => {
   const fixture = withSteppableClock()
   const lease = await fixture.lock().acquire()
   await lockInOtherProcess(fixture).forceRelease()

@@ -41,7 +41,7 @@ it('close() does not interrupt a nested acquire in a running callback', async ()
   expect(closing.settled).toBe(true)
 })
 
-it('a queued nested acquire rejects with ClosedError if its parent ends during the drain', async () => {
+it('a queued nested acquire rejects with ClosedError when the outer lease ends while close() is draining', async () => {
   const fixture = runtimeFixture()
   const parent = deferred()
   const child = deferred()
@@ -67,7 +67,7 @@ it('a queued nested acquire rejects with ClosedError if its parent ends during t
   expect(await lockInOtherProcess(fixture).isLocked()).toBe(false)
 })
 
-it('a queued nested acquire in a running callback rejects with ClosedError when the drain ends', async () => {
+it('a queued nested acquire in a running callback rejects with ClosedError when the drain period of close() ends', async () => {
   const fixture = runtimeFixture()
   const work = deferred()
   let waiting: ReturnType<typeof trackPromise> | undefined

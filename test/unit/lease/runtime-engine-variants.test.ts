@@ -63,7 +63,7 @@ describe('when the engine grants a shorter TTL than requested', () => {
   })
 })
 
-test('a lease is timed from the write that grants it, not from the preceding read', async () => {
+test("a lease's duration is measured from the write that grants the lock, not from the read before that write", async () => {
   const { clock, engine, lock } = runtimeFixture()
   engine.interceptor = async (operation, run, delivery) => {
     if (operation.op !== 'lock.acquire') return run()
@@ -78,7 +78,7 @@ test('a lease is timed from the write that grants it, not from the preceding rea
   expect(lease.value?.remaining).toBeGreaterThan(4_900)
 })
 
-describe('when the engine queues the waiters of every lock', () => {
+describe('when the engine keeps a server-side queue of waiters for every lock type', () => {
   const queued = (head: string) =>
     ({ outcome: 'queued', untilMs: 9_000, ttlMs: 9_000, holder: 'other:1', head, headMs: 0 }) as const
 
@@ -98,7 +98,7 @@ describe('when the engine queues the waiters of every lock', () => {
     expect(waiter.value).toMatchObject({ held: true })
   })
 
-  test('a call that times out removes its queue entry and publishes no diagnosis', async () => {
+  test('a call that times out removes its queue entry and publishes no diagnostic event', async () => {
     const { clock, engine, lock } = runtimeFixture()
     const diagnoses = collectEvents('holdfast:diagnosis', 'x')
     engine.interceptor = async (operation, run, delivery) => {
@@ -115,7 +115,7 @@ describe('when the engine queues the waiters of every lock', () => {
   })
 })
 
-test("losing the engine's session aborts all leases synchronously as expired", async () => {
+test('all leases are aborted synchronously as expired when the engine loses its session with the server', async () => {
   const { engine, lock } = runtimeFixture()
   const listeners = new Set<() => void>()
   Object.assign(engine, {
@@ -131,7 +131,7 @@ test("losing the engine's session aborts all leases synchronously as expired", a
   expect(signals.map(({ reason }) => (reason as { reason: string }).reason)).toEqual(Array(3).fill('expired'))
 })
 
-test('a waiter polls an engine that has no notifications, and publishes no diagnosis', async () => {
+test('a waiter polls without publishing a diagnostic event when the engine does not support release notifications', async () => {
   const fixture = runtimeFixture()
   const { clock, engine, lock } = fixture
   const diagnoses = collectEvents('holdfast:diagnosis', 'x')

@@ -107,7 +107,7 @@ it('a late renewal reply does not revive an expired or released lease', async ()
   expect(fixture.runtime.stats().held).toBe(0)
 })
 
-it("a late renewal reply that the lock is gone aborts the lease as 'stolen'", async () => {
+it("a lease is aborted as 'stolen' when a late renewal reply reports that the lock is gone", async () => {
   const fixture = runtimeFixture()
   const lease = await fixture.lock().acquire()
   scriptRenewals(fixture, { afterMs: SLOW_MS })
@@ -116,7 +116,7 @@ it("a late renewal reply that the lock is gone aborts the lease as 'stolen'", as
   expect(lease.signal.reason).toMatchObject({ reason: 'stolen' })
 })
 
-it('a late renewal reply that the lock is gone is ignored after a newer successful renewal', async () => {
+it('a late renewal reply that reports the lock as gone is ignored when a newer renewal has succeeded', async () => {
   const fixture = runtimeFixture()
   scriptRenewals(fixture, { afterMs: 8_000, reply: GONE }, { afterMs: 0 })
   const lease = await fixture.lock().acquire()

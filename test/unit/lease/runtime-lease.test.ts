@@ -10,7 +10,7 @@ import {
 } from '../../support/intercepting-engine.js'
 
 it.each([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12])(
-  'an abort %i microtasks after the grant either returns a lease or leaves the lock free',
+  'acquire() either returns a lease or leaves the lock free when its signal aborts %i microtasks after the grant',
   async (microtasks) => {
     const fixture = runtimeFixture()
     const controller = new AbortController()

@@ -77,7 +77,7 @@ describe('a lease expires locally before it expires in the engine', () => {
     expect(lease.remaining).toBeGreaterThan(58_000)
   })
 
-  test('a suspension that is visible only in the system uptime makes the next watchdog tick confirm every lease', async () => {
+  test('the watchdog renews every lease on its next tick when only the system uptime shows that the machine was suspended', async () => {
     const { clock, lock, engine } = runtimeFixture()
     clock.wall = () => 1_000_000 + clock.now()
     await lock('watched').acquire()

@@ -35,7 +35,7 @@ function lockOf(runtime: Runtime, name: string): PlainLeaseLock {
   return new PlainLeaseLock(runtime, { type: 'lock', name, displayName: name }, true)
 }
 
-it('all multi-lock waiters reject with UnavailableError after an outage of unavailableAfter', async () => {
+it('all multi-lock waiters reject with UnavailableError once an outage has lasted for `unavailableAfter`', async () => {
   const fixture = runtimeFixture(LIMITS)
   fixture.engine.interceptor = neverReply
   const calls = Array.from({ length: 20 }, () => trackPromise(multiLockOf(fixture).acquire()))
@@ -88,7 +88,7 @@ it('a multi-lock rejects immediately if the server refuses the command', async (
   expect(call.error).toBeInstanceOf(UnavailableError)
 })
 
-it('a multi-lock returns null, not an error, if waitTime interrupts its last attempt', async () => {
+it('tryAcquire() on a multi-lock returns null instead of rejecting when waitTime ends during an attempt', async () => {
   const fixture = runtimeFixture(LIMITS)
   const held = await lockInOtherProcess(fixture).acquire()
   const call = trackPromise(multiLockOf(fixture).tryAcquire({ waitTime: 400 }))
@@ -98,7 +98,7 @@ it('a multi-lock returns null, not an error, if waitTime interrupts its last att
   await held.release()
 })
 
-describe('a last attempt interrupted by waitTime still reports the earlier ReplicationError', () => {
+describe('a call rejects with the ReplicationError of an earlier attempt when waitTime ends during its last attempt', () => {
   const shortfall = { acks: 0, wanted: 1 }
   const missing = new EngineError('too few', { kind: 'unavailable', outcome: 'unknown', shortfall })
 
@@ -158,8 +158,8 @@ it('a multi-lock with a leaseTime keeps its acquired members while it waits for 
   random.mockRestore()
 })
 
-describe('multi-lock waiters leave one member free while the other is held for long', () => {
-  it('even if each waiter found that member taken by another waiter', async () => {
+describe('multi-lock waiters do not keep acquiring a free member while another member stays held', () => {
+  it('when several multi-lock waiters compete for the free member', async () => {
     const fixture = runtimeFixture()
     const first = await fixture.lock('x').acquire()
     const second = await fixture.lock('y').acquire()
@@ -182,7 +182,7 @@ describe('multi-lock waiters leave one member free while the other is held for l
     expect(calls.map(({ value }) => value)).toEqual(['done', 'done', 'done'])
   })
 
-  it('even if another process has held that member meanwhile', async () => {
+  it('when another process held the free member earlier in the wait', async () => {
     const fixture = runtimeFixture()
     await lockOf(otherProcess(fixture), 'y').acquire()
     const call = trackPromise(multiLockOf(fixture).acquire())

@@ -10,7 +10,7 @@ function renewals({ engine }: RuntimeFixture): number {
   return engine.requests.filter(({ op }) => op === 'lock.renew').length
 }
 
-it('a reconnect renews all leases immediately, and aborts one that is gone', async () => {
+it('a reconnect renews all leases immediately, and aborts a lease whose lock no longer exists', async () => {
   const fixture = runtimeFixture()
   const [kept, gone] = [await fixture.lock('kept').acquire(), await fixture.lock().acquire()]
   await lockInOtherProcess(fixture).forceRelease()
@@ -20,7 +20,7 @@ it('a reconnect renews all leases immediately, and aborts one that is gone', asy
   expect(gone.signal.reason).toMatchObject({ reason: 'stolen' })
 })
 
-it('a flapping connection causes at most one renewal a second, and the last reconnect is not skipped', async () => {
+it('repeated reconnects trigger at most one renewal per second, and the last reconnect still triggers a renewal', async () => {
   const fixture = runtimeFixture()
   await fixture.lock().acquire()
   for (let times = 0; times < 50; times++) {

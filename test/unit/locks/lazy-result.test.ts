@@ -93,7 +93,7 @@ test.each(Object.entries(OBJECTS))(
   },
 )
 
-test('a lazy callback result (such as an Observable) causes one warning per callback on a hot path, where call sites are only sampled', async () => {
+test('a frequently called callback that returns a lazy result (such as an Observable) causes one warning, although call sites are only sampled', async () => {
   const lock = (await open()).lock('route')
   for (let i = 0; i < 100; i++) await lock.using(() => defer(() => Promise.resolve('busy')))
   expect(warned).toHaveLength(1)

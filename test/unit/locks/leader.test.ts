@@ -92,7 +92,7 @@ it("the maxHold option does not limit a leader's term", async () => {
   expect(term.held).toBe(true)
 })
 
-it('returning from the leader.observe() iterator ends a pending next() and stops polling', async () => {
+it('calling return() on the leader.observe() iterator ends a pending next() and stops polling', async () => {
   const { clock, leader, engine } = election()
   const changes = leader.observe()
   await changes.next()

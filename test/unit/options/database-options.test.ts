@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { formatTableName, resolveDatabase } from '../../../src/options/database-options.js'
 import { Holdfast } from '../../../src/index.js'
 
-test('the `table` option accepts every table name that Holdfast prints', () => {
+test('the `table` option accepts every table name in the form in which Holdfast prints it', () => {
   const part = fc.string({ minLength: 1, unit: fc.constantFrom(...'aZ0_-. "`\'?$é'.split('')) })
   fc.assert(
     fc.property(fc.record({ schema: part, name: part }, { requiredKeys: ['name'] }), (table) => {

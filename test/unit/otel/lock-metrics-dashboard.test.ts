@@ -124,7 +124,7 @@ test.each(queries)('the dashboard query of %s matches exported samples: %s', (_t
   }
 })
 
-test('every counter is above 0 after a sample workload, and every label used in dashboard groupings, legends and alerts is exported', () => {
+test('a sample workload increments every counter and exports every label that the dashboard and alerts use', () => {
   for (const name of ['contentions', 'losses', 'renewals', 'wakeups'])
     expect(
       samples.some((sample) => sample.name === `holdfast_lock_${name}_total` && sample.value > 0),

@@ -44,7 +44,7 @@ test('the contention and waiting metrics start at 0, so that the first wait show
   await (await next).release()
 })
 
-test('duration metrics are in seconds, and other metrics use annotation units in braces', async () => {
+test('duration metrics use seconds as their unit, and other metrics use an OpenTelemetry unit annotation in braces', async () => {
   const collector = new MetricsCollector()
   const holdfast = await inMemory()
   await holdfast.lock('n').using(noop)
@@ -167,7 +167,7 @@ test('metrics count a multi-lock or red lock as one lock', async () => {
   expect(await collector.total('acquisitions')).toBe(groups.length)
 })
 
-test('the `held` metric shows leadership without the `names` option', async () => {
+test('the `held` metric reports that a process is the leader even when the `names` option is not set', async () => {
   const collector = new MetricsCollector()
   const holdfast = await inMemory()
   await holdfast.leader('n').run(async () => {
@@ -188,7 +188,7 @@ test('the `held` metric counts permits, but not a latch', async () => {
   expect(await collector.total('held')).toBe(0)
 })
 
-test('by default, lock names add no metric series', async () => {
+test('metrics do not create a separate time series for each lock name by default', async () => {
   const collector = new MetricsCollector()
   const holdfast = await inMemory()
   await holdfast.lock('first').using(noop)
@@ -244,7 +244,7 @@ test('the `held` metric returns to 0 even if the `names` function changes its re
   expect((await collector.series('held')).map(({ value }) => value)).toEqual([0])
 })
 
-test('stopping observeLocks() resets the `held` and `waiting` metrics, and counts nothing further', async () => {
+test('the `held` and `waiting` metrics are reset when observeLocks() is stopped, and later calls are not counted', async () => {
   const collector = new MetricsCollector()
   const holdfast = await inMemory()
   const lock = holdfast.lock('n')
@@ -302,7 +302,7 @@ test('metrics are recorded in batches even if no reader collects them', async ()
   expect(recorded.length).toBeGreaterThan(300)
 })
 
-test("metrics ignore events from Holdfast's first published version, which have no object type", async () => {
+test("metrics ignore events from Holdfast's first published version, which do not include the lock type", async () => {
   const collector = new MetricsCollector()
   const event = { lock: 'n', owner: 'o', waited: 1, holdCount: 1 }
   channel('holdfast:acquire:granted').publish(event)

@@ -37,7 +37,7 @@ function spans(name: string): readonly ReadableSpan[] {
   return exporter.getFinishedSpans().filter((span) => span.name === name)
 }
 
-test('the hold span is a sibling of the acquire span, and links to it', async () => {
+test('the span for holding a lock has the same parent as the span for acquiring it, and links to that span', async () => {
   observe()
   const holdfast = await inMemory()
   const tracer = provider.getTracer('test')

@@ -14,7 +14,7 @@ it('a client library with an unresolved dependency is not mistaken for a missing
   expect(isPackageMissing(new Error('Could not resolve "pg-native" imported by "pg".'))).toBe(false)
 })
 
-it("ncc's substitute in an ESM bundle counts as a missing package, but a failing require() inside a client does not", () => {
+it("isPackageMissing() is true for the stub that the ncc bundler puts in an ESM bundle, but false when a client's own require() fails", () => {
   const missingAfter = (code: string) => {
     try {
       return runInNewContext(code) as unknown
@@ -26,7 +26,7 @@ it("ncc's substitute in an ESM bundle counts as a missing package, but a failing
   expect(missingAfter('require("node:events")')).toBe(false)
 })
 
-it('the empty module that Vite 7 substitutes counts as a missing package', () => {
+it('a client package counts as missing when Vite 7 has replaced it with an empty module', () => {
   expect(undefinedIfStub({ default: {} })).toBeUndefined()
 })
 

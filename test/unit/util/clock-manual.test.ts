@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { Holdfast, ManualClock } from '../../../src/index.js'
 
-it('ManualClock never goes back, even when advances overlap or a timer blocks', async () => {
+it('ManualClock never moves backwards, even when advance() calls overlap or a timer callback blocks', async () => {
   const clock = new ManualClock()
   await Promise.all([clock.advance(30), clock.advance(10)])
   expect(clock.now()).toBeGreaterThanOrEqual(30)

@@ -12,7 +12,7 @@ describe('systemClock timers', () => {
 
   const YEAR_MS = 365 * 24 * 3_600_000
 
-  test('support delays above the setTimeout limit by setting the timer again', () => {
+  test('support delays above the setTimeout limit by chaining several timeouts', () => {
     const fired = vi.fn()
     systemClock.setTimer(fired, YEAR_MS, true)
     vi.advanceTimersByTime(YEAR_MS - 1)
@@ -49,7 +49,7 @@ describe('systemClock timers', () => {
     expect(fired).toHaveBeenCalledOnce()
   })
 
-  test('keep their keepAlive setting when they are rearmed', () => {
+  test('keep their keepAlive setting when a long delay is split into several timeouts', () => {
     const spy = vi.spyOn(globalThis, 'setTimeout')
     const handles = () => spy.mock.results.map(({ value }) => (value as NodeJS.Timeout).hasRef())
     const timer = systemClock.setTimer(() => undefined, YEAR_MS, false)

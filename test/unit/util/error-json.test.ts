@@ -20,7 +20,7 @@ describe('a Holdfast error serialised as JSON', () => {
     })
   })
 
-  test('keeps its stacks on the object that toJSON() returns, but omits them from the JSON text', () => {
+  test('omits stack traces from the JSON text, although the object that toJSON() returns still has them', () => {
     const error = causedBy(new Error('cannot reach redis://:hunter2@127.0.0.1:1'))
     const json = (error as unknown as { toJSON(): Error & { cause: Error } }).toJSON()
     expect(json).toBeInstanceOf(Error)
@@ -49,7 +49,7 @@ describe('a Holdfast error serialised as JSON', () => {
     expect(logged(causedBy(cause))['cause']).toEqual({ name: 'RangeError', message: 'far' })
   })
 
-  test("includes an error in both places if it is both a member's result and the cause", () => {
+  test("includes a red lock member's error in both `members` and `cause`", () => {
     const member = causedBy(new Error('down'))
     const json = logged(new QuorumError('job', 2, [{ member: 0, outcome: 'error', error: member }]))
     expect(json['members']).toEqual([{ member: 0, outcome: 'error', error: logged(member) }])
@@ -85,7 +85,7 @@ describe('a Holdfast error serialised as JSON', () => {
     expect(logged(error)['cause']).toEqual({ name: 'Error', message: 'inner', cause: '[Circular]' })
   })
 
-  test('converts a callback result that JSON.stringify would reject', () => {
+  test("includes the callback's return value in a serialisable form when JSON.stringify would throw on that value", () => {
     const broken = {
       get field(): never {
         throw new Error('no')
@@ -120,7 +120,7 @@ describe('a Holdfast error serialised as JSON', () => {
     expect(JSON.stringify(loggedValue(wide)).length).toBeLessThan(100_000)
   })
 
-  test("has a subclass's fields, or uses the subclass's toJSON", () => {
+  test("includes the fields of a subclass, or uses the subclass's own toJSON()", () => {
     class WithField extends LeaseLostError {
       readonly tenant = 'a'
     }

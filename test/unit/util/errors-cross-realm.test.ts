@@ -6,10 +6,10 @@ import { createLoadError } from '../../../src/util/client-library.js'
 
 const crossRealmError = runInNewContext("new Error('connect ECONNREFUSED')") as Error
 
-test("a database connection's error from another realm keeps its reason", () => {
+test('a database connection error keeps its reason when it was created in another JavaScript realm', () => {
   expect(toReadableError(crossRealmError)).toBe(crossRealmError)
 })
 
-test("a client's load error from another realm keeps its message", () => {
+test('an error from loading a client library keeps its message when it was created in another JavaScript realm', () => {
   expect(createLoadError('pg', crossRealmError).message).toMatch(/cannot load it: connect ECONNREFUSED$/)
 })

@@ -96,7 +96,7 @@ describe('a watch', () => {
     await watch.close()
   })
 
-  test('polls every interval without notifications, and every tenth interval with them', async () => {
+  test('polls once per interval without keyspace notifications, and once per ten intervals with them', async () => {
     const polling = await startWatch(['a', 'b'], { interval: 100, notifications: 'off' })
     const notified = await startWatch(['a', 'b'], { interval: 100 })
     for (const { clock, snapshotRequests, count } of [

@@ -157,7 +157,7 @@ describe.each(PROBLEMS)('the database finding %s (%s)', (code, severity, overrid
   })
 })
 
-test('the doctor does not warn about database settings that are harmless in context', () => {
+test('the doctor does not warn about a database setting when the rest of the configuration makes it harmless', () => {
   // Without a binary log, sync_binlog has no effect.
   expect(findingsFor({ ...mysql, settings: { log_bin: 'OFF', sync_binlog: '0' } })).toEqual([])
   // The other Galera nodes keep the commits that one node loses in a crash.
@@ -167,7 +167,7 @@ test('the doctor does not warn about database settings that are harmless in cont
   expect(findingsFor({ clock: { value: { offsetMs: 1_400, uncertaintyMs: 500 } } })).toEqual([])
 })
 
-test('the doctor detects red lock member databases that share a server, data or host', () => {
+test("the doctor reports when the databases of a red lock's members share a server, their data or a host", () => {
   const member = (overrides: FactOverrides) => toMemberFacts({ database: factsOf(overrides) })
   const codes = (...members: FactOverrides[]) => checkMembers(members.map(member)).map(({ code }) => code)
   const [one, two, three] = ['one', 'two', 'three'].map((host) => ({

@@ -17,14 +17,14 @@ const read = (state: KeyState, count = 1) =>
 const write = (state: KeyState, count = 1) =>
   readWrite.writeAcquire(state, { op: 'write.acquire', ...acquire, count }, 0)
 
-it('a duplicate of a completed hand-off is granted again and keeps the new owner', () => {
+it('a repeated hand-off command is granted again and leaves the lock with the new owner', () => {
   const passed = lock.pass(locked, handOff, 0).state
   const duplicate = lock.pass(passed, handOff, 1_000)
   expect(duplicate.reply).toEqual({ outcome: 'granted' })
   expect(duplicate.state).toEqual({ ...passed, expiresAtMs: 6_000 })
 })
 
-it('a hand-off to an owner that has a tombstone leaves the lock with its holder', () => {
+it('a hand-off leaves the lock with its current holder when the new owner id has a tombstone', () => {
   const undone = lock.release(
     locked,
     { op: 'lock.release', ...release, owner: B, tombstoneMs: 1_000 },
@@ -35,7 +35,7 @@ it('a hand-off to an owner that has a tombstone leaves the lock with its holder'
   expect(late.state).toEqual(undone)
 })
 
-it('a read acquire that arrives after its undo is refused', () => {
+it('a request for a read lock is refused when it arrives after the command that cancels it', () => {
   const undone = readWrite.readRelease(FREE, { op: 'read.release', ...release, tombstoneMs: 1_000 }, 0).state
   expect(read(undone).reply).toEqual({ outcome: 'dead' })
   expect(read(undone).state.value).toBeUndefined()
@@ -57,7 +57,7 @@ it.each([
   ['read', read, readWrite.readRelease],
   ['write', write, readWrite.writeRelease],
 ] as const)(
-  'a duplicate of a %s release with minHold neither ends nor extends that time',
+  'a repeated release of a %s lock with minHold neither ends nor extends the minimum hold time',
   (side, take, end) => {
     const operation = { op: `${side}.release`, ...release, keepMs: 2_000 }
     const kept = end(take(FREE).state, operation, 0).state

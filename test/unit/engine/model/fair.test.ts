@@ -50,7 +50,7 @@ function clocks(atMs: number): fair.FairClocks {
 }
 
 describe('the queue deadlines of a fair lock', () => {
-  test('accumulate wait times, and drop the wait time of a waiter that is served', () => {
+  test("include the wait times of all earlier waiters, and no longer include a waiter's wait time once it has the lock", () => {
     const history = new History()
     expect(history.acquire(A, 0)).toEqual({ outcome: 'granted' })
     // Gives the first holder a full TTL at the time the second caller arrives.
@@ -74,7 +74,7 @@ describe('the queue deadlines of a fair lock', () => {
     expect(history.queue).toEqual([[C, 1_330_010]])
   })
 
-  test('shrink once by the wait time of an earlier waiter that abandons the queue', () => {
+  test("move earlier by a waiter's wait time when that waiter leaves the queue, and only once if it leaves twice", () => {
     const history = new History()
     for (const owner of [A, B, C]) history.acquire(owner, 0)
     expect(history.abandon(B, 0)).toEqual({ outcome: 'left' })
@@ -118,7 +118,7 @@ describe('the queue of a fair lock', () => {
     expect(history.queue).toEqual([[C, WALL_START_MS + 360_000]])
   })
 
-  test('drops the first waiter exactly at its deadline, measured by the slower of the client and server clocks', () => {
+  test('removes the first waiter exactly when both the client clock and the server clock have reached its deadline', () => {
     const history = new History()
     history.acquire(A, 0, { leaseMs: 100 })
     history.acquire(B, 0, { waitMs: 100 })
@@ -144,7 +144,7 @@ describe('the queue of a fair lock', () => {
     expect(tryAcquireAt(200, 200).reply).toEqual({ outcome: 'granted' })
   })
 
-  test('wakes the new first waiter when an expired first waiter is dropped', () => {
+  test('wakes the next waiter when the first waiter is removed because its deadline has passed', () => {
     const history = new History()
     for (const owner of [A, B, C]) history.acquire(owner, 0)
     history.release(A, 0)

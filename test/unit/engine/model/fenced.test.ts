@@ -24,7 +24,7 @@ const acquire = (state: KeyState, overrides: Partial<FencedAcquire> = {}, nowMs 
 const token = (state: KeyState, nowMs = 0) => fenced.token(state, { op: 'fenced.token', name }, nowMs).reply
 
 describe('the fenced lock model', () => {
-  test('issues the next token on every grant: first, nested or repeated', () => {
+  test('issues a new token for a first acquire, a nested acquire and a repeated acquire', () => {
     const first = acquire(FREE)
     expect(first).toEqual({ state: held(A, 1), reply: { outcome: 'granted', token: 1 }, wake: false })
     const nested = acquire(first.state, { count: 2 })

@@ -59,7 +59,7 @@ describe('latch.cancel', () => {
   })
 })
 
-describe('latch.cancel across rounds', () => {
+describe('latch.cancel on a latch whose count can be set again', () => {
   const remove = (state: KeyState) =>
     latch.remove(state, { op: 'latch.delete', ...requestFields('r7') }, 0).state
   /** Sets the count as another client would that does not track rounds. */
@@ -82,12 +82,12 @@ describe('latch.cancel across rounds', () => {
     }
   })
 
-  test('does not change a round that another client restarted with a higher count', () => {
+  test('does not change the count when another client has since set the latch to a higher count', () => {
     const counted = countDown(closed(3)).state
     expect(countOf(cancel(setByPeer(counted, 3)).state)).toBe(3)
   })
 
-  test('undoes every count-down of the round, in any order', () => {
+  test('undoes each count-down made since the latch was last set, in any order', () => {
     const twice = countDown(countDown(set(FREE, 5).state).state, 'r2').state
     for (const [first, second] of [
       ['r1', 'r2'],
@@ -96,7 +96,7 @@ describe('latch.cancel across rounds', () => {
       expect(countOf(cancel(cancel(twice, first).state, second).state)).toBe(5)
   })
 
-  test("undoes a count-down even after the original record of the latch's current round would have expired", () => {
+  test('undoes a count-down even when the latch was set longer ago than an idempotency record lasts', () => {
     const began = set(FREE, 5).state
     const later = 59_999
     const counted = latch.countDown(began, { op: 'latch.countDown', ...requestFields('r1') }, later).state

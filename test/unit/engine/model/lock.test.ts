@@ -42,7 +42,7 @@ describe('lock.acquire', () => {
     expect(acquire(before, {}, 10_000).state).toEqual(held({ [A]: 1 }, 15_000))
   })
 
-  test('is idempotent, except that it raises a TTL that is too short', () => {
+  test('changes nothing when repeated, except to extend a TTL that is shorter than requested', () => {
     const once = acquire(FREE, {}, 0).state
     expect(acquire(once, {}, 0)).toEqual({ state: once, reply: { outcome: 'granted' }, wake: false })
     expect(acquire(once, {}, 1_000).state.expiresAtMs).toBe(6_000)
@@ -55,7 +55,7 @@ describe('lock.acquire', () => {
     expect(acquire(held({ [A]: 3 }), { count: 1 }).state).toEqual(held({ [A]: 3 }))
   })
 
-  test('never creates the key for a nested hold', () => {
+  test('does not create a missing key when the request is a re-entry', () => {
     expect(acquire(FREE, { count: 2 })).toEqual({ state: FREE, reply: { outcome: 'lost' }, wake: false })
     expect(acquire(held({ [B]: 1 }), { count: 2 }).reply).toEqual({ outcome: 'lost' })
   })
@@ -67,7 +67,7 @@ describe('lock.acquire', () => {
     expect(acquire(state, {}, 60_000).reply).toEqual({ outcome: 'granted' })
   })
 
-  test('sets a missing TTL if the caller is the holder, and reports a TTL of -1 to other callers', () => {
+  test('adds a TTL to a key that has none when the holder calls it, and reports a TTL of -1 to other callers', () => {
     expect(acquire(held({ [A]: 1 }, Infinity)).state.expiresAtMs).toBe(5_000)
     expect(acquire(held({ [B]: 1 }, Infinity)).reply).toEqual({ outcome: 'busy', ttlMs: -1, holder: B })
   })
@@ -106,7 +106,7 @@ describe('lock.release', () => {
     expect(release(held({ [A]: 4 }))).toEqual({ state: FREE, reply: { outcome: 'released' }, wake: true })
   })
 
-  test('keeps the lock for exactly the minimum hold, and wakes a waiter once', () => {
+  test('keeps the lock until the minimum hold time ends, and wakes a waiter only on the first release', () => {
     const { state, reply, wake } = release(held({ [A]: 1 }, 90_000), { keepMs: 2_000 }, 1_000)
     expect(state).toEqual(held({ [`${A}:0`]: 1 }, 3_000))
     expect(reply).toEqual({ outcome: 'released' })
@@ -166,7 +166,7 @@ describe('the lock model', () => {
     expect(inspect(unrelatedData(true))).toEqual({ outcome: 'foreign' })
   })
 
-  test('removes only the listed owners on a forced release', () => {
+  test('removes only the owners named in the request on a forced release', () => {
     const force = (state: KeyState, owners: string[]) =>
       lock.force(state, { op: 'lock.force', name, owners }, 0)
     expect(force(held({ [A]: 2 }), [A])).toEqual({ state: FREE, reply: { outcome: 'freed' }, wake: true })

@@ -43,7 +43,7 @@ describe('multi.acquire', () => {
     ])
   })
 
-  test('is refused if any name has a tombstone or unrelated data', () => {
+  test('is refused when any of the locks has a tombstone for the owner or holds unrelated data', () => {
     expect(acquire([FREE, tombstoned, FREE]).reply).toEqual({ outcome: 'dead', index: 1 })
     expect(acquire([FREE, FREE, unrelatedHash]).reply).toEqual({ outcome: 'foreign', index: 2 })
     expect(acquire([unrelatedList, FREE, FREE]).reply).toEqual({ outcome: 'foreign', index: 0 })
@@ -64,7 +64,7 @@ describe('multi.release', () => {
     expect(states.map(({ tombstones }) => tombstones.get(A))).toEqual([60_000, 60_000, 60_000])
   })
 
-  test('continues past a name that holds unrelated data', () => {
+  test('releases the remaining locks when one key holds unrelated data', () => {
     const { states, reply } = release([unrelatedList, held(A), FREE])
     expect(states[1]).toEqual(FREE)
     expect(reply).toEqual({ results: ['foreign', 'released', 'gone'] })

@@ -64,7 +64,7 @@ describe('mutex.release', () => {
     expect(release(unrelatedData).reply).toEqual({ outcome: 'foreign' })
   })
 
-  test('keeps the key for the minimum hold only if the owner matches', () => {
+  test('keeps the key for the minimum hold time only when the caller owns the mutex', () => {
     expect(release(held(A, 90_000), { keepMs: 700 }, 100)).toEqual({
       state: held(`${A}:0`, 800),
       reply: { outcome: 'released' },
@@ -96,7 +96,7 @@ test('mutex.inspect reports the holder and the TTL', () => {
   expect(inspect(unrelatedData)).toEqual({ outcome: 'foreign' })
 })
 
-test('mutex.force frees the mutex only if its holder is listed', () => {
+test('mutex.force frees the mutex only when the request names its current holder', () => {
   const force = (state: KeyState, owners: string[]) =>
     mutex.force(state, { op: 'mutex.force', name, owners }, 0)
   expect(force(held(B), [B])).toEqual({ state: FREE, reply: { outcome: 'freed' }, wake: true })

@@ -82,7 +82,7 @@ describe('permits.acquire', () => {
     expect(acquire(state, { owner: `${A},${B}` }, at(60_000)).reply).toMatchObject({ outcome: 'granted' })
   })
 
-  test('computes expiries from the later of the client and server clocks, and checks them against the earlier one', () => {
+  test('uses the later of the client and server clocks to set an expiry, and the earlier one to decide whether a permit has expired', () => {
     const slow: model.PermitClocks = { nowMs: 0, clientMs: 0, serverMs: 60_000 }
     const fast: model.PermitClocks = { nowMs: 0, clientMs: 60_000, serverMs: 0 }
     for (const skewed of [slow, fast]) {
@@ -115,12 +115,12 @@ describe('releasing leased permits', () => {
     })
   })
 
-  test('publishes the available count for a single permit, but never a negative count', () => {
+  test('publishes the number of available permits when one permit is released, or 0 if that number is negative', () => {
     expect(release(holding(4, { [A]: 5_000 })).wake).toEqual({ hint: 'one', payload: '5' })
     expect(release(holding(-4, { [A]: 5_000 })).wake).toEqual({ hint: 'one', payload: '0' })
   })
 
-  test('by id is all-or-nothing or partial as requested, and skips expired permits', () => {
+  test('by id releases either all permits or as many as possible, as the request specifies, and skips expired permits', () => {
     const state = holding(0, { [A]: 5_000, [B]: 1_000 })
     expect(releaseByIds(state, [A, B], true, at(1_000))).toEqual({
       state,
@@ -169,7 +169,7 @@ describe('maintaining leased permits', () => {
     expect(ttlOf(B, 0)).toEqual({ outcome: 'gone' })
   })
 
-  test('counting reclaims expired permits', () => {
+  test('counting the permits also makes expired permits available again', () => {
     const count = (state: KeyState) => model.count(state, { op: 'permits.count', name }, at(1_000))
     expect(count(holding(1, { [A]: 1_000, [B]: 1_001 }))).toEqual({
       state: holding(2, { [B]: 1_001 }),
@@ -188,7 +188,7 @@ describe('the permit counter', () => {
   const trySet = (state: KeyState, permits: number, request = 'r') =>
     model.trySet(state, { op: 'permits.try-set', name, permits, request }, at(0))
 
-  test('is set as a total that includes outstanding permits', () => {
+  test('is set from a total that includes the permits that are currently held', () => {
     expect(set(holding(1, { [A]: 5_000 }), 7)).toMatchObject({
       state: { value: { count: 6 } },
       wake: { payload: '7' },
@@ -215,7 +215,7 @@ describe('the permit counter', () => {
     expect(trySet({ ...refused, value: undefined }, 3).reply).toEqual({ outcome: 'exists' })
   })
 
-  test('refuses to leave the safe integer range, counting outstanding permits', () => {
+  test('refuses a change that would take the total, including held permits, outside the safe integer range', () => {
     const max = Number.MAX_SAFE_INTEGER
     for (const [state, change] of [
       [holding(max), 1],
@@ -233,7 +233,7 @@ describe('the permit counter', () => {
     expect(acquire(holding(2 ** 53)).reply).toEqual({ outcome: 'foreign' })
   })
 
-  test("leaves the model's state empty only if no permits are outstanding", () => {
+  test('counts as empty in the model only when no permits are held', () => {
     expect(isEmpty({ ...FREE, permits: new Map() })).toBe(true)
     expect(isEmpty({ ...FREE, permits: new Map([[A, 1]]) })).toBe(false)
   })

@@ -40,7 +40,7 @@ const written = write(FREE, { leaseMs: 20_000 }).state
 const writtenAndRead = read(written, { writer: A }).state
 
 describe('readers in the read/write lock model', () => {
-  test('share the lock, each with its own hold key', () => {
+  test('share the lock, and each reader has its own key that tracks its lease', () => {
     expect(fields(bothRead)).toEqual({ mode: 'read', [A]: 1, [B]: 1 })
     expect(bothRead.expiresAtMs).toBe(9_000)
     expect([...(bothRead.holds ?? [])]).toEqual([
@@ -55,7 +55,7 @@ describe('readers in the read/write lock model', () => {
     })
   })
 
-  test("shorten the TTL to the remaining holds on release, and the last reader's release wakes a waiter", () => {
+  test("shorten the lock's TTL to the longest remaining read lease when they release, and the last one wakes a waiter", () => {
     const left = releaseRead(bothRead, { owner: B })
     expect(left.state.expiresAtMs).toBe(5_000)
     expect(left.wake).toBe(false)
@@ -69,7 +69,7 @@ describe('readers in the read/write lock model', () => {
     expect(releaseRead(bothRead, { owner: A }, 4_500).wake).toBe(false)
   })
 
-  test('lose their hold when it expires while other readers remain, and are removed when the last live reader releases', () => {
+  test('lose the lock when their own lease expires, and their entries are removed when the last active reader releases', () => {
     expect(read(bothRead, { count: 2 }, 5_000).reply).toEqual({ outcome: 'lost' })
     expect(model.readRenew(bothRead, { owner: A, ttlMs: 5_000 }, 5_000).reply).toBe('taken')
     expect(releaseRead(bothRead, {}, 5_000).reply).toEqual({ outcome: 'taken' })
@@ -117,7 +117,7 @@ describe('a writer in the read/write lock model', () => {
     expect(write(read(FREE).state).reply).toEqual({ outcome: 'busy', ttlMs: 5_000, holder: A, readers: true })
   })
 
-  test('leaves a tombstone that blocks its owner from writing, but not from reading', () => {
+  test('leaves a tombstone that stops the same owner id from acquiring the write lock, but not the read lock', () => {
     const tombstoned = releaseWrite(written, { tombstoneMs: 60_000 }).state
     expect(write(tombstoned).reply).toEqual({ outcome: 'dead' })
     expect(read(tombstoned).reply).toEqual({ outcome: 'granted' })
@@ -151,7 +151,7 @@ describe('a write lock held by a Redisson transaction', () => {
 describe('a forced release of a read/write lock', () => {
   const force = { name, owners: [A] }
 
-  test('affects only the given mode and the listed owners', () => {
+  test('removes only the owners named in the request, and only in the requested mode (read or write)', () => {
     expect(model.readForce(written, { op: 'read.force', ...force }, 0).reply).toEqual({ outcome: 'none' })
     expect(model.writeForce(bothRead, { op: 'write.force', ...force }, 0).reply).toEqual({ outcome: 'none' })
     const left = model.readForce(bothRead, { op: 'read.force', ...force }, 0)

@@ -28,7 +28,7 @@ describe('semaphore.acquire', () => {
     expect(state).toEqual(free(3))
   })
 
-  test('grants a repeated request only once while its idempotency record lasts', () => {
+  test("takes permits only once for a repeated request, as long as the request's idempotency record exists", () => {
     const { state } = acquire(free(3), { permits: 2 })
     const again = acquire(state, { permits: 2 }, 59_999)
     expect(again.reply).toEqual({ outcome: 'granted', left: 1 })
@@ -58,7 +58,7 @@ describe('semaphore.end', () => {
     expect(acquire(state, { permits: 2 }).reply).toEqual({ outcome: 'dead' })
   })
 
-  test("undoes the request's `acquire` or `add`, and changes no count for an unknown request", () => {
+  test('undoes the `acquire` or `add` with the given request id, and changes nothing for an unknown id', () => {
     expect(countOf(end(acquire(free(3), { permits: 2 }).state, 0).state)).toBe(3)
     expect(countOf(end(add(free(3), { permits: -7 }).state, 0).state)).toBe(3)
     const { state, reply } = end(free(3), 0)

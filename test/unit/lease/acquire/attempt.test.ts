@@ -6,7 +6,7 @@ import { PermitSemaphoreImpl } from '../../../../src/synchronizers/permit-semaph
 import { runtimeFixture, trackPromise } from '../../../support/intercepting-engine.js'
 import { deliverDuplicate, interceptOnce, requestsOf, resent } from '../../../support/interceptors.js'
 
-it('an unreplicated hand-off counts as released for the holder, and the waiter acquires as a new owner', async () => {
+it("when a hand-off is not replicated, the holder's release succeeds and the waiter acquires the lock with a new owner id", async () => {
   const { clock, engine, lock } = runtimeFixture()
   const holder = await lock().acquire()
   // A waiter with its own leaseTime needs a command for the hand-off.
@@ -25,7 +25,7 @@ it('an unreplicated hand-off counts as released for the holder, and the waiter a
   expect(await lock().isHeldBy(waiter.value?.owner ?? '')).toBe(true)
 })
 
-it('a delayed duplicate cannot take a fair lock after its caller has left the queue', async () => {
+it('a delayed duplicate of an acquire request cannot take a fair lock after its caller has left the queue', async () => {
   const { clock, engine, runtime } = runtimeFixture()
   const fair = new PlainLeaseLock(runtime, { type: 'fair', name: 'x', displayName: 'x' }, true)
   const holder = await fair.acquire()

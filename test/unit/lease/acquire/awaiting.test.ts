@@ -46,7 +46,7 @@ it('isAwaitedByHolder() distinguishes an awaited call from one that is not await
   expect(await inHolderFrame(notAwaited)).toBe('no')
 })
 
-it('isAwaitedByHolder() finds an outer holder from inside a nested holder, and matches a stack frame that a later holder reuses', async () => {
+it("isAwaitedByHolder() recognises an await by an outer lock holder, and by a later holder that reuses a finished holder's stack frame", async () => {
   const checks: Check[] = []
   await inHolderFrame((check) => checks.push(check))
   const later = inHolderFrame(async () => await (checks[0]?.() ?? 'unseen'))
@@ -56,7 +56,7 @@ it('isAwaitedByHolder() finds an outer holder from inside a nested holder, and m
   expect(await inHolderFrame((check) => inHolderFrame(() => notAwaited(check)))).toBe('no')
 })
 
-it("isAwaitedByHolder() returns 'no' for a non-async callback if async callers show that stack traces work", async () => {
+it("isAwaitedByHolder() returns 'no' for a synchronous holder callback when another async function shows that async stack traces work", async () => {
   const pay = async (check: Check): Promise<AwaitStatus> => await check()
   expect(await inHolderFrame((check) => notAwaited(() => pay(check)), false)).toBe('no')
 })

@@ -14,7 +14,7 @@ import {
   type RuntimeFixture,
 } from '../../../support/intercepting-engine.js'
 
-it("releasing a nested lease that was granted without a connection does not decrement the server's hold count", async () => {
+it("releasing a nested lease does not decrement the server's hold count when that lease was granted locally during a disconnect", async () => {
   const fixture = runtimeFixture({ commandTimeout: 1_000 })
   const parent = await fixture.lock().acquire()
   fixture.engine.interceptor = noConnection
@@ -42,7 +42,7 @@ it('a re-entry after a lost reply does not recreate a lock that was force-releas
   expect(await lockInOtherProcess(fixture).isLocked()).toBe(false)
 })
 
-it('an unawaited nested acquire becomes an ordinary acquire if its parent is released meanwhile', async () => {
+it('a nested acquire that is not awaited competes like any other caller when the outer lease is released first', async () => {
   const fixture = runtimeFixture()
   delayReplies(fixture, 'lock.acquire', 10)
   const detached: { call?: ReturnType<typeof trackPromise<Lease>> } = {}

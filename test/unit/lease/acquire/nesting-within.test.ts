@@ -57,7 +57,7 @@ describe("with nesting: 'within', a call re-enters the lock", () => {
     expect(await child).toEqual({ acquired: true, value: 2 })
   })
 
-  it('if the call passes `within`, although calls in its callback that omit `within` do not re-enter', async () => {
+  it('when the call passes the `within` option, but calls inside its callback do not re-enter unless they also pass it', async () => {
     const lock = (await open()).lock('x')
     await lock.using(async (lease) => {
       const inner = await lock.tryUsing({ within: lease }, async ({ owner }) => [
@@ -84,7 +84,7 @@ describe("with nesting: 'within', a call re-enters the lock", () => {
   })
 })
 
-describe('without lease.run or `within`', () => {
+describe('when a nested call uses neither lease.run() nor the `within` option', () => {
   it('a nested acquire keeps waiting, and warns after a second, once per call site', async () => {
     const lock = (await open()).lock('x')
     const nest = async (): Promise<unknown> =>

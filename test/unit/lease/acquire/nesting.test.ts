@@ -72,7 +72,7 @@ function transpiledAsync<T>(body: () => Generator<PromiseLike<unknown>, T>): Pro
 
 const nextLoopTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-describe('a nested using() that is visibly awaited re-enters the lock without a warning', () => {
+describe('a nested using() re-enters the lock without a warning when the async stack trace shows that the holder awaits it', () => {
   const forms: Record<string, (enter: () => Promise<string>) => Promise<unknown>> = {
     'after awaits and timers': async (enter) => {
       await nextLoopTurn()
@@ -128,7 +128,7 @@ describe('a nested using() that is visibly awaited re-enters the lock without a 
   })
 })
 
-describe('a nested using() that is not visibly awaited re-enters the lock and warns once', () => {
+describe('a nested using() re-enters the lock and warns once when the async stack trace does not show that the holder awaits it', () => {
   const forms: Record<string, (enter: () => Promise<string>) => Promise<unknown>> = {
     'awaited after other work': async (enter) => {
       const entering = enter()
@@ -396,7 +396,7 @@ describe('an unrelated job that the holder starts without awaiting it', () => {
   })
 })
 
-it("a call that outlives its lease.run() callback warns, even if another lock's callback awaits that call", async () => {
+it("a nested call triggers a warning when it starts after its lease.run() callback has returned, even if another lock's callback awaits it", async () => {
   const holdfast = await open()
   const [lock, using, trigger] = [holdfast.lock('x'), usingAt('later'), new Gate()]
   const detached: Promise<unknown>[] = []

@@ -17,7 +17,7 @@ function setUp() {
 }
 
 it.each(['read', 'write'] as const)(
-  'tryAcquire() undoes a %s grant that has expired on arrival, and acquires as a new owner',
+  'tryAcquire() releases a %s lock whose lease expired before the reply arrived, and acquires it again with a new owner id',
   async (side) => {
     const { clock, engine, [side]: lock } = setUp()
     interceptOnce(engine, `${side}.acquire`, blockBeforeReply(clock, TOO_LATE_MS))
@@ -31,7 +31,7 @@ it.each(['read', 'write'] as const)(
   },
 )
 
-it('undoing an expired read grant inside a write lock keeps the write lock, and the read is granted again', async () => {
+it('a read lock nested in a write lock is acquired again when its lease expired before the reply arrived, and the write lock stays held', async () => {
   const { clock, engine, read, write } = setUp()
   const writer = await write.acquire()
   interceptOnce(engine, 'read.acquire', blockBeforeReply(clock, TOO_LATE_MS))

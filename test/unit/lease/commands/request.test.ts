@@ -11,7 +11,7 @@ function setUp() {
   return { ...fixture, seats: new SemaphoreImpl(fixture.runtime, { name: 'x', displayName: 'x' }, {}) }
 }
 
-it('a request is not resent after a stall so long that the server may have forgotten it', async () => {
+it('a request is not resent after a delay so long that its idempotency record may have expired on the server', async () => {
   const { clock, engine, seats } = setUp()
   await seats.trySet(1)
   interceptOnce(engine, 'semaphore.add', (_, run) => run().then(() => unavailable('unknown')))
@@ -34,7 +34,7 @@ it("a request that never reached the server rejects with 'not-applied' and is no
   expect(runtime.stats().compensating).toBe(0)
 })
 
-it('a request that the server has already cancelled rejects instead of reporting success', async () => {
+it('semaphore.add() rejects with UnavailableError when the server replies that the request was already cancelled', async () => {
   const { engine, seats } = setUp()
   interceptOnce(engine, 'semaphore.add', replyWith({ outcome: 'dead' }))
   await expect(seats.add(2)).rejects.toBeInstanceOf(UnavailableError)

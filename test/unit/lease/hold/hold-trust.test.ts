@@ -24,13 +24,13 @@ function grant(ttlMs: number) {
   return { clock, hold, confirm }
 }
 
-describe('a hold that trusts an acknowledgement only for trustMs', () => {
+describe('a hold that must be confirmed by the server at least every trustMs', () => {
   test('needs no renewal if its lease is shorter than trustMs', () => {
     const { hold } = grant(5_000)
     expect([hold.deadlineMs, hold.renewable]).toEqual([4_998, false])
   })
 
-  test('caps the deadline of a longer lease, and advances the deadline with each acknowledgement', () => {
+  test('limits its deadline to trustMs when the lease is longer, and moves the deadline forward with each confirmation', () => {
     const { clock, hold, confirm } = grant(60_000)
     expect([hold.deadlineMs, hold.renewable]).toEqual([9_998, true])
     for (let at = 5_000; at < 50_000; at += 5_000) {
@@ -40,7 +40,7 @@ describe('a hold that trusts an acknowledgement only for trustMs', () => {
     }
   })
 
-  test('requests only the remaining lease time, and expires with the lease', () => {
+  test('requests only the remaining lease time in each renewal, and expires when the lease ends', () => {
     const { clock, hold, confirm } = grant(18_000)
     clock.block(5_000)
     expect(hold.ttlToRequest(1)).toBe(12_998)

@@ -46,7 +46,7 @@ describe('the deadline of a hold', () => {
     expect(hold.deadlineMs).toBe(300 + 10_000 - 102)
   })
 
-  test('marks the hold as expired when `held` is read after the deadline, without a timer', () => {
+  test('makes `held` false as soon as it has passed, even if no timer has fired', () => {
     const { clock, hold, ended } = grant()
     clock.block(9_897)
     expect([hold.held, hold.remainingMs]).toEqual([true, 1])
@@ -73,7 +73,7 @@ describe('the deadline of a hold', () => {
     expect(hold).toMatchObject({ state: 'lost', lossReason: 'expired' })
   })
 
-  test('has a drift allowance of at most half the TTL', () => {
+  test('is brought forward by at most half the TTL to allow for clock drift', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 10 ** 9 }),
@@ -111,7 +111,7 @@ describe('a hold after the machine was suspended', () => {
     expect(hold.remainingMs).toBe(10_000 - 102)
   })
 
-  test('keeps the drift allowance of its long TTL despite an earlier short acknowledgement', () => {
+  test('stays held if the suspension is within the clock drift allowance of its longest acknowledged TTL', () => {
     const { clock, hold, confirm } = grant(60_000)
     confirm(1)
     clock.sleepMachine(500)
@@ -128,7 +128,7 @@ describe('a hold after the machine was suspended', () => {
   })
 })
 
-test('a hold requests a TTL that reaches at least its current deadline', () => {
+test("ttlToRequest() never returns a TTL that would end before the hold's current deadline", () => {
   const { clock, hold } = grant(60_000)
   expect(hold.ttlToRequest(90_000)).toBe(90_000)
   expect(hold.ttlToRequest(1)).toBe(60_000 - 602)
@@ -137,7 +137,7 @@ test('a hold requests a TTL that reaches at least its current deadline', () => {
 })
 
 describe('a hold that ends', () => {
-  test('by being lost notifies each of its leases once, with the first reason', () => {
+  test('notifies each of its leases once, with the first reason, when the lock is lost', () => {
     const { hold, ended } = grant()
     const [one, two] = [member(), member()]
     hold.join(one)
@@ -150,7 +150,7 @@ describe('a hold that ends', () => {
     expect(ended).toHaveLength(1)
   })
 
-  test('by being released is not reported as lost later', () => {
+  test('is not reported as lost after it has been released', () => {
     const { clock, hold, ended } = grant()
     const one = member()
     hold.join(one)

@@ -52,7 +52,7 @@ it("the async context's list of read locks stays bounded in a loop of failed att
   expect(countTrackedReads(fixture.runtime.scope)).toBeLessThan(20)
 })
 
-it("the async context's list of read locks stays bounded during hand-over-hand locking", async () => {
+it("the async context's list of read locks stays bounded when each lock is acquired before the previous one is released", async () => {
   const fixture = runtimeFixture()
   const window: Lease[] = []
   for (let i = 0; i < 60; i++) {

@@ -8,7 +8,7 @@ const PERIOD_MS = 10_000
 const renewedNames = (engine: InterceptingEngine): string[][] =>
   requestsOf(engine, 'lock.renew').map(({ holds }) => holds.map(({ name }) => name).sort())
 
-it('deferred renewals are repeated at once and separately, and then rejoin the batch', async () => {
+it('the watchdog immediately renews each lock separately when the server defers a batch renewal, and batches them again next time', async () => {
   const { clock, engine, lock } = runtimeFixture()
   const leases = [await lock('x').acquire(), await lock('y').acquire()]
   interceptOnce(engine, 'lock.renew', replyWith({ results: ['deferred', 'deferred'] }))
@@ -20,7 +20,7 @@ it('deferred renewals are repeated at once and separately, and then rejoin the b
   expect(renewedNames(engine).slice(3)).toEqual([['x', 'y']])
 })
 
-it('holds whose hash slots alternate are all renewed, with one command for each slot', async () => {
+it('the watchdog renews locks in different hash slots with one command per slot, even if they were acquired in alternating order', async () => {
   const { clock, engine, lock } = runtimeFixture()
   Object.assign(engine, { batchKey: (name: string) => name.charAt(0) })
   for (const name of ['a1', 'b1', 'a2', 'b2']) {

@@ -10,7 +10,7 @@ import {
   type RuntimeFixture,
 } from '../../../support/intercepting-engine.js'
 
-it('a lease whose maxHold ends when its renewal is due is renewed early at most once', async () => {
+it('the watchdog sends only one early renewal for a lease whose maxHold ends at the time its renewal is due', async () => {
   const { clock, lock, engine } = runtimeFixture()
   await lock('early').acquire()
   await clock.advance(500)
@@ -50,7 +50,7 @@ it('an extend() reply processed after the deadline does not revive the lease', a
 })
 
 it.each(['not-applied', 'unknown'] as const)(
-  "a nested lease renewed by the watchdog outlives its parent's leaseTime even if its re-entry failed with %s",
+  'the watchdog keeps a nested lease held beyond the outer leaseTime, even when the re-entry command failed with outcome %s',
   async (outcome) => {
     const { clock, lock, engine } = runtimeFixture()
     const parent = await lock().acquire({ leaseTime: 4_000 })
@@ -144,7 +144,7 @@ it('a machine suspend while no lock is held does not affect the next lease', asy
 })
 
 it.each([30_000, 3_600_000])(
-  'the signal of a %i ms lease aborts about a second after waking from a machine suspend that outlasted the lease',
+  'the signal of a %i ms lease aborts about a second after the machine wakes, when the lease expired while the machine slept',
   async (leaseTime) => {
     const fixture = runtimeFixture()
     const lease = await fixture.lock().acquire({ leaseTime })

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { parsePresence } from '../../../../src/lease/targets/presence-record.js'
 import { runtimeFixture } from '../../../support/intercepting-engine.js'
 
-it('a presence record lists the 100 oldest locks and counts the rest', async () => {
+it('the presence record of a process lists its 100 oldest held locks and gives only the number of the others', async () => {
   const { clock, engine, lock } = runtimeFixture({ identity: undefined })
   // Mixed lease times make the watchdog's order differ from the order of acquisition.
   const names = Array.from({ length: 130 }, (_, i) => `job:${i}`)

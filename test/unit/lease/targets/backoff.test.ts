@@ -18,14 +18,14 @@ describe('exponentialBackoff()', () => {
     expect(delays()).toEqual([1, 2, 4, 8, 16, 32, 64, 128, 128, 128, 128, 128])
   })
 
-  test('adds random jitter of fewer milliseconds than the number of delays so far', () => {
+  test('adds a random jitter to each delay, and the jitter in ms is less than the number of delays so far', () => {
     // 1; 2 + 0; 4 + 1; 10 + 2; 24 + 3; 54 + 4; …
     expect(delays(exponentialBackoff(), 0.999_999)).toEqual([
       1, 2, 5, 12, 27, 58, 121, 128, 128, 128, 128, 128,
     ])
   })
 
-  test('keeps every delay between the minimum-jitter and maximum-jitter sequences', () => {
+  test('returns delays that lie between those with the least and those with the most jitter', () => {
     const minimums = delays()
     const maximums = delays(exponentialBackoff(), 0.999_999)
     vi.restoreAllMocks()
@@ -87,7 +87,7 @@ describe('constantBackoff()', () => {
 })
 
 describe('BackoffPauses', () => {
-  test('creates its sequence once, on the first delay, and rounds fractions up', () => {
+  test('creates its backoff sequence only when the first delay is requested, and rounds fractional delays up', () => {
     const sequence = vi.fn(() => ({ next: () => 1.2 }))
     const backoff = new BackoffPauses({ sequence })
     expect(sequence).not.toHaveBeenCalled()

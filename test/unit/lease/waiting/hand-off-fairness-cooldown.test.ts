@@ -20,7 +20,7 @@ const createFixture = (replyDelayMs: number, otherSubscribers = 1) => {
   return { clock, cooldown, endedAfterMs }
 }
 
-test("the cooldown that lets other processes acquire after local hand-offs is timed from the server's reply, however late that arrives", async () => {
+test('the pause that lets other processes acquire a lock after local hand-offs starts when the server replies, even if the reply is late', async () => {
   const { clock, cooldown, endedAfterMs } = createFixture(50)
   cooldown.begin(0.3)
   await clock.advance(51)
@@ -29,7 +29,7 @@ test("the cooldown that lets other processes acquire after local hand-offs is ti
   expect(endedAfterMs()).toEqual([52])
 })
 
-test("the cooldown after local hand-offs ignores this process's own release message, and ends at the next message", async () => {
+test("the pause after local hand-offs ignores this process's own release message, and ends at the next release message", async () => {
   const { clock, cooldown, endedAfterMs } = createFixture(50)
   cooldown.begin(0.3)
   expect(cooldown.skipsRelease()).toBe(true)
@@ -38,7 +38,7 @@ test("the cooldown after local hand-offs ignores this process's own release mess
   expect(endedAfterMs()).toEqual([])
 })
 
-test('the cooldown after local hand-offs lets one release pass for each other subscriber, and times out if no release comes', async () => {
+test('the pause after local hand-offs skips one release for each other subscribed process, and ends on a timeout if no release comes', async () => {
   const { clock, cooldown, endedAfterMs } = createFixture(1, 3)
   cooldown.begin(1)
   await clock.advance(10)

@@ -28,7 +28,7 @@ async function waitTicks(count: number): Promise<void> {
 }
 
 test.each(Object.keys(KINDS))(
-  'a %s released while the next caller arrives goes to that caller promptly',
+  'a %s is granted promptly to a caller that arrives while the holder is releasing it',
   async (kind) => {
     const late: number[] = []
     for (let tick = 0; tick < MAX_TICKS; tick++) {
@@ -63,7 +63,7 @@ const CANCELLATIONS: Readonly<Record<string, (abort: AbortController, clock: Man
 
 test.each(
   Object.keys(KINDS).flatMap((kind) => Object.keys(CANCELLATIONS).map((end) => [kind, end] as const)),
-)('a %s released while the next caller %s is not left held', async (kind, end) => {
+)('a %s does not stay held when it is released while the next caller %s', async (kind, end) => {
   const orphaned: string[] = []
   for (let before = 0; before < MAX_TICKS; before++)
     for (const between of [0, 1, 2, 5]) {

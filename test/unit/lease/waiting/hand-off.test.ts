@@ -78,7 +78,7 @@ describe('hand-off to the next local waiter', () => {
     expect(commandNames(fixture)).toEqual(expected)
   })
 
-  it('is skipped after an unlock message, because the lock may have been force-released', async () => {
+  it('is skipped after a release message has arrived, because the lock may have been force-released', async () => {
     const { fixture, lease, next } = await heldWithWaiters(1)
     let answer = (): void => undefined
     fixture.engine.interceptor = async ({ op }, run) => {
@@ -198,7 +198,7 @@ async function lockInLoop(runtime: Runtime, isRunning: () => boolean, work: () =
     })
 }
 
-describe('with hand-off, other processes', () => {
+describe('while local callers hand a lock to each other, other processes', () => {
   const startLoopingCallers = (fixture: RuntimeFixture, callers: number, served: { count: number }): void => {
     const isRunning = trackTestRunning()
     for (let i = 0; i < callers; i++)
@@ -211,7 +211,7 @@ describe('with hand-off, other processes', () => {
       })()
   }
 
-  it('acquire the lock after about one round of local callers, even if the local callers keep requeueing', async () => {
+  it('acquire the lock after a bounded number of hand-offs, even if the local callers keep rejoining the queue', async () => {
     const fixture = runtimeFixture()
     const served = { count: 0 }
     startLoopingCallers(fixture, 5, served)

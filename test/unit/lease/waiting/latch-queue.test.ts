@@ -35,7 +35,7 @@ function setCountSilently({ store }: RuntimeFixture, count: number | undefined):
 }
 
 describe('waiting for a latch', () => {
-  it('shares polls among 100 waiters, and releases them all at zero', async () => {
+  it('shares each poll among 100 waiters, and resolves all of them when the count reaches zero', async () => {
     const fixture = setUp()
     await otherProcessLatch(fixture).trySetCount(2)
     const waits = Array.from({ length: 100 }, () => trackPromise(fixture.latch().wait()))
@@ -168,7 +168,7 @@ describe('a latch during an outage', () => {
     expect(await otherProcessLatch(fixture).getCount()).toBe(2)
   })
 
-  it('undoes a countDown() with an unknown outcome, unless that call opened the latch', async () => {
+  it('undoes a countDown() whose outcome is unknown, unless that call brought the count to zero', async () => {
     const fixture = setUp()
     fixture.engine.interceptor = async (operation, run) => {
       if (operation.op !== 'latch.countDown') return run()
@@ -213,7 +213,7 @@ describe('a latch during an outage', () => {
     },
   )
 
-  it('undoes every countDown() with an unknown outcome in the same round', async () => {
+  it('undoes every countDown() whose outcome is unknown as long as the count has not been set again', async () => {
     const fixture = setUp()
     fixture.engine.interceptor = async (operation, run) => {
       if (operation.op !== 'latch.countDown') return run()

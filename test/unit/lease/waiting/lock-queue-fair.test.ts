@@ -163,7 +163,7 @@ test.each([
   expect(waiter.value).toMatchObject({ held: true })
 })
 
-test("a fair lock waiter behind a paused first waiter polls sparingly, and acquires when that waiter's queue entry expires", async () => {
+test("a fair lock waiter polls rarely while the first waiter's process is paused, and acquires the lock when that waiter's queue entry expires", async () => {
   const fixture = runtimeFixture()
   const { clock, engine, store } = fixture
   const deadlines = new Map([['dead:1', clock.wall() + 60_000]])
@@ -177,7 +177,7 @@ test("a fair lock waiter behind a paused first waiter polls sparingly, and acqui
   expect(waiter.value).toMatchObject({ held: true })
 })
 
-test('a fair lock grant that arrives expired is dropped, and the waiter is woken under its new owner id', async () => {
+test('a fair lock waiter discards a lease that expired before the reply arrived, and is then woken under its new owner id', async () => {
   const fixture = runtimeFixture({ commandTimeout: 60_000 })
   const { clock, engine, store, runtime } = fixture
   const lease = await lockInOtherProcess(fixture).acquire()
@@ -232,7 +232,7 @@ test('a fair lock waiter that times out leaves the queue with one background com
   expect(runtime.stats()).toMatchObject({ waiting: 0, contests: 0, compensating: 0 })
 })
 
-test('aborting a fair lock waiter with an unanswered attempt writes a tombstone', async () => {
+test('a fair lock waiter writes a tombstone when it is aborted while its acquire request is unanswered', async () => {
   const fixture = runtimeFixture({ commandTimeout: 100 })
   const { clock, engine, store } = fixture
   await lockInOtherProcess(fixture).acquire()
@@ -266,7 +266,7 @@ test('queue entries of killed processes block a free fair lock for at most 20 s'
   expect(next.value).toBeDefined()
 })
 
-test('a paused first waiter that is still subscribed keeps its fair lock position until its deadline', async () => {
+test('the first fair lock waiter keeps its position until its deadline when its process is paused but still subscribed', async () => {
   const fixture = runtimeFixture()
   const { clock, store } = fixture
   const lease = await otherProcessLock(fixture).acquire()

@@ -27,7 +27,7 @@ function countChecks({ engine }: RuntimeFixture, dropsMessages: boolean): { chec
   return count
 }
 
-it('a waiter checks the subscriber connection after a release without a message', async () => {
+it('a waiter checks the subscriber connection when the lock was released but no release message arrived', async () => {
   const fixture = runtimeFixture()
   const subscriber = countChecks(fixture, true)
   const lease = await lockInOtherProcess(fixture).acquire()
@@ -40,7 +40,7 @@ it('a waiter checks the subscriber connection after a release without a message'
   expect(subscriber.checks).toBe(1)
 })
 
-it('a waiter checks the subscriber connection once if the holder changes without a message', async () => {
+it('a waiter checks the subscriber connection once when the lock has a new holder but no release message arrived', async () => {
   const fixture = runtimeFixture()
   const subscriber = countChecks(fixture, true)
   const lease = await lockInOtherProcess(fixture).acquire()
@@ -81,7 +81,7 @@ it('a waiter does not check the subscriber connection if release messages arrive
   expect(subscriber.checks).toBe(0)
 })
 
-it('a mutex waiter does not check the subscriber connection, because other libraries release silently', async () => {
+it('a mutex waiter does not check the subscriber connection, because other libraries release a mutex without publishing a message', async () => {
   const fixture = runtimeFixture()
   const subscriber = countChecks(fixture, true)
   const target = { type: 'mutex', name: 'm', displayName: 'm' } as const

@@ -77,7 +77,7 @@ describe('free semaphore permits', () => {
     expect(sentAtMs.length).toBe(8)
   })
 
-  it('are polled for about as often by 500 waiters as by one', async () => {
+  it('cause about as many polls with 500 waiters as with one waiter', async () => {
     const fixture = createFixture()
     const taken = await elsewhere(fixture, { permits: 1 }).acquire()
     const calls = Array.from({ length: 500 }, () => trackPromise(fixture.semaphore().using(() => undefined)))
@@ -94,7 +94,7 @@ describe('free semaphore permits', () => {
 })
 
 describe('large and small semaphore requests', () => {
-  it('a small request overtakes a larger one that does not fit, which avoids a deadlock', async () => {
+  it('a small request overtakes a larger one for which too few permits are free, which avoids a deadlock', async () => {
     const fixture = createFixture()
     const semaphore = fixture.semaphore(2)
     const held = await semaphore.acquire()
@@ -180,7 +180,7 @@ describe('large and small semaphore requests', () => {
   })
 })
 
-it('a request for more permits than are free triggers a diagnosis, but not while all permits are in use', async () => {
+it('a waiting semaphore request triggers a diagnostic event when too few permits are free, but not when all permits are in use', async () => {
   const fixture = createFixture()
   await elsewhere(fixture).trySet(8)
   const diagnoses = collectEvents('holdfast:diagnosis', 'x')
@@ -290,7 +290,7 @@ describe('semaphore acquire with an unreliable server', () => {
     expect(fixture.runtime.stats()).toEqual(IDLE)
   })
 
-  it('takes no extra permit if a duplicate arrives after the call was granted or gave up', async () => {
+  it('takes no extra permit when a duplicate request arrives after the call has succeeded or given up', async () => {
     const fixture = createFixture()
     const taken = await elsewhere(fixture, { permits: 1 }).acquire()
     const late: (() => Promise<unknown>)[] = []
@@ -345,7 +345,7 @@ describe('semaphore acquire with an unreliable server', () => {
     expect(fixture.count()).toBe(4)
   })
 
-  it('recovers a permit that a late duplicate took for a waiter that is not first in the queue', async () => {
+  it('still serves a waiter when a delayed request of the second waiter takes the released permit', async () => {
     const fixture = createFixture()
     await elsewhere(fixture).trySet(1)
     const held = await elsewhere(fixture).acquire()
@@ -415,7 +415,7 @@ describe('releasing semaphore permits', () => {
     expect(fixture.runtime.stats()).toEqual(IDLE)
   })
 
-  it('sends an unsent release when the connection returns', async () => {
+  it('sends the release after reconnecting when it could not be sent earlier', async () => {
     const fixture = createFixture()
     const grant = await fixture.semaphore(3).acquire(2)
     fixture.engine.interceptor = noConnection

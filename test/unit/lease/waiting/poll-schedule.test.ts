@@ -78,7 +78,7 @@ describe('PollTimer', () => {
     expect(fired).toEqual([[300, 'poll']])
   })
 
-  test('backs off once for concurrent failures, and a message does not shorten the delay', async () => {
+  test('backs off only once for concurrent failures, and a release message does not shorten the backoff delay', async () => {
     const { clock, timer, fired } = createTimer(undefined)
     timer.backOff({ nextBackoffMs: () => 50 })
     timer.backOff({ nextBackoffMs: () => 100 })
@@ -101,7 +101,7 @@ describe('PollSchedule', () => {
     expect(unsubscribed.next(0, NO_POLL_INTERVAL).atMs).toBeLessThan(26)
   })
 
-  test('keeps the planned poll time until the next reply, unless a shorter pollInterval applies', () => {
+  test('does not postpone a planned poll until a new reply arrives, but polls earlier for a shorter pollInterval', () => {
     const schedule = new PollSchedule(() => true)
     schedule.recordReply(0, -1)
     schedule.next(0, NO_POLL_INTERVAL)
@@ -111,7 +111,7 @@ describe('PollSchedule', () => {
     expect(schedule.next(4_000, NO_POLL_INTERVAL).atMs).toBe(9_000)
   })
 
-  test('polls at the reported expiry, and backs off while the key does not expire', () => {
+  test('polls when the key is due to expire, and backs off if the key then still exists', () => {
     const schedule = new PollSchedule(() => true)
     const delays = [0, 0, 0, 0].map(() => {
       schedule.recordReply(0, 1)
@@ -125,7 +125,7 @@ describe('PollSchedule', () => {
     expect(schedule.next(0, NO_POLL_INTERVAL).atMs).toBe(5)
   })
 
-  test('honours a longer pollInterval unless the maximum delay is a hard limit', () => {
+  test('uses a pollInterval above maxDelayMs unless strictMax is set', () => {
     const schedule = new PollSchedule(() => true)
     schedule.recordReply(0, -1)
     expect(schedule.next(0, { pollMs: 60_000 }).atMs).toBe(60_000)
@@ -157,7 +157,7 @@ describe('the Outage tracker', () => {
     ])
   })
 
-  test('throws a `refused` error only to the call that received it, but remembers an `unavailable` error for later checks', () => {
+  test('throws a `refused` error immediately and forgets it, but stores an `unavailable` error for throwIfFailed()', () => {
     const { call, outage } = createOutage()
     const refused = new EngineError('no rights', { kind: 'refused', outcome: 'not-applied' })
     expect(() => outage.handleFailure({ call, error: refused, startedAtMs: 0 })).toThrow(refused)
@@ -167,7 +167,7 @@ describe('the Outage tracker', () => {
     expect(() => outage.throwIfFailed(call)).toThrow(unavailable)
   })
 
-  test('does not count an attempt cut short by waitTime as an outage if the attempt was brief and the server had replied earlier', async () => {
+  test('does not treat a brief attempt that waitTime interrupted as an outage when the server has replied before', async () => {
     const { clock, call, outage } = createOutage(100)
     await clock.advance(100)
     expect(outage.wasCutShort(call, 50)).toBe(false)

@@ -65,7 +65,7 @@ function createFixture(maxHoldBackMs = 30_000) {
   }
 }
 
-describe('holding back new readers for a local writer', () => {
+describe('the period in which new readers wait so that a writer in the same process can acquire the lock', () => {
   test('begins when a writer has waited for 50 ms, not before', () => {
     const { clock, order, call, grant } = createFixture()
     grant('read')
@@ -90,7 +90,7 @@ describe('holding back new readers for a local writer', () => {
     expect(order.holdsBackReaders()).toBe(false)
   })
 
-  test('lasts while local readers are active, plus 50 ms for the writer to acquire', async () => {
+  test('lasts until the active local readers have released, plus 50 ms for the writer to acquire the lock', async () => {
     const { clock, order, call, grant, startReader, woken } = createFixture()
     const activeReaders = [grant('read'), grant('read')]
     order.addWaitingWriter(call('write'))
@@ -107,7 +107,7 @@ describe('holding back new readers for a local writer', () => {
     await reader.done
   })
 
-  test('stops at maxHoldBackMs, and the delay before the next hold-back doubles each time the writer fails to acquire', async () => {
+  test('ends after maxHoldBackMs, and the delay before the next such period doubles each time the writer fails to acquire the lock', async () => {
     const { clock, order, call, grant, startReader } = createFixture(1_000)
     grant('read')
     order.addWaitingWriter(call('write'))
@@ -174,7 +174,7 @@ describe('after a write lock is released', () => {
     expect(order.holdsBackReaders()).toBe(true)
   })
 
-  test("a busy reply to a read attempt sent before the release does not end the readers' turn", async () => {
+  test('the next writer keeps waiting for the readers when the server refuses a read request that was sent before the release', async () => {
     const { clock, order, call, grant } = createFixture()
     const writing = grant('write')
     order.addWaitingReader(call('read'))
@@ -192,7 +192,7 @@ describe('after a write lock is released', () => {
     expect(clock.now()).toBeLessThan(50)
   })
 
-  test('a writer yields to readers only once, and for at most the command timeout', async () => {
+  test('a writer lets waiting readers go first only once, and waits for them no longer than the command timeout', async () => {
     const { clock, order, call, grant } = createFixture()
     grant('write').end()
     // No reader is waiting, so the writer does not yield.
@@ -227,7 +227,7 @@ test('ReadWriteOrder calls onIdle when the last holder or waiter is gone', () =>
   expect(fixture.idleCalls).toBe(2)
 })
 
-test('ReadWriteOrder calls onIdle when the last reader gives up while a writer is yielding', async () => {
+test('ReadWriteOrder calls onIdle when the last reader gives up while a writer is letting readers go first', async () => {
   const fixture = createFixture()
   const writing = fixture.grant('write')
   const reader = fixture.call('read')

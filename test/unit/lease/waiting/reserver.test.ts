@@ -137,21 +137,21 @@ describe.each([true, false])('starvation prevention (release messages: %s)', (me
 })
 
 describe('starvation prevention', () => {
-  it('serves a high-latency reader competing with a looping writer', async () => {
+  it('lets a reader on a slow connection acquire the lock while a writer acquires it in a loop', async () => {
     const fixture = createFixture()
     fixture.loop(write, 100)
     await fixture.clock.advance(30)
     expect(await fixture.timeToSettle(read(fixture.start(10).holdfast))).toBeLessThan(1_500)
   })
 
-  it('serves a high-latency waiter competing with a looping multi-lock', async () => {
+  it('lets a waiter on a slow connection acquire the lock while a multi-lock acquires it in a loop', async () => {
     const fixture = createFixture()
     fixture.loop((holdfast) => holdfast.multiLock([holdfast.lock('x'), holdfast.lock('y')]).acquire(), 100)
     await fixture.clock.advance(30)
     expect(await fixture.timeToSettle(lock(fixture.start(10).holdfast))).toBeLessThan(1_500)
   })
 
-  it('serves a high-latency waiter while two callers hand the lock to each other', async () => {
+  it('lets a waiter on a slow connection acquire the lock while two callers hand it to each other', async () => {
     const fixture = createFixture()
     const { holdfast } = fixture.start()
     // Each caller acquires again only after the other has left the queue.
@@ -165,7 +165,7 @@ describe('starvation prevention', () => {
     expect(await fixture.timeToSettle(lock(fixture.start(10).holdfast))).toBeLessThan(1_500)
   })
 
-  it('serves the longest waiter first, regardless of latency', async () => {
+  it('serves the caller that has waited longest first, regardless of network latency', async () => {
     const fixture = createFixture()
     fixture.loop(lock, 3_000)
     const served: number[] = []
@@ -197,7 +197,7 @@ describe('starvation prevention', () => {
     expect(await fixture.timeToSettle(large(fixture.start().holdfast), 40_000)).toBeLessThan(25_000)
   })
 
-  it('serves a high-latency waiter that is queued behind a request for more permits than exist', async () => {
+  it('serves a waiter on a slow connection that is queued behind a request for more permits than exist', async () => {
     const fixture = createFixture()
     fixture.loop(leased(4), 100)
     await fixture.clock.advance(30)
@@ -207,7 +207,7 @@ describe('starvation prevention', () => {
     expect(await fixture.timeToSettle(leased(1)(holdfast))).toBeLessThan(1_500)
   })
 
-  it('serves a writer even if an expired reader is still listed first', async () => {
+  it("lets a writer acquire the lock even when the lock's first recorded reader has expired", async () => {
     const fixture = createFixture()
     await fixture.start().holdfast.readWriteLock('x').read.acquire({ leaseTime: 200 })
     await fixture.startOverlappingLoops(read, 300)
@@ -274,7 +274,7 @@ describe("a waiter's anti-starvation reservation", () => {
     expect([fixture.waiter.settled, fixture.reservation()]).toEqual([false, undefined])
   })
 
-  it('costs fewer than 100 commands a minute behind a long hold, and still applies at the release', async () => {
+  it('costs fewer than 100 commands per minute while the lock stays held, and is still in effect when the lock is released', async () => {
     const fixture = await reserved()
     fixture.far.engine.requests.length = 0
     await fixture.clock.advance(60_000)
@@ -285,7 +285,7 @@ describe("a waiter's anti-starvation reservation", () => {
     expect([fixture.waiter.settled, newcomer.settled]).toEqual([true, false])
   })
 
-  it('delays others by at most 2.5 s if the waiter dies, and they do not busy-poll', async () => {
+  it("delays other callers by at most 2.5 s when the waiter's process dies, and those callers do not poll in a tight loop", async () => {
     const fixture = await reserved()
     await fixture.clock.advance(3_000)
     fixture.far.engine.interceptor = noConnection
@@ -325,7 +325,7 @@ describe.each(Object.entries(SHARED))('the anti-starvation reservation of %s', (
   }
 
   it.each([1, 3])(
-    'is suspended after about a second to admit a caller that a holder may depend on (%i waiters)',
+    'is suspended after about a second, because a current holder may depend on a blocked caller (%i waiters)',
     async (waiters) => {
       const fixture = await blocked(waiters)
       const waitedMs = await fixture.timeToSettle(small(fixture.start().holdfast))
@@ -350,7 +350,7 @@ describe.each(Object.entries(SHARED))('the anti-starvation reservation of %s', (
     expect(await fixture.timeToSettle(small(fixture.start().holdfast))).toBeLessThan(5_000)
   })
 
-  it('blocks a call with waitTime 0 only while there is a holder', async () => {
+  it('blocks a call with waitTime 0 only while another caller still holds a lease', async () => {
     const fixture = await blocked(1)
     for (const { engine } of fixture.processes) engine.interceptor = noConnection
     const other = fixture.start().holdfast
@@ -374,14 +374,14 @@ describe.each([
     return fixture
   }
 
-  it('a high-latency request that fits is served', async () => {
+  it('a smaller request on a slow connection is granted if enough permits are free', async () => {
     const fixture = await blocked()
     // Low-latency callers take each permit as soon as it is released.
     for (let i = 0; i < 3; i++) fixture.loop(permits(1), 300)
     expect(await fixture.timeToSettle(permits(3)(fixture.start(10).holdfast))).toBeLessThan(10_000)
   })
 
-  it('further blocked requests do not starve a small one', async () => {
+  it('additional blocked requests do not starve a small request', async () => {
     const fixture = await blocked()
     fixture.state.running = false
     await fixture.clock.advance(6_000)
@@ -400,7 +400,7 @@ describe.each([
 describe.each([
   ['semaphore', unleased],
   ['permit semaphore', leased],
-])('small requests in the same process as a waiting large request, on a %s', (_, permits) => {
+])('small requests on a %s, while a large request from the same process is waiting,', (_, permits) => {
   /** A long job holds one permit, and a request for all four competes with local loops. */
   async function blocked({ loops = 1, ownJob = false, messages = true, delayMs = 0 } = {}) {
     const fixture = createFixture()
@@ -423,7 +423,7 @@ describe.each([
   }
 
   it.each([{ ownJob: true }, { ownJob: false }, { loops: 3 }, { delayMs: 1 }, { messages: false }])(
-    'keep running during a long job, then delay the large request by at most one hold (%o)',
+    'are still granted while a long job holds permits, and barely delay the large request once the job ends (%o)',
     async (options) => {
       const fixture = await blocked(options)
       expect(await fixture.slowestSecond(16)).toBeGreaterThan(50)
@@ -437,7 +437,7 @@ describe.each([
   )
 
   it.each([1, 3])(
-    'do not let other processes past the reservation until the reservation is suspended (%i loops)',
+    "do not let other processes acquire permits until the large request's reservation is suspended (%i loops)",
     async (loops) => {
       const fixture = await blocked({ loops, delayMs: 1 })
       await fixture.clock.advance(1_200)
@@ -447,7 +447,7 @@ describe.each([
     },
   )
 
-  it('keep running after the reservation is suspended, if one small request never releases', async () => {
+  it("are granted again once the large request's reservation is suspended, even if one of them never releases its permit", async () => {
     const fixture = await blocked()
     await fixture.clock.advance(1_200)
     expect(await fixture.timeToSettle(permits(1)(fixture.holdfast))).toBeLessThan(100)
@@ -484,7 +484,7 @@ describe.each([
   )
 })
 
-it('a reservation is suspended on time even if local permit leases keep expiring', async () => {
+it("a waiter's anti-starvation reservation is suspended on time even if permit leases in its process keep expiring", async () => {
   const fixture = createFixture()
   const { holdfast } = fixture.start(1)
   await leased(1)(fixture.start().holdfast)
@@ -497,7 +497,7 @@ it('a reservation is suspended on time even if local permit leases keep expiring
   expect(fixture.reservation()?.permits).toBeLessThan(1)
 })
 
-it('a writer behind a long read blocks other readers only once, and is served soon after that read', async () => {
+it('a writer that waits for a long-running reader blocks other readers only once, and acquires the lock soon after that reader releases', async () => {
   const fixture = createFixture()
   const long = await fixture.inUnrelatedContext(() => read(fixture.start().holdfast))
   fixture.loop(read, 100)

@@ -47,7 +47,7 @@ it('close() does not warn about a running callback or a lease that is released i
   expect(warnings).toEqual([])
 })
 
-it('using() resolves or rejects with CLOSED or LEASE_LOST, whichever tick close() is called in', async () => {
+it('using() resolves, or rejects with HOLDFAST_CLOSED or HOLDFAST_LEASE_LOST, regardless of the tick in which close() is called', async () => {
   const outcomes = new Set<unknown>()
   for (let ticks = 0; ticks < 40; ticks++) {
     const holdfast = await Holdfast.connect('memory:', { clock: new ManualClock() })
@@ -78,7 +78,7 @@ it.concurrent.for([
   ['a lease', /'stopped' at .*left-open\.test\.ts/],
   ['running work', /running work/],
 ] as const)(
-  'close() on a manual clock that is not advanced warns that it is waiting for %s',
+  'close() warns that it is waiting for %s when its ManualClock is never advanced',
   async ([what, named], { expect }) => {
     const received: string[] = []
     const listener = ({ message }: Error) => named.test(message) && received.push(message)

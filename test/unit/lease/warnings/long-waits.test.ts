@@ -116,7 +116,7 @@ const forever = (): Promise<never> => new Promise(() => undefined)
 
 describe('a call that has waited for 30 s', () => {
   it.each(objects)(
-    "%s: warns once, naming the blocker and the waiting call's location",
+    '%s: triggers one warning that says what blocks the call and where the call was made',
     async (_name, hold, wait, text) => {
       const [holder, waiter] = [await open(), await open()]
       hold(holder).catch(() => undefined)
@@ -218,7 +218,7 @@ it.each([-1, NaN, '30'])('the option longWait: %j is refused', async (longWait) 
   await expect(open({ longWait } as HoldfastOptions)).rejects.toThrow(/^longWait must be .*, but is /)
 })
 
-describe('a self-wait warning', () => {
+describe('the warning that a caller is waiting for itself', () => {
   it('names both call sites when two callers take two locks in opposite order', async () => {
     const holdfast = await open()
     const both = (first: string, second: string): Promise<unknown> =>
@@ -316,7 +316,7 @@ describe('a self-wait warning', () => {
     },
   )
 
-  it('is not emitted while other running work holds one of the permits', async () => {
+  it('is not emitted when an unrelated running task holds one of the permits', async () => {
     const holdfast = await open({ lockWatchdogTimeout: 3_000 })
     const seats = holdfast.permitSemaphore('busy seats', { permits: 2 })
     seats.using(forever).catch(() => undefined)

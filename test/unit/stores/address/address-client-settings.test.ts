@@ -116,7 +116,7 @@ describe('an ioredis client created from an address', () => {
     expect(optionsOf(text).tls).toEqual(tls)
   })
 
-  it("accepts a cluster node's certificate for the node's IP address, or for the seed's host name only if the node is that seed", async () => {
+  it("accepts a cluster node's certificate for its IP address, and a certificate for the URL's host name only from that host", async () => {
     const [, { dnsLookup, redisOptions }] = argumentsOf(openIoredis, 'rediss+cluster://localhost') as [
       unknown,
       ClusterSettings,
@@ -143,7 +143,7 @@ it.each([
   expect(argumentsOf(openNodeRedis, text)).toEqual([options])
 })
 
-it('connect() searches for newly supported Redis clients last, so that an upgrade keeps the same client', async () => {
+it('connect() tries newly supported Redis client libraries last, so that upgrading Holdfast does not change which client is used', async () => {
   const searched: string[] = []
   const find = (name: string) => Promise.resolve(void searched.push(name))
   await expect(connectTo('redis://a', 1, find)).rejects.toThrow(/found no Redis client library/)

@@ -93,7 +93,7 @@ it.each([
   expect(parse(text)).toMatchObject(expected)
 })
 
-it('parseAddress() parses an address with stray quotes or white space as if they were absent, but never repairs a ZooKeeper root', () => {
+it('parseAddress() ignores quotes and white space around an address, but never alters a ZooKeeper root path', () => {
   const clean = fc.constantFrom(
     ...['redis://:pw@a:1/2', 'redis://a', 'rediss+sentinel://a,b/main', 'unix:///r.sock?db=1', 'memory:'],
     ...['postgres://me:pw@a/app', 'postgres://a/app?sslmode=disable', 'mysql://a/app', 'memory:name'],

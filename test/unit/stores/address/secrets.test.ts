@@ -85,7 +85,7 @@ it("secrets are removed from a client's error, including its fields, stack and c
   )
 })
 
-it('removeSecrets() leaves a message readable if the password is an ordinary word', () => {
+it('removeSecrets() keeps an error message readable when the password is an ordinary word', () => {
   const error = new Error('password authentication failed')
   removeSecrets(error, 'postgres://me:password@a')
   expect(error.message).toBe('password authentication failed')

@@ -12,7 +12,7 @@ function modeOf(text: string, env = {}) {
   return 'tls' in address && typeof address.tls === 'object' ? address.tls.mode : undefined
 }
 
-it('an address that requests TLS is never parsed as plain text, whatever its other parameters', () => {
+it('parseAddress() never returns an unencrypted connection for an address that requests TLS, whatever its other parameters', () => {
   const base = fc.constantFrom(
     'redis://a',
     'redis+cluster://a',

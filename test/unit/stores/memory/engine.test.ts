@@ -25,7 +25,7 @@ const release = (name: string, owner = A, tombstoneMs = 0) =>
   ({ op: 'lock.release', name, owner, keepMs: 0, tombstoneMs }) as const
 
 describe('MemoryStore', () => {
-  test('removes a name once its state is empty', async () => {
+  test('removes the entry for a lock name once the entry holds no state', async () => {
     const { store, run } = make()
     await run(acquire('a'))
     await run(acquire('b'))
@@ -125,7 +125,7 @@ describe('MemoryEngine operations', () => {
     expect(await run({ op: 'lock.leave', name: 'a', owner: A, count: 1 })).toEqual({ outcome: 'kept' })
   })
 
-  test('record how often and when they were sent in the Delivery object', async () => {
+  test('record their send count and send times in the Delivery object', async () => {
     const { engine, clock } = make()
     const delivery = newDelivery()
     clock.block(7)
@@ -172,7 +172,7 @@ describe('MemoryEngine messages', () => {
     expect(received).toEqual([])
   })
 
-  test('are published on release, minimum hold and forced release, but not on expiry or a no-op', async () => {
+  test('are published on a release, a release with minHold and a forced release, but not on expiry or when nothing changed', async () => {
     const { engine, clock, run } = make()
     const received: WakeHint[] = []
     engine.subscribe({ family: 'lock', name: 'a' }, (hint) => received.push(hint))

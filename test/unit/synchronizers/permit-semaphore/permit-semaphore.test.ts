@@ -120,7 +120,7 @@ describe('competing requests to a permit semaphore', () => {
     expect(calls.map(({ value }) => value)).toEqual(['done', 'done'])
   })
 
-  it('a small request overtakes a larger one that does not fit, which avoids a deadlock', async () => {
+  it('a small request overtakes a larger one for which too few permits are free, which avoids a deadlock', async () => {
     const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture)
     const held = await semaphore.acquire()
@@ -158,7 +158,7 @@ describe('competing requests to a permit semaphore', () => {
     expect(fixture.runtime.stats()).toMatchObject({ held: 0, waiting: 0, contests: 0 })
   })
 
-  it('a request that does not fit retries when the next permit expires', async () => {
+  it('a request for more permits than are free is retried when the next permit expires', async () => {
     const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture, 4)
     const endless = { leaseTime: Number.MAX_SAFE_INTEGER }
@@ -235,7 +235,7 @@ describe('competing requests to a permit semaphore', () => {
   })
 })
 
-describe('changing the permits of a local lease by id', () => {
+describe('releasing or updating a permit by id in the process that holds its lease', () => {
   /** Executes operations of one kind, but withholds their replies until the returned function is called. */
   function withholdReplies(fixture: RuntimeFixture, op: Operation['op']): () => void {
     let open: () => void = () => undefined
@@ -358,7 +358,7 @@ describe('changing the permits of a local lease by id', () => {
     expect(lease.held).toBe(false)
   })
 
-  it('a longer lease time extends a lease of one permit, but not a lease of several', async () => {
+  it('extending one permit extends its lease only when the lease has no other permits', async () => {
     const fixture = runtimeFixture({ lockWatchdogTimeout: 30_000 })
     const semaphore = createSemaphore(fixture)
     const [one, two] = [await semaphore.acquire(), await semaphore.acquire(2)]
@@ -450,7 +450,7 @@ describe('failed permit acquisitions', () => {
     expect(await semaphore.acquired()).toBe(2)
   })
 
-  it('an acquire whose ids have a tombstone is retried with new ids, without waiting for a message', async () => {
+  it('an acquire is retried immediately with new permit ids when its ids have a tombstone', async () => {
     const fixture = runtimeFixture()
     const semaphore = createSemaphore(fixture)
     const held = await semaphore.acquire(3)

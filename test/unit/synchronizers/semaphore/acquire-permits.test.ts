@@ -4,7 +4,7 @@ import { SemaphoreImpl } from '../../../../src/synchronizers/semaphore/semaphore
 import { runtimeFixture, trackPromise } from '../../../support/intercepting-engine.js'
 import { interceptOnce, replyWith, requestsOf } from '../../../support/interceptors.js'
 
-it('a waiter whose request was cancelled takes its permits once, with a new request id', async () => {
+it('a semaphore waiter retries with a new request id when the server has cancelled its request, and takes its permits only once', async () => {
   const { clock, engine, runtime } = runtimeFixture()
   const seats = new SemaphoreImpl(runtime, { name: 'x', displayName: 'x' }, { permits: 3 })
   interceptOnce(engine, 'semaphore.acquire', replyWith({ outcome: 'dead' }))

@@ -16,7 +16,7 @@ function setUp() {
   return { ...fixture, multi: new MultiLockImpl(fixture.runtime, [fixture.lock('x'), fixture.lock('y')]) }
 }
 
-it('a delayed duplicate of a refused batch cannot take the locks', async () => {
+it('a delayed duplicate of a refused multi-lock request cannot take the locks', async () => {
   const fixture = setUp()
   const { clock, engine, multi } = fixture
   const other = await lockInOtherProcess(fixture).acquire()
@@ -28,7 +28,7 @@ it('a delayed duplicate of a refused batch cannot take the locks', async () => {
   expect(await multi.isLocked()).toBe(false)
 })
 
-it('a delayed duplicate of a granted batch cannot take the locks after their release', async () => {
+it('a delayed duplicate of a granted multi-lock request cannot take the locks after they were released', async () => {
   const { engine, multi } = setUp()
   interceptOnce(engine, 'multi.acquire', resent)
   const lease = await multi.acquire()
@@ -37,7 +37,7 @@ it('a delayed duplicate of a granted batch cannot take the locks after their rel
   expect(await multi.isLocked()).toBe(false)
 })
 
-it('the next batch uses a new owner after a tombstone has refused the first', async () => {
+it('a multi-lock retries with a new owner id when a tombstone makes the server refuse its request', async () => {
   const fixture = setUp()
   const { clock, engine, multi } = fixture
   await lockInOtherProcess(fixture).acquire({ leaseTime: 300 })
@@ -50,7 +50,7 @@ it('the next batch uses a new owner after a tombstone has refused the first', as
   expect(next?.owner).not.toBe(refused?.owner)
 })
 
-it('tryAcquire() rejects and frees the locks if the batch has expired locally on arrival', async () => {
+it('tryAcquire() on a multi-lock rejects and frees the locks when the lease expires before the reply arrives', async () => {
   const { clock, engine, multi } = setUp()
   // The drift allowance ends the lease after 988 ms, while the server still has the locks.
   interceptOnce(engine, 'multi.acquire', blockBeforeReply(clock, 995))
@@ -61,7 +61,7 @@ it('tryAcquire() rejects and frees the locks if the batch has expired locally on
   expect(await multi.isLocked()).toBe(false)
 })
 
-it('acquire() discards a batch that has expired locally on arrival, and acquires as a new owner', async () => {
+it('acquire() on a multi-lock retries with a new owner id when the lease expires before the reply arrives', async () => {
   const { clock, engine, multi } = setUp()
   interceptOnce(engine, 'multi.acquire', blockBeforeReply(clock, 995))
   const acquiring = trackPromise(multi.acquire({ leaseTime: 1_000 }))

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { MultiLockImpl } from '../../../../../src/locks/multi-lock.js'
 import { lockInOtherProcess, runtimeFixture, trackPromise } from '../../../../support/intercepting-engine.js'
 
-it('an aborted call leaves the queue with its reason, and the call behind it still gets the locks', async () => {
+it('an aborted multi-lock call rejects with the abort reason, and the next queued call still acquires the locks', async () => {
   const fixture = runtimeFixture()
   const { clock, lock, runtime } = fixture
   const multi = new MultiLockImpl(runtime, [lock('x'), lock('y')])

@@ -22,13 +22,13 @@ function setUpLossInFirstRound() {
   return { ...fixture, multi: new MultiLockImpl(runtime, [lock('x'), lock('y')]) }
 }
 
-it('a round that has lost an earlier member grants nothing and releases the later member', async () => {
+it('a multi-lock attempt fails and releases its later member when an earlier member is lost during the attempt', async () => {
   const { multi } = setUpLossInFirstRound()
   expect(await multi.tryAcquire({ leaseTime: 10_000 })).toBeNull()
   expect(await multi.isLocked()).toBe(false)
 })
 
-it('no further round starts if waitTime ends during the pause between rounds', async () => {
+it('a multi-lock makes no further attempt when waitTime ends during the pause between attempts', async () => {
   const { clock, engine, multi } = setUpLossInFirstRound()
   // The first pause lasts at least 2.5 ms.
   const trying = trackPromise(multi.tryAcquire({ leaseTime: 10_000, waitTime: 2 }))
@@ -37,7 +37,7 @@ it('no further round starts if waitTime ends during the pause between rounds', a
   expect(requestsOf(engine, 'lock.acquire').map(({ name }) => name)).toEqual(['x', 'y'])
 })
 
-it('an abort during the pause between rounds rejects with its reason and leaves nothing locked', async () => {
+it('a multi-lock rejects with the abort reason and holds no lock when it is aborted between two attempts', async () => {
   const { clock, engine, multi } = setUpLossInFirstRound()
   const controller = new AbortController()
   const acquiring = trackPromise(multi.acquire({ leaseTime: 10_000, signal: controller.signal }))
@@ -50,7 +50,7 @@ it('an abort during the pause between rounds rejects with its reason and leaves 
   expect(await multi.isLocked()).toBe(false)
 })
 
-it('a batch that the server refuses ends the call without trying the members separately', async () => {
+it('a multi-lock rejects without trying its members separately when the server refuses the command that acquires them all', async () => {
   const { clock, engine, lock, runtime } = runtimeFixture()
   const refusal = new EngineError('no permission', { kind: 'refused', outcome: 'not-applied' })
   interceptOnce(engine, 'multi.acquire', () => Promise.reject(refusal))

@@ -146,7 +146,7 @@ it('a red lock reacquires a server on which replication failed, and then survive
   expect(lease.held).toBe(true)
 })
 
-it("a nested red lock acquire reports the servers' refusal, even during close()", async () => {
+it("a nested red lock acquire rejects with the servers' permission error, even during close()", async () => {
   const { clock, engines, runtimes, red } = quorumFixture(SEPARATE_SERVERS)
   let seen: unknown
   void red.using(async () => {

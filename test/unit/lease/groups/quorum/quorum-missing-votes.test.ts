@@ -19,7 +19,7 @@ async function loseFirstVote(fixture: QuorumFixture): Promise<void> {
   await fixture.clock.advance(0)
 }
 
-it('a vote that is lost before the others arrive does not count towards the majority', async () => {
+it('a red lock does not count a server towards the majority when the lock is lost there before the other servers reply', async () => {
   const fixture = quorumFixture({ separateServers: true })
   const { clock, engines, red } = fixture
   interceptOnce(engines[1], 'lock.acquire', (_, run) => sleepOn(clock, 10).then(run))
@@ -33,7 +33,7 @@ it('a vote that is lost before the others arrive does not count towards the majo
   expect(acquiring.value?.held).toBe(true)
 })
 
-it('run() enters a lease that has lost one vote and still has a majority', async () => {
+it('run() on a red lock lease runs its callback when one server has lost the lock but a majority still holds it', async () => {
   const fixture = quorumFixture({ separateServers: true })
   const lease = await fixture.red.acquire()
   await fixture.clock.advance(0)
@@ -44,7 +44,7 @@ it('run() enters a lease that has lost one vote and still has a majority', async
   expect(await lease.run(() => lease.held)).toBe(true)
 })
 
-it('a vote that is still unanswered at the release is undone when its request times out', async () => {
+it('a red lock undoes an acquire request that is still unanswered at release() once that request times out', async () => {
   const fixture = quorumFixture({ separateServers: true })
   const { clock, engines, red } = fixture
   interceptOnce(engines[2], 'lock.acquire', async (operation, run, delivery) => {
@@ -58,7 +58,7 @@ it('a vote that is still unanswered at the release is undone when its request ti
   expect(await lockOnServer(fixture, 2).isLocked()).toBe(false)
 })
 
-it('a nested call does not take a free vote that its outer lease lacks', async () => {
+it('a nested red lock call does not acquire a free server on which the outer lease does not hold the lock', async () => {
   const fixture = quorumFixture({ separateServers: true })
   const { clock, red } = fixture
   const third = lockOnServer(fixture, 2)
@@ -73,7 +73,7 @@ it('a nested call does not take a free vote that its outer lease lacks', async (
   })
 })
 
-it('a recovered vote is kept while the majority is unconfirmed, and is released with the lease', async () => {
+it('a red lock keeps a reacquired server while a renewal on another server fails, and releases it with the lease', async () => {
   const fixture = quorumFixture({ separateServers: true, commandTimeout: 200 })
   const { clock, engines, red } = fixture
   const third = lockOnServer(fixture, 2)

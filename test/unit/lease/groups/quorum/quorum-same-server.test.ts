@@ -12,7 +12,7 @@ function gate(): { readonly open: () => void; readonly opened: Promise<void> } {
   return { open, opened }
 }
 
-it('a red lock whose members share a server is not reported stolen if undoing a late acquire deletes the key during release()', async () => {
+it('a red lock whose members share one server is not reported as stolen when the undo of a late acquire deletes the key during release()', async () => {
   const { engines, red } = quorumFixture()
   const [first, second, late] = engines
   const [release, lateGrant] = [gate(), gate()]
@@ -32,7 +32,7 @@ it('a red lock whose members share a server is not reported stolen if undoing a 
   expect(await red.using(() => 'done')).toBe('done')
 })
 
-it('a red lock whose members share a server is not reported stolen if a reacquired member that is not yet counted deletes the key first', async () => {
+it('a red lock whose members share one server is not reported as stolen when a member that is still being reacquired deletes the key first', async () => {
   const { clock, engines, red } = quorumFixture()
   const [first, second, late] = engines
   const [release, never] = [gate(), gate()]
@@ -89,7 +89,7 @@ it("one member's late reply does not free a red lock whose members share a serve
   expect(await lockInOtherProcess().tryAcquire()).not.toBeNull()
 })
 
-it('a red lock is not reported stolen if it is released before a member with a late reply is retried', async () => {
+it("release() of a red lock returns 'released' when it is called before a member whose reply was late is retried", async () => {
   const { clock, engines, red, lockInOtherProcess } = quorumFixture()
   engines[2].interceptor = lateGrants(clock)
   const held = await red.acquire()
@@ -98,7 +98,7 @@ it('a red lock is not reported stolen if it is released before a member with a l
   expect(await lockInOtherProcess().tryAcquire()).not.toBeNull()
 })
 
-it("close() with one member's acquire in flight keeps a red lock held until its callback ends", async () => {
+it("a red lock stays held until its callback ends when close() is called while one member's acquire is in flight", async () => {
   const { clock, engines, runtimes, red, lockInOtherProcess } = quorumFixture()
   engines[2].interceptor = lateGrants(clock)
   const done = gate()
@@ -114,7 +114,7 @@ it("close() with one member's acquire in flight keeps a red lock held until its 
 })
 
 it.each([0, 100])(
-  'a red lock member that closes with a drain of %d ms undoes its in-flight acquire',
+  "closing a red lock member's Holdfast with a drain period of %d ms undoes that member's in-flight acquire",
   async (drain) => {
     const { clock, engines, runtimes, red } = quorumFixture({ separateServers: true })
     engines[2].interceptor = lateGrants(clock)

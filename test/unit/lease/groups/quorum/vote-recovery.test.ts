@@ -73,7 +73,7 @@ test('a red lock releases a member whose reacquisition was never answered', asyn
   expect(taken()).toEqual(GONE)
 })
 
-test('a red lock soon retries a lost member that another owner holds briefly', async () => {
+test('a red lock soon reacquires a lost member after another owner has held that member briefly', async () => {
   const { clock, lease, lose, taken, intercept } = await heldRedLock()
   let tries = 0
   intercept(1, ({ op }, run) => {

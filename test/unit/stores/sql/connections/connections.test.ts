@@ -163,7 +163,7 @@ describe('SQL connections', () => {
     expect(driver.sentSql).toEqual(['later', 'renew 1', 'renew 2', 'a', 'b'])
   })
 
-  it('never send a statement that was abandoned before its turn', async () => {
+  it('never send a queued statement whose caller has already given up', async () => {
     connections = new Connections(driver, { maxConnections: 1, timeoutMs: TIMEOUT_MS, clock })
     send('later')
     await clock.advance(0)
@@ -279,7 +279,7 @@ describe('while a lease is renewed', () => {
     await clock.advance(0)
   })
 
-  it('one idle connection stays open and is pinged, and closes afterwards', async () => {
+  it('one idle connection is kept open with pings, and is closed when renewals stop', async () => {
     await clock.advance(30_000)
     expect([driver.created.length, driver.open.length]).toEqual([3, 1])
     expect(driver.open[0]?.statements.filter(({ text }) => text === 'SELECT 1')).toHaveLength(3)
@@ -316,7 +316,7 @@ describe('the lifetime of a connection', () => {
     [3_600_000, 60_000],
     [2_000, 2_000],
     [1, 1_000],
-  ])('given a pool lifetime of %s ms, is limited to %s ms', async (poolMs, expectedMs) => {
+  ])('is set from a pool lifetime of %s ms to a limit of %s ms', async (poolMs, expectedMs) => {
     Object.assign(driver, { poolLifetimeMs: () => poolMs })
     while (clock.now() < expectedMs) {
       expect(driver.created[0]?.isOpen).not.toBe(false)

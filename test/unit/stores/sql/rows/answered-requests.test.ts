@@ -18,7 +18,7 @@ function remainingAfterPrune(requests: AnsweredRequests, state: KeyState): reado
 }
 
 describe('idempotency records in a SQL row', () => {
-  test('are pruned only for requests that were sent once and answered', () => {
+  test('are removed early only when their request was sent once and has been answered', () => {
     const requests = new AnsweredRequests()
     requests.begin({ name: NAME, request: 'a' }, 0)()
     requests.begin({ name: NAME, request: 'b' }, 0)
@@ -32,7 +32,7 @@ describe('idempotency records in a SQL row', () => {
     expect(remainingAfterPrune(requests, withRecords('a'))).toEqual(['a'])
   })
 
-  test('are kept until the command that ends the request is answered', () => {
+  test('are kept while a later command with the same request id is unanswered', () => {
     const requests = new AnsweredRequests()
     requests.begin({ name: NAME, request: 'a' }, 0)()
     const ended = requests.begin({ name: NAME, request: 'a' }, 10)

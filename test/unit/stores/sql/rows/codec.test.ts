@@ -51,7 +51,7 @@ function normalised(state: KeyState): unknown {
 }
 
 describe('the SQL row codec', () => {
-  test('round-trips any state, also after expiry is applied', () => {
+  test('decodes any encoded state to the same value, including after expired entries are removed', () => {
     fc.assert(
       fc.property(states, fc.nat(1_100), (state, nowMs) => {
         const read = decode(encode(state))
@@ -62,7 +62,7 @@ describe('the SQL row codec', () => {
     )
   })
 
-  test('sets goneMs to the exact time at which the state becomes empty', () => {
+  test('sets goneMs to the exact time at which everything in the row has expired', () => {
     fc.assert(
       fc.property(states, (state) => {
         const { goneMs } = encode(state)
@@ -74,7 +74,7 @@ describe('the SQL row codec', () => {
     )
   })
 
-  test('keeps the longest lease finite', () => {
+  test('decodes a lease of the maximum length with a finite expiry time', () => {
     const state: KeyState = {
       ...FREE,
       value: { kind: 'mutex', owner: 'me' },
@@ -83,7 +83,7 @@ describe('the SQL row codec', () => {
     expect(decode(encode(state)).expiresAtMs).toBe(FOREVER_MS - 1)
   })
 
-  test('decodes the longest read lease written by the earlier release (c80bc81) as finite', () => {
+  test('decodes a read lease of the maximum length with a finite expiry time when an earlier release (c80bc81) wrote it', () => {
     const text = JSON.stringify({ r: [['me', 1]], h: [['me:rwlock_timeout:1', Date.now() + FOREVER_MS]] })
     expect(decode({ untilMs: FOREVER_MS, doc: text }).expiresAtMs).toBe(FOREVER_MS - 1)
   })

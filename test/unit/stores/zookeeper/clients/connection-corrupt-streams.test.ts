@@ -106,7 +106,7 @@ function damaged(intact: Buffer, corruptions: readonly Damage[]): Buffer {
 }
 
 describe('a ZooKeeper connection', () => {
-  it('parses the intact stream that the other tests corrupt', async () => {
+  it('parses the uncorrupted byte stream on which the corruption tests are based', async () => {
     serve(handshakeReply, Buffer.concat(replies))
     const results = await sendAll(open())
     expect(results).toMatchObject(

@@ -48,7 +48,7 @@ it.each<[string, readonly Write[], boolean]>([
     true,
   ],
 ])(
-  'EphemeralTracker determines whether a listed node is a deleted node that has reappeared (the node %s)',
+  'EphemeralTracker reports a node as restored only if the node is known to have been deleted (the node %s)',
   async (_case, writes, isRestored) => {
     const tracker = new EphemeralTracker()
     for (const write of writes) await record(tracker, write)

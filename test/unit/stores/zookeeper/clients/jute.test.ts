@@ -98,7 +98,7 @@ describe('Jute values', () => {
     )
   })
 
-  it('of type long are read exactly as numbers within the safe integer range', () => {
+  it('of type long are decoded without loss of precision within the safe integer range', () => {
     const numbers = [0, 1, -1, 2 ** 32, 2 ** 53 - 1, -(2 ** 53) + 1]
     const written = numbers.map((value) => ({ type: 'long', value: BigInt(value) }) as const)
     const reader = new JuteReader(frameOf(written).subarray(4))

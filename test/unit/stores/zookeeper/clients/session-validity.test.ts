@@ -56,7 +56,7 @@ describe('the time for which a committed ZooKeeper write guarantees that the ses
     expect(slow?.durationMs).toBeLessThan(quick?.durationMs ?? 0)
   })
 
-  it('is zero after a silence that the session may not have survived', () => {
+  it('is zero when the server was silent for so long that the session may have expired', () => {
     expect(
       validityOfWrite(pingHistory(60_010), at(60_000 + SESSION_TIMEOUT_MS), SESSION_TIMEOUT_MS).durationMs,
     ).toBe(0)
@@ -191,7 +191,7 @@ function expiresInTime(scenarios: fc.Arbitrary<Scenario>, rule: Rule): fc.IPrope
   return fc.property(scenarios, (scenario) => marginsOf(scenario, rule).every((marginMs) => marginMs >= 0))
 }
 
-describe("a ZooKeeper holder that computes its session's expiry from its last committed write", () => {
+describe("a ZooKeeper lock holder that computes its session's expiry time from its last committed write", () => {
   it.each([
     ['steady', steady],
     ['unstable', unstable],

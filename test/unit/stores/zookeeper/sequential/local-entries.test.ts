@@ -37,7 +37,7 @@ function holdEntry(
   return { entry, node }
 }
 
-it('a local queue entry that is being discarded is not reused, and concurrent discards share one retry loop', async () => {
+it('a local ZooKeeper queue entry is not reused while it is being deleted, and concurrent deletions share one retry loop', async () => {
   const clock = new ManualClock()
   const entries = new LocalEntries(clock, { onReleased: () => undefined, onEmpty: () => undefined })
   let [deletions, isUnavailable] = [0, true]
@@ -57,7 +57,7 @@ it('a local queue entry that is being discarded is not reused, and concurrent di
   expect([entry.state, entries.find(LOCK)]).toEqual(['ended', next])
 })
 
-it('a renewal sent before setExpiry() does not extend a queue entry, but a later renewal does', () => {
+it('a queue entry is extended by a renewal sent after setExpiry(), but not by a renewal sent before it', () => {
   const clock = new ManualClock()
   const entries = new LocalEntries(clock, { onReleased: () => undefined, onEmpty: () => undefined })
   const { entry } = holdEntry(entries, session())
@@ -68,7 +68,7 @@ it('a renewal sent before setExpiry() does not extend a queue entry, but a later
   expect(entry.expiresAtMs).toBe(30_000)
 })
 
-it('discarding a queue entry backs off while the store refuses the deletion and another lock is held', async () => {
+it('LocalEntries.discard() retries with backoff when ZooKeeper refuses the deletion and the session still holds another lock', async () => {
   const clock = new ManualClock()
   const entries = new LocalEntries(clock, { onReleased: () => undefined, onEmpty: () => undefined })
   let tries = 0
@@ -105,7 +105,7 @@ it('findActiveReader() ignores a reader whose queue node is gone', () => {
   expect(entries.findActiveReader('x', [])).toBeUndefined()
 })
 
-it('SessionManager.ready() opens a new session instead of repeating an earlier refusal', async () => {
+it('SessionManager.ready() tries to open a new session even when the previous attempt was refused', async () => {
   const clock = new ManualClock()
   let endSession = (): void => undefined
   const first: Partial<SessionAdapter> = {

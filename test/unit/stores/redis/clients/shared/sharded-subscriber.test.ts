@@ -105,7 +105,7 @@ describe('ShardedSubscriber', () => {
     await subscriber.close()
   })
 
-  test('refreshes the slot map periodically and follows a slot that moved silently', async () => {
+  test('refreshes the slot map periodically, and resubscribes when a slot has moved without a notification', async () => {
     cluster.slots.set('x', 'a')
     const subscriber = createSubscriber()
     await subscriber.subscribe('x')
