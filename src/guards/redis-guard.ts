@@ -66,8 +66,8 @@ export class RedisGuard implements AsyncDisposable {
   readonly #timeoutMs: number
 
   /**
-   * Creates a guard on your client: ioredis 5 or 6, node-redis 5 or 6, or valkey-glide 2. It performs no I/O,
-   * and never closes the client.
+   * Creates a guard on any Redis client that `Holdfast` supports. It performs no I/O, and never closes the
+   * client.
    * @throws TypeError or RangeError if the client or an option is invalid
    */
   constructor(client: object, options: RedisGuardOptions = {}) {
@@ -83,6 +83,14 @@ export class RedisGuard implements AsyncDisposable {
    * Returns a handle for the guarded value at `key`, without any I/O. The key must not also be the name of a
    * lock.
    * @throws TypeError or RangeError if `key` is not a non-empty, valid Unicode string
+   * @example
+   * ```ts
+   * async function increment(guard: RedisGuard, token: number): Promise<void> {
+   *   const counter = guard.value('counter')
+   *   const current = Number(await counter.read(token))
+   *   await counter.write(token, String(current + 1))
+   * }
+   * ```
    */
   value(key: string): GuardedValue {
     checkResource(key)

@@ -114,6 +114,13 @@ export class SqlGuard {
    * write.
    * @throws StaleTokenError if a higher token has been seen
    * @throws any error that `query` rejects with
+   * @example
+   * ```ts
+   * async function readBalance(guard: SqlGuard, query: SqlQuery, token: number): Promise<unknown> {
+   *   await guard.seal(query, 'account:42', token)
+   *   return query('SELECT balance FROM accounts WHERE id = 42', [])
+   * }
+   * ```
    */
   async seal(query: SqlQuery, resource: string, token: number): Promise<void> {
     const raiseResult = await query(this.#raiseTokenSql, [checkResource(resource), checkToken(token)])
@@ -133,6 +140,14 @@ export class SqlGuard {
    * @throws StaleTokenError if a higher token has been seen; roll the transaction back
    * @throws TypeError if no transaction is open, because the check would then protect nothing
    * @throws any error that `query` rejects with
+   * @example
+   * ```ts
+   * // `query` runs on a connection with an open transaction.
+   * async function resetBalance(guard: SqlGuard, query: SqlQuery, token: number): Promise<void> {
+   *   await guard.check(query, 'account:42', token)
+   *   await query('UPDATE accounts SET balance = 0 WHERE id = 42', [])
+   * }
+   * ```
    */
   async check(query: SqlQuery, resource: string, token: number): Promise<void> {
     checkResource(resource)

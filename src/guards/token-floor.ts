@@ -39,6 +39,12 @@ export class TokenFloor {
    * one, and then becomes the new `floor`.
    * @throws StaleTokenError if the token is lower than the floor
    * @throws TypeError or RangeError if the token is not an integer from 1 to 2^53−1
+   * @example
+   * ```ts
+   * const floor = new TokenFloor('printer')
+   * floor.pass(8)
+   * floor.pass(7) // Throws StaleTokenError.
+   * ```
    */
   pass(token: number): void {
     if (checkToken(token) < this.#highestToken)
@@ -58,7 +64,7 @@ export function checkToken(token: unknown): number {
 /** Validates the name of a guarded resource. @throws TypeError or RangeError */
 export function checkResource(name: unknown): string {
   if (typeof name !== 'string')
-    throw new TypeError(`The name of what is guarded must be a string, but is ${describeValue(name)}`)
+    throw new TypeError(`The guarded resource's name must be a string, but is ${describeValue(name)}`)
   if (name !== '' && name.isWellFormed()) return name
-  throw new RangeError(`The name of what is guarded must be valid Unicode and not empty`)
+  throw new RangeError(`The guarded resource's name must be valid Unicode and not empty`)
 }

@@ -168,6 +168,7 @@ export class ManualClock implements Clock {
   /**
    * Moves time forward by `ms` milliseconds, and fires the timers that become due, in order. Pending promises
    * settle before and after each timer.
+   * @throws RangeError if `ms` is negative or not finite
    */
   async advance(ms: number): Promise<void> {
     checkTimeStep(ms)
@@ -192,6 +193,7 @@ export class ManualClock implements Clock {
   /**
    * Simulates a blocked event loop: moves time forward by `ms` without firing timers. Overdue timers fire at
    * the next {@link advance}.
+   * @throws RangeError if `ms` is negative or not finite
    */
   block(ms: number): void {
     checkTimeStep(ms)
@@ -200,6 +202,7 @@ export class ManualClock implements Clock {
 
   /**
    * Simulates a suspended machine: wall time and uptime advance by `ms`, but the monotonic clock does not.
+   * @throws RangeError if `ms` is negative or not finite
    */
   sleepMachine(ms: number): void {
     checkTimeStep(ms)

@@ -17,6 +17,7 @@ import {
   type Observation,
 } from './compare.js'
 import { KeyspaceListener } from './keyspace-listener.js'
+import { addIfNew } from '../util/objects.js'
 
 /** How the observer detects changes: through keyspace notifications, or by polling. */
 export type ObserverMode = 'notifications' | 'polling'
@@ -474,8 +475,7 @@ function warnAboutLiteralPatterns(
 ): void {
   for (const [key, { snapshot }] of observations) {
     const name = key.slice(prefix.length)
-    if (snapshot.type !== undefined || !name.includes('*') || warnedNames.has(name)) continue
-    warnedNames.add(name)
+    if (snapshot.type !== undefined || !name.includes('*') || !addIfNew(warnedNames, name)) continue
     const message =
       `watch('${name}') watches a single key with exactly that name, which does not exist. ` +
       `To watch all matching keys, use watch({ pattern: '${name}' })`

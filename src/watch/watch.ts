@@ -54,7 +54,15 @@ export interface Watch extends AsyncIterable<Change>, AsyncDisposable {
    * @throws TypeError or RangeError if set to an invalid value
    */
   interval: number
-  /** Adds a callback for an event. @throws TypeError if the event is unknown or `callback` is not a function */
+  /**
+   * Adds a callback for an event.
+   * @throws TypeError if the event is unknown or `callback` is not a function
+   * @example
+   * ```ts
+   * const watch = holdfast.watch('config')
+   * watch.on('change', (change) => console.log(change))
+   * ```
+   */
   on(event: WatchEvent, callback: WatchCallback): this
   /** Adds a callback that is called when another callback fails or the keys cannot be read. */
   on(event: 'error', callback: WatchErrorCallback): this
@@ -72,6 +80,10 @@ export interface Watch extends AsyncIterable<Change>, AsyncDisposable {
    * Returns an iterator over the changes from now on. If the watch has no callbacks, its first iterator also
    * yields the changes since the watch started. Such a watch ends when its last `for await` loop exits.
    * @throws TypeError if the watch has the `under` option
+   * @example
+   * ```ts
+   * for await (const change of holdfast.watch('config')) console.log(change)
+   * ```
    */
   [Symbol.asyncIterator](): AsyncIterableIterator<Change>
 }

@@ -7,10 +7,14 @@ import { expect, test } from 'vitest'
 const PROGRAM = `
 import { StallMonitor } from ${JSON.stringify(new URL('../../tools/test/stalls.mjs', import.meta.url).href)}
 const stalls = new StallMonitor()
-process.stdin.once('data', () => setTimeout(() => {
+// The monitoring thread reports asynchronously, so poll for its report.
+process.stdin.once('data', () => setInterval(() => {
+  if (stalls.summary().length === 0) return
   console.log(JSON.stringify(stalls.summary()))
   process.exit()
-}, 200))
+}, 50))
+setTimeout(() => process.exit(), 20_000)
+await stalls.started
 console.log('ready')`
 
 test('the stall detector reports a period in which the process was suspended', async () => {
@@ -18,8 +22,6 @@ test('the stall detector reports a period in which the process was suspended', a
   const output: string[] = []
   child.stdout.on('data', (text: Buffer) => output.push(String(text)))
   await once(child.stdout, 'data')
-  // Give the monitoring thread time to start.
-  await sleep(500)
   child.kill('SIGSTOP')
   await sleep(900)
   child.kill('SIGCONT')

@@ -68,6 +68,6 @@ test('releaseAll() refuses more than 1,000 permit ids', async () => {
   const { holdfast } = await open()
   const ids = Array.from({ length: 1_001 }, (_, index) => index.toString(16).padStart(32, '0'))
   await expect(holdfast.permitSemaphore('pool').releaseAll(ids)).rejects.toThrow(
-    /more than 1000, but are 1001/,
+    /more than 1000 entries, but has 1001/,
   )
 })

@@ -12,7 +12,10 @@ export class StallMonitor {
 
   constructor() {
     const worker = new Worker(new URL(import.meta.url), { execArgv: [] })
-    worker.on('message', (ms) => this.#stallsMs.push(ms))
+    /** Resolves once the monitoring thread has started its timer. */
+    this.started = new Promise((resolve) => {
+      worker.on('message', (message) => (message === 'started' ? resolve() : this.#stallsMs.push(message)))
+    })
     worker.unref()
   }
 
@@ -33,4 +36,5 @@ if (!isMainThread && parentPort !== null) {
     previousTickAt = now
     if (lateMs > MIN_STALL_MS) parentPort.postMessage(lateMs)
   }, TICK_MS)
+  parentPort.postMessage('started')
 }

@@ -145,6 +145,12 @@ export interface PermitSemaphore {
    * nothing was released.
    * @throws NotHeldError if any permit is not held
    * @throws UnavailableError, WrongTypeError, ClosedError
+   * @example
+   * ```ts
+   * async function onBatchFinished(permitIds: string[]): Promise<void> {
+   *   await holdfast.permitSemaphore('exports').releaseAll(permitIds)
+   * }
+   * ```
    */
   releaseAll(ids: readonly string[]): Promise<void>
   /**
@@ -152,6 +158,13 @@ export interface PermitSemaphore {
    * released. That number may be too low if the connection dropped during the call. The leases that own these
    * permits are lost, as with `release`.
    * @throws UnavailableError, WrongTypeError, ClosedError
+   * @example
+   * ```ts
+   * async function cleanUp(permitIds: string[]): Promise<void> {
+   *   const count = await holdfast.permitSemaphore('exports').tryRelease(permitIds)
+   *   console.log(`${count} permits were still held`)
+   * }
+   * ```
    */
   tryRelease(ids: readonly string[]): Promise<number>
   /**
@@ -166,6 +179,13 @@ export interface PermitSemaphore {
    * - If the call rejects with `outcome: 'unknown'`, the change may have been applied.
    * @throws RangeError unless `ms` is from 1 to 2^53−1
    * @throws UnavailableError, WrongTypeError, ClosedError
+   * @example
+   * ```ts
+   * async function onProgress(permitId: string): Promise<void> {
+   *   const isHeld = await holdfast.permitSemaphore('exports').updateLeaseTime(permitId, 60_000)
+   *   if (!isHeld) throw new Error('The permit has expired')
+   * }
+   * ```
    */
   updateLeaseTime(id: string, ms: number): Promise<boolean>
   /**

@@ -213,7 +213,7 @@ describe('RedisGuard, before any I/O,', () => {
     for (const bad of [undefined, null, 5, {}, 'half a \ud83e pair'])
       await expect(value.write(1, bad as string)).rejects.toThrow(/The value must be a valid string/)
     for (const bad of ['', 5, undefined, '\ud83e'])
-      expect(() => new RedisGuard(client).value(bad as string)).toThrow(/The name of what is guarded must/)
+      expect(() => new RedisGuard(client).value(bad as string)).toThrow(/The guarded resource's name must/)
     expect(() => new RedisGuard(client, { commandTimeOut: 5 } as object)).toThrow(/Unknown key/)
     expect(() => new RedisGuard(client, { commandTimeout: 0 })).toThrow(RangeError)
     expect(() => new RedisGuard({})).toThrow(TypeError)

@@ -1,4 +1,7 @@
-import * as diagnostics from 'node:diagnostics_channel'
+import {
+  subscribe as subscribeToChannel,
+  unsubscribe as unsubscribeFromChannel,
+} from 'node:diagnostics_channel'
 import { errorMonitor } from 'node:events'
 import { isCluster, type AnyNodeRedis, type MessageListener, type NodeRedisClient } from './client.js'
 import { duplicateClient } from './dedicated-connection.js'
@@ -250,8 +253,8 @@ function onHandoff(client: NodeRedisClient, listener: () => void): () => void {
     // unnecessary resubscription is harmless.
     if (ownId === undefined || clientId === ownId) listener()
   }
-  diagnostics.subscribe(HANDOFF_CHANNEL, onPublished)
+  subscribeToChannel(HANDOFF_CHANNEL, onPublished)
   return () => {
-    diagnostics.unsubscribe(HANDOFF_CHANNEL, onPublished)
+    unsubscribeFromChannel(HANDOFF_CHANNEL, onPublished)
   }
 }
