@@ -360,7 +360,7 @@ export class Holdfast implements AsyncDisposable {
       throw new RangeError('members must be distinct Holdfast instances, each on its own server')
     const quorumMembers = checkedMembers.map((member, i) => {
       member.#backend.engine.checkObject?.('redLock')
-      const target = member.#target('lock', name)
+      const target = member.#createTarget('lock', name)
       const displayName = checkedMembers.length === 1 ? name : `${name} (member ${String(i)})`
       return { runtime: member.#runtime, target: { ...target, displayName } }
     })
@@ -458,7 +458,7 @@ export class Holdfast implements AsyncDisposable {
   async doctor(options: DoctorOptions = {}): Promise<DoctorReport> {
     const doctorOptions = resolveDoctorOptions(options)
     const members = options.members === undefined ? [] : Holdfast.#checkMembers(options.members)
-    const memberTargets = members.map((member) => member.#doctorTarget())
+    const memberTargets = members.map((member) => member.#createDoctorTarget())
     if (this.#runtime.closing || members.some((member) => member.#runtime.closing)) throw new ClosedError()
     return runDoctor(this.#createDoctorTarget(), memberTargets, doctorOptions)
   }

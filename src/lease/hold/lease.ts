@@ -447,7 +447,7 @@ export class HeldLease implements Lease, HoldLease {
       const entry: CallbackEntry = {
         frame,
         isAsync: traits.isAsync,
-        reentrant: traits.reentrant || lease.#insideRun,
+        reentrant: traits.reentrant || lease.#acquiredInsideRun,
       }
       return { scope: lease.#runtime.scope, target: lease.#target, lease, entry }
     })
