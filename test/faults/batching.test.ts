@@ -20,7 +20,7 @@ async function held(fixture: RedisFixture): Promise<number> {
 
 describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
   test.each(FAMILIES)(
-    '100 concurrent %s acquires, and their releases, take at most 5 scripts each',
+    '100 concurrent %s acquires need at most 5 script calls, and so do their releases',
     async (family) => {
       await using fixture = await openFixture()
       await loadScripts(fixture)
@@ -41,7 +41,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
   )
 })
 
-test('each call in a batch gets its own result when others are forbidden, busy or of the wrong type', async () => {
+test('each call in a batch gets its own result when other calls hit an ACL error, a busy lock or a key of the wrong type', async () => {
   await using fixture = await openFixture()
   await fixture.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', '+@all', '&*', '~*orders:*')
   const holdfast = fixture.holdfast({}, fixture.ioredis({ username: 'app', password: 'secret' }))
@@ -129,7 +129,7 @@ test('an acquire aborted before its batch is sent does not affect the leases or 
   ])
 })
 
-test('aborting one acquire does not fail the rest of its batch across a reconnect and a script flush', async () => {
+test('the other acquires in a batch survive a reconnect and a script flush when one acquire is aborted', async () => {
   await using fixture = await openFixture()
   await loadScripts(fixture)
   const proxy = await fixture.proxy()
@@ -152,7 +152,7 @@ test('aborting one acquire does not fail the rest of its batch across a reconnec
   expect(answers.map(({ status }) => status)).toEqual([...names.slice(1).map(() => 'fulfilled'), 'rejected'])
 })
 
-test('batched releases that fail part-way are not reported as stolen', async () => {
+test('batched releases do not return "stolen" when their script fails part-way', async () => {
   await using fixture = await openFixture()
   await fixture.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', '+@all', '-del', '&*', '~*')
   const client = fixture.ioredis({ username: 'app', password: 'secret' })
@@ -163,7 +163,7 @@ test('batched releases that fail part-way are not reported as stolen', async () 
   expect(ends).not.toContain('stolen')
 })
 
-test('batched acquires reject as not applied if the client is closed in the same tick', async () => {
+test('batched acquires reject with the outcome `not-applied` if the client is closed in the same tick', async () => {
   await using fixture = await openFixture()
   const client = fixture.ioredis()
   const holdfast = fixture.holdfast({ commandTimeout: 500 }, client)

@@ -70,7 +70,7 @@ test('fault 92: 3,000 short-lived latches release all their waiters and leave no
   for (const holdfast of [ours, theirs]) expect(holdfast.stats()).toEqual(IDLE)
 })
 
-test('fault I19: deleting a latch releases its waiters, and a negative count is treated as open', async () => {
+test('fault I19: waiters on a latch resume when the latch is deleted, and a negative count is treated like zero', async () => {
   await using fixture = await openFixture()
   const latch = fixture.holdfast().countDownLatch(NAME)
   await latch.trySetCount(5)
@@ -84,7 +84,7 @@ test('fault I19: deleting a latch releases its waiters, and a negative count is 
   expect(await fixture.command('EXISTS', NAME)).toBe(0)
 })
 
-test('fault I19: a wait() that starts after the count was set ignores an earlier read that found the latch open', async () => {
+test('fault I19: a wait() on a newly set latch keeps waiting when a delayed reply to an earlier wait() reports a count of zero', async () => {
   await using fixture = await openFixture()
   const proxy = await fixture.proxy()
   const holdfast = fixture.holdfast({}, fixture.ioredis({ port: proxy.port }))

@@ -105,7 +105,7 @@ test.each(['one step', 'two steps'])(
   },
 )
 
-test('fault 84: a small request for leased permits overtakes a large one that would otherwise deadlock', async () => {
+test('fault 84: a small request for leased permits is served before an earlier large one if waiting in order would deadlock', async () => {
   await using fixture = await openFixture()
   const [one, other] = [fixture.holdfast(), fixture.holdfast()]
   const semaphore = one.permitSemaphore(NAME, { permits: 3 })
@@ -173,7 +173,7 @@ test('fault 86: available() counts expired permits before any acquire reclaims t
   expect(await messages.take()).toEqual([{ channel: CHANNEL, payload: '3' }])
 })
 
-test('fault 87: given partly expired ids, releaseAll() releases none and tryRelease() releases the live ones', async () => {
+test('fault 87: when some of the given permit ids have expired, releaseAll() releases none and tryRelease() releases the rest', async () => {
   await using fixture = await openFixture()
   const semaphore = fixture.holdfast().permitSemaphore(NAME, { permits: 5 })
   const expired = await semaphore.acquire(2, { leaseTime: 100 })

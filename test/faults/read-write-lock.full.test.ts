@@ -23,7 +23,7 @@ async function shortest(fixture: RedisFixture, readers: readonly Lease[]): Promi
   return Math.min(...(await Promise.all(readers.map(({ owner }) => ttl(fixture, holdOf(owner))))))
 }
 
-test('fault 73: the hold key of each of 20 readers is renewed while a writer waits', async () => {
+test('fault 73: the leases of all 20 readers are renewed while a writer waits', async () => {
   await using fixture = await openFixture()
   const lost = fixture.record('holdfast:lost')
   const renewed = fixture.record('holdfast:renew:ok')
@@ -42,7 +42,7 @@ test('fault 73: the hold key of each of 20 readers is renewed while a writer wai
   expect((await writer).held).toBe(true)
 })
 
-test('fault 74: the hold of a killed reader expires although another reader keeps renewing', async () => {
+test('fault 74: the lease of a killed reader expires although another reader keeps renewing', async () => {
   await using fixture = await openFixture()
   await using program = new Child('holds-read', [String(fixture.port), '600'])
   await program.printed('reading')
@@ -76,7 +76,7 @@ test('fault 75: renewal stops after nested read locks are released', async () =>
   expect(holdfast.stats().held).toBe(0)
 })
 
-test('fault 76: after a downgrade the read lock is renewed, and admits readers but not writers', async () => {
+test('fault 76: after a write lock is downgraded to a read lock, the lock is still renewed and admits readers but not writers', async () => {
   await using fixture = await openFixture()
   const lost = fixture.record('holdfast:lost')
   const { read, write } = lockOf(fixture, WATCHDOG)
@@ -130,7 +130,7 @@ test('fault 77: releasing a short read lease does not shorten a longer one', asy
   expect(await long.release()).toBe('released')
 })
 
-test('fault 77: a reader restores the shared TTL in time after another client shortens that TTL', async () => {
+test("fault 77: a reader restores the TTL of the lock's key before it expires when another client has shortened that TTL", async () => {
   await using fixture = await openFixture()
   const renewed = fixture.record('holdfast:renew:ok')
   const { read } = lockOf(fixture, { lockWatchdogTimeout: 900 })

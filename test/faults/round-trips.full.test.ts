@@ -79,7 +79,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
     }
   })
 
-  test('five waiters in one process share one subscription and one retry', async () => {
+  test('five waiters in one process share one subscription, and only the first waiter retries the acquire', async () => {
     await using fixture = await openFixture()
     const holder = fixture.holdfast(LONG_LEASE)
     const client = await open(variant, fixture.port)
@@ -168,7 +168,7 @@ test('a waiter is woken by the release message, not by the TTL', async () => {
   expect(woken.map(({ cause }) => cause)).not.toContain('expiry')
 })
 
-test('renewing 1,000 locks takes about 10 scripts per period', async () => {
+test('renewing 1,000 locks takes about 10 script calls per renewal interval', async () => {
   await using fixture = await openFixture()
   const renewed = fixture.record('holdfast:renew:ok')
   const holdfast = fixture.holdfast({ lockWatchdogTimeout: 6_000 })

@@ -24,7 +24,7 @@ test('fault 80: semaphore permits of a killed process stay missing until add() r
   expect((await waiter).permits).toBe(1)
 })
 
-test('fault 81: a semaphore grant is released only once, and does not recreate a deleted counter', async () => {
+test('fault 81: releasing semaphore permits twice returns them only once, and a release does not recreate a deleted counter', async () => {
   await using fixture = await openFixture()
   const semaphore = fixture.holdfast().semaphore(NAME, { permits: 2 })
   const [first, second] = [await semaphore.acquire(), await semaphore.acquire()]
@@ -112,7 +112,7 @@ test('fault 84: large and small semaphore requests from several instances are al
   for (const holdfast of holdfasts) expect(holdfast.stats()).toEqual(IDLE)
 })
 
-test('fault 84: a small semaphore request overtakes a large one that would otherwise deadlock', async () => {
+test('fault 84: a small semaphore request is served before an earlier large one if waiting in order would deadlock', async () => {
   await using fixture = await openFixture()
   const semaphore = fixture.holdfast().semaphore(NAME, { permits: 3 })
   const held = await semaphore.acquire(2)

@@ -37,7 +37,7 @@ describe.each(FAMILIES)('%s', (family) => {
     },
   )
 
-  test('after machine sleep, `held` stays false while the confirming renewal is in flight', async () => {
+  test('after machine sleep, `held` stays false until the server has answered the next renewal', async () => {
     await using fixture = await openFixture()
     await loadScripts(fixture)
     const proxy = await fixture.proxy()
@@ -59,7 +59,7 @@ describe.each(FAMILIES)('%s', (family) => {
     expect(await lease.release()).toBe('released')
   })
 
-  test('a lease taken over during machine sleep is reported as stolen', async () => {
+  test('a lease is reported as stolen if another owner took the lock while the machine was asleep', async () => {
     await using fixture = await openFixture()
     const clock = new ManualClock()
     const lost = fixture.record('holdfast:lost')

@@ -33,10 +33,12 @@ describe('batched Lua scripts', () => {
   test('match the model on random mutex histories', ({ harness }) =>
     expectAgreement(mutexHistories, (history) => harness.send(history, { batched: true }), { numRuns: 400 }))
 
-  test.for(MUTANTS)('differ from the model with the injected bug: %s', ([, mutation], { harness }) =>
-    expectDisagreement(lockHistories, (history) => harness.send(history, { mutation, batched: true }), {
-      numRuns: 1_000,
-      seed: 42,
-    }),
+  test.for(MUTANTS)(
+    'differ from the model when this bug is injected into them: %s',
+    ([, mutation], { harness }) =>
+      expectDisagreement(lockHistories, (history) => harness.send(history, { mutation, batched: true }), {
+        numRuns: 1_000,
+        seed: 42,
+      }),
   )
 })

@@ -241,7 +241,7 @@ describe('the model comparison detects an injected Lua bug', () => {
     expectDetected(harness, mutexHistories, mutation),
   )
 
-  test('and shrinks the failing history to at most three steps', async ({ harness }) => {
+  test('and shrinks the failing sequence of operations to at most three steps', async ({ harness }) => {
     const [, ignoresTombstone] = LOCK_MUTANTS[0] ?? []
     if (ignoresTombstone === undefined) throw new Error('LOCK_MUTANTS is empty')
     const { counterexample } = await fc.check(

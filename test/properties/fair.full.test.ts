@@ -92,11 +92,13 @@ describe('the Lua scripts of the fair lock', () => {
       },
     ],
   ]
-  harnessTest.for(mutants)('differ from the model with the injected bug: %s', ([, mutation], { harness }) =>
-    expectDisagreement(fairHistories, (history) => harness.send(history, mutation), {
-      numRuns: 3_000,
-      seed: 10,
-    }),
+  harnessTest.for(mutants)(
+    'differ from the model when this bug is injected into them: %s',
+    ([, mutation], { harness }) =>
+      expectDisagreement(fairHistories, (history) => harness.send(history, mutation), {
+        numRuns: 3_000,
+        seed: 10,
+      }),
   )
 })
 
@@ -174,7 +176,7 @@ describe('the fair lock model', () => {
     await fc.assert(fc.asyncProperty(fc.array(turn, { minLength: 60, maxLength: 120 }), expectServedInOrder))
   })
 
-  test('is tested with generated histories in which 25 to 60 % of the time steps pass an expiry or a deadline', async () => {
+  test('is tested with random histories in which 25 to 60 % of the clock advances cross a lease expiry or a queue deadline', async () => {
     let [steps, crossings] = [0, 0]
     for (const history of histories) {
       const model = new FairModel()

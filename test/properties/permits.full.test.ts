@@ -124,15 +124,17 @@ describe('the Lua scripts of the permit semaphore', () => {
       expectAgreement(permitHistories, (history) => harness.send(history), { numRuns: 250, ...seed }),
   )
 
-  harnessTest.for(MUTANTS)('differ from the model with the injected bug: %s', ([, mutation], { harness }) =>
-    expectDisagreement(permitHistories, (history) => harness.send(history, mutation), {
-      numRuns: 1_000,
-      seed: 42,
-    }),
+  harnessTest.for(MUTANTS)(
+    'differ from the model when this bug is injected into them: %s',
+    ([, mutation], { harness }) =>
+      expectDisagreement(permitHistories, (history) => harness.send(history, mutation), {
+        numRuns: 1_000,
+        seed: 42,
+      }),
   )
 })
 
-test('a permit expires in over 25 % of the generated time steps in which a permit is held', () => {
+test('in the random histories, over 25 % of the clock advances with a permit held make a permit expire', () => {
   let steps = 0
   let crossings = 0
   for (const history of fc.sample(permitHistories, { numRuns: 500, seed: 1 })) {
@@ -149,7 +151,7 @@ test('a permit expires in over 25 % of the generated time steps in which a permi
   expect(crossings / steps).toBeGreaterThan(0.25)
 })
 
-test('available plus acquired permits stay constant in the model, unless the total is changed', () => {
+test('the sum of available and acquired permits stays constant in the model, unless an operation changes the total', () => {
   const property = fc.property(permitHistories, (history) => {
     const model = new PermitModel()
     const total = () => {

@@ -105,7 +105,7 @@ class Trial {
   }
 }
 
-test('random nestings of locks and multi-locks all finish on the memory engine', async () => {
+test('callers that nest locks and multi-locks at random all finish on the in-memory store', async () => {
   let taken = 0
   await fc.assert(
     fc.asyncProperty(fc.array(plans, { minLength: 3, maxLength: 6 }), async (callers) => {
@@ -133,7 +133,7 @@ test('random nestings of locks and multi-locks all finish on the memory engine',
 })
 
 test(
-  'random nestings of locks and multi-locks all finish on Redis with three clients',
+  'callers that nest locks and multi-locks at random all finish on Redis with three clients',
   async () => {
     await using server = await startRedis()
     const clients = [1, 2, 3].map(() => new Redis(server.port, '127.0.0.1'))

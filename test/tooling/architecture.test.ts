@@ -91,7 +91,7 @@ const files = readdirSync(src, { recursive: true, encoding: 'utf8' })
 const imports = files.flatMap(importsOf)
 const show = ({ from, to }: Import): string => `${from} imports ${to}`
 
-describe('the files in src/', () => {
+describe('the source files in src/', () => {
   it('all belong to a known layer', () => {
     expect(files.filter((file) => layerOf(file) === undefined)).toEqual([])
   })
@@ -111,7 +111,7 @@ describe('the files in src/', () => {
     ).toEqual([])
   })
 
-  it('have no mutual imports between two folders unless one contains the other', () => {
+  it('never make two folders import each other, unless one folder contains the other', () => {
     const folders = imports
       .filter(({ inside }) => inside)
       .map(({ from, to }) => [join('/', dirname(from), '/'), join('/', dirname(to), '/')] as const)

@@ -24,7 +24,7 @@ function runCi(scripts: Record<string, string>) {
   return { status, lines: stdout.trimEnd().split('\n') }
 }
 
-test('.ci/run adds up all steps, and counts unsteady tests separately', () => {
+test('.ci/run sums the results of all steps, and counts tests that passed only on retry separately', () => {
   const { status, lines } = runCi({
     test: reports('1 unsteady', '100 passed, 0 failed, 1 skipped'),
     check: branchOn('--except', reports('8 passed, 0 failed'), reports('2 passed, 0 failed')),

@@ -77,7 +77,7 @@ describe('sourceFor', () => {
     `Types: deb\nURIs: ${address}\nSuites: experimental sid\nComponents: main\n`
   const suites = ['experimental', 'sid']
 
-  it("copies the trust options from the mirror's deb822 stanza only", () => {
+  it("copies the signature options only from the mirror's own entry in a deb822 sources file", () => {
     const text = `# Types: deb
 Types: deb
 URIs: http://security.example/debian-security
@@ -111,7 +111,7 @@ Check-Valid-Until: no
     )
   })
 
-  it('copies the trust options from a one-line entry', () => {
+  it('copies the signature options from a one-line sources.list entry', () => {
     const text = `# deb [trusted=yes] http://me:word@mirror.example/debian bookworm main
 deb-src http://me:word@mirror.example/debian bookworm main
 deb http://security.example/debian-security bookworm-security main

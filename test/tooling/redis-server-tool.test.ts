@@ -30,7 +30,7 @@ describe('the redis-server lookup', () => {
     expect(findRedisServer({ HOLDFAST_REDIS_SERVER: named, PATH: join(folder, 'path') })).toBe(named)
   })
 
-  it('prefers the first match on PATH to the cache', () => {
+  it('prefers the first redis-server on PATH over a cached download', () => {
     const first = writeProgram('first')
     writeProgram('second')
     writeProgram('cache', `redis-server-${process.arch}`)

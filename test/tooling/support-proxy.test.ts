@@ -41,7 +41,7 @@ function watch(promise: Promise<unknown>): { state: string } {
 const get = (key: string): Promise<unknown> => server.send('GET', key)
 
 describe('the test proxy in front of a non-RESP server', () => {
-  it('treats each client chunk as a request and the next server data as its reply', async () => {
+  it('treats each chunk from the client as a request, and the next data from the server as its reply', async () => {
     using foreign = await startProxy({ port: server.port, opaque: true })
     const connection = await open(foreign.port)
     expect(await connection.send('SET', 'a', '1')).toBe('OK')
@@ -125,7 +125,7 @@ describe('the test proxy', () => {
     expect(performance.now() - begun).toBeGreaterThanOrEqual(99)
   })
 
-  it('holds a request and later ones on its connection, but not on other connections', async () => {
+  it('holds back a matching request and all later requests on the same connection, while other connections continue', async () => {
     const [one, other] = [await open(), await open()]
     const gate = proxy.holdRequests(/^SET a/)
     const first = watch(one.send('SET', 'a', 'one'))
@@ -168,7 +168,7 @@ describe('the test proxy', () => {
     await eventually(async () => (await get('a')) === 'late', 'the late request arrives')
   })
 
-  it('holds the reply to a matching request', async () => {
+  it('holds back the reply to a request that matches a filter', async () => {
     const connection = await open()
     const gate = proxy.holdReplies('INCR')
     const before = watch(connection.send('GET', 'n'))
@@ -181,7 +181,7 @@ describe('the test proxy', () => {
     await eventually(() => held.state === 'resolved 1', 'the reply has arrived')
   })
 
-  it('holds pub/sub messages, which have no matching request', async () => {
+  it('can hold back pub/sub messages, although they are not replies to a request', async () => {
     const connection = await open()
     await connection.send('SUBSCRIBE', 'news')
     const gate = proxy.holdReplies((reply) => reply.request === undefined)
@@ -208,7 +208,7 @@ describe('the test proxy', () => {
     expect(await get('n')).toBeNull()
   })
 
-  it('refuses new connections and keeps the open ones', async () => {
+  it('can refuse new connections while keeping existing ones open', async () => {
     const connection = await open()
     await connection.send('PING')
     proxy.refuse()

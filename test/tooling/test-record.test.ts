@@ -55,7 +55,7 @@ beforeAll(() => {
   return () => rmSync(root, { recursive: true })
 }, 120_000)
 
-test('a test counts as timed out only if it has no other error', () => {
+test('the test reporter marks a failed test as timed out only if the timeout is its only error', () => {
   expect(Object.fromEntries(record.failed.map(({ name, timedOut }) => [name, timedOut]))).toEqual({
     slow: true,
     wrong: false,
@@ -65,14 +65,14 @@ test('a test counts as timed out only if it has no other error', () => {
   })
 })
 
-test('the reporter skips only the tests that need the missing server', () => {
+test('when a server is not installed, the test reporter skips only the tests that need that server', () => {
   const leftOut = Object.fromEntries(record.withoutServer.map(({ file, tests }) => [basename(file), tests]))
   expect(leftOut).toEqual({ 'mixed.test.js': 2, 'top-level.test.js': 0 })
   expect(record.passed).toBe(1)
   expect(record.otherErrors).toEqual([expect.stringMatching(/failing\.test\.js: no disk$/)])
 })
 
-test('the reporter prints real failures, but not those caused by the missing server', () => {
+test('the test reporter prints real failures, but not failures caused by a server that is not installed', () => {
   expect(output).toContain('no disk')
   expect(output).not.toContain('no redis-server here')
 })

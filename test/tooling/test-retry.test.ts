@@ -23,40 +23,46 @@ function passing(times: number | Record<string, number>) {
   return { tried, run }
 }
 
-test('a test that timed out is unsteady if it passes alone three times', async () => {
+test('a test that timed out is classed as flaky ("unsteady") if it then passes three times on its own', async () => {
   const one = timedOut('faults')
   const { run, tried } = passing(3)
   expect(await findUnsteady([one], run, [])).toEqual([one])
   expect(tried).toEqual(['x', 'x', 'x'])
 })
 
-test.each(['faults', 'contract', 'properties'])('never retries a failed assertion in %s', async (folder) => {
-  const slow = timedOut(folder, 'slow')
-  const wrong = { ...timedOut(folder, 'wrong'), message: 'expected 2 holders to be 1', timedOut: false }
-  const { run, tried } = passing(100)
-  expect(await findUnsteady([wrong, slow], run, [])).toEqual([slow])
-  expect(tried).toEqual(['slow', 'slow', 'slow'])
-})
+test.each(['faults', 'contract', 'properties'])(
+  'the test runner never retries a failed assertion in %s',
+  async (folder) => {
+    const slow = timedOut(folder, 'slow')
+    const wrong = { ...timedOut(folder, 'wrong'), message: 'expected 2 holders to be 1', timedOut: false }
+    const { run, tried } = passing(100)
+    expect(await findUnsteady([wrong, slow], run, [])).toEqual([slow])
+    expect(tried).toEqual(['slow', 'slow', 'slow'])
+  },
+)
 
-test.each([0, 1, 2])('a test stays failed if it fails after passing %i times', async (times) => {
-  expect(await findUnsteady([timedOut('faults')], passing(times).run, [])).toEqual([])
-})
+test.each([0, 1, 2])(
+  'a test that timed out still counts as failed if a retry fails after %i successful retries',
+  async (times) => {
+    expect(await findUnsteady([timedOut('faults')], passing(times).run, [])).toEqual([])
+  },
+)
 
-test('reruns the tests of one file together and judges each separately', async () => {
+test('the test runner retries the timed-out tests of one file in one run, and evaluates each test separately', async () => {
   const tests = ['steady', 'once', 'never'].map((name) => timedOut('contract', name))
   const { run, tried } = passing({ steady: 3, once: 1 })
   expect(await findUnsteady(tests, run, [])).toEqual(tests.slice(0, 1))
   expect(tried).toEqual(['steady,once,never', 'steady,once', 'steady'])
 })
 
-test('reruns a file separately for each project in which it timed out', async () => {
+test('the test runner retries a file separately for each Vitest project in which it timed out', async () => {
   const tests = ['native-valkey-9', 'native-redis-8.6'].map((project) => ({ ...timedOut('native'), project }))
   const { run, tried } = passing(100)
   expect(await findUnsteady(tests, run, [])).toEqual(tests)
   expect(tried).toEqual(Array.from({ length: 6 }, () => 'x'))
 })
 
-test('retries nothing if too many tests or files timed out', async () => {
+test('the test runner retries nothing if too many tests or files timed out', async () => {
   const { run, tried } = passing(100)
   const many = (count: number) => Array.from({ length: count }, () => timedOut('golden'))
   const files = Array.from({ length: 6 }, (_, i) => timedOut(`faults/${String(i)}`))

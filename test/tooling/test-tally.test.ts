@@ -19,7 +19,7 @@ test('the summary names and counts failed tests and steps', () => {
   expect(tally.isGreen).toBe(false)
 })
 
-test('the summary counts an unsteady test as neither passed nor failed', () => {
+test('the summary counts a test that passed only on retry as neither passed nor failed', () => {
   const tally = new Tally()
   tally.add(record, [failed])
   expect(tally.summary().join('\n')).toMatch(
@@ -46,22 +46,22 @@ test('outside CI, the summary names a suite that could not run and the run still
   expect(tally.isGreen).toBe(true)
 })
 
-describe('the tally in CI', () => {
-  test('fails for a suite that could not run', () => {
+describe('the overall test result in CI', () => {
+  test('is a failure if a suite could not run', () => {
     const tally = new Tally({ strict: true })
     tally.leaveOut('PostgreSQL', 'no apt-get')
     expect(tally.summary()).toContain('FAILED: PostgreSQL could not run\n    no apt-get')
     expect(tally.isGreen).toBe(false)
   })
 
-  test('passes and names the suites that are allowed to run separately', () => {
+  test('is a pass if the only missing suites are those that run separately, and the summary names them', () => {
     const tally = new Tally({ strict: true })
     for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
     expect(tally.summary()).toContain('left out: older versions of Redisson: npm run test:interop')
     expect(tally.isGreen).toBe(true)
   })
 
-  test('fails for a skipped test that is not on the allow list', () => {
+  test('is a failure if a skipped test is not on the allow list', () => {
     const tally = new Tally({ strict: true })
     const skipped = [{ ...id, file: '/test/compat/releases/wire.test.ts' }, id, { ...id, note: 'no server' }]
     tally.add({ ...green, skipped })

@@ -23,7 +23,7 @@ describe('without Redis', { timeout: 120_000 }, () => {
     expect({ status, stdout }).toEqual({ status: 1, stdout: '' })
   })
 
-  test('tests that need no server run, and the summary names the rest and how to install Redis', () => {
+  test('the tests that need no server still run, and the summary lists the skipped suites and explains how to install Redis', () => {
     const { status, stdout } = run(tests)
     expect(stdout).toMatch(/left out: tests that need redis-server: .* under test\/e2e\n.*apt install/)
     expect(stdout).toMatch(/\n[1-9]\d* passed, 0 failed, [1-9]\d* skipped\n$/)

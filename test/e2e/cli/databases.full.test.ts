@@ -12,7 +12,7 @@ afterAll(() => server[Symbol.asyncDispose]())
 
 const type = (...argv: readonly string[]) => holdfast(server.url, ...argv)
 
-test('on PostgreSQL, run holds a lock that ls lists and free releases', async () => {
+test('on PostgreSQL, `holdfast ls` lists the lock that `holdfast run` holds, and `holdfast free` releases it', async () => {
   expect(await type('run', 'code', '--', 'sh', '-c', 'exit 7')).toMatchObject({ code: 7, err: '' })
   const script = 'trap "exit 0" TERM; echo in; while :; do sleep 0.1; done'
   const holder = startHoldfast(server.url, 'run', '--lease', '6', 'busy', '--', 'sh', '-c', script)
@@ -23,7 +23,7 @@ test('on PostgreSQL, run holds a lock that ls lists and free releases', async ()
   expect(await holder.ended).toMatchObject({ code: 76 })
 })
 
-test('on PostgreSQL, elect gives each term a higher token', async () => {
+test('on PostgreSQL, `holdfast elect` gives each new leader a higher fencing token', async () => {
   const lead = () => type('elect', 'lead', '-c', 'echo "$HOLDFAST_TOKEN"')
   expect([(await lead()).out, (await lead()).out]).toEqual(['1\n', '2\n'])
 })

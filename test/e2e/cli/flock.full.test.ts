@@ -48,7 +48,7 @@ describe.for([
   ['without a terminal', withoutTerminal],
   ['on a terminal', withTerminal],
 ] as const)('holdfast run %s, compared with flock', ([, shell]) => {
-  test('the command has the inherited descriptors and no others', async () => {
+  test('the command receives the file descriptors that holdfast inherited, and no others', async () => {
     // 5 and 6 are the two ends of one pipe, like the jobserver of make.
     const script = `exec 5< <(:); exec 6>/proc/self/fd/5
       locked bash -c 'echo a >&3; echo b >&9; echo c >&40; echo d >&6; head -1 <&5; ls -m /proc/$$/fd; :' 3>a 9>b 40>c
@@ -56,14 +56,14 @@ describe.for([
     expect(await sameAsFlock(script, shell)).toMatch(/^d\n0, 1, .*\na\nb\nc\n$/)
   })
 
-  test('arguments and variables arrive byte for byte', async () => {
+  test('the command receives its arguments and environment variables byte for byte', async () => {
     const script = `set -- $'\\xef\\xbf\\xbd' '' $'a\\nb' '$HOME' -h
       greet() { echo hello; }; export -f greet; export NODE_EXTRA_CA_CERTS=/dev/null
       locked bash -c 'printf "[%s]" "$@" "$NODE_EXTRA_CA_CERTS"; greet' bash "$@"`
     expect(await sameAsFlock(script, shell)).toBe('[\uFFFD][][a\nb][$HOME][-h][/dev/null]hello\n')
   })
 
-  test('variables that shells set or drop arrive unchanged, and are not listed by ps', async () => {
+  test('environment variables that a shell would set or drop reach the command unchanged, and do not appear in `ps`', async () => {
     const only = 'env -i PATH="$PATH" HOLDFAST_URL="$HOLDFAST_URL" PWD=/old IFS=x OPTIND=7 db.password=secret'
     const run = `${only} ${HOLDFAST} run variables --`
     const { out } = await shell(`${run} env | grep -v -e ^HOLDFAST_ -e ^PATH= | LC_ALL=C sort
@@ -78,7 +78,7 @@ describe.for([
   })
 })
 
-test('no shell reports on stderr that the command was killed', async () => {
+test('holdfast run prints no shell message on stderr when the command is killed', async () => {
   expect(await run('quiet', '-c', 'echo own >&2; kill -KILL $$')).toMatchObject({ code: 137, err: 'own\n' })
 })
 
@@ -90,28 +90,39 @@ test('without a terminal, the command inherits all of the descriptors 3 to 9', a
 test.for([
   ['run -v pipe -- true', 'Waiting'],
   ['observe unused', 'nobody'],
-] as const)('shared pipes stay blocking under holdfast %s', async ([args, output]) => {
-  await server.send('HSET', 'pipe', `${randomUUID()}:1`, '1')
-  const script = `exec < <(:) > >(cat) 2> >(cat >&2); exec ${HOLDFAST} ${args}`
-  const waiter = startInNewSession('bash', ['-c', script], server.url)
-  await waiter.waitForOutput(output)
-  for (const fd of [0, 1, 2]) {
-    const [, flags] = /^flags:\s*(\d+)/m.exec(readFileSync(`/proc/${waiter.pid}/fdinfo/${fd}`, 'utf8')) ?? []
-    expect(flags).toBeDefined()
-    expect(Number.parseInt(String(flags), 8) & constants.O_NONBLOCK, `descriptor ${fd}`).toBe(0)
-  }
-})
+] as const)(
+  'holdfast %s does not switch the pipes that it shares with other processes to non-blocking mode',
+  async ([args, output]) => {
+    await server.send('HSET', 'pipe', `${randomUUID()}:1`, '1')
+    const script = `exec < <(:) > >(cat) 2> >(cat >&2); exec ${HOLDFAST} ${args}`
+    const waiter = startInNewSession('bash', ['-c', script], server.url)
+    await waiter.waitForOutput(output)
+    for (const fd of [0, 1, 2]) {
+      const [, flags] =
+        /^flags:\s*(\d+)/m.exec(readFileSync(`/proc/${waiter.pid}/fdinfo/${fd}`, 'utf8')) ?? []
+      expect(flags).toBeDefined()
+      expect(Number.parseInt(String(flags), 8) & constants.O_NONBLOCK, `descriptor ${fd}`).toBe(0)
+    }
+  },
+)
 
 test.for([
   [`run x -- echo $'caf\\xe9'`, '', "The argument 'caf\uFFFD' is not valid UTF-8"],
   [`elect x --command=$'echo caf\\xe9'`, '', "The argument 'echo caf\uFFFD' is not valid UTF-8"],
   ['run x -- echo ran', `OLD=$'caf\\xe9'`, 'The environment variable OLD is not valid UTF-8'],
-])('bytes that are not UTF-8 are refused: %s %s', async ([args, variable, message]) => {
-  const answer = await withoutTerminal(`${variable} ${HOLDFAST} ${args}`)
-  expect(answer).toMatchObject({ code: 64, out: '', err: expect.stringContaining(String(message)) as string })
-})
+])(
+  'holdfast exits with 64 if an argument or environment variable is not valid UTF-8: %s %s',
+  async ([args, variable, message]) => {
+    const answer = await withoutTerminal(`${variable} ${HOLDFAST} ${args}`)
+    expect(answer).toMatchObject({
+      code: 64,
+      out: '',
+      err: expect.stringContaining(String(message)) as string,
+    })
+  },
+)
 
-test("flock's option spellings produce the same exit codes as in flock", async () => {
+test('holdfast run accepts the options of flock(1) and returns the same exit codes as flock', async () => {
   const tries = ['--shared --nb', '-x --timeout 0.1', '--exclusive --nonblocking -E 9']
   const codes = (program: string, target: string) =>
     `${program} -s ${target} sh -c '${tries.map((flags) => `${program} ${flags} ${target} true; echo $?`).join('; ')}'`
@@ -120,20 +131,23 @@ test("flock's option spellings produce the same exit codes as in flock", async (
   expect((await withoutTerminal(codes(unrelated, 'spelled --'))).out).toBe('0\n1\n9\n')
 })
 
-describe('a nested holdfast', () => {
+describe('a holdfast process started by the command of another holdfast process', () => {
   test.for([
     ['run a', 'run a'],
     ['elect b', 'run between -- holdfast run b'],
     ['run c --permits 1', 'run c --permits 1'],
     ['run d -s', 'run d -x'],
     ['run e', 'elect e'],
-  ] as const)('fails at once instead of waiting for its parent: %s, %s', async ([outer, inner]) => {
-    const { code, out, err } = await withoutTerminal(
-      `${HOLDFAST} ${outer} -- ${HOLDFAST} ${inner.replace('holdfast', HOLDFAST)} -- echo ran`,
-    )
-    expect({ code, out }).toEqual({ code: 1, out: '' })
-    expect(err).toContain('is held by the holdfast that started this command')
-  })
+  ] as const)(
+    'fails at once when its parent holds the lock (parent: %s, child: %s)',
+    async ([outer, inner]) => {
+      const { code, out, err } = await withoutTerminal(
+        `${HOLDFAST} ${outer} -- ${HOLDFAST} ${inner.replace('holdfast', HOLDFAST)} -- echo ran`,
+      )
+      expect({ code, out }).toEqual({ code: 1, out: '' })
+      expect(err).toContain('is held by the holdfast that started this command')
+    },
+  )
 
   test.for([
     ['lock', 'run app:a', 'run app:a'],
@@ -141,15 +155,23 @@ describe('a nested holdfast', () => {
     ['readWriteLock', 'run app:c -s', 'run app:c -x'],
     ['readWriteLock', 'run app:d -x', 'run app:d -s'],
     ['permitSemaphore', 'run app:e --permits 1', 'run app:e --permits 1'],
-  ] as const)('fails at once with only the ACL rules for %s: %s, %s', async ([object, outer, inner]) => {
-    await server.send('ACL', 'SETUSER', object, 'on', '>secret', ...rulesFor(object))
-    const url = server.url.replace('//', `//${object}:secret@`)
-    const { code, err } = await holdfast(url, ...outer.split(' '), '-c', `exec ${HOLDFAST} ${inner} -- true`)
-    expect(err).toContain('is held by the holdfast that started this command')
-    expect(code).toBe(1)
-  })
+  ] as const)(
+    'detects that its parent holds the lock even if the ACL allows only %s commands (parent: %s, child: %s)',
+    async ([object, outer, inner]) => {
+      await server.send('ACL', 'SETUSER', object, 'on', '>secret', ...rulesFor(object))
+      const url = server.url.replace('//', `//${object}:secret@`)
+      const { code, err } = await holdfast(
+        url,
+        ...outer.split(' '),
+        '-c',
+        `exec ${HOLDFAST} ${inner} -- true`,
+      )
+      expect(err).toContain('is held by the holdfast that started this command')
+      expect(code).toBe(1)
+    },
+  )
 
-  test('waits for the same name under another prefix', async () => {
+  test("waits normally for a lock that has the same name as its parent's lock but a different prefix", async () => {
     await run('f', '--prefix', 'other:', '--min-hold', '10m', '--', 'true')
     const outer = startHoldfast(
       server.url,
@@ -164,7 +186,7 @@ describe('a nested holdfast', () => {
   })
 })
 
-test('run -nv reports the --holder name, host and pid of a busy lock', async () => {
+test("`holdfast run -nv` reports the holder's --holder name, host and pid when the lock is busy", async () => {
   const holder = startHoldfast(
     server.url,
     'run',
@@ -211,7 +233,7 @@ test('run -nv lists up to three distinct holders of a full semaphore', async () 
   ])
 })
 
-test('run -nv reports a full semaphore without its holders if the SCAN times out', async () => {
+test('`holdfast run -nv` omits the holders from its report of a full semaphore if the SCAN for them times out', async () => {
   const holder = await Holdfast.connect(server.url)
   onTestFinished(() => holder.close({ drain: 0 }))
   await holder.permitSemaphore('crowded', { permits: 1 }).acquire()
@@ -239,13 +261,13 @@ test('--max-hold ends even a command that ignores TERM, and releases the lock', 
   expect(await server.send('EXISTS', 'long')).toBe(0)
 })
 
-test('a mismatched --permits suggests the command that changes the total', async () => {
+test('holdfast run suggests the command that changes the total when --permits differs from the stored total', async () => {
   await run('seats', '--permits', '1', '--', 'true')
   const { err } = await run('seats', '--permits', '3', '--', 'true')
   expect(err).toMatch(/^holdfast: .* in --permits.*"holdfast semaphore set <name> 3".*\n$/)
 })
 
-test('run loads only the client for its address and no table-formatting code', async () => {
+test('holdfast run loads only the client library that its URL needs, and no table-formatting code', async () => {
   const list = `process.on('exit', () => console.log(Object.keys(module.constructor._cache).join('\\n')))`
   const { out } = await withoutTerminal(
     `cat >"${folder}/list.cjs" <<'END'\n${list}\nEND\n"${process.execPath}" -r "${folder}/list.cjs" "${PROGRAM}" run light -- true`,

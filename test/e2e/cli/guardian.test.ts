@@ -53,7 +53,7 @@ describe('the command has ended before the next holder acquires the lock', () =>
     shell.kill('SIGKILL')
   })
 
-  test('when holdfast is stopped and its guardian receives terminal stop signals', async () => {
+  test('when holdfast is suspended and its guardian process receives terminal stop signals', async () => {
     // Terminal stop signals affect only processes under a shell's job control.
     const job = `set -m; holdfast run --lease 3 job -- sh -c '${IGNORES_TERM}' & wait`
     const shell = onTerminal(server.url, job)
@@ -80,7 +80,7 @@ describe('the command has ended before the next holder acquires the lock', () =>
     expect(await isAliveAtNextAcquire(name, pid)).toBe(false)
   })
 
-  test('when holdfast is killed before the guardian reports that the command has started', async () => {
+  test('when holdfast is killed before its guardian process reports that the command has started', async () => {
     const guardian = JSON.stringify(join(dirname(PROGRAM), 'guardian.js'))
     const untilMs = Number(process.hrtime.bigint()) / 1e6 + 60_000
     const order = {
@@ -133,7 +133,7 @@ describe('the command has ended before the next holder acquires the lock', () =>
     expect(await isAliveAtNextAcquire('foreground', pid)).toBe(false)
   })
 
-  test('when its guardian is killed', async () => {
+  test('when the guardian process, which supervises the command, is killed', async () => {
     const { shell, pid } = await startIgnoringTerm('guardian')
     const guardian = Number(await parentOf(Number(await parentOf(pid))))
     process.kill(guardian, 'SIGKILL')
@@ -157,7 +157,7 @@ describe('the command has ended before the next holder acquires the lock', () =>
   })
 })
 
-test('a guardian that is killed while holdfast waits for the lock is replaced', async () => {
+test('holdfast starts a new guardian process if the first one is killed during the wait for the lock', async () => {
   const lease = await observer.lock('awaited').acquire()
   const waiter = startHoldfast(server.url, 'run', '-v', 'awaited', '--', 'echo', 'ran')
   await waiter.waitForOutput('Waiting')
@@ -188,7 +188,7 @@ test('SIGTERM sent to holdfast also reaches the child processes of the command',
   expect(out).toContain('child')
 })
 
-test('background processes keep the lock held unless they leave the session', async () => {
+test('the lock stays held while background processes of the command run, unless they start a new session', async () => {
   const script = 'exec 3<&0; (read -r line <&3; echo last) & echo first'
   const left = startHoldfast(server.url, 'run', 'left', '--', 'sh', '-c', script)
   await left.waitForOutput('first')

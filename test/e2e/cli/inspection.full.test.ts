@@ -28,7 +28,7 @@ afterAll(async () => {
 
 const screenOf = async (script: string) => (await onTerminal(server.url, script).ended).out
 
-test('an empty ls names the store and prefix and suggests a pattern, on a terminal only', async () => {
+test('when `holdfast ls` finds no locks, it prints the store, the prefix and a suggested pattern, but only on a terminal', async () => {
   const screen = await screenOf('holdfast ls orders --prefix app:')
   expect(screen).toContain(`Using ${server.url}`)
   expect(screen).toContain("prefix 'app:'")
@@ -36,19 +36,19 @@ test('an empty ls names the store and prefix and suggests a pattern, on a termin
   expect(await holdfast(server.url, 'ls', 'orders')).toMatchObject({ code: 0, out: '', err: '' })
 })
 
-test('"Nobody holds" names the store and prefix without the password', async () => {
+test('the "Nobody holds" message names the store and the key prefix, and omits the password', async () => {
   await server.send('ACL', 'SETUSER', 'ops', 'on', '>hunter2', '~*', '&*', '+@all')
   const { err } = await holdfast(server.url.replace('//', '//ops:hunter2@'), 'show', 'x', '--prefix', 'app:')
   expect(err).toBe(`holdfast: Nobody holds 'x' (${server.url}, prefix 'app:')\n`)
 })
 
-test('ls shows the type "leader" on a terminal, and "lock" when piped', async () => {
+test('`holdfast ls` shows an election as type "leader" on a terminal, and as type "lock" when piped', async () => {
   expect(await screenOf('holdfast ls')).toMatch(/FOR +TTL +WAITING[^]*former +lock [^]*scheduler +leader /)
   const { out } = await holdfast(server.url, 'ls', 'scheduler')
   expect(out).toMatch(/^scheduler\tlock\tbilling@host-3, pid \d+\t\d[^\t]+\t\d+ s\t0\n$/)
 })
 
-test('show prints the term of a leader but not of a former one, within 80 columns', async () => {
+test('`holdfast show` prints the election term only for a current leader, and fits into 80 columns', async () => {
   const screen = await screenOf('holdfast show scheduler; holdfast show former')
   expect(screen).toMatch(/^scheduler \(leader\), term 1, TTL \d+ s unless renewed/m)
   expect(screen).toMatch(/^former \(lock\), TTL/m)
@@ -56,7 +56,7 @@ test('show prints the term of a leader but not of a former one, within 80 column
   expect(screen.split('\r\n').filter((line) => line.length > 80)).toEqual([])
 })
 
-test('piped show prints its first line in the released format, without the term', async () => {
+test('`holdfast show` omits the election term from its first line when piped, so that the output format stays compatible', async () => {
   const { out } = await holdfast(server.url, 'show', 'scheduler')
   expect(out).toMatch(/^scheduler \(lock\), free in \d+ s if nobody renews it\nholds\t/)
 })
@@ -65,13 +65,13 @@ test.for([
   ['scheduler', 'leads, term 1'],
   ['orders:42', 'is not a leader'],
   ['former', 'is not a leader'],
-] as const)('observe %s prints "%s"', async ([name, text]) => {
+] as const)('`holdfast observe %s` prints "%s"', async ([name, text]) => {
   const observer = startHoldfast(server.url, 'observe', name)
   await observer.waitForOutput('\n')
   expect(observer.out).toContain(text)
 })
 
-test('observe names the type of a lock that cannot be an election', async () => {
+test('`holdfast observe` exits with 69 and names the stored type when the name belongs to a mutex', async () => {
   await holder.mutex('mutex').acquire()
   const { code, err } = await holdfast(server.url, 'observe', 'mutex')
   expect({ code, err }).toEqual({
@@ -80,17 +80,17 @@ test('observe names the type of a lock that cannot be an election', async () => 
   })
 })
 
-test('show warns that a number with a TTL may be a SET NX lock', async () => {
+test('`holdfast show` warns that a key holding a number with a TTL may be a SET NX lock', async () => {
   await server.send('SET', 'theirs', '1', 'NX', 'EX', '600')
   expect(await screenOf('holdfast show theirs')).toMatch(/a number that expires in \d.*SET NX lock/)
 })
 
-test('latch wait succeeds on a missing latch, with a hint on a terminal only', async () => {
+test('`holdfast latch wait` succeeds if the latch does not exist, and prints a hint only on a terminal', async () => {
   expect(await screenOf('holdfast latch wait typo; echo "code $?"')).toMatch(/no latch 'typo'[^]*code 0/)
   expect(await holdfast(server.url, 'latch', 'wait', 'typo')).toMatchObject({ code: 0, out: '', err: '' })
 })
 
-test('top is suspended by Ctrl-Z, quits on q, and restores the terminal', async () => {
+test('`holdfast top` is suspended by Ctrl-Z, quits on q, and restores the terminal', async () => {
   const top = 'holdfast top -d 600; echo "suspended $?"; fg >/dev/null; echo "code $?"'
   const running = onTerminal(
     server.url,
@@ -103,7 +103,7 @@ test('top is suspended by Ctrl-Z, quits on q, and restores the terminal', async 
   expect((await running.ended).out).toMatch(/code 0\s+same/)
 })
 
-test('the help of each command has exit codes and an example of that command', () => {
+test('the help text of each subcommand lists its exit codes and shows an example', () => {
   const visit = (command: ReturnType<typeof createProgram>, path: string): void => {
     let help = ''
     command.configureOutput({ writeOut: (text) => (help += text) }).outputHelp()

@@ -14,7 +14,7 @@ function withOptions(options: string, ...argv: readonly string[]): RunningProces
   return startInNewSession('env', [`NODE_OPTIONS=${options}`, process.execPath, PROGRAM, ...argv], server.url)
 }
 
-test('a NODE_OPTIONS preload with a timer reaches the command, skips the guardian and does not block the exit', async () => {
+test('holdfast passes NODE_OPTIONS to the command but not to the guardian process, and exits even if a preloaded module starts a timer', async () => {
   const options = importOption(`console.log(process.argv[1].split('/').at(-1)); setInterval(() => {}, 1_000)`)
   const running = withOptions(options, 'run', 'timer', '-c', 'echo "$NODE_OPTIONS"; exit 3')
   await running.waitForOutput(options)
@@ -39,7 +39,7 @@ test('holdfast flushes all output to a slow reader before it exits', async () =>
   expect(slow.out).toHaveLength(plain.out.length)
 })
 
-test("a preload's signal handler does not end holdfast before the command", async () => {
+test('holdfast does not exit before the command when a preloaded module installs a signal handler', async () => {
   const options = importOption(`process.on('SIGTERM', () => process.exit(0))`)
   const script = 'trap "exit 5" TERM; echo in; while :; do sleep 0.1; done'
   const running = withOptions(options, 'run', 'handler', '-c', script)

@@ -21,7 +21,7 @@ afterAll(async () => {
 
 const type = (...argv: readonly string[]) => holdfast(server.url, ...argv)
 
-describe('ls and show', () => {
+describe('`holdfast ls` and `holdfast show`', () => {
   test('print the holders as tab-separated lines or JSON', async () => {
     await holder.lock('list:a').acquire()
     await holder.readWriteLock('list:b').read.acquire()
@@ -73,7 +73,7 @@ describe('ls and show', () => {
   })
 })
 
-test('wait exits with 0 once the lock is free, and with 1 on timeout', async () => {
+test('`holdfast wait` exits with 0 once the lock is free, and with 1 on timeout', async () => {
   const lease = await holder.lock('awaited').acquire()
   expect(await type('wait', 'awaited', '-w', '0.2')).toMatchObject({ code: 1 })
   const waiting = startHoldfast(server.url, 'wait', 'awaited')
@@ -82,7 +82,7 @@ test('wait exits with 0 once the lock is free, and with 1 on timeout', async () 
   expect(await type('wait', 'awaited')).toMatchObject({ code: 0 })
 })
 
-test('free --yes releases every lock type without a prompt', async () => {
+test('`holdfast free --yes` releases every lock type without a prompt', async () => {
   const kinds = {
     lock: holder.lock('free:lock'),
     fair: holder.fairLock('free:fair'),
@@ -100,7 +100,7 @@ test('free --yes releases every lock type without a prompt', async () => {
   expect(await type('free', '--yes', 'free:lock')).toMatchObject({ code: 1 })
 })
 
-test('wait and show exit with 69 for a key that holds unrelated data', async () => {
+test('`holdfast wait` and `holdfast show` exit with 69 for a key that holds unrelated data', async () => {
   await server.send('SET', 'theirs', 'cron on host-3', 'NX', 'EX', '60')
   const refused = {
     code: 69,
@@ -114,7 +114,7 @@ test('wait and show exit with 69 for a key that holds unrelated data', async () 
   expect(await type('wait', 'nothing')).toMatchObject({ code: 0 })
 })
 
-test('findLock recognises a mutex acquired just after its first scan', async () => {
+test('findLock() reports the type of a mutex that is acquired just after the first scan for locks', async () => {
   const inspector = await Built.connect(server.url)
   const locks = inspector.locks.bind(inspector)
   let taken = 0
@@ -151,7 +151,7 @@ test('doctor prints a fix and exits with 1 when it finds a problem', async () =>
   expect(JSON.parse((await type('doctor', '--json')).out)).toMatchObject({ ok: false })
 })
 
-test('doctor checks the ACL only for the types in --objects, under the prefix in --name', async () => {
+test('`holdfast doctor` checks the ACL only for the lock types given in --objects and the key prefix given in --name', async () => {
   await server.send(
     'ACL',
     'SETUSER',
@@ -179,7 +179,7 @@ test('doctor checks the ACL only for the types in --objects, under the prefix in
   })
 })
 
-test('run reports an ACL error without printing the password', async () => {
+test('`holdfast run` reports an ACL error without printing the password', async () => {
   await server.send('ACL', 'SETUSER', 'poor', 'on', '>secret', '~other:*', '&*', '+@all')
   const restrictedUrl = `redis://poor:secret@127.0.0.1:${String(server.port)}`
   const { code, err } = await holdfast(restrictedUrl, 'run', 'mine', '--', 'echo', 'no')

@@ -25,7 +25,7 @@ async function waiter(server: RedisServer, ...options: readonly string[]): Promi
   return waiting
 }
 
-test('wait and top resume after the server restarts', async () => {
+test('`holdfast wait` and `holdfast top` resume after the server restarts', async () => {
   await using server = await startRedis()
   await hold(server, 'orders')
   const waiting = await waiter(server)
@@ -45,7 +45,7 @@ test('wait and top resume after the server restarts', async () => {
   await table.ended
 })
 
-test('wait exits with 69 if it times out while the server is down', async () => {
+test('`holdfast wait` exits with 69 if it times out while the server is down', async () => {
   await using server = await startRedis()
   await hold(server, 'orders')
   const waiting = await waiter(server, '-w', '12')
@@ -53,7 +53,7 @@ test('wait exits with 69 if it times out while the server is down', async () => 
   expect(await waiting.ended).toMatchObject({ code: 69 })
 })
 
-test('wait and top exit with 69 if the ACL denies their first poll', async () => {
+test('`holdfast wait` and `holdfast top` exit with 69 if the ACL denies their first poll', async () => {
   await using server = await startRedis()
   await server.send('ACL', 'SETUSER', 'default', '-scan', '-@scripting')
   expect(await holdfast(server.url, 'wait', 'orders')).toMatchObject({ code: 69 })

@@ -11,7 +11,7 @@ interface Manifest {
   readonly dependencies: Readonly<Record<string, string>>
 }
 
-test('the CLI package contains both programs with their chunks, and declares exactly the dependencies they use', () => {
+test('the CLI package contains both executables and their bundle chunks, and declares exactly the dependencies they use', () => {
   const args = ['pack', '--dry-run', '--json', '--ignore-scripts']
   const { stdout } = spawnSync('npm', args, { cwd: folder, encoding: 'utf8' })
   const [{ files }] = JSON.parse(stdout) as [{ files: readonly { readonly path: string }[] }]

@@ -16,7 +16,7 @@ test('isPidReused detects a reused pid by its start time', async () => {
   expect(isPidReused(leader)).toBe(false)
 })
 
-test('signalGroup refuses invalid ids and ids that address its own group or all processes', () => {
+test("signalGroup() refuses a process group id that is invalid, or that means the caller's own group or all processes", () => {
   // Signal 0 only checks that the target exists.
   for (const id of [0, 1, -1, NaN, 1.5]) expect(signalGroup(id, 0)).toBe(false)
 })

@@ -66,13 +66,13 @@ describe('--url-file', () => {
     ['must contain an address', `${SECRET}\n`],
     ['is not text', Buffer.from(ADDRESS, 'utf16le')],
     ['is not text', Buffer.from(`${ADDRESS}é`, 'latin1')],
-  ])('reports "%s" without quoting the file', ([problem, content]) => {
+  ])('reports the problem "%s" without printing the file\'s content', ([problem, content]) => {
     const read = () => readUrlFile(fileWith(content))
     expect(read).toThrow(problem)
     expect(read).not.toThrow(SECRET)
   })
 
-  test('reports a missing file, and an address in place of a file', () => {
+  test('reports an error if the file is missing, or if the value is a URL instead of a file name', () => {
     expect(() => readUrlFile(join(folder, 'missing'))).toThrow(/missing' cannot be read: ENOENT/)
     expect(() => readUrlFile(ADDRESS)).toThrow(/^--url-file takes a file name, not an address$/)
   })
@@ -85,7 +85,7 @@ describe('--url-file', () => {
     expect(out).not.toContain(server.url)
   })
 
-  test('conflicts with --url', async () => {
+  test('cannot be combined with --url', async () => {
     const answer = await holdfast(server.url, '--url-file', fileWith(server.url), '--url', server.url, 'ls')
     expect(answer).toMatchObject({ code: 64, err: expect.stringContaining('not both') as string })
   })
@@ -100,7 +100,7 @@ describe('HOLDFAST_PREFIX', () => {
     ['\u00a0app:', 'white space'],
     ['app:\u200b', 'an invisible character'],
     ['app: # production', 'a comment'],
-  ] as const)('%j causes a warning about %s', ([prefix, leftover]) => {
+  ] as const)('with the value %j causes a warning that the prefix contains %s', ([prefix, leftover]) => {
     expect(prefixWarning(prefix, true)).toContain(leftover)
   })
 
@@ -111,7 +111,7 @@ describe('HOLDFAST_PREFIX', () => {
     expect(prefixWarning('app:\r', false)).toContain('--prefix contains')
   })
 
-  test('keeps a carriage return and warns, so that existing key names do not change', async () => {
+  test('is used unchanged, with a warning, if it contains a carriage return, so that existing key names stay the same', async () => {
     const { code, err } = await withEnv({ HOLDFAST_PREFIX: 'app:\r' }, 'latch', 'set', 'parts', '1')
     expect(code).toBe(0)
     expect(err).toContain("HOLDFAST_PREFIX contains a carriage return (Windows line ending): 'app:\\u{d}'")
@@ -146,7 +146,7 @@ test('on Redis, HOLDFAST_TABLE is ignored and --table is refused', async () => {
 test.for([
   ['memory:', 'run a -- echo ran'],
   [' "MEMORY:shared"\r', 'ls'],
-] as const)('the address %j is refused by %s', async ([url, args]) => {
+] as const)('the in-memory store address %j is refused by `holdfast %s`', async ([url, args]) => {
   const answer = await holdfast(url, ...args.split(' '))
   expect(answer).toMatchObject({ code: 64, out: '', err: expect.stringContaining('memory: store') as string })
 })

@@ -160,7 +160,7 @@ describe.for([
     expect(err).not.toMatch(/debugger|inspector/i)
   })
 
-  test('handles a signal that the table does not list as documented', async () => {
+  test('handles a signal without its own row in the documented signal table as the "any other" row says', async () => {
     expect(allRows.at(-1)).toEqual(['any other', 'default', 'default', 'default', 'default', 'ignored'])
     const command = start(asPid1, server.url, [
       'run',
@@ -218,7 +218,7 @@ describe('the command receives TERM once', () => {
 })
 
 test.for([['timeout', '600'], ['setsid']])(
-  'TERM reaches a command that leaves the group: %s',
+  'SIGTERM reaches a command that has moved to another process group by running under %s',
   async (wrapper) => {
     const script = 'trap "exit 5" TERM; echo in; while :; do sleep 0.1; done'
     const running = startHoldfast(server.url, 'run', 'leaves', '--', ...wrapper, 'sh', '-c', script)
@@ -228,7 +228,7 @@ test.for([['timeout', '600'], ['setsid']])(
   },
 )
 
-test('HUP reaches the rest of the process group once it has killed the command', async () => {
+test('SIGHUP is also sent to the rest of the process group after the command has died from that signal', async () => {
   const running = startHoldfast(server.url, 'run', 'hangup', '-c', '(echo in; exec sleep 600) & wait')
   await running.waitForOutput('in')
   running.kill('SIGHUP')
@@ -249,7 +249,7 @@ test.for([
   ['its own', ['--mount-proc']],
   ["the host's", []],
 ] as const)(
-  'as PID 1 with %s /proc, a background process keeps the lock and its zombie does not',
+  'when holdfast is PID 1 with %s /proc, it holds the lock until a background process exits, and ignores the remaining zombie',
   async ([name, flags]) => {
     const command = [process.execPath, PROGRAM, 'run', name, '-c', '(sleep 0.5; echo last) &']
     const { code, out } = await startInNewSession('unshare', [...UNSHARE, ...flags, ...command], server.url)

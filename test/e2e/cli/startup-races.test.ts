@@ -70,7 +70,7 @@ describe('while holdfast run is starting its command', () => {
   })
 })
 
-test('the command is killed if its guardian dies before reporting that it has started', async () => {
+test('the command is killed if its guardian process dies before reporting that the command has started', async () => {
   const stalled = preloadInGuardian(`import { ChildProcess } from 'node:child_process'
     const { spawn } = ChildProcess.prototype
     ChildProcess.prototype.spawn = function (options) {

@@ -86,12 +86,16 @@ async function expectRuns(url: string): Promise<void> {
   expect(await start(url, 'run b -- echo ran').ended).toMatchObject({ code: 0, out: 'ran\n', err: '' })
 }
 
-test('Redis: inspection writes no key, and a command runs', { timeout: TIMEOUT_MS }, async () => {
-  await using server = await startRedis()
-  expect(await inspect(server.url)).toMatchObject({ code: 1 })
-  expect(await server.send('KEYS', '*')).toEqual([])
-  await expectRuns(server.url)
-})
+test(
+  'on Redis, the inspection subcommands write no key, and `holdfast run` runs a command',
+  { timeout: TIMEOUT_MS },
+  async () => {
+    await using server = await startRedis()
+    expect(await inspect(server.url)).toMatchObject({ code: 1 })
+    expect(await server.send('KEYS', '*')).toEqual([])
+    await expectRuns(server.url)
+  },
+)
 
 const DATABASES = {
   PostgreSQL: {
@@ -112,7 +116,7 @@ const DATABASES = {
 }
 
 test.for(Object.entries(DATABASES))(
-  '%s: inspection creates no table or row, and commands use the given table',
+  'on %s, the inspection subcommands create no table or row, and the CLI uses the configured table',
   { timeout: TIMEOUT_MS },
   async ([, { startServer, query }]) => {
     await using server = await startServer()
@@ -139,13 +143,17 @@ test.for(Object.entries(DATABASES))(
   },
 )
 
-test('ZooKeeper: inspection creates no root, and a command runs', { timeout: TIMEOUT_MS }, async () => {
-  await ensureZookeeper()
-  await using server = await startZookeeper()
-  const url = `${server.url}/apps/locks`
-  expect((await inspect(url)).err).toContain(`Nobody holds 'a' (${url}, no prefix)`)
-  await using session = await openTestSession(`${server.url}/apps`, { createRoot: false })
-  await expect(session.getData('/')).rejects.toMatchObject({ code: 'NoNode' })
-  await expectRuns(url)
-  expect((await session.children('/')).names).toEqual(['locks'])
-})
+test(
+  'on ZooKeeper, the inspection subcommands create no root node, and `holdfast run` runs a command',
+  { timeout: TIMEOUT_MS },
+  async () => {
+    await ensureZookeeper()
+    await using server = await startZookeeper()
+    const url = `${server.url}/apps/locks`
+    expect((await inspect(url)).err).toContain(`Nobody holds 'a' (${url}, no prefix)`)
+    await using session = await openTestSession(`${server.url}/apps`, { createRoot: false })
+    await expect(session.getData('/')).rejects.toMatchObject({ code: 'NoNode' })
+    await expectRuns(url)
+    expect((await session.children('/')).names).toEqual(['locks'])
+  },
+)

@@ -55,7 +55,7 @@ test.for(['bash', 'dash'])('Ctrl-C ends the command and the calling %s script', 
   expect(await server.send('EXISTS', 'c')).toBe(0)
 })
 
-test('Ctrl-C ends the wait for a lock and the calling script', async () => {
+test('Ctrl-C ends both the waiting holdfast process and the script that called it', async () => {
   const lease = await holder.lock('busy').acquire()
   const loop = 'for i in 1 2 3; do holdfast run busy -- true; echo "after $i"; done'
   const running = onTerminal(server.url, loop)
@@ -72,7 +72,7 @@ test('holdfast run warns once about background processes that keep the lock held
   expect(out.match(/left background processes running: 'left' is held/g)).toHaveLength(1)
 })
 
-test("the wrapper shells do not overwrite the command's environment variables", async () => {
+test("the shells that holdfast uses to start the command do not overwrite the command's environment variables", async () => {
   const script = `export inner=1 code=2 by=INT; holdfast run env -- sh -c 'echo "$inner$code$by"'; echo "code $?"`
   expect((await onTerminal(server.url, script).ended).out).toBe('12INT\r\ncode 0\r\n')
 })
@@ -121,7 +121,7 @@ test('holdfast run in a background job does not consume terminal input', async (
   expect((await running.ended).out).toContain('mine typed')
 })
 
-test('top lists held locks, most waiters first, until Ctrl-C', async () => {
+test('`holdfast top` lists held locks, sorted by number of waiters, until Ctrl-C', async () => {
   await holder.lock('quiet').acquire()
   await holder.lock('wanted').acquire()
   const other = await Holdfast.connect(server.url)
@@ -135,7 +135,7 @@ test('top lists held locks, most waiters first, until Ctrl-C', async () => {
   await other.close({ drain: 0 })
 })
 
-test('free names the holder and asks for confirmation', async () => {
+test('`holdfast free` names the holder and asks for confirmation', async () => {
   const lease = await holder.lock('stuck').acquire()
   const asked = onTerminal(server.url, 'holdfast free stuck')
   await asked.waitForOutput('[y/N]')
@@ -150,7 +150,7 @@ test('free names the holder and asks for confirmation', async () => {
   expect(await holder.lock('stuck').isLocked()).toBe(false)
 })
 
-test('free changes nothing if the holder changed during the prompt', async () => {
+test('`holdfast free` releases nothing if the holder changed during the confirmation prompt', async () => {
   const lease = await holder.lock('moved').acquire()
   const asked = onTerminal(server.url, 'holdfast free moved')
   await asked.waitForOutput('[y/N]')

@@ -25,7 +25,7 @@ test.for(['', ' ', 's', '-1', '-1s', '5 m', '5M', '1h30m', '5min', 'Infinity'])(
   },
 )
 
-test('a second operand before -- is refused, whatever options surround it', () => {
+test('the CLI refuses a second positional argument before `--`, whatever options surround it', () => {
   const holdfast = createProgram()
   const option = fc.constantFrom(
     '-n',

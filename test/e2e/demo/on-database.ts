@@ -9,7 +9,7 @@ const TABLES = "SELECT count(*) AS tables FROM information_schema.tables WHERE t
 
 export function describeDemo(start: () => Promise<DatabaseServer>, ask: RunQuery): void {
   describe('the demo on a database given by --url', { timeout: 60_000 }, () => {
-    it('runs both scenes and drops its table', async () => {
+    it('runs both demo scenarios and drops its lock table afterwards', async () => {
       await using server = await start()
       const { code, stdout, stderr } = await runDemo([...SHORT, '--increments', '25', '--url', server.url])
       expect(stderr).toBe('')

@@ -21,7 +21,7 @@ describe('the demo on an existing Redis', { timeout: 60_000 }, () => {
     expect(await server.send('MGET', 'turn_lock', 'counter_lock')).toEqual(['precious', '5'])
   }
 
-  it('uses REDIS_URL, leaves no keys behind and changes no others', async () => {
+  it('uses REDIS_URL, removes its own keys afterwards and leaves other keys unchanged', async () => {
     const { code, stdout } = await runDemo(SHORT, { REDIS_URL: `${server.url}/3` })
     expect(code).toBe(0)
     expect(stdout).toContain(`:${server.port}/3, prefix holdfast_demo_`)

@@ -79,16 +79,16 @@ test('the fault catalogue has exactly one row for each fault number', () => {
   expect(rows.map(({ number }) => number)).toEqual(NUMBERS)
 })
 
-test('each file that the catalogue lists for a fault has a test with that number', () => {
+test('each test file that the fault catalogue lists for a fault contains a test with that fault number', () => {
   expect(listed.length).toBeGreaterThan(100)
   expect(listed.filter((entry) => !found.includes(entry))).toEqual([])
 })
 
-test('each numbered test is listed in the fault catalogue', () => {
+test('each test with a fault number in its title is listed in the fault catalogue', () => {
   expect(found.filter((entry) => !listed.includes(entry))).toEqual([])
 })
 
-test('each row describes its fault, and the defects detected or the reason for having no test', () => {
+test('each row of the fault catalogue describes the fault, and either the defects that its tests detect or why it has no test', () => {
   expect(rows.filter(({ fault, defects }) => fault === '' || defects === '')).toEqual([])
 })
 
@@ -102,7 +102,7 @@ test('each database fault suite is imported by the SQL store tests', () => {
   expect(suites.filter((file) => !importers.includes(file.replace(/\.ts$/, '.js')))).toEqual([])
 })
 
-test('no two numbered tests have the same title', () => {
+test('no two tests with a fault number have the same title', () => {
   const titles = numberedTests.map(({ title }) => title)
   expect(titles.filter((title, index) => titles.indexOf(title) !== index)).toEqual([])
 })

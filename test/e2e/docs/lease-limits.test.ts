@@ -15,7 +15,7 @@ test.each([
   await holdfast.close({ drain: 0 })
 })
 
-test('close() releases a lease from acquire(), but not one under a running callback', async () => {
+test('close() releases an idle lease, but keeps a lease whose run() callback is still running', async () => {
   await using other = await Holdfast.connect('memory:lease-limits')
   const holdfast = await Holdfast.connect('memory:lease-limits')
   await holdfast.lock('bare').acquire({ leaseTime: 600_000 })

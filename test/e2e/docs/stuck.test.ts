@@ -75,11 +75,13 @@ test.each<[string, Kind]>([
   ['A mutex has the channel', (holdfast) => holdfast.mutex('orders:42')],
   ['a read/write lock', (holdfast) => holdfast.readWriteLock('orders:42').write],
   ['a fair lock', (holdfast) => holdfast.fairLock('orders:42')],
-])('publishing on the channel that docs/stuck.md gives after "%s" wakes the waiter', (marker, of) =>
-  expectManualRelease(of, async (admin) => {
-    const [, channel = ''] = /^\s`([^`]+)`/.exec(page.split(marker).at(-1) ?? '') ?? []
-    const first = await admin.lindex('redisson_lock_queue:{orders:42}', 0)
-    await admin.del('orders:42')
-    await admin.publish(channel.replace('…', 'orders:42') + (first ?? ''), '0')
-  }),
+])(
+  'a waiter wakes when a message is published on the channel that docs/stuck.md names after the words "%s"',
+  (marker, of) =>
+    expectManualRelease(of, async (admin) => {
+      const [, channel = ''] = /^\s`([^`]+)`/.exec(page.split(marker).at(-1) ?? '') ?? []
+      const first = await admin.lindex('redisson_lock_queue:{orders:42}', 0)
+      await admin.del('orders:42')
+      await admin.publish(channel.replace('…', 'orders:42') + (first ?? ''), '0')
+    }),
 )

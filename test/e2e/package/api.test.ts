@@ -34,7 +34,7 @@ function errorsByProgram(programs: Readonly<Record<string, string>>): Readonly<R
   return Object.fromEntries(Object.keys(programs).map((name) => [name, about(name)]))
 }
 
-test.each(API_REPORTS)('$module still has the API of $file', ({ file, module }) => {
+test.each(API_REPORTS)('the module $module still provides the API recorded in $file', ({ file, module }) => {
   const program = generateApiUses(readFileSync(join(REPORTS, file), 'utf8'), module)
   expect(errorsByProgram({ program })['program']).toEqual([])
 })

@@ -53,7 +53,7 @@ describe.for([
   { maps: 'without', flags: [] },
   { maps: 'with', flags: ['--enable-source-maps'] },
 ])('the built package $maps source maps', ({ flags }) => {
-  it("a hold records the caller's line", () => {
+  it('held() reports the source line that acquired each lock', () => {
     const body = `const lease = await holdfast.lock('acquired').acquire()
       const held = await holdfast.lock('used').using(() => holdfast.held())
       await lease.release()
@@ -64,7 +64,7 @@ describe.for([
     ])
   })
 
-  it('a nested call is reported only if the holder does not await it', () => {
+  it('a nested acquire causes a HOLDFAST_NOT_AWAITED warning only if the holder does not await it', () => {
     const body = `const warnings = []
       process.emitWarning = (message, { code }) => warnings.push(code + ' ' + / at (\\S+)/.exec(message)[1])
       const turn = () => new Promise((resolve) => setImmediate(resolve))

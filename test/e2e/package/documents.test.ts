@@ -96,7 +96,7 @@ describe.concurrent('a complete program in the documentation', () => {
   )
 })
 
-test('the documented leader program exits cleanly on SIGTERM, as standby and as leader', async ({
+test('the leader election example in the documentation exits cleanly on SIGTERM, both as standby and as leader', async ({
   onTestFinished,
 }) => {
   const [program, ...others] = programs.filter(campaigns)

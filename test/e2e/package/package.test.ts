@@ -171,7 +171,7 @@ describe('the packed package', () => {
       expect(project.node('app.mjs')).toEqual({ status: 0, stdout: '2\n', stderr: '' })
     })
 
-    it('shares one copy of the library between both entries, imported or required', () => {
+    it('`holdfast` and `holdfast/otel` share one copy of the library, whether imported or required', () => {
       const text = `import { createRequire } from 'node:module'
         import { observeLocks } from 'holdfast/otel'
         const require = createRequire(import.meta.url)

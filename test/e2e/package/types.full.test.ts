@@ -108,7 +108,7 @@ describe('the type declarations', () => {
     ])
   })
 
-  it('are really checked by these tests: an injected error is reported', () => {
+  it('fail to compile when an error is injected, which shows that these tests really check them', () => {
     const project = packed.project('fault')
     project.write('node_modules/holdfast/dist/index.d.cts', 'export declare const Holdfast: Missing\n')
     project.write('fault.mts', "export { Holdfast } from 'holdfast'\n")
@@ -118,7 +118,7 @@ describe('the type declarations', () => {
   })
 })
 
-it('async iterator types have one type argument, because more require TypeScript 5.6', () => {
+it('the declarations give async iterator types only one type argument, because more would require TypeScript 5.6', () => {
   const declarations = readFileSync(join(root, 'dist/index.d.cts'), 'utf8')
   const declared = [...declarations.matchAll(/\bAsync(?:Iterable|IterableIterator)<[^<>]*>/g)]
   expect(declared.length).toBeGreaterThan(0)

@@ -32,7 +32,7 @@ async function behindProxy(
 }
 
 describe.each(CASES)('$family, $library', ({ family, library }) => {
-  test('an acquire that arrives after its compensating release leaves the lock free', async () => {
+  test('the lock stays free if a delayed acquire reaches the server after the release that was sent to undo it', async () => {
     await using fixture = await openFixture()
     await loadScripts(fixture)
     const [proxy, holdfast] = await behindProxy(fixture, library)
@@ -66,7 +66,7 @@ describe.each(CASES)('$family, $library', ({ family, library }) => {
     expect(holdfast.stats()).toEqual(IDLE)
   })
 
-  test('an acquire still in flight at waitTime is undone and not resent', async () => {
+  test('an acquire that is still unanswered when waitTime ends is undone and not resent', async () => {
     await using fixture = await openFixture()
     await loadScripts(fixture)
     const [proxy, holdfast] = await behindProxy(fixture, library)
@@ -100,7 +100,7 @@ describe.each(CASES)('$family, $library', ({ family, library }) => {
     expect(await fixture.holdfast()[family](NAME).tryAcquire()).not.toBeNull()
   })
 
-  test('the lock stays free if the compensating release reaches the server before the EVAL of the acquire', async () => {
+  test("the lock stays free if the release that undoes an acquire reaches the server before that acquire's EVAL", async () => {
     await using fixture = await openFixture()
     const [proxy, holdfast] = await behindProxy(fixture, library)
     const gate = proxy.holdRequests((request) => request.name === 'EVAL' && sends('acquire')(request))
@@ -136,34 +136,37 @@ describe.each(FAMILIES)('%s', (family) => {
     ['expired during machine sleep', (clock) => clock.sleepMachine(9_950)],
   ]
 
-  test.each(DELAYS)('a grant that %s is released, and the lock is acquired again', async (_how, age) => {
-    await using fixture = await openFixture()
-    await loadScripts(fixture)
-    const clock = new ManualClock()
-    const [proxy, holdfast] = await behindProxy(fixture, 'ioredis', { clock, commandTimeout: 60_000 })
-    const granted = fixture.record('holdfast:acquire:granted')
-    for (const call of ['acquire', 'tryAcquire'] as const) {
-      const gate = proxy.holdReplies(answers('acquire'))
-      const getting = holdfast[family](NAME)[call]({ leaseTime: 10_000 })
-      await gate.caught()
-      const [stale] = proxy.requests.filter(sends('acquire')).slice(-1)
-      await age(clock)
-      gate.release()
-      await untilSettled(clock, getting)
-      const lease = await getting
-      expect(lease?.held).toBe(true)
-      expect(lease?.remaining).toBeGreaterThan(9_000)
-      // The owner id of a released grant is never reused.
-      expect(stale?.argv).not.toContain(lease?.owner)
-      await untilCompensated(holdfast)
-      const type = family === 'lock' ? 'HKEYS' : 'GET'
-      expect(String(await fixture.command(type, NAME))).toBe(lease?.owner)
-      expect(await lease?.release()).toBe('released')
-      expect(await fixture.command('EXISTS', NAME)).toBe(0)
-      if (stale === undefined) throw new Error('nothing was sent')
-      expect(await proxy.sendAgain(stale)).toBe(-2)
-    }
-    expect(granted).toHaveLength(2)
-    expect(proxy.count(sends('acquire'))).toBe(4)
-  })
+  test.each(DELAYS)(
+    'Holdfast releases a grant that %s, and then acquires the lock again with a new owner id',
+    async (_how, age) => {
+      await using fixture = await openFixture()
+      await loadScripts(fixture)
+      const clock = new ManualClock()
+      const [proxy, holdfast] = await behindProxy(fixture, 'ioredis', { clock, commandTimeout: 60_000 })
+      const granted = fixture.record('holdfast:acquire:granted')
+      for (const call of ['acquire', 'tryAcquire'] as const) {
+        const gate = proxy.holdReplies(answers('acquire'))
+        const getting = holdfast[family](NAME)[call]({ leaseTime: 10_000 })
+        await gate.caught()
+        const [stale] = proxy.requests.filter(sends('acquire')).slice(-1)
+        await age(clock)
+        gate.release()
+        await untilSettled(clock, getting)
+        const lease = await getting
+        expect(lease?.held).toBe(true)
+        expect(lease?.remaining).toBeGreaterThan(9_000)
+        // The owner id of a released grant is never reused.
+        expect(stale?.argv).not.toContain(lease?.owner)
+        await untilCompensated(holdfast)
+        const type = family === 'lock' ? 'HKEYS' : 'GET'
+        expect(String(await fixture.command(type, NAME))).toBe(lease?.owner)
+        expect(await lease?.release()).toBe('released')
+        expect(await fixture.command('EXISTS', NAME)).toBe(0)
+        if (stale === undefined) throw new Error('nothing was sent')
+        expect(await proxy.sendAgain(stale)).toBe(-2)
+      }
+      expect(granted).toHaveLength(2)
+      expect(proxy.count(sends('acquire'))).toBe(4)
+    },
+  )
 })

@@ -201,7 +201,7 @@ test('fault 40: tryAcquire() rejects with the abort reason when aborted, and wit
   await expect(holdfast.lock(NAME).tryAcquire()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
 })
 
-test('fault 40: tryAcquire() on a closed client rejects as unavailable and not applied', async () => {
+test('fault 40: tryAcquire() on a closed client rejects with an unavailable error whose outcome is `not-applied`', async () => {
   await using fixture = await openFixture()
   const client = fixture.ioredis()
   const holdfast = fixture.holdfast({}, client)

@@ -127,7 +127,7 @@ describe.each([NODE_REDIS_5, NODE_REDIS_6])('$name, which rejects unanswered com
 })
 
 test.each(['lock', 'mutex'] as const)(
-  'fault 30: a duplicate %s acquire that arrives after it was undone has no effect',
+  'fault 30: a duplicate of a %s acquire has no effect if it arrives after the original was undone',
   async (family) => {
     await using fixture = await openFixture()
     await warmUpScripts(fixture)

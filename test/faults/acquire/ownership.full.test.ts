@@ -31,7 +31,7 @@ test('fault 36: a non-reentrant lock acquired inside its own callback rejects wi
   }
 })
 
-test('fault 36: waiting for a lock that the caller got from acquire() warns with both call sites', async () => {
+test('fault 36: a caller that waits for a lock it already holds through acquire() gets a warning that shows both call sites', async () => {
   await using fixture = await openFixture()
   const lock = fixture.holdfast({ lockWatchdogTimeout: 300 }).lock(NAME)
   const diagnoses = fixture.record('holdfast:diagnosis')
@@ -117,7 +117,7 @@ test('fault 37: concurrent nested using() calls run one at a time', async () => 
   expect(counter.peak).toBe(1)
 })
 
-test('fault 37: a task that outlives its parent lease acquires as a new owner', async () => {
+test("fault 37: a task started in a lock's callback acquires as a new owner once that callback's lease has ended", async () => {
   await using fixture = await openFixture()
   const lock = fixture.holdfast().lock(NAME)
   const parentOver = new Gate()
@@ -197,7 +197,7 @@ test('fault 38: a holder killed at a random moment leaves no key without a TTL',
   expect(left).toBeGreaterThan(0)
 })
 
-test('fault 38: a waiter publishes a no-ttl diagnosis if the lock has no TTL', async () => {
+test('fault 38: a waiter publishes a `no-ttl` diagnostic event if the lock has no TTL', async () => {
   await using fixture = await openFixture()
   const diagnoses = fixture.record('holdfast:diagnosis')
   await fixture.command('HSET', NAME, '0a1b2c3d-0002-4000-8000-00000000dead:7', 1)

@@ -6,17 +6,20 @@ import { trackSettled } from '../support/fixture.js'
 test.each([
   ['that grows exponentially', exponentialBackoff()],
   ['longer than waitTime', constantBackoff(60_000)],
-])('fault 32: waitTime cuts short a spin lock backoff %s', async (what, backoff) => {
-  const clock = new ManualClock()
-  const store = `memory:fault-32-spin-${what}`
-  const holder = await Holdfast.connect(store, { clock })
-  const waiter = await Holdfast.connect(store, { clock })
-  await holder.spinLock('order').acquire({ leaseTime: 60_000 })
-  const waiting = waiter.spinLock('order', { backoff }).tryAcquire({ waitTime: 500 })
-  const state = trackSettled(waiting)
-  await clock.advance(499)
-  expect(state.settled).toBe(false)
-  await clock.advance(1)
-  expect(state.settled).toBe(true)
-  expect(await waiting).toBeNull()
-})
+])(
+  'fault 32: a spin lock waiter gives up exactly at waitTime, even with a backoff %s',
+  async (what, backoff) => {
+    const clock = new ManualClock()
+    const store = `memory:fault-32-spin-${what}`
+    const holder = await Holdfast.connect(store, { clock })
+    const waiter = await Holdfast.connect(store, { clock })
+    await holder.spinLock('order').acquire({ leaseTime: 60_000 })
+    const waiting = waiter.spinLock('order', { backoff }).tryAcquire({ waitTime: 500 })
+    const state = trackSettled(waiting)
+    await clock.advance(499)
+    expect(state.settled).toBe(false)
+    await clock.advance(1)
+    expect(state.settled).toBe(true)
+    expect(await waiting).toBeNull()
+  },
+)

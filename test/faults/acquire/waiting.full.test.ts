@@ -66,7 +66,7 @@ test('fault 31: without waitTime, an acquire on a dead server rejects after unav
 })
 
 test.each(['lock', 'mutex'] as const)(
-  'fault 32: the poll intervals of a %s waiter count towards waitTime',
+  'fault 32: the time that a %s waiter sleeps between polls counts towards waitTime',
   async (family) => {
     const clock = new ManualClock()
     const holder = await Holdfast.connect(`memory:fault-32-${family}`, { clock })

@@ -60,7 +60,7 @@ test('fault I3: a lease expires if its renewal is delayed by other traffic, and 
   expect(await fixture.command('PTTL', NAME)).toBeLessThanOrEqual(before)
 })
 
-test('fault I3: a slow renewal publishes a renewal-late diagnosis', async () => {
+test('fault I3: a slow renewal publishes a `renewal-late` diagnostic event', async () => {
   await using fixture = await openFixture()
   const proxy = await fixture.proxy()
   const client = fixture.ioredis({ port: proxy.port })
@@ -202,7 +202,7 @@ describe('aborting the signal', () => {
     await expectUndone(fixture, holdfast, client)
   })
 
-  test('fault I7: in the tick of the grant either frees the lock or returns a valid lease', async () => {
+  test('fault I7: in the same tick as the grant either frees the lock or lets the call return a valid lease', async () => {
     await using fixture = await openFixture()
     const client = fixture.ioredis()
     const holdfast = fixture.holdfast({}, client)
@@ -280,7 +280,7 @@ test('fault I9: disposing of an expired lease does not hide the error thrown in 
   await expect(work()).rejects.toBe(failure)
 })
 
-test('fault I10: a lease that is dropped without a release ends at maxHold', async () => {
+test('fault I10: a lease that the application never releases ends after maxHold', async () => {
   await using fixture = await openFixture()
   setFlagsFromString('--expose-gc')
   const collect = runInNewContext('gc') as () => void

@@ -99,7 +99,7 @@ export function exclusionFaults(profile: DatabaseProfile): void {
       }
     })
 
-    test('S13: a lease whose grant waited for a row lock ends locally no later than in the database', async () => {
+    test("S13: the holder's local deadline is no later than the database's expiry, even if the acquire waited for a row lock", async () => {
       await (await fixture.holdfast().lock('S13').acquire()).release()
       const connection = await fixture.connection()
       await connection.query('BEGIN')

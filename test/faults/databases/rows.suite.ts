@@ -50,7 +50,7 @@ export function rowFaults(profile: DatabaseProfile): void {
       ['a read lock', (holdfast: Holdfast) => holdfast.readWriteLock('far reader').read],
       ['a permit', (holdfast: Holdfast) => holdfast.permitSemaphore('far permit', { permits: 5 })],
     ])(
-      'S15: %s is acquired, extended and released although a rival wins every write conflict',
+      'S15: a slow client can acquire, extend and release %s although a faster client keeps changing the same row',
       async (_, of) => {
         const { cable, url } = await fixture.cable()
         const longTimeouts = { commandTimeout: 30_000, lockWatchdogTimeout: HOUR_MS }
@@ -70,7 +70,7 @@ export function rowFaults(profile: DatabaseProfile): void {
     test.each([
       ['a semaphore', (holdfast: Holdfast) => holdfast.semaphore('far count', { permits: 5 })],
       ["a fair lock's queue", (holdfast: Holdfast) => holdfast.fairLock('far queue')],
-    ])('S15: %s admits a slow caller although a rival wins every write conflict', async (_, of) => {
+    ])('S15: %s admits a slow client although a faster client keeps changing the same row', async (_, of) => {
       const { cable, url } = await fixture.cable()
       const longTimeouts = { commandTimeout: 30_000, lockWatchdogTimeout: HOUR_MS }
       const [near, far] = [of(fixture.holdfast(longTimeouts)), of(fixture.holdfast(longTimeouts, url))]
@@ -95,7 +95,7 @@ export function rowFaults(profile: DatabaseProfile): void {
       await (await acquiring)?.release()
     })
 
-    test('S21: one stale row in a renewal batch costs only one extra UPDATE', async () => {
+    test('S21: a batched renewal needs only one extra UPDATE when the version of one row has changed', async () => {
       const { cable, url } = await fixture.cable()
       const { holdfast, engine } = fixture.engine(url)
       const names = Array.from({ length: 100 }, (_, i) => `S21-${i}`)

@@ -16,7 +16,7 @@ export function settingFaults(profile: DatabaseProfile): void {
   afterAll(() => fixture[Symbol.asyncDispose]())
 
   describe(`on ${profile.name}`, () => {
-    test('S12: sessions in different time zones exclude each other', async () => {
+    test('S12: a lock stays exclusive between database sessions in different time zones', async () => {
       const sides: Holdfast[] = []
       for (const hours of [-9, 9]) {
         await fixture.query(profile.zone(hours))

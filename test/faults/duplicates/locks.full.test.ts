@@ -126,7 +126,7 @@ describe.each(FAMILIES)('%s', (family) => {
     await next.release()
   })
 
-  test('a late duplicate renewal or shorter extend() does not reduce the TTL', async () => {
+  test('a late duplicate of a renewal, or of an extend() with a shorter time, does not reduce the TTL', async () => {
     await using harness = await Harness.open({ lockWatchdogTimeout: 1_800 })
     const renewed = harness.fixture.record('holdfast:renew:ok')
     const lease = await harness.holdfast[family](NAME).acquire()
@@ -176,7 +176,7 @@ async function nest(harness: Harness): Promise<readonly [outer: Lease, inner: Le
   return [outer, await lock.acquire({ within: outer })]
 }
 
-test('a late duplicate nested acquire does not prevent the final release', async () => {
+test('a late duplicate of a nested acquire does not prevent the final release', async () => {
   await using harness = await Harness.open()
   const lock = harness.holdfast.lock(NAME)
   const outer = await lock.acquire()
@@ -189,7 +189,7 @@ test('a late duplicate nested acquire does not prevent the final release', async
   expect(await harness.owner()).toBeUndefined()
 })
 
-test('a late duplicate nested acquire does not retake a released lock', async () => {
+test('a late duplicate of a nested acquire does not retake a released lock', async () => {
   await using harness = await Harness.open()
   const lock = harness.holdfast.lock(NAME)
   const outer = await lock.acquire()
@@ -200,7 +200,7 @@ test('a late duplicate nested acquire does not retake a released lock', async ()
   expect(await harness.owner()).toBeUndefined()
 })
 
-test('a late duplicate nested release does not free a lock that was re-entered', async () => {
+test('a late duplicate of a nested release does not free a lock that was re-entered', async () => {
   await using harness = await Harness.open()
   const [outer, inner] = await nest(harness)
   const [outcome, arrive] = await harness.overtake('leave', () => inner.release())
@@ -215,7 +215,7 @@ test('a late duplicate nested release does not free a lock that was re-entered',
   expect(await harness.owner()).toBeUndefined()
 })
 
-test("a late duplicate nested release does not change the next owner's hold count", async () => {
+test("a late duplicate of a nested release does not change the next owner's hold count", async () => {
   await using harness = await Harness.open()
   const [outer, inner] = await nest(harness)
   const [, arrive] = await harness.overtake('leave', () => inner.release())

@@ -76,7 +76,7 @@ describe.each(LIBRARIES)('permit semaphore with %s', (library) => {
     expect(holdfast.stats()).toEqual(IDLE)
   })
 
-  test('an acquire that arrives after it was undone takes no permits', async () => {
+  test('a delayed acquire takes no permits if it reaches the server after the command that undoes it', async () => {
     await using fixture = await openFixture()
     const { proxy, semaphore, other, holdfast } = await setUp(fixture, library)
     const late = proxy.holdRequests((request) => request.connection === 1 && sends('acquire')(request))
@@ -151,7 +151,7 @@ describe.each(LIBRARIES)('permit semaphore with %s', (library) => {
     expect(await other.total()).toBe(2)
   })
 
-  test('a late duplicate of a refused or no-op change to the permit total has no effect', async () => {
+  test('a late duplicate of a change to the permit total has no effect if the original was refused or changed nothing', async () => {
     await using fixture = await openFixture()
     const { proxy, semaphore, other } = await setUp(fixture, library)
     await semaphore.set(3)

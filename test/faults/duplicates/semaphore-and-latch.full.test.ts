@@ -80,7 +80,7 @@ describe.each(LIBRARIES)('with %s', (library) => {
     expect(holdfast.stats()).toEqual(IDLE)
   })
 
-  test('a semaphore acquire applied after its caller aborted is undone exactly once', async () => {
+  test('a semaphore acquire is undone exactly once if the server runs it after the caller has aborted', async () => {
     await using fixture = await openFixture()
     const { proxy, semaphore, holdfast, free } = await setUp(fixture, library)
     const answer = proxy.holdReplies(answers('acquire'))
@@ -99,7 +99,7 @@ describe.each(LIBRARIES)('with %s', (library) => {
     expect(await free()).toBe(5)
   })
 
-  test('a semaphore acquire that arrives after it was undone takes no permits', async () => {
+  test('a delayed semaphore acquire takes no permits if it reaches the server after the command that undoes it', async () => {
     await using fixture = await openFixture()
     const { proxy, semaphore, holdfast, free } = await setUp(fixture, library)
     const late = proxy.holdRequests((request) => request.connection === 1 && sends('acquire')(request))
@@ -202,7 +202,7 @@ describe.each(LIBRARIES)('with %s', (library) => {
     expect(await count()).toBe(2)
   })
 
-  test('a trySet() or trySetCount() that timed out stays applied, and its late duplicate has no effect', async () => {
+  test('a trySet() or trySetCount() whose reply timed out is not undone, and a late duplicate of it has no effect', async () => {
     await using fixture = await openFixture()
     const { proxy, semaphore, latch, holdfast, free, count } = await setUp(fixture, library, {
       commandTimeout: 300,

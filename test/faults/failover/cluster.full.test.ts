@@ -154,7 +154,7 @@ async function keysOf(node: { send(...words: string[]): Promise<unknown> }, tag:
 }
 
 test.each(LIBRARIES)(
-  'fault 61: with %s, all keys of an object share one slot for any valid name',
+  'fault 61: with %s, all keys of one lock or synchronizer hash to the same slot for any valid name',
   async (library) => {
     const holdfast = await openHoldfast(library)
     for (const name of ['a', '{a}b', 'a{b}c', 'ключ', 'two words', 'a:b:c']) {

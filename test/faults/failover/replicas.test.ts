@@ -68,7 +68,7 @@ test.each(LIBRARIES)(
 )
 
 test.each([...LIBRARIES, 'valkey-glide 2'] as const)(
-  'fault 58: with %s, WAIT follows the acquire script on a dedicated connection',
+  'fault 58: with %s, the WAIT command is sent after the acquire script, on a dedicated connection',
   async (library) => {
     await using servers = await startReplicas({ proxied: true })
     await using group = new HoldfastGroup()
@@ -145,7 +145,7 @@ test.each(LIBRARIES)(
 )
 
 test.each(LIBRARIES)(
-  'fault 123: with %s, a fencing token is issued again if a failover loses the unreplicated counter',
+  'fault 123: with %s, the same fencing token is issued twice if a failover loses the unreplicated token counter',
   async (library) => {
     await using servers = await startReplicas({ proxied: true })
     await using group = new HoldfastGroup()

@@ -78,7 +78,7 @@ test.each(LIBRARIES)(
 
 // Uses ioredis 5, because 6.1 and later recover by themselves.
 test(
-  'fault 63: locking resumes when an ioredis client that ended during a failover is reconnected',
+  'fault 63: locking resumes when the application reconnects an ioredis client that gave up during a failover',
   async () => {
     const [sentinel] = servers.sentinels
     using proxy = await startProxy({ port: sentinel?.port ?? 0 })
@@ -108,7 +108,7 @@ test(
 )
 
 test(
-  "fault 108: locks stay in the client's database when the primary is killed under load",
+  "fault 108: locks are still written to the client's selected Redis database after the primary is killed under load",
   async () => {
     await (await servers.primary()).send('FLUSHALL')
     const sentinels = servers.sentinels.map(({ port }) => ({ host: HOST, port }))

@@ -28,7 +28,7 @@ async function monitor(fixture: RedisFixture): Promise<string[]> {
 }
 
 describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
-  test('a fair lock handover costs one release and one attempt', async () => {
+  test('passing a fair lock to the next waiter takes one release and one acquire attempt', async () => {
     await using fixture = await openFixture()
     await loadScripts(fixture)
     const make = async () => {

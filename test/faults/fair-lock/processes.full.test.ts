@@ -46,7 +46,7 @@ test('fault 69: the next waiter gets a fair lock when the process at the head of
   expect((await next).held).toBe(true)
 })
 
-test('fault 69: a killed process does not block a free fair lock until its queue entries expire', async () => {
+test('fault 69: a waiter gets a free fair lock without waiting for the queue entries of a killed process to expire', async () => {
   await using fixture = await openFixture()
   const holdfast = fixture.holdfast()
   const lease = await holdfast.fairLock(NAME).acquire()

@@ -96,7 +96,7 @@ test('fault 68: a fair lock waiter rejoins the queue if its entry is deleted', a
   expect((await waiting)?.owner).toBe(owner)
 })
 
-test('fault 68: after FLUSHALL, a fair lock release wakes all former waiters without polling', async () => {
+test('fault 68: after FLUSHALL has deleted the queue, a fair lock release still wakes the waiters, so they need not poll', async () => {
   await using fixture = await openFixture()
   const locks = fairLocks(fixture, 5)
   const lease = await locks[0]?.acquire()
@@ -196,7 +196,7 @@ describe.each(['ioredis', 'node-redis'] as const)('with %s', (library) => {
     expect(holdfast.stats()).toEqual(IDLE)
   })
 
-  test('fault 69: an enqueue that arrives after its waiter has left adds no queue entry', async () => {
+  test('fault 69: a delayed request to join the queue adds no entry if its waiter has already given up', async () => {
     await using fixture = await openFixture()
     const { proxy, holdfast, lock } = await behindProxy(fixture)
     const lease = await fixture.holdfast().fairLock(NAME).acquire()
@@ -217,7 +217,7 @@ describe.each(['ioredis', 'node-redis'] as const)('with %s', (library) => {
     expect((await fixture.holdfast().fairLock(NAME).tryAcquire())?.held).toBe(true)
   })
 
-  test('fault 69: an unanswered enqueue is undone and does not block later waiters', async () => {
+  test('fault 69: an unanswered request to join the queue is undone and does not block later waiters', async () => {
     await using fixture = await openFixture()
     const { proxy, holdfast, lock } = await behindProxy(fixture, {
       commandTimeout: 200,
@@ -234,7 +234,7 @@ describe.each(['ioredis', 'node-redis'] as const)('with %s', (library) => {
     expect((await behind).held).toBe(true)
   })
 
-  test('fault 72: a duplicate dequeue shifts the deadlines of later waiters only once', async () => {
+  test('fault 72: the deadlines of later waiters move only once when a request to leave the queue runs twice', async () => {
     await using fixture = await openFixture()
     const { proxy, holdfast, lock } = await behindProxy(fixture, { commandTimeout: 300 })
     const lease = await fixture.holdfast().fairLock(NAME).acquire()

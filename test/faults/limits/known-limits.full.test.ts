@@ -13,7 +13,7 @@ describe.each(KNOWN_LIMITS)('$title', ({ reproduce, remedies }) => {
   })
 })
 
-it('the safety report lists each known limit, and marks one that was not reproduced', () => {
+it('the safety report lists each known limitation, and flags any that the run did not reproduce', () => {
   const [limit] = KNOWN_LIMITS
   if (limit === undefined) throw new Error('KNOWN_LIMITS is empty')
   const page = renderKnownLimits([

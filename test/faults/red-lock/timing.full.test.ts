@@ -28,7 +28,7 @@ test('fault 95: a red lock granted after a wait longer than leaseTime is still v
   }
 })
 
-test('fault 95: a red lock grant that expires before its replies arrive is released', async () => {
+test('fault 95: a red lock attempt releases its members if the lease has expired by the time the replies arrive', async () => {
   await using servers = await openServers(3)
   const proxies = await Promise.all(servers.fixtures.map((fixture) => fixture.proxy()))
   const members = proxies.map(({ port }, i) =>
@@ -98,7 +98,7 @@ function slowRed(delays: readonly Delay[], clockDrift: number) {
   }
 }
 
-test('fault 104: whatever the network delays, a majority of servers keeps a red lock for longer than lease.remaining', async () => {
+test('fault 104: `lease.remaining` is always shorter than the time for which a majority of servers keeps the red lock, whatever the network delays', async () => {
   const drifts = fc.constantFrom(0, 0.01, 0.1)
   const leases = fc.integer({ min: 100, max: 1_500 })
   let granted = 0

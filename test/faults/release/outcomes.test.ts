@@ -214,7 +214,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
   })
 })
 
-test('fault 23: a release retried after the next owner has acquired returns "released" and keeps the new lock', async () => {
+test('fault 23: a release that is retried after the next owner has acquired returns "released" and leaves that owner\'s lock in place', async () => {
   await using fixture = await openFixture()
   await loadScripts(fixture)
   const proxy = await fixture.proxy()

@@ -26,7 +26,7 @@ test('fault 19: the types of tryAcquire() and tryUsing() require a check that th
 })
 
 test.each(FAMILIES)(
-  "fault 19: leaving a scope after a failed attempt does not release the holder's %s",
+  'fault 19: leaving an `await using` scope after a failed acquire does not release the %s of the actual holder',
   async (family) => {
     await using fixture = await openFixture()
     const lock = fixture.holdfast()[family](NAME)

@@ -17,7 +17,7 @@ import { answers, sends, loadScripts } from '../support/requests.js'
 const NAME = 'orders:42'
 const REASON = new Error('the caller went away')
 
-test('fault 3: a renewal answered after its timeout extends the lease from the time it was sent', async () => {
+test("fault 3: when a renewal's reply arrives after the timeout, the lease is extended from the time the renewal was sent", async () => {
   await using fixture = await openFixture()
   await loadScripts(fixture)
   const proxy = await fixture.proxy()
@@ -293,7 +293,7 @@ test('fault 17: maxHold stops renewing a lease whose callback hangs', async () =
   expect(next.held).toBe(true)
 })
 
-test('fault 17: the maxHold option of a Holdfast applies to its leases', async () => {
+test('fault 17: a maxHold option set on the Holdfast instance applies to the leases of that instance', async () => {
   const clock = new ManualClock()
   await using fixture = await openFixture()
   const holdfast = fixture.holdfast({ clock, maxHold: 45_000 })

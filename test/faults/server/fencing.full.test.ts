@@ -37,7 +37,7 @@ test('fault 122: the fencing token keeps increasing after forceRelease(), expiry
   expect(tokens).toEqual([1, 2, 3, 4])
 })
 
-test('fault 123: a guard rejects a write with a stale token once the next holder has read the value', async () => {
+test('fault 123: RedisGuard rejects a write with a stale token once the next holder has read the value', async () => {
   await using fixture = await openFixture()
   const guard = new RedisGuard(fixture.ioredis())
   const account = guard.value('account:42')

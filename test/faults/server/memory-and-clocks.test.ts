@@ -142,7 +142,7 @@ describe.each([
   })
 })
 
-test('fault 119: a key without a TTL is reported, and forceRelease() frees it for the waiter', async () => {
+test('fault 119: a waiter reports a lock key that has no TTL, and acquires the lock after forceRelease()', async () => {
   await using fixture = await openFixture()
   const diagnoses = fixture.record('holdfast:diagnosis')
   await fixture.command('HSET', NAME, '0a1b2c3d-0002-4000-8000-00000000dead:7', 1)
@@ -217,7 +217,7 @@ test('fault 120: clients whose clocks differ by two minutes exclude each other u
   }
 })
 
-test('fault 120: a lease is confirmed again, not lost, when the wall clock jumps forward', async () => {
+test('fault 120: when the wall clock jumps forward, the holder checks its lease with the server and keeps it', async () => {
   await using fixture = await openFixture()
   const clock = new SkewedClock(0)
   const renewed = fixture.record('holdfast:renew:ok')

@@ -77,7 +77,7 @@ test('fault 50: using 100,000 names leaks no memory, subscriptions or permanent 
 
 describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
   test.each(['lock', 'mutex'] as const)(
-    'fault 53: a client with a key prefix and one using the full name share a %s and its release messages',
+    'fault 53: a client with a key prefix and a client that spells out the prefixed name use the same %s and wake each other',
     async (family) => {
       await using fixture = await openFixture()
       const client = await open(variant, fixture.port, { keyPrefix: 'p:' })
@@ -138,7 +138,7 @@ test("fault 54: Holdfast subscribes on its own connection and leaves the user's 
   expect(await client.get('anything')).toBeNull()
 })
 
-test('fault 55: only a final release publishes a message', async () => {
+test('fault 55: only the outermost release of a re-entered lock publishes a message', async () => {
   await using fixture = await openFixture()
   await using watcher = await raw(fixture.port)
   const messages = await watcher.subscribe('*')

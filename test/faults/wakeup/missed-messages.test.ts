@@ -138,7 +138,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
     await untilMessagesArrive(fixture, holder, holdfast)
   })
 
-  test('fault 45: a waiter that starts while the subscriber is disconnected polls', async () => {
+  test('fault 45: a waiter polls if it starts waiting while the subscriber connection is down', async () => {
     await using fixture = await openFixture()
     const holder = fixture.holdfast(LONG_LEASE)
     const proxy = await fixture.proxy()
@@ -183,7 +183,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
   })
 })
 
-test('fault 46: a waiter does not miss a release published after the command connection reconnects but before the subscriber resubscribes', async () => {
+test('fault 46: a waiter does not miss a release that happens when the command connection is back but the subscriber is not yet', async () => {
   await using fixture = await openFixture()
   const holder = await fixture.holdfast(LONG_LEASE).lock(NAME).acquire()
   const proxy = await fixture.proxy()

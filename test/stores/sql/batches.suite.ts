@@ -52,7 +52,7 @@ export function batchesOn(brand: DatabaseProfile): void {
   }
 
   describe(`on ${brand.name}`, () => {
-    test('concurrent grants and releases of different locks share one statement each', async () => {
+    test('concurrent acquires of different locks are batched into one statement, and so are their releases', async () => {
       const { engine, statements } = await openMetered()
       const names = times(50, (i) => `shared ${i}`)
       const [grants, releases] = [names.map((name) => acquire(name)), names.map((name) => release(name))]
@@ -67,7 +67,7 @@ export function batchesOn(brand: DatabaseProfile): void {
         'permits.renew',
         (holdfast: Holdfast, name: string) => holdfast.permitSemaphore(name, { permits: 1 }).acquire(),
       ],
-    ] as const)('%s renews 50 names with one read and one write', async (op, take) => {
+    ] as const)('the %s operation renews 50 leases with one read and one write', async (op, take) => {
       const { holdfast, engine, statements } = await openMetered()
       const leases = await Promise.all(times(50, (i) => take(holdfast, `${op} ${i}`)))
       const holds = leases.map(({ lock: name, owner }) => ({ name, owner }))
@@ -82,7 +82,7 @@ export function batchesOn(brand: DatabaseProfile): void {
       ['readers', (holdfast: Holdfast, name: string) => holdfast.readWriteLock(name).read],
       ['permits', (holdfast: Holdfast, name: string) => holdfast.permitSemaphore(name, { permits: 1_000 })],
     ])(
-      'with 1,000 %s on one name, each transfers less than three times as many bytes as with 100',
+      'with 1,000 %s held on one name, the network traffic per holder is less than three times that with 100',
       async (what, of) => {
         const { cable, holdfast } = await openMetered()
         const bytesEach = async (count: number) => {
@@ -99,7 +99,7 @@ export function batchesOn(brand: DatabaseProfile): void {
       },
     )
 
-    test('a large row that has not changed is not transferred again', async () => {
+    test('a large row is not fetched from the database again if it has not changed', async () => {
       const { cable, engine } = await openMetered()
       await executeAll(
         engine,
@@ -134,7 +134,7 @@ export function batchesOn(brand: DatabaseProfile): void {
       ])
     })
 
-    test('a row that the database refuses does not fail its batch', async () => {
+    test('the rest of a batch succeeds when the database refuses one row', async () => {
       await fixture.query("ALTER TABLE holdfast_locks ADD CONSTRAINT picky CHECK (name <> 'picky 3')")
       const { engine } = fixture.engine()
       const results = await Promise.allSettled(
@@ -146,7 +146,7 @@ export function batchesOn(brand: DatabaseProfile): void {
       )
     })
 
-    test('locked rows do not delay the other rows in a batch, and operations on the locked rows count as not sent', async () => {
+    test('rows locked by another transaction do not delay the rest of a batch, and their operations are reported as not sent', async () => {
       const { engine } = fixture.engine(undefined, { ...LONG_TIMEOUTS, connections: 1 })
       const names = times(20, (i) => `stalled ${i}`)
       await executeAll(
@@ -235,7 +235,7 @@ export function batchesOn(brand: DatabaseProfile): void {
       },
     )
 
-    test('a locked row is left out of a renewal of several holds, and the watchdog renews that row afterwards', async () => {
+    test('a batched renewal skips a row that another transaction has locked, and the watchdog renews that row later', async () => {
       const { holdfast, engine } = fixture.engine(undefined, {
         commandTimeout: 30_000,
         lockWatchdogTimeout: 9_000,
@@ -261,7 +261,7 @@ export function batchesOn(brand: DatabaseProfile): void {
       expect(await Promise.all(leases.map((lease) => lease.release()))).toEqual(names.map(() => 'released'))
     })
 
-    test('an operation that is abandoned while its batch waits for a connection is not written', async () => {
+    test('an operation is not written if its caller gives up while the batch is waiting for a connection', async () => {
       const { cable, engine } = await openMetered()
       const reply = cable.holdReply(/./s)
       const [kept, dropped] = [newDelivery(), newDelivery()]
@@ -297,7 +297,7 @@ export function batchesOn(brand: DatabaseProfile): void {
       ['a renewal', (name) => ({ op: 'lock.renew', holds: [{ name, owner: 'me' }], ttlMs: 1_000 }), acquire],
       ['a count-down', (name) => ({ op: 'latch.countDown', name, request: 'r', requestMs: HOUR_MS })],
     ])(
-      '%s that changes nothing still writes the row, so that the call waits for a synchronous standby',
+      '%s that is repeated without effect still writes the row, so that the call waits for a synchronous standby',
       async (name, repeat, first = repeat) => {
         await executeAll(fixture.engine().engine, [first(name)])
         await fixture.query(`UPDATE holdfast_locks SET until_ms = until_ms * 2 ${fixture.where(name)}`)
@@ -316,7 +316,7 @@ export function batchesOn(brand: DatabaseProfile): void {
       expect((await fixture.row('longest'))?.untilMs).toBe(Number.MAX_SAFE_INTEGER - 1)
     })
 
-    test("a waiter's reservation blocks the grant of a free lock, and can be set while the lock's row is locked", async () => {
+    test('a waiter can reserve a lock while its row is locked, and the reservation keeps new callers from acquiring the free lock', async () => {
       const { engine } = fixture.engine()
       const name = 'reserved'
       const reserve = (ttlMs: number) =>

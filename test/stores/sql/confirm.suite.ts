@@ -142,7 +142,7 @@ export function confirmSuite(
       await lease.release()
     })
 
-    test('rejects every call made through a pool, without waiting for the locked row', async () => {
+    test('rejects every call whose query function uses a connection pool, without waiting for the locked row', async () => {
       const lease = await holdfastOf().readWriteLock('pooled').read.acquire()
       const userPool = open(server.url)
       onTestFinished(async () => {
@@ -159,7 +159,7 @@ export function confirmSuite(
       }
     })
 
-    test('confirms several leases concurrently in one transaction, as does SqlGuard', async () => {
+    test('can run concurrently for several leases in one transaction, and so can SqlGuard.check()', async () => {
       const holdfast = holdfastOf()
       const leases = await Promise.all(['x', 'y', 'z'].map((name) => holdfast.lock(name).acquire()))
       const { query, end } = await (Object.values(shapes)[0] as ConnectShaped)(server.url)
@@ -171,7 +171,7 @@ export function confirmSuite(
       await Promise.all(leases.map(({ lock }) => guard.check(query, lock, 1)))
     })
 
-    test.each(Object.entries(shapes))('works over %s, as does SqlGuard', async (name, connectShaped) => {
+    test.each(Object.entries(shapes))('and SqlGuard both work with %s', async (name, connectShaped) => {
       const { query, end } = await connectShaped(server.url)
       onTestFinished(async () => {
         await end()
@@ -190,7 +190,7 @@ export function confirmSuite(
       await query('COMMIT', [])
     })
 
-    test("refuses a lease that has expired by the database's clock, whatever the row shape", async () => {
+    test("rejects a lease that has expired by the database's clock, even if the client returns rows in another format", async () => {
       const lease = await holdfastOf().lock('expired').acquire()
       await user.run("UPDATE holdfast_locks SET until_ms = 1 WHERE name = 'expired'")
       const { query, end } = await (Object.values(shapes)[1] as ConnectShaped)(server.url)
@@ -209,7 +209,7 @@ export function confirmSuite(
       expect(await lease.release()).toBe('released')
     })
 
-    test("needs none of Holdfast's connections, whether the lease is held or lost", async () => {
+    test("does not use Holdfast's own connections, whether the lease is held or lost", async () => {
       using cable = await startTcpProxy(server.port)
       const url = server.url.replace(String(server.port), String(cable.port))
       const holdfast = holdfastOf(url)
@@ -225,7 +225,7 @@ export function confirmSuite(
     })
 
     test.each(['confirm', 'extend'] as const)(
-      'emits no warning for a lost lease that %s reports by throwing',
+      'emits no lost-lease warning when %s() already reports the loss by throwing',
       async (method) => {
         const warnings = collectWarnings('HOLDFAST_LEASE_LOST')
         const holdfast = holdfastOf()

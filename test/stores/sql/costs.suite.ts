@@ -63,7 +63,7 @@ export function costsOn(
     },
   )
 
-  test('renewing 30 readers of one lock takes fewer statements than one per reader and renewal', async () => {
+  test('the renewals of 30 readers of one lock are batched, so they need fewer statements than renewing each reader separately', async () => {
     let sent = 0
     const driver = countingDriver(fixture.openPool().pool, () => {
       sent += 1

@@ -55,7 +55,7 @@ export function doctorOn({ start, product, replicateFrom, semiSync }: DoctorSuit
     }
   }
 
-  test('the doctor reports only notes for a healthy server, and creates no table', async () => {
+  test('the doctor reports no warning or error for a healthy server, and creates no table', async () => {
     const report = await diagnose({ table: 'never_made' })
     expect(findingCodes(report)).toEqual(HEALTHY_FINDINGS)
     expect(report.ok).toBe(true)
@@ -143,7 +143,7 @@ export function doctorOn({ start, product, replicateFrom, semiSync }: DoctorSuit
     })
   })
 
-  test('the doctor reports asynchronous replication, a writable replica and the semi-synchronous fallback', async () => {
+  test('the doctor reports asynchronous replication, a writable replica, and semi-synchronous replication that can fall back to asynchronous', async () => {
     await using primary = await start({ fast: true, settings: { log_bin: 'log', server_id: 1 } })
     await using replica = await start({ fast: true, settings: { server_id: 2 } })
     // Both servers start from a copy of the same data directory, and MySQL refuses to replicate between equal UUIDs.

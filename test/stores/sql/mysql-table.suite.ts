@@ -41,7 +41,7 @@ export function mysqlTableSuite(url: () => string): void {
     ['promise', 'connection', createPromisePool],
     ['promise', 'acquire', createPromisePool],
   ] as const)(
-    "Holdfast warns about a %s pool's %s hook unless the table name includes a database",
+    'Holdfast warns that a %s pool has a %s hook, unless the `table` option names the database too',
     async (_kind, event, open) => {
       const warnings = collectWarnings('HOLDFAST_POOL_HOOK')
       const pool = open(url())

@@ -65,7 +65,7 @@ export function postgresSessionTests({ adminUrl, url, defaults, reconnect }: Pos
       return connections
     }
 
-    test('a write whose wait for the standby is cancelled has an unknown outcome', async () => {
+    test('a write is reported with an unknown outcome if its wait for the synchronous standby is cancelled', async () => {
       const connections = await open('client_min_messages = error')
       const text = `INSERT INTO written_${library} VALUES (1)`
       await admin(`CREATE TABLE written_${library} (id int)`)
@@ -98,7 +98,7 @@ export function postgresSessionTests({ adminUrl, url, defaults, reconnect }: Pos
       }
     })
 
-    test('a notice does not fail a statement', async () => {
+    test('a NOTICE message from the server does not fail a statement', async () => {
       const connections = await open('client_min_messages = debug1')
       const text = 'DROP TABLE IF EXISTS nothing'
       await expect(connections.run({ text, values: [] })).resolves.toMatchObject({ count: 0 })

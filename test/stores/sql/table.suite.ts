@@ -86,7 +86,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       await holdfast.close({ drain: 0 })
     })
 
-    test('has a row removed by the cleanup only if that row has been unused for an hour', async () => {
+    test('loses a row to the periodic cleanup only after that row has been unused for an hour', async () => {
       await using holdfast = await Holdfast.connect(server.url)
       await holdfast.lock('held').acquire()
       await holdfast.lock('released').using(() => undefined)
@@ -124,7 +124,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       await Promise.all([end(), other.end()])
     })
 
-    test('counts as empty while it is missing and createTable is false, until another program creates it', async () => {
+    test('is treated as empty if it is missing and createTable is false, and is used once another program creates it', async () => {
       await using reader = await Holdfast.connect(server.url, { table: 'later', createTable: false })
       for await (const lock of reader.locks()) expect.unreachable(lock.name)
       expect(await reader.lock('job').holder()).toBeUndefined()

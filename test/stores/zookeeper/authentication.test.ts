@@ -78,7 +78,7 @@ describe('ZooKeeper authentication', () => {
     ['sasl', ANN, 'b'],
     ['sasl', MULLER, 'c'],
   ] as const)(
-    'with %s as %s, creates nodes that anonymous clients cannot read',
+    'with %s login as %s, a session creates nodes that anonymous clients cannot read',
     async (login, credentials, name) => {
       const url = urlFor(credentials, name)
       await using own = await openTestSession(url, { login, acl: 'creator' })
@@ -176,7 +176,7 @@ describe('a server that requires client certificates', () => {
   })
   afterAll(() => strict.stop())
 
-  it("restricts `creator` nodes to the client's certificate", async () => {
+  it("denies access to a client without the certificate when nodes were created with `acl: 'creator'`", async () => {
     await using own = await openTestSession(url, { acl: 'creator', tls: certificates })
     await own.create('/node', Buffer.from('x'), 'ephemeral')
     await expect(openTestSession(`${strict.url}/mine`)).rejects.toMatchObject({ code: 'NoAuth' })

@@ -23,7 +23,7 @@ async function holdfast(...args: readonly string[]): Promise<string> {
   return (await promisify(execFile)(process.execPath, program, { cwd: ROOT, env })).stdout
 }
 
-test('`holdfast doctor` prints the server and root path, and only notes', async () => {
+test('`holdfast doctor` prints the server and root path, and no warning or error', async () => {
   const output = await holdfast('doctor')
   expect(output).toMatch(new RegExp(`^\\d notes\\. Checked: 127\\.0\\.0\\.1:${String(server.port)}\\.$`, 'm'))
   expect(output).toContain('the locks are below /holdfast.')

@@ -79,7 +79,7 @@ describe('a connection that drops after the handshake', () => {
     expect(await holdfast.lock('job').using(() => 'ran')).toBe('ran')
   })
 
-  test('is retried only until the time limit', async () => {
+  test('is retried only until the connection timeout expires', async () => {
     const port = await listen('127.0.0.1', 0, (socket) => forward(socket, /\/always/))
     await expect(
       openTestSession(`zookeeper://127.0.0.1:${port}/always`, { openTimeoutMs: 1_000 }),
@@ -94,7 +94,7 @@ test('a missing root node is not created if createRoot is off, and ensureRoot() 
   expect((await session.children('/')).names).toEqual([])
 })
 
-test('a restore from backup leaves no released lock behind, and keeps the locks that are still held', async () => {
+test('after the server is restored from a backup, locks released since the backup are free and locks still held stay held', async () => {
   const { server } = fixture
   const [data, backup] = [join(server.dir, 'data'), join(server.dir, 'backup')]
   // This process has seen a later zxid than the restored server has.
@@ -132,7 +132,7 @@ test('a restore from backup leaves no released lock behind, and keeps the locks 
   expect(await kept.release()).toBe('released')
 }, 60_000)
 
-test('an oversized child listing fails only its own request, and the connection stays open', async () => {
+test('a getChildren reply that is too large fails only that request, and the connection stays open', async () => {
   const url = `${fixture.server.url}/crowded`
   await using session = await openTestSession(url, { timeoutMs: 60_000 })
   const name = 'x'.repeat(MAX_FRAME_BYTES / 32)

@@ -26,7 +26,7 @@ beforeEach(async () => {
 
 const proxyUrl = (): string => `zookeeper://127.0.0.1:${cable.port}/links`
 
-it('when the connection drops, a pending write has an unknown outcome and a read is not applied', async () => {
+it('when the connection drops, a pending write fails with the outcome `unknown` and a pending read with `not-applied`', async () => {
   await using session = await openTestSession(proxyUrl())
   const stop = cable.holdReply(/lost/)
   const lost = session.create('/lost', data, 'ephemeral')

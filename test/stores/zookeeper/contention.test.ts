@@ -54,7 +54,7 @@ test(`each release wakes one of ${WAITERS} waiters`, async () => {
   expect(await serverMetric('max_node_deleted_watch_count')).toBe(1)
 })
 
-test("concurrent callers share child listings, and each listing includes the caller's node", async () => {
+test('concurrent callers share getChildren requests, and each caller receives a list that includes its own node', async () => {
   await using session = await openTestSession(server.url)
   await session.create('/listed', Buffer.alloc(0), 'persistent')
   let listCount = 0
@@ -96,11 +96,11 @@ describe('passing a lock to a waiter', () => {
     return (await writes()) - before
   }
 
-  test("after a short wait costs only the release's write", async () => {
+  test('takes only one write, the release, if the wait was short', async () => {
     expect(await writesOfHandOver(3_600_000, 0)).toBe(1)
   })
 
-  test("after a long wait costs one more write, which confirms the waiter's session", async () => {
+  test("takes one extra write if the wait was long, to confirm that the waiter's session is still alive", async () => {
     expect(await writesOfHandOver(6_000, 500)).toBe(2)
   })
 })

@@ -134,7 +134,7 @@ describe.concurrent('a permit semaphore shared with Curator', () => {
     },
   )
 
-  test('a Curator client is served although Holdfast always has a waiter that has been overtaken', async () => {
+  test('a Curator client still gets permits while Holdfast callers are continuously waiting for them', async () => {
     const semaphore = holdfast.permitSemaphore('crowded', { permits: 1 })
     const javaTurnsSeen: number[] = []
     let javaTurns = 0
@@ -153,7 +153,7 @@ describe.concurrent('a permit semaphore shared with Curator', () => {
     expect(javaTurnsSeen[4]).toBeGreaterThan((javaTurnsSeen[0] ?? Infinity) + 1)
   })
 
-  test("a Holdfast waiter that has not been overtaken stays out of Curator's queue", async () => {
+  test("a Holdfast waiter creates no node in Curator's queue as long as no later caller has been served first", async () => {
     await java.take('permits:1', '/locks/calm', 'calm')
     const waiting = holdfast.permitSemaphore('calm', { permits: 1 }).acquire()
     await sleep(2_000)
@@ -164,7 +164,7 @@ describe.concurrent('a permit semaphore shared with Curator', () => {
 
   // A request for one permit can be blocked while Java succeeds only if the two use different totals.
   test.each([3, 1])(
-    'a Holdfast waiter for %i permit(s) lets a later Curator caller go first if a holder depends on that caller',
+    'a Holdfast waiter for %i permit(s) lets a later Curator caller go first if the current holder cannot release until that caller is served',
     async (permits) => {
       const name = `dependent-${permits}`
       await java.take('permits:3', `/locks/${name}`, name)
@@ -181,7 +181,7 @@ describe.concurrent('a permit semaphore shared with Curator', () => {
     },
   )
 
-  test('the permit node that a Curator waiter creates in advance does not count as acquired', async () => {
+  test('acquired() does not count the permit node that a Curator client creates while it is still waiting', async () => {
     const semaphore = holdfast.permitSemaphore('counted', { permits: 1 })
     const lease = await semaphore.acquire()
     const javaWaits = java.take('permits:1', '/locks/counted', 'counted')

@@ -33,7 +33,7 @@ async function zkCli(...args: string[]): Promise<void> {
   await promisify(execFile)(findJava(process.env), [...main, ...args])
 }
 
-test('the doctor reports only notes for a healthy server, and leaves no znode behind', async () => {
+test('the doctor reports no warning or error for a healthy server, and leaves no znode behind', async () => {
   const holdfast = await connect(`${server.url}/good`)
   await holdfast.lock('a/b').acquire()
   await holdfast.permitSemaphore('permits', { permits: 2 }).acquire()
@@ -226,7 +226,7 @@ test('the doctor reports unreachable servers, a lost quorum, and ensemble member
   expect(findingCodes(JSON.parse(command.stdout) as DoctorReport)).toEqual(findingCodes(report))
 }, 90_000)
 
-test('Holdfast.doctor() refuses invalid settings instead of reporting them', async () => {
+test('Holdfast.doctor() throws for invalid options instead of listing them as findings', async () => {
   await expect(Holdfast.doctor(server.url, {}, { zookeeper: { acl: 'creator' } })).rejects.toThrow(TypeError)
   await expect(Holdfast.doctor(server.url, {}, { subscriber: 'off' })).rejects.toThrow(TypeError)
 })

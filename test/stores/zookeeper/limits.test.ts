@@ -44,7 +44,7 @@ describe('zookeeper.maxEphemeralBytes', () => {
   const limited = (maxEphemeralBytes: number) => fixture.holdfast({ zookeeper: { maxEphemeralBytes } })
   const REFUSED = /zookeeper\.maxEphemeralBytes/
 
-  test('keeps the paths of a session just below 1 MB by default', async () => {
+  test("by default limits the total length of a session's ephemeral node paths to just under 1 MB", async () => {
     await using holdfast = await Holdfast.connect(`${fixture.server.url}/default`, { identity: false })
     const calls = Array.from({ length: 400 }, (_, i) =>
       holdfast.lock(`${String(i)}${'文'.repeat(330)}`).acquire(),
@@ -66,7 +66,7 @@ describe('zookeeper.maxEphemeralBytes', () => {
     await holdfast.close({ drain: 0 })
   })
 
-  test('counts waiters, and stops counting released locks and waiters that give up', async () => {
+  test('counts the nodes of waiters towards the limit, but not those of released locks or of waiters that gave up', async () => {
     const holdfast = await limited(2 * bytesOf('b1'))
     await (await fixture.holdfast()).lock('b1').acquire()
     const abort = new AbortController()
@@ -81,7 +81,7 @@ describe('zookeeper.maxEphemeralBytes', () => {
     expect((await holdfast.multiLock([holdfast.lock('b3'), holdfast.lock('b4')]).acquire()).held).toBe(true)
   })
 
-  test('keeps counting a node that is handed off to the next local owner', async () => {
+  test("still counts a lock's node towards the limit after the lock is handed to another caller in the same process", async () => {
     const settings = { timeoutMs: 30_000, openTimeoutMs: 10_000, clock: systemClock, acl: 'open' } as const
     const address = parseZooKeeperAddress(fixture.server.url)
     const store = new ZooKeeperStore({ ...settings, address, maxEphemeralBytes: bytesOf('b5') }, undefined)
@@ -101,7 +101,7 @@ describe('zookeeper.maxEphemeralBytes', () => {
     expect(await acquire('b6')).toEqual({ outcome: 'granted' })
   })
 
-  test('has its whole budget available again after contention, timeouts and dropped connections', async () => {
+  test('allows the full limit to be used again after contention, timeouts and dropped connections', async () => {
     const { holdfast, cable } = await fixture.proxied({
       zookeeper: { maxEphemeralBytes: 20 * bytesOf('c0') },
     })
@@ -120,7 +120,7 @@ describe('zookeeper.maxEphemeralBytes', () => {
     await expect(holdfast.lock('30').acquire()).rejects.toThrow(REFUSED)
   })
 
-  test('counts the nodes of permits and of a read nested in a write', async () => {
+  test('counts permit nodes, and the node of a read lock nested in a write lock, towards the limit', async () => {
     const { read, write } = (await limited(bytesOf('b7') + 10)).readWriteLock('b7')
     await write.using(() => expect(read.acquire()).rejects.toThrow(REFUSED))
     const semaphore = (await limited(250)).permitSemaphore('b8', { permits: 10 })
@@ -128,7 +128,7 @@ describe('zookeeper.maxEphemeralBytes', () => {
     expect((await semaphore.acquire(3)).held).toBe(true)
   })
 
-  test('counts the record of a finished latch until the latch is set again', async () => {
+  test('counts the node left by a latch that reached zero towards the limit until the latch is set again', async () => {
     const holdfast = await limited(30)
     const [first, second] = [holdfast.countDownLatch('l1'), holdfast.countDownLatch('l2')]
     await Promise.all([first.trySetCount(1), second.trySetCount(1)])
@@ -177,7 +177,7 @@ describe('when the sequence counter is exhausted', () => {
     expect(seen).toEqual(Array.from({ length: 12 }, () => 1))
   })
 
-  test('a reader excludes a writer, and can still acquire a nested read', async () => {
+  test('a reader still excludes a writer, and can acquire a nested read lock', async () => {
     const inOuterContext = AsyncLocalStorage.snapshot()
     const { read } = (await fixture.holdfast()).readWriteLock('end-rw')
     const { write } = (await fixture.holdfast()).readWriteLock('end-rw')
@@ -213,7 +213,7 @@ describe('when the sequence counter is exhausted', () => {
 describe('a release that the server refuses', () => {
   const REFUSAL = { code: 'HOLDFAST_RELEASE_REFUSED', message: expect.stringContaining('NoAuth') as string }
 
-  test("is reported once, and the lock's node is removed with the session; a local waiter then gets the lock", async () => {
+  test('causes one warning, and a waiter in the same process gets the lock once ending the session has removed the node', async () => {
     const warnings = collectWarnings('stuck')
     const holdfast = await fixture.holdfast({ handOff: false })
     const lease = await holdfast.fairLock('stuck').acquire()

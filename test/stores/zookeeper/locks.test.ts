@@ -186,7 +186,7 @@ test("raiseToken() returns a higher token, but rejects a value beyond the server
   await expect(lock.raiseToken(2 ** 52)).rejects.toThrow(/cannot be raised to 4503599627370496/)
 })
 
-test('local waiters acquire a lock in quick succession, however long they have waited', async () => {
+test('waiters in one process acquire a lock one after another without long gaps, even after a long wait', async () => {
   const [holder, others] = [await connect(), await connect()]
   const lease = await holder.lock('busy').acquire()
   const entries: number[] = []
@@ -224,7 +224,7 @@ test('a semaphore counts permit nodes that another program, such as Curator, has
   await lease.release()
 })
 
-test('a permit release sends one wake-up, however many attempts preceded it', async () => {
+test('releasing a permit wakes a waiter only once, however many failed attempts that waiter has made', async () => {
   const name = newName()
   const permit = await (await connect()).permitSemaphore(name, { permits: 1 }).acquire()
   const settings = { timeoutMs: 30_000, openTimeoutMs: 10_000, clock: systemClock, acl: 'open' } as const
@@ -247,7 +247,7 @@ test('a permit release sends one wake-up, however many attempts preceded it', as
   expect(hints).toEqual(['one'])
 })
 
-test("a long-waiting reader does not share the lock with a read that is nested in another caller's write", async () => {
+test('a waiting reader is not admitted while another caller holds a read lock nested in a write lock', async () => {
   const inOuterContext = AsyncLocalStorage.snapshot()
   const { read, write } = (await connect()).readWriteLock(newName())
   await write.using(() =>

@@ -59,12 +59,12 @@ describe.each([
   })
 })
 
-test('kazoo ignores a Holdfast holder without extra_lock_patterns, as the manual warns', async () => {
+test("kazoo ignores a Holdfast holder unless kazoo's extra_lock_patterns option is set, as the documentation warns", async () => {
   await holdfast.lock('unconfigured').acquire()
   expect(await python.send('try', 'unconfigured', '/holdfast/unconfigured')).toBe(true)
 })
 
-test('a node with a go-zookeeper name counts as a queue entry', async () => {
+test("Holdfast treats a node named by the go-zookeeper library as an entry in the lock's queue", async () => {
   await fixture.other.create('/go', NO_DATA, 'container')
   const { path } = await fixture.other.create(
     `/go/_c_${'0f'.repeat(16)}-lock-`,
@@ -79,7 +79,7 @@ test('a node with a go-zookeeper name counts as a queue entry', async () => {
 })
 
 describe('WrongTypeError names the node and its content', () => {
-  test('for another type of object', async () => {
+  test('when the name is used by another type of lock or synchronizer', async () => {
     await holdfast.lock('taken').acquire()
     const [child] = await fixture.nodes('taken')
     const message = `Node '/holdfast/taken' holds a lock (child node '${String(child)}')`
@@ -124,7 +124,7 @@ test.each<[string, (instance: Holdfast) => Promise<unknown>]>([
   expect(await fixture.nodes(`${top}/shop`)).toEqual(['locks'])
 })
 
-test("locks can be listed although another user owns the root's presence nodes", async () => {
+test('locks can be listed although the nodes that describe running instances belong to another ZooKeeper user', async () => {
   const url = `127.0.0.1:${String(fixture.server.port)}/holdfast/teams`
   const anybody = await fixture.holdfast({ identity: false }, `zookeeper://${url}`)
   const team = await fixture.holdfast({ zookeeper: { acl: 'creator' } }, `zookeeper://team:secret@${url}`)

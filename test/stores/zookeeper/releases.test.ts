@@ -11,7 +11,7 @@ const release = await libraryOf('c80bc81')
 
 await sharedObjectsSuite('c80bc81', store)
 
-test('the earlier release (c80bc81) ignores a permit reservation, and still counts permits correctly', async () => {
+test("the earlier Holdfast release (commit c80bc81) ignores a waiter's reservation node, and still counts permits correctly", async () => {
   const open = async (library: typeof CURRENT) =>
     (await store.holdfast(library)).permitSemaphore('reserved', { permits: 3 })
   const [old, large, small] = [await open(release), await open(CURRENT), await open(CURRENT)]

@@ -59,7 +59,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
       ])
     })
 
-    it('applies a multi atomically, and reports which operation failed', async () => {
+    it('applies a multi request atomically, and reports which operation failed', async () => {
       await using session = await openTestSession(uniqueUrl())
       const steps: MultiOp[] = [
         { op: 'create', path: '/a', data, mode: 'container' },
@@ -82,7 +82,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
       ])
     })
 
-    it('updates `validity` (how long the session is known to last) after a write or a check-only multi, but not after a read', async () => {
+    it('extends the time for which it is known to be alive after a write or a multi request of checks, but not after a read', async () => {
       await using session = await openTestSession(uniqueUrl())
       expect(session.validity).toBeUndefined()
       const { stat, validity: firstValidity } = await session.create('/node', data, 'ephemeral')

@@ -30,13 +30,13 @@ async function reserve(
 }
 
 describe.concurrent('a permit reservation, which protects a waiter from starvation,', () => {
-  test('costs no extra request while none exists', async () => {
+  test('is not read by an acquire when no waiter has made one', async () => {
     const { holdfast, cable } = await fixture.proxied()
     await holdfast.permitSemaphore('free', { permits: 2 }).using(() => undefined)
     expect([cable.count(/free\/leases/) > 0, cable.count(/free\/locks/)]).toEqual([true, 0])
   })
 
-  test('belongs to the longest waiter', async () => {
+  test('goes to the caller that has waited longest', async () => {
     const [one, two] = [await fixture.holdfast(), await fixture.holdfast()]
     expect(await reserve(one, 'longest')).toBe('ours')
     expect(await reserve(two, 'longest', { id: 'two:1', waitedMs: 2_000 })).toBe('theirs')
@@ -47,7 +47,7 @@ describe.concurrent('a permit reservation, which protects a waiter from starvati
     await fixture.untilNodes('longest/locks', 0)
   })
 
-  test('can be taken over only by a smaller request while it is suspended', async () => {
+  test('can be taken over by a more recent waiter only if the reservation is suspended and that waiter needs fewer permits', async () => {
     const [one, two] = [await fixture.holdfast(), await fixture.holdfast()]
     expect(await reserve(one, 'suspended', { permits: -3 })).toBe('ours')
     expect(await reserve(two, 'suspended', { id: 'two:1', waitedMs: 2_000, permits: 3 })).toBe('theirs')
@@ -62,7 +62,7 @@ describe.concurrent('a permit reservation, which protects a waiter from starvati
     expect(await semaphore.tryAcquire()).toBeNull()
   })
 
-  test("stays ahead of Curator's waiters when a smaller request from the same process overtakes it", async () => {
+  test("keeps its position ahead of Curator's waiters when a smaller request from the same process is served first", async () => {
     const holdfast = await fixture.holdfast()
     await holdfast.permitSemaphore('round').trySet(2)
     await reserve(holdfast, 'round')
@@ -77,12 +77,12 @@ describe.concurrent('a permit reservation, which protects a waiter from starvati
     expect(new Set(await fixture.nodes('round/locks'))).toEqual(new Set(before))
   })
 
-  test('is deleted by its own process if it is not refreshed', async () => {
+  test('is deleted by the process that created it when its TTL passes without a refresh', async () => {
     expect(await reserve(await fixture.holdfast(), 'forgotten', { ttlMs: 200 })).toBe('ours')
     await fixture.untilNodes('forgotten/locks', 0)
   })
 
-  test('is deleted by a blocked caller only if the reservation was not refreshed', async () => {
+  test('is deleted by another caller that it blocks, unless it was refreshed in the meantime', async () => {
     const znodes = new ZnodeSession(fixture.other, 'elsewhere 1')
     const semaphore = (await fixture.holdfast()).permitSemaphore('stale', { permits: 1 })
     const fields = { id: 'other:1', waitedMs: LONG_MS, permits: 1, ttlMs: 200 }
@@ -139,7 +139,7 @@ describe.concurrent('a reader behind a waiting writer', () => {
     expect(await checkAfter(5_000)).toEqual({ beside: second })
   })
 
-  test('waits longer than five seconds if the writer was already overtaken after a long wait', async () => {
+  test('waits longer than five seconds to join the active readers if another reader has already overtaken the long-waiting writer', async () => {
     const { znodes, entrant, first, checkAfter } = await queue('doubling')
     await sleep(2_700)
     await znodes.createBeside(entrant('read'), first)
@@ -148,7 +148,7 @@ describe.concurrent('a reader behind a waiting writer', () => {
     expect(await checkAfter(LONG_MS)).toHaveProperty('beside')
   })
 
-  test('never shares the lock with a read that is nested in a write', async () => {
+  test('never joins a reader whose read lock is nested in a write lock', async () => {
     const { znodes, entrant, first, checkAfter } = await queue('downgrade')
     await znodes.createBeside(entrant('write'), first)
     await checkAfter(0)
@@ -156,7 +156,7 @@ describe.concurrent('a reader behind a waiting writer', () => {
   })
 })
 
-test('a writer is queued even if its own owner holds the read lock, which other readers may share', async () => {
+test('a write acquire is queued even if the same owner holds the read lock, because other readers may hold it too', async () => {
   const fields = { name: 'both', owner: `${crypto.randomUUID()}:1`, count: 1, leaseMs: LONG_MS }
   const [one, two] = [engineOf(await fixture.holdfast()), engineOf(await fixture.holdfast())]
   const read = await one.execute({ op: 'read.acquire', writer: '', ...fields }, newDelivery())

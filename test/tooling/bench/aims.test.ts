@@ -15,7 +15,7 @@ test.each([
   ['atMost', 1.2, [0.77, 1.08, 1.19], 'met'],
   ['atMost', 1.2, [NaN, NaN, NaN], 'missed'],
 ] as const)(
-  'the benchmark target %s(%d) rates the confidence interval %j as %s',
+  'the benchmark target %s(%d) gives a result with the confidence interval %j the verdict "%s"',
   (name, limit, [low, value, high], verdict) => {
     const compare = { atLeast, atMost }[name]
     expect(compare('aim', { low, value, high }, limit).verdict).toBe(verdict)
@@ -44,7 +44,7 @@ test('shortlist() keeps the best setting of each library and the three best over
   ])
 })
 
-test('interleave() varies the order in which benchmark contenders run', async () => {
+test('interleave() varies the order in which the benchmarked libraries run', async () => {
   const names = ['a', 'b', 'c', 'd', 'e']
   const order: string[] = []
   const contenders = names.map((name) => ({ ...LOCK, name }))

@@ -38,7 +38,7 @@ describe('benchmark round analysis', () => {
     verifyExclusion(analyzeRound([one, timeline([[0, 0, 31, 40]])], ONE_SECOND_ROUND))
   })
 
-  test('counts a long hold as overlapping with every later hold that starts during it', () => {
+  test('reports an overlap for every holder that acquires while one long-running holder still has the lock', () => {
     const long = timeline([[0, 0, 10, 100]])
     const short = timeline([
       [0, 0, 20, 30],
@@ -60,7 +60,7 @@ describe('benchmark round analysis', () => {
     expect([granted, toOtherCaller]).toEqual([4, 1])
   })
 
-  test('measures a hand-over only if a caller in another process was already waiting', () => {
+  test('measures the time from a release to the next grant only if a caller in another process was already waiting', () => {
     const first = timeline([[0, 0, 10, 20]])
     const waited = timeline([[0, 5, 23, 24]])
     const cameLater = timeline([[0, 22, 23, 24]])
@@ -68,7 +68,7 @@ describe('benchmark round analysis', () => {
     expect(analyzeRound([first, cameLater], ONE_SECOND_ROUND).handOvers).toEqual([])
   })
 
-  test('counts grants to another process separately from grants to another caller', () => {
+  test('keeps separate counts of how often the lock moves to another caller and to another process', () => {
     const local = timeline([
       [0, 0, 10, 11],
       [1, 0, 12, 13],
@@ -88,7 +88,7 @@ describe('benchmark round analysis', () => {
     expect(() => verifyWaiting(round([]), 1_000)).toThrow('only 0 of 0')
   })
 
-  test('counts an unfinished wait up to the end of the round', () => {
+  test('counts a wait that is still pending as lasting until the end of the round', () => {
     const { waits, stuck } = analyzeRound([timeline([[0, 0, 10, 20]], [100]), timeline([])], ONE_SECOND_ROUND)
     expect([waits.max, stuck]).toEqual([900, 1])
   })

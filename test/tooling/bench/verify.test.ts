@@ -80,7 +80,7 @@ test('verifyHolders() accepts only the real number of permits', async () => {
   await expect(verifyHolders(tryAcquire, { attempts: 4, holders: 3 })).rejects.toThrow('but 2 did')
 })
 
-test('verifyIdentity() detects whether the holder has published a presence record', async () => {
+test('verifyIdentity() detects whether the holder has stored the record that identifies its process', async () => {
   await holdfast.lock('named').acquire()
   await verifyIdentity(send, 'named', true)
   await expect(verifyIdentity(send, 'named', false)).rejects.toThrow('should not exist')

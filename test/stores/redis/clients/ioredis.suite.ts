@@ -132,7 +132,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       await ready(adapter)
     })
 
-    it("reports an unknown outcome when the client's `commandTimeout` expires (fault tool P5)", async () => {
+    it("reports an unknown outcome when the client's `commandTimeout` expires", async () => {
       const { adapter } = make({ commandTimeout: 50 })
       await ready(adapter)
       const gate = proxy.holdReplies('EVALSHA')
@@ -162,7 +162,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       expect(createAdapter(monitor).readiness).toBe('subscriber')
     })
 
-    it('reconnects once when the server becomes a replica, because the host name may now resolve to the new primary (fault tool P9)', async () => {
+    it('reconnects once when the server becomes a replica, because the host name may now resolve to the new primary', async () => {
       const successor = await startRedis()
       const { client, adapter } = make({ host: 'localhost', family: 4, retryStrategy: retryImmediately })
       await ready(adapter)

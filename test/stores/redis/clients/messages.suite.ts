@@ -243,7 +243,7 @@ export function describeMessages(variant: Variant): void {
       expect(proxy.accepted).toBe(2)
     })
 
-    it('emits `down` and then `resync` when the server kills the connection (fault 45, fault tool P6)', async () => {
+    it('emits `down` and then `resync` when the server kills the connection (fault 45)', async () => {
       await subscriber.subscribe('a')
       await subscriber.subscribe('b')
       const gate = proxy.holdRequests('SUBSCRIBE')
@@ -382,7 +382,7 @@ export function describeMessages(variant: Variant): void {
       expect(log.lines).toEqual(['b: 0'])
     })
 
-    it('rejects a channel that the ACL forbids, and keeps serving the others (fault tool P16)', async () => {
+    it('rejects a channel that the ACL forbids, and keeps serving the others', async () => {
       await server.send(
         'ACL',
         'SETUSER',

@@ -141,7 +141,7 @@ export function describeRefusals(variant: Variant): void {
       )
     })
 
-    it("classifies BUSY, caused by another client's script, as `unavailable` (fault tool P18)", async () => {
+    it("classifies BUSY, caused by another client's script, as `unavailable`", async () => {
       await run(adapter, INCR)
       await withConfig({ 'busy-reply-threshold': '50' }, async () => {
         const connection = await RespConnection.open(server.port)

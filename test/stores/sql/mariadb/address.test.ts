@@ -29,7 +29,7 @@ afterAll(async () => {
 })
 
 describe.each(['mysql2', 'mariadb'])('a database URL opened with %s', (library) => {
-  it('reaches the same server and database as in the earlier release (c80bc81)', async () => {
+  it('connects to the same server and database as it did in the earlier Holdfast release (commit c80bc81)', async () => {
     const open = await releasedOpenSql()
     const socket = join(secure.dir, 'socket')
     const queries = [

@@ -8,7 +8,7 @@ import { startMariadb } from '../../../support/databases/mysql.js'
 const server = connectionsOn({ ...MYSQL, start: (settings) => startMariadb({ settings }) })
 mysqlSessionTests(server, MARIADB_DEFAULTS)
 
-test('locks work on a server that forbids setting the timestamp', async () => {
+test('locks work on a server that forbids sessions to set the `timestamp` variable', async () => {
   await using strict = await startMariadb({ fast: true, settings: { secure_timestamp: 'YES' } })
   await using holdfast = await Holdfast.connect(strict.url)
   expect(await holdfast.lock('work').using(() => 'done')).toBe('done')

@@ -14,7 +14,7 @@ for (const waitPoint of ['AFTER_COMMIT', 'AFTER_SYNC'] as const)
     endings: waitPoint === 'AFTER_COMMIT' ? ['terminate', 'timeout'] : ['timeout'],
   })
 
-describe('the documented limits: MariaDB acknowledges a commit without its replica, and gives no warning', () => {
+describe('known limitation: MariaDB can silently acknowledge a commit that its replica has not received', () => {
   type Grant = () => Promise<unknown>
 
   const causes: Record<string, (database: ReplicatedDatabase, grant: Grant) => Promise<unknown>> = {
@@ -27,18 +27,21 @@ describe('the documented limits: MariaDB acknowledges a commit without its repli
     },
   }
 
-  test.each(Object.entries(causes))('after %s, a failover repeats a fencing token', async (_, cause) => {
-    await using database = await ReplicatedDatabase.start(semiSynchronous('mariadb', 'AFTER_COMMIT'))
-    const tokens: number[] = []
-    const grant = async () => {
-      await using holdfast = await Holdfast.connect(database.primary.url, { identity: false })
-      await holdfast.fencedLock('stock').using(({ token }) => tokens.push(token))
-    }
-    await grant()
-    database.cut()
-    await cause(database, grant)
-    await database.promote()
-    await grant()
-    expect(tokens).toEqual([1, 2, 2])
-  })
+  test.each(Object.entries(causes))(
+    'after %s, a failover causes the same fencing token to be issued twice',
+    async (_, cause) => {
+      await using database = await ReplicatedDatabase.start(semiSynchronous('mariadb', 'AFTER_COMMIT'))
+      const tokens: number[] = []
+      const grant = async () => {
+        await using holdfast = await Holdfast.connect(database.primary.url, { identity: false })
+        await holdfast.fencedLock('stock').using(({ token }) => tokens.push(token))
+      }
+      await grant()
+      database.cut()
+      await cause(database, grant)
+      await database.promote()
+      await grant()
+      expect(tokens).toEqual([1, 2, 2])
+    },
+  )
 })

@@ -38,7 +38,7 @@ test('confirm() works while transactions occupy all server connections of the po
   await expect(lost.confirm((text) => second.query(text))).rejects.toMatchObject({ reason: 'stolen' })
 })
 
-test("confirm() refuses a client without a transaction, although the lock's row is locked", async () => {
+test("confirm() rejects on a connection with no open transaction, even while another transaction has locked the lock's row", async () => {
   const lease = await holdfast.lock('outside').acquire()
   const [inside, outside] = [await connect(), await connect()]
   await inside.query('BEGIN')

@@ -5,7 +5,7 @@ import { runDoctor, findingCodes, findingText, HEALTHY_FINDINGS } from '../docto
 import { startPgbouncer } from '../../../support/databases/pgbouncer.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
 
-test('the doctor warns that PgBouncer drops notifications, unless `subscriber` bypasses it', async () => {
+test('the doctor warns that PgBouncer drops notifications, unless the `subscriber` option connects directly to PostgreSQL', async () => {
   await using server = await startPostgres()
   await using pooler = await startPgbouncer({ server })
   const report = await runDoctor(POOLS.pg, pooler.url)

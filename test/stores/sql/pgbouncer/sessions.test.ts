@@ -22,7 +22,7 @@ postgresSessionTests({
 })
 
 test.each(LIBRARIES)(
-  "over %s, Holdfast's settings do not reach the pooler's other clients",
+  "with %s, Holdfast's session settings do not leak to other PgBouncer clients",
   async (library) => {
     await POSTGRES_CLIENTS.pg(server.url, 'ALTER ROLE holdfast SET synchronous_commit = off')
     await pooler.restart()
@@ -37,7 +37,7 @@ test.each(LIBRARIES)(
 )
 
 test.each(LIBRARIES)(
-  'over %s, grants and renewals stay durable after another client has changed the shared session',
+  'with %s, acquires and renewals are still committed durably after another client changes the settings of the pooled session',
   async (library) => {
     const admin = (statement: string) => POSTGRES_CLIENTS.pg(server.url, statement)
     await admin('ALTER ROLE holdfast RESET ALL')

@@ -65,7 +65,7 @@ afterAll(async () => {
 describe.each(['pg', 'postgres'])('a database URL opened with %s', (library) => {
   const encrypted = (url: string) => rowAt(url, { library, sql: ENCRYPTED })
 
-  it('reaches the same database and schema as in the earlier release (c80bc81)', async () => {
+  it('connects to the same database and schema as it did in the earlier Holdfast release (commit c80bc81)', async () => {
     const open = await releasedOpenSql()
     const server = plain.url.replace(/\/postgres$/, '')
     const reached = new Set<string>()
@@ -122,7 +122,7 @@ describe.each(['pg', 'postgres'])('a database URL opened with %s', (library) => 
     expect(await encrypted(`${secure.url}?sslmode=disable`)).toBe('false')
   })
 
-  it('verifies the certificate according to sslmode, and treats `require` as the earlier release (c80bc81) did', async () => {
+  it('verifies the certificate according to sslmode, and handles sslmode=require like the earlier Holdfast release (commit c80bc81)', async () => {
     expect(await encrypted(`${secure.url}?sslmode=no-verify`)).toBe('true')
     expect(await encrypted(`${secure.url}?sslmode=require&uselibpqcompat=true`)).toBe('true')
     for (const query of [
@@ -138,7 +138,7 @@ describe.each(['pg', 'postgres'])('a database URL opened with %s', (library) => 
     else expect(await encrypted(required)).toBe('true')
   })
 
-  it('checks the host name with verify-full, and with verify-ca only on pg', async () => {
+  it('checks the host name with sslmode=verify-full, and also with verify-ca if the client library is pg', async () => {
     // Another spelling of 127.0.0.1, which the certificate does not list.
     const url = `${secure.url.replace('127.0.0.1', '127.1')}?sslrootcert=${files.ca}`
     if (library === 'pg')

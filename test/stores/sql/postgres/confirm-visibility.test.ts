@@ -24,7 +24,7 @@ describe("`lease.confirm` in a transaction that cannot see the lock's row", () =
     ['locks', 'first'],
     ['public.locks', 'second'],
   ])(
-    'rejects on another database that also has the table %s, and keeps the lease',
+    'rejects but keeps the lease if the transaction runs in another database that also has the table %s',
     async (table, database) => {
       await (
         await session()

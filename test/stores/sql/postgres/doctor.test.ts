@@ -69,7 +69,7 @@ describe.each([
   ['pg', POOLS.pg],
   ['postgres.js', overPostgresJs],
 ])('over %s', (_, openPool) => {
-  test('the doctor reports only notes for a healthy PostgreSQL, and creates no table', async () => {
+  test('the doctor reports no warning or error for a healthy PostgreSQL server, and creates no table', async () => {
     const report = await runDoctor(openPool, server.url, { table: 'never_made' })
     expect(findingCodes(report)).toEqual(HEALTHY_FINDINGS)
     expect(report.ok).toBe(true)
@@ -165,7 +165,7 @@ describe('row-level security', () => {
   })
 })
 
-test('synchronous_commit = off is not reported, because Holdfast overrides it', async () => {
+test('the doctor does not report synchronous_commit = off, because Holdfast overrides that setting', async () => {
   expect(findingCodes(await withGlobalSetting('synchronous_commit', 'off', () => diagnose()))).toEqual(
     HEALTHY_FINDINGS,
   )

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { POSTGRES, openFixture } from '../../../faults/databases/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 
-test('a grant waits for the synchronous standby, and a release waits only if much of the lease remains', async () => {
+test('an acquire always waits for the synchronous standby, but a release waits for it only if the lease has a long time left', async () => {
   await using fixture = await openFixture(POSTGRES, {})
   const lease = await fixture.holdfast().lock('held').acquire()
   const long = await fixture

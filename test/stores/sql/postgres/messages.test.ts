@@ -38,7 +38,7 @@ test('S9: a release sends NOTIFY only if there is a waiter', async () => {
   await client.end()
 })
 
-test('a release succeeds when its notification does not fit into the queue', async () => {
+test("a release succeeds even if PostgreSQL's notification queue is full", async () => {
   // Before PostgreSQL 17 the queue has 8 GB, so a function in front of the real one raises the error of a full queue.
   await fixture.query('CREATE SCHEMA full_queue')
   await fixture.query(`CREATE FUNCTION full_queue.pg_notify(text, text) RETURNS void LANGUAGE plpgsql
@@ -54,7 +54,7 @@ test('a release succeeds when its notification does not fit into the queue', asy
   }
 })
 
-test('a waiter registers on a locked row once the locking transaction commits, without blocking a connection meanwhile', async () => {
+test('a subscription to a lock whose row is locked retries without blocking a connection, and succeeds after the other transaction commits', async () => {
   await fixture.holdfast().lock('marked').acquire()
   const session = await fixture.connection()
   await session.query('BEGIN')

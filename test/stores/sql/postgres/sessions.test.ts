@@ -71,7 +71,7 @@ describe.concurrent('PostgreSQL connections', () => {
   )
 
   test.for(Object.entries(pools))(
-    'over %s are replaced without losing a notification if they are used for LISTEN',
+    'over %s lose no notification when the LISTEN connection is replaced',
     async ([name, open], { expect }) => {
       const received = new Set<string>()
       const drops: unknown[] = []

@@ -115,11 +115,11 @@ describe.each([
   })
 })
 
-describe('the resolved lock table', () => {
+describe('the lock table that Holdfast finds through search_path', () => {
   const open = async (path: string, options: HoldfastOptions) =>
     openHoldfast(new pg.Pool({ connectionString: await userWithPath(path) }), options)
 
-  test('is kept when another table appears earlier in search_path, and the doctor reports the other one', async () => {
+  test('stays in use when a table of the same name appears earlier in search_path, and the doctor reports the new table', async () => {
     const table = newName()
     await create('b', table)
     const holdfast = await open('a, b', { table })
@@ -132,7 +132,7 @@ describe('the resolved lock table', () => {
   test.each([
     ['the next one in the path', ['a', 'b'], ['b']],
     ['a new one in the first schema', ['b'], ['a']],
-  ])('is replaced by %s after the resolved table is dropped', async (_title, before, after) => {
+  ])('is replaced by %s after it is dropped', async (_title, before, after) => {
     const table = newName()
     for (const schema of before) await create(schema, table)
     const holdfast = await open('a, b', { table })
@@ -171,7 +171,7 @@ describe('the resolved lock table', () => {
     expect(warnings).toEqual([expect.stringContaining('temporary')])
   })
 
-  test('is chosen by the server, with a warning, if the catalog is not readable', async () => {
+  test('is left for the server to resolve, with a warning, if Holdfast may not read the system catalog', async () => {
     const [table, warnings] = [newName(), collectWarnings(AMBIGUOUS)]
     await admin.query('REVOKE SELECT ON pg_catalog.pg_namespace FROM PUBLIC')
     onTestFinished(async () => {
@@ -182,13 +182,13 @@ describe('the resolved lock table', () => {
     expect(warnings).toEqual([expect.stringContaining('cannot be determined')])
   })
 
-  test('cannot be created without a schema in the path', async () => {
+  test('cannot be created if search_path contains no schema', async () => {
     const holdfast = await open('nowhere', { table: newName() })
     await expect(holdfast.lock('job').acquire()).rejects.toThrow(/no schema has been selected/)
   })
 })
 
-describe('a pg pool with a hook', () => {
+describe('a pg pool with a connection hook', () => {
   const setPath = (client: pg.ClientBase) => void client.query('SET search_path = b')
 
   test.each([
@@ -196,24 +196,27 @@ describe('a pg pool with a hook', () => {
     ['verify', { verify: setPath }, undefined],
     ["on('connect')", {}, 'connect'],
     ["on('acquire')", {}, 'acquire'],
-  ] as const)('%s causes one warning unless the table has a schema', async (hook, settings, event) => {
-    const [table, warnings] = [newName(), collectWarnings('HOLDFAST_POOL_HOOK')]
-    const pool = new pg.Pool({ connectionString: server.url, ...settings })
-    const [plain, qualified] = [
-      openHoldfast(pool, { table }),
-      openHoldfast(pool, { table: `public.${table}` }),
-    ]
-    if (event !== undefined) pool.on(event, setPath)
-    await plain.lock('job').acquire()
-    expect(await qualified.lock('job').tryAcquire()).toBeNull()
-    expect(warnings).toEqual([
-      expect.stringContaining(`(${hook}), so it uses the lock table public.${table}`),
-    ])
-    expect(findingText(await plain.doctor(), 'client-hooks')).toContain(hook)
-    expect(findingText(await qualified.doctor(), 'client-hooks')).toBe('')
-  })
+  ] as const)(
+    'the hook %s causes one warning unless the `table` option names a schema',
+    async (hook, settings, event) => {
+      const [table, warnings] = [newName(), collectWarnings('HOLDFAST_POOL_HOOK')]
+      const pool = new pg.Pool({ connectionString: server.url, ...settings })
+      const [plain, qualified] = [
+        openHoldfast(pool, { table }),
+        openHoldfast(pool, { table: `public.${table}` }),
+      ]
+      if (event !== undefined) pool.on(event, setPath)
+      await plain.lock('job').acquire()
+      expect(await qualified.lock('job').tryAcquire()).toBeNull()
+      expect(warnings).toEqual([
+        expect.stringContaining(`(${hook}), so it uses the lock table public.${table}`),
+      ])
+      expect(findingText(await plain.doctor(), 'client-hooks')).toContain(hook)
+      expect(findingText(await qualified.doctor(), 'client-hooks')).toBe('')
+    },
+  )
 
-  test("on('error') causes no warning", async () => {
+  test("an on('error') listener causes no warning", async () => {
     const warnings = collectWarnings('HOLDFAST_POOL_HOOK')
     const pool = new pg.Pool({ connectionString: server.url }).on('error', () => undefined)
     await openHoldfast(pool, { table: newName() }).lock('job').acquire()

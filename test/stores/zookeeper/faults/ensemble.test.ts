@@ -66,7 +66,7 @@ test('fault 125: a session moves to another server when its server stops respond
 
 // When a leader learns of activity in its followers' sessions is undocumented, so test every version.
 test.each(ZOOKEEPER_VERSIONS)(
-  'fault 126: on %s, a client on a partitioned server stops trusting its session before the session expires',
+  'fault 126: on %s, a client of a partitioned server stops assuming that its session is alive before the ensemble expires that session',
   async (version) => {
     // The worst allowed case is a session timeout of two ticks. The follower keeps serving for ten more seconds.
     await using ensemble = await startEnsemble({ version, settings: { tickTime: 2_000 } })
@@ -99,7 +99,7 @@ test.each(ZOOKEEPER_VERSIONS)(
   },
 )
 
-test('fault 135: a holder on a frozen leader loses its lease before the next owner acquires', async () => {
+test('fault 135: a holder connected to a frozen ensemble leader loses its lease before the next owner acquires', async () => {
   await using ensemble = await startEnsemble(NO_FSYNC)
   const [follower] = await followersOf(ensemble)
   if (follower === undefined) throw new Error('there is no follower')

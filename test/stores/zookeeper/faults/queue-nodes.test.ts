@@ -11,7 +11,7 @@ beforeAll(async () => {
 })
 afterAll(() => fixture[Symbol.asyncDispose]())
 
-test('fault 139: an acquire whose create reply is lost finds its node and creates no second one', async () => {
+test('fault 139: when the reply to creating a queue node is lost, the acquire finds that node and does not create a second one', async () => {
   const { holdfast, cable } = await fixture.proxied()
   await holdfast.lock('139').using(() => undefined)
   const answer = cable.holdReply(/139\/_c_/)
@@ -93,7 +93,7 @@ test("fault 143: releasing a stolen lock does not delete the next owner's node",
   expect(await later.release()).toBe('released')
 })
 
-test('fault 145: a name with a slash does not join the queue of another lock', async () => {
+test('fault 145: a lock whose name contains a slash does not join the queue of another lock', async () => {
   const [holdfast, next] = [await fixture.holdfast(), await fixture.holdfast()]
   const inner = await holdfast.lock('145/lock-0000000000').acquire()
   const outer = await next.lock('145').tryAcquire()

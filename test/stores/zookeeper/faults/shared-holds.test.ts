@@ -62,21 +62,24 @@ test.concurrent(
   },
 )
 
-test.concurrent('fault 152: the lookup of permit nodes is retried if its reply is lost too', async () => {
-  const { holdfast, cable } = await fixture.proxied()
-  const semaphore = holdfast.permitSemaphore('152-twice', { permits: 3 })
-  await (await semaphore.acquire()).release()
-  const answer = cable.holdReply(/152-twice\/leases\/_c_/)
-  const acquiring = semaphore.acquire()
-  await answer.reached
-  await fixture.untilNodes('152-twice/leases', 1)
-  const lookup = cable.holdReply(/152-twice\/leases/)
-  cable.cutClients()
-  await lookup.reached
-  cable.cutClients()
-  expect(await (await acquiring).release()).toBe('released')
-  expect(await fixture.nodes('152-twice/leases')).toEqual([])
-})
+test.concurrent(
+  'fault 152: when the replies to both the permit acquire and the search for its nodes are lost, the search is retried',
+  async () => {
+    const { holdfast, cable } = await fixture.proxied()
+    const semaphore = holdfast.permitSemaphore('152-twice', { permits: 3 })
+    await (await semaphore.acquire()).release()
+    const answer = cable.holdReply(/152-twice\/leases\/_c_/)
+    const acquiring = semaphore.acquire()
+    await answer.reached
+    await fixture.untilNodes('152-twice/leases', 1)
+    const lookup = cable.holdReply(/152-twice\/leases/)
+    cable.cutClients()
+    await lookup.reached
+    cable.cutClients()
+    expect(await (await acquiring).release()).toBe('released')
+    expect(await fixture.nodes('152-twice/leases')).toEqual([])
+  },
+)
 
 test.concurrent('fault 152: a permit acquire that times out without a reply leaves no nodes', async () => {
   const { holdfast, cable } = await fixture.proxied({ commandTimeout: 500 })
