@@ -5,7 +5,7 @@ import tseslint from 'typescript-eslint'
 import { mayImport } from './tools/check/layers.mjs'
 
 /** Every exported name needs a doc comment, not only those that the package exports. */
-const documentedExports = {
+const documentedExportsRule = {
   meta: { type: 'suggestion', messages: { missing: 'Exported names need a doc comment.' }, schema: [] },
   create(context) {
     return {
@@ -13,8 +13,8 @@ const documentedExports = {
         const above = context.sourceCode.getCommentsBefore(node).at(-1)
         // An overloaded function is documented above its first signature.
         const isImplementation = node.declaration.type === 'FunctionDeclaration' && isOverload(previous(node))
-        const documented = above?.type === 'Block' && above.value.startsWith('*')
-        if (!documented && !isImplementation) context.report({ node, messageId: 'missing' })
+        const hasDocComment = above?.type === 'Block' && above.value.startsWith('*')
+        if (!hasDocComment && !isImplementation) context.report({ node, messageId: 'missing' })
       },
     }
   },
@@ -29,7 +29,10 @@ function isOverload(node) {
   return node?.declaration?.type === 'TSDeclareFunction'
 }
 
-/** Imports point down the layers only: see tools/check/layers.mjs and docs/architecture.md. */
+/**
+ * An ESLint rule that forbids a lower layer of src/ from importing a higher one. See tools/check/layers.mjs
+ * and docs/architecture.md.
+ */
 const layers = {
   meta: {
     type: 'problem',
@@ -57,8 +60,11 @@ const layers = {
   },
 }
 
-/** Each piece of state has one owner: a field is written by its own object, or in the file that declares it. */
-const oneOwner = {
+/**
+ * An ESLint rule that allows a field to be assigned only by its own object, or in the file that declares the
+ * field.
+ */
+const oneOwnerRule = {
   meta: {
     type: 'problem',
     messages: {
@@ -92,22 +98,27 @@ function isTypeOnly({ importKind, specifiers }) {
   return specifiers.length > 0 && specifiers.every((specifier) => specifier.importKind === 'type')
 }
 
-/** Forbids imports of client libraries in `files`, except type imports of the libraries in `own`. */
-function restrictClientImports(files, own) {
+/**
+ * Forbids `files` from importing Redis client libraries. Types may still be imported from `allowedLibraries`.
+ */
+function restrictClientImports(files, allowedLibraries) {
   const paths = ['ioredis', 'ioredis5', 'redis', 'redis5', '@redis/client', '@valkey/valkey-glide'].map(
     (name) => ({
       name,
       message: 'Import a client library only as a type, and only in its own adapter.',
-      allowTypeImports: own.includes(name),
+      allowTypeImports: allowedLibraries.includes(name),
     }),
   )
   return { files, rules: { '@typescript-eslint/no-restricted-imports': ['error', { paths }] } }
 }
 
-/** Lets the adapter in `folder` import these libraries as types. Its connect.ts is given the library as an argument. */
-function adapter(folder, own) {
+/**
+ * Returns the import rules for the Redis client adapter in `folder`. The adapter may import only types from
+ * `allowedLibraries`, because its connect.ts receives the loaded library as an argument.
+ */
+function configureAdapterImports(folder, allowedLibraries) {
   const path = `src/stores/redis/clients/${folder}`
-  return { ...restrictClientImports([`${path}/*.ts`], own), ignores: [`${path}/connect.ts`] }
+  return { ...restrictClientImports([`${path}/*.ts`], allowedLibraries), ignores: [`${path}/connect.ts`] }
 }
 
 export default defineConfig(
@@ -134,7 +145,7 @@ export default defineConfig(
   {
     files: ['src/**/*.ts', 'cli/src/**/*.ts'],
     plugins: {
-      holdfast: { rules: { 'documented-exports': documentedExports, layers, 'one-owner': oneOwner } },
+      holdfast: { rules: { 'documented-exports': documentedExportsRule, layers, 'one-owner': oneOwnerRule } },
     },
     rules: {
       'holdfast/documented-exports': 'error',
@@ -168,8 +179,8 @@ export default defineConfig(
   // This file is generated.
   { files: ['src/stores/redis/scripts.ts'], rules: { 'max-lines': 'off' } },
   restrictClientImports(['src/**/*.ts'], []),
-  adapter('ioredis', ['ioredis']),
-  adapter('node-redis', ['redis', '@redis/client']),
+  configureAdapterImports('ioredis', ['ioredis']),
+  configureAdapterImports('node-redis', ['redis', '@redis/client']),
   {
     files: [
       'test/**/*.ts',

@@ -11,7 +11,7 @@ const require = createRequire(import.meta.url)
  * `require`, and Holdfast has to load there too.
  * @type {import('rolldown').Plugin}
  */
-const builtinsFromProcess = {
+const builtinsFromProcessPlugin = {
   name: 'builtins-from-process',
   resolveId: { filter: { id: /^node:/ }, handler: (id) => `\0${id}` },
   load: {
@@ -21,10 +21,11 @@ const builtinsFromProcess = {
 }
 
 /**
- * Refuses to bundle a package: one that is not `external` is missing from the manifest.
+ * A plugin that fails the build if an npm package would be bundled. Every imported package must be declared
+ * in package.json, which makes it external.
  * @type {import('rolldown').Plugin}
  */
-const noPackages = {
+const rejectPackagesPlugin = {
   name: 'no-packages',
   load: {
     filter: { id: /node_modules/ },
@@ -35,24 +36,27 @@ const noPackages = {
 }
 
 const input = { cwd: root, platform: 'node', transform: { target: 'node20' } }
-// Doc comments are in the declarations and the source maps.
+// Strip comments from the bundles. The doc comments remain available in the .d.ts files and source maps.
 const output = { sourcemap: true, minify: false, comments: false }
 
 /**
- * CommonJS only, which `import`, `require`, bundlers and test runners can all load, so a program never has two
- * copies. The code is one chunk behind two small entries: Node scans an imported CommonJS file for the names of
- * its exports, and scanning all the code would take longer than loading it.
+ * The library is built only as CommonJS. `import`, `require`, bundlers and test runners can all load that
+ * format, so an application never ends up with two copies of the library.
+ *
+ * The two entry files are small and load one shared chunk. When a CommonJS file is imported, Node scans it
+ * for export names, and scanning all of the code would take longer than loading it.
  */
-const library = defineConfig({
+const libraryConfig = defineConfig({
   ...input,
   input: { index: 'src/index.ts', otel: 'src/otel/index.ts' },
   external: Object.keys(require('./package.json').peerDependencies),
-  plugins: [builtinsFromProcess, noPackages],
+  plugins: [builtinsFromProcessPlugin, rejectPackagesPlugin],
   output: {
     ...output,
     dir: 'dist',
     format: 'cjs',
-    // Only escapes characters. A single one outside Latin-1 makes V8 keep the whole file at two bytes a character.
+    // Use the minifier only to escape non-ASCII characters. If a file contains any character outside Latin-1,
+    // V8 stores the whole file with two bytes per character.
     minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },
     strict: true,
     esModule: true,
@@ -64,10 +68,10 @@ const library = defineConfig({
 })
 
 /**
- * Marks the output folder as CommonJS, whatever the package around it says.
+ * A plugin that marks the output folder as CommonJS, regardless of the `type` in the enclosing package.json.
  * @type {import('rolldown').Plugin}
  */
-const commonJsFolder = {
+const commonJsFolderPlugin = {
   name: 'commonjs-folder',
   generateBundle() {
     this.emitFile({ type: 'asset', fileName: 'package.json', source: '{ "type": "commonjs" }\n' })
@@ -75,18 +79,20 @@ const commonJsFolder = {
 }
 
 /**
- * The command, with a chunk per subcommand, and the guardian that it starts beside a child process. Both are
- * CommonJS, which starts faster than Node's ESM loader.
+ * The build settings for the CLI's two programs: `holdfast` itself, with one chunk per subcommand, and the
+ * guardian process that runs the wrapped command. Both are CommonJS, which starts faster than ESM.
  */
-const programs = Object.entries({ holdfast: 'cli/src/main.ts', guardian: 'cli/src/running/guardian.ts' }).map(
-  ([name, source]) =>
-    defineConfig({
-      ...input,
-      input: { [name]: source },
-      external: Object.keys(require('./cli/package.json').dependencies),
-      plugins: [noPackages, commonJsFolder],
-      output: { ...output, dir: 'cli/dist', format: 'cjs', strict: true },
-    }),
+const cliConfigs = Object.entries({
+  holdfast: 'cli/src/main.ts',
+  guardian: 'cli/src/running/guardian.ts',
+}).map(([name, source]) =>
+  defineConfig({
+    ...input,
+    input: { [name]: source },
+    external: Object.keys(require('./cli/package.json').dependencies),
+    plugins: [rejectPackagesPlugin, commonJsFolderPlugin],
+    output: { ...output, dir: 'cli/dist', format: 'cjs', strict: true },
+  }),
 )
 
-export default [library, ...programs]
+export default [libraryConfig, ...cliConfigs]

@@ -7,7 +7,9 @@ import { writeBindings } from './tools/test/write-bindings.mjs'
 
 writeBindings(fileURLToPath(new URL('.', import.meta.url)), BINDINGS)
 
-/** Extends a pattern for test/ to the files that `writeBindings` generates. */
+/**
+ * Returns a glob pattern for test/ together with the same pattern for the generated test files in .cache/.
+ */
 const withBindings = (pattern: string): string[] => [pattern, `.cache/${pattern}`]
 
 const jsonFromEnv = (name: string) => JSON.parse(process.env[name] ?? '{}') as Record<string, string>
@@ -30,7 +32,10 @@ const serverProjects = {
   zookeeper: 'test/stores/zookeeper',
 }
 
-/** `native` uses the usual Redis server. tools/test/test.mjs adds one project for each server that it provides. */
+/**
+ * The test projects for native compare-and-delete commands. The `native` project uses the default Redis
+ * server. One more project is added for each server that tools/test/test.mjs supplies.
+ */
 const nativeProjects = [
   { name: 'native' },
   ...Object.entries(jsonFromEnv('HOLDFAST_NATIVE_SERVERS')).map(([name, path]) => ({
@@ -40,7 +45,7 @@ const nativeProjects = [
 ]
 
 /** Files that the quick run omits: see CONTRIBUTING.md. */
-const fullOnly = process.env['HOLDFAST_TESTS'] === 'quick' ? ['**/*.full.test.ts'] : []
+const fullRunOnlyPatterns = process.env['HOLDFAST_TESTS'] === 'quick' ? ['**/*.full.test.ts'] : []
 
 /**
  * Starts long files early, so that all workers stay busy until the end. Vitest guesses the duration from the file size,
@@ -48,16 +53,16 @@ const fullOnly = process.env['HOLDFAST_TESTS'] === 'quick' ? ['**/*.full.test.ts
  */
 class LongFilesFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const sorted = await super.sort(files)
-    // The files of a project stay together, because a worker restarts whenever the project changes.
-    // `holdfast` has the most short files, so it goes last.
-    const projects = [...new Set(sorted.map(({ project }) => project.name))]
+    const sortedFiles = await super.sort(files)
+    // Keep each project's files together, because a worker restarts whenever the project changes. The
+    // `holdfast` project runs last, because it has the most short files.
+    const projects = [...new Set(sortedFiles.map(({ project }) => project.name))]
     const rank = ({ moduleId, project: { name } }: TestSpecification): number => {
       if (/\/sql\/\w+\/contract\./.test(moduleId)) return -1
       const position = name === 'holdfast' ? projects.length : projects.indexOf(name)
       return 2 * position + (/\/\.cache\/test\/|contract[^/]*$|\/contract\/memory\./.test(moduleId) ? 0 : 1)
     }
-    return sorted.sort((a, b) => rank(a) - rank(b))
+    return sortedFiles.sort((a, b) => rank(a) - rank(b))
   }
 }
 
@@ -66,7 +71,7 @@ export default defineConfig({
     pool: 'forks',
     // Loading the sources takes longer than most tests, so a process does it once for all of its files.
     isolate: false,
-    // More than there are cores: tests mostly wait for servers and timers.
+    // Use more workers than there are CPU cores, because tests mostly wait for servers and timers.
     maxWorkers: 4,
     sequence: { sequencer: LongFilesFirst },
     // The output of passing tests would hide the progress lines.
@@ -74,7 +79,7 @@ export default defineConfig({
     execArgv: ['--no-warnings'],
     testTimeout: 30_000,
     hookTimeout: 30_000,
-    // A flaky test is a bug report.
+    // Never retry a failed test, because a retry could hide a real bug.
     retry: 0,
     allowOnly: false,
     setupFiles: ['test/support/seed.ts', 'test/support/restore-mocks.ts'],
@@ -98,7 +103,7 @@ export default defineConfig({
             'test/compat/{redisson,releases}/**',
             'test/stores/redis/native/**',
             ...Object.values(serverProjects).flatMap((folder) => withBindings(`${folder}/**`)),
-            ...fullOnly,
+            ...fullRunOnlyPatterns,
           ],
         },
       },
@@ -149,7 +154,7 @@ export default defineConfig({
         test: {
           name: 'cli',
           include: ['test/e2e/cli/**/*.test.ts'],
-          exclude: fullOnly,
+          exclude: fullRunOnlyPatterns,
           globalSetup: 'test/e2e/package/build.ts',
           testTimeout: 60_000,
         },
@@ -160,7 +165,7 @@ export default defineConfig({
         test: {
           name: 'package',
           include: ['test/e2e/package/**/*.test.ts'],
-          exclude: fullOnly,
+          exclude: fullRunOnlyPatterns,
           globalSetup: 'test/e2e/package/build.ts',
           testTimeout: 180_000,
         },

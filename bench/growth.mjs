@@ -8,7 +8,8 @@ const SIMULATED_SECONDS = 2
 /** The interval at which a waiter polls. */
 const POLL_INTERVAL_SECONDS = 5
 /**
- * CPU time per second that a node may spend on locks: 50 %, which leaves room for peaks and other clients.
+ * The CPU time in microseconds that a node may spend on locks each second. Half of each second is left for
+ * load peaks and other clients.
  */
 const CPU_BUDGET_MICROS = 0.5e6
 
@@ -96,7 +97,10 @@ function forecastLoad(nodes, { locks, pairs, waiters, renewals }, cost) {
   }
 }
 
-/** Returns the cluster's capacity for each activity alone, at 50 % utilisation. */
+/**
+ * Returns the cluster's capacity at 50 % CPU utilisation. Each kind of load is calculated as if it were the
+ * only load on the cluster.
+ */
 function computeCapacity(nodes, { watchdog }, cost) {
   const maxRate = (micros) => Math.round((nodes * CPU_BUDGET_MICROS) / micros)
   return {

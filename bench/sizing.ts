@@ -21,7 +21,7 @@ interface Setup extends AsyncDisposable {
   readonly name: string
   readonly server: RedisServer
   readonly holdfast: Holdfast
-  /** Patterns that the server's INFO matches once the setting has been used. */
+  /** Patterns that the server's INFO output must match, to confirm that this configuration is in effect. */
   readonly infoPatterns: readonly RegExp[]
 }
 
@@ -54,7 +54,7 @@ interface SetupOptions {
   readonly tls?: { readonly ca: string }
   readonly options?: HoldfastOptions
   readonly infoPatterns?: readonly RegExp[]
-  /** The resource to dispose with the setup. Defaults to the server. */
+  /** The resource to dispose of when this setup is no longer needed. Defaults to `server`. */
   readonly resource?: AsyncDisposable
 }
 

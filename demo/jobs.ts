@@ -4,7 +4,9 @@ import { readFile, writeFile } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Holdfast, RenewOkEvent } from '../src/index.js'
 
-/** Holds the lock once, for `workMs`. Printed times are relative to `sceneStartMs`. */
+/**
+ * A job in which a worker holds the lock once, for `workMs`. Printed times are relative to `sceneStartMs`.
+ */
 interface HoldJob {
   readonly type: 'hold'
   readonly workMs: number
@@ -21,7 +23,7 @@ interface CountJob {
 
 export type Job = HoldJob | CountJob
 
-/** When a worker began and finished its work, by `monotonicMs`. */
+/** The times at which a worker began and finished its work, as returned by `monotonicMs`. */
 export interface WorkInterval {
   readonly startMs: number
   readonly endMs: number
@@ -49,7 +51,8 @@ async function holdLock(job: HoldJob, { name, holdfast, signal }: WorkerContext)
     console.log(`${time} ms  ${name}  ${event.padEnd(10)}${detail}`.trimEnd())
   }
   log('requests', `the lock (pid ${process.pid})`)
-  // Only the work is aborted, not the wait: cancelling an acquire in flight can leave a short-lived key in Redis.
+  // The abort signal stops the work but is not passed to the lock. Cancelling a pending acquisition could
+  // leave a short-lived key in Redis.
   const interval = await holdfast.lock('turn_lock').using(async (lease) => {
     const startMs = monotonicMs()
     log('acquired')

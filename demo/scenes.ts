@@ -30,16 +30,16 @@ export async function showTurns(workers: readonly Worker[], workMs: number): Pro
 export async function showCounter(workers: readonly Worker[], increments: number): Promise<boolean> {
   const folder = await mkdtemp(join(tmpdir(), 'holdfast-demo-'))
   const file = join(folder, 'counter')
-  const expected = workers.length * increments
+  const expectedCount = workers.length * increments
 
   async function runRound(useLock: boolean): Promise<boolean> {
     await writeFile(file, '0')
     console.log(useLock ? '\n  with the lock' : '  without the lock')
     await Promise.all(workers.map((worker) => worker.run({ type: 'count', file, increments, useLock })))
     const actual = Number(await readFile(file, 'utf8'))
-    const lostUpdates = expected - actual
+    const lostUpdates = expectedCount - actual
     const outcome = lostUpdates === 0 ? 'none lost' : `${lostUpdates} updates lost`
-    return printVerdict(lostUpdates === 0, `expected ${expected}, got ${actual}: ${outcome}`)
+    return printVerdict(lostUpdates === 0, `expected ${expectedCount}, got ${actual}: ${outcome}`)
   }
 
   try {

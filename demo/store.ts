@@ -49,7 +49,10 @@ async function startPrivateRedis(): Promise<DemoStore> {
   }
 }
 
-/** Uses a random prefix or table, so that no existing data is touched. */
+/**
+ * Opens a store that the user supplied. Uses a random key prefix or table name, so that no existing data is
+ * touched.
+ */
 async function openExistingStore(url: string): Promise<DemoStore> {
   const { store, display } = describeAddress(url)
   const name = `holdfast_demo_${randomBytes(3).toString('hex')}`

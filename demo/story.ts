@@ -7,7 +7,10 @@ import type { StoreConfig } from './store.js'
 
 type Actor = 'A' | 'B' | 'C'
 
-/** The interface that lets a step run on both kinds of lock. Each call prints what it did. */
+/**
+ * A common interface for the plain `SET NX` lock and the Holdfast lock, so that the same steps can run on
+ * both. Each method prints what it did.
+ */
 interface StoryLock {
   /** With `stalled`, the actor behaves like a paused process and does not renew the lock. */
   tryAcquire(actor: Actor, options?: { readonly stalled: boolean }): Promise<boolean>

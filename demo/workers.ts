@@ -23,7 +23,7 @@ export function createWorkers(store: StoreConfig, signal: AbortSignal): readonly
 }
 
 function inProcessWorker(name: string, store: StoreConfig, signal: AbortSignal): Worker {
-  // A bare `memory:` address would give each worker a store of its own.
+  // Use a named in-memory store. With a plain `memory:` address, each worker would get a separate store.
   const holdfastPromise = Holdfast.connect('memory:demo', store.options)
   return {
     name,
@@ -35,13 +35,13 @@ function inProcessWorker(name: string, store: StoreConfig, signal: AbortSignal):
 
 function childProcessWorker(name: string, store: StoreConfig, signal: AbortSignal): Worker {
   const child = fork(new URL('worker-process.ts', import.meta.url))
-  const exited = once(child, 'exit')
+  const exitPromise = once(child, 'exit')
 
   async function request(message: WorkerRequest): Promise<WorkerReply> {
     child.send(message, () => undefined)
     const [reply] = (await Promise.race([
       once(child, 'message', { signal }),
-      exited.then(() => [{ error: 'exited unexpectedly' }]),
+      exitPromise.then(() => [{ error: 'exited unexpectedly' }]),
     ])) as [WorkerReply]
     if (reply.error !== undefined) throw new Error(`worker ${name}: ${reply.error}`)
     return reply
@@ -54,7 +54,7 @@ function childProcessWorker(name: string, store: StoreConfig, signal: AbortSigna
     async stop() {
       if (child.connected) child.disconnect()
       const timer = setTimeout(() => child.kill('SIGKILL'), STOP_TIMEOUT_MS)
-      await exited
+      await exitPromise
       clearTimeout(timer)
     },
   }

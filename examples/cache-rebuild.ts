@@ -7,7 +7,7 @@ import { Holdfast } from 'holdfast'
 
 const url = process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379'
 const ITEMS = Array.from({ length: 20 }, (_, i) => `price:${String(i)}`)
-let rebuilding = true
+let isRebuilding = true
 let activeReaders = 0
 let maxReaders = 0
 
@@ -18,7 +18,7 @@ const { read, write } = holdfast.readWriteLock('prices')
 
 async function handleRequests(requests: number): Promise<number> {
   const handle = async (): Promise<void> => {
-    while (rebuilding) {
+    while (isRebuilding) {
       await read.using(async () => {
         maxReaders = Math.max(maxReaders, (activeReaders += 1))
         const versions = new Set<string | null>()
@@ -52,7 +52,7 @@ async function rebuildPrices(versions: number): Promise<void> {
     })
     await sleep(50)
   }
-  rebuilding = false
+  isRebuilding = false
 }
 
 try {

@@ -7,7 +7,8 @@ import { ClosedError, Holdfast } from 'holdfast'
 const redis = new Redis(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379')
 const holdfast = new Holdfast(redis)
 
-// Not `once`: wrappers such as npm can deliver SIGTERM twice, and without a listener the second one kills the process.
+// Use `on` rather than `once`. Wrappers such as npm can deliver SIGTERM twice, and the second signal would
+// kill the process if no listener remained.
 process.on('SIGTERM', () => {
   console.log('SIGTERM: closing')
   void holdfast.close({ drain: 5_000 })

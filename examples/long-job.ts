@@ -12,7 +12,8 @@ let stepCount = 0
 async function migrate(lease: Lease): Promise<number> {
   const stop = AbortSignal.any([lease.signal, holdfast.closing])
   while (stepCount < 100 && !stop.aborted) {
-    // Check right before each step that must not run twice: the signal may abort an event loop tick later.
+    // Check the lease right before each step that must not run twice. The abort signal may report a lost lock
+    // one event loop tick later than `assertHeld` does.
     lease.assertHeld()
     stepCount += 1
     await sleep(50, undefined, { signal: stop }).catch(() => undefined)

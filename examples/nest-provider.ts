@@ -26,7 +26,8 @@ class ManagedHoldfast extends Holdfast {
 
 const holdfastProvider = {
   provide: Holdfast,
-  // With `nesting: 'within'`, a request is never mistaken for a nested call of the code that started the server.
+  // A request can inherit the async context of the code that started the server. `nesting: 'within'` prevents
+  // Holdfast from treating the request as a re-entrant call of that code.
   useFactory: () => new ManagedHoldfast(redis, { nesting: 'within' }),
 }
 

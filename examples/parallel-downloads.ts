@@ -12,7 +12,7 @@ const url = process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379'
 let runningCount = 0
 let maxRunning = 0
 
-// The partner's server responds slowly, and with 429 above the limit.
+// A simulated partner server. It responds slowly, and returns HTTP 429 if too many downloads run at once.
 const partner = createServer((_request, response) => {
   runningCount += 1
   maxRunning = Math.max(maxRunning, runningCount)

@@ -8,7 +8,8 @@ import { Redis } from 'ioredis'
 import { Holdfast, HoldfastError } from 'holdfast'
 
 const redis = new Redis(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379')
-// With `nesting: 'within'`, a request is never mistaken for a nested call of the code that started the server.
+// A request can inherit the async context of the code that started the server. `nesting: 'within'` prevents
+// Holdfast from treating the request as a re-entrant call of that code.
 const holdfast = new Holdfast(redis, { nesting: 'within' })
 
 const STATUS: Readonly<Record<string, number>> = { HOLDFAST_WAIT_TIMEOUT: 409, HOLDFAST_UNAVAILABLE: 503 }
@@ -16,15 +17,15 @@ const STATUS: Readonly<Record<string, number>> = { HOLDFAST_WAIT_TIMEOUT: 409, H
 async function pay(request: IncomingMessage, response: ServerResponse): Promise<void> {
   request.resume()
   await once(request, 'end')
-  const disconnected = new AbortController()
+  const disconnectController = new AbortController()
   // Listen on the response: the request emits `close` as soon as its body has been read.
   response.on('close', () => {
-    if (!response.writableEnded) disconnected.abort()
+    if (!response.writableEnded) disconnectController.abort()
   })
   try {
     await holdfast
       .lock('payment:order-42')
-      .using({ waitTime: 300, signal: disconnected.signal }, () => sleep(500))
+      .using({ waitTime: 300, signal: disconnectController.signal }, () => sleep(500))
     response.writeHead(200).end('paid')
   } catch (error) {
     const status = error instanceof HoldfastError ? STATUS[error.code] : undefined

@@ -15,6 +15,7 @@ try {
   assert.equal(await lock.isLocked(), false)
   console.log('the lease expired after one simulated minute')
 } finally {
-  // With a drain period, `close` would wait on the manual clock for unreleased leases.
+  // Close without waiting for leases to be released. The manual clock does not advance by itself, so a drain
+  // timeout would never expire.
   await holdfast.close({ drain: 0 })
 }

@@ -10,7 +10,8 @@ client.on('error', (error) => {
 })
 // Not awaited, because `connect` retries forever if the server is down. Holdfast reports that error instead.
 client.connect().catch(() => undefined)
-// With `nesting: 'within'`, a job is never mistaken for a nested call of the code that started the workers.
+// A job can inherit the async context of the code that started the workers. `nesting: 'within'` prevents
+// Holdfast from treating the job as a re-entrant call of that code.
 const holdfast = new Holdfast(client, { nesting: 'within' })
 
 const jobs = Array.from({ length: 12 }, (_, i) => ({ id: i + 1, customer: `customer-${String(i % 3)}` }))

@@ -16,7 +16,8 @@ export function ensureDependencies(folder = root) {
   if (isInstalled(folder)) return true
   const name = join(relative(root, folder), 'node_modules')
   console.error(`holdfast: ${name} does not match the lock file; running npm ci …`)
-  // Dependencies need no install scripts, and our own would start a build that not every command needs.
+  // Skip install scripts. The dependencies need none, and this project's own script would start a build that
+  // many commands do not need.
   const args = ['ci', '--ignore-scripts', '--include=dev', '--no-audit', '--no-fund', '--no-update-notifier']
   return runNpm(args, folder) && isInstalled(folder)
 }
@@ -36,9 +37,9 @@ function runNpm(args, cwd) {
 }
 
 function isInstalled(folder) {
-  const lockedPackages = packagesOf(join(folder, 'package-lock.json'))
+  const lockedPackages = readLockFilePackages(join(folder, 'package-lock.json'))
   // npm records the installed packages in this file.
-  const installedPackages = packagesOf(join(folder, 'node_modules', '.package-lock.json'))
+  const installedPackages = readLockFilePackages(join(folder, 'node_modules', '.package-lock.json'))
   return Object.entries(lockedPackages).every(([path, entry]) => {
     if (path === '') return true
     const installedEntry = installedPackages[path]
@@ -48,6 +49,6 @@ function isInstalled(folder) {
   })
 }
 
-function packagesOf(file) {
+function readLockFilePackages(file) {
   return existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')).packages : {}
 }

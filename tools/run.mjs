@@ -32,8 +32,8 @@ function needsNoLocalRedis(args) {
   return asksForHelp(args) || args.some((arg) => /^--(memory|url)(=|$)/.test(arg))
 }
 
-// The next two functions prepare a run without Redis. Each returns extra arguments for the command, or
-// undefined if the run needs Redis.
+// The next two functions are fallbacks for when Redis is unavailable. Each returns the extra arguments that
+// let its command run without Redis, or undefined if that is impossible.
 
 function fallBackToMemoryDemo(args) {
   if (args.includes('story')) return undefined

@@ -57,7 +57,7 @@ async function runNode(args: readonly string[], env: NodeJS.ProcessEnv): Promise
 async function measureStartUp({ rounds }: BenchContext, env: NodeJS.ProcessEnv): Promise<Findings> {
   const condition = `${'NODE_EXTRA_CA_CERTS' in env ? 'with' : 'without'} \`NODE_EXTRA_CA_CERTS\``
   const times = { node: [] as number[], minimal: [] as number[], run: [] as number[] }
-  // Fills the caches of the file system, the server and Node.
+  // Run each contender once without measuring, to warm the caches of the file system, the server and Node.
   for (const name of CONTENDER_NAMES) await runNode(CONTENDERS[name].args, env)
   for (let round = 0; round < rounds * ROUND_MULTIPLIER; round++)
     for (const name of shuffled(CONTENDER_NAMES, round)) {

@@ -63,7 +63,10 @@ function sumOverRounds(series: Series, getValue: (result: ContentionResult) => n
   return series.rounds.reduce((sum, result) => sum + getValue(result), 0)
 }
 
-/** Returns the highest grant count divided by the lowest, summed over all rounds. */
+/**
+ * Measures unfairness. Sums the grants of each caller or process over all rounds, and returns the highest
+ * total divided by the lowest.
+ */
 function grantImbalance(series: Series, getValue: (result: ContentionResult) => readonly number[]): number {
   const sums = (series.rounds[0] === undefined ? [] : getValue(series.rounds[0])).map((_, i) =>
     sumOverRounds(series, (result) => getValue(result)[i] ?? 0),
@@ -75,7 +78,7 @@ function longestWaitMs(series: Series): number {
   return Math.max(...series.rounds.map(({ waits }) => waits.max))
 }
 
-/** Returns the percentage of grants that went to another process. */
+/** Returns the percentage of lock grants that went to a different process than the previous grant. */
 function crossProcessPercent(series: Series): number {
   return (
     (100 * sumOverRounds(series, ({ toOtherProcess }) => toOtherProcess)) /
@@ -124,7 +127,7 @@ function buildTable(processes: number, allSeries: readonly Series[]): Table {
   }
 }
 
-/** Picks the series that the aims compare. */
+/** Picks the measurement series that are needed to evaluate this case's performance targets. */
 function pickComparedSeries(allSeries: readonly Series[]) {
   const find = (target: Contender): Series | undefined =>
     allSeries.find(({ contender }) => labelOf(contender) === labelOf(target))

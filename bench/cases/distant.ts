@@ -22,7 +22,7 @@ const ROUND_TRIP_MS = 20
 const HOLD_MS = 20
 /** The distant caller pauses this long after each release, so that the near process gets the lock back. */
 const PAUSE_MS = 100
-/** The length of a round, in time slices. It is also the longest wait that can be measured. */
+/** The length of a measurement round, as a multiple of `sliceMs`. Longer waits cannot be measured. */
 const SLICES_PER_ROUND = 10
 const MAX_WAIT_MS = 1_500
 const START_DELAY_MS = 50
@@ -92,8 +92,8 @@ function evaluateWaitAim(series: Series): AimResult {
 }
 
 /**
- * Selects Holdfast's locks, the peers that wait for a notification, and one polling peer with the shortest
- * delay.
+ * Returns whether to measure a contender in this case. The case includes Holdfast's locks, libraries that
+ * wait for a notification, and one polling library with its shortest retry delay.
  */
 function isIncluded({ kind, client, setting, polls, retryMs, file }: Contender): boolean {
   if (kind === 'ours') return client === LOCK.client

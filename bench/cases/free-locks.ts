@@ -93,7 +93,7 @@ function findHoldfastSeries(allSeries: readonly Series[], setting: string): Seri
   return allSeries.find(({ contender }) => contender.kind === 'ours' && contender.setting === setting)
 }
 
-/** Returns the best series of the contender that `file` implements. */
+/** Returns the best-performing measurement series of the library whose adapter is in `file`. */
 function findBestSeries(
   allSeries: readonly Series[],
   file: string,
@@ -128,7 +128,7 @@ function buildTable({ callers, all, serverLimit }: Measurement): Table {
   }
 }
 
-/** Evaluates the aim that `series` reaches at least `factor` times the rate of `reference`. */
+/** Evaluates a throughput target: `series` must reach at least `factor` times the rate of `reference`. */
 function evaluateRateAim(
   series: Series | undefined,
   reference: Series | undefined,

@@ -28,7 +28,7 @@ const MIN_TTL_FRACTION = 0.5
 interface OperationCosts {
   readonly pair: number
   readonly renewal: number
-  /** How many locks a command renews. */
+  /** The number of locks that one renewal command covers. */
   readonly batch: number
   /** The CPU time that one waiter costs the server each second. */
   readonly waiter: number
@@ -198,8 +198,8 @@ function buildChart({ nodes }: Growth): Chart {
 }
 
 /**
- * Returns the highest costs measured with default settings, batched or not, so that the forecast is
- * conservative.
+ * Returns the highest server CPU costs that were measured with default settings, with or without batching.
+ * Using the highest costs keeps the forecast of `npm run bench:growth` conservative.
  */
 function findHighestCosts({ processes, unbatched, renewals, waiters, nodes }: Growth): {
   readonly standalone: OperationCosts
@@ -213,7 +213,8 @@ function findHighestCosts({ processes, unbatched, renewals, waiters, nodes }: Gr
     const [highestCost] = [...renewalCosts].sort((a, b) => b.micros - a.micros)
     return { renewal: highestCost?.micros ?? NaN, batch: highestCost?.batch ?? NaN }
   }
-  // Skip the smallest count, whose cost is lost in the noise of the idle server.
+  // Skip the measurement with the fewest waiters. Its CPU cost is too small to tell apart from an idle
+  // server.
   const waiter = Math.max(...waiters.slice(1).flatMap(({ rounds }) => rounds))
   return {
     standalone: {

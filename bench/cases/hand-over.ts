@@ -27,13 +27,19 @@ interface Scenario {
 }
 
 const HOLD_MS = 50
-/** The length of a round, in time slices. One slice would contain too few holds. */
+/**
+ * The length of a measurement round, as a multiple of `sliceMs`. A shorter round would contain too few
+ * hand-overs.
+ */
 const SLICES_PER_ROUND = 2
 const SCENARIOS: readonly Scenario[] = [
   { processes: 2, locks: 4, file: 'hand-over' },
   { processes: 4, locks: 8, file: 'hand-over-4' },
 ]
-/** The longest retry delay to measure. A longer delay would only leave the lock idle. */
+/**
+ * The longest retry delay with which polling libraries are measured. A longer delay would only leave the lock
+ * idle.
+ */
 const MAX_RETRY_MS = 5
 const MAX_RATIO_TO_BASELINE = 1.2
 

@@ -20,8 +20,9 @@ const TTL_MS = 3_000
 const SAMPLE_MS = 3_000
 const SAMPLE_INTERVAL_MS = 100
 /**
- * The target ratio of the peer library's renewal cost to Holdfast's. CPU time cannot meet this target: merely
- * writing the owners and names to a socket takes about 1/25 of the peer's time.
+ * The performance target: the competing library's renewals should cost at least this many times as much as
+ * Holdfast's. The target is out of reach for CPU time, because just writing the lock names and owners to a
+ * socket takes about 1/25 of that library's time.
  */
 const MIN_PEER_COST_RATIO = 50
 const MIN_TTL_FRACTION = 0.5
@@ -68,9 +69,9 @@ async function measureRenewals(bench: BenchContext, contender: Contender): Promi
     await new Promise((resolve) => setTimeout(resolve, SAMPLE_INTERVAL_MS))
   }
   const renewalCost = await pendingCost
-  const lost = (await worker.call('held', 'releaseAll')) as number
+  const lostLockCount = (await worker.call('held', 'releaseAll')) as number
   await bench.server.send('FLUSHALL')
-  return { ...renewalCost, minTtlFraction: Math.min(...samples), lost }
+  return { ...renewalCost, minTtlFraction: Math.min(...samples), lost: lostLockCount }
 }
 
 function evaluateAims(allSeries: readonly Series[]): readonly AimResult[] {

@@ -1,4 +1,4 @@
-/** Measures the heap per held lock, and checks that a name leaves nothing behind after use. */
+/** Measures the heap memory per held lock, and checks that released locks do not leak memory. */
 import { formatNumber, type Case } from '../support/case.js'
 import type { Findings } from '../support/case.js'
 import { check } from '../support/aims.js'

@@ -1,4 +1,7 @@
-/** Measures the server's CPU time per grant for each object type, with few and with many callers. */
+/**
+ * Measures the server's CPU time per acquisition for each kind of lock, semaphore and latch, with few and
+ * with many callers.
+ */
 import { LOCK, PERMITS, type Contender } from '../contenders/index.mjs'
 import { type BenchContext, type Case, formatNumber, type Point } from '../support/case.js'
 import type { AimResult, Findings } from '../support/case.js'
@@ -85,11 +88,11 @@ async function measureLatchCost(
   const [cpuMicrosBefore, startedAt] = [await cpuTimeMicros(server), performance.now()]
   await workers.call(count, 'latch', 'wait', { names })
   const channel = `redisson_countdownlatch__channel__{${prefix}:${LATCH_COUNT - 1}}`
-  const subscribed = await becomesTrue(async () => {
+  const hasSubscribed = await becomesTrue(async () => {
     const [, subscribers] = (await server.send('PUBSUB', 'NUMSUB', channel)) as [string, number]
     return subscribers === count
   })
-  verify(subscribed, `${count} processes should subscribe to ${channel}`)
+  verify(hasSubscribed, `${count} processes should subscribe to ${channel}`)
   await workers.call(count, 'latch', 'verifyWaiting')
   await workers.call(1, 'latch', 'countDown', { names })
   await workers.call(count, 'latch', 'finish')

@@ -1,4 +1,7 @@
-/** Measures whether a shared object slows down when it has many other holders. */
+/**
+ * Measures whether acquiring a lock or semaphore that allows several holders gets slower as the number of
+ * holders grows.
+ */
 import { type Case, type AimResult } from '../support/case.js'
 import type { Findings } from '../support/case.js'
 import { atLeast } from '../support/aims.js'

@@ -38,7 +38,10 @@ const DATABASES: readonly Database[] = [
 
 const MAX_CALLERS = 64
 const CALLER_COUNTS = [1, 16, MAX_CALLERS]
-/** The minimum throughput of `Lock` on PostgreSQL relative to plain SQL statements, by number of callers. */
+/**
+ * The throughput target for `Lock` on PostgreSQL, keyed by the number of callers. Each value is the minimum
+ * ratio to the throughput of plain SQL statements.
+ */
 const MIN_RATIO_TO_BARE: Readonly<Record<number, number>> = { 1: 0.8, [MAX_CALLERS]: 4 }
 const ROUND_MULTIPLIER = 3
 const WARM_UP_MS = 700
@@ -107,11 +110,12 @@ async function measurePairs(
 ): Promise<readonly Series[]> {
   const contenders = onDatabases
     .filter(({ client }) => client === database.client)
-    // The other contenders need a connection per caller, and their pools have only 16.
+    // With the most callers, measure only the default lock and the plain SQL baseline. The other contenders
+    // need one connection per caller, and their pools have only 16 connections.
     .filter((contender) => callers < MAX_CALLERS || usesBareStatements(contender) || isDefaultLock(contender))
     .filter(bench.isSelected)
   await using worker = new Worker()
-  await worker.call('pairs', 'prepare', { contenders: contenders, url })
+  await worker.call('pairs', 'prepare', { contenders, url })
   const run = async (contender: Contender, sliceMs: number): Promise<SliceResult> =>
     (await worker.call('pairs', 'slice', {
       index: contenders.indexOf(contender),
@@ -190,12 +194,12 @@ function evaluateAims(name: string, callers: number, allSeries: readonly Series[
 function evaluateStatementAims(name: string, allSeries: readonly Series[]): readonly AimResult[] {
   const lock = findLockSeries(allSeries)
   if (lock === undefined) return []
-  const sent = median(lock.rounds.map((slice) => slice.sent))
-  const isMet = Math.round(sent * 10) <= MAX_STATEMENTS_PER_PAIR * 10
+  const statementsPerPair = median(lock.rounds.map((slice) => slice.sent))
+  const isMet = Math.round(statementsPerPair * 10) <= MAX_STATEMENTS_PER_PAIR * 10
   return [
     check(
       `${name}: an uncontended pair takes ${MAX_STATEMENTS_PER_PAIR} statements`,
-      formatNumber(sent, 2),
+      formatNumber(statementsPerPair, 2),
       isMet,
     ),
   ]

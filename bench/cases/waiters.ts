@@ -37,9 +37,9 @@ async function measureWaiters(
   const names = Array.from({ length: workload.locks }, (_, i) => `waited:${i}`)
   await holder.call('held', 'hold', { contender, url, names })
   const idleCost = await waiter.call('waiters', 'wait', { contender, url, names, count: workload.count })
-  const releasing = holder.call('held', 'releaseAll')
+  const pendingRelease = holder.call('held', 'releaseAll')
   const drainCost = await waiter.call('waiters', 'drain')
-  await releasing
+  await pendingRelease
   await server.send('FLUSHALL')
   return {
     ...(idleCost as Pick<WaiterCost, 'bytes' | 'commands'>),

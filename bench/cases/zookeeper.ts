@@ -39,7 +39,10 @@ interface Environment {
   readonly curator: Participants
 }
 
-/** Measures an uncontended lock with one process, or hand-overs with two. */
+/**
+ * Measures each contender. With one process this measures an uncontended lock, and with two processes it
+ * measures hand-overs between them.
+ */
 function measureContenders(
   bench: BenchContext,
   { url, port, workers, curator }: Environment,
@@ -119,9 +122,9 @@ async function measureQueue(contender: Contender): Promise<Findings> {
   await holder.call('held', 'hold', { contender, url, names: [LOCK_NAME] })
   await waiter.call('waiters', 'wait', { contender, url, names: [LOCK_NAME], count: WAITER_COUNT })
   const statsBefore = await statsReader.read()
-  const releasing = holder.call('held', 'releaseAll')
+  const pendingRelease = holder.call('held', 'releaseAll')
   const { ms } = (await waiter.call('waiters', 'drain')) as { readonly ms: number }
-  await releasing
+  await pendingRelease
   const statsAfter = await statsReader.read()
   const wakeUps = statsAfter.wakeUps - statsBefore.wakeUps
   const requestsPerGrant = (statsAfter.requests - statsBefore.requests) / WAITER_COUNT

@@ -1,4 +1,5 @@
-// A baseline: the plain client sends the first release's lock scripts, without any library code.
+// A baseline that runs the lock scripts of Holdfast's first release directly on the Redis client, without any
+// library code.
 import { randomUUID } from 'node:crypto'
 import { ACQUIRE, RELEASE } from '../support/first-release-scripts.mjs'
 

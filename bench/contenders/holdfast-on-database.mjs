@@ -2,7 +2,7 @@ import { Holdfast } from '../holdfast.mjs'
 
 export const settings = {
   default: {},
-  /** One connection per caller in the 16-caller case. */
+  /** A pool large enough to give each caller its own connection in the benchmark with 16 callers. */
   wide: { connections: 16 },
 }
 

@@ -2,7 +2,7 @@ import { Holdfast } from '../holdfast.mjs'
 import { becomesTrue, verify, verifyHolders, verifyIdentity } from '../support/verify.mjs'
 import { meterLocks } from './meter-locks.mjs'
 
-/** Creates the measured object for each setting. */
+/** Maps each setting name to a function that creates the lock or semaphore to measure. */
 export const settings = {
   lock: (holdfast, name) => holdfast.lock(name),
   /** A lock of a Holdfast instance that has `identity: false`. */

@@ -56,7 +56,7 @@ export const semaphores = [
 ]
 
 /**
- * The contenders on PostgreSQL and MariaDB.
+ * The lock implementations that are benchmarked on PostgreSQL and MariaDB.
  * @type {readonly Contender[]}
  */
 export const onDatabases = /** @type {const} */ (['pg', 'mysql2']).flatMap((client) => [

@@ -7,7 +7,7 @@ export function createLocks({ redis, label: { retryMs, holders }, ttlMs }) {
     // With the default of 10 s, waiting callers would fail.
     acquireTimeout: Infinity,
     ...(retryMs && { retryInterval: retryMs }),
-    // If a case sets the TTL, renew as often as Holdfast does.
+    // If the benchmark case sets a TTL, renew the lock every third of the TTL, as Holdfast does.
     ...(ttlMs && { lockTimeout: ttlMs, refreshInterval: ttlMs / 3, onLockLost: () => undefined }),
   }
   return {

@@ -1,4 +1,5 @@
-// Callers that contend for the same locks and record when they requested, acquired and released them.
+// A worker job in which callers contend for the same locks. Each caller records the times of its requests,
+// acquisitions and releases.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { commandsSent, openContender } from '../contenders/open.mjs'
 
@@ -38,8 +39,8 @@ export async function run({ names, callers, beginAt, endAt, holdMs, pauseMs, dra
   const waitingSince = new Map()
   const [sentBefore, cpuBefore] = [commandsSent(), process.cpuUsage()]
 
-  async function runCaller(name, index, delayMs) {
-    if (delayMs > 0) await sleep(delayMs)
+  async function runCaller(name, index, startDelayMs) {
+    if (startDelayMs > 0) await sleep(startDelayMs)
     while (now() < endAt) {
       const requestedAt = now()
       waitingSince.set(index, requestedAt)

@@ -32,7 +32,8 @@ export async function measureRenewals({ ms }) {
     commands: (commandsSent() - sentBefore) / seconds,
     cpu: (user + system) / 1e6 / seconds,
   }
-  // The monitor wakes up every millisecond, which costs more CPU than the renewals, so it runs separately.
+  // Measure the event loop delay in a separate phase. The delay monitor wakes up every millisecond, which
+  // would use more CPU time than the renewals themselves.
   const delayMonitor = monitorEventLoopDelay({ resolution: 1 })
   delayMonitor.enable()
   await sleep(ms)

@@ -14,8 +14,8 @@ async function heapUsedAfterGc() {
   return process.memoryUsage().heapUsed
 }
 
-async function useNames(holdfast, from, to) {
-  for (let batchStart = from; batchStart < to; batchStart += BATCH_SIZE) {
+async function useNames(holdfast, startIndex, endIndex) {
+  for (let batchStart = startIndex; batchStart < endIndex; batchStart += BATCH_SIZE) {
     const names = Array.from({ length: BATCH_SIZE }, (_, i) => `bench:name:${batchStart + i}`)
     await Promise.all(names.map((name) => holdfast.lock(name).using(() => undefined)))
   }

@@ -9,7 +9,7 @@ async function acquireAndRelease(pendingLease) {
   if (outcome !== 'released') throw new Error(`not released: ${outcome}`)
 }
 
-/** Acquires `count` holds in batches of 500 and does not release them. */
+/** Calls `acquire` `count` times, in batches of 500, and releases nothing. */
 async function holdMany(count, acquire) {
   for (let batchStart = 0; batchStart < count; batchStart += 500)
     await Promise.all(Array.from({ length: Math.min(500, count - batchStart) }, () => acquire()))

@@ -5,9 +5,9 @@ async function measureTimeAndHeap(work) {
   const heapBefore = process.memoryUsage().heapUsed
   const startedAt = performance.now()
   const result = await work()
-  const ms = performance.now() - startedAt
+  const elapsedMs = performance.now() - startedAt
   globalThis.gc()
-  return { result, ms, heap: process.memoryUsage().heapUsed - heapBefore }
+  return { result, ms: elapsedMs, heap: process.memoryUsage().heapUsed - heapBefore }
 }
 
 export async function client() {

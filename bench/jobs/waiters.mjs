@@ -56,8 +56,8 @@ export async function drain() {
   const [sentBefore, count] = [commandsSent(), waiters.length]
   const startedAt = performance.now()
   await Promise.all(waiters)
-  const ms = performance.now() - startedAt
+  const elapsedMs = performance.now() - startedAt
   waiters = undefined
   await contender.close()
-  return { ms, sent: (commandsSent() - sentBefore) / count }
+  return { ms: elapsedMs, sent: (commandsSent() - sentBefore) / count }
 }

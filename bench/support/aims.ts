@@ -2,17 +2,17 @@
 import { formatNumber, formatEstimate, type AimResult } from './case.js'
 import type { Estimate } from './statistics.js'
 
-/** Evaluates an aim that requires at least `limit`. */
+/** Evaluates a performance target that is met if the measurement is at least `limit`. */
 export function atLeast(aim: string, measurement: Estimate | number, limit: number, decimals = 2): AimResult {
   return compare(aim, measurement, { limit, decimals, passes: (value) => value >= limit })
 }
 
-/** Evaluates an aim that allows at most `limit`. */
+/** Evaluates a performance target that is met if the measurement is at most `limit`. */
 export function atMost(aim: string, measurement: Estimate | number, limit: number, decimals = 2): AimResult {
   return compare(aim, measurement, { limit, decimals, passes: (value) => value <= limit })
 }
 
-/** Records an aim that is either met or missed, without a confidence interval. */
+/** Returns the result for a pass/fail performance target, which has no confidence interval. */
 export function check(aim: string, figure: string, met: boolean): AimResult {
   return { aim, figure, verdict: met ? 'met' : 'missed' }
 }
@@ -24,9 +24,9 @@ interface Limit {
 }
 
 /**
- * Compares a measurement with a limit. The aim is met only if the whole confidence interval passes. If the
- * interval includes the limit, the verdict is a tie, provided that the median passes or the limit is a ratio
- * of 1. Otherwise the aim is missed.
+ * Compares a measurement with the limit of a performance target, and returns the verdict. The target is met
+ * if the whole confidence interval satisfies the limit. The verdict is a tie if the interval contains the
+ * limit and either the median satisfies it or the limit is 1. In all other cases, the target is missed.
  */
 function compare(aim: string, measurement: Estimate | number, { limit, decimals, passes }: Limit): AimResult {
   if (typeof measurement === 'number')

@@ -58,7 +58,7 @@ export interface Point {
 
 export interface Findings {
   readonly aims: readonly AimResult[]
-  /** Sentences with additional figures that help to interpret the aims. */
+  /** Extra sentences that are printed with the results to help readers interpret them. */
   readonly remarks?: readonly string[]
   readonly tables: readonly Table[]
   readonly charts: readonly Chart[]
@@ -131,7 +131,10 @@ export function formatEstimate({ value, low, high }: Estimate, decimals = 2): st
   return `${formatNumber(value, decimals)} (${formatNumber(low, decimals)}–${formatNumber(high, decimals)})`
 }
 
-/** Returns one chart point per library and client, using its best setting. */
+/**
+ * Returns one chart point for each combination of library and client. Each point shows the result of the
+ * library's best-performing configuration.
+ */
 export function bestPoints<Result>(
   allSeries: readonly Measured<Result>[],
   {

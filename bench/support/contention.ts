@@ -39,10 +39,10 @@ function now(): number {
 }
 
 /** Measures the server's CPU time between two timestamps, in microseconds. */
-async function cpuMicrosBetween(server: RedisServer, from: number, to: number): Promise<number> {
-  await sleep(from - now())
+async function cpuMicrosBetween(server: RedisServer, startMs: number, endMs: number): Promise<number> {
+  await sleep(startMs - now())
   const cpuMicrosBefore = await cpuTimeMicros(server)
-  await sleep(to - now())
+  await sleep(endMs - now())
   return (await cpuTimeMicros(server)) - cpuMicrosBefore
 }
 
@@ -92,16 +92,16 @@ export async function runContention(
   await participants.open(processes, { contender, url: server.url })
   const commandCountBefore = await commandsExecuted(server)
   const beginAt = now() + START_DELAY_MS
-  const from = beginAt + warmUpMs
-  const endAt = from + sliceMs
+  const startMs = beginAt + warmUpMs
+  const endAt = startMs + sliceMs
   const times = { beginAt, endAt, holdMs, pauseMs, drainMs: DRAIN_MS }
-  const cpuMeasurement = cpuMicrosBetween(server, from, endAt)
+  const cpuMeasurement = cpuMicrosBetween(server, startMs, endAt)
   const timelines = await participants.run(processes, { names, callers, ...times })
   const micros = await cpuMeasurement
   const commands = (await commandsExecuted(server)) - commandCountBefore
   await participants.close(processes)
   await server.send('FLUSHALL')
-  const result = analyzeRound(timelines, { ...options, from, to: endAt, commands, micros })
+  const result = analyzeRound(timelines, { ...options, from: startMs, to: endAt, commands, micros })
   verifyExclusion(result, contender.holders)
   return result
 }

@@ -10,7 +10,10 @@ import { commandsExecuted, cpuTimeMicros } from './server-stats.js'
  */
 const LONG_NODE_TIMEOUT = ['--cluster-node-timeout', '30000']
 
-/** The result of an observed function, and each node's CPU time during it in microseconds. */
+/**
+ * The return value of a measured function, and the CPU microseconds that each server node used while the
+ * function ran.
+ */
 export interface Observed<Result> {
   readonly result: Result
   readonly micros: readonly number[]

@@ -22,7 +22,7 @@ export const RENEWAL_SAMPLE_MS = 3_000
 const WAIT_SAMPLE_MS = 10_000
 export const HELD_IN_CLUSTER = 10_000
 
-/** The counts at which each dimension is measured. */
+/** The numbers of locks, processes, waiters and nodes to run the measurements with. */
 interface Scale {
   readonly held: readonly number[]
   readonly processes: readonly number[]
@@ -49,7 +49,7 @@ const QUICK_SCALE: Scale = {
   nodes: [1, 3],
 }
 
-/** The per-round results for one number of locks, processes, waiters or nodes. */
+/** The results of all rounds at one scale. `count` is the number of locks, processes, waiters or nodes. */
 export interface Series<Cost> {
   readonly count: number
   readonly rounds: readonly Cost[]
@@ -58,11 +58,14 @@ export interface Series<Cost> {
 /** The cost of acquire/release pairs for one number of locks, processes or nodes. */
 export type PairSeries = Series<PairCost>
 
-/** The results for all dimensions. */
+/** All results of the growth benchmark, grouped by the quantity that was varied. */
 export interface Growth {
   readonly held: readonly PairSeries[]
   readonly processes: readonly PairSeries[]
-  /** Like `processes`, but with one caller per process, so that no commands are batched. */
+  /**
+   * The results by number of processes when each process has only one caller, so that no commands are
+   * batched.
+   */
   readonly unbatched: readonly PairSeries[]
   readonly renewals: readonly Series<RenewalCost>[]
   readonly waiters: readonly Series<number>[]
@@ -71,9 +74,9 @@ export interface Growth {
 
 /** The results for one cluster size. */
 export interface ClusterSeries extends PairSeries {
-  /** Like `rounds`, but with the automatic pipelining of ioredis, which is off by default. */
+  /** The cost per round with ioredis auto-pipelining enabled. Auto-pipelining is off by default. */
   readonly pipelined: readonly PairCost[]
-  /** Like `rounds`, but with a single caller. */
+  /** The cost per round with a single caller, so that no commands are batched. */
   readonly unbatched: readonly PairCost[]
   readonly renewals: RenewalCost
 }
@@ -164,9 +167,12 @@ async function measureByNodes(
     await Promise.all(counts.map((count) => Deployment.cluster(count))),
   )
   await Promise.all(deployments.members.map((deployment) => deployment.measureIdle(IDLE_SAMPLE_MS)))
-  const open = (pipelining: boolean): Promise<LoadGenerator[]> =>
+  const openGenerators = (pipelining: boolean): Promise<LoadGenerator[]> =>
     Promise.all(deployments.members.map((deployment) => LoadGenerator.open(deployment, { pipelining })))
-  await using generators = new DisposableGroup([...(await open(false)), ...(await open(true))])
+  await using generators = new DisposableGroup([
+    ...(await openGenerators(false)),
+    ...(await openGenerators(true)),
+  ])
   // Keep the number of callers per node constant.
   const runs = generators.members.map((generator, i) => () => {
     return generator.run({ callers: CALLERS_PER_NODE * (counts[i % counts.length] ?? 0), ms: bench.sliceMs })

@@ -15,7 +15,8 @@ export function withFullJit(args: readonly string[]): readonly string[] {
 /** One running JVM. */
 export interface JavaProcess {
   /**
-   * Runs `plan` on a lock. `thread` names the peer thread that handles the request, one request at a time.
+   * Makes the JVM repeatedly acquire and release the lock `name`, on the schedule given by `planFor`.
+   * `thread` names the Java thread to use. Each thread handles one request at a time.
    */
   takeTurns(name: string, planFor: TurnsPlan, thread: string): Promise<readonly Turn[]>
   kill(): Promise<void>

@@ -30,7 +30,10 @@ export function findSection(page: string, heading: string): string | undefined {
   return sections.find((text) => text.startsWith(`## ${heading}\n`))?.trim()
 }
 
-/** Replaces the section of each case that has a new one, keeps the other sections, and recounts the aims. */
+/**
+ * Updates a benchmark page with new results. Cases without new results keep their existing sections. The
+ * count of met performance targets is recalculated.
+ */
 export function updatePage(
   page: string,
   cases: readonly Case[],

@@ -46,9 +46,9 @@ export class Worker implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.#child.exitCode !== null || this.#child.signalCode !== null) return
-    const exited = once(this.#child, 'exit')
+    const exitPromise = once(this.#child, 'exit')
     this.#child.kill('SIGKILL')
-    await exited
+    await exitPromise
   }
 
   #settle({ id, output, error }: Reply): void {

@@ -12,7 +12,8 @@ const TTL_MS = '1000'
 
 function findRedisBenchmark(): { readonly program: string; readonly libraries: string } | undefined {
   const folder = dirname(findRedisServer() ?? '')
-  // A server in the cache folder has redis-benchmark and its libraries under root/.
+  // If Redis was downloaded into the cache folder, redis-benchmark and its libraries are in the `root`
+  // subfolder.
   const folders = [folder, join(folder, 'root', 'usr', 'bin')]
   const program = folders.map((candidate) => join(candidate, 'redis-benchmark')).find(existsSync)
   if (program === undefined) return undefined
@@ -20,7 +21,8 @@ function findRedisBenchmark(): { readonly program: string; readonly libraries: s
 }
 
 /**
- * Returns half the rate at which the server runs the acquire script, or undefined without redis-benchmark.
+ * Returns the most acquire/release pairs per second that the server could handle, estimated as half the rate
+ * at which it runs the acquire script. Returns undefined if redis-benchmark is not installed.
  */
 export async function measureServerLimit(
   server: RedisServer,

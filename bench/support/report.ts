@@ -15,7 +15,7 @@ const AIMS_PAGE = new URL('bench/aims.md', ROOT)
 const FIGURES_PAGE = new URL('bench/figures.md', ROOT)
 const CHARTS_FOLDER = new URL('bench/charts/', ROOT)
 
-function versionOf(file: string): string {
+function readPackageVersion(file: string): string {
   return (JSON.parse(readFileSync(new URL(file, ROOT), 'utf8')) as { version: string }).version.replace(
     /^v/,
     '',
@@ -37,7 +37,7 @@ function describeRun(command: string): RunInfo {
   const { stdout } = spawnSync(findRedisServer() ?? '', ['--version'], { encoding: 'utf8' })
   const server = /v=(\S+)/.exec(stdout)?.[1] ?? 'unknown'
   const clients = ['ioredis', 'redis', 'pg', 'mysql2'].map(
-    (name) => `${name}@${versionOf(`node_modules/${name}/package.json`)}`,
+    (name) => `${name}@${readPackageVersion(`node_modules/${name}/package.json`)}`,
   )
   return {
     command,
@@ -83,11 +83,11 @@ export async function report(cases: readonly Case[]): Promise<void> {
       writeFileSync(new URL(`${chart.file}.svg`, CHARTS_FOLDER), `${await draw(chart)}\n`)
   const updateSections = (
     page: string,
-    sectionOf: (benchCase: Case, result: SavedResult) => string,
+    formatSection: (benchCase: Case, result: SavedResult) => string,
   ): string =>
     updatePage(page, cases, (benchCase) => {
       const result = results.get(benchCase)
-      return result && sectionOf(benchCase, result)
+      return result && formatSection(benchCase, result)
     })
   await rewritePage(AIMS_PAGE, (page) =>
     updateSections(page, (benchCase, { findings }) => aimsSection(benchCase, findings)),

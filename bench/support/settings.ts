@@ -6,7 +6,8 @@ import { median } from './statistics.js'
 /** The delays between attempts that each polling library is tried with. */
 const RETRY_DELAYS_MS = [1, 5, 10, 20]
 /**
- * How many of the best settings overall get a full measurement. A single trial is too noisy to pick just one.
+ * The number of top-ranked configurations that are measured in full after the trial round. One trial is too
+ * noisy to identify the single best configuration.
  */
 const SHORTLIST_SIZE = 3
 
@@ -65,18 +66,21 @@ function libraryOf({ name, client }: Contender): string {
   return `${name} (${client})`
 }
 
-/** Selects the leading settings by each metric, and each library's best setting by the first metric. */
+/**
+ * Selects the configurations to measure in full: the top few for each metric, plus each library's best
+ * configuration according to the first metric.
+ */
 export function shortlist<Result>(
   trials: readonly Measured<Result>[],
   metrics: readonly Metric<Result>[],
 ): readonly Contender[] {
   const rankings = metrics.map((metric) => rankSeries(trials, metric).map(({ contender }) => contender))
-  const leaders = rankings.flatMap((ranking) => ranking.slice(0, SHORTLIST_SIZE))
+  const topRankedTrials = rankings.flatMap((ranking) => ranking.slice(0, SHORTLIST_SIZE))
   const isBestOfLibrary = (contender: Contender): boolean =>
     rankings[0]?.find((otherContender) => libraryOf(otherContender) === libraryOf(contender)) === contender
   return trials
     .map(({ contender }) => contender)
-    .filter((contender) => leaders.includes(contender) || isBestOfLibrary(contender))
+    .filter((contender) => topRankedTrials.includes(contender) || isBestOfLibrary(contender))
 }
 
 interface MeasurementPlan<Result> {

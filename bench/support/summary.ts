@@ -10,7 +10,9 @@ interface Column {
   readonly heading: string
   /** The column in figures.md. */
   readonly source: string
-  /** The start of the source table's title. Defaults to the first table of the group. */
+  /**
+   * The beginning of the title of the table in figures.md to read from. Defaults to the row group's table.
+   */
   readonly table?: string
   readonly lowerIsBetter?: boolean
   /** Converts the source figure. Without it, the cell is copied unchanged. */
@@ -18,15 +20,15 @@ interface Column {
 }
 
 /**
- * A group of table rows to compare: Holdfast's rows, and the peer libraries that rank best in the first
- * column.
+ * A group of rows in a summary table. It contains Holdfast's rows and the competing libraries with the best
+ * values in the first column.
  */
 interface RowGroup {
   /** The start of a table's title in figures.md. */
   readonly table: string
   /**
-   * The labels of Holdfast's rows. A peer is compared with the first row that uses the same client, or else
-   * with the first row.
+   * The labels of Holdfast's rows. Each competing library is compared with the first of these rows that uses
+   * the same client. If there is no such row, the first row is used.
    */
   readonly holdfast: readonly string[]
   readonly labelPrefix?: string
@@ -231,7 +233,7 @@ function describeRuns(sections: readonly string[]): string {
 
 /** Returns the text of docs/benchmarks.md with its tables regenerated from the text of bench/figures.md. */
 export function updateSummary(page: string, figures: string): string {
-  const sourceOf = ({ source }: Section): string => {
+  const findSourceSection = ({ source }: Section): string => {
     const text = findSection(figures, source)
     if (text === undefined) throw new Error(`bench/figures.md has no section "${source}"`)
     return text
@@ -239,8 +241,8 @@ export function updateSummary(page: string, figures: string): string {
   const sections = SECTIONS.map((section) => {
     const { heading, description, groups } = section
     const columns = groups[0].columns.map((column) => column.heading)
-    const rows = groups.flatMap((group) => groupRows(sourceOf(section), group))
+    const rows = groups.flatMap((group) => groupRows(findSourceSection(section), group))
     return [`## ${heading}`, description, markdownTable({ columns, rows })].join('\n\n')
   })
-  return replaceGenerated(page, [describeRuns(SECTIONS.map(sourceOf)), ...sections])
+  return replaceGenerated(page, [describeRuns(SECTIONS.map(findSourceSection)), ...sections])
 }

@@ -72,11 +72,14 @@ export interface RoundInfo extends ContentionOptions {
   readonly micros: number
 }
 
-/** A caller counts as a waiter if its request preceded the release by this fraction of the hold time. */
+/**
+ * A caller counts as having waited only if it requested the lock some time before the previous holder
+ * released it. This is that minimum time, as a fraction of the hold time.
+ */
 const MIN_WAIT_FRACTION = 0.2
 /**
- * The minimum share of cross-process grants that go to a caller that was already waiting. It is below 1
- * because a process can stall.
+ * When the lock moves to another process, the new holder should already have been waiting. This is the
+ * minimum fraction of such moves for which that must be true. It is below 1 because processes can stall.
  */
 const MIN_WAITING_SHARE = 0.8
 
@@ -97,9 +100,9 @@ export function verifyWaiting({ toOtherProcess, handOvers }: ContentionResult, s
 /** Computes throughput, latency and fairness from the timelines of all processes. */
 export function analyzeRound(timelines: readonly Timeline[], round: RoundInfo): ContentionResult {
   const { from, to, commands, micros, callers, locks, sliceMs } = round
-  const allGrants = timelines.flatMap(grantsOf)
+  const allGrants = timelines.flatMap(extractGrants)
   const lockStats = Array.from({ length: locks }, (_, lock) => {
-    const lockGrants = allGrants.filter(({ caller }) => lockOf(caller, callers) === lock)
+    const lockGrants = allGrants.filter(({ caller }) => getLockIndex(caller, callers) === lock)
     return analyzeLock(
       lockGrants.sort((a, b) => a.acquiredAt - b.acquiredAt),
       round,
@@ -133,7 +136,7 @@ export function analyzeRound(timelines: readonly Timeline[], round: RoundInfo): 
   }
 }
 
-function grantsOf({ caller, requestedAt, acquiredAt, releasedAt }: Timeline, process: number): Grant[] {
+function extractGrants({ caller, requestedAt, acquiredAt, releasedAt }: Timeline, process: number): Grant[] {
   return Array.from(caller, (callerIndex, i) => ({
     process,
     caller: `${process}:${callerIndex}`,
@@ -143,7 +146,7 @@ function grantsOf({ caller, requestedAt, acquiredAt, releasedAt }: Timeline, pro
   }))
 }
 
-function lockOf(caller: string, callers: number): number {
+function getLockIndex(caller: string, callers: number): number {
   return Math.floor(Number(caller.slice(caller.indexOf(':') + 1)) / callers)
 }
 

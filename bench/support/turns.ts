@@ -9,7 +9,10 @@ const DRAIN_MS = 1_500
 export interface TurnsOptions {
   readonly url: string
   readonly processes: number
-  /** How long each hold lasts. The caller pauses for half as long, then waits for the next hold to end. */
+  /**
+   * How long each caller holds the lock. After releasing, the caller pauses for half this time and then
+   * requests the lock again.
+   */
   readonly holdMs: number
   readonly sliceMs: number
   /** Reads the server's command count. If omitted, commands are not counted. */

@@ -7,8 +7,9 @@ import type { Deployment } from './deployment.js'
 
 const HOUR_MS = 3_600_000
 /**
- * The TTL of held locks, which gives one renewal per second. Above `LONG_TTL_THRESHOLD` locks, `LONG_TTL_MS`
- * applies, because the holder's single core could not keep up.
+ * The TTL of held locks, chosen so that each lock is renewed once a second. With more than
+ * `LONG_TTL_THRESHOLD` locks, `LONG_TTL_MS` is used instead, because one process could not renew them all
+ * that often.
  */
 const USUAL_TTL_MS = 3_000
 const LONG_TTL_MS = 9_000
@@ -36,7 +37,7 @@ export interface PairCost {
   readonly busiestShare: number
   /** Commands that all nodes executed, including those inside scripts. */
   readonly commands: number
-  /** Commands that the clients sent. Fewer than 2 means that calls were batched. */
+  /** The number of commands that the clients sent per pair. A value below 2 means that calls were batched. */
   readonly sent: number
   readonly perSecond: number
 }
@@ -69,14 +70,18 @@ export class LoadGenerator implements AsyncDisposable {
     const { result, micros, commands, seconds } = await this.#deployment.observe(run)
     const counts = result as readonly { readonly pairs: number; readonly sent: number }[]
     const pairs = sum(counts.map((workerCounts) => workerCounts.pairs))
-    const sent = sum(counts.map((workerCounts) => workerCounts.sent)) / pairs
-    if (callers === 1) verify(sent >= 2, `a single caller should send 2 commands per pair, but sent ${sent}`)
+    const sentCommandsPerPair = sum(counts.map((workerCounts) => workerCounts.sent)) / pairs
+    if (callers === 1)
+      verify(
+        sentCommandsPerPair >= 2,
+        `a single caller should send 2 commands per pair, but sent ${sentCommandsPerPair}`,
+      )
     const totalMicros = sum(micros)
     return {
       micros: totalMicros / pairs,
       busiestShare: Math.max(...micros) / totalMicros,
       commands: commands / pairs,
-      sent,
+      sent: sentCommandsPerPair,
       perSecond: pairs / seconds,
     }
   }
@@ -111,7 +116,7 @@ export interface RenewalCost {
   readonly micros: number
   /** Commands per second that the holder sent. */
   readonly commands: number
-  /** How many locks a command renews. */
+  /** The number of locks that one renewal command covers. */
   readonly batch: number
   /** The smallest remaining TTL of any lock, as a fraction of the full TTL. NaN in a cluster. */
   readonly minTtlFraction: number
@@ -132,10 +137,17 @@ export async function measureRenewals(deployment: Deployment, { count, ms }: Wor
     ? NaN
     : (await minRemainingTtlMs(deployment, { count, ms: 2 * ms })) / ttlMs
   const { commands } = await clientCost
-  const lost = Number(await holder.call('held', 'releaseAll'))
+  const lostLockCount = Number(await holder.call('held', 'releaseAll'))
   const renewals = (count * 1_000) / (ttlMs / 3)
   const perRenewal = sum(micros) / seconds / renewals
-  return { ttlMs, micros: perRenewal, commands, batch: renewals / commands, minTtlFraction, lost }
+  return {
+    ttlMs,
+    micros: perRenewal,
+    commands,
+    batch: renewals / commands,
+    minTtlFraction,
+    lost: lostLockCount,
+  }
 }
 
 interface Workload {
@@ -147,13 +159,13 @@ async function minRemainingTtlMs({ nodes: [server] }: Deployment, { count, ms }:
   let minTtlMs = Infinity
   const endAt = performance.now() + ms
   while (performance.now() < endAt) {
-    for (let from = 0; from < count; from += KEYS_PER_SAMPLE) {
+    for (let firstKeyIndex = 0; firstKeyIndex < count; firstKeyIndex += KEYS_PER_SAMPLE) {
       const batchMinTtlMs = await server?.send(
         'EVAL',
         MIN_TTL_SCRIPT,
         0,
-        from,
-        Math.min(count, from + KEYS_PER_SAMPLE),
+        firstKeyIndex,
+        Math.min(count, firstKeyIndex + KEYS_PER_SAMPLE),
       )
       minTtlMs = Math.min(minTtlMs, Number(batchMinTtlMs))
     }

@@ -7,7 +7,10 @@ const ROOT_UID = 0
 const OWNER_ONLY_MODE = 0o700
 const GROUP_AND_OTHER_BITS = 0o077
 const GROUP_AND_OTHER_WRITE_BITS = 0o022
-/** In a sticky folder such as /tmp, other users cannot rename or delete our entries. */
+/**
+ * The file mode's sticky bit. In a folder with this bit, such as /tmp, users cannot rename or delete each
+ * other's files.
+ */
 const STICKY_BIT = 0o1000
 
 /**
@@ -23,8 +26,9 @@ export function enableCompileCache(): void {
 }
 
 /**
- * Creates `holdfast-cli` in the user's cache folder, if that folder exists. Cached code is executed, so this returns undefined if another
- * user could replace it, as after a `sudo` that keeps HOME.
+ * Creates the folder `holdfast-cli` in the user's existing cache folder, and returns its path. Returns
+ * undefined if another user could modify the folder, because Node executes the code that is cached there.
+ * This can happen when `sudo` keeps the original user's HOME.
  */
 export function privateCacheFolder(cacheHome = ''): string | undefined {
   try {
@@ -43,7 +47,9 @@ export function privateCacheFolder(cacheHome = ''): string | undefined {
   }
 }
 
-/** Whether only this user and root can replace entries of the folder and of its ancestors. */
+/**
+ * Returns whether the folder and all of its ancestors are safe from changes by anyone but `user` and root.
+ */
 function isProtected(folder: string, user: number | undefined): boolean {
   const { uid, mode } = lstatSync(folder)
   if (uid !== user && uid !== ROOT_UID) return false

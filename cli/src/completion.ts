@@ -21,7 +21,7 @@ export function completionFor(shell: string, program: Command): string {
   const generate = SCRIPT_GENERATORS[shell]
   if (generate === undefined)
     throw new InvalidArgumentError(`Completion is available for ${SHELLS.join(', ')}.`)
-  return generate(collectContexts(program, '', optionsOf(program)))
+  return generate(collectContexts(program, '', listOptionCandidates(program)))
 }
 
 function collectContexts(
@@ -34,14 +34,14 @@ function collectContexts(
     .visibleCommands(command)
     .filter((child) => child.name() !== 'help')
   const commands = subcommands.map((child) => ({ word: child.name(), description: child.description() }))
-  const commandOptions = commandPath === '' ? [] : optionsOf(command)
+  const commandOptions = commandPath === '' ? [] : listOptionCandidates(command)
   const nestedContexts = subcommands.flatMap((child) =>
     collectContexts(child, `${commandPath} ${child.name()}`.trim(), globalOptions),
   )
   return [{ commandPath, candidates: [...commands, ...commandOptions, ...globalOptions] }, ...nestedContexts]
 }
 
-function optionsOf(command: Command): CompletionContext['candidates'] {
+function listOptionCandidates(command: Command): CompletionContext['candidates'] {
   const options = command.createHelp().visibleOptions(command)
   return options.flatMap(({ long, description }) =>
     typeof long === 'string' && long !== '--help' ? [{ word: long, description }] : [],

@@ -17,7 +17,7 @@ export interface StoreOptions {
 
 /** The minimum connect timeout, equal to the library's default for `unavailableAfter`. */
 const CONNECT_TIMEOUT_MS = 10_000
-/** The maximum length of `identity.name`. */
+/** The maximum length of the holder name, which is passed to the library as `identity.name`. */
 const MAX_NAME_LENGTH = 64
 const UNSAFE_NAME_CHARACTERS = /[^\p{L}\p{N}._ -]/gu
 
@@ -39,15 +39,18 @@ export async function withConnection<T>(
 }
 
 /**
- * Like `withConnection`, but creates no table, ZooKeeper root or presence record. The store, table and prefix are
- * reported on a terminal, and passed to `work` as `where`. The `sql` options apply only to databases.
+ * Connects for a read-only command, runs `work` and closes the connection. Unlike `withConnection`, this
+ * creates no table, ZooKeeper root node or presence record.
+ *
+ * `work` receives a description of the store, table and key prefix, which is also logged on a terminal. The
+ * `sql` options apply only to SQL databases.
  */
 export async function withInspection<T>(
   storeOptions: StoreOptions,
-  work: (holdfast: Holdfast, where: string) => Promise<T>,
+  work: (holdfast: Holdfast, storeDescription: string) => Promise<T>,
   sql: Pick<HoldfastOptions, 'createTable' | 'subscriber'> = {},
 ): Promise<T> {
-  const { store, display } = storeOf(storeOptions)
+  const { store, display } = parseStoreAddress(storeOptions)
   const options: HoldfastOptions = {
     identity: false,
     ...(store === 'sql' && { createTable: false, ...sql }),
@@ -56,9 +59,13 @@ export async function withInspection<T>(
   return withConnection(storeOptions, options, async (holdfast) => {
     const { prefix = '' } = storeOptions
     const table = store === 'sql' ? [await describeTable(holdfast)] : []
-    const where = [display, ...table, prefix === '' ? 'no prefix' : `prefix ${quoted(prefix)}`].join(', ')
-    logIfInteractive(`Using ${where}`)
-    return work(holdfast, where)
+    const storeDescription = [
+      display,
+      ...table,
+      prefix === '' ? 'no prefix' : `prefix ${quoted(prefix)}`,
+    ].join(', ')
+    logIfInteractive(`Using ${storeDescription}`)
+    return work(holdfast, storeDescription)
   })
 }
 
@@ -70,7 +77,7 @@ export function holderNameOf(program: string): string | undefined {
 
 function libraryOptions(storeOptions: StoreOptions): HoldfastOptions {
   const { prefix, table, tableFromEnv = false, wait = 0 } = storeOptions
-  const { store, display } = storeOf(storeOptions)
+  const { store, display } = parseStoreAddress(storeOptions)
   if (store !== 'sql' && table !== undefined && !tableFromEnv)
     throw new Exit(EXIT_CODES.usage, `--table applies only to SQL databases, but the address is ${display}`)
   return {
@@ -79,13 +86,14 @@ function libraryOptions(storeOptions: StoreOptions): HoldfastOptions {
     unavailableAfter: Math.max(CONNECT_TIMEOUT_MS, wait * 1_000),
     // Disable the long-wait warning: a long wait is normal for a command, and visible to its user.
     longWait: 0,
-    // After a global install, the library is a sibling of this package and could not resolve our client dependencies.
+    // Resolve the database client packages from the CLI's folder. After a global install, the library is
+    // installed next to the CLI and cannot find the CLI's dependencies by itself.
     resolveFrom: import.meta.url,
   }
 }
 
 /** Returns the kind of store and a printable address. @throws Exit if the address is malformed or is `memory:` */
-function storeOf({ url }: StoreOptions): {
+function parseStoreAddress({ url }: StoreOptions): {
   readonly store: 'redis' | 'sql' | 'zookeeper'
   readonly display: string
 } {
@@ -94,7 +102,7 @@ function storeOf({ url }: StoreOptions): {
     if (store === 'memory')
       throw new Exit(
         EXIT_CODES.usage,
-        'A memory: store exists only inside one process, so its locks would exclude no other command. ' +
+        'A memory: store exists only inside one process, so other commands would not see its locks. ' +
           'Use the address of a Redis, Valkey, PostgreSQL, MySQL, MariaDB or ZooKeeper server',
       )
     return { store: store === 'postgres' || store === 'mysql' ? 'sql' : store, display }

@@ -1,5 +1,6 @@
-// Loaders of env files differ in what they remove: `docker --env-file` keeps quotes and trailing comments, a
-// shell keeps carriage returns, and `node --env-file` keeps a byte order mark in the first name.
+// This module detects environment variables that were loaded incorrectly from an env file.
+// `docker --env-file` keeps quotes and trailing comments in values, and a shell keeps carriage returns.
+// `node --env-file` keeps a byte order mark in the name of the first variable.
 import { quoted } from './output/text.js'
 
 const STORE_VARIABLES = ['HOLDFAST_URL', 'HOLDFAST_PREFIX', 'HOLDFAST_TABLE']
@@ -25,7 +26,8 @@ export function cleanTable(value: string): string | undefined {
  * same lock at the same time.
  */
 export function prefixWarning(prefix: string, fromEnv: boolean): string | undefined {
-  // Visible characters on the command line are deliberate.
+  // If the prefix came from the command line, assume that its visible characters are intentional, and check
+  // only for invisible ones.
   const [, strayText] =
     (fromEnv ? STRAY_TEXT_PATTERNS : [INVISIBLE_CHARACTER]).find(([pattern]) => pattern.test(prefix)) ?? []
   if (strayText === undefined) return undefined
@@ -36,8 +38,9 @@ export function prefixWarning(prefix: string, fromEnv: boolean): string | undefi
 }
 
 /**
- * Returns a warning for each variable that is set only under a corrupted name. The value is not used, because
- * that would switch this host to another store, table or prefix.
+ * Returns a warning for each Holdfast environment variable whose name contains stray text, such as a byte
+ * order mark. Such a variable is ignored, because using it would move this host to a different store, table
+ * or prefix.
  */
 export function nameWarnings(env: NodeJS.ProcessEnv): readonly string[] {
   return Object.keys(env).flatMap((name) => {

@@ -8,7 +8,7 @@ export const EXIT_CODES = {
   usage: 64,
   /** The server is unreachable, or refuses the request. */
   unavailable: 69,
-  /** This program or the command's guardian has failed. */
+  /** An internal error occurred in holdfast, or in the guardian process that runs the command. */
   internal: 70,
   /** The lock was lost while the command was running. */
   lost: 76,
@@ -16,7 +16,7 @@ export const EXIT_CODES = {
   notExecutable: 126,
   /** The command was not found. Shells use the same code. */
   notFound: 127,
-  /** The base to which the number of a fatal signal is added. */
+  /** A process that was killed by a signal exits with this value plus the signal's number. */
   signal: 128,
 } as const
 
@@ -29,7 +29,10 @@ export function codeOfSignal(signal: NodeJS.Signals): number {
 export class Exit extends Error {
   override readonly name: string = 'Exit'
   readonly code: number
-  /** Whether Ctrl-C caused the exit. The process then has to die of SIGINT, or a calling script would continue. */
+  /**
+   * Whether Ctrl-C caused the exit. If so, holdfast must end itself with SIGINT, because a shell script that
+   * called holdfast would otherwise keep running.
+   */
   readonly interrupted: boolean
 
   constructor(code: number, message = '', { interrupted = false } = {}) {

@@ -16,15 +16,22 @@ export async function listLocks(
   return locks.sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
-/** Returns the held lock with exactly this name. Its holders' processes are found by a scan. */
+/**
+ * Returns the held lock with exactly this name, or undefined. Scans the store to identify the processes that
+ * hold the lock.
+ */
 export async function lockNamed(holdfast: Holdfast, name: string): Promise<LockInUse | undefined> {
   const [lock] = await listLocks(holdfast, name.replace(/[\\*?[\]^]/g, '\\$&'))
   return lock
 }
 
-/** Returns the lock with this name, or undefined if it is free. @throws Exit if the name holds other data */
+/**
+ * Returns the lock with this name, or undefined if the lock is free.
+ * @throws Exit if the data stored under this name is not a lock
+ */
 export async function findLock(holdfast: Holdfast, name: string): Promise<LockInUse | undefined> {
-  // Retry, because a lock that was acquired between the two reads looks like unrelated data.
+  // Each attempt reads the store twice. If the lock is acquired between the two reads, it is mistaken for
+  // data that is not a lock, so retry before reporting an error.
   for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt++) {
     const lock = await lockNamed(holdfast, name)
     if (lock !== undefined || !(await holdsOtherData(holdfast, name))) return lock
@@ -33,14 +40,20 @@ export async function findLock(holdfast: Holdfast, name: string): Promise<LockIn
 }
 
 /**
- * Returns the error for a lock that is not held. `where` describes the store; it is omitted on a terminal,
- * where it has already been printed.
+ * Returns the error for a lock that is not held. The message includes `storeDescription`, except on a
+ * terminal, where the description has already been printed.
  */
-export function notHeldError(name: string, where: string): Exit {
-  return new Exit(EXIT_CODES.busy, `Nobody holds ${quoted(name)}${isInteractive() ? '' : ` (${where})`}`)
+export function notHeldError(name: string, storeDescription: string): Exit {
+  return new Exit(
+    EXIT_CODES.busy,
+    `Nobody holds ${quoted(name)}${isInteractive() ? '' : ` (${storeDescription})`}`,
+  )
 }
 
-/** The error for a name whose data is not one of our locks. The value may be a secret, so it is not shown. */
+/**
+ * Builds the error for a key that contains something other than a Holdfast lock. The message omits the stored
+ * value, which may be a secret.
+ */
 async function wrongTypeError(holdfast: Holdfast, name: string): Promise<Exit> {
   const ttl = await ttlOfString(holdfast, name)
   const messageStart = `${quoted(name)} does not hold a Holdfast lock, but`
@@ -51,8 +64,8 @@ async function wrongTypeError(holdfast: Holdfast, name: string): Promise<Exit> {
 }
 
 /**
- * Whether the name holds data that is not a lock. Returns false for a numeric value, because a semaphore
- * without holders is stored as a number.
+ * Returns whether the key `name` contains data that is not a lock. A numeric value does not count, because a
+ * semaphore without holders is stored as a number.
  */
 async function holdsOtherData(holdfast: Holdfast, name: string): Promise<boolean> {
   try {
@@ -73,8 +86,8 @@ async function holdsOtherData(holdfast: Holdfast, name: string): Promise<boolean
 }
 
 /**
- * Returns the TTL in milliseconds if the name is a Redis string. It reads the string as a mutex, which
- * accepts any value as its holder.
+ * Returns the TTL in milliseconds of the key `name`, if the key is a Redis string. The key is read through
+ * the mutex API, because a mutex treats any string value as the id of its holder.
  */
 async function ttlOfString(holdfast: Holdfast, name: string): Promise<number | undefined> {
   const holder = await holdfast

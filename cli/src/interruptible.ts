@@ -12,7 +12,10 @@ export const INTERRUPT_SIGNALS = [
   'SIGPWR',
 ] as const
 
-/** Runs `work` with an abort signal that fires on any of `INTERRUPT_SIGNALS`. Its reason is the matching `Exit`. */
+/**
+ * Runs `work` with an AbortSignal that aborts when the process receives one of `INTERRUPT_SIGNALS`. The abort
+ * reason is an `Exit` error with the exit code for the received signal.
+ */
 export async function interruptible<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const controller = new AbortController()
   const abort = (signal: NodeJS.Signals): void => {

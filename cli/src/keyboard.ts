@@ -1,6 +1,9 @@
 import { isInForeground } from './running/terminal.js'
 
-/** The signals for Ctrl-C, Ctrl-Z and Ctrl-\. In raw mode the terminal does not send them, so this program does. */
+/**
+ * Maps Ctrl-C, Ctrl-Z and Ctrl-\ to their signals. A terminal in raw mode does not generate these signals, so
+ * holdfast sends them itself.
+ */
 const SIGNAL_KEYS: Readonly<Record<string, NodeJS.Signals>> = {
   '\x03': 'SIGINT',
   '\x1a': 'SIGTSTP',
@@ -25,7 +28,10 @@ export function onKey(listener: (key: string) => void): () => void {
   return () => stdin.off('data', onData).setRawMode(false).pause()
 }
 
-/** Signals the whole process group, as the terminal would. After SIGTSTP, `kill` returns once we are resumed. */
+/**
+ * Sends a signal to this process's whole group, as the terminal would. For SIGTSTP, `process.kill` returns
+ * only after this process has been resumed.
+ */
 function signalForeground(signal: NodeJS.Signals): void {
   process.stdin.setRawMode(false)
   process.kill(0, signal)

@@ -6,7 +6,7 @@ import { EXIT_CODES, Exit } from './exit.js'
 import { log } from './output/print.js'
 import { createProgram } from './program.js'
 
-/** The time for the guardian to exit and for connections to close, once the work is done. */
+/** How long to wait after the work is done for connections to close and for child processes to exit. */
 const EXIT_TIMEOUT_MS = 500
 
 /** Reports an error and returns its exit code. */

@@ -1,5 +1,9 @@
-/** Replaces the defaults of Node that do not suit a wrapper around other commands. Imported before all other code. */
-// This import comes first, because Node opens descriptors of its own when a terminal stream is created.
+/**
+ * Changes Node's default handling of output, signals and warnings, which does not suit a program that runs
+ * other commands. This module must be imported before all other code.
+ */
+// This import must come first, because it records the inherited file descriptors. Node opens more descriptors
+// as soon as a terminal stream is created.
 import './running/descriptors.js'
 import { writeSync } from 'node:fs'
 import { Writable } from 'node:stream'
@@ -13,9 +17,11 @@ import { FORWARDED_SIGNALS } from './running/protocol.js'
 const FULL_PIPE_RETRY_MS = 5
 
 /**
- * Replaces stdout or stderr with a blocking stream. Node's own stream sets O_NONBLOCK on a pipe, and all
- * processes that write to the pipe share that flag, so their writes would fail with EAGAIN. The property
- * itself is replaced because Node and the client libraries also use `process.stderr`.
+ * Replaces stdout or stderr with a stream that uses blocking writes.
+ *
+ * Node's own stream sets O_NONBLOCK on a pipe. That flag is shared by every process that writes to the pipe,
+ * so the wrapped command's writes could fail with EAGAIN. The replacement is installed on `process`, because
+ * Node and the client libraries write to `process.stderr` directly.
  */
 function useBlockingWrites(name: 'stdout' | 'stderr', fd: number): void {
   if (isatty(fd)) return
@@ -44,7 +50,10 @@ function writeSome(fd: number, chunk: Buffer, offset: number): number {
   }
 }
 
-/** Prints a warning as an ordinary message, with the library's advice translated to the command line. */
+/**
+ * Prints a process warning as an ordinary holdfast message. Library options that the warning mentions are
+ * replaced with the equivalent command-line flags.
+ */
 function printWarning({ message }: Error): void {
   log(
     message
@@ -53,14 +62,15 @@ function printWarning({ message }: Error): void {
   )
 }
 
-// Remove the signal handlers of modules that were preloaded through NODE_OPTIONS, which is meant for the
-// wrapped command. Such a handler could exit before the lock is released.
+// Remove any signal handlers that modules preloaded through NODE_OPTIONS have installed. Those modules are
+// meant for the wrapped command, and their handlers could exit holdfast before the lock is released.
 for (const signal of FORWARDED_SIGNALS) process.removeAllListeners(signal)
-// Close our inspector, because the command inherits `--inspect` and needs the port.
+// Close this process's debugger. The wrapped command inherits `--inspect` and needs the same port.
 if (process.features.inspector && process.env['NODE_OPTIONS']?.includes('--inspect') === true)
   process.getBuiltinModule('node:inspector').close()
 
-// Without a listener, USR1 opens Node's debugger and USR2 (often "reload") kills a process that is still waiting for the lock.
+// Ignore SIGUSR1 and SIGUSR2. By default, SIGUSR1 would open Node's debugger, and SIGUSR2 would kill holdfast
+// while it is waiting for the lock.
 for (const signal of ['SIGUSR1', 'SIGUSR2']) process.on(signal, () => undefined)
 
 // The kernel does not apply default signal actions to PID 1, so exit explicitly.
@@ -74,7 +84,7 @@ useBlockingWrites('stdout', 1)
 useBlockingWrites('stderr', 2)
 // Keep the command running if stderr is closed.
 process.stderr.on('error', () => undefined)
-// Exit as on SIGPIPE when a reader such as `head` closes the pipe.
+// When a reader such as `head` closes the pipe, exit with the code of a process killed by SIGPIPE.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code !== 'EPIPE') throw error
   process.exit(codeOfSignal('SIGPIPE'))

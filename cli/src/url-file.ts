@@ -23,7 +23,8 @@ export function readUrlFile(path: string): string {
     throw usageError('must contain only the address, without NAME= before it')
   if (address === undefined) throw usageError('is empty')
   if (lines.length > 1) throw usageError(`must contain one address, but has ${String(lines.length)} lines`)
-  // A file with only the password is a likely mistake, and the address parser might quote it.
+  // Reject content that is not a URL before the address parser sees it. The file may contain just a password
+  // by mistake, and the parser's error message might reveal it.
   if (!/:\/|memory:/i.test(address)) throw usageError('must contain an address such as redis://host:6379')
   return address
 }

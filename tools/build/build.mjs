@@ -56,7 +56,8 @@ function emitDeclarations(folder) {
 }
 
 /**
- * Writes one bundle into `folder`. Its source map paths become valid once the bundle is moved to the root.
+ * Writes one bundle into the temporary `folder`. The source map paths are relative to the bundle's final
+ * location in the repository.
  * @param {import('rolldown').BuildOptions} options
  * @param {string} folder
  */

@@ -15,7 +15,10 @@ const leaseFolders = [
 ]
 const leaseLayers = leaseFolders.map((name) => `lease/${name}`)
 
-/** The layers that each layer may import from. Those after `types:` allow only type imports. */
+/**
+ * Maps each layer to the layers that it may import from. From the layers listed after `types:`, only types
+ * may be imported.
+ */
 const allowedImports = {
   ...Object.fromEntries(
     leaseLayers.map((name, i) => [name, `${leaseLayers.slice(0, i + 1).join(' ')} contract base`]),
@@ -58,8 +61,8 @@ function layerNameOf(file) {
   if (file === 'index.ts' || file === 'holdfast.ts') return file.slice(0, -3)
   const [top, second, third] = file.split('/')
   if (second === undefined || top === 'options' || top === 'util') return 'base'
-  // delivery.ts counts as base: it imports nothing, and client adapters and guards need it without the rest
-  // of the engine contract.
+  // Treat engine/delivery.ts as part of the base layer. It has no imports, and client adapters and guards
+  // must be able to use it without depending on the rest of the engine.
   if (file === 'engine/delivery.ts') return 'base'
   if (file === 'engine/model-handlers.ts') return 'model-handlers'
   if (top === 'lease') return `lease/${second.replace('.ts', '')}`

@@ -11,7 +11,7 @@ const MAX_CELL_CHARACTERS = 150
 const IGNORED_FOLDERS = /^(\..*|node_modules|dist|coverage)$/
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const read = (page) => readFileSync(join(root, page), 'utf8')
+const readPage = (page) => readFileSync(join(root, page), 'utf8')
 
 function pagesUnder(folder) {
   const entries = readdirSync(join(root, folder), { withFileTypes: true })
@@ -23,8 +23,8 @@ function pagesUnder(folder) {
 }
 
 function findLengthProblems(docs) {
-  const lineCount = read('README.md').trimEnd().split('\n').length
-  const wordCount = docs.reduce((sum, page) => sum + read(page).split(/\s+/).filter(Boolean).length, 0)
+  const lineCount = readPage('README.md').trimEnd().split('\n').length
+  const wordCount = docs.reduce((sum, page) => sum + readPage(page).split(/\s+/).filter(Boolean).length, 0)
   return [
     ...(lineCount > MAX_README_LINES
       ? [`README.md has ${lineCount} lines; the limit is ${MAX_README_LINES}`]
@@ -35,7 +35,7 @@ function findLengthProblems(docs) {
 
 /** Reports table cells that are too long to read. Such text belongs in a list. */
 function findWideCells(page) {
-  return read(page)
+  return readPage(page)
     .split('\n')
     .flatMap((line, i) => {
       const cells = line.startsWith('|') ? line.split(/(?<!\\)\|/) : []
@@ -50,31 +50,31 @@ function findWideCells(page) {
 }
 
 /** Returns a page without its code blocks, which contain no links or headings. */
-const proseOf = (page) => read(page).replace(/^( *)```.*?^\1```$/gms, '')
+const readWithoutCodeBlocks = (page) => readPage(page).replace(/^( *)```.*?^\1```$/gms, '')
 
 /** Derives a page's anchors from its headings, as GitHub does. */
-function anchorsOf(page) {
-  const headings = [...proseOf(page).matchAll(/^#+ (.*)$/gm)].map(([, heading]) =>
+function listAnchors(page) {
+  const headings = [...readWithoutCodeBlocks(page).matchAll(/^#+ (.*)$/gm)].map(([, heading]) =>
     heading
       .replace(/\[([^\]]*)\]\([^)]*\)/g, '$1')
       .toLowerCase()
       .replace(/[^\p{L}\p{N}_ -]/gu, '')
       .replaceAll(' ', '-'),
   )
-  const explicitAnchors = [...read(page).matchAll(/<a id="([^"]+)">/g)].map(([, id]) => id)
-  const fromHeadings = headings.map((heading, i) => {
+  const explicitAnchors = [...readPage(page).matchAll(/<a id="([^"]+)">/g)].map(([, id]) => id)
+  const headingAnchors = headings.map((heading, i) => {
     const duplicateCount = headings.slice(0, i).filter((earlierHeading) => earlierHeading === heading).length
     return duplicateCount === 0 ? heading : `${heading}-${duplicateCount}`
   })
-  return [...fromHeadings, ...explicitAnchors]
+  return [...headingAnchors, ...explicitAnchors]
 }
 
 function findDeadLinks(page) {
-  const text = proseOf(page).replace(/`[^`]*`/g, '')
+  const text = readWithoutCodeBlocks(page).replace(/`[^`]*`/g, '')
   return [...text.matchAll(/\]\((?!https?:|mailto:)([^)#\s]*)#?([^)\s]*)\)/g)].flatMap(([, path, anchor]) => {
     const target = path === '' ? page : join(dirname(page), path)
     if (!existsSync(join(root, target))) return [`${page}: broken link to ${target}`]
-    if (anchor === '' || !target.endsWith('.md') || anchorsOf(target).includes(anchor)) return []
+    if (anchor === '' || !target.endsWith('.md') || listAnchors(target).includes(anchor)) return []
     return [`${page}: ${target} has no section #${anchor}`]
   })
 }

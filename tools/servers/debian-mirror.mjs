@@ -5,7 +5,10 @@ export const TARGETS = ['ORIGIN', 'LABEL', 'CODENAME', 'SOURCESENTRY', 'REPO_URI
   .map((name) => `$(${name})`)
   .join('\t')
 
-/** Fields that select what to take from a mirror, as opposed to how to reach or trust it. */
+/**
+ * Matches the fields of an apt source that select which packages to fetch. The remaining fields configure
+ * access to the mirror and its signing keys.
+ */
 const SELECTION_FIELDS =
   /^(types|uris|suites|components|enabled|arch(itectures)?|lang(uages)?|targets?|x-.*)$/
 
@@ -22,8 +25,8 @@ export function mirrorOf(targets) {
     .filter((line) => line !== '')
     .map((line) => {
       const [origin, label, codename, entry = '', uri = ''] = line.split('\t')
-      // apt appends a slash to the URI, which breaks a `mirror+file:` address, and an entry number to the
-      // file name.
+      // Remove the slash that apt appends to the URI, because it breaks `mirror+file:` addresses. Also remove
+      // the entry number that apt appends to the file name.
       const [address, file] = [uri.replace(/\/$/, ''), entry.replace(/:\d+$/, '')]
       return { origin, isFull: label === 'Debian' && !codename.includes('-'), address, file }
     })

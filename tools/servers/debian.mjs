@@ -85,7 +85,7 @@ function createWorkFolder(cache, { displayName, advice }) {
 
 /** Makes apt keep its lists and cache in `folder`, where any user can write. */
 function preparePrivateState(folder) {
-  for (const part of ['lists/partial', 'cache']) mkdirSync(join(folder, part), { recursive: true })
+  for (const subfolder of ['lists/partial', 'cache']) mkdirSync(join(folder, subfolder), { recursive: true })
   return {
     'Dir::State::lists': join(folder, 'lists'),
     'Dir::Cache': join(folder, 'cache'),
@@ -107,7 +107,7 @@ async function optionsForSuites(folder, suites, messages) {
   }
   writeFileSync(join(folder, 'status'), '')
   const source = join(folder, 'debian.sources')
-  writeFileSync(source, await sourceOf(suites, { ...messages, settings: toAptOptions(state) }))
+  writeFileSync(source, await resolveAptSource(suites, { ...messages, settings: toAptOptions(state) }))
   return toAptOptions({
     ...state,
     'Dir::Etc::SourceList': source,
@@ -125,7 +125,7 @@ function toAptOptions(settings) {
 /**
  * Returns the apt source for these suites: HOLDFAST_DEBIAN_MIRROR if it is set, or else the system's mirror.
  */
-async function sourceOf(suites, { settings, ...messages }) {
+async function resolveAptSource(suites, { settings, ...messages }) {
   const configuredMirror = process.env.HOLDFAST_DEBIAN_MIRROR?.replace(/\/$/, '')
   if (configuredMirror) {
     if (!existsSync(KEYRING)) throw new Error(`${KEYRING} is missing: install debian-archive-keyring`)
@@ -211,15 +211,18 @@ export function writeWrapper(folder, program) {
 }
 
 /**
- * Like `writeWrapper`, but also uses the unpacked loader and C library, for programs of another Debian
- * release.
+ * Writes a start script for a program from another Debian release. Unlike `writeWrapper`, the script also
+ * uses that release's dynamic loader and C library.
  */
 export function writeLoaderWrapper(folder, program) {
   const script = loaderScript(folder, { program, from: '.' })
   writeFileSync(join(folder, basename(program)), script, { mode: 0o755 })
 }
 
-/** Replaces a program with a loader wrapper at the same path, for programs that depend on their location. */
+/**
+ * Replaces a program with a script that starts it through the unpacked dynamic loader. The script takes over
+ * the program's path, because some programs depend on where they are installed.
+ */
 export function wrapInPlace(folder, program) {
   const path = join(folder, 'root', program)
   renameSync(path, `${path}.bin`)
@@ -227,7 +230,10 @@ export function wrapInPlace(folder, program) {
   writeFileSync(path, loaderScript(folder, { program: `${program}.bin`, from }), { mode: 0o755 })
 }
 
-/** Returns the text of a loader wrapper. `from` is the relative path from the script's folder to `folder`. */
+/**
+ * Returns a shell script that starts `program` through the unpacked dynamic loader. `from` is the relative
+ * path from the script's folder to `folder`.
+ */
 function loaderScript(folder, { program, from }) {
   const root = join(folder, 'root')
   const loader = readdirSync(root, { recursive: true }).find(

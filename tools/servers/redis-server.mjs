@@ -11,7 +11,10 @@ const USUAL_FOLDERS = ['/usr/local/bin', '/usr/bin']
 /** Matches the `--version` output of Redis 7.0 or newer, and of Valkey. */
 const SUPPORTED_VERSION = /v=([7-9]|\d\d+)\./
 
-/** Advice for a user without a server, worded to follow a colon or a comma. */
+/**
+ * Installation advice for error messages about a missing Redis server. It starts in lower case because it is
+ * appended to a sentence.
+ */
 export const HOW_TO_INSTALL =
   'install Redis 7.0 or newer (sudo apt install redis-server, brew install redis), or set HOLDFAST_REDIS_SERVER=path'
 const MESSAGES = { displayName: 'redis-server', advice: HOW_TO_INSTALL }

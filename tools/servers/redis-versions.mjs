@@ -29,7 +29,7 @@ export const SERVER_NAMES = /** @type {readonly ServerName[]} */ (Object.keys(SE
  * @returns {string | undefined}
  */
 export function findServer(name, env = process.env) {
-  const path = pathOf(name, env)
+  const path = getCachedServerPath(name, env)
   return isExecutable(path) ? path : undefined
 }
 
@@ -40,7 +40,7 @@ export function findServer(name, env = process.env) {
  * @returns {Promise<string>}
  */
 export async function ensureServer(name, env = process.env) {
-  const path = pathOf(name, env)
+  const path = getCachedServerPath(name, env)
   if (isExecutable(path)) return path
   const { packages, suites, program, version } = SERVERS[name]
   const messages = { displayName: name, advice: 'tests that need it are skipped' }
@@ -67,7 +67,7 @@ export function versionOf(path) {
   return /v=(\S+)/.exec(stdout ?? '')?.[1] ?? 'of unknown version'
 }
 
-function pathOf(name, env) {
+function getCachedServerPath(name, env) {
   if (!Object.hasOwn(SERVERS, name))
     throw new Error(`unknown server ${name}; choose from ${SERVER_NAMES.join(', ')}`)
   return join(cached(name, env), SERVERS[name].program)

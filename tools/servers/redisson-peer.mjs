@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url'
 import { stripVTControlCharacters } from 'node:util'
 
 /**
- * How to start the Redisson peer.
+ * The command line that starts the Java test program, which uses Redisson.
  * @typedef {object} RedissonPeer
  * @property {string} version
  * @property {string} java The Java executable.
@@ -29,7 +29,7 @@ const BUILD_TIMEOUT_MS = 300_000
 const DOWNLOAD_FAILED =
   /could not (transfer|find artifact|resolve)|non-resolvable|offline mode|not be resolved|UnknownHost/i
 
-/** Thrown if this machine lacks something that the peer needs, as opposed to an error in the peer's code. */
+/** Thrown if the Java test program cannot be built because Java, Maven or the network is unavailable. */
 export class PeerMissing extends Error {}
 
 /**

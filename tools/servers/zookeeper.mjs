@@ -14,7 +14,7 @@ const ADVICE = 'set HOLDFAST_ZOOKEEPER=folder of an unpacked release'
 /** The jars of Debian's package that a server needs. Debian's file names have no version. */
 const JARS = ['zookeeper', 'zookeeper-jute', 'slf4j-api', 'slf4j-simple', 'metrics-core', 'snappy-java']
 const NETTY_MODULES = ['common', 'buffer', 'handler', 'transport', 'codec', 'resolver']
-const DEBIAN_JARS = [...JARS, 'commons-io', ...NETTY_MODULES.map((part) => `netty-${part}`)]
+const DEBIAN_JARS = [...JARS, 'commons-io', ...NETTY_MODULES.map((moduleName) => `netty-${moduleName}`)]
 
 /** The Maven artifacts that a server needs. Maven adds their dependencies. */
 const MAVEN_JARS = [

@@ -9,7 +9,10 @@ export const RUN_SEPARATELY = {
   "the safety run on Sentinels, a cluster, five masters, MySQL and with acks: 'all'": 'npm run test:safety',
 }
 
-/** Suites whose server may be unavailable. Debian has Redis 8.6 only in suites that drop versions at any time. */
+/**
+ * Suites that CI may skip because their server cannot be downloaded. Redis 8.6 is only in Debian releases
+ * that can remove a package version at any time.
+ */
 const MAY_BE_UNAVAILABLE = ['native commands of redis-8.6']
 
 /**
@@ -21,8 +24,8 @@ export function isAllowedAbsence(suite) {
 }
 
 /**
- * Whether CI accepts this skipped test. It accepts skips among a release's own tests (listed in
- * test/compat/releases/exceptions.ts), and the subscriber test on clients that cannot subscribe.
+ * Returns whether CI allows this test to be skipped. Tests of an earlier release may be skipped (see
+ * test/compat/releases/exceptions.ts). So may the subscriber test, on clients that cannot subscribe.
  * @param {import('./test-record.mjs').Skip} test
  * @returns {boolean}
  */

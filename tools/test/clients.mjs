@@ -1,5 +1,6 @@
-// Runs the contract and adapter tests on the oldest and newest release of each client major version that package.json
-// allows. `npm run test:clients -- oldest` (or `newest`) runs one half. The releases are installed into the cache folder.
+// Runs the contract and adapter tests against each supported major version of the Redis client libraries,
+// using both its oldest and its newest release. To run only one of the two, use
+// `npm run test:clients -- oldest` or `-- newest`. The clients are installed into the cache folder.
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -13,15 +14,19 @@ const root = fileURLToPath(new URL('../..', import.meta.url))
 const { peerDependencies, devDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 /** The client names, as used in test/contract/bindings.ts. */
 const CLIENTS = ['ioredis5', 'ioredis6', 'node-redis5', 'node-redis6', 'glide']
-const bindingsOf = (suite) => CLIENTS.map((client) => `test/stores/redis/${client}/${suite}.`)
-const COMMON_FILES = [...bindingsOf('contract'), ...bindingsOf('adapter'), 'test/contract/related-clients.']
+const listSuiteFileFilters = (suite) => CLIENTS.map((client) => `test/stores/redis/${client}/${suite}.`)
+const COMMON_FILES = [
+  ...listSuiteFileFilters('contract'),
+  ...listSuiteFileFilters('adapter'),
+  'test/contract/related-clients.',
+]
 /**
  * The test files to run. Most client tests are omitted for the oldest releases, which lack methods that those
  * tests rely on.
  */
 const FILES_BY_AGE = {
   oldest: [...COMMON_FILES, 'test/stores/redis/clients/connecting.'],
-  newest: [...COMMON_FILES, ...bindingsOf('no-connection'), 'test/stores/redis/clients/'],
+  newest: [...COMMON_FILES, ...listSuiteFileFilters('no-connection'), 'test/stores/redis/clients/'],
 }
 const AGES = Object.keys(FILES_BY_AGE)
 const GLIDE = '@valkey/valkey-glide'
@@ -30,19 +35,19 @@ function runNpm(args, cwd = root) {
   return execFileSync('npm', args, { cwd, encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] })
 }
 
-function majorOf(version) {
+function parseMajorVersion(version) {
   return Number(/\d+/.exec(version)?.[0])
 }
 
 /** Returns the stable releases within the peer dependency range, sorted and grouped by major version. */
-function releasesOf(name) {
+function fetchSupportedReleases(name) {
   const publishedVersions = JSON.parse(
     runNpm(['view', `${name}@${peerDependencies[name]}`, 'version', '--json']),
   )
   const versionsByMajor = new Map()
   const releases = [publishedVersions].flat().filter((version) => !version.includes('-'))
   for (const version of releases.sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))) {
-    const major = majorOf(version)
+    const major = parseMajorVersion(version)
     versionsByMajor.set(major, [...(versionsByMajor.get(major) ?? []), version])
   }
   return versionsByMajor
@@ -50,7 +55,7 @@ function releasesOf(name) {
 
 /** Returns the name by which tests import a major version: the package name, or an alias such as `ioredis5`. */
 function importNameOf(name, major) {
-  return majorOf(devDependencies[name]) === major ? name : `${name}${String(major)}`
+  return parseMajorVersion(devDependencies[name]) === major ? name : `${name}${String(major)}`
 }
 
 /** Installs a release unless it is cached, and returns its folder. */
@@ -75,7 +80,7 @@ function install(name, version) {
 function installClients(age) {
   const folders = {}
   for (const name of Object.keys(peerDependencies)) {
-    for (const [major, versions] of releasesOf(name)) {
+    for (const [major, versions] of fetchSupportedReleases(name)) {
       const version = age === 'oldest' ? versions[0] : versions.at(-1)
       folders[importNameOf(name, major)] = install(name, version)
       console.log(`${name} ${version}`)

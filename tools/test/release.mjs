@@ -13,7 +13,7 @@ export const RELEASES = ['c336cac', 'c80bc81']
 export const RELEASE = RELEASES[0]
 
 /** The folder of the first release. */
-export const RELEASE_FOLDER = folderOf(RELEASE)
+export const RELEASE_FOLDER = getReleaseFolder(RELEASE)
 
 /**
  * Unpacks any release that is missing, and returns the folder of `commit`. Throws in a shallow clone.
@@ -22,8 +22,8 @@ export const RELEASE_FOLDER = folderOf(RELEASE)
  */
 export function ensureRelease(commit = RELEASE) {
   if (!RELEASES.includes(commit)) throw new RangeError(`Commit ${commit} is not a release`)
-  for (const release of RELEASES) if (!existsSync(folderOf(release))) unpack(release)
-  return folderOf(commit)
+  for (const release of RELEASES) if (!existsSync(getReleaseFolder(release))) unpack(release)
+  return getReleaseFolder(commit)
 }
 
 /**
@@ -31,7 +31,7 @@ export function ensureRelease(commit = RELEASE) {
  * installed packages.
  * @param {string} commit
  */
-function folderOf(commit) {
+function getReleaseFolder(commit) {
   return join(root, '.cache', `release-${commit}`)
 }
 
@@ -48,7 +48,7 @@ function unpack(commit) {
     assertSucceeded(commit, git(['archive', '--output', archive, commit]))
     assertSucceeded(commit, spawnSync('tar', ['-xf', archive, '-C', tempFolder], { encoding: 'utf8' }))
     rmSync(archive)
-    moveIntoPlace(tempFolder, folderOf(commit))
+    moveIntoPlace(tempFolder, getReleaseFolder(commit))
   } finally {
     rmSync(tempFolder, { recursive: true, force: true })
   }

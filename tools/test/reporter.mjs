@@ -47,7 +47,10 @@ function formatTime(ms) {
   return `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`
 }
 
-/** False for a file whose only failures come from a server that is known to be missing. */
+/**
+ * Returns whether to print a test file's results. A file is not printed if all of its failures were caused by
+ * a server that is known to be missing.
+ */
 function shouldPrint(module) {
   const { failed, otherErrors, withoutServer } = recordOf([module], [])
   return withoutServer.length === 0 || failed.length + otherErrors.length > 0

@@ -6,8 +6,8 @@
 
 const REQUIRED_PASSES = 3
 /**
- * Nothing is retried if more files or tests than this time out. The test limit is higher because one stall
- * can hit all concurrent tests of a file.
+ * If more files or more tests than these limits time out, no test is retried. The limit for tests is higher
+ * because one machine stall can time out all concurrent tests in a file.
  */
 const MAX_FILES = 6
 const MAX_TESTS = 24
@@ -22,9 +22,9 @@ const MAX_TESTS = 24
 export async function findUnsteady(failedTests, rerun, earlierUnsteadyTests) {
   const timedOutTests = failedTests.filter((test) => test.timedOut)
   const candidates = [...earlierUnsteadyTests, ...timedOutTests]
-  if (candidates.length > MAX_TESTS || filesOf(candidates).size > MAX_FILES) return []
+  if (candidates.length > MAX_TESTS || collectFileKeys(candidates).size > MAX_FILES) return []
   const unsteadyTests = []
-  for (const file of filesOf(timedOutTests)) {
+  for (const file of collectFileKeys(timedOutTests)) {
     let passingTests = timedOutTests.filter((test) => fileKeyOf(test) === file)
     for (let i = 0; i < REQUIRED_PASSES && passingTests.length > 0; i++)
       passingTests = [...(await rerun(passingTests))]
@@ -34,7 +34,7 @@ export async function findUnsteady(failedTests, rerun, earlierUnsteadyTests) {
 }
 
 /** @param {readonly Failure[]} tests */
-function filesOf(tests) {
+function collectFileKeys(tests) {
   return new Set(tests.map(fileKeyOf))
 }
 

@@ -24,26 +24,26 @@ const TIMEOUT_MESSAGE = /^(Test|Hook) timed out in \d+ms\./
  * @returns {TestRecord}
  */
 export function recordOf(modules, unhandledErrors) {
-  const tests = modules.flatMap(testsOf).filter((test) => !lacksServer(test))
+  const tests = modules.flatMap(listTests).filter((test) => !lacksServer(test))
   const testsInState = (/** @type {string} */ state) => tests.filter((test) => test.result().state === state)
   return {
     passed: testsInState('passed').length,
-    failed: testsInState('failed').map(failureOf),
-    skipped: testsInState('skipped').map((test) => ({ ...idOf(test), note: test.result().note })),
+    failed: testsInState('failed').map(toFailure),
+    skipped: testsInState('skipped').map((test) => ({ ...toTestId(test), note: test.result().note })),
     otherErrors: [
       ...modules.flatMap((module) =>
         errorsOutsideTests(module).map((message) => `${module.moduleId}: ${message}`),
       ),
-      ...unhandledErrors.map((error) => `unhandled error: ${messageOf(error)}`),
+      ...unhandledErrors.map((error) => `unhandled error: ${getFirstMessageLine(error)}`),
     ],
     withoutServer: modules
-      .filter((module) => [module, ...module.children.allSuites(), ...testsOf(module)].some(lacksServer))
-      .map((module) => ({ file: module.moduleId, tests: testsOf(module).filter(lacksServer).length })),
+      .filter((module) => [module, ...module.children.allSuites(), ...listTests(module)].some(lacksServer))
+      .map((module) => ({ file: module.moduleId, tests: listTests(module).filter(lacksServer).length })),
   }
 }
 
 /** @param {TestModule} module */
-function testsOf(module) {
+function listTests(module) {
   return [...module.children.allTests()]
 }
 
@@ -66,21 +66,21 @@ function lacksServer(task) {
  * @param {TestCase} test
  * @returns {Failure}
  */
-function failureOf(test) {
+function toFailure(test) {
   const errors = test.result().errors ?? []
   const nonTimeoutError = errors.find(
     ({ name, message }) => name !== 'Error' || !TIMEOUT_MESSAGE.test(message),
   )
   const timedOut = errors.length > 0 && nonTimeoutError === undefined
-  return { ...idOf(test), message: messageOf(nonTimeoutError ?? errors[0]), timedOut }
+  return { ...toTestId(test), message: getFirstMessageLine(nonTimeoutError ?? errors[0]), timedOut }
 }
 
 /**
  * @param {TestCase} test
  * @returns {TestId}
  */
-function idOf(test) {
-  return { project: test.project.name, file: test.module.moduleId, name: nameOf(test) }
+function toTestId(test) {
+  return { project: test.project.name, file: test.module.moduleId, name: getFullName(test) }
 }
 
 /**
@@ -88,8 +88,8 @@ function idOf(test) {
  * @param {TestCase | TestSuite} task
  * @returns {string}
  */
-function nameOf({ parent, name }) {
-  return parent.type === 'module' ? name : `${nameOf(parent)} ${name}`
+function getFullName({ parent, name }) {
+  return parent.type === 'module' ? name : `${getFullName(parent)} ${name}`
 }
 
 /**
@@ -103,10 +103,12 @@ function errorsOutsideTests(module) {
   const hasCause =
     suites.some((suite) => suite.errors().length > 0) || [...module.children.allTests('failed')].length > 0
   if (module.state() === 'failed' && !hasCause) return ['the file failed without reporting an error']
-  return suites.filter((suite) => !lacksServer(suite)).flatMap((suite) => suite.errors().map(messageOf))
+  return suites
+    .filter((suite) => !lacksServer(suite))
+    .flatMap((suite) => suite.errors().map(getFirstMessageLine))
 }
 
 /** @param {TestError | undefined} error */
-function messageOf(error) {
+function getFirstMessageLine(error) {
   return (error?.message ?? 'failed').replace(/\n.*/s, '')
 }

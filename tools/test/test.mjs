@@ -26,8 +26,8 @@ const MAIN_PROJECTS = ['holdfast', 'cli', 'package']
 /** Servers with a native compare-and-delete command: DELIFEQ in Valkey 9, and DELEX in Redis 8.6. */
 const NATIVE_SERVERS = ['valkey-9', 'redis-8.6']
 /**
- * The SQL servers to test. `needs` lists the programs to install, and `shapes` lists the deployments for the
- * short safety run.
+ * The SQL servers to test. `needs` lists the programs to download. `shapes` lists the server topologies on
+ * which the short safety test runs.
  */
 const SQL_SERVERS = [
   { title: 'PostgreSQL', project: 'postgres', needs: ['postgres'], shapes: ['postgres', 'postgres-standby'] },
@@ -51,7 +51,8 @@ const INTEROP_FILES = ['redisson-4', 'redisson-3', 'redisson-3-18'].map(
 
 const [mode, ...rest] = process.argv.slice(2)
 const isCi = process.env.HOLDFAST_CI === '1'
-// --interop and --matrix ask for particular servers, so a missing server is a failure there too.
+// In strict mode, a missing server fails the run. Strict mode applies in CI, and with --interop or --matrix,
+// because those flags request specific servers.
 const tally = new Tally({ strict: isCi || mode === '--interop' || mode === '--matrix' })
 const times = new StepTimes()
 const stalls = new StallMonitor()
@@ -60,7 +61,7 @@ function projectFlags(projects) {
   return projects.flatMap((name) => ['--project', name])
 }
 
-/** Runs the short form of the safety run, which counts as one test. */
+/** Runs a short version of the safety suite in safety/, and counts its result as one test. */
 async function runSafetyStep(title, args = []) {
   console.log(`\n== ${title}`)
   const code = await times.time(title, () =>
@@ -129,7 +130,10 @@ async function provideStores() {
   return stores
 }
 
-/** Returns the path of each available server by name. vitest.config.ts makes a project of each. */
+/**
+ * Finds or downloads the named Redis and Valkey servers, and returns their paths by name. vitest.config.ts
+ * creates one test project for each server.
+ */
 async function provideNativeServers(names) {
   const paths = {}
   for (const name of names) {
@@ -139,7 +143,10 @@ async function provideNativeServers(names) {
   return paths
 }
 
-/** Returns the vitest arguments and environment that select the projects of these stores and of the native commands. */
+/**
+ * Returns the vitest arguments and environment variables that run the tests for `stores`, and the tests for
+ * native compare-and-delete commands.
+ */
 async function selectServerProjects(stores, hasReleases) {
   const nativeServers = await provideNativeServers(NATIVE_SERVERS)
   const env = { HOLDFAST_NATIVE_SERVERS: JSON.stringify(nativeServers) }
@@ -179,7 +186,7 @@ async function runInteropTests(versions) {
   if (isBuilt) await runVitestStep(title, ['--project', 'interop', ...files])
 }
 
-/** Runs every object, client and topology on each of these servers in turn. */
+/** Runs the tests on each named server in turn, with every combination of lock type, client and topology. */
 async function runMatrixTests(names) {
   process.env.HOLDFAST_MATRIX = 'full'
   process.env.HOLDFAST_SEED ??= 'random'

@@ -1,4 +1,5 @@
-// Vitest schedules, filters and reruns whole files, so each entry of test/contract/bindings.ts gets a file of its own.
+// Generates one test file for each entry of test/contract/bindings.ts. Separate files are needed because
+// Vitest schedules, filters and reruns tests by file.
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 

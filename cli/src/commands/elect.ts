@@ -43,17 +43,18 @@ export async function elect(
 }
 
 /**
- * Campaigns for leadership, then runs the command for one term. Retries after an outage, but rejects if the
- * server refuses the request.
+ * Campaigns for leadership, then runs the command for one term. The campaign continues after a server outage,
+ * but the promise rejects if the server refuses the request.
  */
 function runTerm(leader: Leader, command: SupervisedCommand): Promise<CommandOutcome> {
-  return interruptible((interrupted) => {
-    const elected = new AbortController()
-    const signal = AbortSignal.any([interrupted, elected.signal])
+  return interruptible((interruptSignal) => {
+    const campaignController = new AbortController()
+    const signal = AbortSignal.any([interruptSignal, campaignController.signal])
     const lead = async (term: Term): Promise<CommandOutcome> => {
-      // Stops `leader.run` from campaigning again after a loss; `elect` makes that decision.
-      elected.abort()
-      interrupted.throwIfAborted()
+      // Stop `leader.run` from starting another campaign if this term is lost. The `elect` function decides
+      // whether to campaign again.
+      campaignController.abort()
+      interruptSignal.throwIfAborted()
       log(`Elected leader of ${quoted(leader.name)}, term ${String(term.token)}`)
       return supervise(term, command)
     }
@@ -64,8 +65,8 @@ function runTerm(leader: Leader, command: SupervisedCommand): Promise<CommandOut
 }
 
 /**
- * Like `runTerm`, but also retries when the server refuses the request. An earlier term has shown that this
- * user has the necessary permissions.
+ * Runs a term after the first one. Unlike `runTerm`, this also retries when the server refuses the request,
+ * because the first term has already shown that the user has the necessary permissions.
  */
 async function runNextTerm(leader: Leader, command: SupervisedCommand): Promise<CommandOutcome> {
   for (;;) {

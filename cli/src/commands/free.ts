@@ -10,18 +10,18 @@ import type { OutputOptions } from './inspect.js'
 
 /** Forces the release of a lock, after confirmation. @throws Exit if the lock is free or the user declines */
 export async function free(name: string, options: OutputOptions & { readonly yes?: true }): Promise<void> {
-  await withInspection(options, async (holdfast, where) => {
+  await withInspection(options, async (holdfast, storeDescription) => {
     const lock = await findLock(holdfast, name)
-    if (lock === undefined) throw notHeldError(name, where)
+    if (lock === undefined) throw notHeldError(name, storeDescription)
     if (options.yes !== true) {
       await confirm(lock)
       const current = await findLock(holdfast, name)
-      if (current !== undefined && ownersOf(current) !== ownersOf(lock))
+      if (current !== undefined && formatOwners(current) !== formatOwners(lock))
         throw new Exit(EXIT_CODES.busy, `${quoted(name)} has a new holder: nothing was changed`)
     }
-    const freed = await forceRelease(holdfast, lock)
-    if (options.json === true) print(formatJson({ name, freed, holders: lock.holders }))
-    else log(freed ? `${quoted(name)} is free` : `${quoted(name)} had already been released`)
+    const wasReleased = await forceRelease(holdfast, lock)
+    if (options.json === true) print(formatJson({ name, freed: wasReleased, holders: lock.holders }))
+    else log(wasReleased ? `${quoted(name)} is free` : `${quoted(name)} had already been released`)
   })
 }
 
@@ -32,28 +32,30 @@ async function confirm({ name, holders, queue }: LockInUse): Promise<void> {
       `stdin is not a terminal: add --yes to release ${quoted(name)} without confirmation`,
     )
   for (const holder of holders) {
-    const since = formatElapsed(holder)
-    log(`${quoted(name)} is held by ${describeProcess(holder)}${since === '' ? '' : `, for ${since}`}`)
+    const heldForText = formatElapsed(holder)
+    log(
+      `${quoted(name)} is held by ${describeProcess(holder)}${heldForText === '' ? '' : `, for ${heldForText}`}`,
+    )
   }
   log('A live holder keeps working until its next renewal, alongside the next holder')
-  const waiting = `${String(queue.length)} ${queue.length === 1 ? 'is' : 'are'} waiting`
+  const waiterCountText = `${String(queue.length)} ${queue.length === 1 ? 'is' : 'are'} waiting`
   const terminal = createInterface({ input: process.stdin, output: process.stderr })
-  // Ctrl-C and Ctrl-D mean no.
+  // If the user presses Ctrl-C or Ctrl-D at the prompt, treat the answer as "no".
   const answer = await terminal
-    .question(`Force the release of ${quoted(name)}? ${waiting}. [y/N] `)
+    .question(`Force the release of ${quoted(name)}? ${waiterCountText}. [y/N] `)
     .catch(() => '')
   terminal.close()
   if (!/^y(es)?$/i.test(answer.trim())) throw new Exit(EXIT_CODES.busy, 'Nothing was changed')
 }
 
-function ownersOf({ holders }: LockInUse): string {
+function formatOwners({ holders }: LockInUse): string {
   return holders
     .map(({ owner }) => owner)
     .sort()
     .join()
 }
 
-/** Releases the lock through the object that matches its stored type. */
+/** Forces the release of a lock. The lock's stored type determines which API call is used. */
 async function forceRelease(holdfast: Holdfast, { name, type, holders }: LockInUse): Promise<boolean> {
   switch (type) {
     case 'permitSemaphore':

@@ -1,5 +1,5 @@
 /**
- * Identifies the holders of a busy lock or semaphore. For a lock, this needs no key scan and no extra ACL
+ * Finds out who holds a busy lock or semaphore. Looking up a lock's holder needs no key scan and no extra ACL
  * permissions.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -16,7 +16,10 @@ import { selectLock, type LockKindOptions } from './lock-options.js'
 const MAX_SCAN_MS = 3_000
 const MAX_LISTED_HOLDERS = 3
 
-/** Names the holders of a busy object. Returns undefined if they are unknown or the read fails. */
+/**
+ * Describes the holders of a busy lock or semaphore, for use in a message. Returns undefined if the holders
+ * are unknown or cannot be read.
+ */
 export async function describeHolders(
   holdfast: Holdfast,
   name: string,
@@ -50,7 +53,10 @@ function describePermitHolders(permits: readonly Holder[]): string | undefined {
   return listedProcesses.join('; ') + (isComplete ? '' : ' and others')
 }
 
-/** Whether an enclosing `holdfast` holds the lock or all acquired permits, in which case waiting would deadlock. */
+/**
+ * Returns whether a parent `holdfast` process holds the lock. For a semaphore, returns whether parent
+ * processes hold all of the acquired permits. In both cases, waiting would deadlock.
+ */
 export async function isHeldByParent(
   holdfast: Holdfast,
   name: string,
@@ -69,7 +75,10 @@ export async function isHeldByParent(
   )
 }
 
-/** The locks whose holders can block the selected one. For a read/write lock, these are both sides. */
+/**
+ * Returns the locks whose holders can block the lock that `kind` selects. For a read/write lock, returns both
+ * the read lock and the write lock.
+ */
 function blockingLocks(
   holdfast: Holdfast,
   name: string,

@@ -29,9 +29,9 @@ export async function list(pattern: string | undefined, options: OutputOptions):
 
 /** Shows one lock with its holders and waiters. @throws Exit if the lock is free */
 export async function show(name: string, options: OutputOptions): Promise<void> {
-  const lock = await withInspection(options, async (holdfast, where) => {
+  const lock = await withInspection(options, async (holdfast, storeDescription) => {
     const heldLock = await findLock(holdfast, name)
-    if (heldLock === undefined) throw notHeldError(name, where)
+    if (heldLock === undefined) throw notHeldError(name, storeDescription)
     return { ...heldLock, token: await readToken(holdfast, heldLock) }
   })
   if (options.json === true) print(formatJson(lock))
@@ -51,8 +51,8 @@ async function readToken(
   { name, type, holders }: LockInUse,
 ): Promise<number | undefined> {
   const [holder] = holders
-  // An election is stored as a lock or fair lock. Until the holder has published `acquiredAs`, a lock of
-  // either type may therefore be an election.
+  // A leader election is stored as a plain lock or a fair lock. Only the holder's `acquiredAs` field tells
+  // them apart. If the holder has not published that field yet, assume that the lock may be an election.
   const kindsWithToken = holder?.acquiredAs === undefined ? ['lock', 'fairLock'] : ['leader', 'fencedLock']
   if (!kindsWithToken.includes(holder?.acquiredAs ?? type)) return undefined
   // Ignore errors: the ACL may forbid reading tokens if this user does not use fenced locks.

@@ -37,7 +37,8 @@ export async function waitForLatch(name: string, options: OutputOptions): Promis
   const deadlineMs = performance.now() + (options.wait ?? Infinity) * 1_000
   const open = await withInspection(options, async (holdfast) => {
     const latch = holdfast.countDownLatch(name)
-    // The count is read only to print a hint, so errors are ignored. `tryWait` below survives an outage.
+    // The count is read only to warn about a missing latch, so a failed read is ignored. The `tryWait` call
+    // below keeps waiting through a server outage.
     if (isInteractive() && (await latch.getCount().catch(() => undefined)) === 0) reportMissingLatch(name)
     const waitTime = Math.max(0, deadlineMs - performance.now())
     return interruptible((signal) => latch.tryWait({ waitTime, signal }))
@@ -58,11 +59,11 @@ function printCount(name: string, count: number, options: OutputOptions): void {
 }
 
 /**
- * Prints a hint that the latch does not exist. A latch is deleted when it reaches zero, so a mistyped name
- * would otherwise look like an open latch.
+ * Tells the user that the latch does not exist. A missing latch counts as open, so without this message the
+ * user would not notice a typo in the latch's name.
  */
 function reportMissingLatch(name: string): void {
   logIfInteractive(
-    `There is no latch ${quoted(name)}: it has reached zero or was never set. Both count as open`,
+    `There is no latch ${quoted(name)}: it has reached zero or was never set. A missing latch counts as open`,
   )
 }

@@ -58,7 +58,7 @@ export function acquireSelected(
   return selectLock(holdfast, name, kind).acquire({ ...waitOptions, minHold: minHold * SECOND_MS })
 }
 
-/** The lock, or the side of a read/write lock, that the options select. */
+/** Returns the lock that the command-line flags select, such as a fair lock or a read lock. */
 export function selectLock(
   holdfast: Holdfast,
   name: string,

@@ -8,7 +8,7 @@ import { print } from '../output/print.js'
 import { formatJson, quoted, escapeUnprintable } from '../output/text.js'
 import type { OutputOptions } from './inspect.js'
 
-/** Prints the leader and a line for each change, until interrupted. */
+/** Prints the current leader, then prints a line whenever the leader changes. Runs until interrupted. */
 export async function observe(name: string, options: OutputOptions): Promise<void> {
   const format = options.json === true ? formatLeaderJson : formatLeaderText
   const printLeaders = (holdfast: Holdfast): Promise<void> =>
@@ -31,8 +31,8 @@ function formatLeaderJson(leader: CurrentLeader | undefined): string {
 function formatLeaderText(leader: CurrentLeader | undefined): string {
   const time = new Date().toISOString()
   if (leader === undefined) return `${time}  nobody leads`
-  // A token alone does not prove leadership: a plain lock may show the token of an earlier election with the
-  // same name.
+  // A holder with a token is not always a leader. The token may be left over from an earlier election that
+  // used the same name as this plain lock.
   const { token, acquiredAs = 'leader' } = leader
   const isLeader = token > 0 && (acquiredAs === 'leader' || acquiredAs === 'fencedLock')
   const role = isLeader ? `leads, term ${String(token)}` : 'holds a plain lock, and is not a leader'

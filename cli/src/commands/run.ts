@@ -64,8 +64,8 @@ export async function run(name: string, argv: CommandArgv, options: RunOptions):
 
 /** Sleeps until `endMs`, for `--stay`. A signal ends the sleep early without changing the exit code. */
 function stayUntil(endMs: number): Promise<void> {
-  const delayMs = Math.min(Math.max(0, endMs - monotonicMs()), MAX_TIMER_MS)
-  return interruptible((signal) => sleep(delayMs, undefined, { signal }).catch(() => undefined))
+  const remainingStayMs = Math.min(Math.max(0, endMs - monotonicMs()), MAX_TIMER_MS)
+  return interruptible((signal) => sleep(remainingStayMs, undefined, { signal }).catch(() => undefined))
 }
 
 function suggestStay({ code }: NodeJS.ErrnoException): void {

@@ -12,10 +12,16 @@ import { formatTable } from '../output/table.js'
 import { formatJson, escapeUnprintable } from '../output/text.js'
 import type { OutputOptions } from './inspect.js'
 
-/** Terminal lines reserved for the store's address, the title, the headings, "and N more" and the shell's prompt. */
+/**
+ * The number of terminal lines that are not available for table rows. They show the store's address, the
+ * title, the headings, "and N more" and the shell's prompt.
+ */
 const RESERVED_LINES = 5
 
-/** Shows a live table of held locks, those with the most waiters first, until `q` or a signal. */
+/**
+ * Shows a live table of held locks, sorted by number of waiters. Runs until the user presses `q` or a signal
+ * arrives.
+ */
 export async function top(
   pattern: string | undefined,
   options: OutputOptions & { readonly interval: number },
@@ -24,14 +30,14 @@ export async function top(
     throw new Exit(EXIT_CODES.usage, 'top needs a terminal. In scripts, use top --json or ls')
   // Imported dynamically because log-update is ESM only, and this program is bundled as CommonJS.
   const { default: draw } = await import('log-update')
-  // During an outage the error replaces the table, which may be out of date.
+  // During a server outage, show the error instead of the table, because the table may be out of date.
   const showOutage = (message: string): void => {
     draw(escapeUnprintable(message))
   }
   await withInspection(options, (holdfast) =>
-    interruptible(async (interrupted) => {
+    interruptible(async (interruptSignal) => {
       const quit = new AbortController()
-      const signal = AbortSignal.any([interrupted, quit.signal])
+      const signal = AbortSignal.any([interruptSignal, quit.signal])
       const quitOnQ = (key: string): void => {
         if (key.toLowerCase() === 'q') quit.abort()
       }
@@ -47,7 +53,7 @@ export async function top(
         restoreTerminal?.()
         draw.done()
       }
-      interrupted.throwIfAborted()
+      interruptSignal.throwIfAborted()
     }),
   )
 }

@@ -18,20 +18,20 @@ const MAX_POLL_MS = 2_000
  */
 export async function waitUntilFree(name: string, options: OutputOptions): Promise<void> {
   const deadlineMs = performance.now() + (options.wait ?? Infinity) * 1_000
-  const held = await withInspection(options, (holdfast) =>
+  const isStillHeld = await withInspection(options, (holdfast) =>
     interruptible(async (signal) => {
       const poller = new Poller()
-      for (let delayMs = MIN_POLL_MS; ; delayMs = Math.min(delayMs * 2, MAX_POLL_MS)) {
+      for (let pollDelayMs = MIN_POLL_MS; ; pollDelayMs = Math.min(pollDelayMs * 2, MAX_POLL_MS)) {
         const pollResult = await poller.poll(findLock(holdfast, name))
         if (pollResult === undefined) return false
         const remainingMs = deadlineMs - performance.now()
         if (remainingMs <= 0 && pollResult instanceof UnavailableError) throw pollResult
         if (remainingMs <= 0) return true
-        await sleep(Math.min(delayMs, remainingMs), undefined, { signal }).catch(() => undefined)
+        await sleep(Math.min(pollDelayMs, remainingMs), undefined, { signal }).catch(() => undefined)
         signal.throwIfAborted()
       }
     }),
   )
-  if (options.json === true) print(formatJson({ name, held }))
-  if (held) throw new Exit(EXIT_CODES.busy, `${quoted(name)} is still held`)
+  if (options.json === true) print(formatJson({ name, held: isStillHeld }))
+  if (isStillHeld) throw new Exit(EXIT_CODES.busy, `${quoted(name)} is still held`)
 }

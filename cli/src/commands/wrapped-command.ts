@@ -37,12 +37,15 @@ export function prepareCommand(
   }
 }
 
-/** Whether a signal asked the command to end. */
+/** Returns whether the command was interrupted by Ctrl-C or was forwarded INT, TERM or QUIT. */
 export function wasAskedToEnd({ interrupted, forwardedSignals }: CommandOutcome): boolean {
   return interrupted || TERMINATING_SIGNALS.some((signal) => forwardedSignals.has(signal))
 }
 
-/** Returns the exit code. @throws Exit if the lock was lost, or `--max-hold` or Ctrl-C ended the command */
+/**
+ * Returns the exit code that holdfast should use after the wrapped command has ended.
+ * @throws Exit if the lock was lost, or if `--max-hold` or Ctrl-C ended the command
+ */
 export function exitCodeOf(
   name: string,
   { code, lost, exceededMaxHold, interrupted, forwardedSignals }: CommandOutcome,
@@ -54,7 +57,8 @@ export function exitCodeOf(
       `The command was terminated because it held ${quoted(name)} for longer than --max-hold`,
     )
   if (interrupted) {
-    // Ctrl-C reached only the command's process group. Forward it to ours, so that a calling script stops too.
+    // The terminal sent SIGINT only to the command's process group. Send SIGINT to holdfast's own process
+    // group too, so that a script that called holdfast also stops.
     process.on('SIGINT', () => undefined)
     process.kill(0, 'SIGINT')
   }

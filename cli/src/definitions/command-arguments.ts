@@ -11,10 +11,10 @@ const EXAMPLE = 'as in: holdfast run nightly -- ./report.sh'
  * @throws Exit
  */
 export function checkSeparator(holdfast: Command, argv: readonly string[]): void {
-  const [subcommand] = operandsOf(argv, holdfast.options)
+  const [subcommand] = extractOperands(argv, holdfast.options)
   const command = holdfast.commands.find((candidate) => candidate.name() === subcommand)
   if (command === undefined || !['run', 'elect'].includes(command.name())) return
-  const [, , extraOperand] = operandsOf(argv, [...holdfast.options, ...command.options])
+  const [, , extraOperand] = extractOperands(argv, [...holdfast.options, ...command.options])
   if (extraOperand !== undefined)
     throw new Exit(
       EXIT_CODES.usage,
@@ -41,13 +41,13 @@ export function commandOf(
 }
 
 /** The arguments before `--` that are neither options nor their values. */
-function operandsOf(argv: readonly string[], options: readonly Option[]): readonly string[] {
+function extractOperands(argv: readonly string[], options: readonly Option[]): readonly string[] {
   const operands: string[] = []
   let isValue = false
   for (const arg of argv) {
     if (isValue) isValue = false
     else if (arg === '--') break
-    // Commander treats a negative number as an operand.
+    // This pattern matches options but not negative numbers, which Commander treats as operands.
     else if (/^-[^\d.]/.test(arg)) isValue = takesNextArgument(arg, options)
     else operands.push(arg)
   }

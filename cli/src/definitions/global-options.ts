@@ -20,7 +20,8 @@ export function addGlobalOptions(holdfast: Command): void {
     .addOption(new Option('--table <name>', 'SQL lock table, as name or schema.name').env('HOLDFAST_TABLE'))
     .option('--json', 'print JSON')
     .configureOutput({
-      // Commander quotes a mistyped option or misplaced argument, which may be an address with a password.
+      // Commander's error messages quote the invalid argument, which may be a URL with a password. Hide
+      // everything after `=` or `://` in the quoted argument.
       outputError: (message, write) => {
         write(escapeLines(message.replace(/(=|:\/\/).*(?=')/s, '$1…')))
       },
@@ -30,7 +31,11 @@ export function addGlobalOptions(holdfast: Command): void {
     })
 }
 
-/** Reads `--url-file`, cleans `HOLDFAST_TABLE`, and warns about variables that an env file has corrupted. @throws Exit */
+/**
+ * Finalises the global options: reads the address from `--url-file` and trims `HOLDFAST_TABLE`. Also warns
+ * about environment variables that contain stray characters from an env file.
+ * @throws Exit
+ */
 function resolveOptions(holdfast: Command): void {
   const { urlFile, prefix = '', table = '' } = holdfast.opts<Partial<Record<string, string>>>()
   const isFromEnv = (option: string): boolean => holdfast.getOptionValueSource(option) === 'env'

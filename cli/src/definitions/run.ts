@@ -132,7 +132,7 @@ function addLockKinds(command: Command): void {
   ]
   const attributes = kinds.map((kind) => kind.attributeName())
   for (const kind of kinds)
-    command.addOption(kind.conflicts(attributes.filter((other) => other !== kind.attributeName())))
+    command.addOption(kind.conflicts(attributes.filter((attribute) => attribute !== kind.attributeName())))
 }
 
 function addHolderOptions(command: Command): void {

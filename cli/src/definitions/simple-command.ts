@@ -10,7 +10,7 @@ interface Help {
   readonly exits: Readonly<Record<number, string>>
 }
 
-/** A command with at most one argument. */
+/** The definition of a subcommand that takes at most one positional argument. */
 interface SimpleCommand<O> extends Help {
   readonly usage: string
   readonly description: string

@@ -4,17 +4,20 @@ import { formatDuration } from './text.js'
 /** The headings for `terminalRow`. */
 export const LOCK_HEADINGS = ['NAME', 'TYPE', 'HELD BY', 'FOR', 'TTL', 'WAITING']
 
-/** Matches an owner's UUID or a permit's id, and captures the first eight digits, which are enough for a table. */
+/**
+ * Matches an owner's UUID or a permit's id. Captures the first eight hex digits, which tables show as an
+ * abbreviation.
+ */
 const LONG_ID = /^([\da-f]{8})[\da-f:-]{24,}/
 
-/** A lock's row for piped output. Scripts parse these columns. */
+/** Returns the table cells for one lock when stdout is not a terminal. Scripts parse these columns. */
 export function pipedRow(lock: LockInUse): readonly string[] {
   return [lock.name, lock.type, formatHolders(lock), ...numericColumns(lock)]
 }
 
 /**
- * Returns a lock's row for a terminal. Unlike `pipedRow`, it shows the kind that the holder reports, and
- * shortens ids.
+ * Returns the table cells for one lock on a terminal. Unlike `pipedRow`, this shortens ids and prefers the
+ * lock type that the holder has published to the stored type.
  */
 export function terminalRow(lock: LockInUse): readonly string[] {
   const holder =
@@ -22,7 +25,10 @@ export function terminalRow(lock: LockInUse): readonly string[] {
   return [lock.name, acquiredAs(lock), holder, ...numericColumns(lock)]
 }
 
-/** The kind of lock that the holder reports, or else the stored type. */
+/**
+ * Returns the lock type that the first holder has published, such as `leader`. Falls back to the type under
+ * which the lock is stored.
+ */
 export function acquiredAs({ type, holders }: LockInUse): string {
   return holders[0]?.acquiredAs ?? type
 }

@@ -8,7 +8,7 @@ const NO_BORDERS = Object.fromEntries(
   [
     ...['top', 'top-mid', 'top-left', 'top-right', 'bottom', 'bottom-mid', 'bottom-left', 'bottom-right'],
     ...['left', 'left-mid', 'mid', 'mid-mid', 'right', 'right-mid', 'middle'],
-  ].map((part) => [part, '']),
+  ].map((borderName) => [borderName, '']),
 )
 
 /** Formats aligned columns for a terminal. The cells may contain untrusted text. */

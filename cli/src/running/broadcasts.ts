@@ -1,26 +1,33 @@
 import { setImmediate as afterPendingEvents, setTimeout as sleep } from 'node:timers/promises'
 import { monotonicMs } from './protocol.js'
 
-/** How long the sender of a signal may take to signal the other processes after the supervisor. */
+/**
+ * A program that signals every process does so one process at a time. This is how long to wait for the signal
+ * to reach the remaining processes after it has reached the supervisor.
+ */
 const SENDER_DELAY_MS = 50
-/** How long to wait for the kill switch to die of the signal. */
+/** How long to wait for the signal to terminate the kill switch, a helper shell process. */
 const KILL_SWITCH_TIMEOUT_MS = 1_000
 const POLL_MS = 10
-/** A signal recorded longer ago than this is unrelated to the one that the supervisor has just received. */
-const MAX_AGE_MS = 2_000
+/**
+ * The maximum age of a recorded signal. An older record is assumed to be unrelated to the signal that the
+ * supervisor has just received.
+ */
+const MAX_SIGNAL_AGE_MS = 2_000
 
 type Receiver = 'guardian' | 'kill switch'
 
 /**
- * Detects a signal that was sent to every process, as systemd does, so that the command does not receive it
- * twice. A signal to the guardian does not prove a broadcast, since `pkill node` also reaches the guardian. A
- * signal to the kill switch does prove one, because the kill switch shares neither a name nor a process group
- * with the supervisor.
+ * Detects whether a signal was broadcast to every process, as systemd does when it stops a service. A
+ * broadcast signal has already reached the command, so it must not be forwarded again.
+ *
+ * The evidence is that the signal also reached the kill switch, a helper shell with a different name and
+ * process group than the supervisor. Reaching the guardian is not enough, since `pkill node` does that too.
  */
 export class BroadcastDetector {
   readonly #receivedAtMs = new Map<`${Receiver} ${NodeJS.Signals}`, number>()
 
-  /** Records that one of our processes has received the signal. */
+  /** Records that the guardian or the kill switch has received the signal. */
   record(receiver: Receiver, signal: NodeJS.Signals): void {
     this.#receivedAtMs.set(`${receiver} ${signal}`, monotonicMs())
   }
@@ -31,9 +38,12 @@ export class BroadcastDetector {
     this.#receivedAtMs.clear()
   }
 
-  /** Whether the signal that the supervisor has just reported was sent to every process. Each broadcast counts once. */
+  /**
+   * Returns whether the signal that the supervisor has just received was sent to every process. Returns true
+   * only once for each such broadcast.
+   */
   async consume(signal: NodeJS.Signals): Promise<boolean> {
-    const sinceMs = monotonicMs() - MAX_AGE_MS
+    const sinceMs = monotonicMs() - MAX_SIGNAL_AGE_MS
     const hasReceived = (receiver: Receiver): boolean =>
       (this.#receivedAtMs.get(`${receiver} ${signal}`) ?? -Infinity) > sinceMs
     await sleep(SENDER_DELAY_MS)

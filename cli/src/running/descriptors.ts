@@ -1,9 +1,12 @@
-/** Node marks inherited file descriptors close-on-exec, so they reach a child only if they are passed explicitly. */
+/**
+ * An open file descriptor of a process. Node marks inherited descriptors close-on-exec, so a child process
+ * receives them only if they are passed explicitly.
+ */
 import { lstatSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
 
 interface Descriptor {
   readonly fd: number
-  /** A path, or a name such as `pipe:[123]`. */
+  /** What the descriptor refers to: a file path, or a name such as `pipe:[123]`. */
   readonly target: string
   /** The mode of its symlink in /proc, which shows whether it is open for reading or writing. */
   readonly mode: number
@@ -12,24 +15,24 @@ interface Descriptor {
 const INHERITED_AT_START = findInherited()
 
 /**
- * Returns the descriptors above 2 that this process was started with, or none on systems without Linux's
- * /proc. Descriptors that a preloaded module or the debugger opened look inherited, so they are included
- * while they stay open.
+ * Returns the file descriptors above 2 that this process inherited. Returns an empty list without Linux's
+ * /proc. Descriptors opened by a preloaded module or the debugger cannot be told from inherited ones, so the
+ * result includes them if they are still open.
  */
 export function inheritedDescriptors(): readonly number[] {
   const isUnchanged = ({ fd, target }: Descriptor): boolean =>
-    orEmpty(() => [readlinkSync(`/proc/self/fd/${String(fd)}`)]).includes(target)
+    readOrEmpty(() => [readlinkSync(`/proc/self/fd/${String(fd)}`)]).includes(target)
   return INHERITED_AT_START.filter(isUnchanged).map(({ fd }) => fd)
 }
 
 /**
- * Lists the open descriptors, except Node's internal ones. At start-up, those are anonymous inodes (epoll,
- * eventfd) and pipes of which Node holds both ends. Both ends of make's jobserver pipe are open too, but that
- * pipe is kept because the parent process also has it.
+ * Lists the file descriptors that are open at start-up, except those that Node uses internally. Anonymous
+ * inodes (epoll, eventfd) count as internal. So does a pipe with both ends open in this process, unless the
+ * parent process also has that pipe open, as `make` does with its jobserver pipe.
  */
 function findInherited(): readonly Descriptor[] {
-  const descriptors = descriptorsOf('self')
-  const parentTargets = new Set(descriptorsOf(readParentPid()).map(({ target }) => target))
+  const descriptors = listDescriptors('self')
+  const parentTargets = new Set(listDescriptors(readParentPid()).map(({ target }) => target))
   const isInternal = ({ target, mode }: Descriptor): boolean =>
     target.startsWith('anon_inode:') ||
     (target.startsWith('pipe:') &&
@@ -38,10 +41,10 @@ function findInherited(): readonly Descriptor[] {
   return descriptors.filter((descriptor) => descriptor.fd > 2 && !isInternal(descriptor))
 }
 
-function descriptorsOf(pid: string): readonly Descriptor[] {
+function listDescriptors(pid: string): readonly Descriptor[] {
   const folder = `/proc/${pid}/fd`
-  return orEmpty(() => readdirSync(folder)).flatMap((name) =>
-    orEmpty(() => {
+  return readOrEmpty(() => readdirSync(folder)).flatMap((name) =>
+    readOrEmpty(() => {
       const link = `${folder}/${name}`
       return [{ fd: Number(name), target: readlinkSync(link), mode: lstatSync(link).mode }]
     }),
@@ -50,12 +53,14 @@ function descriptorsOf(pid: string): readonly Descriptor[] {
 
 /** The parent's pid according to /proc. It differs from `process.ppid` if /proc belongs to another PID namespace. */
 function readParentPid(): string {
-  const [, pid = '0'] = orEmpty(() => /^PPid:\s*(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8')) ?? [])
+  const [, pid = '0'] = readOrEmpty(
+    () => /^PPid:\s*(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8')) ?? [],
+  )
   return pid
 }
 
 /** Returns an empty list if `read` throws: /proc may be missing or forbidden, or a descriptor may have closed. */
-function orEmpty<T>(read: () => readonly T[]): readonly T[] {
+function readOrEmpty<T>(read: () => readonly T[]): readonly T[] {
   try {
     return read()
   } catch {

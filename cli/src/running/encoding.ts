@@ -12,8 +12,9 @@ const REPLACEMENT_CHARACTER = '\uFFFD'
  */
 export function checkEncoding(argv: readonly string[]): void {
   const suspectArgs = argv.filter((arg) => arg.includes(REPLACEMENT_CHARACTER))
-  const invalidRawArgs = invalidEntries('cmdline', suspectArgs)
-  // Match the end, because the raw argument may start with its option, as in `--command=LINE`.
+  const invalidRawArgs = findNonUtf8Entries('cmdline', suspectArgs)
+  // Compare with `endsWith`, because the raw argument may have an option name in front, as in
+  // `--command=LINE`.
   const invalidArg = suspectArgs.find((suspect) => invalidRawArgs.some((entry) => entry.endsWith(suspect)))
   if (invalidArg !== undefined)
     throw new Exit(
@@ -21,7 +22,7 @@ export function checkEncoding(argv: readonly string[]): void {
       `The argument ${quoted(invalidArg)} is not valid UTF-8 and cannot be passed on unchanged. Put it in a script, or read it from a file`,
     )
   const variables = Object.entries(process.env).map(([name, value = '']) => `${name}=${value}`)
-  const [name] = invalidEntries('environ', variables).map((entry) => entry.split('=')[0])
+  const [name] = findNonUtf8Entries('environ', variables).map((entry) => entry.split('=')[0])
   if (name !== undefined)
     throw new Exit(
       EXIT_CODES.usage,
@@ -29,8 +30,14 @@ export function checkEncoding(argv: readonly string[]): void {
     )
 }
 
-/** Returns the entries that are not UTF-8 in /proc. Without /proc, returns those of `decoded` that contain U+FFFD. */
-function invalidEntries(file: 'cmdline' | 'environ', decoded: readonly string[]): readonly string[] {
+/**
+ * Returns this process's arguments or environment entries that are not valid UTF-8, by reading their raw
+ * bytes from /proc. Without /proc, returns the `decodedEntries` that contain U+FFFD.
+ */
+function findNonUtf8Entries(
+  file: 'cmdline' | 'environ',
+  decodedEntries: readonly string[],
+): readonly string[] {
   try {
     return readFileSync(`/proc/self/${file}`, 'latin1')
       .split('\0')
@@ -38,6 +45,6 @@ function invalidEntries(file: 'cmdline' | 'environ', decoded: readonly string[])
       .filter((bytes) => !isUtf8(bytes))
       .map(String)
   } catch {
-    return decoded.filter((entry) => entry.includes(REPLACEMENT_CHARACTER))
+    return decodedEntries.filter((entry) => entry.includes(REPLACEMENT_CHARACTER))
   }
 }

@@ -7,9 +7,11 @@ import { isInForeground } from './terminal.js'
 let preforkedGuardian: ChildProcess | undefined
 
 /**
- * Starts the first guardian early, so that it boots while this process loads the library and acquires the
- * lock. An unused guardian exits with this process. Does nothing in the foreground of a terminal, because
- * Ctrl-Z and `bg` during the wait would change which kind of guardian is needed.
+ * Starts the guardian process early, so that it boots while this process acquires the lock. If the guardian
+ * is never used, it exits with this process.
+ *
+ * Does nothing in the foreground of a terminal. There, the user could move holdfast to the background during
+ * the wait, and a background guardian has to be forked with different options.
  */
 export function preforkGuardian(): void {
   if (isInForeground()) return
@@ -18,7 +20,10 @@ export function preforkGuardian(): void {
   preforkedGuardian.channel?.unref()
 }
 
-/** Returns a guardian that has no command yet. Node buffers its messages until there is a listener. */
+/**
+ * Returns the guardian process that was started early, or forks a new one. Node buffers the guardian's
+ * messages until the caller adds a listener.
+ */
 export function takeGuardian(foreground: boolean): ChildProcess {
   const guardian = preforkedGuardian
   preforkedGuardian = undefined
@@ -33,8 +38,8 @@ export function takeGuardian(foreground: boolean): ChildProcess {
 }
 
 /**
- * Forks a guardian without NODE_OPTIONS. Without Yarn's loader, the guardian cannot be read from a zip
- * archive, so package.json sets `preferUnplugged`.
+ * Forks a guardian process. NODE_OPTIONS is not passed on, so the guardian runs without Yarn's loader and
+ * cannot load from Yarn's zip archives. For that reason, package.json sets `preferUnplugged`.
  */
 function forkGuardian(foreground: boolean): ChildProcess {
   const descriptors = inheritedDescriptors()
@@ -47,8 +52,8 @@ function forkGuardian(foreground: boolean): ChildProcess {
     // These two variables are meant for the command, which gets its environment from the `start` message.
     // Parsing the certificates would slow the guardian's start-up.
     env: { ...process.env, NODE_OPTIONS: undefined, NODE_EXTRA_CA_CERTS: undefined },
-    // A separate session protects the guardian from a KILL or STOP sent to our process group. A foreground
-    // guardian cannot have one, because it must hand the terminal to the command.
+    // Start a background guardian in its own session, so that a SIGKILL or SIGSTOP sent to this process group
+    // misses it. A foreground guardian must stay in this session to give the terminal to the command.
     detached: !foreground,
   })
 }

@@ -1,6 +1,7 @@
 /**
- * The guardian is a separate process for one command. It starts the command and ends all of its processes before the
- * lease expires, even if the supervisor, which renews the lock, is stopped or killed.
+ * The entry point of the guardian, a child process that runs one command. Its parent, the supervisor, renews
+ * the lock. The guardian ends all of the command's processes before the lease expires, even if the supervisor
+ * is stopped or killed.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { codeOfSignal, EXIT_CODES } from '../exit.js'
@@ -25,7 +26,10 @@ import {
   type SupervisorMessage,
 } from './protocol.js'
 
-/** KILL is sent at least this fraction of the grace period before the lease expires, because timers can fire late. */
+/**
+ * The safety margin between sending SIGKILL and the expiry of the lease, as a fraction of the grace period.
+ * The margin is needed because timers can fire late.
+ */
 const KILL_MARGIN_RATIO = 0.2
 const POLL_MS = 100
 /**
@@ -71,7 +75,8 @@ class Terminator {
     signalAll(commandGroups(), 'SIGCONT')
     const nowMs = monotonicMs()
     const latestKillMs = this.#validUntilMs - this.#graceMs * KILL_MARGIN_RATIO
-    // If the deadline has already passed, an early KILL would only prevent cleanup, so allow the full grace period.
+    // Normally SIGKILL must be sent by `latestKillMs`. If that time has already passed, killing the command
+    // immediately would only prevent its cleanup, so give it the full grace period.
     const killAtMs =
       latestKillMs > nowMs ? Math.min(nowMs + this.#graceMs, latestKillMs) : nowMs + this.#graceMs
     this.#schedule(killAtMs, this.#kill)
@@ -91,12 +96,12 @@ class Terminator {
 
   #schedule(atMs: number, callback: () => void): void {
     clearTimeout(this.#timer)
-    const delayMs = Math.max(0, atMs - monotonicMs())
+    const timerDelayMs = Math.max(0, atMs - monotonicMs())
     const reschedule = (): void => {
       this.#schedule(atMs, callback)
     }
     this.#timer =
-      delayMs > MAX_TIMER_MS ? setTimeout(reschedule, MAX_TIMER_MS) : setTimeout(callback, delayMs)
+      timerDelayMs > MAX_TIMER_MS ? setTimeout(reschedule, MAX_TIMER_MS) : setTimeout(callback, timerDelayMs)
   }
 }
 
@@ -117,20 +122,21 @@ let terminator: Terminator | undefined
 let commandGroupId = 0
 /** The command's process id, until it ends. */
 let commandPid: number | undefined
-/** The signals that were forwarded to the command alone, not to its group. */
+/** The signals, such as SIGHUP, that were forwarded only to the command and not to its process group. */
 const reloadSignals = new Set<NodeJS.Signals>()
 /** A promise chain that forwards signals in order, even when one of them is delayed. */
 let forwardingChain = Promise.resolve()
 let state: 'idle' | 'running' | 'finished' = 'idle'
 const broadcasts = new BroadcastDetector()
-// The kill switch is started before the `start` message arrives, so that it does not delay the command.
+// A helper shell that kills the command if this guardian process dies. The shell is started now, before the
+// `start` message arrives, so that starting it does not delay the command.
 const killSwitch = new KillSwitch((signal) => {
   broadcasts.record('kill switch', signal)
 })
 
 /**
- * Returns the command's process group, plus the group that the command may have created, as `timeout` and
- * `setsid` do.
+ * Returns the ids of the process groups that may contain the command's processes. The command's own pid is
+ * included, because programs such as `timeout` and `setsid` create a new group with that id.
  */
 function commandGroups(): readonly number[] {
   return commandPid === undefined || commandPid === commandGroupId
@@ -142,8 +148,8 @@ async function start(spec: CommandSpec): Promise<void> {
   state = 'running'
   let commandExit: CommandExit
   try {
-    commandExit = await runInGroup(spec, (started) => {
-      onCommandStarted(started, spec)
+    commandExit = await runInGroup(spec, (startedCommand) => {
+      onCommandStarted(startedCommand, spec)
     })
   } catch (error) {
     const { code = '', message } = error as NodeJS.ErrnoException
@@ -173,7 +179,7 @@ async function start(spec: CommandSpec): Promise<void> {
   finish()
 }
 
-/** Whether a KILL has hit the command's parent shell but not the command. */
+/** Returns whether the command is still running although its parent shell has been killed. */
 async function isCommandOrphaned(): Promise<boolean> {
   for (let waitedMs = 0; commandPid !== undefined && isAlive(commandPid); waitedMs += POLL_MS) {
     if (waitedMs >= KILL_TIMEOUT_MS) return true
@@ -188,20 +194,22 @@ function finish(): void {
   if (process.connected) process.disconnect()
 }
 
-function onCommandStarted(started: StartedCommand, spec: CommandSpec): void {
-  commandGroupId = started.group
-  commandPid = started.pid
+function onCommandStarted(startedCommand: StartedCommand, spec: CommandSpec): void {
+  commandGroupId = startedCommand.group
+  commandPid = startedCommand.pid
   killSwitch.arm(commandGroups())
-  // Report the group first, so that the supervisor can end the command if the guardian is killed.
+  // Send the process group id to the supervisor first, so that the supervisor can end the command if this
+  // guardian is killed.
   notifySupervisor({ tell: 'started', group: commandGroupId })
   terminator = new Terminator(spec)
-  // A signal that was sent before the command existed has not reached it.
+  // Forget the signals recorded so far. They were sent before the command started, so the command cannot have
+  // received them.
   forwardingChain = broadcasts.reset()
   pendingMessages.forEach(handleMessage)
   if (!process.connected) terminator.terminate()
 }
 
-/** Waits for the processes that the command left in the background, which the lock has to cover too. */
+/** Waits until the command's background processes have exited. The lock must stay held while they run. */
 async function waitForBackgroundProcesses(): Promise<void> {
   const endedMs = monotonicMs()
   for (let isReported = false; isAnyAlive(commandGroupId);) {
@@ -243,8 +251,8 @@ process.once('disconnect', () => {
   if (state === 'idle') finish()
   else terminator?.terminate()
 })
-// Only record these signals, so that they cannot kill or suspend the guardian, which has to end the command
-// in time. The supervisor forwards signals to the command.
+// Install handlers that only record these signals. By default the signals would kill or suspend the guardian,
+// which must keep running to end the command before the lease expires.
 for (const signal of [...FORWARDED_SIGNALS, ...STOP_SIGNALS, 'SIGTTOU'] as const)
   process.on(signal, () => {
     broadcasts.record('guardian', signal)

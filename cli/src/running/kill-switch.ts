@@ -17,7 +17,10 @@ export class KillSwitch {
   #groups: readonly number[] = []
   #shell = this.#start()
 
-  /** Calls `onSignal` when the shell has died of a signal that the supervisor forwards. The shell is then replaced. */
+  /**
+   * @param onSignal Called when one of `FORWARDED_SIGNALS` has killed the shell. A new shell is started in
+   * its place.
+   */
   constructor(onSignal: (signal: NodeJS.Signals) => void) {
     this.#onSignal = onSignal
   }
@@ -41,8 +44,8 @@ export class KillSwitch {
       env: {},
       detached: true,
     })
-    // Ignore spawn errors, as in a container image without a shell. The guardian and the supervisor still
-    // each end the command if the other dies.
+    // Ignore spawn errors, which occur in container images that have no shell. Without the shell, the command
+    // is still ended as long as either the guardian or the supervisor survives.
     shell.on('error', () => undefined).stdin.on('error', () => undefined)
     shell.once('exit', (_code, signal) => {
       if (signal === null || !FORWARDED_SIGNALS.includes(signal)) return

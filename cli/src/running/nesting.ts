@@ -1,7 +1,10 @@
 /** Detects a deadlock in which a nested `holdfast` waits for a lock that an enclosing `holdfast` holds. */
 import { quoted } from '../output/text.js'
 
-/** The owners of the enclosing locks. They are unique, so a lock of the same name on another server never matches. */
+/**
+ * The owner ids of the locks that parent `holdfast` processes hold. Owner ids are globally unique, so they
+ * never match a lock with the same name on another server.
+ */
 const ENCLOSING_OWNERS = (process.env['HOLDFAST_OWNERS'] ?? '').split(' ').filter((owner) => owner !== '')
 
 /** Whether this process was started, directly or indirectly, by another `holdfast run` or `elect`. */
@@ -9,14 +12,17 @@ export function isNested(): boolean {
   return ENCLOSING_OWNERS.length > 0
 }
 
-/** Returns the command's `HOLDFAST_OWNERS`: the owners of the enclosing locks, followed by `owners`. */
+/**
+ * Returns the value of `HOLDFAST_OWNERS` for the wrapped command. The value lists the owner ids of parent
+ * `holdfast` processes, followed by `owners`.
+ */
 export function ownersWith(owners: readonly string[]): string {
   return [...ENCLOSING_OWNERS, ...owners].join(' ')
 }
 
 /**
- * Counts the enclosing owners for which `holds` resolves to true. A rejection, caused by an outage or a
- * malformed permit id, is treated as false.
+ * Calls `holds` with the owner id of each parent `holdfast` process, and counts the true results. A call that
+ * rejects, for example during a server outage, counts as false.
  */
 export async function countEnclosing(holds: (owner: string) => Promise<boolean>): Promise<number> {
   const answers = await Promise.all(ENCLOSING_OWNERS.map((owner) => holds(owner).catch(() => false)))

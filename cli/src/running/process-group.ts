@@ -24,13 +24,13 @@ export interface StartedCommand {
   readonly group: number
 }
 
-type OnStart = (started: StartedCommand) => void
+type OnStart = (startedCommand: StartedCommand) => void
 
 const SIGINT_EXIT_CODE = codeOfSignal('SIGINT')
 /** The highest descriptor that every shell can redirect. */
 const MAX_SHELL_FD = 9
 const SHELL = '/bin/sh'
-/** Where `execvp` searches without a PATH. */
+/** The folders that `execvp` searches for a program when PATH is not set. */
 const DEFAULT_PATH = '/usr/bin:/bin'
 /** The numbers of the real-time signals, from 34 to 64. */
 const REAL_TIME_SIGNALS =
@@ -44,7 +44,8 @@ const REAL_TIME_SIGNALS =
  * @throws the error of `spawn` if the file cannot be started
  */
 export function runInGroup(spec: CommandSpec, onStart: OnStart): Promise<CommandExit> {
-  // For a command that cannot be started, `spawn` gives the better error.
+  // Run the command directly if `sh` or `env` is missing. Do the same if the command is not executable,
+  // because `spawn` reports a clearer error than the shell.
   if (![SHELL, ENV_PROGRAM].every(isExecutable) || !isCommand(spec)) return runWithoutShell(spec, onStart)
   if (spec.foreground) return runAsForegroundJob(spec, onStart)
   return firstFreeFd(spec.descriptors) > MAX_SHELL_FD
@@ -66,7 +67,10 @@ function isExecutable(path: string): boolean {
   }
 }
 
-/** The stdin of a background command. It must not read a terminal, whose input is meant for the foreground job. */
+/**
+ * Returns the stdin setting for a command that runs in the background. A terminal is not passed on, because
+ * its input is meant for the foreground job.
+ */
 function backgroundInput(): IOType {
   return isatty(0) ? 'ignore' : 'inherit'
 }
@@ -85,24 +89,24 @@ async function runWithoutShell(
 }
 
 /**
- * Runs the command in a new session. The shell reports process ids and the exit code on its stderr, which
- * also keeps messages such as "Killed" from the user. The command gets the real stderr through the descriptor
- * `spare`.
+ * Runs the command through a shell in a new session. The shell's stderr is redirected to the guardian, which
+ * reads the process ids and exit code from it. This also hides shell messages such as "Killed". The command
+ * receives the real stderr through a spare file descriptor.
  */
 async function runInOwnSession(
   { file, args, env: commandEnv, descriptors }: CommandSpec,
   onStart: OnStart,
 ): Promise<CommandExit> {
-  const spare = firstFreeFd(descriptors)
+  const spareFd = firstFreeFd(descriptors)
   const stdio: (IOType | number)[] = [
     backgroundInput(),
     'inherit',
     'pipe',
-    ...extraStdio([...descriptors, spare]),
+    ...extraStdio([...descriptors, spareFd]),
   ]
-  stdio[spare] = 2
+  stdio[spareFd] = 2
   const { env, launcher } = shellEnvironment(file, commandEnv)
-  const script = leaderScript('2', `${launcher} "$@" 2>&${String(spare)} ${String(spare)}>&-`)
+  const script = buildLeaderScript('2', `${launcher} "$@" 2>&${String(spareFd)} ${String(spareFd)}>&-`)
   const child = spawn(SHELL, ['-c', script, 'holdfast', file, ...args], { stdio, env, detached: true })
   const [exitCode, report] = await Promise.all([
     waitForExitCode(child),
@@ -114,19 +118,19 @@ async function runInOwnSession(
 /**
  * Returns a shell script that runs its arguments as a foreground job.
  *
- * A command stopped by Ctrl-Z would keep the lock, so `fg` resumes it. The
- * shell's job messages are discarded, while the command gets the real stderr from the spare descriptor. Ctrl-C must not
- * end this shell before or after the job, because only it can return the terminal. Variables have our prefix so that
- * they do not overwrite the command's.
+ * If Ctrl-Z stops the command, the script resumes it with `fg`, because a stopped command would keep the
+ * lock. The shell's job messages are discarded, and the command receives the real stderr through `spareFd`.
+ * The script traps Ctrl-C, because the shell must survive to hand the terminal back. Its variable names start
+ * with `holdfast_` so that they do not overwrite the command's environment.
  */
-function jobScript(spare: string): string {
+function buildJobScript(spareFd: string): string {
   return `
 holdfast_by=
 trap 'holdfast_by=INT' INT
 trap : QUIT
 set -m
-exec ${spare}>&2 2>/dev/null
-[ -n "$holdfast_by" ] || /bin/sh -c "$@" 2>&${spare} ${spare}>&-
+exec ${spareFd}>&2 2>/dev/null
+[ -n "$holdfast_by" ] || /bin/sh -c "$@" 2>&${spareFd} ${spareFd}>&-
 holdfast_code=$?
 while jobs %% >/dev/null; do fg >/dev/null; holdfast_code=$?; done
 [ -n "$holdfast_by" ] && exit ${String(SIGINT_EXIT_CODE)}
@@ -139,7 +143,7 @@ exit "$holdfast_code"
  * `channel`, waits until the guardian has recorded them, and then executes the command. The leader traps
  * signals so that it survives to report the exit code; the command does not inherit the traps.
  */
-function leaderScript(channel: string, command: string): string {
+function buildLeaderScript(channel: string, command: string): string {
   const trappedSignals = FORWARDED_SIGNALS.filter((signal) => signal !== 'SIGINT').map(
     (signal) => constants.signals[signal],
   )
@@ -155,9 +159,10 @@ exit "$holdfast_code"
 }
 
 async function runAsForegroundJob(spec: CommandSpec, onStart: OnStart): Promise<CommandExit> {
-  // The scripts need two descriptors. If too few of 3 to 9 are free, they replace the command's 8 or 9.
+  // The shell scripts need two file descriptors, and shells can only redirect numbers up to 9. If fewer than
+  // two are free, descriptors 8 and 9 are used even if the command would have inherited them.
   const channel = Math.min(firstFreeFd(spec.descriptors), MAX_SHELL_FD - 1)
-  const spare = Math.min(firstFreeFd([...spec.descriptors, channel]), MAX_SHELL_FD)
+  const spareFd = Math.min(firstFreeFd([...spec.descriptors, channel]), MAX_SHELL_FD)
   const stdio: (IOType | number)[] = [
     'inherit',
     'inherit',
@@ -166,8 +171,8 @@ async function runAsForegroundJob(spec: CommandSpec, onStart: OnStart): Promise<
   ]
   stdio[channel] = 'pipe'
   const { env, launcher } = shellEnvironment(spec.file, spec.env)
-  const leader = leaderScript(String(channel), `${launcher} "$@" ${String(channel)}>&-`)
-  const scripts = [jobScript(String(spare)), 'holdfast', leader, 'holdfast']
+  const leader = buildLeaderScript(String(channel), `${launcher} "$@" ${String(channel)}>&-`)
+  const scripts = [buildJobScript(String(spareFd)), 'holdfast', leader, 'holdfast']
   const child = spawn(SHELL, ['-c', ...scripts, spec.file, ...spec.args], { stdio, env })
   const [exitCode, report] = await Promise.all([
     waitForExitCode(child),
@@ -180,8 +185,9 @@ async function runAsForegroundJob(spec: CommandSpec, onStart: OnStart): Promise<
 }
 
 /**
- * Returns the command's exit code. A group leader that was killed sends no report, so its own exit code is
- * used. Node gives that code as 0 if it does not know the signal.
+ * Returns the exit code from the report that the command's parent shell sent. If that shell was killed before
+ * reporting, uses the shell's own `exitCode`. Node reports 0 for a process killed by an unknown signal, so 0
+ * is replaced with 128.
  */
 function commandExitCode(report: CommandExit | undefined, exitCode: number): number {
   return report?.code ?? (exitCode === 0 ? EXIT_CODES.signal : exitCode)

@@ -20,16 +20,19 @@ export interface GroupLeader {
 
 /** Records the pid and start time of a process, so that `isPidReused` can detect a later reuse of the pid. */
 export function identifyLeader(id: number): GroupLeader {
-  return { id, startTime: startTimeOf(id) }
+  return { id, startTime: readStartTime(id) }
 }
 
 /** Whether the leader's pid belongs to a different process. The system can reuse it once the group is empty. */
 export function isPidReused({ id, startTime: recordedStartTime }: GroupLeader): boolean {
-  const currentStartTime = startTimeOf(id)
+  const currentStartTime = readStartTime(id)
   return currentStartTime !== undefined && currentStartTime !== recordedStartTime
 }
 
-/** The processes that have this owner in `HOLDFAST_OWNERS`. Empty unless /proc belongs to our PID namespace. */
+/**
+ * Returns the pids of the processes whose `HOLDFAST_OWNERS` variable contains `owner`. Returns an empty list
+ * if /proc is missing or belongs to another PID namespace.
+ */
 export function findByOwner(owner: string): readonly number[] {
   const hasOwner = ({ pid }: ProcessInfo): boolean => {
     try {
@@ -58,8 +61,8 @@ export function signalGroup(id: number, signal: NodeJS.Signals | 0): boolean {
 }
 
 /**
- * Sends a signal once to each process in the groups with these ids, and in the sessions with these ids: `timeout`, for
- * example, starts a group of its own.
+ * Sends a signal once to every process whose group id or session id is in `ids`. Sessions are included
+ * because programs such as `timeout` move to a new process group within the same session.
  */
 export function signalAll(ids: readonly number[], signal: NodeJS.Signals): void {
   const targets = ids.filter(isSafeTarget)
@@ -68,7 +71,10 @@ export function signalAll(ids: readonly number[], signal: NodeJS.Signals): void 
     if (targets.includes(session) && !targets.includes(group)) signalTo(pid, signal)
 }
 
-/** Whether the process is in our control group, whose members systemd signals together. True without control groups. */
+/**
+ * Returns whether the process is in the same cgroup as this process. systemd signals all members of a cgroup
+ * together. Returns true on systems without cgroups.
+ */
 export function sharesControlGroup(pid: number): boolean {
   const readControlGroup = (id: string): string | undefined => {
     try {
@@ -87,12 +93,16 @@ export function isAlive(id: number): boolean {
 
 /** Whether the group or session has a live process. Zombies do not count: a container may have no init to reap them. */
 export function isAnyAlive(id: number): boolean {
-  const members = membersOf(id)
-  // Some systems hide other users' processes, such as those started by `sudo`, so fall back to signal 0.
+  const members = listGroupOrSessionMembers(id)
+  // Some systems do not list other users' processes, such as those started by `sudo`. If no process is
+  // listed, send signal 0 to test whether the group exists.
   return members.length === 0 ? signalGroup(id, 0) : members.some(({ isDead }) => !isDead)
 }
 
-/** Excludes the ids 0 and 1, which no command has: `kill(0)` signals our own group, and `kill(-1)` every process. */
+/**
+ * Returns whether it is safe to signal this process or group id. The ids 0 and 1 are unsafe: `kill(0)`
+ * signals the caller's own group, and `kill(-1)` signals every process.
+ */
 function isSafeTarget(id: number): boolean {
   return Number.isSafeInteger(id) && id > 1
 }
@@ -106,7 +116,7 @@ function signalTo(target: number, signal: NodeJS.Signals | 0): boolean {
   }
 }
 
-function membersOf(id: number): readonly ProcessInfo[] {
+function listGroupOrSessionMembers(id: number): readonly ProcessInfo[] {
   return isSafeTarget(id)
     ? listProcesses().filter(({ group, session }) => group === id || session === id)
     : []
@@ -132,7 +142,7 @@ function listProcesses(): readonly ProcessInfo[] {
 }
 
 function readFromProc(pid: string): readonly ProcessInfo[] {
-  const [state, , group, session] = statOf(pid)
+  const [state, , group, session] = readStatFields(pid)
   if (state === undefined) return []
   return [{ pid: Number(pid), group: Number(group), session: Number(session), isDead: isDead(state) }]
 }
@@ -165,15 +175,15 @@ function readFromOuterProc(pid: string): readonly ProcessInfo[] {
   }
 }
 
-/** The index of the start time in the result of `statOf`. */
+/** The index of the process's start time among the fields that `readStatFields` returns. */
 const START_TIME_INDEX = 19
 
-function startTimeOf(pid: number): string | undefined {
-  return isOuterProc() ? undefined : statOf(pid)[START_TIME_INDEX]
+function readStartTime(pid: number): string | undefined {
+  return isOuterProc() ? undefined : readStatFields(pid)[START_TIME_INDEX]
 }
 
 /** The fields of /proc/PID/stat, starting with the state. Empty if the process has ended or there is no /proc. */
-function statOf(pid: number | string): readonly string[] {
+function readStatFields(pid: number | string): readonly string[] {
   try {
     // Skip the program name, which is in parentheses and may contain any character.
     return (

@@ -1,6 +1,9 @@
 /**
- * The IPC messages between the supervisor, which renews the lock, and the guardian, which runs the command. Timestamps
- * come from `monotonicMs`. Keep the format stable: after an upgrade, a running `elect` forks the new guardian.
+ * Defines the IPC messages between the supervisor, which renews the lock, and the guardian, which runs the
+ * command. Timestamps come from `monotonicMs`.
+ *
+ * Keep the format backward compatible. If the package is upgraded while `holdfast elect` is running, the old
+ * supervisor will fork a guardian of the new version.
  */
 import { constants } from 'node:os'
 
@@ -47,8 +50,9 @@ export type GuardianMessage =
 export const TERMINATING_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGQUIT']
 
 /**
- * The signals that are forwarded only to the command, not to its process group. A server handles them, but
- * they would kill its worker processes. SIGPWR exists only on Linux.
+ * The signals that are forwarded to the command but not to the rest of its process group. A server's main
+ * process usually handles these signals, whereas its worker processes would be killed by them. SIGPWR exists
+ * only on Linux.
  */
 export const COMMAND_ONLY_SIGNALS: readonly NodeJS.Signals[] = (
   ['SIGHUP', 'SIGUSR1', 'SIGUSR2', 'SIGALRM', 'SIGABRT', 'SIGPWR', 'SIGWINCH'] as const

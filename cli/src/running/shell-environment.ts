@@ -1,4 +1,7 @@
-/** Passes an environment through `/bin/sh` unchanged. Variables that a shell would alter are renamed, and `env` restores them. */
+/**
+ * Passes environment variables through `/bin/sh` to a command without changing them. Variables that the shell
+ * would alter get temporary names, and the `env` program restores the original names.
+ */
 
 /** The program that restores the environment. */
 export const ENV_PROGRAM = '/usr/bin/env'
@@ -9,8 +12,8 @@ const SHELL_ADDED_VARIABLES = ['PWD', 'OLDPWD', 'SHLVL', '_']
 const SHELL_SPECIAL_VARIABLES =
   /^(?:IFS|OPT(?:IND|ARG|ERR)|P?PID|PS\d|LINENO|S?RANDOM|SECONDS|TMOUT|SHELLOPTS|POSIXLY_CORRECT|BASH\w*|holdfast_\w*)$/
 /**
- * Matches the variable names that every shell keeps. Others may be dropped, such as `db.url` or bash's
- * exported functions.
+ * Matches the variable names that every shell passes on to its children. A shell may drop variables with
+ * other names, such as `db.url`.
  */
 const IDENTIFIER = /^[A-Za-z_]\w*$/
 

@@ -21,11 +21,17 @@ import {
 } from './protocol.js'
 import { isInForeground } from './terminal.js'
 
-/** The members of a lease, permit lease or leader's term that the supervisor uses. */
+/**
+ * The part of a lease that `supervise` needs. Lock leases, permit leases and leadership terms all provide
+ * these members.
+ */
 export interface SupervisedLease {
   readonly lock: string
   readonly owner: string
-  /** For a semaphore, the permit ids, which the store lists instead of the owner. */
+  /**
+   * The ids of the held permits, for a semaphore only. The store identifies a semaphore's holders by these
+   * ids rather than by `owner`.
+   */
   readonly ids?: readonly string[]
   readonly remaining: number
   readonly signal: AbortSignal
@@ -56,8 +62,9 @@ export interface CommandOutcome {
 }
 
 /**
- * The lease's expiry is reported to the guardian every twentieth of the lease, and at least once a second. Reports have
- * to be frequent, because the grace period can begin only a sixth of the lease after a renewal is due.
+ * These two constants set how often the supervisor sends the lease's expiry time to the guardian: 20 times
+ * per lease duration, and at least once a second. The guardian must learn of a renewal quickly, because it
+ * may start terminating the command soon after the renewal was due.
  */
 const MAX_REPORT_INTERVAL_MS = 1_000
 const REPORT_INTERVAL_RATIO = 1 / 20
@@ -76,7 +83,8 @@ export async function supervise(lease: SupervisedLease, command: SupervisedComma
   }
   // Ctrl-Z can suspend the guardian before it has installed its signal handlers, so resume it.
   const resume = (): void => void guardian.kill('SIGCONT')
-  // Listen before the fork: a signal from the terminal reaches both processes.
+  // Install the signal handlers before forking the guardian, because a signal from the terminal reaches both
+  // the guardian and this process.
   for (const signal of FORWARDED_SIGNALS) process.on(signal, forward)
   for (const signal of STOP_SIGNALS) process.on(signal, resume)
   const foreground = isInForeground()
@@ -88,7 +96,8 @@ export async function supervise(lease: SupervisedLease, command: SupervisedComma
       forwardedSignals,
     })
     const wasLost = lost || lease.signal.aborted
-    // A lease that outlasted the command may still expire before the release is answered.
+    // Record now whether the lease was still valid when the command ended. If the lease expires later, during
+    // the release, the lock does not count as lost.
     const isLeaseValid = lease.remaining > 0
     // Keep handling signals during the release: exiting now would leave the lock held until its lease
     // expires.
@@ -136,7 +145,7 @@ async function runWithGuardian(
     const spec = {
       file,
       args,
-      env: environmentOf(lease),
+      env: buildCommandEnvironment(lease),
       descriptors: inheritedDescriptors(),
       foreground,
       graceMs,
@@ -179,7 +188,13 @@ function releaseLease(lease: SupervisedLease): Promise<ReleaseOutcome> {
   })
 }
 
-function environmentOf({ lock, remaining, token, owner, ids = [owner] }: SupervisedLease): NodeJS.ProcessEnv {
+function buildCommandEnvironment({
+  lock,
+  remaining,
+  token,
+  owner,
+  ids = [owner],
+}: SupervisedLease): NodeJS.ProcessEnv {
   return {
     ...process.env,
     HOLDFAST_LOCK_NAME: lock,
@@ -191,8 +206,8 @@ function environmentOf({ lock, remaining, token, owner, ids = [owner] }: Supervi
 }
 
 /**
- * Calls `start` when the guardian is ready, and waits for the command to end. If `start` returns a value, the
- * command is not started and that value is the outcome.
+ * Calls `start` when the guardian is ready, and waits for the command to end. `start` returns undefined if it
+ * has started the command. Otherwise it returns the result or error to use instead.
  */
 async function waitForResult(
   guardian: ChildProcess,
@@ -226,10 +241,12 @@ async function waitForResult(
   if (outcome === undefined && guardian.connected) await once(guardian, 'disconnect')
   if (outcome instanceof Exit) throw outcome
   if (outcome !== undefined) return outcome
-  // These signals kill the guardian only before it is ready, so the command has not started.
+  // A forwarded signal can kill the guardian only before the guardian has installed its signal handlers. At
+  // that point, the command has not been started yet.
   const { signalCode: signal } = guardian
   if (signal !== null && FORWARDED_SIGNALS.includes(signal)) throw exitBySignal(signal)
-  // Without a guardian the command could outlive the lease, so kill it. If we were stopped, its pid may have been reused.
+  // The guardian has died, so kill the command before it outlives the lease. First check the pid: if this
+  // process was suspended for a while, the pid may now belong to an unrelated process.
   if (!isPidReused(leader)) signalAll([leader.id], 'SIGKILL')
   // The guardian may have died between starting the command and reporting its group.
   if (leader.id === 0) signalAll(findByOwner(ids.at(-1) ?? owner), 'SIGKILL')

@@ -2,8 +2,9 @@ import { spawnSync } from 'node:child_process'
 import { closeSync, fstatSync, openSync, readFileSync } from 'node:fs'
 
 /**
- * Whether this process is in the foreground of a terminal. If so, the command needs the foreground to prompt or draw.
- * Returns false in a pipeline: only one process group can have the foreground, and a program such as `less` may need it.
+ * Returns whether this process is in the foreground of a terminal, in which case the wrapped command should
+ * take over the terminal. Returns false in a pipeline, because another program in the pipeline, such as
+ * `less`, may need the terminal.
  */
 export function isInForeground(): boolean {
   if (isPipe(0) || isPipe(1) || !hasTerminal()) return false

@@ -1,4 +1,5 @@
-// Checks a script's Lua code against its header, and strips it for embedding.
+// Checks that a script's Lua code matches its header comment. Also removes comments and indentation from the
+// code before it is embedded in scripts.ts.
 import luaparse from 'luaparse'
 
 const ALLOWED_GLOBALS = new Set(
@@ -18,11 +19,11 @@ export function parse(source, report) {
   }
 }
 
-function* nodesOf(node, shouldEnter = () => true) {
+function* walkNodes(node, shouldEnter = () => true) {
   yield node
   for (const value of Object.values(node)) {
     for (const child of Array.isArray(value) ? value : [value]) {
-      if (child && typeof child.type === 'string' && shouldEnter(child)) yield* nodesOf(child, shouldEnter)
+      if (child && typeof child.type === 'string' && shouldEnter(child)) yield* walkNodes(child, shouldEnter)
     }
   }
 }
@@ -31,7 +32,7 @@ function checkGlobals(chunk, report) {
   for (const { name, loc } of chunk.globals) {
     if (!ALLOWED_GLOBALS.has(name)) report(`the global ${name} is not allowed`, loc?.start.line)
   }
-  for (const node of nodesOf(chunk)) {
+  for (const node of walkNodes(chunk)) {
     const targets = node.type === 'AssignmentStatement' ? node.variables : []
     const functionNames = node.type === 'FunctionDeclaration' && node.identifier ? [node.identifier] : []
     for (const target of [...targets, ...functionNames]) {
@@ -46,7 +47,7 @@ function checkIndices(chunk, table, fields, report) {
   const fixedFieldCount = fields.filter(({ variadic }) => !variadic).length
   const usedIndices = new Set()
   const literalIndexBases = new Set()
-  for (const node of nodesOf(chunk)) {
+  for (const node of walkNodes(chunk)) {
     if (node.type !== 'IndexExpression' || node.base.name !== table) continue
     if (node.index.type !== 'NumericLiteral') continue
     literalIndexBases.add(node.base)
@@ -55,7 +56,7 @@ function checkIndices(chunk, table, fields, report) {
       report(`${table}[${node.index.raw}] is not declared in the header`, node.loc.start.line)
     }
   }
-  const computedAccess = [...nodesOf(chunk)].find(
+  const computedAccess = [...walkNodes(chunk)].find(
     (node) => node.name === table && !literalIndexBases.has(node),
   )
   for (const [index, { name, variadic }] of fields.entries()) {
@@ -71,28 +72,28 @@ function checkIndices(chunk, table, fields, report) {
 }
 
 /** Lists the replies that an expression can yield, as `{ status, length }`, or undefined if not known statically. */
-function repliesOf(node, locals) {
+function listPossibleReplies(node, locals) {
   if (node.type === 'NumericLiteral') return [{ status: node.value, line: node.loc.start.line }]
   if (node.type === 'UnaryExpression' && node.operator === '-' && node.argument.type === 'NumericLiteral') {
     return [{ status: -node.argument.value, line: node.loc.start.line }]
   }
   if (node.type === 'LogicalExpression') {
-    const left = node.operator === 'or' ? repliesOf(node.left, locals) : []
-    return [...left, ...repliesOf(node.right, locals)]
+    const leftOperandReplies = node.operator === 'or' ? listPossibleReplies(node.left, locals) : []
+    return [...leftOperandReplies, ...listPossibleReplies(node.right, locals)]
   }
   if (node.type === 'Identifier' && locals.has(node.name)) {
-    return repliesOf(locals.get(node.name), new Map()).map(
+    return listPossibleReplies(locals.get(node.name), new Map()).map(
       (reply) => reply && { ...reply, length: undefined },
     )
   }
   if (node.type !== 'TableConstructorExpression' || node.fields[0]?.type !== 'TableValue') return [undefined]
-  return repliesOf(node.fields[0].value, locals).map(
+  return listPossibleReplies(node.fields[0].value, locals).map(
     (reply) => reply && { ...reply, length: node.fields.length },
   )
 }
 
 function checkReturns(chunk, header, report) {
-  const topLevelNodes = [...nodesOf(chunk, ({ type }) => type !== 'FunctionDeclaration')]
+  const topLevelNodes = [...walkNodes(chunk, ({ type }) => type !== 'FunctionDeclaration')]
   const locals = new Map()
   for (const { type, variables, init } of topLevelNodes) {
     if (type === 'LocalStatement')
@@ -104,7 +105,9 @@ function checkReturns(chunk, header, report) {
     report('a return needs exactly one value', node.loc.start.line)
   }
   if (header.list) return
-  const replies = returns.flatMap((node) => (node.arguments[0] ? repliesOf(node.arguments[0], locals) : []))
+  const replies = returns.flatMap((node) =>
+    node.arguments[0] ? listPossibleReplies(node.arguments[0], locals) : [],
+  )
   for (const reply of replies.filter((reply) => reply !== undefined)) checkReply(reply, header, report)
   if (replies.includes(undefined)) return
   for (const { status } of header.outcomes.filter(
@@ -140,7 +143,7 @@ export function checkChunk(chunk, header, report) {
   checkIndices(chunk, 'KEYS', header.keys, report)
   checkIndices(chunk, 'ARGV', header.args, report)
   checkReturns(chunk, header, report)
-  for (const { type, raw, loc } of nodesOf(chunk)) {
+  for (const { type, raw, loc } of walkNodes(chunk)) {
     if (type === 'StringLiteral' && raw.includes('\n'))
       report('a string literal must not span lines', loc.start.line)
   }

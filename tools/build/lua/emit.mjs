@@ -33,38 +33,44 @@ export function emit(scripts) {
   ].join('\n')
 }
 
-/** Emits one frozen object for each outcome without fields, so that decoding it allocates nothing. */
+/**
+ * Generates a frozen constant for each script reply that has no fields, so that decoding such a reply
+ * allocates no object.
+ */
 function emitConstantReplies(names) {
   if (names.length === 0) return []
   const lines = names.map((name) => `  ${name}: Object.freeze({ outcome: '${name}' }),`)
   return ['const constantReplies = {', ...lines, '}', '']
 }
 
-/** Emits each include once for all scripts that use it, to keep the package small and quick to load. */
+/**
+ * Generates one shared copy of each included Lua file, rather than a copy per script. This keeps the package
+ * small and quick to load.
+ */
 function emitIncludes(scripts) {
   const texts = new Map(scripts.flatMap(({ includes, texts }) => includes.map((name, i) => [name, texts[i]])))
-  const lines = [...texts].sort().map(([name, text]) => `  ${keyOf(name)}: \`${escape(text)}\`,`)
+  const lines = [...texts].sort().map(([name, text]) => `  ${toIncludeKey(name)}: \`${escape(text)}\`,`)
   return lines.length === 0 ? [] : ['const include = {', ...lines, '}', '']
 }
 
-function keyOf(include) {
+function toIncludeKey(include) {
   return include.replace(/[-/]([a-z])/g, (_, letter) => letter.toUpperCase())
 }
 
 /** Returns the references to a script's includes, for the start of a template literal. */
-function includesOf({ includes }) {
-  return includes.map((name) => `\${include.${keyOf(name)}}\n`).join('')
+function emitIncludeReferences({ includes }) {
+  return includes.map((name) => `\${include.${toIncludeKey(name)}}\n`).join('')
 }
 
 function emitScript(script) {
   const name = script.name.replace(/[/-]([a-z])/g, (_, letter) => letter.toUpperCase())
   const type = name[0].toUpperCase() + name.slice(1)
   const body = escape(script.texts.at(-1))
-  const source = `\`${includesOf(script)}${script.batch ? `\${${name}Body}` : body}\``
+  const source = `\`${emitIncludeReferences(script)}${script.batch ? `\${${name}Body}` : body}\``
   return [
     `/** The arguments of {@link ${name}}. */`,
     `export interface ${type}Args {`,
-    ...[...script.keys, ...script.args].map((field) => `  readonly ${field.name}: ${typeOf(field)}`),
+    ...[...script.keys, ...script.args].map((field) => `  readonly ${field.name}: ${emitFieldType(field)}`),
     '}',
     '',
     `/** The reply of {@link ${name}}. */`,
@@ -89,15 +95,16 @@ function emitScriptText(name, source) {
 }
 
 /**
- * Emits the batch variant, which runs the script's body once per call on the concatenated keys and arguments.
- * The includes stay outside the body's function, so that their closures are created once per command.
+ * Generates the batch version of a script, which handles several calls in one Redis command. It runs the
+ * script's body once per call. Included Lua files are placed outside the body, so that their functions are
+ * created only once per command.
  */
 function emitBatch(script, constant) {
   const { name, keys, args, batch, texts } = script
   if (texts.slice(0, -1).some((text) => /\b(KEYS|ARGV)\b/.test(text)))
     throw new Error(`${name}: a script with BATCH cannot have an include that reads KEYS or ARGV`)
   const run = `local function run(KEYS, ARGV)\n\${${constant}}\n`
-  const source = includesOf(script) + run + batchLoop(keys.length, args.length)
+  const source = emitIncludeReferences(script) + run + emitBatchLoop(keys.length, args.length)
   return [
     '  batch: {',
     `    maxCalls: ${batch},`,
@@ -110,8 +117,8 @@ function emitBatch(script, constant) {
 }
 
 /** Returns the Lua loop of a batch. A call that raises an error gets a null reply and does not affect the others. */
-function batchLoop(keys, args) {
-  const sliceOf = (list, size) => {
+function emitBatchLoop(keys, args) {
+  const emitSlice = (list, size) => {
     const items = Array.from({ length: size }, (_, index) => {
       const offsetFromEnd = size - 1 - index
       return `${list}[${size === 1 ? 'i' : `i * ${size}`}${offsetFromEnd === 0 ? '' : ` - ${offsetFromEnd}`}]`
@@ -121,7 +128,7 @@ function batchLoop(keys, args) {
   return `end
 local replies = {}
 for i = 1, #KEYS${keys === 1 ? '' : ` / ${keys}`} do
-local ok, reply = pcall(run, ${sliceOf('KEYS', keys)}, ${sliceOf('ARGV', args)})
+local ok, reply = pcall(run, ${emitSlice('KEYS', keys)}, ${emitSlice('ARGV', args)})
 replies[i] = ok and reply
 end
 return replies`
@@ -138,17 +145,21 @@ function emitDescription(lines) {
     : ['/**', ...escapedLines.map((line) => ` * ${line}`), ' */']
 }
 
-function typeOf({ type, variadic }) {
+function emitFieldType({ type, variadic }) {
   const item = type === 'integer' ? 'number' : 'string'
   return variadic ? `readonly ${item}[]` : item
 }
 
 function emitReply(type, { outcomes, list: listField }) {
   if (listField) {
-    return [`export interface ${type}Reply {`, `  readonly ${listField.name}: ${typeOf(listField)}`, '}']
+    return [
+      `export interface ${type}Reply {`,
+      `  readonly ${listField.name}: ${emitFieldType(listField)}`,
+      '}',
+    ]
   }
   const members = outcomes.map(({ outcome, fields }) => {
-    const fieldDeclarations = fields.map((field) => `; readonly ${field.name}: ${typeOf(field)}`)
+    const fieldDeclarations = fields.map((field) => `; readonly ${field.name}: ${emitFieldType(field)}`)
     return `{ readonly outcome: '${outcome}'${fieldDeclarations.join('')} }`
   })
   const line = members.join(' | ')
