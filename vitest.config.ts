@@ -10,11 +10,11 @@ writeBindings(fileURLToPath(new URL('.', import.meta.url)), BINDINGS)
 /**
  * Returns a glob pattern for test/ together with the same pattern for the generated test files in .cache/.
  */
-const withBindings = (pattern: string): string[] => [pattern, `.cache/${pattern}`]
+const withGeneratedTests = (pattern: string): string[] => [pattern, `.cache/${pattern}`]
 
 const jsonFromEnv = (name: string) => JSON.parse(process.env[name] ?? '{}') as Record<string, string>
 
-const sources = {
+const resolveConfig = {
   alias: {
     'holdfast/otel': fileURLToPath(new URL('src/otel/index.ts', import.meta.url)),
     holdfast: fileURLToPath(new URL('src/index.ts', import.meta.url)),
@@ -57,24 +57,26 @@ class LongFilesFirst extends BaseSequencer {
     // Keep each project's files together, because a worker restarts whenever the project changes. The
     // `holdfast` project runs last, because it has the most short files.
     const projects = [...new Set(sortedFiles.map(({ project }) => project.name))]
-    const rank = ({ moduleId, project: { name } }: TestSpecification): number => {
+    const sortKeyOf = ({ moduleId, project: { name } }: TestSpecification): number => {
       if (/\/sql\/\w+\/contract\./.test(moduleId)) return -1
-      const position = name === 'holdfast' ? projects.length : projects.indexOf(name)
-      return 2 * position + (/\/\.cache\/test\/|contract[^/]*$|\/contract\/memory\./.test(moduleId) ? 0 : 1)
+      const projectIndex = name === 'holdfast' ? projects.length : projects.indexOf(name)
+      return (
+        2 * projectIndex + (/\/\.cache\/test\/|contract[^/]*$|\/contract\/memory\./.test(moduleId) ? 0 : 1)
+      )
     }
-    return sortedFiles.sort((a, b) => rank(a) - rank(b))
+    return sortedFiles.sort((a, b) => sortKeyOf(a) - sortKeyOf(b))
   }
 }
 
 export default defineConfig({
   test: {
     pool: 'forks',
-    // Loading the sources takes longer than most tests, so a process does it once for all of its files.
+    // Share loaded modules between the test files of a worker, because loading takes longer than most tests.
     isolate: false,
     // Use more workers than there are CPU cores, because tests mostly wait for servers and timers.
     maxWorkers: 4,
     sequence: { sequencer: LongFilesFirst },
-    // The output of passing tests would hide the progress lines.
+    // Suppress the output of passing tests, so that the progress lines stay visible.
     silent: 'passed-only',
     execArgv: ['--no-warnings'],
     testTimeout: 30_000,
@@ -94,15 +96,15 @@ export default defineConfig({
     projects: [
       {
         extends: true,
-        resolve: sources,
+        resolve: resolveConfig,
         test: {
           name: 'holdfast',
-          include: withBindings('test/**/*.test.ts'),
+          include: withGeneratedTests('test/**/*.test.ts'),
           exclude: [
             'test/e2e/{package,cli}/**',
             'test/compat/{redisson,releases}/**',
             'test/stores/redis/native/**',
-            ...Object.values(serverProjects).flatMap((folder) => withBindings(`${folder}/**`)),
+            ...Object.values(serverProjects).flatMap((folder) => withGeneratedTests(`${folder}/**`)),
             ...fullRunOnlyPatterns,
           ],
         },
@@ -112,7 +114,7 @@ export default defineConfig({
         extends: true as const,
         test: {
           name,
-          include: withBindings(`${folder}/**/*.test.ts`),
+          include: withGeneratedTests(`${folder}/**/*.test.ts`),
           testTimeout: 60_000,
           hookTimeout: 120_000,
         },
@@ -138,7 +140,7 @@ export default defineConfig({
       // Runs against earlier releases. Needs their commits in the git history.
       {
         extends: true,
-        resolve: sources,
+        resolve: resolveConfig,
         plugins: [currentSources()],
         test: {
           name: 'releases',
@@ -147,10 +149,10 @@ export default defineConfig({
           testTimeout: 120_000,
         },
       },
-      // Starts the built command in child processes.
+      // The CLI tests, which run the built `holdfast` command in child processes.
       {
         extends: true,
-        resolve: sources,
+        resolve: resolveConfig,
         test: {
           name: 'cli',
           include: ['test/e2e/cli/**/*.test.ts'],

@@ -23,8 +23,8 @@ export function ensureDependencies(folder = root) {
 }
 
 function runNpm(args, cwd) {
-  const cli = process.env.npm_execpath ?? ''
-  const [command, ...leadingArgs] = /\.c?js$/.test(cli) ? [process.execPath, cli] : ['npm']
+  const npmCliPath = process.env.npm_execpath ?? ''
+  const [command, ...leadingArgs] = /\.c?js$/.test(npmCliPath) ? [process.execPath, npmCliPath] : ['npm']
   const { status, stderr, error } = spawnSync(command, [...leadingArgs, ...args], {
     cwd,
     encoding: 'utf8',

@@ -10,7 +10,7 @@ const root = fileURLToPath(new URL('..', import.meta.url))
 const commands = {
   demo: {
     run: ['demo/main.ts'],
-    needsServer: (args) => !needsNoLocalRedis(args),
+    needsServer: (args) => !canRunWithoutLocalRedis(args),
     withoutServer: fallBackToMemoryDemo,
   },
   bench: { run: ['bench/run.ts'], needsServer: (args) => !asksForHelp(args), needsBuild: true },
@@ -27,7 +27,7 @@ function asksForHelp(args) {
   return args.some((arg) => ['--help', '-h', 'help'].includes(arg))
 }
 
-function needsNoLocalRedis(args) {
+function canRunWithoutLocalRedis(args) {
   if (process.env.REDIS_URL) return true
   return asksForHelp(args) || args.some((arg) => /^--(memory|url)(=|$)/.test(arg))
 }

@@ -18,7 +18,7 @@ async function run(url: string, steps: readonly string[]): Promise<readonly stri
 /** Declares the tests. `objects` are steps of the program that the store supports. */
 export function lifetimeTests(url: () => string, objects: readonly string[]): void {
   test.concurrent(
-    'callbacks and terms keep the process alive, and a held lease does not',
+    'running callbacks and leader terms keep the process alive, but a held lease does not',
     async ({ expect }) => {
       const steps = [...objects, 'idle']
       expect(await run(url(), steps)).toEqual(steps)

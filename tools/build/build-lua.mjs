@@ -18,15 +18,16 @@ function readScript(folder, name, problems) {
   const body = readFileSync(path, 'utf8')
   checkLength(body, report)
   const header = readHeader(body, report)
-  const parts = [...header.includes.map((include) => readInclude(folder, include, report)), body]
+  const sources = [...header.includes.map((include) => readInclude(folder, include, report)), body]
   if (!parse(body, report)) return undefined
-  const offset = parts.length === 1 ? 0 : parts.slice(0, -1).join('\n').split('\n').length
-  const reportInBody = (text, line) => report(text, line && line > offset ? line - offset : undefined)
-  const chunk = parse(parts.join('\n'), report)
-  if (!chunk) return undefined
-  checkChunk(chunk, header, reportInBody)
-  const texts = parts.map(strip)
-  return { ...header, name, source: texts.join('\n'), texts }
+  const includeLineCount = sources.length === 1 ? 0 : sources.slice(0, -1).join('\n').split('\n').length
+  const reportInBody = (text, line) =>
+    report(text, line && line > includeLineCount ? line - includeLineCount : undefined)
+  const syntaxTree = parse(sources.join('\n'), report)
+  if (!syntaxTree) return undefined
+  checkChunk(syntaxTree, header, reportInBody)
+  const strippedSources = sources.map(strip)
+  return { ...header, name, source: strippedSources.join('\n'), texts: strippedSources }
 }
 
 function readInclude(folder, include, report) {
@@ -42,17 +43,17 @@ function readInclude(folder, include, report) {
 }
 
 function checkLength(source, report) {
-  const lines = source.trimEnd().split('\n').length
-  if (lines > MAX_LINES) report(`has ${lines} lines; ${MAX_LINES} are allowed`)
+  const lineCount = source.trimEnd().split('\n').length
+  if (lineCount > MAX_LINES) report(`has ${lineCount} lines; ${MAX_LINES} are allowed`)
 }
 
 function readScripts(folder, problems) {
   const folders = readdirSync(folder, { withFileTypes: true }).filter((entry) => entry.isDirectory())
-  const names = folders
+  const filePaths = folders
     .filter(({ name }) => name !== 'include')
     .flatMap(({ name }) => readdirSync(`${folder}/${name}`).map((file) => `${name}/${file}`))
-  const scripts = names.filter((name) => name.endsWith('.lua')).sort()
-  return scripts.map((name) => readScript(folder, name.slice(0, -4), problems))
+  const scriptPaths = filePaths.filter((name) => name.endsWith('.lua')).sort()
+  return scriptPaths.map((name) => readScript(folder, name.slice(0, -4), problems))
 }
 
 function fail(lines) {
@@ -66,11 +67,12 @@ const problems = []
 const scripts = readScripts(`${storeFolder}/lua`, problems)
 if (problems.length > 0) fail(new Set(problems))
 
-const output = `${storeFolder}/scripts.ts`
+const outputFile = `${storeFolder}/scripts.ts`
 const text = emit(scripts)
 if (options.check) {
-  const current = existsSync(output) ? readFileSync(output, 'utf8') : ''
-  if (current !== text) fail(['src/stores/redis/scripts.ts is stale: run node tools/build/build-lua.mjs'])
+  const existingOutput = existsSync(outputFile) ? readFileSync(outputFile, 'utf8') : ''
+  if (existingOutput !== text)
+    fail(['src/stores/redis/scripts.ts is stale: run node tools/build/build-lua.mjs'])
 } else {
-  writeFileSync(output, text)
+  writeFileSync(outputFile, text)
 }

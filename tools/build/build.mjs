@@ -12,7 +12,7 @@ import bundles from '../../rolldown.config.mjs'
 import { rollUp } from './declarations.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const stampFile = join(root, '.cache', 'built-from')
+const inputHashFile = join(root, '.cache', 'built-from')
 const INPUT_FILES = [
   'tsconfig.json',
   'tsconfig.build.json',
@@ -42,9 +42,9 @@ function hashInputs() {
   return hash.digest('hex')
 }
 
-function isFresh(inputHash) {
+function isBuildUpToDate(inputHash) {
   if (!OUTPUT_FILES.every((file) => existsSync(join(root, file)))) return false
-  return existsSync(stampFile) && readFileSync(stampFile, 'utf8') === inputHash
+  return existsSync(inputHashFile) && readFileSync(inputHashFile, 'utf8') === inputHash
 }
 
 /** Emits the type declarations into `folder`. Resolves to whether the compiler succeeded. */
@@ -81,10 +81,10 @@ async function build(inputHash) {
     rollUp(join(declarationFolder, 'otel/index.d.ts'), join(distFolder, 'otel.d.cts'))
     for (const options of bundles) await compile(options, folder)
     chmodSync(join(folder, 'cli/dist/holdfast.js'), 0o755)
-    rmSync(stampFile, { force: true })
+    rmSync(inputHashFile, { force: true })
     replaceFolder(join(root, 'dist'), distFolder)
     replaceFolder(join(root, 'cli/dist'), join(folder, 'cli/dist'))
-    writeFileSync(stampFile, inputHash)
+    writeFileSync(inputHashFile, inputHash)
     return true
   } finally {
     rmSync(folder, { recursive: true, force: true })
@@ -97,5 +97,5 @@ function replaceFolder(target, source) {
 }
 
 const inputHash = hashInputs()
-const skip = process.argv.includes('--if-stale') && isFresh(inputHash)
-if (!skip && !(await build(inputHash))) process.exitCode = 1
+const shouldSkipBuild = process.argv.includes('--if-stale') && isBuildUpToDate(inputHash)
+if (!shouldSkipBuild && !(await build(inputHash))) process.exitCode = 1

@@ -1,4 +1,4 @@
-// Rolls the compiler's declarations up into one file, with API Extractor.
+// Bundles the .d.ts files that TypeScript emits into one file, using API Extractor.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { Extractor, ExtractorConfig } from '@microsoft/api-extractor'
@@ -10,12 +10,12 @@ const DISPOSABLE_REFERENCE = '/// <reference lib="esnext.disposable" />\n'
 
 /** Writes all declarations that `entry` exports into `file`. */
 export function rollUp(entry, file) {
-  extract(entry, file)
+  runApiExtractor(entry, file)
   const text = readFileSync(file, 'utf8')
   if (/\bAsyncDisposable\b/.test(text)) writeFileSync(file, DISPOSABLE_REFERENCE + text)
 }
 
-function extract(mainEntryPointFilePath, untrimmedFilePath) {
+function runApiExtractor(mainEntryPointFilePath, untrimmedFilePath) {
   const config = ExtractorConfig.prepare({
     configObjectFullPath: undefined,
     packageJsonFullPath: `${root}package.json`,

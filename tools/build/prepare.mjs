@@ -19,6 +19,6 @@ if (hasCompiler()) {
   console.error(
     'holdfast: not built, because the development dependencies are missing. Install them: npm ci --include=dev',
   )
-  // npm sets this variable when it is about to pack. Fail, because the package would contain no code.
+  // npm sets this variable before it creates a tarball. Fail then, because the tarball would contain no code.
   if (process.env.npm_package_resolved !== undefined) process.exitCode = 1
 }

@@ -18,10 +18,10 @@ const compilerOptions = {
 
 /**
  * Returns API Extractor's report on a declaration file.
- * @param {string} declarations an absolute path
+ * @param {string} declarationFile an absolute path
  * @returns {string}
  */
-export function apiReport(declarations) {
+export function apiReport(declarationFile) {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-api-'))
   try {
     const config = ExtractorConfig.prepare({
@@ -29,8 +29,8 @@ export function apiReport(declarations) {
       packageJsonFullPath: join(root, 'package.json'),
       configObject: {
         projectFolder: root,
-        mainEntryPointFilePath: declarations,
-        compiler: { overrideTsconfig: { compilerOptions, files: [declarations] } },
+        mainEntryPointFilePath: declarationFile,
+        compiler: { overrideTsconfig: { compilerOptions, files: [declarationFile] } },
         apiReport: {
           enabled: true,
           reportFileName: 'holdfast',

@@ -40,12 +40,12 @@ const checks = {
 }
 
 /**
- * The checks that run first, one at a time: other checks need the output of `build`, and `weight` measures
- * time.
+ * The checks that run first, one at a time: other checks need the output of `build`, and parallel work would
+ * distort the load time that `weight` measures.
  */
 const SERIAL_CHECKS = ['build', 'weight']
 
-function run(args) {
+function runNode(args) {
   const env = { ...process.env, NO_COLOR: '1', FORCE_COLOR: '0' }
   const child = spawn(process.execPath, args, { cwd: root, env })
   let output = ''
@@ -53,9 +53,9 @@ function run(args) {
   return new Promise((resolve) => child.once('close', (code) => resolve({ ok: code === 0, output })))
 }
 
-async function check(name) {
+async function runCheck(name) {
   const startedAt = performance.now()
-  const { ok, output } = await run(checks[name]())
+  const { ok, output } = await runNode(checks[name]())
   const seconds = ((performance.now() - startedAt) / 1_000).toFixed(1)
   console.log(`${ok ? 'ok    ' : 'FAILED'}  ${name} (${seconds} s)`)
   if (!ok || name === 'weight') console.log(output.trimEnd().replace(/^/gm, '        '))
@@ -64,12 +64,12 @@ async function check(name) {
 
 /** Runs checks from a queue that other workers may share. */
 async function runQueuedChecks(queue) {
-  while (queue.length > 0) await check(queue.shift())
+  while (queue.length > 0) await runCheck(queue.shift())
 }
 
 // `npm run check -- NAME…` runs only these checks, and `npm run check -- --except NAME…` all others.
-const isExcept = process.argv[2] === '--except'
-const requestedNames = process.argv.slice(isExcept ? 3 : 2)
+const hasExceptFlag = process.argv[2] === '--except'
+const requestedNames = process.argv.slice(hasExceptFlag ? 3 : 2)
 const unknownName = requestedNames.find((name) => !Object.hasOwn(checks, name))
 if (unknownName !== undefined) {
   console.error(`Unknown check '${unknownName}'. Choose from: ${Object.keys(checks).join(', ')}`)
@@ -78,7 +78,7 @@ if (unknownName !== undefined) {
 if (!ensureDependencies()) process.exit(1)
 const tally = new Tally()
 const names = Object.keys(checks).filter(
-  (name) => requestedNames.length === 0 || requestedNames.includes(name) !== isExcept,
+  (name) => requestedNames.length === 0 || requestedNames.includes(name) !== hasExceptFlag,
 )
 await runQueuedChecks(names.filter((name) => SERIAL_CHECKS.includes(name)))
 const queue = names.filter((name) => !SERIAL_CHECKS.includes(name))

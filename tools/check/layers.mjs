@@ -16,8 +16,8 @@ const leaseFolders = [
 const leaseLayers = leaseFolders.map((name) => `lease/${name}`)
 
 /**
- * Maps each layer to the layers that it may import from. From the layers listed after `types:`, only types
- * may be imported.
+ * Maps each layer to the layers that it may import from. Layers that are listed after `types:` allow only
+ * type imports.
  */
 const allowedImports = {
   ...Object.fromEntries(
@@ -67,10 +67,10 @@ function layerNameOf(file) {
   if (file === 'engine/model-handlers.ts') return 'model-handlers'
   if (top === 'lease') return `lease/${second.replace('.ts', '')}`
   if (top === 'engine') return third === undefined || second === 'operations' ? 'contract' : second
-  return top === 'stores' && third !== undefined ? storeLayer(second, third) : top
+  return top === 'stores' && third !== undefined ? layerOfStoreFolder(second, third) : top
 }
 
-function storeLayer(store, folder) {
+function layerOfStoreFolder(store, folder) {
   if (store === 'address') return 'base'
   if (store === 'zookeeper' && folder === 'clients') return 'zookeeper-client'
   if (store === 'zookeeper' && (folder === 'sequential' || folder === 'engine.ts')) return 'sequential'

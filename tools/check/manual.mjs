@@ -22,9 +22,12 @@ function pagesUnder(folder) {
   })
 }
 
-function findLengthProblems(docs) {
+function findLengthProblems(docPages) {
   const lineCount = readPage('README.md').trimEnd().split('\n').length
-  const wordCount = docs.reduce((sum, page) => sum + readPage(page).split(/\s+/).filter(Boolean).length, 0)
+  const wordCount = docPages.reduce(
+    (sum, page) => sum + readPage(page).split(/\s+/).filter(Boolean).length,
+    0,
+  )
   return [
     ...(lineCount > MAX_README_LINES
       ? [`README.md has ${lineCount} lines; the limit is ${MAX_README_LINES}`]
@@ -40,8 +43,10 @@ function findWideCells(page) {
     .flatMap((line, i) => {
       const cells = line.startsWith('|') ? line.split(/(?<!\\)\|/) : []
       // Link targets are not displayed, so they do not count.
-      const texts = cells.map((cell) => cell.trim().replace(/\]\([^)]*\)/g, ']'))
-      const wideTexts = texts.filter((text) => text.length > MAX_CELL_CHARACTERS && !/^:?-+:?$/.test(text))
+      const visibleCellTexts = cells.map((cell) => cell.trim().replace(/\]\([^)]*\)/g, ']'))
+      const wideTexts = visibleCellTexts.filter(
+        (text) => text.length > MAX_CELL_CHARACTERS && !/^:?-+:?$/.test(text),
+      )
       return wideTexts.map(
         (text) =>
           `${page}:${i + 1}: a table cell has ${text.length} characters; the limit is ${MAX_CELL_CHARACTERS}: “${text.slice(0, 40)}…”`,

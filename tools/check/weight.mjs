@@ -8,7 +8,7 @@ const MAX_LOAD_TIME_RATIO = 1
 /** The number of measurements. It is odd, so that the median is a measured value. */
 const ROUNDS = 11
 
-/** How each kind of module loads a package. */
+/** The two ways to load a package: `import` in an ES module, and `require` in CommonJS. */
 const LOADERS = [
   { name: 'import', type: 'module', load: 'await import' },
   { name: 'require', type: 'commonjs', load: 'require' },
@@ -20,22 +20,22 @@ const LOADERS = [
  */
 const CPU_CLOCK_SOURCE = `const now = () => { const { user, system } = process.cpuUsage(); return (user + system) / 1000 }`
 
-/** @param {string} load */
-const ioredisProgram = (load) => `${CPU_CLOCK_SOURCE}
+/** @param {string} loadKeyword */
+const ioredisProgram = (loadKeyword) => `${CPU_CLOCK_SOURCE}
   const start = now()
-  ${load}('ioredis')
+  ${loadKeyword}('ioredis')
   console.log(now() - start)`
 
 /**
- * Returns a program that prints the time to load and construct Holdfast. It loads Holdfast before ioredis, so
- * that the time includes loading Node.js built-in modules, as in `ioredisProgram`.
- * @param {string} load
+ * Returns a program that prints the time to load and construct Holdfast. The program loads Holdfast first,
+ * so that it pays for loading Node.js built-in modules, just as ioredis does in `ioredisProgram`.
+ * @param {string} loadKeyword
  */
-const holdfastProgram = (load) => `${CPU_CLOCK_SOURCE}
+const holdfastProgram = (loadKeyword) => `${CPU_CLOCK_SOURCE}
   const start = now()
-  const { Holdfast } = ${load}('holdfast')
+  const { Holdfast } = ${loadKeyword}('holdfast')
   const loadMs = now() - start
-  const { Redis } = ${load}('ioredis')
+  const { Redis } = ${loadKeyword}('ioredis')
   const client = new Redis({ lazyConnect: true })
   const constructing = now()
   new Holdfast(client)
@@ -58,11 +58,11 @@ function median(values) {
 /** @returns {{ line: string, met: boolean }} */
 function checkInstalledSize() {
   const [{ files }] = runAndParseJson('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'])
-  const sum = (list) => list.reduce((bytes, { size }) => bytes + size, 0)
+  const totalBytes = (packedFiles) => packedFiles.reduce((bytes, { size }) => bytes + size, 0)
   const formatMegabytes = (bytes) => `${(bytes / 1_000_000).toFixed(2)} MB`
-  const bytes = sum(files.filter(({ path }) => !path.endsWith('.map')))
+  const bytes = totalBytes(files.filter(({ path }) => !path.endsWith('.map')))
   return {
-    line: `installed: ${formatMegabytes(bytes)} without source maps (at most ${formatMegabytes(MAX_BYTES)}), ${formatMegabytes(sum(files))} with them`,
+    line: `installed: ${formatMegabytes(bytes)} without source maps (at most ${formatMegabytes(MAX_BYTES)}), ${formatMegabytes(totalBytes(files))} with them`,
     met: bytes <= MAX_BYTES,
   }
 }
@@ -74,10 +74,14 @@ function checkInstalledSize() {
  * @returns {{ line: string, met: boolean }}
  */
 function checkLoadTime({ name, type, load }) {
-  const time = (program) => runAndParseJson(process.execPath, [`--input-type=${type}`, '-e', program(load)])
-  const rounds = Array.from({ length: ROUNDS }, () => [time(holdfastProgram), time(ioredisProgram)])
-  const ratio = median(rounds.map(([holdfast, ioredis]) => holdfast / ioredis))
-  const [holdfast, ioredis] = [0, 1].map((i) => median(rounds.map((round) => round[i])).toFixed(0))
+  const measureLoadMs = (program) =>
+    runAndParseJson(process.execPath, [`--input-type=${type}`, '-e', program(load)])
+  const loadTimesPerRound = Array.from({ length: ROUNDS }, () => [
+    measureLoadMs(holdfastProgram),
+    measureLoadMs(ioredisProgram),
+  ])
+  const ratio = median(loadTimesPerRound.map(([holdfast, ioredis]) => holdfast / ioredis))
+  const [holdfast, ioredis] = [0, 1].map((i) => median(loadTimesPerRound.map((round) => round[i])).toFixed(0))
   return {
     line:
       `${name} and new Holdfast(client): ${ratio.toFixed(2)} of the time to ${name} ioredis ` +

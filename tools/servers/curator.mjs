@@ -13,7 +13,8 @@ const PROGRAM = fileURLToPath(new URL('../../interop/curator/CuratorPeer.java', 
 const FAST_START_FLAGS = ['-Xmx192m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-XX:-UsePerfData']
 
 /**
- * Returns the Java arguments that start the Curator peer. Append the port of a ZooKeeper server.
+ * Returns the Java arguments that start the Curator test program. The caller must append the port of a
+ * ZooKeeper server.
  * @param {NodeJS.ProcessEnv} [env]
  * @returns {readonly string[]}
  * @throws if the jars cannot be downloaded

@@ -103,28 +103,28 @@ function hasPrograms(folder, programs) {
 }
 
 function findVersion(name, env) {
-  const { programs, sources, target } = downloadRequest(name, env)
+  const { programs, sources, target } = createDownloadRequest(name, env)
   return sources.map(({ folder }) => join(target, folder)).find((folder) => hasPrograms(folder, programs))
 }
 
 async function ensureVersion(name, env) {
   const programFolder = findVersion(name, env)
   if (programFolder !== undefined) return programFolder
-  const request = downloadRequest(name, env)
-  const reasons = []
+  const request = createDownloadRequest(name, env)
+  const failureReasons = []
   for (const source of request.sources) {
     try {
       await source.download(source, request)
       return join(request.target, source.folder)
     } catch (error) {
       if (error.name !== 'Error') throw error
-      reasons.push(error.message)
+      failureReasons.push(error.message)
     }
   }
-  throw new Error(reasons.join('; '))
+  throw new Error(failureReasons.join('; '))
 }
 
-function downloadRequest(name, env) {
+function createDownloadRequest(name, env) {
   if (!Object.hasOwn(VERSIONS, name))
     throw new Error(`unknown database ${name}; choose from ${DATABASE_NAMES.join(', ')}`)
   const [kind] = name.split('-')
@@ -137,13 +137,21 @@ async function downloadFromDebian(
   { packages, suites, folder },
   { programs, versionPattern, target, displayName, advice },
 ) {
-  const finish = (stagingFolder) => {
+  const prepareStagingFolder = (stagingFolder) => {
     deleteUnusedFiles(join(stagingFolder, 'root'))
     for (const program of programs) wrapInPlace(stagingFolder, join(folder, program).slice('root/'.length))
     checkRuns(join(stagingFolder, folder, programs[0]), { displayName, advice, pattern: versionPattern })
   }
   const isComplete = () => hasPrograms(join(target, folder), programs)
-  await downloadPackages({ displayName, advice, packages, suites, target, finish, isComplete })
+  await downloadPackages({
+    displayName,
+    advice,
+    packages,
+    suites,
+    target,
+    finish: prepareStagingFolder,
+    isComplete,
+  })
 }
 
 /** Deletes files that the server does not need: the JIT compiler, documentation and install-time tools. */
@@ -159,19 +167,19 @@ async function downloadFromConda(
   { spec, folder },
   { programs, versionPattern, target, displayName, advice, env },
 ) {
-  const micromamba = pathFolders(env).map((path) => join(path, 'micromamba'))
-  const command = micromamba.find(isExecutable)
+  const micromambaCandidates = pathFolders(env).map((path) => join(path, 'micromamba'))
+  const command = micromambaCandidates.find(isExecutable)
   if (command === undefined)
     throw new Error(`no ${displayName} found, and no micromamba to download it: ${advice}`)
   mkdirSync(dirname(target), { recursive: true })
   const workFolder = mkdtempSync(join(dirname(target), '.unpack-'))
   try {
     const stagingFolder = join(workFolder, 'ready')
-    const prefixes = ['--root-prefix', join(workFolder, 'mamba'), '--prefix', stagingFolder]
+    const prefixArgs = ['--root-prefix', join(workFolder, 'mamba'), '--prefix', stagingFolder]
     const channelArgs = ['--override-channels', '--channel', 'conda-forge', spec]
     const { status, stderr } = spawnSync(
       command,
-      ['create', '--yes', '--quiet', ...prefixes, ...channelArgs],
+      ['create', '--yes', '--quiet', ...prefixArgs, ...channelArgs],
       {
         encoding: 'utf8',
       },

@@ -15,12 +15,12 @@ const SELECTION_FIELDS =
 /**
  * Returns the address of a full Debian mirror and the source file that names it. Skips CD-ROMs and the
  * updates, backports and security archives, which may lack other releases.
- * @param {string} targets the output of `apt-get indextargets`
+ * @param {string} indexTargetsOutput the output of `apt-get indextargets`
  * @returns {{ readonly address: string, readonly file: string }}
  * @throws if apt has no such mirror
  */
-export function mirrorOf(targets) {
-  const lists = targets
+export function mirrorOf(indexTargetsOutput) {
+  const packageLists = indexTargetsOutput
     .split('\n')
     .filter((line) => line !== '')
     .map((line) => {
@@ -30,20 +30,20 @@ export function mirrorOf(targets) {
       const [address, file] = [uri.replace(/\/$/, ''), entry.replace(/:\d+$/, '')]
       return { origin, isFull: label === 'Debian' && !codename.includes('-'), address, file }
     })
-  const mirror = lists.find(
+  const mirror = packageLists.find(
     ({ origin, isFull, address }) => origin === 'Debian' && isFull && !address.startsWith('cdrom:'),
   )
   if (mirror !== undefined) return { address: mirror.address, file: mirror.file }
-  if (lists.length === 0) throw new Error('apt has no package lists and could not download any')
-  const origins = [...new Set(lists.map(({ origin }) => origin || 'an unnamed origin'))].join(', ')
+  if (packageLists.length === 0) throw new Error('apt has no package lists and could not download any')
+  const origins = [...new Set(packageLists.map(({ origin }) => origin || 'an unnamed origin'))].join(', ')
   throw new Error(
     `apt has no Debian mirror configured (its packages come from ${origins}): set HOLDFAST_DEBIAN_MIRROR=address`,
   )
 }
 
 /**
- * Returns an apt source for other suites of a mirror, with the access and trust settings of its existing
- * entry.
+ * Returns an apt source entry that fetches the Debian releases in `suites` from the mirror at `address`.
+ * Access settings and signing keys are copied from the system's own entry for that mirror.
  * @param {readonly string[]} suites
  * @param {string} address
  * @param {string} text the contents of the source file that names the mirror

@@ -54,15 +54,15 @@ export async function downloadPackages({
   if (process.platform !== 'linux' || !existsSync('/usr/bin/apt-get')) {
     throw new Error(`no ${displayName} found, and no apt-get to download it: ${advice}`)
   }
-  const messages = { displayName, advice }
-  const workFolder = createWorkFolder(dirname(target), messages)
+  const errorContext = { displayName, advice }
+  const workFolder = createWorkFolder(dirname(target), errorContext)
   try {
-    const apt = join(workFolder, 'apt')
+    const aptStateFolder = join(workFolder, 'apt')
     const settings =
       suites === undefined
-        ? toAptOptions(preparePrivateState(apt))
-        : await optionsForSuites(apt, suites, messages)
-    await download(join(workFolder, 'archives'), { ...messages, packages, settings })
+        ? toAptOptions(preparePrivateState(aptStateFolder))
+        : await optionsForSuites(aptStateFolder, suites, errorContext)
+    await download(join(workFolder, 'archives'), { ...errorContext, packages, settings })
     unpack(join(workFolder, 'archives'), join(workFolder, 'ready', 'root'), advice)
     finish(join(workFolder, 'ready'))
     moveIntoPlace(join(workFolder, 'ready'), target, isComplete)
@@ -89,28 +89,32 @@ function preparePrivateState(folder) {
   return {
     'Dir::State::lists': join(folder, 'lists'),
     'Dir::Cache': join(folder, 'cache'),
-    // Only root may take dpkg's lock, and a download does not need it.
+    // Disable dpkg's lock file, which needs root access and is unnecessary for a download.
     'Debug::NoLocking': 'true',
     'Acquire::Languages': 'none',
   }
 }
 
 /**
- * Returns options that make apt use `suites` in a private folder, as if no package were installed. All other
- * settings stay unchanged, so the system's proxy and credentials still apply.
+ * Returns options that make apt download from the Debian releases in `suites`. apt keeps its state in
+ * `folder` and treats every package as not installed.
+ * All other settings stay unchanged, so the system's proxy and credentials still apply.
  */
-async function optionsForSuites(folder, suites, messages) {
-  const state = {
+async function optionsForSuites(folder, suites, errorContext) {
+  const stateSettings = {
     ...preparePrivateState(folder),
     'Dir::State': folder,
     'Dir::State::status': join(folder, 'status'),
   }
   writeFileSync(join(folder, 'status'), '')
-  const source = join(folder, 'debian.sources')
-  writeFileSync(source, await resolveAptSource(suites, { ...messages, settings: toAptOptions(state) }))
+  const sourcesFile = join(folder, 'debian.sources')
+  writeFileSync(
+    sourcesFile,
+    await resolveAptSource(suites, { ...errorContext, settings: toAptOptions(stateSettings) }),
+  )
   return toAptOptions({
-    ...state,
-    'Dir::Etc::SourceList': source,
+    ...stateSettings,
+    'Dir::Etc::SourceList': sourcesFile,
     'Dir::Etc::SourceParts': '-',
     'Dir::Etc::Preferences': '-',
     'Dir::Etc::PreferencesParts': '-',
@@ -125,30 +129,30 @@ function toAptOptions(settings) {
 /**
  * Returns the apt source for these suites: HOLDFAST_DEBIAN_MIRROR if it is set, or else the system's mirror.
  */
-async function resolveAptSource(suites, { settings, ...messages }) {
+async function resolveAptSource(suites, { settings, ...errorContext }) {
   const configuredMirror = process.env.HOLDFAST_DEBIAN_MIRROR?.replace(/\/$/, '')
   if (configuredMirror) {
     if (!existsSync(KEYRING)) throw new Error(`${KEYRING} is missing: install debian-archive-keyring`)
     return sourceFor(suites, configuredMirror, `deb [signed-by=${KEYRING}] ${configuredMirror}`)
   }
-  let targetList = await listIndexTargets([])
-  // apt learns the origin of a source from `apt-get update`, which may never have run on this system.
-  if (targetList === '') {
-    await createAptRunner({ ...messages, settings })(['update'])
-    targetList = await listIndexTargets(settings)
+  let indexTargetsOutput = await listIndexTargets([])
+  // apt lists no mirrors until `apt-get update` has run at least once, so run it now.
+  if (indexTargetsOutput === '') {
+    await createAptRunner({ ...errorContext, settings })(['update'])
+    indexTargetsOutput = await listIndexTargets(settings)
   }
-  const { address, file } = mirrorOf(targetList)
+  const { address, file } = mirrorOf(indexTargetsOutput)
   return sourceFor(suites, address, readFileSync(file, 'utf8'))
 }
 
 async function listIndexTargets(settings) {
-  const filter = ['--format', TARGETS, 'Created-By: Packages']
-  return (await run('apt-get', [...settings, 'indextargets', ...filter])).stdout
+  const queryArgs = ['--format', TARGETS, 'Created-By: Packages']
+  return (await run('apt-get', [...settings, 'indextargets', ...queryArgs])).stdout
 }
 
-async function download(archives, { displayName, advice, packages, settings }) {
+async function download(archiveFolder, { displayName, advice, packages, settings }) {
   const apt = createAptRunner({ displayName, advice, settings })
-  mkdirSync(join(archives, 'partial'), { recursive: true })
+  mkdirSync(join(archiveFolder, 'partial'), { recursive: true })
   // Continue if the update fails: one broken source, or a hook that needs root, causes an error even though
   // the other package lists were downloaded.
   const updateError = await apt(['update']).then(
@@ -157,7 +161,7 @@ async function download(archives, { displayName, advice, packages, settings }) {
   )
   // Downloads the packages, even if they are installed, and the libraries that this system lacks.
   const installFlags = ['--yes', '--download-only', '--reinstall', '--no-install-recommends']
-  await apt(['install', ...installFlags, '-o', `Dir::Cache::archives=${archives}`, ...packages]).catch(
+  await apt(['install', ...installFlags, '-o', `Dir::Cache::archives=${archiveFolder}`, ...packages]).catch(
     (error) => {
       throw updateError ?? error
     },
@@ -188,16 +192,18 @@ function run(command, args) {
   })
 }
 
-function unpack(archives, root, advice) {
+function unpack(archiveFolder, root, advice) {
   mkdirSync(root, { recursive: true })
-  const packages = readdirSync(archives).filter((name) => name.endsWith('.deb'))
+  const packages = readdirSync(archiveFolder).filter((name) => name.endsWith('.deb'))
   for (const name of packages) {
-    const { status, stderr } = spawnSync('dpkg-deb', ['-x', join(archives, name), root], { encoding: 'utf8' })
+    const { status, stderr } = spawnSync('dpkg-deb', ['-x', join(archiveFolder, name), root], {
+      encoding: 'utf8',
+    })
     if (status !== 0) throw new Error(`could not unpack ${name} (${String(stderr).trim()}): ${advice}`)
   }
 }
 
-/** Writes a script into `folder` that starts `folder`/root/`program` with the unpacked libraries. */
+/** Writes a shell script into `folder` that runs an unpacked program with its unpacked shared libraries. */
 export function writeWrapper(folder, program) {
   const libraries = libraryFolders(join(folder, 'root')).map((path) => `$here/root/${path}`)
   const lines = [
@@ -226,8 +232,10 @@ export function writeLoaderWrapper(folder, program) {
 export function wrapInPlace(folder, program) {
   const path = join(folder, 'root', program)
   renameSync(path, `${path}.bin`)
-  const from = relative(dirname(path), folder)
-  writeFileSync(path, loaderScript(folder, { program: `${program}.bin`, from }), { mode: 0o755 })
+  const pathToFolder = relative(dirname(path), folder)
+  writeFileSync(path, loaderScript(folder, { program: `${program}.bin`, from: pathToFolder }), {
+    mode: 0o755,
+  })
 }
 
 /**

@@ -15,7 +15,7 @@ const MODULES = ['kazoo', 'six.py']
 export async function ensureKazoo(env = process.env) {
   const target = cached('kazoo', env)
   const isComplete = () => existsSync(join(target, 'lib', 'kazoo'))
-  const finish = (stagingFolder) => {
+  const prepareStagingFolder = (stagingFolder) => {
     const sourceFolder = join(stagingFolder, 'root', 'usr', 'lib', 'python3', 'dist-packages')
     for (const name of MODULES)
       cpSync(join(sourceFolder, name), join(stagingFolder, 'lib', name), { recursive: true })
@@ -23,6 +23,13 @@ export async function ensureKazoo(env = process.env) {
   }
   const advice = `run: pip install --target ${join(target, 'lib')} kazoo`
   if (!isComplete())
-    await downloadPackages({ displayName: 'kazoo', advice, packages: PACKAGES, target, finish, isComplete })
+    await downloadPackages({
+      displayName: 'kazoo',
+      advice,
+      packages: PACKAGES,
+      target,
+      finish: prepareStagingFolder,
+      isComplete,
+    })
   return join(target, 'lib')
 }

@@ -14,8 +14,11 @@ export function jarsFromMaven(jars, target, displayName) {
   const workFolder = mkdtempSync(join(dirname(target), '.maven-'))
   try {
     writeFileSync(join(workFolder, 'pom.xml'), pomFor(jars))
-    const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${join(workFolder, 'ready', 'lib')}`]
-    const args = ['-B', '-q', '-Dstyle.color=never', '-f', join(workFolder, 'pom.xml'), ...goal]
+    const mavenGoalArgs = [
+      'dependency:copy-dependencies',
+      `-DoutputDirectory=${join(workFolder, 'ready', 'lib')}`,
+    ]
+    const args = ['-B', '-q', '-Dstyle.color=never', '-f', join(workFolder, 'pom.xml'), ...mavenGoalArgs]
     const { status, stdout, error } = spawnSync('mvn', args, { encoding: 'utf8', timeout: MAVEN_TIMEOUT_MS })
     const cause = error?.message ?? stdout.split('\n').find((line) => line.includes('ERROR'))
     if (status !== 0) throw new Error(`no ${displayName} found, and Maven failed (${cause})`)

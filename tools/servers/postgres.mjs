@@ -8,7 +8,7 @@ import { downloadPackages, cached, checkRuns, isExecutable, pathFolders, writeWr
 const PROGRAMS = ['initdb', 'postgres']
 // Debian installs each version in a subfolder of this folder.
 const VERSIONS_FOLDER = 'usr/lib/postgresql'
-const MESSAGES = {
+const ERROR_CONTEXT = {
   displayName: 'PostgreSQL',
   advice: 'install postgresql 13 or newer, or set HOLDFAST_POSTGRES=folder of initdb and postgres',
 }
@@ -20,7 +20,7 @@ const MESSAGES = {
  */
 export function findPostgres(env = process.env) {
   if (env.HOLDFAST_POSTGRES) return resolve(env.HOLDFAST_POSTGRES)
-  return [...pathFolders(env), ...versionFolders('/'), cached('postgres', env)].find(isComplete)
+  return [...pathFolders(env), ...versionFolders('/'), cached('postgres', env)].find(hasAllPrograms)
 }
 
 /**
@@ -31,13 +31,13 @@ export function findPostgres(env = process.env) {
 export async function ensurePostgres(env = process.env) {
   const programFolder = findPostgres(env)
   if (programFolder === undefined) return downloadPostgres(cached('postgres', env))
-  if (isComplete(programFolder)) return programFolder
+  if (hasAllPrograms(programFolder)) return programFolder
   throw new Error(
-    `HOLDFAST_POSTGRES=${programFolder} does not contain initdb and postgres; ${MESSAGES.advice}`,
+    `HOLDFAST_POSTGRES=${programFolder} does not contain initdb and postgres; ${ERROR_CONTEXT.advice}`,
   )
 }
 
-function isComplete(folder) {
+function hasAllPrograms(folder) {
   return PROGRAMS.every((program) => isExecutable(join(folder, program)))
 }
 
@@ -49,14 +49,20 @@ function versionFolders(root) {
 }
 
 export async function downloadPostgres(target, packages = ['postgresql']) {
-  const finish = (folder) => {
+  const prepareStagingFolder = (folder) => {
     const root = join(folder, 'root')
     deleteJitCompiler(root)
     const [programs = ''] = versionFolders(root)
     for (const program of PROGRAMS) writeWrapper(folder, join(programs, program).slice(root.length + 1))
-    checkRuns(join(folder, 'postgres'), { ...MESSAGES, pattern: /PostgreSQL/ })
+    checkRuns(join(folder, 'postgres'), { ...ERROR_CONTEXT, pattern: /PostgreSQL/ })
   }
-  await downloadPackages({ ...MESSAGES, packages, target, finish, isComplete: () => isComplete(target) })
+  await downloadPackages({
+    ...ERROR_CONTEXT,
+    packages,
+    target,
+    finish: prepareStagingFolder,
+    isComplete: () => hasAllPrograms(target),
+  })
   return target
 }
 

@@ -7,7 +7,7 @@ import { downloadPackages, cached, checkRuns, isExecutable, pathFolders, writeWr
 
 // redis-tools contains the executable, and redis-server a symlink to it.
 const PACKAGES = ['redis-server', 'redis-tools']
-const USUAL_FOLDERS = ['/usr/local/bin', '/usr/bin']
+const SYSTEM_BIN_FOLDERS = ['/usr/local/bin', '/usr/bin']
 /** Matches the `--version` output of Redis 7.0 or newer, and of Valkey. */
 const SUPPORTED_VERSION = /v=([7-9]|\d\d+)\./
 
@@ -17,7 +17,7 @@ const SUPPORTED_VERSION = /v=([7-9]|\d\d+)\./
  */
 export const HOW_TO_INSTALL =
   'install Redis 7.0 or newer (sudo apt install redis-server, brew install redis), or set HOLDFAST_REDIS_SERVER=path'
-const MESSAGES = { displayName: 'redis-server', advice: HOW_TO_INSTALL }
+const ERROR_CONTEXT = { displayName: 'redis-server', advice: HOW_TO_INSTALL }
 
 /**
  * Returns the path of redis-server, or undefined if it is not on this machine.
@@ -37,32 +37,40 @@ export function findRedisServer(env = process.env) {
 export async function ensureRedisServer(env = process.env) {
   if (env.HOLDFAST_MISSING === 'redis-server') throw new Error(`no redis-server here: ${HOW_TO_INSTALL}`)
   if (!env.HOLDFAST_REDIS_SERVER)
-    return installedServers(env).find(isSupported) ?? download(cachedServer(env))
+    return installedServers(env).find(isSupported) ?? download(getCachedServerPath(env))
   const configuredPath = resolve(env.HOLDFAST_REDIS_SERVER)
   if (isExecutable(configuredPath)) return configuredPath
   throw new Error(`HOLDFAST_REDIS_SERVER=${configuredPath} is not an executable file; ${HOW_TO_INSTALL}`)
 }
 
 function installedServers(env) {
-  const folders = [...pathFolders(env), ...USUAL_FOLDERS]
-  return [...folders.map((folder) => join(folder, 'redis-server')), cachedServer(env)].filter(isExecutable)
+  const folders = [...pathFolders(env), ...SYSTEM_BIN_FOLDERS]
+  return [...folders.map((folder) => join(folder, 'redis-server')), getCachedServerPath(env)].filter(
+    isExecutable,
+  )
 }
 
 function isSupported(server) {
   return SUPPORTED_VERSION.test(spawnSync(server, ['--version'], { encoding: 'utf8' }).stdout ?? '')
 }
 
-function cachedServer(env) {
+function getCachedServerPath(env) {
   return join(cached('redis-server', env), 'redis-server')
 }
 
 async function download(server) {
-  const finish = (folder) => {
+  const prepareStagingFolder = (folder) => {
     writeWrapper(folder, 'usr/bin/redis-server')
-    checkRuns(join(folder, 'redis-server'), { ...MESSAGES, pattern: SUPPORTED_VERSION })
+    checkRuns(join(folder, 'redis-server'), { ...ERROR_CONTEXT, pattern: SUPPORTED_VERSION })
   }
   const isComplete = () => isSupported(server)
-  await downloadPackages({ ...MESSAGES, packages: PACKAGES, target: dirname(server), finish, isComplete })
+  await downloadPackages({
+    ...ERROR_CONTEXT,
+    packages: PACKAGES,
+    target: dirname(server),
+    finish: prepareStagingFolder,
+    isComplete,
+  })
   return server
 }
 

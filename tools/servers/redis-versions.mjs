@@ -43,17 +43,24 @@ export async function ensureServer(name, env = process.env) {
   const path = getCachedServerPath(name, env)
   if (isExecutable(path)) return path
   const { packages, suites, program, version } = SERVERS[name]
-  const messages = { displayName: name, advice: 'tests that need it are skipped' }
-  const finish = (folder) => {
+  const errorContext = { displayName: name, advice: 'tests that need it are skipped' }
+  const prepareStagingFolder = (folder) => {
     writeLoaderWrapper(folder, `usr/bin/${program}`)
-    const server = join(folder, program)
-    checkRuns(server, { ...messages, pattern: /v=\d/ })
-    const actualVersion = versionOf(server)
+    const serverPath = join(folder, program)
+    checkRuns(serverPath, { ...errorContext, pattern: /v=\d/ })
+    const actualVersion = versionOf(serverPath)
     if (!version.test(actualVersion))
       throw new Error(`Debian ${suites[0]} provides ${program} ${actualVersion}, not ${name}`)
   }
   const isComplete = () => isExecutable(path)
-  await downloadPackages({ ...messages, packages, suites, target: dirname(path), finish, isComplete })
+  await downloadPackages({
+    ...errorContext,
+    packages,
+    suites,
+    target: dirname(path),
+    finish: prepareStagingFolder,
+    isComplete,
+  })
   return path
 }
 

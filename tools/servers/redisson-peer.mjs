@@ -1,6 +1,6 @@
-// Builds the Java program in interop/ against one version of Redisson, into the cache folder. Needs Java 17,
-// Maven and, the first time, the network. `node tools/servers/redisson-peer.mjs [version …]` builds the named
-// versions, or all.
+// Builds the "peer", a Java test program in interop/ that uses Redisson, and stores it in the cache folder.
+// Needs Java 17 and Maven. The first build also needs the network.
+// `node tools/servers/redisson-peer.mjs [version …]` builds the named versions, or all.
 import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
@@ -26,14 +26,14 @@ const MIN_JAVA_VERSION = 17
 const FAST_START_FLAGS = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1']
 const BUILD_TIMEOUT_MS = 300_000
 // Matches Maven's errors for an artifact that is not cached and cannot be downloaded.
-const DOWNLOAD_FAILED =
+const DOWNLOAD_ERROR_PATTERN =
   /could not (transfer|find artifact|resolve)|non-resolvable|offline mode|not be resolved|UnknownHost/i
 
 /** Thrown if the Java test program cannot be built because Java, Maven or the network is unavailable. */
 export class PeerMissing extends Error {}
 
 /**
- * Builds the peer unless it is cached, and returns how to start it.
+ * Builds the Java test program unless it is cached, and returns the command line that starts it.
  * @param {string} version
  * @param {NodeJS.ProcessEnv} [env]
  * @returns {RedissonPeer}
@@ -67,7 +67,7 @@ function findMaven() {
   return 'mvn'
 }
 
-/** Hashes the peer's sources, so that a change invalidates the cached build. */
+/** Hashes the Java test program's sources, so that a change invalidates the cached build. */
 function hashSources() {
   const files = readdirSync(projectFolder, { recursive: true }).filter((name) =>
     /\.java$|^pom\.xml$/.test(name),
@@ -81,31 +81,31 @@ function build(version, folder, { env, maven }) {
   mkdirSync(cacheFolder(env), { recursive: true })
   const workFolder = mkdtempSync(join(cacheFolder(env), '.build-'))
   try {
-    const settings = [`-Dredisson.version=${version}`, `-Dpeer.folder=${workFolder}`]
+    const mavenProperties = [`-Dredisson.version=${version}`, `-Dpeer.folder=${workFolder}`]
     const args = [
       '-B',
       '-q',
       '-Dstyle.color=never',
       '-f',
       join(projectFolder, 'pom.xml'),
-      ...settings,
+      ...mavenProperties,
       'compile',
     ]
     const mavenEnv = { ...env, MAVEN_OPTS: [...FAST_START_FLAGS, env.MAVEN_OPTS ?? ''].join(' ') }
     const options = { encoding: 'utf8', timeout: BUILD_TIMEOUT_MS, env: mavenEnv }
     const { status, stdout, stderr, error } = spawnSync(maven, args, options)
-    if (status !== 0) throw buildError(version, error?.message ?? `${stdout}\n${stderr}`)
+    if (status !== 0) throw createBuildError(version, error?.message ?? `${stdout}\n${stderr}`)
     moveIntoPlace(workFolder, folder)
   } finally {
     rmSync(workFolder, { recursive: true, force: true })
   }
 }
 
-function buildError(version, rawOutput) {
+function createBuildError(version, rawOutput) {
   const output = stripVTControlCharacters(rawOutput)
   const lines = output.split('\n').filter((line) => line.includes('ERROR'))
   const cause = (lines[0] ?? output).replace(/\[ERROR\]/, '').trim()
-  if (DOWNLOAD_FAILED.test(output) || /ETIMEDOUT/.test(output))
+  if (DOWNLOAD_ERROR_PATTERN.test(output) || /ETIMEDOUT/.test(output))
     return new PeerMissing(`Maven could not get Redisson ${version} (${cause.slice(0, 200)})`)
   return new Error(`the Redisson peer does not build: ${lines.join('\n') || output}`)
 }
@@ -114,7 +114,7 @@ function moveIntoPlace(workFolder, folder) {
   try {
     renameSync(workFolder, folder)
   } catch (error) {
-    // Another process built the same peer first.
+    // Another process finished the same build first.
     if (!existsSync(folder)) throw error
   }
   const versionPrefix = `${folder.slice(0, folder.lastIndexOf('-'))}-`

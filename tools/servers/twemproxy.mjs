@@ -2,7 +2,7 @@
 import { dirname, join } from 'node:path'
 import { downloadPackages, cached, isExecutable, pathFolders, writeWrapper } from './debian.mjs'
 
-const MESSAGES = { displayName: 'nutcracker', advice: 'install twemproxy (sudo apt install nutcracker)' }
+const ERROR_CONTEXT = { displayName: 'nutcracker', advice: 'install twemproxy (sudo apt install nutcracker)' }
 
 /**
  * Resolves to the path of twemproxy's executable, downloading it if necessary.
@@ -10,16 +10,16 @@ const MESSAGES = { displayName: 'nutcracker', advice: 'install twemproxy (sudo a
  * @returns {Promise<string>}
  */
 export async function ensureTwemproxy(env = process.env) {
-  const program = join(cached('nutcracker', env), 'nutcracker')
+  const cachedExecutable = join(cached('nutcracker', env), 'nutcracker')
   const systemPaths = [...pathFolders(env), '/usr/sbin'].map((folder) => join(folder, 'nutcracker'))
-  const executable = [...systemPaths, program].find(isExecutable)
+  const executable = [...systemPaths, cachedExecutable].find(isExecutable)
   if (executable !== undefined) return executable
   await downloadPackages({
-    ...MESSAGES,
+    ...ERROR_CONTEXT,
     packages: ['nutcracker'],
-    target: dirname(program),
+    target: dirname(cachedExecutable),
     finish: (folder) => writeWrapper(folder, 'usr/sbin/nutcracker'),
-    isComplete: () => isExecutable(program),
+    isComplete: () => isExecutable(cachedExecutable),
   })
-  return program
+  return cachedExecutable
 }

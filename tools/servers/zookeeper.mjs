@@ -9,9 +9,9 @@ import { jarsFromMaven } from './maven.mjs'
 /** The function that downloads each version. */
 const DOWNLOAD_BY_VERSION = { 3.8: downloadFromDebian, 3.9: downloadFromMaven }
 const DEFAULT_VERSION = '3.8'
-const ADVICE = 'set HOLDFAST_ZOOKEEPER=folder of an unpacked release'
+const INSTALL_ADVICE = 'set HOLDFAST_ZOOKEEPER=folder of an unpacked release'
 
-/** The jars of Debian's package that a server needs. Debian's file names have no version. */
+/** The jars that a ZooKeeper server needs, as Debian names them (without a version number). */
 const JARS = ['zookeeper', 'zookeeper-jute', 'slf4j-api', 'slf4j-simple', 'metrics-core', 'snappy-java']
 const NETTY_MODULES = ['common', 'buffer', 'handler', 'transport', 'codec', 'resolver']
 const DEBIAN_JARS = [...JARS, 'commons-io', ...NETTY_MODULES.map((moduleName) => `netty-${moduleName}`)]
@@ -40,7 +40,7 @@ export function findZookeeper(version, env = process.env) {
   const folder = configuredFolder
     ? resolve(configuredFolder)
     : cached(`zookeeper-${validateVersion(version)}`, env)
-  return [folder, join(folder, 'lib')].find(isComplete)
+  return [folder, join(folder, 'lib')].find(hasServerJars)
 }
 
 /**
@@ -67,7 +67,7 @@ function validateVersion(version = DEFAULT_VERSION) {
   throw new Error(`unknown ZooKeeper version ${version}; choose from ${ZOOKEEPER_VERSIONS.join(', ')}`)
 }
 
-function isComplete(folder) {
+function hasServerJars(folder) {
   return existsSync(folder) && readdirSync(folder).some((name) => /^zookeeper(-\d[\d.]*)?\.jar$/.test(name))
 }
 
@@ -76,22 +76,22 @@ function isComplete(folder) {
  * compiler.
  */
 async function downloadFromDebian(target, displayName) {
-  const finish = (stagingFolder) => {
+  const prepareStagingFolder = (stagingFolder) => {
     mkdirSync(join(stagingFolder, 'lib'))
     const sourceFolder = join(stagingFolder, 'root', 'usr', 'share', 'java')
     for (const name of DEBIAN_JARS)
       copyFileSync(join(sourceFolder, `${name}.jar`), join(stagingFolder, 'lib', `${name}.jar`))
     rmSync(join(stagingFolder, 'root'), { recursive: true })
   }
-  const isTargetComplete = () => isComplete(join(target, 'lib'))
+  const isTargetComplete = () => hasServerJars(join(target, 'lib'))
   const packages = ['libzookeeper-java']
   await downloadPackages({
     displayName,
-    advice: ADVICE,
+    advice: INSTALL_ADVICE,
     packages,
     suites: ['bookworm'],
     target,
-    finish,
+    finish: prepareStagingFolder,
     isComplete: isTargetComplete,
   })
 }
@@ -100,7 +100,7 @@ function downloadFromMaven(target, displayName) {
   try {
     jarsFromMaven(MAVEN_JARS, target, displayName)
   } catch (error) {
-    throw new Error(`${error.message}: ${ADVICE}`, { cause: error })
+    throw new Error(`${error.message}: ${INSTALL_ADVICE}`, { cause: error })
   }
 }
 

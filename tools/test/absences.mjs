@@ -10,22 +10,23 @@ export const RUN_SEPARATELY = {
 }
 
 /**
- * Suites that CI may skip because their server cannot be downloaded. Redis 8.6 is only in Debian releases
- * that can remove a package version at any time.
+ * Suites that CI may skip if their server cannot be downloaded. Redis 8.6 comes from Debian's development
+ * branches, which can drop a package version at any time.
  */
-const MAY_BE_UNAVAILABLE = ['native commands of redis-8.6']
+const OPTIONAL_SUITES = ['native commands of redis-8.6']
 
 /**
+ * Returns whether CI may pass without running this suite.
  * @param {string} suite
  * @returns {boolean}
  */
 export function isAllowedAbsence(suite) {
-  return Object.hasOwn(RUN_SEPARATELY, suite) || MAY_BE_UNAVAILABLE.includes(suite)
+  return Object.hasOwn(RUN_SEPARATELY, suite) || OPTIONAL_SUITES.includes(suite)
 }
 
 /**
  * Returns whether CI allows this test to be skipped. Tests of an earlier release may be skipped (see
- * test/compat/releases/exceptions.ts). So may the subscriber test, on clients that cannot subscribe.
+ * test/compat/releases/exceptions.ts). The subscriber test may be skipped for clients without pub/sub.
  * @param {import('./test-record.mjs').Skip} test
  * @returns {boolean}
  */

@@ -21,14 +21,14 @@ const COMMON_FILES = [
   'test/contract/related-clients.',
 ]
 /**
- * The test files to run. Most client tests are omitted for the oldest releases, which lack methods that those
- * tests rely on.
+ * The test files to run with the oldest and with the newest release of each Redis client library. The oldest
+ * releases get fewer tests, because they lack methods that the other tests call.
  */
-const FILES_BY_AGE = {
+const TEST_FILES_BY_CLIENT_RELEASE = {
   oldest: [...COMMON_FILES, 'test/stores/redis/clients/connecting.'],
   newest: [...COMMON_FILES, ...listSuiteFileFilters('no-connection'), 'test/stores/redis/clients/'],
 }
-const AGES = Object.keys(FILES_BY_AGE)
+const CLIENT_RELEASE_CHOICES = Object.keys(TEST_FILES_BY_CLIENT_RELEASE)
 const GLIDE = '@valkey/valkey-glide'
 
 function runNpm(args, cwd = root) {
@@ -76,12 +76,12 @@ function install(name, version) {
   return folder
 }
 
-/** Installs the oldest or newest releases, and returns their folders by import name. */
-function installClients(age) {
+/** Installs the oldest or newest release of each client library. Returns the folders by import name. */
+function installClients(oldestOrNewest) {
   const folders = {}
   for (const name of Object.keys(peerDependencies)) {
     for (const [major, versions] of fetchSupportedReleases(name)) {
-      const version = age === 'oldest' ? versions[0] : versions.at(-1)
+      const version = oldestOrNewest === 'oldest' ? versions[0] : versions.at(-1)
       folders[importNameOf(name, major)] = install(name, version)
       console.log(`${name} ${version}`)
     }
@@ -90,8 +90,8 @@ function installClients(age) {
 }
 
 /**
- * Returns vitest arguments that skip the `secure` topology on old releases of valkey-glide. They accept no custom CA
- * certificate, and always send INFO, which the restricted user may not run.
+ * Returns vitest arguments that skip the tests on the `secure` server for old releases of valkey-glide. Those
+ * releases accept no custom CA certificate, and always send INFO, which that server's ACL denies.
  */
 function argsToSkipSecureGlide(folder) {
   if (createRequire(import.meta.url)(folder).NodeDiscoveryMode !== undefined) return []
@@ -100,15 +100,20 @@ function argsToSkipSecureGlide(folder) {
 }
 
 const [requestedAge] = process.argv.slice(2)
-if (requestedAge !== undefined && !AGES.includes(requestedAge)) {
-  console.error(`usage: npm run test:clients -- [${AGES.join(' | ')}]`)
+if (requestedAge !== undefined && !CLIENT_RELEASE_CHOICES.includes(requestedAge)) {
+  console.error(`usage: npm run test:clients -- [${CLIENT_RELEASE_CHOICES.join(' | ')}]`)
   process.exit(2)
 }
 const tally = new Tally()
-for (const age of requestedAge === undefined ? AGES : [requestedAge]) {
+for (const age of requestedAge === undefined ? CLIENT_RELEASE_CHOICES : [requestedAge]) {
   console.log(`\n== the ${age} releases`)
   const folders = installClients(age)
-  const args = ['--project', 'holdfast', ...FILES_BY_AGE[age], ...argsToSkipSecureGlide(folders[GLIDE])]
+  const args = [
+    '--project',
+    'holdfast',
+    ...TEST_FILES_BY_CLIENT_RELEASE[age],
+    ...argsToSkipSecureGlide(folders[GLIDE]),
+  ]
   tally.add(await runVitest(args, { HOLDFAST_CLIENTS: JSON.stringify(folders) }))
 }
 console.log(`\n${tally.summary().join('\n')}`)

@@ -46,17 +46,17 @@ async function startDatabase() {
  * @returns {Promise<{ readonly code: number | null, readonly output: string }>}
  */
 export async function runExample(file, folder = EXAMPLES_FOLDER) {
-  const onDatabase = needsDatabase(file, folder)
-  const server = await (onDatabase ? startDatabase() : startRedis())
+  const usesDatabase = needsDatabase(file, folder)
+  const server = await (usesDatabase ? startDatabase() : startRedis())
   try {
-    return await run(join(folder, file), { [onDatabase ? 'DATABASE_URL' : 'REDIS_URL']: server.url })
+    return await run(join(folder, file), { [usesDatabase ? 'DATABASE_URL' : 'REDIS_URL']: server.url })
   } finally {
     await server.stop()
   }
 }
 
-function run(file, urlEnv) {
-  const env = { ...process.env, ...urlEnv }
+function run(file, serverUrlVariables) {
+  const env = { ...process.env, ...serverUrlVariables }
   const child = spawn(process.execPath, ['--import', 'tsx', file], { cwd: root, env })
   let output = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))

@@ -1,4 +1,4 @@
-// Unpacks the sources of the releases from the repository's history, to test today's version against them.
+// Unpacks earlier Holdfast releases from the git history, for backward compatibility tests.
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -37,9 +37,9 @@ function getReleaseFolder(commit) {
 
 /** @param {string} commit */
 function unpack(commit) {
-  const lookup = git(['cat-file', '-e', `${commit}^{commit}`])
-  if (lookup.error !== undefined) throw new Error(`Cannot run git: ${lookup.error.message}`)
-  if (lookup.status !== 0)
+  const commitCheck = git(['cat-file', '-e', `${commit}^{commit}`])
+  if (commitCheck.error !== undefined) throw new Error(`Cannot run git: ${commitCheck.error.message}`)
+  if (commitCheck.status !== 0)
     throw new Error(`Commit ${commit} is not in this clone. Run: git fetch --unshallow`)
   mkdirSync(join(root, '.cache'), { recursive: true })
   const tempFolder = mkdtempSync(join(root, '.cache', 'unpack-'))

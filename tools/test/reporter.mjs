@@ -34,7 +34,7 @@ export default class Reporter extends DefaultReporter {
 
   onTestRunEnd(modules, unhandledErrors, reason) {
     const modulesToPrint = modules.filter(shouldPrint)
-    // With no modules, vitest would report that it found no test files.
+    // Skip the default report if every file was filtered out. It would wrongly say that no tests were found.
     if (modulesToPrint.length > 0 || modules.length === 0)
       super.onTestRunEnd(modulesToPrint, unhandledErrors, reason)
     const path = process.env.HOLDFAST_TEST_RECORD

@@ -6,23 +6,23 @@
 
 const REQUIRED_PASSES = 3
 /**
- * If more files or more tests than these limits time out, no test is retried. The limit for tests is higher
- * because one machine stall can time out all concurrent tests in a file.
+ * No test is retried if timeouts affect more than `MAX_FILES` files or `MAX_TESTS` tests. `MAX_TESTS` is
+ * higher, because one pause of the machine can time out all concurrent tests in a file.
  */
 const MAX_FILES = 6
 const MAX_TESTS = 24
 
 /**
- * Returns the failed tests that timed out and then pass alone every time.
+ * Reruns the tests that timed out, and returns those that pass every rerun. They count as flaky ("unsteady").
  * @param {readonly Failure[]} failedTests
  * @param {(tests: readonly Failure[]) => Promise<readonly Failure[]>} rerun runs tests of one file; returns those that passed
- * @param {readonly Failure[]} earlierUnsteadyTests the unsteady tests of this run so far
+ * @param {readonly Failure[]} earlierUnsteadyTests the flaky tests found in earlier steps
  * @returns {Promise<Failure[]>}
  */
 export async function findUnsteady(failedTests, rerun, earlierUnsteadyTests) {
   const timedOutTests = failedTests.filter((test) => test.timedOut)
-  const candidates = [...earlierUnsteadyTests, ...timedOutTests]
-  if (candidates.length > MAX_TESTS || collectFileKeys(candidates).size > MAX_FILES) return []
+  const possiblyFlakyTests = [...earlierUnsteadyTests, ...timedOutTests]
+  if (possiblyFlakyTests.length > MAX_TESTS || collectFileKeys(possiblyFlakyTests).size > MAX_FILES) return []
   const unsteadyTests = []
   for (const file of collectFileKeys(timedOutTests)) {
     let passingTests = timedOutTests.filter((test) => fileKeyOf(test) === file)

@@ -19,12 +19,12 @@ export class StallMonitor {
     worker.unref()
   }
 
-  /** Returns one line about the stalls, or none if there were no stalls. */
+  /** Returns a line that reports how often this process was paused, or an empty array if it never was. */
   summary() {
     if (this.#stallsMs.length === 0) return []
-    const count = this.#stallsMs.length === 1 ? 'once' : `${this.#stallsMs.length} times`
+    const countText = this.#stallsMs.length === 1 ? 'once' : `${this.#stallsMs.length} times`
     const seconds = (Math.max(...this.#stallsMs) / 1_000).toFixed(1)
-    return [`the machine stalled ${count}, for up to ${seconds} s`]
+    return [`the machine stalled ${countText}, for up to ${seconds} s`]
   }
 }
 

@@ -1,5 +1,6 @@
-// `npm run steady`: checks that `npm cit` is not flaky. Runs it ten times (or the given number of times) without
-// retries. During the last three runs, a busy loop occupies one core.
+// `npm run steady`: looks for flaky tests. Runs `npm cit` (clean install and test) ten times, or the given
+// number of times, without retries.
+// During the last three runs, a busy loop occupies one core.
 import { spawn } from 'node:child_process'
 import { closeSync, mkdtempSync, openSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -12,11 +13,11 @@ const RUNS_UNDER_LOAD = 3
 const logFolder = mkdtempSync(join(tmpdir(), 'holdfast-steady-'))
 
 /** Runs `npm cit` with its output in the log file, and resolves with whether it passed. */
-function runOnce(log) {
+function runOnce(logPath) {
   const env = { ...process.env, HOLDFAST_CI: '' }
-  const file = openSync(log, 'w')
-  const child = spawn('npm', ['cit'], { cwd: root, env, stdio: ['ignore', file, file] })
-  closeSync(file)
+  const logDescriptor = openSync(logPath, 'w')
+  const child = spawn('npm', ['cit'], { cwd: root, env, stdio: ['ignore', logDescriptor, logDescriptor] })
+  closeSync(logDescriptor)
   return new Promise((resolve) => child.once('close', (code) => resolve(code === 0)))
 }
 

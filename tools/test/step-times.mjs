@@ -1,4 +1,5 @@
-// Measures each step of a test run and compares it with its time budget on two cores.
+// Measures each step of a test run and compares it with its time budget.
+// The budgets assume a machine with two CPU cores.
 
 /** The time budget of each step, keyed by the first word of the step's title. */
 const BUDGET_MINUTES = { quick: 4, full: 12, other: 12, interop: 3, safety: 4 }
@@ -18,8 +19,8 @@ export class StepTimes {
 
   /** Returns one line for each step, and one for the total. */
   summary() {
-    const total = this.#steps.reduce((sum, { minutes }) => sum + minutes, 0)
-    return [...this.#steps, { title: 'total', minutes: total }].map(formatStep)
+    const totalMinutes = this.#steps.reduce((sum, { minutes }) => sum + minutes, 0)
+    return [...this.#steps, { title: 'total', minutes: totalMinutes }].map(formatStep)
   }
 }
 

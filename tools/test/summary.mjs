@@ -1,4 +1,4 @@
-// Prints the closing lines of a command that `.ci/run` calls.
+// Prints the final summary of a test or check command, and passes the summary to the CI script `.ci/run`.
 import { writeFileSync } from 'node:fs'
 
 // Remove the variable, so that commands started by tests do not overwrite the summary file.
@@ -6,8 +6,8 @@ const summaryFile = process.env['HOLDFAST_SUMMARY']
 delete process.env['HOLDFAST_SUMMARY']
 
 /**
- * Prints the summary and saves it to a file for `.ci/run`. Parsing the log would be unreliable: after a
- * crash, its last totals could come from a nested test run.
+ * Prints the summary and saves it to a file for `.ci/run`. That script cannot take the totals from the log,
+ * because after a crash the last totals in the log could belong to a nested test run.
  * @param {readonly string[]} lines the last one is `N passed, N failed`
  */
 export function printSummary(lines) {

@@ -1,4 +1,5 @@
-// Counts the results of all steps of a test run: passed, failed, unsteady, skipped and left out.
+// Counts the results of all steps of a test run: passed, failed, flaky ("unsteady") and skipped tests, and
+// suites that did not run.
 import { isAllowedAbsence, isAllowedSkip } from './absences.mjs'
 
 /** @typedef {import('./test-record.mjs').Failure} Failure */
@@ -15,13 +16,17 @@ export class Tally {
   /** @type {string[]} */
   #leftOutSuites = []
 
-  /** @param {{ strict?: boolean }} [options] with `strict`, a skipped test or missing suite is a failure unless absences.mjs allows it */
+  /**
+   * In strict mode, a skipped test or a missing suite is a failure, unless absences.mjs allows it.
+   * @param {{ strict?: boolean }} [options]
+   */
   constructor({ strict = false } = {}) {
     this.#strict = strict
   }
 
   /**
-   * Adds the record of a vitest run. Failed tests that are in `unsteady` count as neither passed nor failed.
+   * Adds the record of a vitest run. `unsteady` lists the flaky tests, which timed out but passed on retry.
+   * They count as neither passed nor failed.
    * @param {Omit<TestRecord, 'withoutServer'>} record
    * @param {readonly Failure[]} [unsteady]
    */
@@ -77,7 +82,8 @@ export class Tally {
   }
 
   /**
-   * Returns the closing lines. The totals come last, because often only the tail of a long log is kept.
+   * Returns the lines of the final summary. The totals come last, because often only the tail of a long log
+   * is kept.
    * @returns {string[]}
    */
   summary() {

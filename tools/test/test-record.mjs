@@ -1,4 +1,4 @@
-// Converts vitest's results into the record that the test runner evaluates.
+// Converts vitest's results into a plain `TestRecord` object, from which test.mjs computes its totals.
 
 /** @typedef {import('vitest/node').TestModule} TestModule */
 /** @typedef {import('vitest/node').TestSuite} TestSuite */
@@ -48,8 +48,8 @@ function listTests(module) {
 }
 
 /**
- * Whether a test, or a suite around it, could not start the missing server. Only the first error counts: the
- * teardown after a failed setup usually fails too.
+ * Whether a test or an enclosing suite failed because the server named in HOLDFAST_MISSING is unavailable.
+ * Only the first error is checked, because the teardown after a failed setup usually fails too.
  * @param {TestModule | TestSuite | TestCase} task
  * @returns {boolean}
  */
@@ -100,9 +100,9 @@ function getFullName({ parent, name }) {
  */
 function errorsOutsideTests(module) {
   const suites = [module, ...module.children.allSuites()]
-  const hasCause =
+  const hasReportedError =
     suites.some((suite) => suite.errors().length > 0) || [...module.children.allTests('failed')].length > 0
-  if (module.state() === 'failed' && !hasCause) return ['the file failed without reporting an error']
+  if (module.state() === 'failed' && !hasReportedError) return ['the file failed without reporting an error']
   return suites
     .filter((suite) => !lacksServer(suite))
     .flatMap((suite) => suite.errors().map(getFirstMessageLine))

@@ -2,8 +2,8 @@
 //   (no arguments)                       the quick run
 //   --full [--no-safety | --only-safety] everything that the quick run omits
 //   --coverage [vitest arguments]        branch coverage of src/
-//   --interop                            the long form of the tests against every supported Redisson version
-//   --matrix [server …]                  every object, client and topology on other versions of Redis and Valkey
+//   --interop                            the extended interoperability tests, on every Redisson version
+//   --matrix [server …]                  each lock type, client and topology on other Redis/Valkey versions
 // Any other arguments are passed to vitest, to select tests.
 import { relative } from 'node:path'
 import { ensureDatabase } from '../servers/databases.mjs'
@@ -54,8 +54,8 @@ const isCi = process.env.HOLDFAST_CI === '1'
 // In strict mode, a missing server fails the run. Strict mode applies in CI, and with --interop or --matrix,
 // because those flags request specific servers.
 const tally = new Tally({ strict: isCi || mode === '--interop' || mode === '--matrix' })
-const times = new StepTimes()
-const stalls = new StallMonitor()
+const stepTimes = new StepTimes()
+const stallMonitor = new StallMonitor()
 
 function projectFlags(projects) {
   return projects.flatMap((name) => ['--project', name])
@@ -64,7 +64,7 @@ function projectFlags(projects) {
 /** Runs a short version of the safety suite in safety/, and counts its result as one test. */
 async function runSafetyStep(title, args = []) {
   console.log(`\n== ${title}`)
-  const code = await times.time(title, () =>
+  const code = await stepTimes.time(title, () =>
     runNode(['--import', 'tsx', 'safety/run.ts', '--short', ...args]),
   )
   tally.addStep(title, code === 0)
@@ -72,19 +72,20 @@ async function runSafetyStep(title, args = []) {
 
 async function runVitestStep(title, args, env = {}) {
   console.log(`\n== ${title}`)
-  const record = await times.time(title, () => runVitest(args, env))
+  const record = await stepTimes.time(title, () => runVitest(args, env))
   const rerun = (tests) => rerunTests(tests, env)
   tally.add(record, isCi ? await findUnsteady(record.failed, rerun, tally.unsteady) : [])
-  if (record.withoutServer.length > 0) leaveOutFiles(record.withoutServer, { ...process.env, ...env })
+  if (record.withoutServer.length > 0)
+    reportTestsWithoutServer(record.withoutServer, { ...process.env, ...env })
 }
 
-/** Reports the tests that could not start the server that `HOLDFAST_MISSING` names. */
-function leaveOutFiles(files, { HOLDFAST_MISSING: server }) {
-  const tests = files.reduce((sum, file) => sum + file.tests, 0)
+/** Reports the tests that did not run because their server is missing. `HOLDFAST_MISSING` names it. */
+function reportTestsWithoutServer(files, { HOLDFAST_MISSING: server }) {
+  const testCount = files.reduce((sum, file) => sum + file.tests, 0)
   const folders = new Set(files.map(({ file }) => topFolderOf(file)))
-  const description = `${tests} tests in ${files.length} files under ${[...folders].sort().join(', ')}`
+  const description = `${testCount} tests in ${files.length} files under ${[...folders].sort().join(', ')}`
   const advice = server === 'redis-server' ? `\n    To run them, ${HOW_TO_INSTALL}` : ''
-  tally.leaveOut(`tests that need ${server}`, `${description}${advice}`, tests)
+  tally.leaveOut(`tests that need ${server}`, `${description}${advice}`, testCount)
 }
 
 /**
@@ -150,7 +151,7 @@ async function provideNativeServers(names) {
 async function selectServerProjects(stores, hasReleases) {
   const nativeServers = await provideNativeServers(NATIVE_SERVERS)
   const env = { HOLDFAST_NATIVE_SERVERS: JSON.stringify(nativeServers) }
-  // Without ZooKeeper 3.9, the tests on 3.8 still run.
+  // If ZooKeeper 3.9 cannot be downloaded, the tests for version 3.8 still run.
   if (stores.some(({ project }) => project === 'zookeeper')) {
     await ensureZookeeper('3.9').catch((error) => {
       console.log(error.message)
@@ -164,7 +165,7 @@ async function selectServerProjects(stores, hasReleases) {
   return { args: args.length === 0 || hasReleases ? args : [...args, '--exclude', '**/releases.*'], env }
 }
 
-async function provideReleases() {
+async function unpackEarlierReleases() {
   return (await tryProvide('compatibility with the released commits', ensureRelease)) !== undefined
 }
 
@@ -207,7 +208,7 @@ async function runQuickTests() {
 
 async function runFullTests(stores) {
   await runVitestStep('full run', [...projectFlags(MAIN_PROJECTS), FULL_ONLY_FILTER])
-  const hasReleases = await provideReleases()
+  const hasReleases = await unpackEarlierReleases()
   const { args, env } = await selectServerProjects(stores, hasReleases)
   if (hasReleases) args.push('--project', 'releases')
   // Use one vitest run for all projects. Separate runs would leave workers idle while a project's few long
@@ -217,10 +218,10 @@ async function runFullTests(stores) {
   for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
 }
 
-/** Runs the short safety run on each store. The runs depend on timing, so only one runs at a time. */
+/** Runs the short fault-injection test on each store, one at a time, because the test depends on timing. */
 async function runSafetySteps(stores) {
-  for (const shape of stores.flatMap(({ shapes }) => shapes))
-    await runSafetyStep(`safety run on ${shape}, short form`, ['--shape', shape])
+  for (const topology of stores.flatMap(({ shapes }) => shapes))
+    await runSafetyStep(`safety run on ${topology}, short form`, ['--shape', topology])
   await runSafetyStep('safety run on Redis, short form')
 }
 
@@ -228,9 +229,9 @@ async function runSafetySteps(stores) {
  * Measures coverage. By default, runs only the projects that load src/ in the test process, because V8 does
  * not measure child processes.
  */
-async function runCoverage(selection) {
-  if (selection.length > 0) return runVitestStep('coverage', ['--coverage.enabled', ...selection])
-  const { args, env } = await selectServerProjects(await provideStores(), await provideReleases())
+async function runCoverage(vitestArgs) {
+  if (vitestArgs.length > 0) return runVitestStep('coverage', ['--coverage.enabled', ...vitestArgs])
+  const { args, env } = await selectServerProjects(await provideStores(), await unpackEarlierReleases())
   return runVitestStep('coverage', ['--coverage.enabled', '--project', 'holdfast', ...args], env)
 }
 
@@ -264,5 +265,5 @@ switch (mode) {
   default:
     await runVitestStep('selected tests', [mode, ...rest])
 }
-printSummary([...times.summary(), ...stalls.summary(), ...tally.summary()])
+printSummary([...stepTimes.summary(), ...stallMonitor.summary(), ...tally.summary()])
 if (!tally.isGreen) process.exitCode = 1

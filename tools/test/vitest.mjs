@@ -1,4 +1,4 @@
-// Runs vitest with reporter.mjs, and returns the record that the reporter saved.
+// Runs vitest with reporter.mjs, and returns the test results that the reporter saved to a file.
 import { spawn } from 'node:child_process'
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -36,10 +36,17 @@ export function runNode(args, env = {}) {
 export async function runVitest(args, env = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-test-'))
   const file = join(folder, 'record.json')
-  const cli = join(createRequire(import.meta.url).resolve('vitest/package.json'), '..', 'vitest.mjs')
+  const vitestCliPath = join(
+    createRequire(import.meta.url).resolve('vitest/package.json'),
+    '..',
+    'vitest.mjs',
+  )
   try {
     const reporter = `--reporter=${join(root, 'tools/test/reporter.mjs')}`
-    const code = await runNode([cli, 'run', reporter, ...args], { ...env, HOLDFAST_TEST_RECORD: file })
+    const code = await runNode([vitestCliPath, 'run', reporter, ...args], {
+      ...env,
+      HOLDFAST_TEST_RECORD: file,
+    })
     const record = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : emptyRecord()
     const { passed, failed, otherErrors, withoutServer } = record
     if (failed.length + otherErrors.length + withoutServer.length > 0) return record

@@ -6,7 +6,8 @@ import { dirname, join } from 'node:path'
 /** @typedef {Record<string, Record<string, { quick?: readonly string[], full?: readonly string[] }>>} Bindings */
 
 /**
- * Writes one test file for each entry into `.cache/test/stores`, and deletes the files of removed entries.
+ * Writes one test file into `.cache/test/stores` for each combination of store, suite and client in
+ * `bindings`. Deletes generated files that are no longer needed.
  * @param {string} root the project folder
  * @param {Bindings} bindings
  */
@@ -14,7 +15,7 @@ export function writeBindings(root, bindings) {
   const folder = join(root, '.cache/test/stores')
   const files = new Map(testFilesOf(bindings).map(({ path, source }) => [join(folder, path), source]))
   for (const [file, source] of files) {
-    // Some tests start vitest again while the outer run is reading these files.
+    // Do not rewrite an unchanged file: some tests start a nested vitest while the outer one reads the file.
     if (existsSync(file) && readFileSync(file, 'utf8') === source) continue
     mkdirSync(dirname(file), { recursive: true })
     writeFileSync(file, source)

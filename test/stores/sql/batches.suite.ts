@@ -82,7 +82,7 @@ export function batchesOn(brand: DatabaseProfile): void {
       ['readers', (holdfast: Holdfast, name: string) => holdfast.readWriteLock(name).read],
       ['permits', (holdfast: Holdfast, name: string) => holdfast.permitSemaphore(name, { permits: 1_000 })],
     ])(
-      'with 1,000 %s held on one name, the network traffic per holder is less than three times that with 100',
+      'network traffic per holder grows less than threefold from 100 to 1,000 %s on one name',
       async (what, of) => {
         const { cable, holdfast } = await openMetered()
         const bytesEach = async (count: number) => {
@@ -146,7 +146,7 @@ export function batchesOn(brand: DatabaseProfile): void {
       )
     })
 
-    test('rows locked by another transaction do not delay the rest of a batch, and their operations are reported as not sent', async () => {
+    test('a row that another transaction has locked does not delay the other operations in a batch', async () => {
       const { engine } = fixture.engine(undefined, { ...LONG_TIMEOUTS, connections: 1 })
       const names = times(20, (i) => `stalled ${i}`)
       await executeAll(
@@ -297,7 +297,7 @@ export function batchesOn(brand: DatabaseProfile): void {
       ['a renewal', (name) => ({ op: 'lock.renew', holds: [{ name, owner: 'me' }], ttlMs: 1_000 }), acquire],
       ['a count-down', (name) => ({ op: 'latch.countDown', name, request: 'r', requestMs: HOUR_MS })],
     ])(
-      '%s that is repeated without effect still writes the row, so that the call waits for a synchronous standby',
+      'repeating %s rewrites the unchanged row, so that the commit waits for a synchronous standby',
       async (name, repeat, first = repeat) => {
         await executeAll(fixture.engine().engine, [first(name)])
         await fixture.query(`UPDATE holdfast_locks SET until_ms = until_ms * 2 ${fixture.where(name)}`)
@@ -316,7 +316,7 @@ export function batchesOn(brand: DatabaseProfile): void {
       expect((await fixture.row('longest'))?.untilMs).toBe(Number.MAX_SAFE_INTEGER - 1)
     })
 
-    test('a waiter can reserve a lock while its row is locked, and the reservation keeps new callers from acquiring the free lock', async () => {
+    test("a waiter's reservation is stored and blocks new callers even if the lock's row was locked", async () => {
       const { engine } = fixture.engine()
       const name = 'reserved'
       const reserve = (ttlMs: number) =>

@@ -142,7 +142,7 @@ export function confirmSuite(
       await lease.release()
     })
 
-    test('rejects every call whose query function uses a connection pool, without waiting for the locked row', async () => {
+    test('rejects immediately when the query function uses a pool instead of a transaction', async () => {
       const lease = await holdfastOf().readWriteLock('pooled').read.acquire()
       const userPool = open(server.url)
       onTestFinished(async () => {
@@ -171,7 +171,7 @@ export function confirmSuite(
       await Promise.all(leases.map(({ lock }) => guard.check(query, lock, 1)))
     })
 
-    test.each(Object.entries(shapes))('and SqlGuard both work with %s', async (name, connectShaped) => {
+    test.each(Object.entries(shapes))('works with %s, as does SqlGuard', async (name, connectShaped) => {
       const { query, end } = await connectShaped(server.url)
       onTestFinished(async () => {
         await end()

@@ -323,7 +323,7 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
     },
   )
 
-  it('no server thread keeps waiting for the lock table while the whole table is locked, as during a backup', async () => {
+  it('a statement that times out on a locked table leaves no waiting thread on the server', async () => {
     const connections = await open(defaultClient, server.url)
     const [backup, watcher] = [await openOtherClient(server.url), await openOtherClient(server.url)]
     const connected = async () => Number((await watcher.query(count))[0]?.[0])

@@ -37,7 +37,7 @@ function forward(client: Socket, dropAt?: RegExp): void {
 }
 
 describe('a host name with several addresses', () => {
-  test('moves to the next address when the first accepts connections but does not serve', async () => {
+  test('is retried at its next address when the first address drops the connection', async () => {
     const dialled: unknown[] = []
     const serve = (socket: Socket): void => {
       dialled.push(socket.localAddress)
@@ -94,7 +94,7 @@ test('a missing root node is not created if createRoot is off, and ensureRoot() 
   expect((await session.children('/')).names).toEqual([])
 })
 
-test('after the server is restored from a backup, locks released since the backup are free and locks still held stay held', async () => {
+test('restoring the server from a backup neither revives released locks nor frees held locks', async () => {
   const { server } = fixture
   const [data, backup] = [join(server.dir, 'data'), join(server.dir, 'backup')]
   // This process has seen a later zxid than the restored server has.

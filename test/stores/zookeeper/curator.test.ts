@@ -153,7 +153,7 @@ describe.concurrent('a permit semaphore shared with Curator', () => {
     expect(javaTurnsSeen[4]).toBeGreaterThan((javaTurnsSeen[0] ?? Infinity) + 1)
   })
 
-  test("a Holdfast waiter creates no node in Curator's queue as long as no later caller has been served first", async () => {
+  test("a Holdfast waiter does not join Curator's queue until it has been overtaken", async () => {
     await java.take('permits:1', '/locks/calm', 'calm')
     const waiting = holdfast.permitSemaphore('calm', { permits: 1 }).acquire()
     await sleep(2_000)
@@ -164,7 +164,7 @@ describe.concurrent('a permit semaphore shared with Curator', () => {
 
   // A request for one permit can be blocked while Java succeeds only if the two use different totals.
   test.each([3, 1])(
-    'a Holdfast waiter for %i permit(s) lets a later Curator caller go first if the current holder cannot release until that caller is served',
+    'a Holdfast waiter for %i permit(s) lets a later Curator caller go first to avoid a deadlock',
     async (permits) => {
       const name = `dependent-${permits}`
       await java.take('permits:3', `/locks/${name}`, name)

@@ -128,7 +128,7 @@ describe('zookeeper.maxEphemeralBytes', () => {
     expect((await semaphore.acquire(3)).held).toBe(true)
   })
 
-  test('counts the node left by a latch that reached zero towards the limit until the latch is set again', async () => {
+  test('counts the node of an opened latch towards the limit until the latch is set again', async () => {
     const holdfast = await limited(30)
     const [first, second] = [holdfast.countDownLatch('l1'), holdfast.countDownLatch('l2')]
     await Promise.all([first.trySetCount(1), second.trySetCount(1)])
@@ -213,7 +213,7 @@ describe('when the sequence counter is exhausted', () => {
 describe('a release that the server refuses', () => {
   const REFUSAL = { code: 'HOLDFAST_RELEASE_REFUSED', message: expect.stringContaining('NoAuth') as string }
 
-  test('causes one warning, and a waiter in the same process gets the lock once ending the session has removed the node', async () => {
+  test('causes one warning and ends the session, so that the next waiter gets the lock', async () => {
     const warnings = collectWarnings('stuck')
     const holdfast = await fixture.holdfast({ handOff: false })
     const lease = await holdfast.fairLock('stuck').acquire()

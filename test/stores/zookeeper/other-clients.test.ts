@@ -124,7 +124,7 @@ test.each<[string, (instance: Holdfast) => Promise<unknown>]>([
   expect(await fixture.nodes(`${top}/shop`)).toEqual(['locks'])
 })
 
-test('locks can be listed although the nodes that describe running instances belong to another ZooKeeper user', async () => {
+test('locks() works although another ZooKeeper user owns the `~processes` node', async () => {
   const url = `127.0.0.1:${String(fixture.server.port)}/holdfast/teams`
   const anybody = await fixture.holdfast({ identity: false }, `zookeeper://${url}`)
   const team = await fixture.holdfast({ zookeeper: { acl: 'creator' } }, `zookeeper://team:secret@${url}`)

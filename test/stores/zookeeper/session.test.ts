@@ -82,7 +82,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
       ])
     })
 
-    it('extends the time for which it is known to be alive after a write or a multi request of checks, but not after a read', async () => {
+    it('is confirmed as alive by a write or a `check` operation, but not by a read', async () => {
       await using session = await openTestSession(uniqueUrl())
       expect(session.validity).toBeUndefined()
       const { stat, validity: firstValidity } = await session.create('/node', data, 'ephemeral')

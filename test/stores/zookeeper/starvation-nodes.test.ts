@@ -47,14 +47,14 @@ describe.concurrent('a permit reservation, which protects a waiter from starvati
     await fixture.untilNodes('longest/locks', 0)
   })
 
-  test('can be taken over by a more recent waiter only if the reservation is suspended and that waiter needs fewer permits', async () => {
+  test("is replaced by a newer waiter's reservation only while suspended, and only for fewer permits", async () => {
     const [one, two] = [await fixture.holdfast(), await fixture.holdfast()]
     expect(await reserve(one, 'suspended', { permits: -3 })).toBe('ours')
     expect(await reserve(two, 'suspended', { id: 'two:1', waitedMs: 2_000, permits: 3 })).toBe('theirs')
     expect(await reserve(two, 'suspended', { id: 'two:1', waitedMs: 2_000, permits: 2 })).toBe('ours')
   })
 
-  test('leaves the permits that it does not need to later callers', async () => {
+  test('does not block later callers from taking permits beyond the reserved number', async () => {
     const semaphore = (await fixture.holdfast()).permitSemaphore('spare', { permits: 4 })
     await semaphore.acquire()
     await reserve(await fixture.holdfast(), 'spare')
@@ -62,7 +62,7 @@ describe.concurrent('a permit reservation, which protects a waiter from starvati
     expect(await semaphore.tryAcquire()).toBeNull()
   })
 
-  test("keeps its position ahead of Curator's waiters when a smaller request from the same process is served first", async () => {
+  test("stays ahead of Curator's waiters when its process acquires permits for another request", async () => {
     const holdfast = await fixture.holdfast()
     await holdfast.permitSemaphore('round').trySet(2)
     await reserve(holdfast, 'round')
@@ -82,7 +82,7 @@ describe.concurrent('a permit reservation, which protects a waiter from starvati
     await fixture.untilNodes('forgotten/locks', 0)
   })
 
-  test('is deleted by another caller that it blocks, unless it was refreshed in the meantime', async () => {
+  test('is deleted by a blocked caller once it is stale, but not if it has just been refreshed', async () => {
     const znodes = new ZnodeSession(fixture.other, 'elsewhere 1')
     const semaphore = (await fixture.holdfast()).permitSemaphore('stale', { permits: 1 })
     const fields = { id: 'other:1', waitedMs: LONG_MS, permits: 1, ttlMs: 200 }
@@ -131,7 +131,7 @@ describe.concurrent('a reader behind a waiting writer', () => {
     return { znodes, entrant, first, second, checkAfter }
   }
 
-  test('shares the lock with an active reader only after no reader has released for five seconds', async () => {
+  test('overtakes the writer only after five seconds in which no active reader has released', async () => {
     const { znodes, first, second, checkAfter } = await queue('leaving')
     expect(await checkAfter(0)).toEqual({ recheckAfterMs: 5_000 })
     await znodes.deleteNode(first)
@@ -139,7 +139,7 @@ describe.concurrent('a reader behind a waiting writer', () => {
     expect(await checkAfter(5_000)).toEqual({ beside: second })
   })
 
-  test('waits longer than five seconds to join the active readers if another reader has already overtaken the long-waiting writer', async () => {
+  test('waits longer before overtaking a writer that has already been overtaken once', async () => {
     const { znodes, entrant, first, checkAfter } = await queue('doubling')
     await sleep(2_700)
     await znodes.createBeside(entrant('read'), first)

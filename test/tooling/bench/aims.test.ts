@@ -15,7 +15,7 @@ test.each([
   ['atMost', 1.2, [0.77, 1.08, 1.19], 'met'],
   ['atMost', 1.2, [NaN, NaN, NaN], 'missed'],
 ] as const)(
-  'the benchmark target %s(%d) gives a result with the confidence interval %j the verdict "%s"',
+  'the benchmark target %s(%d) rates the confidence interval %j as "%s"',
   (name, limit, [low, value, high], verdict) => {
     const compare = { atLeast, atMost }[name]
     expect(compare('aim', { low, value, high }, limit).verdict).toBe(verdict)

@@ -25,7 +25,7 @@ const findings: Findings = {
 }
 const [one, other] = [caseOf('One'), caseOf('Other')]
 
-test('updatePage() replaces the section of a remeasured benchmark, keeps the other sections and recounts the targets met', () => {
+test('updatePage() replaces only the section of the benchmark that was rerun, and updates the totals', () => {
   const page = updatePage(PAGE, [one, other], (each) =>
     each === one ? aimsSection(one, findings) : undefined,
   )

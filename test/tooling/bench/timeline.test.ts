@@ -38,7 +38,7 @@ describe('benchmark round analysis', () => {
     verifyExclusion(analyzeRound([one, timeline([[0, 0, 31, 40]])], ONE_SECOND_ROUND))
   })
 
-  test('reports an overlap for every holder that acquires while one long-running holder still has the lock', () => {
+  test('counts a long-running holder as overlapping with every later holder', () => {
     const long = timeline([[0, 0, 10, 100]])
     const short = timeline([
       [0, 0, 20, 30],
@@ -60,7 +60,7 @@ describe('benchmark round analysis', () => {
     expect([granted, toOtherCaller]).toEqual([4, 1])
   })
 
-  test('measures the time from a release to the next grant only if a caller in another process was already waiting', () => {
+  test('measures hand-over time only when a caller in another process was waiting at the release', () => {
     const first = timeline([[0, 0, 10, 20]])
     const waited = timeline([[0, 5, 23, 24]])
     const cameLater = timeline([[0, 22, 23, 24]])

@@ -138,7 +138,7 @@ describe('when fair lock queue entries reappear after a failover, the safety che
     expect(queue(205).failedChecks).toEqual(['ghost'])
   })
 
-  test('dates the removal of an entry from the first grant to its owner, ignoring later hand-overs within the process', () => {
+  test("treats an entry as removed at its owner's first grant, not at a later local hand-over", () => {
     const scenario = queue(90).grantWith(215, '1.1#2', { owner: A, until: 1_088 }).release(220, '1.1#2')
     expect(scenario.failedChecks).toEqual([])
   })
@@ -148,7 +148,7 @@ describe('when fair lock queue entries reappear after a failover, the safety che
     expect(late.failedChecks).toEqual(['ghost'])
   })
 
-  test('tolerates the lock staying free while such an entry blocks the queue', () => {
+  test('tolerates a free lock with waiters while a reappeared entry blocks the queue', () => {
     const [again] = measureRegrants(queue(90).grantWith(20_200, '2.1#1', { owner: B }).history)
     expect(again).toMatchObject({ at: 20_200 })
     expect(again?.unexplainedMs).toBeLessThan(300)
@@ -184,7 +184,7 @@ describe('the check for expired watchdog leases', () => {
   })
 })
 
-test('when a failover loses a release, the safety checker lets the owner stay until its TTL ends, even if the next server snapshot is late', () => {
+test('the safety checker lets an owner stay on the server for one TTL after a failover lost its release', () => {
   const failedChecks = (lookedAt: number): string[] =>
     newScenario()
       .grant(10, '1.1#1', A)

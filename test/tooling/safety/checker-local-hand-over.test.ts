@@ -26,7 +26,7 @@ describe('checking a lock that is handed over within a process', () => {
     expect(scenario.failedChecks).toEqual(['overlap', 'canary'])
   })
 
-  test('does not assume that a failover can lose a hand-over, which sends no command to the server', () => {
+  test('reports a stolen lease as a violation when only a local hand-over happened during a failover', () => {
     const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .release(159, '1.1#1')
@@ -37,7 +37,7 @@ describe('checking a lock that is handed over within a process', () => {
     expect(scenario.failedChecks).toEqual(['theft'])
   })
 
-  test('allows the owner to stay on the server briefly if the next caller gave up during the release', () => {
+  test('tolerates a short delay in freeing the lock when the next caller aborts during the hand-over', () => {
     const scenario = (endedAt: number): Scenario =>
       newScenario()
         .grant(10, '1.1#1', A)

@@ -51,7 +51,7 @@ describe('checking a read/write lock', () => {
     expect(scenario.failedChecks).toEqual([])
   })
 
-  test('reports a write lock holder when the server records it only as a reader', () => {
+  test('reports a violation when the server lists the holder of a write lock as a reader', () => {
     const scenario = locks()
       .grantWith(10, '1.1#1', { owner: A, ...writes })
       .seen(20, A)
@@ -87,7 +87,7 @@ describe('checking a semaphore with leases', () => {
     expect(scenario.failedChecks).toEqual([])
   })
 
-  test('reports an exceeded permit limit, lasting from the extra grant until the next release', () => {
+  test('reports how long the permit limit was exceeded, from the extra grant to the next release', () => {
     const scenario = three()
       .grantWith(10, '1.1#1', taking('a'))
       .grantWith(20, '2.1#1', taking('b', 2))
@@ -151,7 +151,7 @@ describe('checking a multi-lock', () => {
   const released = (scenario: Scenario, t: number, call: string): Scenario =>
     ['', '/1', '/2'].reduce((recorded, part) => recorded.release(t, call + part), scenario)
 
-  test('reports an overlap on one member', () => {
+  test('reports a violation when another caller holds one member lock at the same time', () => {
     const scenario = both(together(), 10, '1.1#1', A)
     released(scenario, 40, '1.1#1')
     scenario.grantWith(30, '2.1#1', { owner: B, lock: 'second' }).release(50, '2.1#1')
@@ -166,7 +166,7 @@ describe('checking a multi-lock', () => {
     expect(scenario.failedChecks).toEqual([])
   })
 
-  test('accepts all member locks being reported as `stolen` when a fault removed one of them', () => {
+  test('tolerates the loss of all member leases when a fault removed one member lock', () => {
     const scenario = both(together(), 10, '1.1#1', A)
     for (const part of ['', '/1', '/2']) scenario.call(50, `1.1#1${part}`, { is: 'lost', reason: 'stolen' })
     expect(scenario.failedChecks).toEqual(['theft'])

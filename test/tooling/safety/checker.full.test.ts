@@ -78,7 +78,7 @@ describe('checking mutual exclusion', () => {
     expect(scenario.failedChecks).toEqual(['overlap'])
   })
 
-  test('gives all holds of one owner the same deadline', () => {
+  test("extends the outer lease's deadline when a nested acquire extends the lock", () => {
     const scenario = newScenario()
       .grantWith(10, '1.1#1', { owner: A, leased: true })
       .call(500, '1.1#2', { is: 'invoke', lock: LOCK, waitMs: null, parent: '1.1#1' })
@@ -153,7 +153,7 @@ describe('checking lost leases', () => {
     expect(scenario.failedChecks).toEqual(['revival'])
   })
 
-  test('tolerates the renewal of a lost lease only when the lease is part of a multi-lock', () => {
+  test('reports the renewal of a lost lease as a violation, except for a member of a multi-lock', () => {
     const renewed = (call: string) =>
       newScenario()
         .grantWith(10, '1.1#1/1', { owner: A, whole: '1.1#1' })
@@ -205,7 +205,7 @@ describe('checking the protected resource', () => {
     return process === '2.1' ? t + 200 : t
   }
 
-  test('reports a missing in-use marker (canary) at the end of a critical section only when the lease was still held', () => {
+  test("reports a violation when a holder's in-use marker disappears while its lease is valid", () => {
     const leaving = (until: number) =>
       newScenario()
         .grant(10, '1.1#1', A, until)
@@ -251,7 +251,7 @@ describe('checking the protected resource', () => {
     expect(scenario.failedChecks).toEqual(['update'])
   })
 
-  test("counts a lost update without reporting a violation when the overwriting holder's lease had ended", () => {
+  test('does not treat a lost update as a violation when an expired holder caused it', () => {
     const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .wrote(20, '1.1#1', 'first', 1_500)
@@ -268,7 +268,7 @@ describe('checking the protected resource', () => {
     })
   })
 
-  test('treats an unacknowledged write as made after its lease ended', () => {
+  test('does not report a lost update for a write that was never acknowledged', () => {
     const scenario = newScenario()
       .grant(10, '1.1#1', A)
       .call(20, '1.1#1', { is: 'read', saw: 'first' })
@@ -327,7 +327,7 @@ describe('checking liveness', () => {
     expect(late(2_000)).toHaveLength(1)
   })
 
-  test('tolerates one member of a multi-lock staying free when another member is held and no caller waits for the free one', () => {
+  test('does not count a free member of a multi-lock as idle when no caller waits for that member', () => {
     const scenario = (waitMs?: number) => {
       const members = ['left', 'right'].map((name) => ({ kind: 'lock', name }) as const)
       const begun = new Scenario([{ kind: 'multi', name: LOCK, members }])
@@ -447,7 +447,7 @@ describe('checking for leftovers', () => {
     expect(scenario(0).failedChecks).toEqual([])
   })
 
-  test("reports a re-entry count on the server that exceeds the worker's nested calls, except after a fault", () => {
+  test('reports a hold count on the server that exceeds the nesting depth, unless a fault explains it', () => {
     const nested = () =>
       newScenario()
         .grant(10, '1.1#1', A)
@@ -533,7 +533,7 @@ describe('checking for leftovers', () => {
   })
 })
 
-test('the coverage check reports that every workload ran too rarely when the history is empty', () => {
+test('the coverage check fails for every workload when the history is empty', () => {
   expect(checkHistory(newScenario().history).map(({ message: what }) => what)).toEqual([
     'the lock was held only 0 times',
     'a latch was counted down only 0 times',

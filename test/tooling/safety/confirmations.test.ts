@@ -21,14 +21,14 @@ describe('the replica acknowledgement check', () => {
     [2, [2, 2], []],
     [2, [1, 1], ['confirmed']],
   ] as const)(
-    'with `acks` %s and a WAIT result of %j (replicas acknowledged, requested) reports the violations %j',
+    'with `acks` %s and the replica counts %j (acknowledged, requested), reports %j',
     (acks, answer, found) => {
       const scenario = replicated(acks).waited(9, A, answer).grant(10, '1.1#1', A).release(20, '1.1#1')
       expect(scenario.failedChecks).toEqual(found)
     },
   )
 
-  test('accepts a grant without a WAIT command only when no replica was in sync and `acks` demands no fixed count', () => {
+  test('requires a WAIT command for each grant if a replica is in sync or `acks` is a number', () => {
     const alone = (acks: Acks, inStep: number): Scenario =>
       replicated(acks, inStep).grant(10, '1.1#1', A).release(20, '1.1#1')
     expect(alone('any', 0).failedChecks).toEqual([])
@@ -57,7 +57,7 @@ describe('the replica acknowledgement check', () => {
     expect(scenario.failedChecks).toEqual([])
   })
 
-  test('uses the lowest replica count that the worker may still have cached', () => {
+  test('tolerates too few acknowledgements while the worker may have an outdated replica count', () => {
     const after = (first: number): Scenario =>
       replicated('all', 1)
         .replicaCount(first, 1)

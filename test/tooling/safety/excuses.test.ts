@@ -51,7 +51,7 @@ describe('when a failover loses a renewal, the safety checker', () => {
     expect(renewed().call(5_200, '1.1#1', { is: 'lost', reason: 'stolen' }).failedChecks).toEqual([])
   })
 
-  test('treats a lost re-entry as a lost renewal, not as the loss of the original grant', () => {
+  test('reports a second holder when the failover lost only a re-entry and kept the original grant', () => {
     const scenario = renewed('split', 1).grantWith(610, '1.1#2', { owner: A, parent: '1.1#1', until: 5_600 })
     expect(enter(scenario, 800).failedChecks).toEqual(['overlap'])
   })
@@ -204,7 +204,7 @@ describe('in the safety checker, fencing tokens', () => {
     expect(scenario.failedChecks).toEqual(['token'])
   })
 
-  test('may be out of order, but must be unique, when a fault removed a lock before its grant reached the caller', () => {
+  test('must be unique but may arrive out of order when a lock is force-released during its grant', () => {
     const late = (token: number): Scenario =>
       fenced()
         .coordinator(100, force)
@@ -252,7 +252,7 @@ describe("when one of a red lock's five servers loses the key, the safety checke
       .grant(200, '2.1#1', B)
       .release(300, '2.1#1')
 
-  test("reports a second holder if the first holder still has a majority, or if the history lacks the other servers' state", () => {
+  test('reports a second holder unless the first holder is known to have lost its majority', () => {
     expect(lost(votes(1_010, 1_010, 1_010)).failedChecks).toEqual(['overlap'])
     expect(lost(undefined).failedChecks).toEqual(['overlap'])
   })
@@ -306,7 +306,7 @@ describe('for latches, semaphores without leases and wake-ups, the safety checke
     expect(scenario.failedChecks).toEqual(['bare'])
   })
 
-  test('tolerates extra permits after data loss when an earlier command for those permits had an unknown outcome', () => {
+  test('tolerates extra permits after data loss if a permit command had an unknown outcome', () => {
     const unsettled = { is: 'unsettled', semaphore, permits: 1, invokedAt: 30 } as const
     expect(
       shared(2).process(50, '2.1', unsettled).coordinator(101, { is: 'wiped', from: 100 }).failedChecks,
@@ -324,7 +324,7 @@ describe('for latches, semaphores without leases and wake-ups, the safety checke
     ).toEqual(['bare'])
   })
 
-  test('reports a latch that opened early despite unrelated faults: a forced release, a later flush or a flush of another server', () => {
+  test('still reports a latch that opened early when the only faults were unrelated to the latch', () => {
     expect(early().coordinator(61, unrelatedForce(60)).failedChecks).toEqual(['latch'])
     expect(early().coordinator(61, { is: 'wiped', from: 60 }).failedChecks).toEqual(['latch'])
     expect(early().coordinator(21, { is: 'wiped', from: 20, slots: [] }).failedChecks).toEqual(['latch'])
@@ -341,7 +341,7 @@ describe('for latches, semaphores without leases and wake-ups, the safety checke
     expect(early().coordinator(25, { is: 'rolled-back', from: 5, why: 'alone' }).failedChecks).toEqual([])
   })
 
-  test('reports a missed wake-up despite a forced release, or a flush that came when the wake-up was already late', () => {
+  test('still reports a missed wake-up when an unrelated or later fault cannot explain it', () => {
     const handed = {
       is: 'handed',
       lock: 'handed on',

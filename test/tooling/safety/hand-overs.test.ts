@@ -31,7 +31,7 @@ test('the wake-up check tolerates a late wake-up when a fault or a stall recentl
   expect(handOverTimes(handed(4_000).fault(500, 2_500).history)).toBeUndefined()
 })
 
-test('the wake-up check tolerates a late wake-up only for a release made while notifications were being dropped', () => {
+test('the wake-up check tolerates a late wake-up only if notifications were dropped at the release', () => {
   expect(handed(null).fault(500, 1_500, null, NOTIFICATIONS_LOST).failedChecks).toEqual([])
   expect(handed(null).fault(1_100, 1_500, null, NOTIFICATIONS_LOST).failedChecks).toEqual(['wakeup'])
 })

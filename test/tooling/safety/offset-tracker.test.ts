@@ -13,7 +13,7 @@ const writes = (stream: string, offset: number): ReplicationPosition => ({
   until: -1,
 })
 
-test('after a failover, `OffsetTracker` reports once up to what time the new primary has all writes', () => {
+test('after a failover, `OffsetTracker` returns the time of the last write that is known to have survived', () => {
   const offsets = new OffsetTracker()
   const observed = [10, 20, 30].map((at) => offsets.observe(writes('old', at * 10), at))
   expect(observed).toEqual([undefined, undefined, undefined])

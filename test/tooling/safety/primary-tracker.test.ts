@@ -26,7 +26,7 @@ const BEFORE: readonly ReportedRole[] = ['primary', 'replica', 'replica']
 const BOTH: readonly ReportedRole[] = ['primary', 'primary', 'replica']
 const AFTER: readonly ReportedRole[] = ['replica', 'primary', 'replica']
 
-test('`PrimaryTracker` treats writes as possibly lost from the last time that it saw the new primary as a replica', () => {
+test('`PrimaryTracker` dates lost writes from the last poll at which the new primary was still a replica', () => {
   expect(observed(BEFORE, BEFORE, BOTH, BOTH, AFTER, AFTER)).toEqual([
     ...[undefined, undefined, undefined, undefined],
     ...[20, undefined],
@@ -38,7 +38,7 @@ test('`PrimaryTracker` assumes that a replica may have been promoted when the re
   expect(observed(BEFORE, cut, cut, BOTH, AFTER).at(-1)).toBe(10)
 })
 
-test('`PrimaryTracker` ends the period of lost writes when the old primary rejects writes, and ignores its later demotion', () => {
+test('`PrimaryTracker` reports lost writes once, as soon as the old primary starts rejecting writes', () => {
   const refuses: readonly ReportedRole[] = ['refuses', 'primary', 'replica']
   const cut: readonly ReportedRole[] = ['nothing', 'primary', 'replica']
   expect(observed(BEFORE, BOTH, refuses, refuses, cut, AFTER)).toEqual([
@@ -56,7 +56,7 @@ test('`PrimaryTracker` reports no lost writes when a primary is unresponsive but
   expect(observed(BEFORE, away, away, BEFORE, BEFORE).every((from) => from === undefined)).toBe(true)
 })
 
-test("`PrimaryTracker` treats a paused primary's writes as lost from the time that it resumes, not from the pause", () => {
+test('`PrimaryTracker` dates the lost writes of a paused primary from its resumption, not from its pause', () => {
   const away: readonly ReportedRole[] = ['nothing', 'replica', 'replica']
   const replaced: readonly ReportedRole[] = ['nothing', 'primary', 'replica']
   expect(observed(BEFORE, away, replaced, replaced, BOTH, AFTER).at(-1)).toBe(40)

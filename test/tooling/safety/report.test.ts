@@ -182,7 +182,7 @@ test('the safety report names each failed check and its deployment', () => {
   expect(page).not.toContain('passed on every deployment')
 })
 
-test('the safety report lists each known two-holder scenario with its remedies, and marks a scenario that was not reproduced', () => {
+test('the safety report lists each known limitation with its remedies, and marks those not reproduced', () => {
   const pageWith = (withoutRemedy: LimitResult['withoutRemedy']): string =>
     renderKnownLimits(
       KNOWN_LIMITS.slice(0, 1).map((limit) => ({ limit, withoutRemedy, withRemedies: ['refused'] })),

@@ -40,7 +40,7 @@ describe('the starvation check', () => {
     expect(starved(overtaken({ until: 3_500 }))).toEqual([WAITER])
   })
 
-  test('is applied to both partial and complete histories', () => {
+  test('runs both during a safety run and at its end', () => {
     expect(overtaken().failedChecks).toEqual(['starvation'])
     expect(overtaken().failedChecksAtEnd).toEqual(['starvation'])
   })
@@ -66,7 +66,7 @@ describe('the starvation check', () => {
     expect(starved(overtaken({ spec: { kind: 'multi', name: 'a', members: members(LOCK) } }))).toEqual([])
   })
 
-  test('checks a waiter only after all callers that have waited longer have left', () => {
+  test('ignores a waiter as long as an older waiter is still waiting', () => {
     const behind = (leftAt: number) =>
       overtaken()
         .call(-10, '3.1#1', { is: 'invoke', lock: LOCK, waitMs: null })
@@ -89,7 +89,7 @@ describe('the starvation check', () => {
     expect(starved(stalled(4_000))).toEqual([WAITER])
   })
 
-  test('lets callers overtake a writer or a multi-permit request during a long hold, but not a single-permit request', () => {
+  test('tolerates overtaking a multi-permit request while a long-running holder blocks that request', () => {
     const beside = (waiter: Invoked, releasedAt: number) =>
       overtaken({ spec: PERMITS, waiter })
         .grantWith(-10, '3.1#1', { owner: 'client-c:1', until: 9_000 })

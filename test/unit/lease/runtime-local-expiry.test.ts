@@ -77,7 +77,7 @@ describe('a lease expires locally before it expires in the engine', () => {
     expect(lease.remaining).toBeGreaterThan(58_000)
   })
 
-  test('the watchdog renews every lease on its next tick when only the system uptime shows that the machine was suspended', async () => {
+  test('the watchdog renews every lease after a machine suspension that the wall clock did not show', async () => {
     const { clock, lock, engine } = runtimeFixture()
     clock.wall = () => 1_000_000 + clock.now()
     await lock('watched').acquire()

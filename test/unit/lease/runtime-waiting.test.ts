@@ -11,7 +11,7 @@ import {
 } from '../../support/intercepting-engine.js'
 import { callFields } from '../../contract/event-fields.js'
 
-it("one of several overlapping waiters with a short waitTime acquires the lock when the holder's lease expires", async () => {
+it("a series of short waits acquires the lock when the holder's lease expires", async () => {
   const fixture = runtimeFixture()
   await lockInOtherProcess(fixture).acquire({ leaseTime: 2_000 })
   const lock = fixture.lock()

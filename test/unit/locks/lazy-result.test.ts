@@ -75,7 +75,7 @@ const TWO_CALL_SITES = `({
 })`
 
 test.each(Object.entries(OBJECTS))(
-  'using() on %s warns about a lazy (not yet started) result at each of two call sites with identical callbacks',
+  'using() on %s warns about an unstarted result, such as an Observable, once per call site',
   async (name, make) => {
     const holdfast = await open()
     const next = { handle: () => defer(() => Promise.resolve('an answer')) }
@@ -93,7 +93,7 @@ test.each(Object.entries(OBJECTS))(
   },
 )
 
-test('a frequently called callback that returns a lazy result (such as an Observable) causes one warning, although call sites are only sampled', async () => {
+test('a frequently called callback that returns an Observable or other lazy result causes only one warning', async () => {
   const lock = (await open()).lock('route')
   for (let i = 0; i < 100; i++) await lock.using(() => defer(() => Promise.resolve('busy')))
   expect(warned).toHaveLength(1)

@@ -14,7 +14,7 @@ it('a client library with an unresolved dependency is not mistaken for a missing
   expect(isPackageMissing(new Error('Could not resolve "pg-native" imported by "pg".'))).toBe(false)
 })
 
-it("isPackageMissing() is true for the stub that the ncc bundler puts in an ESM bundle, but false when a client's own require() fails", () => {
+it("isPackageMissing() recognises the ncc bundler's stub for a missing package, but not other require() errors", () => {
   const missingAfter = (code: string) => {
     try {
       return runInNewContext(code) as unknown

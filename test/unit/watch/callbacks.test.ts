@@ -28,7 +28,7 @@ it('a watch callback can await close() of its own watch', async () => {
   await holdfast.close()
 })
 
-it("a change that was made while no watch was running is redelivered to the next watch when the first watch's callback never finishes", async () => {
+it('a watch receives a change again when the previous watch never finished handling that change', async () => {
   const opened = await Promise.all([1, 2, 3, 4].map(() => Holdfast.connect('memory:watch-dead')))
   const [first, second, third, operator] = opened as [Holdfast, Holdfast, Holdfast, Holdfast]
   const watch = (holdfast: Holdfast, onChange: WatchCallback) =>

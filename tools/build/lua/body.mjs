@@ -43,35 +43,38 @@ function checkGlobals(chunk, report) {
 }
 
 /** Checks that the script uses every declared index of KEYS or ARGV, and no undeclared one. */
-function checkIndices(chunk, table, fields, report) {
+function checkIndices(chunk, tableName, fields, report) {
   const fixedFieldCount = fields.filter(({ variadic }) => !variadic).length
   const usedIndices = new Set()
-  const literalIndexBases = new Set()
+  const nodesIndexedByLiteral = new Set()
   for (const node of walkNodes(chunk)) {
-    if (node.type !== 'IndexExpression' || node.base.name !== table) continue
+    if (node.type !== 'IndexExpression' || node.base.name !== tableName) continue
     if (node.index.type !== 'NumericLiteral') continue
-    literalIndexBases.add(node.base)
+    nodesIndexedByLiteral.add(node.base)
     usedIndices.add(node.index.value)
     if (node.index.value < 1 || node.index.value > fixedFieldCount) {
-      report(`${table}[${node.index.raw}] is not declared in the header`, node.loc.start.line)
+      report(`${tableName}[${node.index.raw}] is not declared in the header`, node.loc.start.line)
     }
   }
   const computedAccess = [...walkNodes(chunk)].find(
-    (node) => node.name === table && !literalIndexBases.has(node),
+    (node) => node.name === tableName && !nodesIndexedByLiteral.has(node),
   )
   for (const [index, { name, variadic }] of fields.entries()) {
-    if (!variadic && !usedIndices.has(index + 1)) report(`${table}[${index + 1}] (${name}) is never used`)
+    if (!variadic && !usedIndices.has(index + 1)) report(`${tableName}[${index + 1}] (${name}) is never used`)
     if (variadic && !computedAccess) report(`the variadic ${name} is never used`)
   }
   if (computedAccess && fields.length === fixedFieldCount) {
     report(
-      `${table} is used by a computed index, but the header declares nothing variadic`,
+      `${tableName} is used by a computed index, but the header declares nothing variadic`,
       computedAccess.loc.start.line,
     )
   }
 }
 
-/** Lists the replies that an expression can yield, as `{ status, length }`, or undefined if not known statically. */
+/**
+ * Lists the script replies that a Lua expression can evaluate to, each as `{ status, length }`. Returns
+ * undefined if the replies cannot be determined without running the script.
+ */
 function listPossibleReplies(node, locals) {
   if (node.type === 'NumericLiteral') return [{ status: node.value, line: node.loc.start.line }]
   if (node.type === 'UnaryExpression' && node.operator === '-' && node.argument.type === 'NumericLiteral') {
@@ -99,13 +102,13 @@ function checkReturns(chunk, header, report) {
     if (type === 'LocalStatement')
       variables.forEach(({ name }, index) => init[index] && locals.set(name, init[index]))
   }
-  const returns = topLevelNodes.filter(({ type }) => type === 'ReturnStatement')
+  const returnStatements = topLevelNodes.filter(({ type }) => type === 'ReturnStatement')
   if (chunk.body.at(-1)?.type !== 'ReturnStatement') report('does not end with a return')
-  for (const node of returns.filter((node) => node.arguments.length !== 1)) {
+  for (const node of returnStatements.filter((node) => node.arguments.length !== 1)) {
     report('a return needs exactly one value', node.loc.start.line)
   }
   if (header.list) return
-  const replies = returns.flatMap((node) =>
+  const replies = returnStatements.flatMap((node) =>
     node.arguments[0] ? listPossibleReplies(node.arguments[0], locals) : [],
   )
   for (const reply of replies.filter((reply) => reply !== undefined)) checkReply(reply, header, report)
@@ -120,8 +123,8 @@ function checkReturns(chunk, header, report) {
 function checkReply({ status, length, line }, header, report) {
   const declaredOutcome = header.outcomes.find((outcome) => outcome.status === status)
   if (!declaredOutcome) return report(`the status ${status} is not declared in the header`, line)
-  const variadic = declaredOutcome.fields.some((field) => field.variadic)
-  if (length === undefined || variadic || length === declaredOutcome.fields.length + 1) return
+  const hasVariadicField = declaredOutcome.fields.some((field) => field.variadic)
+  if (length === undefined || hasVariadicField || length === declaredOutcome.fields.length + 1) return
   report(
     `the status ${status} is returned with ${length - 1} fields, not ${declaredOutcome.fields.length}`,
     line,

@@ -5,8 +5,10 @@ const IDENTIFIER = /^[a-z][A-Za-z0-9]*$/
 export function readHeader(source, report) {
   const header = { description: [], includes: [], outcomes: [] }
   const lines = source.split('\n')
-  const end = lines.findIndex((line) => !line.startsWith('--'))
-  for (const [index, line] of lines.slice(0, end === -1 ? lines.length : end).entries()) {
+  const headerEndIndex = lines.findIndex((line) => !line.startsWith('--'))
+  for (const [index, line] of lines
+    .slice(0, headerEndIndex === -1 ? lines.length : headerEndIndex)
+    .entries()) {
     readHeaderLine(header, line.slice(2).trim(), (text) => report(text, index + 1))
   }
   if (header.description.length === 0) report('the header has no description')
@@ -46,7 +48,7 @@ function readHeaderLine(header, line, report) {
   if (directive === 'KEYS') return (header.keys = readFields(text.split(','), 'string', report))
   if (directive === 'ARGV') return (header.args = readFields(text.split(','), undefined, report))
   if (directive === 'INCLUDE') return header.includes.push(text)
-  if (directive === 'BATCH') return (header.batch = readBatch(text, report))
+  if (directive === 'BATCH') return (header.batch = readMaxBatchSize(text, report))
   if (status === undefined) return (header.list = readList(text, report))
   const [outcome, ...fields] = text.split(/\s+/)
   if (!IDENTIFIER.test(outcome)) report(`not an outcome: ${text}`)
@@ -57,10 +59,10 @@ function readHeaderLine(header, line, report) {
   })
 }
 
-/** Reads `name:type, name:type...`; keys are written without a type. */
+/** Parses field declarations of the form `name:type`. Redis keys omit the type and get `impliedType`. */
 function readFields(parts, impliedType, report) {
-  const texts = parts.map((part) => part.trim()).filter((part) => part !== '')
-  const fields = texts.map((text) => {
+  const fieldDeclarations = parts.map((part) => part.trim()).filter((part) => part !== '')
+  const fields = fieldDeclarations.map((text) => {
     const variadic = text.endsWith('...')
     const [name, type = impliedType, ...extraParts] = (variadic ? text.slice(0, -3) : text).split(':')
     if (!IDENTIFIER.test(name) || name === 'outcome' || extraParts.length > 0) report(`not a field: ${text}`)
@@ -85,7 +87,7 @@ function readList(text, report) {
 }
 
 /** Reads the value of BATCH: the maximum number of calls in one batch. */
-function readBatch(text, report) {
+function readMaxBatchSize(text, report) {
   if (!/^[1-9]\d*$/.test(text)) report(`BATCH must be a positive integer: ${text}`)
   return Number(text)
 }

@@ -24,7 +24,7 @@ const CONNECTING = {
 }
 
 it.for(Object.entries(CONNECTING))(
-  "an acquire keeps retrying during a password rotation if %s had connected successfully before Holdfast's first call",
+  'an acquire keeps retrying during a password rotation if the client (%s) has logged in before',
   async ([, connect], { onTestFinished }) => {
     await using server = await startRedis()
     const setPassword = (password: string) =>

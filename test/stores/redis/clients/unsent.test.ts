@@ -15,7 +15,7 @@ test.each([
   ['5', (url: string) => createClient5({ url })],
   ['6', (url: string) => createClient({ url })],
 ])(
-  'the adapter cancels all commands that are not yet written to the socket when node-redis %s reconnects, and later commands succeed',
+  'when node-redis %s reconnects, the adapter cancels the commands that the client has not yet sent',
   async (_, create) => {
     await using server = await startRedis()
     const client = create(server.url)

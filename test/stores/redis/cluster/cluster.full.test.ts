@@ -61,7 +61,7 @@ describe.each(NAMES)('Redis Cluster with %s', (client) => {
     }
   })
 
-  it("wakes waiters in both directions between an instance with `shardedPubSub: 'on'` and an instance that auto-detects the setting", async () => {
+  it("wakes waiters across two instances when only one of them sets `shardedPubSub: 'on'`", async () => {
     const [explicit, detected] = [await start(client, { shardedPubSub: 'on' }), await start(client)]
     for (const [one, other] of [
       [explicit, detected],

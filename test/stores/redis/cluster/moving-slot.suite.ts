@@ -185,7 +185,7 @@ export function describeSlotMigration(clients: readonly string[]): void {
       expect(await Promise.all(types.map(acquire))).toEqual(types.map(() => 'dead'))
     })
 
-    it("one reader's release keeps the other reader's hold when the lock key has migrated but the readers' expiry keys have not", async () => {
+    it('releasing one reader keeps the other reader when only the lock key has migrated', async () => {
       const engine = await engineOver(client)
       const name = `{${client} torn}`
       const [one, two] = [OWNER, OWNER.replace(/1$/, '2')]
@@ -205,7 +205,7 @@ export function describeSlotMigration(clients: readonly string[]): void {
       expect(await executeWithRetry(engine, renewal)).toEqual({ results: ['renewed'] })
     })
 
-    it('leases in a partly migrated slot are renewed, except for a read lock whose expiry key is on a different node than its lock key', async () => {
+    it('all leases are renewed, except a read lease whose keys are split between two nodes', async () => {
       const holdfast = new Holdfast((await connect(client)).raw, {
         ...LONG_TIMEOUT,
         lockWatchdogTimeout: WATCHDOG_MS,

@@ -143,7 +143,7 @@ function infoWithout(field: string): readonly (readonly [string, string])[] {
   return 'value' in info ? [...info.value].filter(([name]) => name !== field) : []
 }
 
-test('the doctor warns that the ACL denies WAIT under the default replication settings, but not if Holdfast never sends WAIT', () => {
+test('the doctor warns about a denied WAIT command only when Holdfast would send WAIT', () => {
   const facts = { wait: refused }
   const soft = findingsFor({ facts, checkOptions: { replication: { ...any, acks: 'all' } } })
   expect(soft).toMatchObject([{ code: 'acl-wait', severity: 'warning' }])
@@ -172,7 +172,7 @@ test('the doctor reports `replication-any` only if a grant waits for fewer than 
   expect(alone.map(({ code }) => code)).toEqual(['replication-single'])
 })
 
-test('the doctor does not count a replica in its initial sync, and lists that replica once even if INFO lists it twice', () => {
+test('the doctor reports a replica in its initial sync once, and does not count it towards `acks`', () => {
   const copies = 'ip=10.0.0.3,port=6379,state='
   const info = {
     connected_slaves: '3',
@@ -203,7 +203,7 @@ test('the doctor ignores disabled keyspace events unless watches are used', () =
   expect(findingsFor({ settings, checkOptions: { objects: ['lock'] } })).toEqual([])
 })
 
-test('the doctor reports missing permissions for each lock type, as an error if the caller asked for that type explicitly', () => {
+test('the doctor reports missing permissions for a lock type as a warning, or as an error if the caller named that type', () => {
   const lacking = {
     value: [{ object: 'mutex' as const, commands: ['get'], keys: ['<your names>'], channels: ['c:*'] }],
   }
@@ -250,7 +250,7 @@ describe("the doctor's client checks", () => {
     ])
   })
 
-  it('report each risky client setting, and use the severity `warning` only if reconnection is disabled', () => {
+  it('report each risky client setting, but warn only about disabled reconnection', () => {
     expect(checkClient('ioredis', [])).toEqual([])
     const problems = [
       'offline-queue',

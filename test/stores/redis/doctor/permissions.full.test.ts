@@ -147,7 +147,7 @@ test('doctor() lists the missing permissions and the refused queries for a user 
   expect(what).not.toContain('COMMAND INFO')
 })
 
-test('doctor() reports missing permissions as warnings for lock types that the caller did not ask for, and suggests the `name` option when keys are denied', async () => {
+test('doctor() warns about denied keys for every lock type by default, and suggests the `name` option', async () => {
   const report = await runDoctorAs(['+@all', '&*', '~other:*'])
   expect(new Set(findingsWithCode(report, 'acl-object').map(({ severity }) => severity))).toEqual(
     new Set(['warning']),

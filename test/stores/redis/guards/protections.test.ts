@@ -172,7 +172,7 @@ const PROTECTIONS = {
 describe('a read-modify-write whose first holder outlives its lease', () => {
   const orders = interleavings(FIRST, SECOND)
 
-  test('never loses a write, in any interleaving, only if both reads and writes check the fencing token', async () => {
+  test('can lose a write unless both reads and writes check the fencing token', async () => {
     const losses: Record<string, number> = {}
     for (const [name, protect] of Object.entries(PROTECTIONS)) {
       losses[name] = 0

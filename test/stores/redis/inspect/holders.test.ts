@@ -235,7 +235,7 @@ describe('holder information on Redis', () => {
     })
   })
 
-  it('appears in errors and warnings with the control characters of the owner ID replaced', async () => {
+  it('has its control characters replaced before it appears in errors and warnings', async () => {
     const open = STORES['redis']?.() as Open
     const holdfast = await open({ longWait: 100 })
     const reported: string[] = []
@@ -268,7 +268,7 @@ describe('holder information on Redis', () => {
 })
 
 describe('inspecting locks on Redis', () => {
-  it("the record that describes a holder's process is not rewritten every second while its locks stay the same", async () => {
+  it('Holdfast does not rewrite its process information while the set of held locks is unchanged', async () => {
     const open = STORES['redis']?.() as Open
     const holdfast = await open(BILLING)
     await holdfast.lock('steady').acquire()
@@ -293,7 +293,7 @@ describe('inspecting locks on Redis', () => {
     }
   })
 
-  it('locks() needs the SCAN permission only for a pattern, but needs the TYPE permission even for an exact name', async () => {
+  it('locks() always needs the TYPE permission, and needs the SCAN permission only for a pattern', async () => {
     const open = STORES['redis']?.() as Open
     const { owner } = await (await open(BILLING)).lock('app:x').acquire()
     const rules = rulesFor('lock', 'identity', 'locks').filter((rule) => rule !== '+scan')

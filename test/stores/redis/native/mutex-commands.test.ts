@@ -45,7 +45,7 @@ test('a native mutex release sends one delete command and a message, and runs no
   expect(messages).toEqual(['holdfast_mutex__channel:{m} 0'])
 })
 
-test('a native mutex release applies the remaining minHold time with one SET', async () => {
+test('a native mutex release uses one SET command to keep the key until `minHold` has elapsed', async () => {
   await using fixture = await openFixture()
   const mutex = await nativeMutex(fixture, 'm')
   const lease = await mutex.acquire({ minHold: 60_000 })

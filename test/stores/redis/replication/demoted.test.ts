@@ -121,7 +121,7 @@ describe.each(LIBRARIES)('after the primary and its replica swap roles, with %s'
   })
 })
 
-test('an acquire fails and is undone on the new primary when Holdfast finds that the client is connected to the demoted server', async () => {
+test('an acquire that detects a demoted server fails, and its grant is undone on the new primary', async () => {
   await using pair = await startReplicas({ replicas: 1 })
   using address = await startProxy({ port: pair.primary.port })
   const { name, holdfast } = await join('node-redis 6', address.port, {
@@ -138,7 +138,7 @@ test('an acquire fails and is undone on the new primary when Holdfast finds that
   await eventually(async () => (await pair.primary.send('EXISTS', name)) === 0, 'the grant is undone')
 })
 
-test('with a numeric `acks`, a mutex acquire fails and leaves no key when the client is connected to a demoted server that lags', async () => {
+test('a mutex acquire with `acks: 1` fails and leaves no key on a former primary that is now a lagging replica', async () => {
   await using trio = await startReplicas({ replicas: 2 })
   using address = await startProxy({ port: trio.primary.port })
   const options = { ...LONG_TIMEOUTS, replication: { acks: 1, timeout: 10_000 } }

@@ -33,7 +33,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('a fair lock over $name, with replicas'
     return owners.filter((owner) => channels.includes(`redisson_lock__channel:{${NAME}}:${owner}`))
   }
 
-  it('a waiter subscribes again under its new owner ID after its grant was undone for lack of replication', async () => {
+  it('a waiter whose grant was not replicated retries with a new owner ID and subscribes under that ID', async () => {
     const { holdfast: holder } = await start({ replication: { acks: 0 } })
     const { holdfast: waiter } = await start({ replication: { acks: 2, timeout: 100 } })
     const first = await holder.fairLock(NAME).acquire()

@@ -22,7 +22,7 @@ test.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
   },
 )
 
-test('the next holder after a failover gets a higher fencing token than a nested acquire that was not replicated', async () => {
+test('fencing tokens still increase after a failover that lost a nested acquire', async () => {
   await using servers = await startReplicated()
   await using one = await connectInstance(IOREDIS_6, servers, { replication: { acks: 2 } })
   const lock = one.holdfast.fencedLock('orders')

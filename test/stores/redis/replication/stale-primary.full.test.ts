@@ -103,7 +103,7 @@ describe.each(Object.entries(OBJECTS))('a %s', (kind, acquire) => {
   })
 })
 
-test('a nested using() call restores the hold count on the new primary when the old primary has become a lagging replica', async () => {
+test('a nested using() call leaves the correct hold count on the new primary after a failover', async () => {
   const { holdfast, name } = await join()
   const lock = holdfast.lock(name)
   await lock.using(async (lease) => {

@@ -106,7 +106,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
       },
     )
 
-    it("`acks: 'all'` waits for both replicas, 'majority' and 'any' wait for one, and a number waits for that many replicas", async () => {
+    it('an acquire waits for as many of the two replicas as the `acks` option requires', async () => {
       const timeout = 300
       servers.replicas[0].pause()
       const all = await start({ replication: { acks: 'all', timeout } })

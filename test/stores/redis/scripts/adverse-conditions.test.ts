@@ -85,7 +85,7 @@ describe('when the lock key is a hash of unrelated data', () => {
     expect(step.messages).toEqual([])
   })
 
-  test('`acquire` and `inspect` return `foreign` for a hash of 2,000 fields', async () => {
+  test('`acquire` and `inspect` report a hash of 2,000 fields as unrelated data (`foreign`)', async () => {
     const fields = Array.from({ length: 2_000 }, (_, index) => [`field${index}`, 'x'.repeat(100)])
     await fixture.raw.command('HSET', lock, ...fields.flat())
     const acquired = await fixture.run(scripts.lockAcquire, locks.acquire())

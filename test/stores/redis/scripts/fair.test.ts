@@ -153,7 +153,7 @@ describe("fair lock deadlines follow Redisson's rules", () => {
     })
   })
 
-  test("a waiter's deadline is computed with a remaining lease of -1 ms when the lock has no TTL", async () => {
+  test("a lock without a TTL counts as having -1 ms left when a waiter's deadline is computed", async () => {
     await acquire(A)
     await freeze()
     expect((await acquire(B)).reply).toMatchObject({ untilMs: -1, ttlMs: -1 })
@@ -257,7 +257,7 @@ describe('the fair/acquire script', () => {
     })
   })
 
-  test('does not queue a caller that is unwilling to wait, and does not grant that caller the lock ahead of the first waiter', async () => {
+  test('refuses a non-waiting caller while another caller is queued, and does not queue the refused caller', async () => {
     await acquire(A)
     await acquire(B)
     await release(A)
@@ -384,7 +384,7 @@ describe('the fair/acquire script', () => {
       expect(await acquire(B, { leaseMs, nowMs })).toMatchObject({ reply: { outcome: 'granted' }, messages })
     })
 
-    test('notifies that waiter if another client has moved its deadline so early that its next poll would come too late', async () => {
+    test('notifies that waiter if its deadline would pass before its next poll', async () => {
       await acquire(A, { leaseMs: 10_000 })
       await acquire(B)
       await acquire(C)
@@ -459,7 +459,7 @@ describe('fair lock scripts after the queue was deleted', () => {
     expect((await acquire(B, { wasQueued: 1 })).messages).toEqual([])
   })
 
-  test('grant the lock and delete the leftover queue and deadline keys when the only queued waiter has no deadline', async () => {
+  test('grant the lock and delete the leftover queue when the only waiter has no deadline', async () => {
     await fixture.raw.command('RPUSH', queue, B)
     await fixture.raw.command('ZADD', deadlines, START - 2_000, A)
     expect(await acquire(A)).toMatchObject({ reply: { outcome: 'granted' } })
@@ -485,7 +485,7 @@ describe('the fair/release script', () => {
     expect(step.keys[lock]).toBeUndefined()
   })
 
-  test('publishes on the channel of the ordinary (non-fair) lock if the queue is empty, and so do the `force` and `abandon` scripts', async () => {
+  test('notifies the waiters of the non-fair lock when the queue is empty, as `force` and `abandon` do', async () => {
     await acquire(A)
     expect(await release(A)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: [toAll] })
     await acquire(A)
@@ -584,7 +584,7 @@ describe('the fair/abandon script', () => {
     expect(await abandon(B)).toEqual({ ...first, reply: { outcome: 'none' }, messages: [] })
   })
 
-  test('releases a lock that the owner acquired in the meantime and notifies the first waiter', async () => {
+  test('releases the lock and notifies the first waiter if the owner that gives up already holds the lock', async () => {
     await acquire(A)
     await acquire(B)
     const step = await abandon(A)

@@ -61,7 +61,7 @@ const record = (value: number | string) => text(value, 60_000)
 const round = (value: Record<string, string>) => hash(value, 60_000)
 
 describe('the latch/set script', () => {
-  test('sets the count and publishes 1, does not overwrite an existing count, and gives a duplicate request the same reply', async () => {
+  test('sets the count and publishes 1 only if the latch has no count yet', async () => {
     expect(await set(2)).toEqual({
       reply: { outcome: 'set' },
       keys: { [LATCH]: count(2), [RECORD_KEY]: record('set'), [ROUND]: round({ id: 'r1' }) },
@@ -124,7 +124,7 @@ describe('the latch/count-down script', () => {
     expect(await countDown()).toEqual(first)
   })
 
-  test('deletes the key and publishes 0 when the count reaches zero, and a duplicate of that request does not affect a latch that was set again', async () => {
+  test('deletes the key and publishes 0 at count zero, and ignores a duplicate request', async () => {
     await seed(1)
     expect(await countDown()).toEqual({
       reply: { outcome: 'counted', left: '0' },
@@ -139,7 +139,7 @@ describe('the latch/count-down script', () => {
     })
   })
 
-  test("records which use (round) of the latch was counted down in the request's idempotency record", async () => {
+  test("stores the ID of the request that last set the latch in the count-down's idempotency record", async () => {
     await set(3, connection, OTHER)
     const first = await countDown()
     expect(first).toMatchObject({
@@ -228,7 +228,7 @@ describe('the latch/cancel script', () => {
 })
 
 describe('the latch/delete script', () => {
-  test('deletes the latch and publishes 0, and a duplicate of that request does not affect a latch that was set again', async () => {
+  test('deletes the latch and publishes 0, and ignores a duplicate request after the latch is set again', async () => {
     await seed(3)
     expect(await remove()).toEqual({
       reply: { outcome: 'deleted' },

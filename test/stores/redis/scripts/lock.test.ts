@@ -256,7 +256,7 @@ describe('the lock/renew script', () => {
     })
   })
 
-  test('checks each lock against its own owner argument when it renews several locks', async () => {
+  test('renews each lock in a batch only if the owner given for that lock holds it', async () => {
     await fixture.run(scripts.lockAcquire, locks.acquire({ lock: 'a', owner: OWNER, leaseMs: 20_000 }))
     await fixture.run(scripts.lockAcquire, locks.acquire({ lock: 'b', owner: OTHER, leaseMs: 20_000 }))
     const renew = (owners: string[]): Promise<unknown> =>

@@ -181,7 +181,7 @@ describe('the mutex/renew script', () => {
     })
   })
 
-  test('checks each mutex against its own owner argument when it renews several mutexes', async () => {
+  test('renews each mutex in a batch only if the owner given for that mutex holds it', async () => {
     await fixture.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'a', owner: OWNER, leaseMs: 20_000 }))
     await fixture.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'b', owner: OTHER, leaseMs: 20_000 }))
     const renew = (owners: string[]): Promise<unknown> =>

@@ -157,7 +157,7 @@ describe('the permits/acquire script', () => {
       })
   })
 
-  test('reacquires all permits of a duplicate request if one was released in the meantime', async () => {
+  test('grants all permits again to a duplicate request that arrives after one of the permits was released', async () => {
     await seed(3)
     await acquire([A, B])
     await releaseByIds([A])
@@ -200,7 +200,7 @@ describe('the permits/acquire script', () => {
     expect([await ends(COUNTER), await ends(LEASES)]).toEqual([-1, -1])
   })
 
-  test("uses the later of the client and server clocks to set a lease's expiry, and the earlier clock to decide whether a lease has expired", async () => {
+  test("never expires a lease early when the client's clock differs from the server's clock", async () => {
     await seed(1)
     const nowMs = (await serverTime(connection)) - 60_000
     await acquire([A], { nowMs, leaseMs: 20_000 })
@@ -290,7 +290,7 @@ describe('the permits/release-by-ids script', () => {
     },
   )
 
-  test('releases no permit if some have expired and `all` is set, but releases the unexpired permits if `all` is not set', async () => {
+  test('skips expired permits, or releases nothing if a permit has expired and `all` is set', async () => {
     const ids = Array.from({ length: 5 }, permitId)
     const nowMs = await serverTime(connection)
     const out = Object.fromEntries(ids.map((id, i) => [id, i < 2 ? nowMs - 1_000 : FUTURE_MS]))

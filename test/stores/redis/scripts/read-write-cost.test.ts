@@ -96,14 +96,14 @@ test.for([
   },
 )
 
-test('a read release runs under 15 commands when 200 other readers have slightly shorter leases', async () => {
+test('releasing a read lock takes fewer than 15 commands when 200 other readers have shorter leases', async () => {
   await fill(0)
   for (let i = 0; i < 200; i++) await enter(i, 21_000)
   await enter(9_999, 30_000)
   expect(await leave(9_999)).toBeLessThan(15)
 })
 
-test("the release of the reader with by far the longest lease scans all readers and shortens the lock's TTL", async () => {
+test("releasing the reader whose lease is much longer than all others shortens the lock's TTL", async () => {
   await fill(0)
   for (let i = 0; i < 200; i++) await enter(i, 30_000)
   await enter(9_999, 3_600_000)

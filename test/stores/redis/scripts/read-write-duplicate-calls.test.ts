@@ -79,7 +79,7 @@ describe('a read/write lock script that runs twice', () => {
 })
 
 describe('a duplicate read/write lock call that arrives late', () => {
-  test('a duplicate acquire after the release is refused only by a tombstone of the same mode (read or write)', async () => {
+  test('a tombstone for a read lock refuses only late read acquires, and one for a write lock only late write acquires', async () => {
     await read(OWNER)
     await endRead(OWNER, { tombstoneMs: 60_000 })
     expect((await read(OWNER)).reply).toEqual({ outcome: 'dead' })
@@ -103,7 +103,7 @@ describe('a duplicate read/write lock call that arrives late', () => {
     expect(await fieldsOf()).toBeUndefined()
   })
 
-  test('the final release frees the lock and deletes the per-hold expiry key when a duplicate re-entry arrived after the nested release', async () => {
+  test('the final release deletes all keys, even those that a duplicate re-entry created', async () => {
     await read(OWNER)
     await read(OWNER, { count: 2 })
     await leaveRead(OWNER, 1)
@@ -122,7 +122,7 @@ describe('a duplicate read/write lock call that arrives late', () => {
     })
   })
 
-  test('releasing a write lock keeps the read locks that were acquired while it was held', async () => {
+  test('a duplicate write release keeps the read lock that was nested in the write lock', async () => {
     await write(OWNER)
     await read(OWNER, { writer: OWNER })
     await endWrite(OWNER)

@@ -109,7 +109,7 @@ describe('the read/acquire script', () => {
     expect((await read(OWNER, 20_000)).keys).toEqual(keys)
   })
 
-  test('grants a read lock while the write lock is held only if the request names the current writer', async () => {
+  test("grants a read lock inside a write lock only if the request gives the writer's owner ID", async () => {
     await write(OWNER, 30_000)
     expect((await read(OTHER)).reply).toEqual(busyWith(OWNER))
     expect((await read(OTHER, 30_000, { writer: THIRD })).reply).toEqual(busyWith(OWNER))
@@ -277,7 +277,7 @@ describe('the read/release script', () => {
     expect(await endRead(OWNER)).toEqual({ reply: { outcome: 'released' }, keys: {}, messages: [wakeOne] })
   })
 
-  test("keeps the writer's TTL and publishes nothing when the read lock was acquired while holding the write lock", async () => {
+  test("keeps the write lock's TTL and publishes nothing when it releases a nested read lock", async () => {
     await write(OWNER, 60_000)
     await read(OWNER, 10_000, { writer: OWNER })
     expect(await endRead(OWNER)).toEqual({
@@ -287,7 +287,7 @@ describe('the read/release script', () => {
     })
   })
 
-  test('removes an expired reader and returns `taken` if other readers remain, or returns `gone` and publishes 0 if none remain', async () => {
+  test('removes an expired reader, and returns `taken` if other readers remain or `gone` if none remain', async () => {
     expect((await endRead(OWNER)).reply).toEqual({ outcome: 'gone' })
     await read(OTHER)
     await read(OWNER)
@@ -398,7 +398,7 @@ describe('the read/inspect and write/inspect scripts', () => {
     expect(await inspectBoth()).toEqual([{ outcome: 'foreign' }, { outcome: 'foreign' }])
   })
 
-  test('report the released mode (read or write) for a lock that is kept only until its minimum hold time ends', async () => {
+  test('report a released lock as held in its previous mode until its minimum hold time ends', async () => {
     await write(OWNER)
     await endWrite(OWNER, { keepMs: 10_000 })
     expect(await inspectBoth()).toEqual([free, heldBy(`${OWNER}:00`, '1')])
@@ -431,7 +431,7 @@ describe('the read/force and write/force scripts', () => {
     expect(await force('read', OTHER)).toEqual({ reply: { outcome: 'freed' }, keys: {}, messages: [wakeOne] })
   })
 
-  test("write/force removes the writer named in the arguments, and keeps that writer's read locks as ordinary read locks", async () => {
+  test("write/force removes the given writer but keeps that writer's nested read locks", async () => {
     await write(OWNER, 60_000)
     expect(await force('write', OWNER)).toEqual({ reply: { outcome: 'freed' }, keys: {}, messages: wakeAll })
     await write(OWNER, 60_000)
@@ -458,7 +458,7 @@ describe('the read/force and write/force scripts', () => {
       expect(step).toMatchObject({ reply: { outcome: 'none' }, keys: writing, messages: [] })
   })
 
-  test("remove the placeholder owner that keeps a released lock for its minimum hold time, given that placeholder's ID", async () => {
+  test('free a released lock that is still kept for its minimum hold time', async () => {
     await write(OWNER)
     await endWrite(OWNER, { keepMs: 10_000 })
     expect(await force('write', `${OWNER}:00`)).toMatchObject({ reply: { outcome: 'freed' }, keys: {} })
@@ -481,7 +481,7 @@ describe('the write/acquire script', () => {
     expect((await write(OWNER, 10_000)).keys).toEqual(entered)
   })
 
-  test('returns `busy` while another owner writes, and `reading` while the same owner reads', async () => {
+  test('returns `busy` if another owner holds the write lock, and `reading` if the caller holds the read lock', async () => {
     await write(OTHER)
     expect((await write(OWNER)).reply).toEqual(busyWith(OTHER))
     await fixture.clear()
@@ -489,7 +489,7 @@ describe('the write/acquire script', () => {
     expect((await write(OWNER)).reply).toEqual({ ...busyWith(OWNER), outcome: 'reading' })
   })
 
-  test('returns `lost` for a re-entry into a lock that is not held, and `dead` if the owner has a write tombstone, although that owner can still read', async () => {
+  test('refuses a re-entry into a free lock (`lost`) and a writer that has a tombstone (`dead`)', async () => {
     expect((await write(OWNER, 30_000, 2)).reply).toEqual({ outcome: 'lost' })
     await fixture.raw.command('SET', tombstoneOf(`${OWNER}:write`), '1', 'PX', 60_000)
     expect((await write(OWNER)).reply).toEqual({ outcome: 'dead' })

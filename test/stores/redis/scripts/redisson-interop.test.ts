@@ -110,7 +110,7 @@ describe('a lock held by Holdfast, as Redisson sees it', () => {
     expect(await subscription.take()).toEqual([{ channel: LOCK_CHANNEL, payload: '0' }])
   })
 
-  test('leaves a tombstone key that Redisson does not mistake for the key that it uses to deduplicate unlocks', async () => {
+  test("leaves a tombstone that does not interfere with Redisson's unlock", async () => {
     await fixture.run(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }))
     expect(await peer.tryAcquire(20_000)).toBeUndefined()
     expect(await peer.unlock('3f0c')).toBe(1)
@@ -131,7 +131,7 @@ describe("a lock shared with Redisson, as Holdfast's scripts see it", () => {
     }
   })
 
-  test('is granted without a message once a Redisson hold expires', async () => {
+  test("can be acquired after Redisson's hold expires, although no release message is published", async () => {
     await peer.tryAcquire()
     expect(await acquire()).toMatchObject({ outcome: 'busy', holder: OTHER })
     await fixture.raw.command('PEXPIRE', lock, 50)

@@ -54,7 +54,7 @@ function objectOf(
 }
 
 test.concurrent.for(Object.keys(RULES) as Kind[])(
-  "a waiter that was overtaken reserves a %s and acquires it before a new caller, even with the previous version's ACL rules",
+  'a starved waiter can reserve a %s with the ACL rules of the previous Holdfast version',
   async (kind, { expect, onTestFinished }) => {
     await server.send('ACL', 'SETUSER', kind, 'on', '>secret', ...`${EVERY_USER} ${RULES[kind]}`.split(' '))
     const proxy = await startProxy({ port: server.port })

@@ -175,7 +175,7 @@ describe('the semaphore/end script', () => {
     expect(await end(2)).toMatchObject({ reply: { outcome: 'gone' }, keys: { [COUNTER]: count(3) } })
   })
 
-  test('returns the permits of a cancelled acquire once, and only marks the request as ended if that acquire never took effect', async () => {
+  test('returns the permits of a cancelled acquire once, and returns none if the acquire never took effect', async () => {
     await seed(3)
     await acquire(2)
     expect(await end(0)).toMatchObject({
@@ -292,7 +292,7 @@ describe('the semaphore/drain script', () => {
     expect((await drain()).reply).toEqual({ outcome: 'drained', permits: '0' })
   })
 
-  test('takes the initial number of permits from the arguments if the counter does not exist yet', async () => {
+  test('initialises a missing counter and then takes all of its permits', async () => {
     expect(await drain(5)).toMatchObject({ reply: { permits: '5' }, keys: { [COUNTER]: count(0) } })
   })
 

@@ -32,7 +32,7 @@ describe.each(LIBRARIES)('a restricted server with %s', (library) => {
   })
 
   test.each(['a}b', 'a{b', '{}x'])(
-    'an acquire fails with an error about hash slots when the name %s has unusable braces',
+    'an acquire fails with a hash slot error when the braces in the name %s form no valid hash tag',
     async (name) => {
       await using crowd = new HoldfastGroup()
       const holdfast = await crowd.open(library, { kind: 'server', port: slots.port })
@@ -44,7 +44,7 @@ describe.each(LIBRARIES)('a restricted server with %s', (library) => {
     },
   )
 
-  test("a multiLock whose members are in different slots can be the instance's first acquire, and locks() lists its members", async () => {
+  test('a new instance can acquire and list a multiLock whose members are in different slots', async () => {
     await using crowd = new HoldfastGroup()
     const holdfast = await crowd.open(library, { kind: 'server', port: slots.port })
     await holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')]).using(async () => {

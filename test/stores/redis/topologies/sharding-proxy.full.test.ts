@@ -116,7 +116,7 @@ describe.each(Object.keys(LIBRARIES) as Library[])('behind twemproxy with %s', (
 })
 
 test.concurrent.for(['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'valkey-glide 2'] as const)(
-  'the %s subscriber stops reconnecting after the server has closed three connections in response to SUBSCRIBE',
+  'the %s subscriber gives up after SUBSCRIBE has made the server disconnect three times',
   async (library, { expect }) => {
     await using server = await startRedis()
     using proxy = await startProxy({ port: server.port })
@@ -325,7 +325,7 @@ test.each([
 )
 
 test.each(['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'valkey-glide 2'] as const)(
-  'Holdfast stops sending CONFIG over %s once it has confirmed that the command makes the server close the connection',
+  'with %s, Holdfast stops sending CONFIG to a server that disconnects on that command',
   async (library) => {
     await using fixture = await openFixture()
     const proxy = await fixture.proxy()
@@ -385,7 +385,7 @@ test.each([
   { batching: 'on', info: '-info', batches: true },
   { batching: 'off', info: '+info', batches: false },
 ] as const)(
-  'on a single server with `batching: $batching` and the ACL rule $info, whether commands are batched is $batches',
+  'a single server with `batching: $batching` and the ACL rule $info uses batches: $batches',
   async ({ batching, info, batches }) => {
     await using fixture = await openFixture()
     await fixture.command('ACL', 'SETUSER', 'app', 'on', '>secret', '~*', '&*', '+@all', info)

@@ -47,7 +47,7 @@ describe.each(['mysql2', 'mariadb'])('a database URL opened with %s', (library) 
       )
   })
 
-  it('may be a quoted JDBC URL from an env file', async () => {
+  it('is accepted as a JDBC URL with the quotes and carriage return of an env file', async () => {
     const url = `"jdbc:mysql://127.0.0.1:${plain.port}/test?user=holdfast&password=secret&useSSL=false&serverTimezone=UTC"\r`
     expect(await rowAt(url, { library, sql: LOCATION_QUERY })).toBe(`test ${plain.port}`)
   })

@@ -27,7 +27,7 @@ test("a killed waiter does not block a fair lock's queue for minutes", async () 
   expect((await next.promise).held).toBe(true)
 }, 90_000)
 
-test("an instance that waits for its own fair lock writes its own heartbeat, even if another of its locks is queued in another instance's multi-lock", async () => {
+test("an instance writes its own heartbeat for a fair lock wait, even while it takes part in another instance's multi-lock", async () => {
   await using server = await startPostgres({ fast: true })
   await using holder = await Holdfast.connect(server.url)
   await using coordinator = await Holdfast.connect(server.url)

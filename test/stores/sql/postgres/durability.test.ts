@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { POSTGRES, openFixture } from '../../../faults/databases/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 
-test('an acquire always waits for the synchronous standby, but a release waits for it only if the lease has a long time left', async () => {
+test('an acquire always waits for the synchronous standby, but a release waits only for a long lease', async () => {
   await using fixture = await openFixture(POSTGRES, {})
   const lease = await fixture.holdfast().lock('held').acquire()
   const long = await fixture

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { openFixture, POSTGRES } from '../../../faults/databases/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 
-test('a busy process connects to the new primary when the address moves, although the old primary still accepts writes', async () => {
+test('a busy process reconnects when the database address starts pointing to a new primary', async () => {
   await using old = await openFixture(POSTGRES)
   await using promoted = await openFixture(POSTGRES)
   const { cable, url } = await old.cable()

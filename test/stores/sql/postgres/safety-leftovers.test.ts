@@ -3,7 +3,7 @@ import { newDelivery } from '../../../../src/engine/engine.js'
 import { openFixture, POSTGRES } from '../../../faults/databases/fixture.js'
 import { openSqlAdmin } from '../../../../safety/topologies/database.js'
 
-test('the safety harness lists the fencing token counter and the waiter reservation that free locks leave in the table', async () => {
+test('the safety harness lists the token counters and reservations that remain in the table', async () => {
   await using context = await openFixture(POSTGRES)
   const { holdfast, engine } = context.engine()
   await holdfast.fencedLock('released').using(() => undefined)

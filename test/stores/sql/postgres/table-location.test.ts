@@ -119,7 +119,7 @@ describe('the lock table that Holdfast finds through search_path', () => {
   const open = async (path: string, options: HoldfastOptions) =>
     openHoldfast(new pg.Pool({ connectionString: await userWithPath(path) }), options)
 
-  test('stays in use when a table of the same name appears earlier in search_path, and the doctor reports the new table', async () => {
+  test('stays in use when a new table with the same name shadows it, and the doctor reports the conflict', async () => {
     const table = newName()
     await create('b', table)
     const holdfast = await open('a, b', { table })
@@ -171,7 +171,7 @@ describe('the lock table that Holdfast finds through search_path', () => {
     expect(warnings).toEqual([expect.stringContaining('temporary')])
   })
 
-  test('is left for the server to resolve, with a warning, if Holdfast may not read the system catalog', async () => {
+  test('causes a warning but still works if Holdfast may not read the system catalog', async () => {
     const [table, warnings] = [newName(), collectWarnings(AMBIGUOUS)]
     await admin.query('REVOKE SELECT ON pg_catalog.pg_namespace FROM PUBLIC')
     onTestFinished(async () => {

@@ -66,7 +66,7 @@ test('fault 125: a session moves to another server when its server stops respond
 
 // When a leader learns of activity in its followers' sessions is undocumented, so test every version.
 test.each(ZOOKEEPER_VERSIONS)(
-  'fault 126: on %s, a client of a partitioned server stops assuming that its session is alive before the ensemble expires that session',
+  'fault 126: on %s, a client of a partitioned server distrusts its session before it expires',
   async (version) => {
     // The worst allowed case is a session timeout of two ticks. The follower keeps serving for ten more seconds.
     await using ensemble = await startEnsemble({ version, settings: { tickTime: 2_000 } })

@@ -63,7 +63,7 @@ test.concurrent(
 )
 
 test.concurrent(
-  'fault 152: when the replies to both the permit acquire and the search for its nodes are lost, the search is retried',
+  'fault 152: a permit acquire still finds its nodes after two consecutive replies are lost',
   async () => {
     const { holdfast, cable } = await fixture.proxied()
     const semaphore = holdfast.permitSemaphore('152-twice', { permits: 3 })

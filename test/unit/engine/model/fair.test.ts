@@ -50,7 +50,7 @@ function clocks(atMs: number): fair.FairClocks {
 }
 
 describe('the queue deadlines of a fair lock', () => {
-  test("include the wait times of all earlier waiters, and no longer include a waiter's wait time once it has the lock", () => {
+  test('add up the wait times of the waiters that are still ahead in the queue', () => {
     const history = new History()
     expect(history.acquire(A, 0)).toEqual({ outcome: 'granted' })
     // Gives the first holder a full TTL at the time the second caller arrives.
@@ -74,7 +74,7 @@ describe('the queue deadlines of a fair lock', () => {
     expect(history.queue).toEqual([[C, 1_330_010]])
   })
 
-  test("move earlier by a waiter's wait time when that waiter leaves the queue, and only once if it leaves twice", () => {
+  test('move earlier when a waiter leaves the queue, and do not move again on a duplicate request', () => {
     const history = new History()
     for (const owner of [A, B, C]) history.acquire(owner, 0)
     expect(history.abandon(B, 0)).toEqual({ outcome: 'left' })

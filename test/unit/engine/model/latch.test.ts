@@ -96,7 +96,7 @@ describe('latch.cancel on a latch whose count can be set again', () => {
       expect(countOf(cancel(cancel(twice, first).state, second).state)).toBe(5)
   })
 
-  test('undoes a count-down even when the latch was set longer ago than an idempotency record lasts', () => {
+  test('undoes a count-down even after the idempotency record of the `set` request has expired', () => {
     const began = set(FREE, 5).state
     const later = 59_999
     const counted = latch.countDown(began, { op: 'latch.countDown', ...requestFields('r1') }, later).state

@@ -67,7 +67,7 @@ describe('lock.acquire', () => {
     expect(acquire(state, {}, 60_000).reply).toEqual({ outcome: 'granted' })
   })
 
-  test('adds a TTL to a key that has none when the holder calls it, and reports a TTL of -1 to other callers', () => {
+  test("gives the holder's key a TTL if it has none, and reports such a key to other callers with TTL -1", () => {
     expect(acquire(held({ [A]: 1 }, Infinity)).state.expiresAtMs).toBe(5_000)
     expect(acquire(held({ [B]: 1 }, Infinity)).reply).toEqual({ outcome: 'busy', ttlMs: -1, holder: B })
   })

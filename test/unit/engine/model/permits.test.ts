@@ -233,7 +233,7 @@ describe('the permit counter', () => {
     expect(acquire(holding(2 ** 53)).reply).toEqual({ outcome: 'foreign' })
   })
 
-  test('counts as empty in the model only when no permits are held', () => {
+  test('does not count as an empty state while a permit is held', () => {
     expect(isEmpty({ ...FREE, permits: new Map() })).toBe(true)
     expect(isEmpty({ ...FREE, permits: new Map([[A, 1]]) })).toBe(false)
   })

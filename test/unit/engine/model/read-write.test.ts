@@ -55,7 +55,7 @@ describe('readers in the read/write lock model', () => {
     })
   })
 
-  test("shorten the lock's TTL to the longest remaining read lease when they release, and the last one wakes a waiter", () => {
+  test("reduce the lock's TTL to the longest remaining lease when they release", () => {
     const left = releaseRead(bothRead, { owner: B })
     expect(left.state.expiresAtMs).toBe(5_000)
     expect(left.wake).toBe(false)
@@ -63,13 +63,13 @@ describe('readers in the read/write lock model', () => {
     expect([free.state.value, free.state.holds?.size, free.wake]).toEqual([undefined, 0, true])
   })
 
-  test('wake a waiter if their release shortens the TTL to under 5 s, but not if the TTL is unchanged', () => {
+  test("wake a waiter when releasing a read lock shortens the lock's TTL to under 5 s", () => {
     expect(releaseRead(bothRead, { owner: B }, 1).wake).toBe(true)
     expect(model.readForce(bothRead, { op: 'read.force', name, owners: [B] }, 1).wake).toBe(true)
     expect(releaseRead(bothRead, { owner: A }, 4_500).wake).toBe(false)
   })
 
-  test('lose the lock when their own lease expires, and their entries are removed when the last active reader releases', () => {
+  test('lose the lock when their own lease expires, even while other readers still hold it', () => {
     expect(read(bothRead, { count: 2 }, 5_000).reply).toEqual({ outcome: 'lost' })
     expect(model.readRenew(bothRead, { owner: A, ttlMs: 5_000 }, 5_000).reply).toBe('taken')
     expect(releaseRead(bothRead, {}, 5_000).reply).toEqual({ outcome: 'taken' })

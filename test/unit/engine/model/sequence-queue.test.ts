@@ -57,7 +57,7 @@ describe('an entry in a sequence queue', () => {
     expect(firstEntry([...entries].reverse())).toBe(entries[0])
   })
 
-  test('can be a reader with the same sequence number as a downgrading writer, so the next writer keeps waiting', () => {
+  test('keeps the next writer waiting when a writer downgrades to a reader with the same sequence number', () => {
     const entries: QueueEntry[] = [
       { id: 'writer', kind: 'write', sequence: 4 },
       { id: 'reader', kind: 'read', sequence: 4 },
@@ -112,7 +112,7 @@ class Simulation {
 const kinds = fc.constantFrom<QueueEntryKind>('lock', 'read', 'write')
 const steps = fc.array(fc.oneof(kinds, fc.nat(20)), { maxLength: 60 })
 
-test('a sequence queue never admits conflicting holders, always has a holder, and wakes at most one exclusive waiter', () => {
+test('a non-empty sequence queue always has compatible holders, and a release wakes at most one writer', () => {
   fc.assert(
     fc.property(steps, fc.constantFrom(0, HIGHEST - 5), (history, first) => {
       const simulation = new Simulation(first)

@@ -39,7 +39,7 @@ it('a delayed duplicate of an acquire request cannot take a fair lock after its 
   expect(await fair.isLocked()).toBe(false)
 })
 
-it('a resent request for reserved permits is cancelled while its caller keeps waiting', async () => {
+it('a delayed duplicate of a refused permit request takes no permit while the caller keeps waiting', async () => {
   const { clock, engine, runtime } = runtimeFixture()
   const seats = new PermitSemaphoreImpl(runtime, { type: 'permits', name: 'x', displayName: 'x', total: 1 })
   interceptOnce(engine, 'permits.acquire', (operation, _run, delivery) =>

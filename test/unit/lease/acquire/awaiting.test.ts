@@ -46,7 +46,7 @@ it('isAwaitedByHolder() distinguishes an awaited call from one that is not await
   expect(await inHolderFrame(notAwaited)).toBe('no')
 })
 
-it("isAwaitedByHolder() recognises an await by an outer lock holder, and by a later holder that reuses a finished holder's stack frame", async () => {
+it("isAwaitedByHolder() returns 'yes' when an outer holder, or a later holder in the same frame, awaits the call", async () => {
   const checks: Check[] = []
   await inHolderFrame((check) => checks.push(check))
   const later = inHolderFrame(async () => await (checks[0]?.() ?? 'unseen'))
@@ -56,7 +56,7 @@ it("isAwaitedByHolder() recognises an await by an outer lock holder, and by a la
   expect(await inHolderFrame((check) => inHolderFrame(() => notAwaited(check)))).toBe('no')
 })
 
-it("isAwaitedByHolder() returns 'no' for a synchronous holder callback when another async function shows that async stack traces work", async () => {
+it("isAwaitedByHolder() returns 'no' when a synchronous callback starts a call without awaiting it", async () => {
   const pay = async (check: Check): Promise<AwaitStatus> => await check()
   expect(await inHolderFrame((check) => notAwaited(() => pay(check)), false)).toBe('no')
 })

@@ -4,7 +4,7 @@ import { NotHeldError, WrongTypeError } from '../../../../src/errors.js'
 import { runtimeFixture, trackPromise } from '../../../support/intercepting-engine.js'
 import { interceptOnce, replyWith, requestsOf } from '../../../support/interceptors.js'
 
-it('a queued nested call rejects and sends nothing when the outer lease is released just as the call reaches the front of the queue', async () => {
+it('a queued nested acquire rejects without sending a command when the outer lease is released', async () => {
   const { clock, engine, lock } = runtimeFixture()
   const outer = await lock().acquire()
   const sibling = await lock().acquire({ within: outer })

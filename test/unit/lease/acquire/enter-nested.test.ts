@@ -14,7 +14,7 @@ import {
   type RuntimeFixture,
 } from '../../../support/intercepting-engine.js'
 
-it("releasing a nested lease does not decrement the server's hold count when that lease was granted locally during a disconnect", async () => {
+it("releasing a nested lease that never reached the server leaves the server's hold count unchanged", async () => {
   const fixture = runtimeFixture({ commandTimeout: 1_000 })
   const parent = await fixture.lock().acquire()
   fixture.engine.interceptor = noConnection
@@ -56,7 +56,7 @@ it('a nested acquire that is not awaited competes like any other caller when the
   expect(await lockInOtherProcess(fixture).holdCount()).toBe(1)
 })
 
-it('acquire({ within }) rejects with NotHeldError if the `within` lease is released meanwhile', async () => {
+it('acquire({ within }) rejects with NotHeldError if the outer lease is released before the reply arrives', async () => {
   const fixture = runtimeFixture()
   const parent = await fixture.lock().acquire()
   delayReplies(fixture, 'lock.acquire', 10)

@@ -57,7 +57,7 @@ describe("with nesting: 'within', a call re-enters the lock", () => {
     expect(await child).toEqual({ acquired: true, value: 2 })
   })
 
-  it('when the call passes the `within` option, but calls inside its callback do not re-enter unless they also pass it', async () => {
+  it('when the call passes the `within` option, which calls in its callback do not inherit', async () => {
     const lock = (await open()).lock('x')
     await lock.using(async (lease) => {
       const inner = await lock.tryUsing({ within: lease }, async ({ owner }) => [
@@ -126,7 +126,7 @@ describe('when a nested call uses neither lease.run() nor the `within` option', 
     expect(warnings).toEqual([])
   })
 
-  it("a lock of any kind that sets nesting: 'within' is not re-entered", async () => {
+  it("no type of lock is re-entered when the lock sets nesting: 'within'", async () => {
     const holdfast = await open({})
     const locks: Record<string, (options?: { nesting: 'within' }) => ExclusiveLock> = {
       lock: (options) => holdfast.lock('lock', options),

@@ -396,7 +396,7 @@ describe('an unrelated job that the holder starts without awaiting it', () => {
   })
 })
 
-it("a nested call triggers a warning when it starts after its lease.run() callback has returned, even if another lock's callback awaits it", async () => {
+it('a nested call warns when it starts after the lease.run() callback has returned', async () => {
   const holdfast = await open()
   const [lock, using, trigger] = [holdfast.lock('x'), usingAt('later'), new Gate()]
   const detached: Promise<unknown>[] = []

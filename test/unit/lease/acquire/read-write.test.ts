@@ -31,7 +31,7 @@ it.each(['read', 'write'] as const)(
   },
 )
 
-it('a read lock nested in a write lock is acquired again when its lease expired before the reply arrived, and the write lock stays held', async () => {
+it('a read lock nested in a write lock is acquired again when its grant arrives too late', async () => {
   const { clock, engine, read, write } = setUp()
   const writer = await write.acquire()
   interceptOnce(engine, 'read.acquire', blockBeforeReply(clock, TOO_LATE_MS))

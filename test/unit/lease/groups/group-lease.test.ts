@@ -23,7 +23,7 @@ test('maxHold stops the renewal of a multi-lock, even if its timer fires early',
   await lease.release()
 })
 
-test('a lost multi-lock or red lock lease emits a warning when the caller never checked it, even if grant events have a subscriber', async () => {
+test('a lost multi-lock or red lock lease warns if only a diagnostics subscriber has read it', async () => {
   const clock = new ManualClock()
   const holdfast = await Holdfast.connect('memory:', { clock })
   const warnings: string[] = []

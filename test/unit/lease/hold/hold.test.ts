@@ -89,7 +89,7 @@ describe('the deadline of a hold', () => {
 })
 
 describe('a hold after the machine was suspended', () => {
-  test('is unconfirmed until the server acknowledges a renewal, and deducts the whole suspension from its remaining time', () => {
+  test('subtracts the suspension from its remaining time until the server confirms a renewal', () => {
     const { clock, hold, confirm } = grant()
     clock.sleepMachine(102)
     expect([hold.held, hold.doubtful]).toEqual([true, false])
@@ -103,7 +103,7 @@ describe('a hold after the machine was suspended', () => {
     expect([hold.held, hold.doubtful]).toEqual([true, false])
   })
 
-  test('replaces its earlier deadline with the newly acknowledged one', () => {
+  test('takes its deadline from the next acknowledged renewal, even if that deadline is earlier', () => {
     const { clock, hold, confirm } = grant(60_000)
     clock.sleepMachine(30_000)
     confirm(10_000)
@@ -111,7 +111,7 @@ describe('a hold after the machine was suspended', () => {
     expect(hold.remainingMs).toBe(10_000 - 102)
   })
 
-  test('stays held if the suspension is within the clock drift allowance of its longest acknowledged TTL', () => {
+  test('stays held if the suspension is shorter than the allowance for clock drift', () => {
     const { clock, hold, confirm } = grant(60_000)
     confirm(1)
     clock.sleepMachine(500)

@@ -10,7 +10,7 @@ import {
   type RuntimeFixture,
 } from '../../../support/intercepting-engine.js'
 
-it('the watchdog sends only one early renewal for a lease whose maxHold ends at the time its renewal is due', async () => {
+it('the watchdog does not repeat an early renewal for a lease that is about to reach maxHold', async () => {
   const { clock, lock, engine } = runtimeFixture()
   await lock('early').acquire()
   await clock.advance(500)
@@ -50,7 +50,7 @@ it('an extend() reply processed after the deadline does not revive the lease', a
 })
 
 it.each(['not-applied', 'unknown'] as const)(
-  'the watchdog keeps a nested lease held beyond the outer leaseTime, even when the re-entry command failed with outcome %s',
+  'the watchdog renews a nested lease even if its acquire command failed with outcome %s',
   async (outcome) => {
     const { clock, lock, engine } = runtimeFixture()
     const parent = await lock().acquire({ leaseTime: 4_000 })
@@ -65,7 +65,7 @@ it.each(['not-applied', 'unknown'] as const)(
   },
 )
 
-it('extend() on a nested lease that is released meanwhile does not stop the watchdog', async () => {
+it('the watchdog keeps running when a nested lease is released during its extend() call', async () => {
   const fixture = runtimeFixture()
   const parent = await fixture.lock().acquire({ leaseTime: 5_000 })
   const nested = await fixture.lock().acquire({ within: parent, leaseTime: 4_000 })

@@ -18,14 +18,14 @@ describe('exponentialBackoff()', () => {
     expect(delays()).toEqual([1, 2, 4, 8, 16, 32, 64, 128, 128, 128, 128, 128])
   })
 
-  test('adds a random jitter to each delay, and the jitter in ms is less than the number of delays so far', () => {
+  test('adds less than n ms of random jitter to the nth delay', () => {
     // 1; 2 + 0; 4 + 1; 10 + 2; 24 + 3; 54 + 4; …
     expect(delays(exponentialBackoff(), 0.999_999)).toEqual([
       1, 2, 5, 12, 27, 58, 121, 128, 128, 128, 128, 128,
     ])
   })
 
-  test('returns delays that lie between those with the least and those with the most jitter', () => {
+  test('keeps every delay within the bounds of the jitter', () => {
     const minimums = delays()
     const maximums = delays(exponentialBackoff(), 0.999_999)
     vi.restoreAllMocks()

@@ -20,7 +20,7 @@ const createFixture = (replyDelayMs: number, otherSubscribers = 1) => {
   return { clock, cooldown, endedAfterMs }
 }
 
-test('the pause that lets other processes acquire a lock after local hand-offs starts when the server replies, even if the reply is late', async () => {
+test("the cooldown after local hand-offs is timed from the server's reply, even if the reply is late", async () => {
   const { clock, cooldown, endedAfterMs } = createFixture(50)
   cooldown.begin(0.3)
   await clock.advance(51)
@@ -29,7 +29,7 @@ test('the pause that lets other processes acquire a lock after local hand-offs s
   expect(endedAfterMs()).toEqual([52])
 })
 
-test("the pause after local hand-offs ignores this process's own release message, and ends at the next release message", async () => {
+test('the cooldown after local hand-offs ends at the first release by another process', async () => {
   const { clock, cooldown, endedAfterMs } = createFixture(50)
   cooldown.begin(0.3)
   expect(cooldown.skipsRelease()).toBe(true)
@@ -38,7 +38,7 @@ test("the pause after local hand-offs ignores this process's own release message
   expect(endedAfterMs()).toEqual([])
 })
 
-test('the pause after local hand-offs skips one release for each other subscribed process, and ends on a timeout if no release comes', async () => {
+test('the cooldown after local hand-offs lets each other waiting process have the lock once, or times out', async () => {
   const { clock, cooldown, endedAfterMs } = createFixture(1, 3)
   cooldown.begin(1)
   await clock.advance(10)

@@ -163,7 +163,7 @@ test.each([
   expect(waiter.value).toMatchObject({ held: true })
 })
 
-test("a fair lock waiter polls rarely while the first waiter's process is paused, and acquires the lock when that waiter's queue entry expires", async () => {
+test("a fair lock waiter behind a paused process polls rarely, and acquires when that process's entry expires", async () => {
   const fixture = runtimeFixture()
   const { clock, engine, store } = fixture
   const deadlines = new Map([['dead:1', clock.wall() + 60_000]])

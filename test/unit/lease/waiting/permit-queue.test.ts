@@ -77,7 +77,7 @@ describe('free semaphore permits', () => {
     expect(sentAtMs.length).toBe(8)
   })
 
-  it('cause about as many polls with 500 waiters as with one waiter', async () => {
+  it('are awaited by 500 callers with about as few polls as by one caller', async () => {
     const fixture = createFixture()
     const taken = await elsewhere(fixture, { permits: 1 }).acquire()
     const calls = Array.from({ length: 500 }, () => trackPromise(fixture.semaphore().using(() => undefined)))
@@ -180,7 +180,7 @@ describe('large and small semaphore requests', () => {
   })
 })
 
-it('a waiting semaphore request triggers a diagnostic event when too few permits are free, but not when all permits are in use', async () => {
+it('a blocked request publishes a diagnostic event only while some permits are free, but too few', async () => {
   const fixture = createFixture()
   await elsewhere(fixture).trySet(8)
   const diagnoses = collectEvents('holdfast:diagnosis', 'x')
@@ -345,7 +345,7 @@ describe('semaphore acquire with an unreliable server', () => {
     expect(fixture.count()).toBe(4)
   })
 
-  it('still serves a waiter when a delayed request of the second waiter takes the released permit', async () => {
+  it('does not lose a released permit to a delayed request of another waiter', async () => {
     const fixture = createFixture()
     await elsewhere(fixture).trySet(1)
     const held = await elsewhere(fixture).acquire()

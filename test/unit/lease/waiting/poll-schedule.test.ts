@@ -101,7 +101,7 @@ describe('PollSchedule', () => {
     expect(unsubscribed.next(0, NO_POLL_INTERVAL).atMs).toBeLessThan(26)
   })
 
-  test('does not postpone a planned poll until a new reply arrives, but polls earlier for a shorter pollInterval', () => {
+  test('keeps a planned poll time until a new reply or a shorter pollInterval changes it', () => {
     const schedule = new PollSchedule(() => true)
     schedule.recordReply(0, -1)
     schedule.next(0, NO_POLL_INTERVAL)
@@ -157,7 +157,7 @@ describe('the Outage tracker', () => {
     ])
   })
 
-  test('throws a `refused` error immediately and forgets it, but stores an `unavailable` error for throwIfFailed()', () => {
+  test('throws a `refused` error at once, but defers an `unavailable` error until throwIfFailed()', () => {
     const { call, outage } = createOutage()
     const refused = new EngineError('no rights', { kind: 'refused', outcome: 'not-applied' })
     expect(() => outage.handleFailure({ call, error: refused, startedAtMs: 0 })).toThrow(refused)
@@ -167,7 +167,7 @@ describe('the Outage tracker', () => {
     expect(() => outage.throwIfFailed(call)).toThrow(unavailable)
   })
 
-  test('does not treat a brief attempt that waitTime interrupted as an outage when the server has replied before', async () => {
+  test('does not count an attempt that waitTime cut short as an outage if the server replied recently', async () => {
     const { clock, call, outage } = createOutage(100)
     await clock.advance(100)
     expect(outage.wasCutShort(call, 50)).toBe(false)

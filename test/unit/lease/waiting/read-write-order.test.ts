@@ -107,7 +107,7 @@ describe('the period in which new readers wait so that a writer in the same proc
     await reader.done
   })
 
-  test('ends after maxHoldBackMs, and the delay before the next such period doubles each time the writer fails to acquire the lock', async () => {
+  test('ends after maxHoldBackMs, and starts again after a delay that doubles each time', async () => {
     const { clock, order, call, grant, startReader } = createFixture(1_000)
     grant('read')
     order.addWaitingWriter(call('write'))
@@ -174,7 +174,7 @@ describe('after a write lock is released', () => {
     expect(order.holdsBackReaders()).toBe(true)
   })
 
-  test('the next writer keeps waiting for the readers when the server refuses a read request that was sent before the release', async () => {
+  test('the next writer keeps yielding to readers when an outdated read request is refused', async () => {
     const { clock, order, call, grant } = createFixture()
     const writing = grant('write')
     order.addWaitingReader(call('read'))
@@ -227,7 +227,7 @@ test('ReadWriteOrder calls onIdle when the last holder or waiter is gone', () =>
   expect(fixture.idleCalls).toBe(2)
 })
 
-test('ReadWriteOrder calls onIdle when the last reader gives up while a writer is letting readers go first', async () => {
+test('ReadWriteOrder calls onIdle when the last waiting reader gives up while a writer yields to it', async () => {
   const fixture = createFixture()
   const writing = fixture.grant('write')
   const reader = fixture.call('read')

@@ -324,15 +324,12 @@ describe.each(Object.entries(SHARED))('the anti-starvation reservation of %s', (
     return { ...fixture, holdfast, holder, processes }
   }
 
-  it.each([1, 3])(
-    'is suspended after about a second, because a current holder may depend on a blocked caller (%i waiters)',
-    async (waiters) => {
-      const fixture = await blocked(waiters)
-      const waitedMs = await fixture.timeToSettle(small(fixture.start().holdfast))
-      expect(waitedMs).toBeGreaterThan(500)
-      expect(waitedMs).toBeLessThan(1_500)
-    },
-  )
+  it.each([1, 3])('is suspended after about a second to avoid a deadlock (%i waiters)', async (waiters) => {
+    const fixture = await blocked(waiters)
+    const waitedMs = await fixture.timeToSettle(small(fixture.start().holdfast))
+    expect(waitedMs).toBeGreaterThan(500)
+    expect(waitedMs).toBeLessThan(1_500)
+  })
 
   it("is suspended even if high-latency waiters keep replacing each other's reservation", async () => {
     const fixture = createFixture()
@@ -350,7 +347,7 @@ describe.each(Object.entries(SHARED))('the anti-starvation reservation of %s', (
     expect(await fixture.timeToSettle(small(fixture.start().holdfast))).toBeLessThan(5_000)
   })
 
-  it('blocks a call with waitTime 0 only while another caller still holds a lease', async () => {
+  it('blocks a non-waiting call only while a lease is still held', async () => {
     const fixture = await blocked(1)
     for (const { engine } of fixture.processes) engine.interceptor = noConnection
     const other = fixture.start().holdfast
@@ -423,7 +420,7 @@ describe.each([
   }
 
   it.each([{ ownJob: true }, { ownJob: false }, { loops: 3 }, { delayMs: 1 }, { messages: false }])(
-    'are still granted while a long job holds permits, and barely delay the large request once the job ends (%o)',
+    'are granted without starving the large request (%o)',
     async (options) => {
       const fixture = await blocked(options)
       expect(await fixture.slowestSecond(16)).toBeGreaterThan(50)
@@ -437,7 +434,7 @@ describe.each([
   )
 
   it.each([1, 3])(
-    "do not let other processes acquire permits until the large request's reservation is suspended (%i loops)",
+    'keep other processes blocked until the reservation is suspended (%i loops)',
     async (loops) => {
       const fixture = await blocked({ loops, delayMs: 1 })
       await fixture.clock.advance(1_200)
@@ -447,7 +444,7 @@ describe.each([
     },
   )
 
-  it("are granted again once the large request's reservation is suspended, even if one of them never releases its permit", async () => {
+  it("resume when the large request's reservation is suspended, even if one keeps its permit", async () => {
     const fixture = await blocked()
     await fixture.clock.advance(1_200)
     expect(await fixture.timeToSettle(permits(1)(fixture.holdfast))).toBeLessThan(100)
@@ -484,7 +481,7 @@ describe.each([
   )
 })
 
-it("a waiter's anti-starvation reservation is suspended on time even if permit leases in its process keep expiring", async () => {
+it("a waiter's reservation is suspended on time even while other permit leases keep expiring", async () => {
   const fixture = createFixture()
   const { holdfast } = fixture.start(1)
   await leased(1)(fixture.start().holdfast)

@@ -116,7 +116,7 @@ describe('an ioredis client created from an address', () => {
     expect(optionsOf(text).tls).toEqual(tls)
   })
 
-  it("accepts a cluster node's certificate for its IP address, and a certificate for the URL's host name only from that host", async () => {
+  it('accepts a certificate only if it names the cluster node that presents it', async () => {
     const [, { dnsLookup, redisOptions }] = argumentsOf(openIoredis, 'rediss+cluster://localhost') as [
       unknown,
       ClusterSettings,

@@ -358,7 +358,7 @@ describe('releasing or updating a permit by id in the process that holds its lea
     expect(lease.held).toBe(false)
   })
 
-  it('extending one permit extends its lease only when the lease has no other permits', async () => {
+  it("updateLeaseTime() on a permit extends the whole lease only if that is the lease's only permit", async () => {
     const fixture = runtimeFixture({ lockWatchdogTimeout: 30_000 })
     const semaphore = createSemaphore(fixture)
     const [one, two] = [await semaphore.acquire(), await semaphore.acquire(2)]

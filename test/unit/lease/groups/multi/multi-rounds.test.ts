@@ -22,7 +22,7 @@ function setUpLossInFirstRound() {
   return { ...fixture, multi: new MultiLockImpl(runtime, [lock('x'), lock('y')]) }
 }
 
-it('a multi-lock attempt fails and releases its later member when an earlier member is lost during the attempt', async () => {
+it('a multi-lock attempt fails and releases all members when one member is lost during the attempt', async () => {
   const { multi } = setUpLossInFirstRound()
   expect(await multi.tryAcquire({ leaseTime: 10_000 })).toBeNull()
   expect(await multi.isLocked()).toBe(false)

@@ -128,7 +128,7 @@ it('close() waits until an unanswered acquire on one red lock server has been un
   expect(await third.execute({ op: 'lock.inspect', name: 'x' }, newDelivery())).toEqual({ outcome: 'free' })
 })
 
-it('a red lock reacquires a server on which replication failed, and then survives the loss of another server', async () => {
+it('a red lock retries a server on which replication failed, and so survives the loss of another server', async () => {
   const { clock, engines, red } = quorumFixture(SEPARATE_SERVERS)
   const [, , third] = engines
   let attempts = 0

@@ -12,7 +12,7 @@ import { RedLockImpl, createQuorumLock } from '../../../../../src/locks/red-lock
 import { resolveHoldfastOptions } from '../../../../../src/options/options.js'
 import { InterceptingEngine } from '../../../../support/intercepting-engine.js'
 
-test("reading the signal of a red lock lease also counts as checking each member's lease for loss", async () => {
+test("reading a red lock lease's signal marks its member leases as observed by the application", async () => {
   const clock = new ManualClock()
   const runtime = new Runtime(
     new InterceptingEngine(new MemoryStore(clock)),

@@ -19,7 +19,7 @@ async function loseFirstVote(fixture: QuorumFixture): Promise<void> {
   await fixture.clock.advance(0)
 }
 
-it('a red lock does not count a server towards the majority when the lock is lost there before the other servers reply', async () => {
+it('a red lock does not count a server that loses the lock before a majority has replied', async () => {
   const fixture = quorumFixture({ separateServers: true })
   const { clock, engines, red } = fixture
   interceptOnce(engines[1], 'lock.acquire', (_, run) => sleepOn(clock, 10).then(run))
@@ -44,7 +44,7 @@ it('run() on a red lock lease runs its callback when one server has lost the loc
   expect(await lease.run(() => lease.held)).toBe(true)
 })
 
-it('a red lock undoes an acquire request that is still unanswered at release() once that request times out', async () => {
+it('a released red lock frees a server that never replied, once the acquire request times out', async () => {
   const fixture = quorumFixture({ separateServers: true })
   const { clock, engines, red } = fixture
   interceptOnce(engines[2], 'lock.acquire', async (operation, run, delivery) => {
@@ -58,7 +58,7 @@ it('a red lock undoes an acquire request that is still unanswered at release() o
   expect(await lockOnServer(fixture, 2).isLocked()).toBe(false)
 })
 
-it('a nested red lock call does not acquire a free server on which the outer lease does not hold the lock', async () => {
+it('a nested red lock call uses only the servers on which the outer lease holds the lock', async () => {
   const fixture = quorumFixture({ separateServers: true })
   const { clock, red } = fixture
   const third = lockOnServer(fixture, 2)
@@ -73,7 +73,7 @@ it('a nested red lock call does not acquire a free server on which the outer lea
   })
 })
 
-it('a red lock keeps a reacquired server while a renewal on another server fails, and releases it with the lease', async () => {
+it('a red lock acquires a missing server only once, even if a renewal on another server fails', async () => {
   const fixture = quorumFixture({ separateServers: true, commandTimeout: 200 })
   const { clock, engines, red } = fixture
   const third = lockOnServer(fixture, 2)

@@ -12,7 +12,7 @@ function gate(): { readonly open: () => void; readonly opened: Promise<void> } {
   return { open, opened }
 }
 
-it('a red lock whose members share one server is not reported as stolen when the undo of a late acquire deletes the key during release()', async () => {
+it('a red lock on one shared server is not reported as stolen when a late acquire is undone during release()', async () => {
   const { engines, red } = quorumFixture()
   const [first, second, late] = engines
   const [release, lateGrant] = [gate(), gate()]
@@ -32,7 +32,7 @@ it('a red lock whose members share one server is not reported as stolen when the
   expect(await red.using(() => 'done')).toBe('done')
 })
 
-it('a red lock whose members share one server is not reported as stolen when a member that is still being reacquired deletes the key first', async () => {
+it('a red lock on one shared server is not reported as stolen when a recovering member releases the key first', async () => {
   const { clock, engines, red } = quorumFixture()
   const [first, second, late] = engines
   const [release, never] = [gate(), gate()]
@@ -89,7 +89,7 @@ it("one member's late reply does not free a red lock whose members share a serve
   expect(await lockInOtherProcess().tryAcquire()).not.toBeNull()
 })
 
-it("release() of a red lock returns 'released' when it is called before a member whose reply was late is retried", async () => {
+it('release() of a red lock succeeds while a slow member is waiting to be retried', async () => {
   const { clock, engines, red, lockInOtherProcess } = quorumFixture()
   engines[2].interceptor = lateGrants(clock)
   const held = await red.acquire()
@@ -98,7 +98,7 @@ it("release() of a red lock returns 'released' when it is called before a member
   expect(await lockInOtherProcess().tryAcquire()).not.toBeNull()
 })
 
-it("a red lock stays held until its callback ends when close() is called while one member's acquire is in flight", async () => {
+it('close() keeps a red lock held until its callback ends, even while one member has not replied', async () => {
   const { clock, engines, runtimes, red, lockInOtherProcess } = quorumFixture()
   engines[2].interceptor = lateGrants(clock)
   const done = gate()
@@ -114,7 +114,7 @@ it("a red lock stays held until its callback ends when close() is called while o
 })
 
 it.each([0, 100])(
-  "closing a red lock member's Holdfast with a drain period of %d ms undoes that member's in-flight acquire",
+  "closing a red lock member's instance (drain: %d ms) undoes its in-flight acquire",
   async (drain) => {
     const { clock, engines, runtimes, red } = quorumFixture({ separateServers: true })
     engines[2].interceptor = lateGrants(clock)

@@ -73,7 +73,7 @@ test('a red lock releases a member whose reacquisition was never answered', asyn
   expect(taken()).toEqual(GONE)
 })
 
-test('a red lock soon reacquires a lost member after another owner has held that member briefly', async () => {
+test('a red lock retries a lost member promptly when that member was busy at the first attempt', async () => {
   const { clock, lease, lose, taken, intercept } = await heldRedLock()
   let tries = 0
   intercept(1, ({ op }, run) => {
@@ -109,7 +109,7 @@ test('a red lock is lost if a majority of its members is lost at once, even if t
   expect(taken()).toEqual(GONE)
 })
 
-test('a reacquired red lock member expires with the lease instead of extending the lease', async () => {
+test("reacquiring a red lock member does not extend the red lock's lease", async () => {
   const { clock, lease, lose, taken } = await heldRedLock()
   await lease.extend(10_000)
   lose(2)

@@ -6,7 +6,7 @@ import { serverTimeoutMs } from '../../../../../src/stores/sql/clients/base-conn
 const LIMIT_MS = 3_000
 const ANSWER = { rows: [], count: 1 }
 
-test("a MySQL session rejects a reply when the process stalled and read that reply only after the server's time limit", async () => {
+test("a MySQL session rejects a reply that a stalled process reads after the server's time limit", async () => {
   const now = vi.spyOn(systemClock, 'now')
   onTestFinished(() => now.mockRestore())
   const replyAfter = (ms: number) => {

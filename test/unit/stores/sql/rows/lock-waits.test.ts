@@ -22,7 +22,7 @@ function open(connections = 3) {
   return { clock, waits, start }
 }
 
-test('LockWaits lets one statement at a time wait for a row lock, and a renewal that was turned away goes next', async () => {
+test('LockWaits lets only one statement wait for a row lock at a time, and gives renewals priority', async () => {
   const { start } = open()
   const fail = start('a')
   expect(start('renewal', true)).toBeUndefined()
@@ -31,7 +31,7 @@ test('LockWaits lets one statement at a time wait for a row lock, and a renewal 
   expect(start('renewal', true)).toBeDefined()
 })
 
-test('LockWaits backs off from a row that stays locked without delaying other rows, and then lets the other rows go first', async () => {
+test('LockWaits backs off from a row that stays locked, and gives other rows priority', async () => {
   const { clock, start } = open()
   await start('stalled', true)?.(1_000)
   expect(start('stalled', true)).toBeUndefined()

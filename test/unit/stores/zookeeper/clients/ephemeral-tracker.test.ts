@@ -56,7 +56,7 @@ it.each<[string, readonly Write[], boolean]>([
   },
 )
 
-it('EphemeralTracker tracks the node of an unanswered create request, and flags that node if it reappears after deletion', async () => {
+it('EphemeralTracker detects a deleted node that reappears, even if its creation was never acknowledged', async () => {
   const tracker = new EphemeralTracker()
   await record(tracker, [[create()], lost])
   expect([tracker.audit()([NODE]), tracker.audit()([NODE])]).toEqual([[], []])

@@ -57,7 +57,7 @@ it('a local ZooKeeper queue entry is not reused while it is being deleted, and c
   expect([entry.state, entries.find(LOCK)]).toEqual(['ended', next])
 })
 
-it('a queue entry is extended by a renewal sent after setExpiry(), but not by a renewal sent before it', () => {
+it('only a renewal that was sent after setExpiry() extends a queue entry', () => {
   const clock = new ManualClock()
   const entries = new LocalEntries(clock, { onReleased: () => undefined, onEmpty: () => undefined })
   const { entry } = holdEntry(entries, session())
@@ -68,7 +68,7 @@ it('a queue entry is extended by a renewal sent after setExpiry(), but not by a 
   expect(entry.expiresAtMs).toBe(30_000)
 })
 
-it('LocalEntries.discard() retries with backoff when ZooKeeper refuses the deletion and the session still holds another lock', async () => {
+it('LocalEntries.discard() retries a refused deletion with backoff while the session holds another lock', async () => {
   const clock = new ManualClock()
   const entries = new LocalEntries(clock, { onReleased: () => undefined, onEmpty: () => undefined })
   let tries = 0

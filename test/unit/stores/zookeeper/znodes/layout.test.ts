@@ -39,7 +39,7 @@ test('isExhausted() is true for the maximum sequence number and for negative one
   expect([0, 2 ** 31 - 2, 2 ** 31 - 1, -(2 ** 31)].map(isExhausted)).toEqual([false, false, true, true])
 })
 
-test('fitsInTotal() counts an older permit as held when its sequence number has overflowed to a negative value', () => {
+test('fitsInTotal() still counts a permit whose sequence number has overflowed', () => {
   const permit = (number: number) =>
     ({ id: String(number), kind: 'permit', sequence: number, path: '' }) as const
   const [older, mine] = [permit(-(2 ** 31)), permit(2 ** 31 - 1)]
