@@ -41,17 +41,17 @@ async function demonstrateKnownLimits(): Promise<Counts & { readonly results: re
     counts[actual === expected ? 'passed' : 'failed'] += 1
     console.log(`${actual === expected ? '  ok  ' : 'FAILED'}  ${label}: ${actual}`)
   }
-  for (const limit of KNOWN_LIMITS) {
-    const verdictWithoutRemedy = await limit.reproduce()
-    printVerdict('two holders', verdictWithoutRemedy, limit.title)
-    console.log(`          ${limit.steps}`)
+  for (const knownLimit of KNOWN_LIMITS) {
+    const verdictWithoutRemedy = await knownLimit.reproduce()
+    printVerdict('two holders', verdictWithoutRemedy, knownLimit.title)
+    console.log(`          ${knownLimit.steps}`)
     const remedyVerdicts: Verdict[] = []
-    for (const { what, then, trial } of limit.remedies) {
+    for (const { what, then, trial } of knownLimit.remedies) {
       const verdict = await trial()
       printVerdict(then, verdict, `  with ${what}`)
       remedyVerdicts.push(verdict)
     }
-    results.push({ limit, withoutRemedy: verdictWithoutRemedy, withRemedies: remedyVerdicts })
+    results.push({ limit: knownLimit, withoutRemedy: verdictWithoutRemedy, withRemedies: remedyVerdicts })
   }
   return { ...counts, results }
 }

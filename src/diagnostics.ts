@@ -45,7 +45,7 @@ export interface CallEvent extends ObjectEvent {
   readonly call: object
 }
 
-/** Fields of events about one holder. */
+/** The fields of events about the holder of a lock or of semaphore permits. */
 export interface LockEvent extends ObjectEvent {
   /**
    * The owner id under which the store records the holder. For a semaphore, it is the id of the request that
@@ -54,7 +54,7 @@ export interface LockEvent extends ObjectEvent {
   readonly owner: string
 }
 
-/** Fields of events that end a call. */
+/** The fields of events that report how an acquire or wait call ended. */
 export interface WaitedEvent extends CallEvent {
   /** Milliseconds from the start of the call to this event. */
   readonly waited: number
@@ -170,8 +170,8 @@ export interface WakeupEvent extends ObjectEvent {
    */
   readonly cause: 'message' | 'poll' | 'expiry' | 'resync' | 'hand-off'
   /**
-   * The marker object of the call that retries, which is the same as in that call's other events. It is
-   * undefined if a single poll is made on behalf of all waiters.
+   * An object that identifies the retrying call. All events of that call carry the same object. It is
+   * undefined if Holdfast polls once on behalf of all waiters.
    */
   readonly call: object | undefined
 }
@@ -309,7 +309,7 @@ type Channels = typeof CHANNELS
 /** The diagnostics channels, keyed by short name. */
 export const events = Object.fromEntries(
   Object.entries(CHANNELS).map(([shortName, name]) => [shortName, new EventChannel(name)]),
-) as unknown as { readonly [Short in keyof Channels]: EventChannel<HoldfastEvents[Channels[Short]]> }
+) as unknown as { readonly [ShortName in keyof Channels]: EventChannel<HoldfastEvents[Channels[ShortName]]> }
 
 const diagnosisChannel = channel('holdfast:diagnosis')
 

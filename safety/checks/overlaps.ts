@@ -21,7 +21,8 @@ export interface Overlap extends Span {
 }
 
 /**
- * The row labels in the report tables for workloads that create a new lock, latch or semaphore in each round.
+ * The labels of the report table rows for workloads that create many short-lived locks, latches or
+ * semaphores. Each of these workloads gets one row in total, instead of one row for each name.
  */
 export const ROW_NAMES = {
   latches: 'count-down latches',
@@ -31,7 +32,7 @@ export const ROW_NAMES = {
   sharedSemaphores: 'shared permits',
 } as const
 
-/** An overlap and the name of its row in the report tables. */
+/** A violation of mutual exclusion, together with the label of the report table row that lists it. */
 export interface ReportedOverlap extends Overlap {
   readonly row: string
 }
@@ -50,8 +51,9 @@ export const overlapsOf = cached((history): readonly ReportedOverlap[] => {
 })
 
 /**
- * Returns the time that decides which fault an overlap is listed under. That is the time of the data loss, or
- * the start of the overlap if no data loss explains it.
+ * Returns the timestamp that the report uses to assign an overlap (a violation of mutual exclusion) to a
+ * fault. It is the time of the data loss that caused the overlap, or the overlap's start if the cause is
+ * unknown.
  */
 export function attributionTime({ cause, from }: Overlap): number {
   return cause?.lostAt ?? from

@@ -1,6 +1,7 @@
 /**
- * Finds fair-lock queue entries that a rollback restored. Their waiters are gone, but each entry stays until it
- * times out, and delays the waiters behind it.
+ * Finds fair-lock queue entries that reappeared because the server lost the writes that removed them (a
+ * rollback). Their waiters are gone, but each entry stays until it times out, and delays the waiters behind
+ * it.
  */
 import type { Span } from '../history/intervals.js'
 import { REPLICATION_LAG_MS } from './causes.js'
@@ -13,7 +14,9 @@ interface RestoredQueue {
   readonly snapshots: readonly Snapshot[]
 }
 
-/** A queue entry, and the span in which its owner left the queue, as far as the history shows. */
+/**
+ * A waiter's entry in a fair lock's queue. The waiter left the queue at some time between `from` and `to`.
+ */
 interface QueueEntry extends Span {
   readonly lock: string
   readonly owner: string
@@ -27,7 +30,10 @@ export function wasRestored(history: History, { lock, owner, from, to }: QueueEn
   )
 }
 
-/** Returns the spans in which an entry from before a rollback was at the head of the queue. */
+/**
+ * Returns the periods in which a fair lock's queue was blocked by a stale entry. Such an entry reappears when
+ * a failover loses the write that removed it.
+ */
 export function blockedByRestoredEntries(history: History, lock: string): Span[] {
   return queuesAfterRollbacks(history, lock).flatMap(({ rollback, owners, snapshots }) => {
     const blockedSnapshots = snapshots.filter(
@@ -40,18 +46,18 @@ export function blockedByRestoredEntries(history: History, lock: string): Span[]
 const queueCache = new WeakMap<History, Map<string, readonly RestoredQueue[]>>()
 
 /**
- * Returns the lock's queue as seen after each rollback. The result is cached, because every owner's check
- * needs it.
+ * Returns the waiters in a fair lock's queue after each loss of recent writes (a rollback). The result is
+ * cached, because it is needed again for every waiter.
  */
 function queuesAfterRollbacks(history: History, lock: string): readonly RestoredQueue[] {
   const queuesByLock = queueCache.get(history) ?? new Map<string, readonly RestoredQueue[]>()
   queueCache.set(history, queuesByLock)
-  const lockQueues = queuesByLock.get(lock) ?? findQueues(history, lock)
+  const lockQueues = queuesByLock.get(lock) ?? findQueuesAfterRollbacks(history, lock)
   queuesByLock.set(lock, lockQueues)
   return lockQueues
 }
 
-function findQueues(history: History, lock: string): readonly RestoredQueue[] {
+function findQueuesAfterRollbacks(history: History, lock: string): readonly RestoredQueue[] {
   if (history.spec(lock)?.kind !== 'fair') return []
   const lockSnapshots = history.snapshots.filter((snapshot) => snapshot.lock === lock)
   return history.rollbacksOf(lock).map((rollback) => {

@@ -1,7 +1,6 @@
 /**
- * Checks that no waiter starves. Once later callers have overtaken the longest waiter for about a second,
- * they must queue behind that waiter. Every waiter eventually becomes the longest waiter, so all are
- * protected.
+ * Checks that no waiter starves. Later callers may overtake the oldest waiter for about a second, and must
+ * then queue behind it. Every waiter eventually becomes the oldest, so this rule protects all waiters.
  */
 import type { Finding } from './findings.js'
 import { addRunningTime, isLongStall, mergeSpans, intersects, type Span } from '../history/intervals.js'
@@ -9,8 +8,8 @@ import type { Attempt, FaultSpan, Hold, History } from '../history/history.js'
 import { starvationBoundedLocks } from '../workloads/lock-specs.js'
 
 /**
- * The name of the fault that adds latency to one worker while the others compete. The starvation bound still
- * applies during this fault.
+ * The name of the fault that slows one worker's network while the other workers compete at full speed. Unlike
+ * other faults, it does not excuse starvation.
  */
 export const DISTANT_WORKER = 'one worker distant, the others busy'
 
@@ -18,24 +17,29 @@ export const DISTANT_WORKER = 'one worker distant, the others busy'
  * How long a waiter may be overtaken. The library reserves the lock for the waiter after one second. Another
  * second is allowed for the waiter's next poll and for the reservation's round trip.
  */
-const GRACE_MS = 2_000
+const OVERTAKING_GRACE_MS = 2_000
 /**
- * Calls that began within this time of each other count as simultaneous. The server orders waiters by the
- * wait times that they report, and those reports arrive with a delay.
+ * Calls that began within this time of each other may be served in either order. Each waiter reports to the
+ * server how long it has waited, and network delays make those reports imprecise.
  */
 const SIMULTANEOUS_WITHIN_MS = 1_000
 /**
- * How many overtaking grants are tolerated. They may have been in flight when the waiter's reservation took
- * effect: at most one for each permit of the largest semaphore.
+ * How many later callers may still get the lock after the library has reserved it for a starving waiter.
+ * Their requests may have been sent before the reservation took effect. The value is the permit count of the
+ * largest semaphore in the run.
  */
 const MAX_IN_FLIGHT_GRANTS = 3
 /** Connections and subscriptions are restored within this time after a fault. */
 const RECOVERY_MS = 2_000
-/** A waiter that stalls for this long may lose its reservation. */
+/**
+ * The library reserves the lock for a starving waiter. That reservation may expire if the waiter's process
+ * stalls for this long.
+ */
 const RESERVATION_LOSING_STALL_MS = 1_000
 /**
- * A hold that lasts this long may make the library suspend a waiter's reservation. The library does so after
- * a second without a release, but may notice a release half a second late.
+ * If a caller holds the lock for this long, the library may stop reserving the lock for a starving waiter.
+ * The library stops after one second without a release. This limit is half of that, because the library may
+ * notice a release up to 500 ms late.
  */
 const LONG_HOLD_MS = 500
 
@@ -49,7 +53,8 @@ export function checkStarvation(history: History): Finding[] {
     return attempts
       .filter(
         (attempt) =>
-          attempt.parent === undefined && waitEndOf(history, attempt) - attempt.invokedAt > GRACE_MS,
+          attempt.parent === undefined &&
+          waitEndOf(history, attempt) - attempt.invokedAt > OVERTAKING_GRACE_MS,
       )
       .flatMap((waiter) => checkWaiter(history, waiter, attempts))
   })
@@ -69,9 +74,12 @@ function checkWaiter(history: History, waiter: Attempt, attempts: readonly Attem
   )
   const exemptSpans = [
     ...attempts
-      .filter((other) => other !== waiter && other.invokedAt < invokedAt + SIMULTANEOUS_WITHIN_MS)
+      .filter(
+        (otherAttempt) =>
+          otherAttempt !== waiter && otherAttempt.invokedAt < invokedAt + SIMULTANEOUS_WITHIN_MS,
+      )
       .map((other) => ({ from: other.invokedAt, to: waitEndOf(history, other) })),
-    ...outages(history.faultsOn(process), RECOVERY_MS),
+    ...outageSpansOf(history.faultsOn(process), RECOVERY_MS),
     ...stalls.filter(({ from, to }) => to - from >= RESERVATION_LOSING_STALL_MS),
     ...(waiter.side === 'write' || waiter.permits > 1 ? suspendedReservationSpans(history, lock) : []),
   ]
@@ -79,7 +87,7 @@ function checkWaiter(history: History, waiter: Attempt, attempts: readonly Attem
     const lateGrants = grantsAfterGrace(overtakingHolds, span, stalls)
     const violatingGrant = lateGrants[MAX_IN_FLIGHT_GRANTS]
     if (violatingGrant === undefined) return []
-    const message = `${String(lateGrants.length)} later calls were granted before ${call}, which had been overtaken for over ${String(GRACE_MS)} ms`
+    const message = `${String(lateGrants.length)} later calls were granted before ${call}, which had been overtaken for over ${String(OVERTAKING_GRACE_MS)} ms`
     return [
       {
         check: 'starvation',
@@ -92,16 +100,17 @@ function checkWaiter(history: History, waiter: Attempt, attempts: readonly Attem
   })
 }
 
-function outages(faults: readonly FaultSpan[], recoveryMs: number): Span[] {
+function outageSpansOf(faults: readonly FaultSpan[], recoveryMs: number): Span[] {
   return faults
     .filter(({ fault }) => fault !== DISTANT_WORKER)
     .map(({ from, to }) => ({ from, to: to + recoveryMs }))
 }
 
 /**
- * Returns the spans in which the library may suspend the reservation of a writer or of a request for several
- * permits. A suspension lasts for a long hold, and for up to the same duration afterwards. Faults are
- * included, because they can leave a holder on the server that the history does not show.
+ * Returns the periods in which other callers may legitimately overtake a waiting writer, or a waiter that
+ * needs several permits. The library suspends such a waiter's reservation while another caller holds the lock
+ * for a long time, and for up to as long again afterwards. Faults are included, because they can leave a
+ * holder on the server that the history does not show.
  */
 function suspendedReservationSpans(history: History, lock: string): Span[] {
   const longHolds = history
@@ -110,13 +119,13 @@ function suspendedReservationSpans(history: History, lock: string): Span[] {
     .filter(({ from, to }) => to - from >= LONG_HOLD_MS)
   return [
     ...longHolds.map(({ from, to }) => ({ from, to: to + (to - from) })),
-    ...outages(history.faults, history.config.longestTtlMs),
+    ...outageSpansOf(history.faults, history.config.longestTtlMs),
   ]
 }
 
 /**
- * Whether a call has to let `waiter` go first. Re-entries and single attempts are exempt, and so is a reader
- * if the waiter is also a reader.
+ * Whether a call must not be granted the lock before `waiter`. The rule does not apply to re-entries, to
+ * calls that try only once, or to a reader when the waiter is also a reader.
  */
 function mustYieldTo({ parent, waitMs, invokedAt, side }: Attempt, waiter: Attempt): boolean {
   const areBothReaders = side === 'read' && waiter.side === 'read'
@@ -129,8 +138,8 @@ function mustYieldTo({ parent, waitMs, invokedAt, side }: Attempt, waiter: Attem
 }
 
 /**
- * Returns the grants in the span that came after the grace period. The grace period begins with the first
- * grant in the span, and stalls extend it.
+ * Returns the grants that overtook the waiter later than is allowed. Overtaking is allowed for
+ * `OVERTAKING_GRACE_MS` after the first overtaking grant in the span, not counting process stalls.
  */
 function grantsAfterGrace(
   overtakingHolds: readonly Hold[],
@@ -138,13 +147,13 @@ function grantsAfterGrace(
   stalls: readonly Span[],
 ): Hold[] {
   const grantsInSpan = overtakingHolds.filter(({ grantedAt }) => grantedAt >= from && grantedAt < to)
-  const graceEndsAt = addRunningTime(grantsInSpan[0]?.grantedAt ?? to, GRACE_MS, stalls)
+  const graceEndsAt = addRunningTime(grantsInSpan[0]?.grantedAt ?? to, OVERTAKING_GRACE_MS, stalls)
   return grantsInSpan.filter(({ grantedAt }) => grantedAt > graceEndsAt)
 }
 
-/** The parts of `span` that none of the others covers. */
-function gapsIn(span: Span, others: readonly Span[]): Span[] {
-  const coveredSpans = mergeSpans(others.filter((other) => intersects(other, span)))
+/** Returns the parts of `span` that are outside all of `coveringSpans`. */
+function gapsIn(span: Span, coveringSpans: readonly Span[]): Span[] {
+  const coveredSpans = mergeSpans(coveringSpans.filter((other) => intersects(other, span)))
   const gapStarts = [span.from, ...coveredSpans.map(({ to }) => to)]
   return gapStarts
     .map((from, i) => ({ from, to: coveredSpans[i]?.from ?? span.to }))

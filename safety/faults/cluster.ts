@@ -17,8 +17,8 @@ import {
 /** The number of locks whose hash slots `halfMigrateSlots` migrates at the same time. */
 const HALF_MIGRATED_LOCK_COUNT = 4
 /**
- * How long to wait after a failover before killing the new primary. Until then, its replica may be unable to
- * win an election.
+ * The minimum time between a failover and killing the new primary. If the new primary died sooner, its
+ * replica might be unable to win the election to replace it.
  */
 const MIN_FAILOVER_GAP_MS = 6_000
 
@@ -83,7 +83,7 @@ const stopPrimary = topologyFault(
   },
 )
 
-const handOver = topologyFault(
+const plannedFailover = topologyFault(
   'cluster',
   'planned failover (CLUSTER FAILOVER)',
   async (topology, context) => {
@@ -120,9 +120,9 @@ const halfMigrateSlots = topologyFault(
   'slots half migrated, keys on both nodes',
   async ({ servers }, context) => {
     const { random, specs, watchdogMs } = context
-    const names = random.shuffled(specs.map(({ name }) => name)).slice(0, HALF_MIGRATED_LOCK_COUNT)
+    const lockNames = random.shuffled(specs.map(({ name }) => name)).slice(0, HALF_MIGRATED_LOCK_COUNT)
     const migrationsBySlot = new Map<number, Migration>()
-    for (const name of names) {
+    for (const name of lockNames) {
       const slot = slotOf(name)
       const migration = migrationsBySlot.get(slot) ?? (await servers.migrate(slot))
       migrationsBySlot.set(slot, migration)
@@ -155,7 +155,7 @@ const rollingRestart = topologyFault(
  * Restarts a primary's only replica without its data. Grants need no acknowledgement until that replica has
  * finished its full sync.
  */
-const emptyReplica = topologyFaultWithRecovery(
+const restartReplicaEmpty = topologyFaultWithRecovery(
   'cluster',
   'replica restarted without its data, then a full sync',
   {
@@ -184,10 +184,10 @@ export const CLUSTER_FAULTS = {
   killPrimary,
   cutReplica,
   stopPrimary,
-  handOver,
+  handOver: plannedFailover,
   moveSlot,
   halfMigrateSlots,
-  emptyReplica,
+  emptyReplica: restartReplicaEmpty,
   rollingRestart,
   pauseAll: pauseClients('cluster', 'ALL'),
   pauseWrites: pauseClients('cluster', 'WRITE'),

@@ -141,13 +141,15 @@ const slowRequests: Fault = {
 }
 
 /**
- * How long the workers compete at full speed. The time must exceed the grace period of the starvation check.
+ * How long the workers compete for locks without pausing. It must be longer than the time for which the
+ * starvation check allows a waiter to be overtaken.
  */
 const COMPETITION_DURATION_MS = 6_000
 
-const distantWorker: Fault = {
+const highLatencyWorker: Fault = {
   name: DISTANT_WORKER,
-  // This fault counts as affecting all workers, because their extra load can saturate a database.
+  // Only one worker is slowed, but all workers compete at full speed, which can overload a database. The
+  // fault therefore affects all workers.
   on: 'all',
   inject: async ({ workers }, victim) => {
     victim.network.delayRequests(20)
@@ -196,9 +198,9 @@ const lostPermitReplies: Fault = {
 }
 
 /** Drops the replies to scripts whose first key starts with `prefix`. */
-async function loseReplies({ workers, watchdogMs }: FaultContext, prefix: string): Promise<void> {
+async function loseReplies({ workers, watchdogMs }: FaultContext, keyPrefix: string): Promise<void> {
   const matchesPrefix = ({ argv }: Request): boolean =>
-    /^EVAL/i.test(argv[0] ?? '') && argv[3]?.startsWith(prefix) === true
+    /^EVAL/i.test(argv[0] ?? '') && argv[3]?.startsWith(keyPrefix) === true
   for (const { network } of workers)
     network.dropReply(({ request }) => request !== undefined && matchesPrefix(request), 3)
   await sleep(watchdogMs / 2)
@@ -266,7 +268,7 @@ export const NETWORK_FAULTS = {
   heldRepliesToAll: withholdRepliesToAll,
   slowReplies,
   slowRequests,
-  distantWorker,
+  distantWorker: highLatencyWorker,
 } as const satisfies Readonly<Record<string, Fault>>
 
 /**

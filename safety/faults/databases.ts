@@ -49,8 +49,8 @@ function serverFault(
 }
 
 /**
- * Simulates a firewall or load balancer: the server sees the connection close, and the worker sees only
- * silence.
+ * Simulates a firewall or load balancer that drops a connection. The server sees the connection close, but
+ * the worker's side stays open and receives nothing.
  */
 const cutServerSide: Fault = {
   name: 'connections of a worker cut on the server side only',
@@ -69,13 +69,13 @@ const lostWriteReplies = dropRepliesFault(
 )
 
 /** Drops the replies to COMMIT, which only operations on several rows send. */
-const lostCommits = dropRepliesFault('commit applied, connection cut before the reply', /COMMIT/)
+const lostCommitReplies = dropRepliesFault('commit applied, connection cut before the reply', /COMMIT/)
 
 /**
  * Drops the replies to updates of latch and semaphore counters. A counter's row data starts with `{"c":`. The
  * pattern also matches that prefix in hex, because MySQL receives the data hex-encoded.
  */
-const lostCounts = dropRepliesFault(
+const lostCounterReplies = dropRepliesFault(
   'permit or latch count applied, connection cut before the reply',
   /(UPDATE|INSERT)[^]*(\{"c":|7b2263223a)/i,
 )
@@ -111,9 +111,9 @@ function isNotification({ bytes }: Reply): boolean {
   return offset > 0 && offset === bytes.length
 }
 
-/** Simulates an idle timeout or an administrator who ends sessions. */
-const closedConnections = closeConnectionsFault('connections closed by the server', 'normal')
-const closedListeners = closeConnectionsFault('listening connections closed by the server', 'pubsub')
+/** Makes the server close the workers' command connections, as an idle timeout or an administrator would. */
+const closeCommandConnections = closeConnectionsFault('connections closed by the server', 'normal')
+const closeListenerConnections = closeConnectionsFault('listening connections closed by the server', 'pubsub')
 
 function closeConnectionsFault(name: string, type: ConnectionType): Fault {
   return {
@@ -132,10 +132,10 @@ export const DATABASE_FAULTS = {
   restartServer,
   cutServerSide,
   lostWriteReplies,
-  lostCommits,
-  lostCounts,
-  closedConnections,
+  lostCommits: lostCommitReplies,
+  lostCounts: lostCounterReplies,
+  closedConnections: closeCommandConnections,
 } as const
 
 /** The faults for PostgreSQL's LISTEN and NOTIFY. */
-export const NOTIFICATION_FAULTS = { lostNotifications, closedListeners } as const
+export const NOTIFICATION_FAULTS = { lostNotifications, closedListeners: closeListenerConnections } as const

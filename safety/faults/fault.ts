@@ -48,11 +48,11 @@ export function longFaultDurationMs({ random, watchdogMs }: FaultContext): numbe
 
 /** Records that a primary has just failed, and that its last unacknowledged writes may be lost. */
 export function recordPrimaryFailure({ record }: FaultContext, slots?: Slots): void {
-  const at = now()
-  record({ is: 'rolled-back', from: at, why: 'renewals', slots }, at)
+  const failedAt = now()
+  record({ is: 'rolled-back', from: failedAt, why: 'renewals', slots }, failedAt)
 }
 
-interface Isolation {
+interface ReplicaIsolation {
   /** When the replicas were cut off. */
   readonly from: number
   readonly replication: Replication | undefined
@@ -67,7 +67,7 @@ interface Isolation {
 export async function killIsolatedPrimary(
   { random, record }: FaultContext,
   primary: RedisServer,
-  { from, replication, slots }: Isolation,
+  { from, replication, slots }: ReplicaIsolation,
 ): Promise<void> {
   await sleep(random.between(300, 900))
   await primary.kill()

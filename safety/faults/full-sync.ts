@@ -3,8 +3,8 @@ import { eventually } from '../../test/support/eventually.js'
 import type { RedisServer } from '../../test/support/server.js'
 
 /**
- * The duration of a slowed full sync. It exceeds every lease time, so the `regrant` check fails if a grant
- * wrongly waits for a syncing replica.
+ * How long a deliberately slowed full sync takes. It is longer than any lease. If the library wrongly waits
+ * for a syncing replica, locks stay unavailable for long enough to fail the `regrant` check.
  */
 const FULL_SYNC_MS = 8_000
 const FULL_SYNC_TIMEOUT_MS = 90_000

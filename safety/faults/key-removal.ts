@@ -14,15 +14,19 @@ import { now } from '../history/journal.js'
 import type { FaultContext } from './fault.js'
 import type { LockSpec } from '../workloads/lock-specs.js'
 
-/** The part of a `FaultContext` that a removal needs. `specs` lists the locks that have keys on the server. */
+/**
+ * What a fault needs to flush or evict one server's keys and record the loss. `specs` lists the locks that
+ * have keys on that server.
+ */
 export interface RemovalContext extends Pick<FaultContext, 'specs' | 'members' | 'record'> {
   /** The server's hash slots. Undefined means all slots. */
   readonly slots?: Slots | undefined
 }
 
 /**
- * Returns the removal context for one of a red lock's independent servers. All other locks, latches and
- * semaphores are stored on the first server, so the other servers get an empty slot list.
+ * Returns the context for removing keys from one of the independent servers that red locks use. Only the
+ * first of these servers also stores other locks, latches and semaphores. The others get an empty list of
+ * hash slots, so that their data loss does not count as affecting those keys.
  */
 export function memberContext(context: FaultContext, port: number): RemovalContext {
   return { ...context, slots: port === context.members[0] ? undefined : [] }
@@ -33,7 +37,10 @@ type Command = readonly (string | number)[]
 const CLIENT_PAUSE_MS = 60_000
 const FILLER_KEY_COUNT = 300
 const FILLER_BYTES = 10_000
-/** An evicted fencing counter is restored this far above its last known value. */
+/**
+ * The amount that is added to a fencing counter's last known value when the counter is restored after an
+ * eviction. The margin covers tokens that were issued after that value was read.
+ */
 const TOKEN_RESTORE_MARGIN = 1_000
 
 /** A Lua script that flushes the server but preserves the fencing counters, which are passed in KEYS. */
@@ -55,7 +62,8 @@ const DELETE_FILLERS_SCRIPT = `for i = 1, ARGV[1] do redis.call('del', KEYS[1] .
 const REPAIR_COUNTER_SCRIPT = `redis.call('set', KEYS[1], ARGV[1], 'NX')`
 
 /**
- * Repairs a semaphore that lost one of its two keys. KEYS: its counter and its permit IDs. ARGV: its total
+ * A Lua script that resets a semaphore after one of its two keys was evicted. KEYS[1] is the counter of
+ * available permits, and KEYS[2] holds the IDs of the acquired permits. ARGV[1] is the total number of
  * permits.
  */
 const REPAIR_PERMITS_SCRIPT = `
@@ -63,22 +71,22 @@ if redis.call('exists', KEYS[1]) == 0 then redis.call('del', KEYS[2])
 elseif redis.call('exists', KEYS[2]) == 0 then redis.call('set', KEYS[1], ARGV[1]) end`
 
 /** A Lua script that returns a lock's remaining TTL, followed by its owners. KEYS: the lock's key. */
-const READ_VOTES_SCRIPT = `return {redis.call('pttl', KEYS[1]), unpack(redis.call('hkeys', KEYS[1]))}`
+const READ_OWNERS_SCRIPT = `return {redis.call('pttl', KEYS[1]), unpack(redis.call('hkeys', KEYS[1]))}`
 
 /** Flushes the server, except for fencing counters. `followingCommands` are sent in the same pipeline. */
 export async function flushAll(
   port: number,
-  removal: RemovalContext,
+  removalContext: RemovalContext,
   followingCommands: readonly Command[] = [],
 ): Promise<void> {
-  const { specs, record, slots } = removal
+  const { specs, record, slots } = removalContext
   await using connection = await RespConnection.open(port)
-  const sha = String(await connection.send('SCRIPT', 'LOAD', SNAPSHOT_SCRIPT))
+  const snapshotScriptSha = String(await connection.send('SCRIPT', 'LOAD', SNAPSHOT_SCRIPT))
   const counterKeys = tokenCounterKeys(specs)
-  const votes = await votesOnOtherMembers(port, removal)
+  const votes = await readOwnersOnOtherServers(port, removalContext)
   const flushSentAt = now()
-  const snapshots = await sendAll(connection, [
-    ...specs.map((spec) => ['EVALSHA', sha, ...snapshotArgs(spec)]),
+  const snapshots = await sendPipelined(connection, [
+    ...specs.map((spec) => ['EVALSHA', snapshotScriptSha, ...snapshotArgs(spec)]),
     ['EVAL', FLUSH_SCRIPT, counterKeys.length, ...counterKeys],
     ...followingCommands,
   ])
@@ -88,21 +96,21 @@ export async function flushAll(
       is: 'forced',
       from: flushSentAt,
       lock,
-      fields: fieldsIn(snapshots[i] ?? null),
+      fields: holderFieldsIn(snapshots[i] ?? null),
       votes: votes.get(lock),
     })
 }
 
 /** Flushes and kills a server, so that it restarts without its data. */
-export async function flushAndKill(server: RedisServer, removal: RemovalContext): Promise<void> {
+export async function flushAndKill(server: RedisServer, removalContext: RemovalContext): Promise<void> {
   // The pause keeps clients from writing between the flush and the kill.
-  await flushAll(server.port, removal, [['CLIENT', 'PAUSE', CLIENT_PAUSE_MS, 'ALL']])
+  await flushAll(server.port, removalContext, [['CLIENT', 'PAUSE', CLIENT_PAUSE_MS, 'ALL']])
   await server.kill()
 }
 
 /** Makes the server evict about half of its keys at random. */
-export async function evictSome(port: number, removal: RemovalContext): Promise<void> {
-  const { specs, record, slots } = removal
+export async function evictSome(port: number, removalContext: RemovalContext): Promise<void> {
+  const { specs, record, slots } = removalContext
   await using connection = await RespConnection.open(port)
   const sha = String(await connection.send('SCRIPT', 'LOAD', SNAPSHOT_SCRIPT))
   const snapshotCommands = [
@@ -123,11 +131,11 @@ export async function evictSome(port: number, removal: RemovalContext): Promise<
   await connection.send('EVAL', FILL_SCRIPT, 1, fillerPrefix, FILLER_KEY_COUNT, FILLER_BYTES)
   const usedBytes = /^used_memory:(\d+)/m.exec(String(await connection.send('INFO', 'memory')))?.[1]
   const memoryLimitBytes = Number(usedBytes) - (FILLER_KEY_COUNT * FILLER_BYTES) / 2
-  const votes = await votesOnOtherMembers(port, removal)
+  const votes = await readOwnersOnOtherServers(port, removalContext)
   const evictionSentAt = now()
   // Redis executes commands from one write without interleaving others, and evicts before a command, never
   // during one.
-  const replies = await sendAll(connection, [
+  const replies = await sendPipelined(connection, [
     ...snapshotCommands,
     ['CONFIG', 'SET', 'maxmemory', memoryLimitBytes],
     ['PING'],
@@ -141,44 +149,58 @@ export async function evictSome(port: number, removal: RemovalContext): Promise<
     replies.slice(-snapshotCommands.length),
   ]
   for (const [i, spec] of specs.entries()) {
-    const evictedHolders = removedItems(fieldsIn(repliesBefore[i] ?? null), fieldsIn(repliesAfter[i] ?? null))
+    const evictedHolders = removedItems(
+      holderFieldsIn(repliesBefore[i] ?? null),
+      holderFieldsIn(repliesAfter[i] ?? null),
+    )
     const evictedKeys = removedItems(
       toStrings(repliesBefore.at(-1) ?? null),
       toStrings(repliesAfter.at(-1) ?? null),
     )
-    const fields = [...evictedHolders, ...readersOf(spec, evictedKeys)]
-    record({ is: 'forced', from: evictionSentAt, lock: spec.name, fields, votes: votes.get(spec.name) })
+    const removedHolderFields = [...evictedHolders, ...evictedReadersOf(spec, evictedKeys)]
+    record({
+      is: 'forced',
+      from: evictionSentAt,
+      lock: spec.name,
+      fields: removedHolderFields,
+      votes: votes.get(spec.name),
+    })
   }
   await connection.send('EVAL', DELETE_FILLERS_SCRIPT, 1, fillerPrefix, FILLER_KEY_COUNT)
 }
 
-/** Returns, for each red lock, the owners that hold it on the servers other than the one at `port`. */
-async function votesOnOtherMembers(
+/**
+ * Reads which owners hold each red lock on its other servers, that is, on all except the server at `port`.
+ */
+async function readOwnersOnOtherServers(
   port: number,
   { specs, members }: RemovalContext,
 ): Promise<ReadonlyMap<string, Votes>> {
   const votes = new Map<string, Votes>()
   for (const { name } of specs.filter(({ kind }) => kind === 'red')) {
-    const votesByServer = await Promise.all(
-      members.filter((memberPort) => memberPort !== port).map((memberPort) => readVotes(memberPort, name)),
+    const ownersByServer = await Promise.all(
+      members
+        .filter((memberPort) => memberPort !== port)
+        .map((memberPort) => readOwnersOnServer(memberPort, name)),
     )
-    votes.set(name, { members: members.length, others: votesByServer.flat() })
+    votes.set(name, { members: members.length, others: ownersByServer.flat() })
   }
   return votes
 }
 
-async function readVotes(port: number, lock: string): Promise<Votes['others']> {
+async function readOwnersOnServer(port: number, lock: string): Promise<Votes['others']> {
   await using connection = await RespConnection.open(port)
   const sentAt = now()
-  const [ttlMs, ...fields] = toStrings(await connection.send('EVAL', READ_VOTES_SCRIPT, 1, lock))
+  const [ttlMs, ...fields] = toStrings(await connection.send('EVAL', READ_OWNERS_SCRIPT, 1, lock))
   return fields.map((field) => ({ field, until: sentAt + Number(ttlMs) }))
 }
 
 /** Sends the commands in one write, so that no other client's command runs between them. */
-function sendAll(connection: RespConnection, commands: readonly Command[]): Promise<readonly Value[]> {
+function sendPipelined(connection: RespConnection, commands: readonly Command[]): Promise<readonly Value[]> {
   const [firstCommand, ...otherCommands] = commands.map((command) => encode(command.map(String)))
   if (firstCommand === undefined) return Promise.resolve([])
-  // The first call sends all commands. The empty writes only wait for the remaining replies.
+  // The first `sendBytes` call writes all commands at once. Each call resolves to one reply, so the later
+  // calls write nothing and only collect the remaining replies.
   return Promise.all([
     connection.sendBytes(Buffer.concat([firstCommand, ...otherCommands])),
     ...otherCommands.map(() => connection.sendBytes(Buffer.alloc(0))),
@@ -189,12 +211,12 @@ async function buildRepairCommands(
   connection: RespConnection,
   specs: readonly LockSpec[],
 ): Promise<readonly Command[]> {
-  const counters = await Promise.all(
+  const tokenCounters = await Promise.all(
     tokenCounterKeys(specs).map(async (key) => ({ key, value: Number(await connection.send('GET', key)) })),
   )
   const semaphores = specs.filter(({ kind }) => kind === 'permits')
   return [
-    ...counters.map(({ key, value }) => [
+    ...tokenCounters.map(({ key, value }) => [
       'EVAL',
       REPAIR_COUNTER_SCRIPT,
       1,
@@ -212,8 +234,8 @@ function tokenCounterKeys(specs: readonly LockSpec[]): string[] {
   return specs.filter(({ kind }) => kind === 'fenced').map(({ name }) => `redisson_lock_token:{${name}}`)
 }
 
-/** Returns the holder fields in a reply of `SNAPSHOT_SCRIPT`, leaving out expired readers. */
-function fieldsIn(reply: Value): string[] {
+/** Returns the IDs of a lock's holders from a reply of `SNAPSHOT_SCRIPT`. Expired readers are left out. */
+function holderFieldsIn(reply: Value): string[] {
   return parseSnapshot(reply)
     .holders.filter(({ count }) => count > 0)
     .map(({ field }) => field)
@@ -223,10 +245,13 @@ function removedItems(itemsBefore: readonly string[], itemsAfter: readonly strin
   return itemsBefore.filter((item) => !itemsAfter.includes(item))
 }
 
-/** Returns the readers of a read/write lock whose per-hold expiry keys are among the removed `keys`. */
-function readersOf({ name, kind }: LockSpec, keys: readonly string[]): string[] {
+/**
+ * Returns the readers of a read/write lock that an eviction removed. Each read hold has its own expiry key,
+ * so a reader counts as removed if one of its expiry keys is in `removedKeys`.
+ */
+function evictedReadersOf({ name, kind }: LockSpec, removedKeys: readonly string[]): string[] {
   if (kind !== 'read-write') return []
   const keyPrefix = `{${name}}:`
-  const holdKeys = keys.filter((key) => key.startsWith(keyPrefix))
+  const holdKeys = removedKeys.filter((key) => key.startsWith(keyPrefix))
   return holdKeys.map((key) => key.slice(keyPrefix.length).replace(/:rwlock_timeout:\d+$/, ''))
 }

@@ -69,7 +69,8 @@ const cutReplicas = topologyFault(
   async (topology, context) => {
     const oldPrimary = topology.servers.primary
     const isolatedAt = now()
-    for (const replica of topology.servers.replicas) await waitForOffset(replica, await offsetOf(oldPrimary))
+    for (const replica of topology.servers.replicas)
+      await waitForOffset(replica, await readReplicationOffset(oldPrimary))
     await topology.servers.loseWritesInFailover(() =>
       killIsolatedPrimary(context, oldPrimary, { from: isolatedAt, replication: topology.replication }),
     )
@@ -77,7 +78,10 @@ const cutReplicas = topologyFault(
   },
 )
 
-/** Promotes a replica that was cut off while the other replica acknowledged the grants. */
+/**
+ * Disconnects one replica, kills the primary and then promotes the disconnected replica. The grants that only
+ * the other replica acknowledged are lost.
+ */
 const promoteLaggingReplica = topologyFault(
   'replicas',
   'primary killed, the lagging replica promoted',
@@ -112,7 +116,7 @@ const demotePrimary = topologyFault(
     const takeoverAt = now()
     const redirectAfterDemotion = async (): Promise<void> => {
       await eventually(
-        async () => (await infoOf(oldPrimary)).includes('role:slave'),
+        async () => (await readReplicationInfo(oldPrimary)).includes('role:slave'),
         'the old primary to be demoted',
       )
       record({ is: 'rolled-back', from: partition.from, why: 'renewals', takeoverAt })
@@ -157,7 +161,7 @@ const rollingRestart = topologyFault(
 async function failOverTo(servers: Replicas, newPrimary: RedisServer): Promise<RedisServer> {
   const oldPrimary = servers.primary
   await oldPrimary.send('CLIENT', 'PAUSE', WRITE_PAUSE_MS, 'WRITE')
-  await waitForOffset(newPrimary, await offsetOf(oldPrimary))
+  await waitForOffset(newPrimary, await readReplicationOffset(oldPrimary))
   await servers.promote(newPrimary)
   await oldPrimary.send('CLIENT', 'UNPAUSE')
   return newPrimary
@@ -167,7 +171,9 @@ const WRITE_PAUSE_MS = 60_000
 
 /** A partition in which replicas receive nothing, although their connections to the primary stay open. */
 interface ReplicaPartition extends Disposable {
-  /** The replicas have every write made before this time. */
+  /**
+   * The start of the period whose writes the replicas may lack. They have every write made before this time.
+   */
   readonly from: number
 }
 
@@ -178,7 +184,7 @@ async function partitionReplicas(
   const proxy = await startProxy({ port: servers.portOf(servers.primary) })
   for (const replica of replicas) await replicateFrom(servers, replica, proxy.port)
   const partitionedAt = now()
-  for (const replica of replicas) await waitForOffset(replica, await offsetOf(servers.primary))
+  for (const replica of replicas) await waitForOffset(replica, await readReplicationOffset(servers.primary))
   proxy.blackHole()
   return {
     from: partitionedAt,
@@ -189,13 +195,14 @@ async function partitionReplicas(
 }
 
 async function waitForOffset(replica: RedisServer, offset: number): Promise<void> {
-  await eventually(async () => (await offsetOf(replica)) >= offset, 'the replica to catch up')
+  await eventually(async () => (await readReplicationOffset(replica)) >= offset, 'the replica to catch up')
 }
 
 /** Points a replica at `port`, and resolves when both the replica and the primary report the connection. */
 async function replicateFrom(servers: Replicas, replica: RedisServer, port: number): Promise<void> {
   await replica.send('REPLICAOF', '127.0.0.1', port)
-  const isConnected = async (): Promise<boolean> => (await infoOf(replica)).includes('master_link_status:up')
+  const isConnected = async (): Promise<boolean> =>
+    (await readReplicationInfo(replica)).includes('master_link_status:up')
   await eventually(isConnected, 'the replica to connect to its primary')
   await waitForReplicas(servers.primary, servers.replicas.length)
 }
@@ -221,19 +228,19 @@ async function completeFailover(
 
 async function findMostUpToDateReplica(replicas: readonly RedisServer[]): Promise<RedisServer | undefined> {
   const offsets = await Promise.all(
-    replicas.map(async (replica) => ({ replica, offset: await offsetOf(replica) })),
+    replicas.map(async (replica) => ({ replica, offset: await readReplicationOffset(replica) })),
   )
   return offsets.sort((a, b) => b.offset - a.offset)[0]?.replica
 }
 
 /** Returns the replication offset of a replica or primary. */
-async function offsetOf(server: RedisServer): Promise<number> {
-  const info = await infoOf(server)
+async function readReplicationOffset(server: RedisServer): Promise<number> {
+  const info = await readReplicationInfo(server)
   const [, offset] = /^slave_repl_offset:(\d+)/m.exec(info) ?? /^master_repl_offset:(\d+)/m.exec(info) ?? []
   return Number(offset ?? 0)
 }
 
-async function infoOf(server: RedisServer): Promise<string> {
+async function readReplicationInfo(server: RedisServer): Promise<string> {
   return String(await server.send('INFO', 'replication'))
 }
 

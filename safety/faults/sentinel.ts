@@ -66,7 +66,7 @@ async function followPrimary({ servers }: SentinelTopology, server: RedisServer)
  * Restarts one replica without its data. The other replica keeps acknowledging grants. Grants must not wait
  * for the restarted replica while it is syncing.
  */
-const emptyReplica = topologyFaultWithRecovery(
+const restartReplicaEmpty = topologyFaultWithRecovery(
   'sentinel',
   'replica restarted without its data, then a full sync',
   {
@@ -122,7 +122,8 @@ async function restartReplica(
 
 /**
  * Blocks the workers' connections to a server while `work` runs. The test servers have no config file, so a
- * replica restarts as a primary. Workers must not see that, because it would not happen in production.
+ * restarted replica acts as a primary until it is reconfigured. A production replica would not do that, so
+ * workers must not connect to it during that time.
  */
 async function whileHiddenFromWorkers(
   { topology, workers }: FaultContext,
@@ -213,7 +214,7 @@ export const SENTINEL_FAULTS = {
   cutReplicas,
   stopPrimary,
   stopReplica,
-  emptyReplica,
+  emptyReplica: restartReplicaEmpty,
   rollingRestart,
   pauseAll: pauseClients('sentinel', 'ALL', waitUntilStable),
   pauseWrites: pauseClients('sentinel', 'WRITE', waitUntilStable),

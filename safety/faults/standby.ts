@@ -51,7 +51,7 @@ const failover = standbyFault('primary killed, standby promoted', (topology, con
  * Returns a fault that cuts off the standby, interrupts the commits that wait for it, and then fails over.
  * The interrupted commits are visible on the old primary, but the standby never receives them.
  */
-function failoverAfter(interruption: Interruption, name: string): Fault {
+function interruptedCommitsFault(interruption: Interruption, name: string): Fault {
   return standbyFault(name, async (topology, context) => {
     const cutAt = now()
     topology.database.cut()
@@ -100,7 +100,7 @@ export const STANDBY_FAULTS = {
   cutOff: cutOffStandby,
   cancelledWaits,
   failover,
-  cancelledFailover: failoverAfter('cancel', 'waiting commits cancelled, standby promoted'),
-  terminatedFailover: failoverAfter('terminate', 'waiting sessions terminated, standby promoted'),
+  cancelledFailover: interruptedCommitsFault('cancel', 'waiting commits cancelled, standby promoted'),
+  terminatedFailover: interruptedCommitsFault('terminate', 'waiting sessions terminated, standby promoted'),
   splitBrain,
 } as const

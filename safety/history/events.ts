@@ -29,7 +29,7 @@ export type CallEvent =
       readonly permits?: number | undefined
       /** The call has a fixed lease time, so the watchdog does not renew it. */
       readonly leased?: true | undefined
-      /** The call has a minimum hold, so the lock may stay taken after the release. */
+      /** Set if the call used `minHold`. The lock may then stay taken after the caller has released it. */
       readonly keeps?: true | undefined
       /** The call belongs to the final round, in which every worker acquires every lock. */
       readonly final?: true | undefined
@@ -81,8 +81,8 @@ export type CallEvent =
   | { readonly is: 'wrote' }
 
 /**
- * One completed use of a latch, from setting its count to the end of the wait. `lastAt` is the time just
- * before the last count-down was sent.
+ * The result of one latch test, in which a worker sets a latch's count, waits for the latch and counts it
+ * down to zero. `lastAt` is the time just before the last count-down was sent.
  */
 export interface LatchEvent {
   readonly is: 'latch'
@@ -100,9 +100,9 @@ export interface SemaphoreEvent {
   readonly from: number
   /** The highest number of permits in use at once. */
   readonly most: number
-  /** When the limit was first exceeded, or undefined if it never was. */
+  /** When more permits were first in use than the semaphore has, or undefined if that never happened. */
   readonly overAt?: number | undefined
-  /** How long the limit was exceeded in total. */
+  /** The total time during which more permits were in use than the semaphore has. */
   readonly overMs: number
   /** The permits available at the end of the round. */
   readonly left: number
@@ -113,7 +113,7 @@ export interface HandOverEvent {
   readonly is: 'handed'
   readonly lock: string
   readonly from: number
-  /** When the release was about to be sent. */
+  /** The time just before the holder sent its release command. */
   readonly releasedAt: number
   /** When the waiter got the lock, or null if it timed out. */
   readonly grantedAt: number | null
@@ -122,8 +122,8 @@ export interface HandOverEvent {
 /** An event on a semaphore or latch that all workers share. */
 export type SharedObjectEvent =
   /**
-   * A worker held permits between the times `from` and `to`. `invokedAt` is when it sent the first command
-   * for them.
+   * A worker held `permits` permits of a semaphore from the time `from` to the time `to`. `invokedAt` is when
+   * the worker started to acquire them.
    */
   | {
       readonly is: 'used'
@@ -187,7 +187,8 @@ export type CoordinatorEvent =
       readonly lock: string
       readonly fields: readonly string[]
       /**
-       * Set only for a red lock. It describes the lock's keys on the servers that the fault did not affect.
+       * The owners that still held the lock on the servers that the fault did not affect. It is set only for
+       * a red lock, which is stored on several servers.
        */
       readonly votes?: Votes | undefined
     }
@@ -202,8 +203,8 @@ export type CoordinatorEvent =
       readonly from: number
       readonly why: RollbackCause
       /**
-       * The earliest time at which a new primary can exist. Defaults to `from` if `why` is `split`, and
-       * otherwise to the time of the event.
+       * The earliest time at which a replica can have become the new primary. After a split brain (`why` is
+       * `split`), the default is `from`. Otherwise the default is the time of this event.
        */
       readonly takeoverAt?: number | undefined
       readonly slots?: Slots | undefined
@@ -234,17 +235,22 @@ export type CoordinatorEvent =
   /** The keys and subscriptions that remained on the servers at the end. */
   | { readonly is: 'remains'; readonly keys: readonly RemainingKey[]; readonly channels: readonly string[] }
 
-/** The hash slots of the server that lost data. If an event omits them, the server stores all keys. */
+/**
+ * The ranges of Redis Cluster hash slots on a server that lost data. An event without slots affects all keys.
+ */
 export type Slots = readonly { readonly from: number; readonly to: number }[]
 
 /**
- * The state of a red lock on its other servers just before one server lost the key. Each server that stores
- * the lock for an owner counts as one vote for that owner.
+ * A red lock is held by the owner that has its key on a majority of independent servers. When one server
+ * loses the key, this record shows which owners held the key on the other servers just before the loss.
  */
 export interface Votes {
   /** The total number of servers that the red lock uses. */
   readonly members: number
-  /** The lock's owner on each of the other servers. `until` is when that key expires unless it is renewed. */
+  /**
+   * The owners that hold the lock on the servers that did not lose the key. `field` is the owner ID, and
+   * `until` is when that server's key expires unless it is renewed.
+   */
   readonly others: readonly { readonly field: string; readonly until: number }[]
 }
 
@@ -266,8 +272,8 @@ export interface RemainingKey {
 }
 
 /**
- * The time and source of an event. `process` is `world` for the coordinator, and
- * `<worker number>.<incarnation>` for a worker.
+ * When an event happened (`t`), and which process recorded it. The coordinator's process name is `world`. A
+ * worker's is `<worker number>.<start count>`, where the count increases with each restart.
  */
 interface EventStamp {
   readonly t: number
@@ -286,7 +292,10 @@ export interface RunConfig {
   readonly acks?: Acks | undefined
   /** How many replicas each healthy primary has. */
   readonly replicas?: number | undefined
-  /** Servers redirect workers to addresses that bypass the proxies, so some WAIT replies are not recorded. */
+  /**
+   * Whether the servers can redirect workers to addresses that bypass the proxies. The proxies record the
+   * replies to WAIT commands, so some of those replies are then missing from the history.
+   */
   readonly redirects?: boolean | undefined
   /** Whether the store supports semaphores without leases. @defaultValue true */
   readonly bare?: boolean | undefined
@@ -297,6 +306,9 @@ export interface RunConfig {
   /** The longest TTL that any lease may have. */
   readonly longestTtlMs: number
   readonly commandTimeoutMs: number
-  /** How long the reply to a renewal may take while no process stalls and no fault delays it. */
+  /**
+   * The maximum time that a renewal may take to get its reply under normal conditions, without faults or
+   * process stalls.
+   */
   readonly renewalReplyMs: number
 }

@@ -21,17 +21,20 @@ export interface Attempt {
   readonly process: string
   readonly lock: string
   readonly parent: string | undefined
-  /** If this attempt describes one member of a multi-lock, the ID of the multi-lock's call. */
+  /**
+   * The ID of the enclosing multi-lock call. It is set only if this attempt is for one of the locks that make
+   * up a multi-lock.
+   */
   readonly whole: string | undefined
   readonly side: 'read' | 'write' | undefined
   readonly permits: number
   readonly invokedAt: number
-  /** The longest that the call may wait, until its timeout or abort. */
+  /** The maximum time for which the call waits for the lock before it times out or is aborted. */
   readonly waitMs: number
   readonly final: boolean
   /** The call has a fixed lease time, so the watchdog does not renew it. */
   readonly leased: boolean
-  /** The call has a minimum hold, so the lock may stay taken after the release. */
+  /** Whether the call set `minHold`. If so, the lock may stay taken after the caller has released it. */
   readonly keeps: boolean
   /** When the call was granted or refused. */
   endedAt: number | undefined
@@ -46,11 +49,17 @@ export interface Grant extends Span {
   readonly until: number
 }
 
-/** The state shared by all leases of one owner, including nested leases and local hand-overs. */
+/**
+ * The state that all leases with the same owner ID share on one lock. An owner has several leases if it
+ * re-enters the lock, or if the lock passes between callers in one process.
+ */
 export interface Ownership {
-  /** The TTLs requested from the server. */
+  /** The lease times in ms that this owner's calls requested from the server. */
   readonly ttls: number[]
-  /** The latest local deadline that the worker recorded. */
+  /**
+   * The time until which the worker considers the lock held, according to the latest deadline that it
+   * recorded.
+   */
   until: number
   /** The owner's first grant, followed by the grants of its nested calls. */
   readonly grants: [Grant, ...Grant[]]
@@ -64,13 +73,16 @@ export interface Ownership {
   watched: boolean
 }
 
-/** One lease and what its holder did during it. */
+/** The record of one lease: its grant, its end, and the holder's accesses to the protected resource. */
 export interface Hold {
   readonly call: string
   readonly process: string
   readonly lock: string
   readonly owner: string
-  /** The holder fields that represent the lease on the server: one owner field, or its permit IDs. */
+  /**
+   * The IDs under which the server stores this lease: the owner ID for a lock, or the permit IDs for a
+   * semaphore.
+   */
   readonly fields: readonly string[]
   readonly attempt: Attempt
   readonly grantedAt: number
@@ -116,7 +128,7 @@ export interface ServerLoss extends Span {
   readonly slots: Slots | undefined
 }
 
-/** A time span whose writes a server accepted but may later have lost, typically in a failover. */
+/** A period during which a server accepted writes that may later have been lost, typically in a failover. */
 export interface Rollback extends ServerLoss {
   /** The earliest time at which a new primary can exist. Until then, clients still see all writes. */
   readonly takeoverAt: number
@@ -138,7 +150,10 @@ export interface WaitReply {
   readonly acks: number | undefined
 }
 
-/** The number of replicas in sync that a primary reported through the proxy with index `way`. */
+/**
+ * One report from a primary of how many replicas are in sync. `way` is the index of the worker's proxy
+ * through which the report arrived.
+ */
 export interface ReplicaCount {
   readonly at: number
   readonly way: number
@@ -147,9 +162,12 @@ export interface ReplicaCount {
 
 type SharedEvent<I extends SharedObjectEvent['is']> = Extract<SharedObjectEvent, { readonly is: I }>
 
-type RemainsEvent = Extract<Entry, { readonly is: 'remains' }>
+type LeftoversEvent = Extract<Entry, { readonly is: 'remains' }>
 
-/** A poll that takes longer than this shows that the server or the coordinator had stalled. */
+/**
+ * If the reply to a snapshot request takes longer than this, the server or the coordinator is assumed to have
+ * stalled.
+ */
 const SLOW_POLL_MS = 20
 
 /** The events of a run, indexed for the checks. */
@@ -161,13 +179,17 @@ export class History {
   readonly faults: FaultSpan[] = []
   readonly snapshots: Snapshot[] = []
   /**
-   * The spans in which a snapshot request was overdue, from `SLOW_POLL_MS` after it was sent until its reply.
+   * The periods in which the coordinator was waiting unusually long for a snapshot. Each period starts
+   * `SLOW_POLL_MS` after the request was sent, and ends with the reply.
    */
   readonly slowPolls: Span[] = []
   readonly removals: Removal[] = []
-  readonly #wipes: ServerLoss[] = []
+  readonly #flushesAndEvictions: ServerLoss[] = []
   readonly rollbacks: Rollback[] = []
-  /** Rollbacks that can only undo releases, and so cannot explain two simultaneous holders. */
+  /**
+   * The failovers and crashes that can have lost only release commands. A lost release keeps a lock taken for
+   * longer, but cannot explain two simultaneous holders.
+   */
   readonly undoneReleases: Rollback[] = []
   /** The replies to WAIT, keyed by the owner or permit ID of the grant. */
   readonly waitReplies = new Map<string, WaitReply[]>()
@@ -176,10 +198,10 @@ export class History {
   readonly latches: (LatchEvent & { readonly t: number })[] = []
   readonly semaphores: (SemaphoreEvent & { readonly t: number })[] = []
   readonly handOvers: (HandOverEvent & { readonly t: number; readonly process: string })[] = []
-  /** The uses of each shared semaphore. */
+  /** For each semaphore that all workers share, the periods in which a worker held permits. */
   readonly uses = new Map<string, (SharedEvent<'used'> & { readonly t: number })[]>()
   readonly unsettled: SharedEvent<'unsettled'>[] = []
-  /** The count-down times of each shared latch. */
+  /** For each latch that all workers share, the times at which count-downs were sent. */
   readonly counted = new Map<string, number[]>()
   readonly opened: SharedEvent<'opened'>[] = []
   readonly exits = new Map<string, ProcessExit>()
@@ -188,8 +210,11 @@ export class History {
   /** The client library that each process used. */
   readonly clientByProcess = new Map<string, string>()
   drain: { readonly at: number; readonly who: readonly string[] } | undefined
-  remains: RemainsEvent | undefined
-  /** The leases that a worker recorded as held after it had recorded their loss. */
+  remains: LeftoversEvent | undefined
+  /**
+   * The leases that a worker reported as lost and later reported as held again. A lost lease must stay lost,
+   * so each entry is a violation.
+   */
   readonly revived: { readonly hold: Hold; readonly at: number }[] = []
   readonly #ownerships = new Map<string, Ownership>()
   readonly #stalls = new Map<string, Span[]>()
@@ -234,14 +259,14 @@ export class History {
     return this.faultsOn(process).filter(({ fault }) => !removalFaultNames.includes(fault))
   }
 
-  /** The rollbacks on the server that has this key. */
+  /** Returns the periods in which the server that stores `key` may have lost writes. */
   rollbacksOf(key: string): readonly Rollback[] {
     return this.rollbacks.filter((rollback) => affectsKey(rollback, key))
   }
 
   /** The flushes and evictions on the server that has this key. */
   wipesOf(key: string): readonly ServerLoss[] {
-    return this.#wipes.filter((wipe) => affectsKey(wipe, key))
+    return this.#flushesAndEvictions.filter((wipe) => affectsKey(wipe, key))
   }
 
   /** Returns the outermost call that encloses `attempt`. */
@@ -277,7 +302,7 @@ export class History {
 
   #indexCallEvent(entry: Extract<Entry, { readonly call: string }>): void {
     const attempt = this.attempts.get(entry.call)
-    if (entry.is === 'invoke') this.attempts.set(entry.call, attemptOf(entry))
+    if (entry.is === 'invoke') this.attempts.set(entry.call, createAttempt(entry))
     else if (attempt === undefined) throw new Error(`call ${entry.call} was never invoked`)
     else if (entry.is === 'granted' || entry.is === 'refused') this.#indexOutcome(attempt, entry)
     else if (attempt.hold === undefined) throw new Error(`call ${entry.call} was never granted`)
@@ -288,20 +313,21 @@ export class History {
     attempt.endedAt = entry.t
     if (entry.is === 'refused') attempt.refusal = entry.why
     else {
-      attempt.hold = holdOf(attempt, entry, this.#ownershipFor(attempt, entry))
+      attempt.hold = createHold(attempt, entry, this.#updateOwnership(attempt, entry))
       this.holds.push(attempt.hold)
       append(this.#holdsByLock, attempt.lock, attempt.hold)
     }
   }
 
-  #ownershipFor(
+  #updateOwnership(
     attempt: Attempt,
     { t, owner, until, ttlMs }: Extract<Entry, { readonly is: 'granted' }>,
   ): Ownership {
     const key = `${attempt.lock} ${owner} ${attempt.side ?? ''}`
     const existingOwnership = this.#ownerships.get(key)
-    // A multi-lock renews its members while it waits for the rest, so a member's first recorded deadline may
-    // come from a renewal. Subtract the wait to get a safe bound.
+    // A multi-lock renews the locks that it already holds while it waits for the others. The first recorded
+    // deadline of such a lock may therefore include a renewal. Subtracting the time spent waiting gives a
+    // deadline that is no later than the original one.
     const multiLockAttempt = this.attempts.get(attempt.whole ?? '')
     const unrenewedDeadline =
       multiLockAttempt === undefined ? until : until - (t - multiLockAttempt.invokedAt)
@@ -315,7 +341,8 @@ export class History {
       watched: true,
     }
     this.#ownerships.set(key, ownership)
-    // A re-entry renews the key, so it counts as a renewal. A hand-over within the process sends no command.
+    // A re-entry resets the key's TTL, so it counts as a renewal. Passing the lock to another caller in the
+    // same process sends no command, so that does not count.
     const isReentry = existingOwnership !== undefined && this.#isNestedInOwner(attempt, attempt.lock, owner)
     if (isReentry) ownership.grants.push({ ...grant, from: attempt.invokedAt })
     if (isReentry || until > ownership.until + 1) ownership.renewals.push({ at: t, until })
@@ -325,7 +352,7 @@ export class History {
     return ownership
   }
 
-  /** Whether a call is nested in a lease of this owner. */
+  /** Whether the call was made inside a critical section in which `owner` already holds `lock`. */
   #isNestedInOwner({ parent = '' }: Attempt, lock: string, owner: string): boolean {
     const parentAttempt = this.attempts.get(parent)
     if (parentAttempt === undefined) return false
@@ -340,7 +367,8 @@ export class History {
     switch (entry.is) {
       case 'until':
         if (hold.lost !== undefined) this.revived.push({ hold, at: t })
-        // Workers record the same deadline repeatedly with sub-millisecond jitter, which is not a renewal.
+        // Workers record the same deadline repeatedly, and rounding shifts it by less than 1 ms. Only a
+        // larger increase is a renewal.
         if (entry.until > hold.ownership.until + 1)
           hold.ownership.renewals.push({ at: t, until: entry.until })
         hold.ownership.until = Math.max(hold.ownership.until, entry.until)
@@ -444,7 +472,7 @@ export class History {
         })
         break
       case 'wiped':
-        this.#wipes.push({ from: entry.from, to: t, slots: entry.slots })
+        this.#flushesAndEvictions.push({ from: entry.from, to: t, slots: entry.slots })
         break
       case 'rolled-back':
         this.#addRollback(entry)
@@ -496,7 +524,7 @@ function append<T>(lists: Map<string, T[]>, key: string, item: T): void {
   else list.push(item)
 }
 
-function attemptOf(entry: Extract<Entry, { readonly is: 'invoke' }>): Attempt {
+function createAttempt(entry: Extract<Entry, { readonly is: 'invoke' }>): Attempt {
   const {
     call,
     process,
@@ -525,7 +553,7 @@ function attemptOf(entry: Extract<Entry, { readonly is: 'invoke' }>): Attempt {
   }
 }
 
-function holdOf(
+function createHold(
   attempt: Attempt,
   entry: Extract<Entry, { readonly is: 'granted' }>,
   ownership: Ownership,

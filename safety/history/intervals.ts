@@ -15,21 +15,21 @@ export function intersects(a: Span, b: Span): boolean {
   return to >= from
 }
 
-/** Returns the length of the part of `span` that none of `others` covers. */
-export function lengthOutside(span: Span, others: readonly Span[]): number {
-  let length = 0
-  let position = span.from
-  const overlappingSpans = others.filter(({ from, to }) => from < span.to && to > span.from)
-  for (const other of overlappingSpans.sort((a, b) => a.from - b.from)) {
-    length += Math.max(0, Math.min(other.from, span.to) - position)
-    position = Math.max(position, other.to)
+/** Returns the length of the part of `span` that none of `coveringSpans` covers. */
+export function lengthOutside(span: Span, coveringSpans: readonly Span[]): number {
+  let uncoveredMs = 0
+  let coveredUntil = span.from
+  const overlappingSpans = coveringSpans.filter(({ from, to }) => from < span.to && to > span.from)
+  for (const coveringSpan of overlappingSpans.sort((a, b) => a.from - b.from)) {
+    uncoveredMs += Math.max(0, Math.min(coveringSpan.from, span.to) - coveredUntil)
+    coveredUntil = Math.max(coveredUntil, coveringSpan.to)
   }
-  return length + Math.max(0, span.to - position)
+  return uncoveredMs + Math.max(0, span.to - coveredUntil)
 }
 
-/** Returns the length of the part of `span` that at least one of `others` covers. */
-export function lengthInside(span: Span, others: readonly Span[]): number {
-  return Math.max(0, span.to - span.from) - lengthOutside(span, others)
+/** Returns the length of the part of `span` that at least one of `coveringSpans` covers. */
+export function lengthInside(span: Span, coveringSpans: readonly Span[]): number {
+  return Math.max(0, span.to - span.from) - lengthOutside(span, coveringSpans)
 }
 
 /** Sorts spans by their start, and merges those that overlap or touch. */
@@ -49,12 +49,12 @@ export function mergeSpans(spans: readonly Span[]): Span[] {
 
 /** Returns the time at which `runningMs` have elapsed since `start`, if the clock stops during `pauses`. */
 export function addRunningTime(start: number, runningMs: number, pauses: readonly Span[]): number {
-  let end = start + runningMs
+  let endsAt = start + runningMs
   for (const { from, to } of mergeSpans(pauses.filter((pause) => pause.to > start))) {
-    if (from >= end) break
-    end += to - Math.max(from, start)
+    if (from >= endsAt) break
+    endsAt += to - Math.max(from, start)
   }
-  return end
+  return endsAt
 }
 
 /** A stall of at least this length can delay replies as a fault does. */

@@ -6,7 +6,7 @@ import type { WorkloadProfile } from '../worker/protocol.js'
 import type { Mutant } from './mutants.js'
 import type { Fault } from '../faults/fault.js'
 
-const MIXED: WorkloadProfile = {
+const MIXED_SQL_PROFILE: WorkloadProfile = {
   longHoldRate: 0.15,
   singleAttemptRate: 0.2,
   fixedLeaseRate: 0.4,
@@ -41,7 +41,7 @@ export const DATABASE_MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [],
-    profile: MIXED,
+    profile: MIXED_SQL_PROFILE,
     detectedBy: ['overlap', 'server'],
   },
   {
@@ -51,8 +51,9 @@ export const DATABASE_MUTANTS: readonly Mutant[] = [
     topology: 'postgres',
     edits: [{ file: 'stores/sql/dialects/postgres.ts', from: `CREATE TABLE`, to: `CREATE UNLOGGED TABLE` }],
     faults: [DATABASE_FAULTS.killServer],
-    profile: MIXED,
-    // Most leases expire before the server has restarted, so the data loss shows only in repeated tokens.
+    profile: MIXED_SQL_PROFILE,
+    // Two holders are unlikely, because most leases expire while the server restarts. The lost writes show
+    // only as fencing tokens that are issued twice.
     detectedBy: ['token'],
   },
   {
@@ -68,7 +69,7 @@ export const DATABASE_MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [STANDBY_FAULTS.splitBrain],
-    profile: MIXED,
+    profile: MIXED_SQL_PROFILE,
     detectedBy: ['overlap', 'token'],
   },
   {

@@ -31,8 +31,8 @@ export interface Mutant {
   readonly watchdogMs?: number | undefined
   readonly edits: readonly Edit[]
   /**
-   * The faults that expose the mutant, injected in rotation. An undefined item stands for a pause without
-   * faults. With an empty list, the mutant runs without any faults.
+   * The faults that trigger the mutant's bug, injected in rotation. An undefined item stands for a pause
+   * without faults. With an empty list, the mutant runs without any faults.
    */
   readonly faults: readonly (Fault | undefined)[]
   readonly profile: WorkloadProfile
@@ -49,7 +49,7 @@ interface Edit {
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const FAULTS = { ...WORKER_FAULTS, ...REDIS_NETWORK_FAULTS, ...COMMAND_FAULTS }
-const LUA = 'stores/redis/lua'
+const LUA_FOLDER = 'stores/redis/lua'
 
 /**
  * All mutants. They include the classic locking bugs:
@@ -72,7 +72,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'lock',
     edits: [
       {
-        file: `${LUA}/include/release-owner.lua`,
+        file: `${LUA_FOLDER}/include/release-owner.lua`,
         from: `found = redis.call('hdel', lock, owner)`,
         to: `found = redis.call('del', lock)`,
       },
@@ -85,7 +85,9 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'release-mute',
     description: 'a release notifies no waiter',
     kind: 'lock',
-    edits: [{ file: `${LUA}/lock/release.lua`, from: `if released == 1 then`, to: `if released == 2 then` }],
+    edits: [
+      { file: `${LUA_FOLDER}/lock/release.lua`, from: `if released == 1 then`, to: `if released == 2 then` },
+    ],
     faults: [],
     profile: SHORT_HOLDS,
     detectedBy: ['wakeup'],
@@ -96,11 +98,11 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'lock',
     edits: [
       {
-        file: `${LUA}/lock/release.lua`,
+        file: `${LUA_FOLDER}/lock/release.lua`,
         from: `local lock = KEYS[1]`,
         to: `local lock = KEYS[1] if ARGV[1] == '' then redis.call(ARGV[3], ARGV[2], '0') return 0 end`,
       },
-      { file: `${LUA}/lock/release.lua`, from: `if released == 1 then`, to: `if released == 2 then` },
+      { file: `${LUA_FOLDER}/lock/release.lua`, from: `if released == 1 then`, to: `if released == 2 then` },
       {
         file: 'stores/redis/handlers/lock.ts',
         from: `runner.send(scripts.lockRelease, args, delivery)`,
@@ -145,8 +147,8 @@ export const MUTANTS: readonly Mutant[] = [
         from: `if (live) this.#onHint('resync')`,
         to: `if (live) this.#live = true`,
       },
-      // Also disable the polls that run until the subscription is confirmed. They would find the free lock
-      // and hide the bug.
+      // A waiter also polls until its subscription is confirmed. Disable that polling too, because it would
+      // find the released lock and hide the injected bug.
       {
         file: 'lease/waiting/lock-queue.ts',
         from: `() => this.#subscription.live && !typeOf`,
@@ -163,7 +165,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'mutex',
     edits: [
       {
-        file: `${LUA}/mutex/release.lua`,
+        file: `${LUA_FOLDER}/mutex/release.lua`,
         from: `local ours = holder == ARGV[1]`,
         to: `local ours = holder and ARGV[1]`,
       },
@@ -176,7 +178,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'renew-blind',
     description: 'a renewal does not check the owner',
     kind: 'lock',
-    edits: [{ file: `${LUA}/lock/renew.lua`, from: `if held == 1 then`, to: `if held then` }],
+    edits: [{ file: `${LUA_FOLDER}/lock/renew.lua`, from: `if held == 1 then`, to: `if held then` }],
     faults: [FAULTS.force],
     profile: LONG_HOLDS,
     detectedBy: ['overlap', 'server'],
@@ -185,8 +187,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'theft-ignored',
     description: 'a holder whose renewal finds the key gone keeps its lease until the deadline',
     kind: 'lock',
-    // Use a long lease. With a short one, stalls on a busy machine would explain the holder's delay and hide
-    // the bug.
+    // Use a long lease. With a short lease, the checker would attribute the holder's delay to ordinary stalls
+    // on a busy machine, and would miss the bug.
     watchdogMs: 4_000,
     edits: [
       {
@@ -205,7 +207,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'lock',
     edits: [
       {
-        file: `${LUA}/lock/acquire.lua`,
+        file: `${LUA_FOLDER}/lock/acquire.lua`,
         from: `local held = redis.call('hget', lock, owner)`,
         to: `local held = redis.call('hlen', lock) > 0 and '1'`,
       },
@@ -282,16 +284,16 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'lock',
     edits: [
       {
-        file: `${LUA}/lock/acquire.lua`,
+        file: `${LUA_FOLDER}/lock/acquire.lua`,
         from: `redis.call('exists', lock, KEYS[2], KEYS[3])`,
         to: `redis.call('exists', lock, KEYS[3])`,
       },
     ],
-    // Pause between faults, because each fault resets the time for which an orphaned owner may stay on the
-    // server.
+    // Pause between faults (`undefined`). The checker tolerates an orphaned lock for a while after each
+    // fault, so it would never report one if the faults followed each other directly.
     faults: [lateRequests(500, 700), undefined],
-    // The delayed acquire must find the lock free. This profile makes callers try only once and release
-    // quickly.
+    // The bug shows only if the delayed acquire request arrives while the lock is free. To make that likely,
+    // callers try only once and release quickly.
     profile: { ...SINGLE_ATTEMPTS, singleAttemptRate: 1, pauseMs: 800 },
     detectedBy: ['ghost'],
   },
@@ -326,7 +328,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'spin',
     edits: [
       {
-        file: `${LUA}/include/release-owner.lua`,
+        file: `${LUA_FOLDER}/include/release-owner.lua`,
         from: `local found = redis.call('hdel', lock, owner)`,
         to: `local found = redis.call('del', lock)`,
       },
@@ -341,7 +343,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'fair',
     edits: [
       {
-        file: `${LUA}/include/fair/enqueue.lua`,
+        file: `${LUA_FOLDER}/include/fair/enqueue.lua`,
         from: `redis.call('rpush', queue, owner)`,
         to: `redis.call('lpush', queue, owner)`,
       },
@@ -356,7 +358,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'fenced',
     edits: [
       {
-        file: `${LUA}/fenced/acquire.lua`,
+        file: `${LUA_FOLDER}/fenced/acquire.lua`,
         from: `local token = redis.call('incr', KEYS[3])`,
         to: `local token = redis.call('exists', KEYS[3]) == 0 and redis.call('incr', KEYS[3]) or 1`,
       },
@@ -371,7 +373,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'fenced',
     edits: [
       {
-        file: `${LUA}/fenced/acquire.lua`,
+        file: `${LUA_FOLDER}/fenced/acquire.lua`,
         from: `local token = redis.call('incr', KEYS[3])`,
         to: `local token = redis.call('incr', KEYS[3]) redis.call('pexpire', KEYS[3], ARGV[3])`,
       },
@@ -385,7 +387,11 @@ export const MUTANTS: readonly Mutant[] = [
     description: 'the fence accepts stale tokens',
     kind: 'fenced',
     edits: [
-      { file: `${LUA}/guard/access.lua`, from: `if tonumber(ARGV[1]) < floor then`, to: `if false then` },
+      {
+        file: `${LUA_FOLDER}/guard/access.lua`,
+        from: `if tonumber(ARGV[1]) < floor then`,
+        to: `if false then`,
+      },
     ],
     faults: [FAULTS.stopWorker, FAULTS.blockWorker],
     profile: LONG_HOLDS,
@@ -397,7 +403,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'fenced',
     edits: [
       {
-        file: `${LUA}/guard/access.lua`,
+        file: `${LUA_FOLDER}/guard/access.lua`,
         from: `elseif tonumber(ARGV[1]) > floor then`,
         to: `elseif step ~= 'read' and tonumber(ARGV[1]) > floor then`,
       },
@@ -412,7 +418,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'read-write',
     edits: [
       {
-        file: `${LUA}/read/acquire.lua`,
+        file: `${LUA_FOLDER}/read/acquire.lua`,
         from: `local busy = mode ~= 'read' and`,
         to: `local busy = mode == 'none' and`,
       },
@@ -427,7 +433,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'read-write',
     edits: [
       {
-        file: `${LUA}/write/acquire.lua`,
+        file: `${LUA_FOLDER}/write/acquire.lua`,
         from: `if found == 0 or onlyReserved then`,
         to: `if count == 1 and redis.call('hget', lock, 'mode') ~= 'write' then`,
       },
@@ -442,7 +448,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'read-write',
     edits: [
       {
-        file: `${LUA}/read/renew.lua`,
+        file: `${LUA_FOLDER}/read/renew.lua`,
         from: `and extendTtl(firstHoldKey, redis.call) then`,
         to: `and redis.call('exists', holdKey(lock, owner, 1)) == 1 then`,
       },
@@ -457,7 +463,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'permits',
     edits: [
       {
-        file: `${LUA}/permits/acquire.lua`,
+        file: `${LUA_FOLDER}/permits/acquire.lua`,
         from: `local reply = available < requested and`,
         to: `local reply = available < 1 and`,
       },
@@ -472,7 +478,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'permits',
     edits: [
       {
-        file: `${LUA}/include/permits/expiry.lua`,
+        file: `${LUA_FOLDER}/include/permits/expiry.lua`,
         from: `return redis.call('zrangebyscore', leases, '-inf', atMs, 'limit', 0, limit)`,
         to: `return {}`,
       },
@@ -487,7 +493,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'multi',
     edits: [
       {
-        file: `${LUA}/multi/acquire.lua`,
+        file: `${LUA_FOLDER}/multi/acquire.lua`,
         from: `if not held[i] and redis.call('exists', lock) == 1 then`,
         to: `if i == 1 and not held[i] and redis.call('exists', lock) == 1 then`,
       },
@@ -500,7 +506,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'latch-twice',
     description: 'a resent count-down is applied twice',
     kind: 'mutex',
-    edits: [{ file: `${LUA}/latch/count-down.lua`, from: `\nif record then`, to: `\nif false then` }],
+    edits: [{ file: `${LUA_FOLDER}/latch/count-down.lua`, from: `\nif record then`, to: `\nif false then` }],
     faults: [FAULTS.lostLatchReplies],
     profile: MIXED,
     detectedBy: ['latch'],
@@ -509,7 +515,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'semaphore-twice',
     description: 'a resent request for unleased permits is applied twice',
     kind: 'mutex',
-    edits: [{ file: `${LUA}/semaphore/acquire.lua`, from: `\nif record then`, to: `\nif false then` }],
+    edits: [{ file: `${LUA_FOLDER}/semaphore/acquire.lua`, from: `\nif record then`, to: `\nif false then` }],
     faults: [FAULTS.lostPermitReplies],
     profile: MIXED,
     detectedBy: ['bare'],
@@ -520,7 +526,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'read-write',
     edits: [
       {
-        file: `${LUA}/include/reservation.lua`,
+        file: `${LUA_FOLDER}/include/reservation.lua`,
         from: `return tonumber(waitedMs) < tonumber(theirWaitedMs) and`,
         to: `return false and`,
       },

@@ -1,4 +1,7 @@
-/** Workload profiles that expose particular mutants. */
+/**
+ * Workload settings for testing mutants, which are deliberately broken copies of the library. Each profile
+ * favours the kind of call that triggers certain bugs.
+ */
 import type { WorkloadProfile } from '../worker/protocol.js'
 
 export const MIXED: WorkloadProfile = {

@@ -33,7 +33,8 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
     kind: 'lock',
     topology: 'replicas',
     acks: REPLICAS,
-    // With this TTL, every holder renews during the fault, and its deadline is long after the failover.
+    // This lease is long enough that every holder renews while the replicas are cut off, and still considers
+    // the lock held well after the failover.
     watchdogMs: 4_000,
     edits: [
       { file: 'lease/hold/watchdog.ts', from: `this.#periodMs = timeoutMs / 3`, to: `this.#periodMs = 250` },
@@ -43,7 +44,8 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
         to: `redis.call('pexpire', lock, 500)`,
       },
     ],
-    // Without a pause, each fault would begin right after a grant, before its first renewal.
+    // `undefined` adds a pause between faults. Without it, each fault would begin right after a grant, before
+    // the holder had renewed its lease.
     faults: [undefined, REPLICAS_FAULTS.cutReplicas],
     profile: RENEWED_HOLDS,
     detectedBy: ['overlap', 'server', 'theft'],

@@ -1,9 +1,12 @@
-/** Summarises the explained overlaps of a run by cause. */
+/** Groups a run's mutual-exclusion violations (overlaps) by the kind of data loss that caused them. */
 import { overlapsOf, totalMs } from '../checks/overlaps.js'
 import type { Cause } from '../checks/causes.js'
 import type { History } from '../history/history.js'
 
-/** The overlaps that one cause explains. */
+/**
+ * The number and total duration of the mutual-exclusion violations (overlaps) that one kind of data loss
+ * caused.
+ */
 export interface CauseSummary {
   readonly why: Cause
   readonly overlaps: number
@@ -19,8 +22,8 @@ export function summariseCauses(history: History): CauseSummary[] {
     ...history.rollbacks,
     ...history.undoneReleases,
   ]
-  return [...new Set(causes.map(({ why }) => why))].map((why) => {
-    const explainedOverlaps = overlaps.filter(({ cause }) => cause?.why === why)
-    return { why, overlaps: explainedOverlaps.length, ms: totalMs(explainedOverlaps) }
+  return [...new Set(causes.map(({ why: causeName }) => causeName))].map((causeName) => {
+    const explainedOverlaps = overlaps.filter(({ cause }) => cause?.why === causeName)
+    return { why: causeName, overlaps: explainedOverlaps.length, ms: totalMs(explainedOverlaps) }
   })
 }

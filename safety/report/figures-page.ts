@@ -39,15 +39,17 @@ function renderTotalsTable(results: readonly DeploymentResult[]): string {
   return table(headings, results.map(renderTotalsRow))
 }
 
-function renderTotalsRow(results: DeploymentResult): readonly string[] {
-  const { sections, nested, faults, refusals, writes } = totals(results.history)
+function renderTotalsRow(result: DeploymentResult): readonly string[] {
+  const { sections, nested, faults, refusals, writes } = totals(result.history)
   const refusalCount = [...refusals.values()].reduce((sum, count) => sum + count, 0)
   const counts = [sections, nested, faults, refusalCount, writes.inTime, writes.late, writes.refused]
   return [
-    titleOf(results),
+    titleOf(result),
     ...counts.map((count) => count.toLocaleString('en')),
-    ...[handOverTimes(results.history), lossSignalTimes(results.history)].map((times) =>
-      times === undefined ? '' : [times.p50, times.p99, times.max].map(formatNumber).join(', '),
+    ...[handOverTimes(result.history), lossSignalTimes(result.history)].map((percentiles) =>
+      percentiles === undefined
+        ? ''
+        : [percentiles.p50, percentiles.p99, percentiles.max].map(formatNumber).join(', '),
     ),
   ]
 }

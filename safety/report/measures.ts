@@ -16,16 +16,16 @@ import { checkOrphanedOwners } from '../checks/leftovers.js'
 /** One row of the figures table. */
 export interface Measures {
   readonly fault: string
-  /** The name of a lock, or `all`. */
+  /** The name of the lock that this row describes, or `all` if the row sums up all locks. */
   readonly lock: string
   readonly times: number
   readonly sections: number
   readonly overlapMs: number
   /**
-   * The time in ms with two holders or too many permits that is explained by a fault that removed the key.
+   * The total time in ms for which mutual exclusion was violated because a fault had removed the lock's key.
    */
   readonly forcedMs: number
-  /** The time in ms with two holders or too many permits that is explained by a failover. */
+  /** The total time in ms for which mutual exclusion was violated because a failover had lost writes. */
   readonly expectedMs: number
   readonly lateWrites: number
   /** The number of writes that another writer overwrote without having read them. */
@@ -43,7 +43,7 @@ export interface Measures {
   readonly leftOvers: number
 }
 
-interface Period extends Span {
+interface FaultPeriod extends Span {
   readonly fault: string
 }
 
@@ -53,7 +53,7 @@ interface Period extends Span {
  */
 export function measures(history: History): Measures[] {
   const periods = periodsOf(history)
-  const analysis = analyse(history)
+  const analysis = analyseHistory(history)
   const faultNames = [...new Set(periods.map(({ fault }) => fault))]
   const lockNames = history.config.locks.map(({ name }) => name)
   const rowNames = [...lockNames, ...analysis.rounds.keys()]
@@ -72,7 +72,7 @@ export function measures(history: History): Measures[] {
 /** Returns one row for each combination of fault and lock. */
 export const measuresByFaultAndLock = cached((history): readonly Measures[] => {
   const periods = periodsOf(history)
-  const analysis = analyse(history)
+  const analysis = analyseHistory(history)
   return [...new Set(periods.map(({ fault }) => fault))].sort().flatMap((fault) => {
     const faultPeriods = periods.filter((period) => period.fault === fault)
     return [
@@ -95,7 +95,7 @@ interface Analysis {
   readonly rounds: ReadonlyMap<string, readonly Round[]>
 }
 
-function analyse(history: History): Analysis {
+function analyseHistory(history: History): Analysis {
   return {
     overlaps: overlapsOf(history),
     latenesses: measureLateness(history),
@@ -110,11 +110,11 @@ interface RowScope {
   readonly fault: string
   readonly lock: string
   readonly locks: readonly string[]
-  readonly periods: readonly Period[]
+  readonly periods: readonly FaultPeriod[]
 }
 
-function isInAnyPeriod(periods: readonly Period[], at: number): boolean {
-  return periods.some(({ from, to }) => from <= at && at < to)
+function isInAnyPeriod(periods: readonly FaultPeriod[], timeMs: number): boolean {
+  return periods.some(({ from, to }) => from <= timeMs && timeMs < to)
 }
 
 /**
@@ -126,7 +126,7 @@ function measureRounds(analysis: Analysis, { fault, lock, periods }: Omit<RowSco
   return {
     ...{ fault, lock, times: periods.length, sections: rounds.length },
     ...{ lateWrites: 0, lostUpdates: 0, losses: 0, latestSignalMs: undefined },
-    ...overlapTimes(analysis, [lock], periods),
+    ...sumOverlapDurations(analysis, [lock], periods),
     idleMs: largest(rounds.flatMap(({ idleMs }) => idleMs ?? [])),
     leftOvers: sum(rounds.map(({ leftOvers = 0 }) => leftOvers)),
   }
@@ -138,7 +138,7 @@ function measureLocks(
   { fault, lock, locks, periods }: RowScope,
 ): Measures {
   const faultNames = new Set(periods.map((period) => period.fault))
-  const isInPeriods = (at: number): boolean => isInAnyPeriod(periods, at)
+  const isInPeriods = (timeMs: number): boolean => isInAnyPeriod(periods, timeMs)
   const holds = locks
     .flatMap((name) => history.holdsOf(name))
     .filter(({ grantedAt }) => isInPeriods(grantedAt))
@@ -153,7 +153,7 @@ function measureLocks(
     lock,
     times: periods.length,
     sections: holds.filter(({ attempt }) => attempt.parent === undefined).length,
-    ...overlapTimes(analysis, locks, periods),
+    ...sumOverlapDurations(analysis, locks, periods),
     lateWrites: countWrites(history, holds).late,
     lostUpdates: analysis.lost.filter((hold) => holds.includes(hold)).length,
     losses: lossSignals.length,
@@ -164,13 +164,13 @@ function measureLocks(
   }
 }
 
-function overlapTimes(
+function sumOverlapDurations(
   { overlaps }: Analysis,
-  rows: readonly string[],
-  periods: readonly Period[],
+  rowNames: readonly string[],
+  periods: readonly FaultPeriod[],
 ): Pick<Measures, 'overlapMs' | 'forcedMs' | 'expectedMs'> {
   const matchingOverlaps = overlaps.filter(
-    (overlap) => rows.includes(overlap.row) && isInAnyPeriod(periods, attributionTime(overlap)),
+    (overlap) => rowNames.includes(overlap.row) && isInAnyPeriod(periods, attributionTime(overlap)),
   )
   return {
     overlapMs: totalMs(matchingOverlaps.filter(({ cause }) => cause === undefined)),
@@ -191,7 +191,7 @@ export function faultOf({ faults }: History, overlap: ReportedOverlap): string {
   )
 }
 
-function periodsOf({ faults, end }: History): Period[] {
+function periodsOf({ faults, end }: History): FaultPeriod[] {
   return faults.map(({ fault, from }, i) => ({ fault, from, to: faults[i + 1]?.from ?? end }))
 }
 
@@ -204,20 +204,23 @@ export interface LossSignalTimes {
   readonly p50: number
   readonly p99: number
   readonly max: number
-  /** The longest delay, not counting the time in which the holder's process was stalled. */
+  /**
+   * The longest delay in notifying a holder of a lost lease, excluding any time in which the holder's process
+   * was stalled.
+   */
   readonly runningMax: number
 }
 
 export function lossSignalTimes(history: History): LossSignalTimes | undefined {
-  const delays = measureLateness(history)
-  if (delays.length === 0) return undefined
-  const delaysMs = delays.map(({ ms }) => ms)
+  const lossSignalDelays = measureLateness(history)
+  if (lossSignalDelays.length === 0) return undefined
+  const delaysMs = lossSignalDelays.map(({ ms }) => ms)
   return {
-    count: delays.length,
+    count: lossSignalDelays.length,
     p50: percentile(delaysMs, 0.5),
     p99: percentile(delaysMs, 0.99),
     max: Math.max(...delaysMs),
-    runningMax: Math.max(...delays.map(({ runningMs }) => runningMs)),
+    runningMax: Math.max(...lossSignalDelays.map(({ runningMs }) => runningMs)),
   }
 }
 

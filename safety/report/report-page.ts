@@ -31,7 +31,7 @@ export interface ReportInputs {
   readonly before?: string | undefined
 }
 
-/** A deployment without a complete run. */
+/** A deployment whose test crashed, was interrupted or is still running. */
 export interface Unfinished extends Deployment {
   /** A short description of why the deployment did not finish. */
   readonly reason: string
@@ -125,18 +125,19 @@ function groupByColumn(
 
 function renderDeployments(results: readonly DeploymentResult[]): string {
   const lines = [...groupByColumn(results)].map(([name, deployments]) => {
-    const counts = deployments.map(({ history }) => totals(history))
-    const holdCount = counts.reduce((sum, { sections, nested }) => sum + sections + nested, 0)
+    const totalsPerDeployment = deployments.map(({ history }) => totals(history))
+    const holdCount = totalsPerDeployment.reduce((sum, { sections, nested }) => sum + sections + nested, 0)
     return `- **${name}** (${holdCount.toLocaleString('en')} holds): ${deployments[0]?.description ?? ''}${describeInapplicableChecks(deployments)}`
   })
   return lines.join('\n')
 }
 
-function describeInapplicableChecks([first]: readonly DeploymentResult[]): string {
-  const inapplicable = first === undefined ? [] : inapplicableChecks(first.history.config)
-  return inapplicable.length === 0
+function describeInapplicableChecks([firstResult]: readonly DeploymentResult[]): string {
+  const inapplicableCheckNames =
+    firstResult === undefined ? [] : inapplicableChecks(firstResult.history.config)
+  return inapplicableCheckNames.length === 0
     ? ''
-    : `. Checks that do not apply: ${inapplicable.map((name) => `\`${name}\``).join(', ')}`
+    : `. Checks that do not apply: ${inapplicableCheckNames.map((name) => `\`${name}\``).join(', ')}`
 }
 
 /**
@@ -145,20 +146,20 @@ function describeInapplicableChecks([first]: readonly DeploymentResult[]): strin
  */
 function renderFaultMatrix(results: readonly DeploymentResult[]): string {
   if (results.length === 0) return ''
-  const topologies = groupByColumn(results)
-  const columns = [...topologies.values()].map(cellsOf)
+  const resultsByColumn = groupByColumn(results)
+  const columns = [...resultsByColumn.values()].map(renderColumnCells)
   const faults = [...new Set(columns.flatMap((cells) => [...cells.keys()]))].sort()
   const rows = faults.map((fault) => [fault, ...columns.map((cells) => cells.get(fault) ?? '')])
-  return table(['fault', ...topologies.keys()], rows)
+  return table(['fault', ...resultsByColumn.keys()], rows)
 }
 
 /** Returns the cell texts of one table column, keyed by fault name. */
-function cellsOf(deployments: readonly DeploymentResult[]): ReadonlyMap<string, string> {
+function renderColumnCells(deployments: readonly DeploymentResult[]): ReadonlyMap<string, string> {
   const rows = deployments.flatMap(({ history }) => measuresByFaultAndLock(history))
   const overlaps = deployments.flatMap(({ history }) =>
     overlapsOf(history).map((overlap) => ({ ...overlap, fault: faultOf(history, overlap) })),
   )
-  const cellOf = (fault: string): string => {
+  const renderCell = (fault: string): string => {
     const idleTimesMs = rows.filter((row) => row.fault === fault).flatMap(({ idleMs }) => idleMs ?? [])
     const longestIdleText = idleTimesMs.length === 0 ? [] : [formatNumber(Math.max(...idleTimesMs))]
     return [
@@ -167,20 +168,23 @@ function cellsOf(deployments: readonly DeploymentResult[]): ReadonlyMap<string, 
     ].join('; ')
   }
   const faults = new Set([...rows, ...overlaps].map(({ fault }) => fault))
-  return new Map([...faults].map((fault) => [fault, cellOf(fault)]))
+  return new Map([...faults].map((fault) => [fault, renderCell(fault)]))
 }
 
 function formatOverlapsByCause(overlaps: readonly Overlap[]): string[] {
-  return [...new Set(overlaps.map(({ cause }) => cause?.why))].map((why) => {
-    const label = `two ${formatNumber(totalMs(overlaps.filter(({ cause }) => cause?.why === why)))}`
-    return why === undefined ? `**${label} (unexplained)**` : `${label} (${why})`
+  return [...new Set(overlaps.map(({ cause }) => cause?.why))].map((causeName) => {
+    const label = `two ${formatNumber(totalMs(overlaps.filter(({ cause }) => cause?.why === causeName)))}`
+    return causeName === undefined ? `**${label} (unexplained)**` : `${label} (${causeName})`
   })
 }
 
-/** Lists each cause that occurred, with the overlaps that it explains in each deployment. */
+/**
+ * Lists each kind of data loss that occurred, with the mutual-exclusion violations that it caused in each
+ * deployment.
+ */
 function renderCauses(results: readonly DeploymentResult[]): string {
-  const summaries = results.flatMap((item) =>
-    summariseCauses(item.history).map((summary) => ({ title: titleOf(item), ...summary })),
+  const summaries = results.flatMap((result) =>
+    summariseCauses(result.history).map((summary) => ({ title: titleOf(result), ...summary })),
   )
   if (summaries.length === 0) return 'None were seen.'
   return [...new Set(summaries.map(({ why }) => why))]
@@ -197,7 +201,10 @@ function renderCauses(results: readonly DeploymentResult[]): string {
     .join('\n')
 }
 
-/** Formats the number and total duration of the unexplained overlaps, and of those that a fault explains. */
+/**
+ * Formats the number and total duration of mutual-exclusion violations (overlaps). Violations caused by an
+ * injected fault are counted separately from unexplained ones.
+ */
 export function overlapCounts(overlaps: readonly Overlap[]): string {
   const formatSubset = (subset: readonly Overlap[], label: string): string =>
     `${String(subset.length)} ${label}${subset.length === 0 ? '' : ` (${formatMs(totalMs(subset))} in all)`}`
@@ -215,7 +222,7 @@ function renderUnfinished({ unfinished: deployments = [] }: ReportInputs): strin
 /** Summarises the checks, naming only those that failed. */
 function renderChecks(
   results: readonly DeploymentResult[],
-  { unfinished: others = [] }: ReportInputs,
+  { unfinished: unfinishedDeployments = [] }: ReportInputs,
 ): string {
   if (results.length === 0) return ''
   const allChecks = Object.keys(CHECKS) as Check[]
@@ -227,7 +234,7 @@ function renderChecks(
     return failingDeployments.length === 0 ? [] : `- ${CHECKS[check]} (${failingDeployments.join('; ')})`
   })
   const checksLink = `[${String(allChecks.length)} checks](checks/findings.ts)`
-  const scopeText = others.length === 0 ? 'on every deployment' : 'as far as the run got'
+  const scopeText = unfinishedDeployments.length === 0 ? 'on every deployment' : 'as far as the run got'
   if (failedCheckLines.length === 0) return `Of ${checksLink}, all that apply passed ${scopeText}.`
   return `**Of ${checksLink}, these failed:**\n\n${failedCheckLines.join('\n')}`
 }

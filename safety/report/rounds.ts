@@ -12,11 +12,14 @@ import type { History } from '../history/history.js'
 /** The figures of one round of a workload. */
 export interface Round {
   readonly from: number
-  /** The time from the last count-down or the release until the waiter continued. */
+  /**
+   * How long the waiter took to resume after the latch's last count-down was sent, or after the lock was
+   * released.
+   */
   readonly idleMs?: number | undefined
   /**
-   * The number of permits that were not returned, or 1 for a latch that never opened. It is 0 after data
-   * loss.
+   * What was left unfinished at the end of the round. For a semaphore, it is the number of permits that were
+   * not returned. For a latch, it is 1 if the latch never opened. It is always 0 if the server lost data.
    */
   readonly leftOvers?: number | undefined
 }

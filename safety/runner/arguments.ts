@@ -118,8 +118,8 @@ function parseAcks(text: string): readonly Acks[] {
 
 function parseCount(option: string, value: string | undefined, min: number): number | undefined {
   if (value === undefined) return undefined
-  const number = Number(value)
-  if (Number.isInteger(number) && number >= min) return number
+  const parsedCount = Number(value)
+  if (Number.isInteger(parsedCount) && parsedCount >= min) return parsedCount
   throw new TypeError(`--${option} must be an integer of at least ${String(min)}, got '${value}'`)
 }
 

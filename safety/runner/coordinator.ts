@@ -32,13 +32,13 @@ export interface CoordinatorOptions {
   /** The clients, which are assigned to workers in rotation. */
   readonly clients: readonly ClientName[]
   readonly profile: WorkloadProfile
-  /** The watchdog's TTL. Defaults to that of the topology. */
+  /** The lease time of locks that the watchdog renews. Defaults to the topology's setting. */
   readonly watchdogMs?: number | undefined
   /** The file to load Holdfast from. */
   readonly source: string
 }
 
-interface Resources {
+interface CoordinatorResources {
   readonly folder: TempFolder
   readonly topology: AnyTopology
   readonly store: RedisServer
@@ -49,7 +49,9 @@ const QUEUE_ENTRY_TTL_MS = 2_000
 const CALLERS_PER_LOCK = 2
 const STALL_TICK_MS = 10
 const STALL_TOLERANCE_MS = 10
-/** A holder that snapshots have shown for this long is probably in a long critical section. */
+/**
+ * If the snapshots show the same holder for this long, that holder is probably in a long critical section.
+ */
 const LONG_HOLD_MS = 60
 const FIND_HOLDER_TIMEOUT_MS = 1_500
 const REGRANT_TIMEOUT_MS = LONGEST_TTL_MS + 7_000
@@ -67,7 +69,7 @@ export class Coordinator implements AsyncDisposable {
   readonly #resourceServer: RedisServer
   readonly #workers: WorkerSlot[] = []
   /** For each lock, the holders in its last snapshot and when each was first seen. */
-  readonly #holders = new Map<string, ReadonlyMap<string, number>>()
+  readonly #holdersByLock = new Map<string, ReadonlyMap<string, number>>()
   readonly #stallTimer: NodeJS.Timeout
   /** A description of the first worker crash, or undefined if no worker has crashed. */
   crash: string | undefined
@@ -77,10 +79,14 @@ export class Coordinator implements AsyncDisposable {
   }
   #pollLoop: Promise<void> = Promise.resolve()
   #isOpen = true
-  #draining = false
+  #isFinishing = false
   #faultCount = 0
 
-  private constructor(options: CoordinatorOptions, journal: Journal, { folder, topology, store }: Resources) {
+  private constructor(
+    options: CoordinatorOptions,
+    journal: Journal,
+    { folder, topology, store }: CoordinatorResources,
+  ) {
     this.folder = folder
     this.#options = options
     this.#random = new Random(options.seed)
@@ -97,8 +103,8 @@ export class Coordinator implements AsyncDisposable {
     const journal = new Journal(folder.path, 'world')
     const topology = await TOPOLOGY_PLANS[options.topology].open(
       replicationOf(options.acks),
-      (event, t = now()) => {
-        journal.write({ t, ...event })
+      (event, timeMs = now()) => {
+        journal.write({ t: timeMs, ...event })
       },
     )
     const coordinator = new Coordinator(options, journal, { folder, topology, store: await startRedis() })
@@ -106,7 +112,7 @@ export class Coordinator implements AsyncDisposable {
       for (let workerNumber = 1; workerNumber <= options.workerCount; workerNumber++)
         await coordinator.#addWorker(workerNumber)
       await Promise.all(coordinator.#workers.map((worker) => worker.start()))
-      coordinator.#pollLoop = coordinator.#poll()
+      coordinator.#pollLoop = coordinator.#pollSnapshots()
       return coordinator
     } catch (error) {
       await coordinator[Symbol.asyncDispose]()
@@ -166,7 +172,7 @@ export class Coordinator implements AsyncDisposable {
 
   /** Tells the workers to finish, records what remains on the servers, and returns the complete history. */
   async finish(): Promise<History> {
-    this.#draining = true
+    this.#isFinishing = true
     this.#record({ is: 'drain', who: this.#workers.map(({ process }) => process) })
     for (const worker of this.#workers) worker.send({ do: 'finish' })
     await pollUntil(() => !this.#workers.some(({ alive }) => alive), WORKER_EXIT_TIMEOUT_MS)
@@ -195,8 +201,8 @@ export class Coordinator implements AsyncDisposable {
     return this.folder.path
   }
 
-  #record(event: CoordinatorEvent | ProcessEvent, t = now()): void {
-    this.#journal.write({ t, ...event })
+  #record(event: CoordinatorEvent | ProcessEvent, timeMs = now()): void {
+    this.#journal.write({ t: timeMs, ...event })
   }
 
   async #addWorker(workerNumber: number): Promise<void> {
@@ -217,20 +223,20 @@ export class Coordinator implements AsyncDisposable {
       endpoint: (ports) => this.#topology.endpoint(ports),
       otherMemberPorts: (ports) => this.#topology.otherMemberPorts(ports),
       client: clients[(workerNumber - 1) % clients.length] ?? 'ioredis',
-      onGone: (who, { at, killed, how }) => {
-        this.#record({ is: 'gone', who, killed, how }, at)
-        if (!killed && !this.#draining) this.crash ??= `worker ${who}: ${how}`
+      onGone: (processName, { at, killed, how }) => {
+        this.#record({ is: 'gone', who: processName, killed, how }, at)
+        if (!killed && !this.#isFinishing) this.crash ??= `worker ${processName}: ${how}`
       },
     })
     this.#workers.push(worker)
   }
 
   /** Starts a worker's proxies. With Redis replicas, they also record WAIT replies and replica counts. */
-  #openNetwork(worker: number): Promise<WorkerNetwork> {
+  #openNetwork(workerNumber: number): Promise<WorkerNetwork> {
     const { targets, name } = this.#topology
     if (this.#options.acks === undefined) return WorkerNetwork.open(targets, { foreign: !speaksRedis(name) })
     const createReplyListener = (proxyIndex: number) => {
-      const observer = new ReplicationObserver({ seat: worker, way: proxyIndex }, (event) => {
+      const observer = new ReplicationObserver({ seat: workerNumber, way: proxyIndex }, (event) => {
         this.#record(event)
       })
       return (reply: Reply) => {
@@ -241,7 +247,7 @@ export class Coordinator implements AsyncDisposable {
   }
 
   /** Takes snapshots of all locks repeatedly until the coordinator is disposed. */
-  async #poll(): Promise<void> {
+  async #pollSnapshots(): Promise<void> {
     const { pollIntervalMs } = this.#plan.tuning
     while (this.#isOpen) {
       // An unreachable server simply yields no snapshot.
@@ -251,8 +257,8 @@ export class Coordinator implements AsyncDisposable {
   }
 
   /**
-   * Takes one snapshot of each lock. Discards the snapshots if a failover may have changed the primary
-   * meanwhile.
+   * Takes one snapshot of each lock. Discards the snapshots if a failover may have changed the primary while
+   * they were being taken.
    */
   async #snapshotAll(): Promise<void> {
     const routing = await this.#topology.routing()
@@ -268,8 +274,11 @@ export class Coordinator implements AsyncDisposable {
   #recordSnapshot({ event, to }: TimedSnapshot): void {
     const { from, lock, holders } = event
     this.#record(event, to)
-    const previousHolders = this.#holders.get(lock)
-    this.#holders.set(lock, new Map(holders.map(({ field }) => [field, previousHolders?.get(field) ?? from])))
+    const previousHolders = this.#holdersByLock.get(lock)
+    this.#holdersByLock.set(
+      lock,
+      new Map(holders.map(({ field }) => [field, previousHolders?.get(field) ?? from])),
+    )
   }
 
   #startStallDetector(): NodeJS.Timeout {
@@ -290,13 +299,13 @@ export class Coordinator implements AsyncDisposable {
     let holder: WorkerSlot | undefined
     await pollUntil(() => {
       const longHoldCutoff = now() - LONG_HOLD_MS
-      const longHolders = [...this.#holders.values()].flatMap((fields) =>
-        [...fields].filter(([, from]) => from < longHoldCutoff).map(([field]) => field),
+      const longHolders = [...this.#holdersByLock.values()].flatMap((firstSeenByHolder) =>
+        [...firstSeenByHolder].filter(([, from]) => from < longHoldCutoff).map(([field]) => field),
       )
-      const workers = this.#workers.filter(
+      const longHoldingWorkers = this.#workers.filter(
         ({ clientId: id }) => id !== undefined && longHolders.some((field) => field.startsWith(id)),
       )
-      if (workers.length > 0) holder = this.#random.pick(workers)
+      if (longHoldingWorkers.length > 0) holder = this.#random.pick(longHoldingWorkers)
       return holder !== undefined
     }, FIND_HOLDER_TIMEOUT_MS)
     return holder ?? this.#random.pick(this.#workers)
@@ -322,9 +331,9 @@ export class Coordinator implements AsyncDisposable {
     // Release every lock, so that each kind is tested under this fault.
     const routing = await this.#topology.routing()
     for (const spec of pollableLocks(this.#options.specs)) {
-      const from = now()
+      const releaseSentAt = now()
       const fields = await routing?.adminFor(spec.name)?.forceRelease(spec)
-      if (fields !== undefined) this.#record({ is: 'forced', from, lock: spec.name, fields })
+      if (fields !== undefined) this.#record({ is: 'forced', from: releaseSentAt, lock: spec.name, fields })
     }
   }
 
@@ -333,14 +342,15 @@ export class Coordinator implements AsyncDisposable {
    * reports the delay.
    */
   async #waitForRegrants(): Promise<void> {
-    const previousHolders = new Map(this.#holders)
+    const previousHolders = new Map(this.#holdersByLock)
     const pendingLocks = new Set(pollableLocks(this.#options.specs).map(({ name }) => name))
-    // If no lock can be polled, wait a fixed time instead.
+    // Red locks and multi-locks do not appear in snapshots. If the run has only those, wait for one to two
+    // lease times instead.
     const { watchdogMs } = this.#plan.tuning
     if (pendingLocks.size === 0) await this.runWithoutFaults(watchdogMs, 2 * watchdogMs)
     await pollUntil(() => {
       for (const name of pendingLocks) {
-        const fields = [...(this.#holders.get(name)?.keys() ?? [])]
+        const fields = [...(this.#holdersByLock.get(name)?.keys() ?? [])]
         if (fields.some((field) => previousHolders.get(name)?.has(field) !== true)) pendingLocks.delete(name)
       }
       return pendingLocks.size === 0
@@ -348,16 +358,20 @@ export class Coordinator implements AsyncDisposable {
   }
 
   async #recordLeftovers(): Promise<void> {
-    const isClean = async (): Promise<boolean> => {
-      const channels = await this.#channels()
+    const hasNoLeftovers = async (): Promise<boolean> => {
+      const channels = await this.#subscribedChannels()
       return (
         channels.length === 0 &&
         (await this.#remainingKeys()).every((key) => mayRemain(this.config.locks, key))
       )
     }
     for (const admin of this.#topology.allAdmins()) await admin.dropStaleConnection()
-    await pollUntil(isClean, CLEANUP_TIMEOUT_MS)
-    this.#record({ is: 'remains', keys: await this.#remainingKeys(), channels: await this.#channels() })
+    await pollUntil(hasNoLeftovers, CLEANUP_TIMEOUT_MS)
+    this.#record({
+      is: 'remains',
+      keys: await this.#remainingKeys(),
+      channels: await this.#subscribedChannels(),
+    })
   }
 
   async #remainingKeys(): Promise<RemainingKey[]> {
@@ -365,7 +379,7 @@ export class Coordinator implements AsyncDisposable {
     return (await Promise.all(primaries.map((admin) => admin.keys(this.config.locks)))).flat()
   }
 
-  async #channels(): Promise<string[]> {
+  async #subscribedChannels(): Promise<string[]> {
     const channelsByServer = await Promise.all(this.#topology.allAdmins().map((admin) => admin.channels()))
     return [...new Set(channelsByServer.flat())]
   }

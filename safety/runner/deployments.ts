@@ -24,7 +24,7 @@ const TOPOLOGIES_WITH_ACKS: readonly TopologyName[] = ['replicas', 'sentinel', '
 export function deploymentsOf(topologies: readonly TopologyName[], acks: readonly Acks[]): Deployment[] {
   return topologies.flatMap((topology): Deployment[] =>
     TOPOLOGIES_WITH_ACKS.includes(topology)
-      ? acks.map((setting) => ({ topology, acks: setting }))
+      ? acks.map((acksSetting) => ({ topology, acks: acksSetting }))
       : [{ topology, acks: undefined }],
   )
 }

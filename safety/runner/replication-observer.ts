@@ -5,7 +5,10 @@
 import type { Reply } from '../../test/support/proxy.js'
 import type { CoordinatorEvent } from '../history/events.js'
 
-/** Identifies a proxy by the worker's number (`seat`) and the proxy's index (`way`). */
+/**
+ * Identifies one proxy. Each worker has a proxy for every server: `seat` is the worker's number, and `way` is
+ * the index of the proxy among that worker's proxies.
+ */
 export interface ProxyId {
   readonly seat: number
   readonly way: number
@@ -13,7 +16,10 @@ export interface ProxyId {
 
 /** Matches an owner or permit ID among the arguments of a script. */
 const OWNER_PATTERN = /^(?:[0-9a-f-]{36}:\d+|[0-9a-f]{32})$/
-/** Limits the owners remembered for a connection that never sends WAIT. */
+/**
+ * The maximum number of granted owner IDs that are kept for one connection until its next WAIT command.
+ * Without a limit, the list would grow forever on a connection that never sends WAIT.
+ */
 const MAX_PENDING_OWNERS = 256
 
 export class ReplicationObserver {
@@ -63,8 +69,8 @@ export class ReplicationObserver {
 }
 
 /**
- * Whether a script's reply is a grant. Refusals must not be recorded: no WAIT follows them, and the same
- * owner may be granted the lock later.
+ * Whether a script's reply says that the lock was granted. Only grants are recorded. A refused attempt is not
+ * followed by WAIT, so it would be matched with the WAIT command of a later grant.
  */
 function isGrant(value: Reply['value']): boolean {
   return value === 1 || (Array.isArray(value) && value[0] === 1)

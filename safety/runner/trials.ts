@@ -36,7 +36,7 @@ export interface Counts {
 
 /** The check counts and results of one deployment. */
 export interface Outcome extends Counts {
-  /** Undefined if the deployment produced no history. */
+  /** The deployment's history and findings. Undefined if the deployment produced no history. */
   readonly result?: DeploymentResult | undefined
   /** Why the deployment did not finish. */
   readonly failure?: string | undefined
@@ -76,7 +76,7 @@ export async function runDeployment(
     source: LIBRARY_ENTRY_URL,
   }
   await using coordinator = await Coordinator.open(coordinatorOptions)
-  const server = await coordinator.version()
+  const serverVersion = await coordinator.version()
   await injectFaults(coordinator, topology, options)
   await runUntilCovered(coordinator)
   const history = await coordinator.finish()
@@ -89,7 +89,11 @@ export async function runDeployment(
   printCauses(history)
   if (counts.failed > 0) console.log(`the histories are in ${coordinator.keep()}`)
   const failure = coordinator.crash === undefined ? undefined : `cut short by ${firstLine(coordinator.crash)}`
-  return { ...counts, failure, result: { topology, acks, description, history, findings, server } }
+  return {
+    ...counts,
+    failure,
+    result: { topology, acks, description, history, findings, server: serverVersion },
+  }
 }
 
 function keepHistory(
@@ -125,15 +129,15 @@ export function crashHandler(deployment: Deployment): (error: unknown) => Outcom
 }
 
 /**
- * Returns the faults to inject on a topology. With `--short`, the `short` list of the topology's plan
- * applies. If there is no such list, `single` gets all faults, and other topologies get only their own quick
- * faults.
+ * Returns the faults to inject on a topology. A quick run (`--short`) uses the list in the topology's plan.
+ * If the plan has no such list, a quick run of the `single` topology uses all faults. A quick run of any
+ * other topology uses only the faults that are specific to it and need no recovery time.
  */
 function faultsOf(topology: TopologyName, { short, faults: filters }: RunOptions): Fault[] {
   const {
     own,
     shared,
-    short: shortFaults = topology === 'single' ? undefined : withoutRecovery(Object.values(own)),
+    short: shortFaults = topology === 'single' ? undefined : faultsWithoutRecovery(Object.values(own)),
   } = TOPOLOGY_PLANS[topology]
   const candidateFaults = (short ? shortFaults : undefined) ?? Object.values({ ...own, ...shared })
   const matchingFaults = candidateFaults.filter(
@@ -148,7 +152,7 @@ function faultsOf(topology: TopologyName, { short, faults: filters }: RunOptions
 /**
  * Filters out the faults that have a recovery phase, because they take several times as long as the others.
  */
-function withoutRecovery(faults: readonly Fault[]): Fault[] {
+function faultsWithoutRecovery(faults: readonly Fault[]): Fault[] {
   return faults.filter((fault) => fault.settle === undefined)
 }
 
@@ -187,8 +191,8 @@ async function runUntilCovered(coordinator: Coordinator): Promise<void> {
   while (coordinator.crash === undefined && now() < endAt) {
     const startedAt = now()
     if (checkCoverage(coordinator.history()).length === 0) return
-    // Reading the history blocks the proxies, so let the workers run for at least twice as long as the read
-    // took.
+    // The workers' proxies run in this process, so reading the history blocks their traffic. Let the workers
+    // run for at least twice as long as the read took.
     const pauseMs = Math.max(500, 2 * (now() - startedAt))
     await coordinator.runWithoutFaults(pauseMs, pauseMs + 500)
   }
@@ -237,8 +241,9 @@ export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Co
   const startedAt = now()
   for (let round = 0; coordinator.crash === undefined && now() - startedAt < DETECTION_TIMEOUT_MS; round++) {
     const fault = mutant.faults[round % mutant.faults.length]
-    // Lengthen the pause in each round. Checking the growing history stalls the coordinator for longer each
-    // time, and the checker ignores leases that are lost during such a stall.
+    // Lengthen the pause in each round. Checking the growing history blocks the coordinator for longer each
+    // time, and the checker ignores leases that are lost while it is blocked. The workers therefore need more
+    // time between checks to trigger the bug.
     if (fault === undefined)
       await coordinator.runWithoutFaults(900 * Math.min(round + 1, 6), 1_100 * Math.min(round + 1, 6))
     else await coordinator.inject(fault)
@@ -255,8 +260,8 @@ function isDetected(
   startedAt: number,
 ): boolean {
   const readAt = now()
-  // Ignore overlaps in the future: an active hold is assumed to last until its deadline, but its holder may
-  // still release it or notice a loss.
+  // Ignore two-holder violations that are dated after the history was read. The checker assumes that a
+  // current holder keeps the lock until its deadline, but the holder may still release it or notice its loss.
   const finding = checkPartialHistory(coordinator.history())
     .filter(({ check, at }) => check !== 'overlap' || at <= readAt)
     .find(({ check }) => detectedBy.includes(check))

@@ -22,7 +22,10 @@ export class WorkerNetwork implements Disposable {
     return new WorkerNetwork(await Promise.all(proxies))
   }
 
-  /** Returns a view of the proxies at these indexes. */
+  /**
+   * Returns a network that contains only the proxies at these indexes, so that a fault can affect only some
+   * servers.
+   */
   subset(indexes: readonly number[]): WorkerNetwork {
     return new WorkerNetwork(indexes.flatMap((index) => this.#proxies[index] ?? []))
   }
@@ -32,7 +35,10 @@ export class WorkerNetwork implements Disposable {
     return this.#proxies.map(({ port }) => port)
   }
 
-  /** Ends all network faults. A connection that has lost data forwards nothing more until it is cut. */
+  /**
+   * Ends all network faults, so that traffic flows again. A connection whose data was discarded stays silent
+   * until it is closed.
+   */
   async pass(): Promise<void> {
     await Promise.all(this.#proxies.map((proxy) => proxy.pass()))
   }

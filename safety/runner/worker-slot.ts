@@ -20,7 +20,7 @@ const SETPRIV_PATH = ['/usr/bin/setpriv', '/bin/setpriv'].find((path) => existsS
 export interface WorkerSlotDependencies {
   /** The configuration that all processes of this slot share. */
   readonly config: Omit<WorkerConfig, 'process' | 'endpoint' | 'otherPorts' | 'client'>
-  /** Returns the endpoint for a worker whose proxies have these ports. */
+  /** Returns the addresses that the worker connects to, given the ports of its proxies. */
   endpoint(ports: readonly number[]): Endpoint
   otherMemberPorts(ports: readonly number[]): readonly number[]
   onGone(process: string, exit: ProcessExit): void
@@ -33,7 +33,7 @@ export class WorkerSlot {
   clientId: string | undefined
   readonly #client: WorkerConfig['client']
   readonly #dependencies: WorkerSlotDependencies
-  #incarnation = 0
+  #startCount = 0
   #child: ChildProcess | undefined
   #killed = false
   #stderrTail = ''
@@ -49,9 +49,11 @@ export class WorkerSlot {
     this.#dependencies = dependencies
   }
 
-  /** The name of the current process: `<worker number>.<incarnation>`. */
+  /**
+   * The name of the current process: `<worker number>.<start count>`. The count increases with each restart.
+   */
   get process(): string {
-    return `${this.workerNumber}.${this.#incarnation}`
+    return `${this.workerNumber}.${this.#startCount}`
   }
 
   get alive(): boolean {
@@ -60,7 +62,7 @@ export class WorkerSlot {
 
   /** Starts the next process, and resolves when it has connected. */
   async start(): Promise<void> {
-    this.#incarnation += 1
+    this.#startCount += 1
     this.#killed = false
     this.clientId = undefined
     this.#stderrTail = ''

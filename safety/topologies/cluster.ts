@@ -1,6 +1,6 @@
 /**
  * A Redis Cluster of three primaries with one replica each. A node rejects commands for slots that it does
- * not own, so a snapshot can never come from the wrong node.
+ * not own, so the coordinator never reads a lock's state from the wrong node.
  */
 import { slotOf } from '../../src/stores/redis/clients/slot.js'
 import { startCluster, type SlotRange, type TestCluster } from '../../test/support/cluster.js'

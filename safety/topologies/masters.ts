@@ -37,7 +37,10 @@ export class MastersTopology implements Topology {
     return { kind: 'server', port }
   }
 
-  /** Always resolves to undefined, because no single server shows which owner has a majority. */
+  /**
+   * Always resolves to undefined, so that no snapshots are taken. A red lock is held on a majority of the
+   * servers, so no single server shows who holds it.
+   */
   routing(): Promise<Routing | undefined> {
     return Promise.resolve(undefined)
   }

@@ -40,7 +40,10 @@ export interface Tuning {
   /** The coordinator's pause between rounds of snapshots. */
   readonly pollIntervalMs: number
   readonly commandTimeoutMs: number
-  /** How long the reply to a renewal may take when no process stalls and no fault is active. */
+  /**
+   * The maximum time that a renewal may take to get its reply under normal conditions, without faults or
+   * process stalls.
+   */
   readonly renewalReplyMs: number
   /** The TTL of leases that the watchdog renews. */
   readonly watchdogMs: number
@@ -64,19 +67,26 @@ const SQL_TUNING: Tuning = {
   renewalReplyMs: 300,
 }
 /**
- * The settings for ZooKeeper. The TTL is longer because the client drops a server that does not reply for a
- * sixth of the TTL, and short delays are common on a busy machine.
+ * The load and timeouts for ZooKeeper. Leases are longer than on other stores, because the client disconnects
+ * from a server that is silent for a sixth of the lease time. With a short lease, ordinary delays on a busy
+ * machine would cause disconnects.
  */
 const ZOOKEEPER_TUNING: Tuning = { ...SQL_TUNING, pauseMs: 500, watchdogMs: 3_000 }
 
-/** The admin-command faults without `CLIENT KILL normal`, which would also close the Sentinels' connections. */
+/**
+ * The faults that are injected with admin commands, for the Sentinel topology. `CLIENT KILL normal` is left
+ * out, because it would also close the Sentinels' connections.
+ */
 const SENTINEL_COMMAND_FAULTS = {
   killSubscriberConnections: COMMAND_FAULTS.killSubscriberConnections,
   flushScripts: COMMAND_FAULTS.flushScripts,
   force: COMMAND_FAULTS.force,
 }
 
-/** The admin-command faults without the forced release, which needs locks that live on one server. */
+/**
+ * The faults that are injected with admin commands, for the topology of independent Redis servers. Forced
+ * release is left out, because it works only on locks that are stored on a single server.
+ */
 const MASTERS_COMMAND_FAULTS = {
   killCommandConnections: COMMAND_FAULTS.killCommandConnections,
   killSubscriberConnections: COMMAND_FAULTS.killSubscriberConnections,
@@ -100,7 +110,10 @@ export interface TopologyPlan {
   readonly own: Readonly<Record<string, Fault>>
   /** The faults that other topologies also use. */
   readonly shared: Readonly<Record<string, Fault>>
-  /** The faults to inject with `--short`. If omitted, `faultsOf` selects them. */
+  /**
+   * The faults to inject in a quick run (`--short`). If omitted, `faultsOf` in `runner/trials.ts` chooses a
+   * default set.
+   */
   readonly short?: readonly Fault[]
   /** The clients, which are assigned to workers in rotation. */
   readonly clients: readonly ClientName[]

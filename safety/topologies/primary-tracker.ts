@@ -11,18 +11,18 @@ export interface RoleReport<S> {
 }
 
 export class PrimaryTracker<S extends { readonly running: boolean }> {
-  /** The primary whose writes survive. */
+  /** The current primary. If two servers claim that role, this is the one whose writes will be kept. */
   #currentPrimary: S | undefined
   /** Former primaries that have not been demoted yet. */
   readonly #formerPrimaries = new Set<S>()
   /** Former primaries that were unresponsive at the failover and have not replied since. */
   readonly #unresponsivePrimaries = new Set<S>()
-  /** The time of the last poll in which no other server could have accepted writes. */
+  /** When the tracker last saw that the current primary was the only server able to accept writes. */
   #lastSinglePrimaryAt: number
   #splitStartedAt: number | undefined
 
-  constructor(at: number) {
-    this.#lastSinglePrimaryAt = at
+  constructor(startedAt: number) {
+    this.#lastSinglePrimaryAt = startedAt
   }
 
   /** The only server that accepts writes, or undefined if there may be two. */
@@ -50,15 +50,15 @@ export class PrimaryTracker<S extends { readonly running: boolean }> {
     if (hasSwitched) this.#switchPrimary(successorReport.server, reports)
     const otherPrimaries = primaryReports.filter(({ server }) => server !== this.#currentPrimary)
     const hasResumed = this.#hasOldPrimaryResumed(reports)
-    const isSplit = otherPrimaries.some(
+    const isSplitBrain = otherPrimaries.some(
       ({ server, acceptsWrites }) => acceptsWrites || !this.#formerPrimaries.has(server),
     )
-    if (isSplit || hasResumed || (hasSwitched && wasDemoted))
+    if (isSplitBrain || hasResumed || (hasSwitched && wasDemoted))
       this.#splitStartedAt ??= this.#lastSinglePrimaryAt
-    if (isSplit) return undefined
+    if (isSplitBrain) return undefined
     const splitStartedAt = this.#splitStartedAt
     this.#splitStartedAt = undefined
-    if (!this.#mayBePromoted(reports)) this.#lastSinglePrimaryAt = polledAt
+    if (!this.#mayReplicaHaveBeenPromoted(reports)) this.#lastSinglePrimaryAt = polledAt
     return splitStartedAt
   }
 
@@ -74,10 +74,10 @@ export class PrimaryTracker<S extends { readonly running: boolean }> {
   }
 
   /**
-   * Whether any replica is unresponsive and so may just have been promoted. Sentinels close all connections
-   * of a server when they promote it.
+   * Whether a replica may just have been promoted without the tracker seeing it. Sentinels close all
+   * connections of a server when they promote it, so any replica that did not reply may be the new primary.
    */
-  #mayBePromoted(reports: readonly RoleReport<S>[]): boolean {
+  #mayReplicaHaveBeenPromoted(reports: readonly RoleReport<S>[]): boolean {
     return reports.some(
       ({ server, role }) =>
         role === 'nothing' && server !== this.#currentPrimary && !this.#formerPrimaries.has(server),

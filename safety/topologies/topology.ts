@@ -39,13 +39,16 @@ export type ConnectionType = 'normal' | 'pubsub'
 export interface AdminClient {
   /** The server's name and version. */
   version(): Promise<string>
-  /** Discards a connection that predates the server's last restart. */
+  /** Closes this client's connection if it was opened before the server last restarted. */
   dropStaleConnection(): Promise<void>
   /** Reads a lock's holders and queue. Rejects if the server is down. */
   snapshot(spec: LockSpec): Promise<LockState>
-  /** Removes a lock's holders and returns their fields. The waiters of a fair lock stay queued. */
+  /**
+   * Removes all holders of a lock, and returns their owner IDs or permit IDs. The waiters of a fair lock stay
+   * queued.
+   */
   forceRelease(spec: LockSpec): Promise<readonly string[]>
-  /** Closes all other client connections of this type. */
+  /** Makes the server close every connection of the given type, except the admin client's own. */
   killConnections(type: ConnectionType): Promise<void>
   /** Lists all keys, with the counter values of the semaphores in `locks`. */
   keys(locks: readonly LockSpec[]): Promise<RemainingKey[]>
@@ -57,7 +60,10 @@ export interface AdminClient {
 export interface Routing {
   /** Returns the admin client of the server that has the lock's keys, or undefined if that is unknown. */
   adminFor(spec: string): AdminClient | undefined
-  /** Whether the mapping of locks to servers stayed correct while the snapshots were taken. */
+  /**
+   * Whether this mapping of locks to servers is still correct. The coordinator calls it after taking
+   * snapshots, and discards them if a failover has changed the mapping.
+   */
   isStillValid(): Promise<boolean>
 }
 
@@ -76,9 +82,15 @@ export interface Topology extends AsyncDisposable {
   otherMemberPorts(ports: readonly number[]): readonly number[]
   /** The workers' `replication` option. Undefined means the library's default. */
   readonly replication: Replication | undefined
-  /** Returns a worker's endpoint, given its proxy ports in the order of `targets`. */
+  /**
+   * Returns the addresses that a worker connects to. `ports` lists the worker's proxy port for each server in
+   * `targets`.
+   */
   endpoint(ports: readonly number[]): Endpoint
-  /** Returns the current mapping of locks to servers, or undefined if no valid snapshot is possible now. */
+  /**
+   * Returns which server currently stores each lock. Returns undefined if no single server is authoritative,
+   * for example during a failover.
+   */
   routing(): Promise<Routing | undefined>
   /** Returns the admin clients of the current primaries. */
   primaries(): Promise<readonly AdminClient[]>
@@ -101,4 +113,4 @@ export function requiresAllReplicas(replication: Replication | undefined): boole
 }
 
 /** Records a coordinator event in the history at time `t`, which defaults to now. */
-export type RecordEvent = (event: CoordinatorEvent, t?: number) => void
+export type RecordEvent = (event: CoordinatorEvent, timeMs?: number) => void

@@ -32,7 +32,10 @@ export interface AccessMode {
 
 export interface NestedAcquisition {
   readonly mode: AccessMode
-  /** Undefined means an unlimited wait, which is used only where the lock order rules out a deadlock. */
+  /**
+   * How long the nested call may wait for its lock. Undefined means no limit, which is used only where the
+   * order of the locks rules out a deadlock.
+   */
   readonly waitMs: number | undefined
 }
 
@@ -53,10 +56,13 @@ export function accessModesOf(
       return readWriteModes(holdfast, name)
     case 'permits':
       return permits > 1
-        ? [permitsMode(holdfast, spec, 1), permitsMode(holdfast, spec, 2)]
-        : [permitsMode(holdfast, spec, 1)]
+        ? [semaphoreAccessMode(holdfast, spec, 1), semaphoreAccessMode(holdfast, spec, 2)]
+        : [semaphoreAccessMode(holdfast, spec, 1)]
     case 'multi':
-      return [...multiLockModes(holdfast, spec), ...members.flatMap((_, i) => memberModes(holdfast, spec, i))]
+      return [
+        ...multiLockModes(holdfast, spec),
+        ...members.flatMap((_, i) => singleMemberAccessModes(holdfast, spec, i)),
+      ]
     case 'red':
       return [
         withReentry({
@@ -107,7 +113,7 @@ function readWriteModes(holdfast: Holdfast, name: string): readonly AccessMode[]
 }
 
 /** Returns a mode that takes `permits` permits. Semaphores support neither a minimum hold nor re-entry. */
-function permitsMode(
+function semaphoreAccessMode(
   holdfast: Holdfast,
   { name, permits: total = 1 }: LockSpec,
   permits: number,
@@ -148,20 +154,26 @@ function multiLockMode(
 }
 
 /**
- * Returns an access mode that acquires a single member of a multi-lock. The holder may acquire other members
- * as nested calls. To avoid deadlocks, it waits without a timeout only for members later in the list.
+ * Returns the access mode for one of the locks that make up a multi-lock. While holding that lock, the caller
+ * may also acquire the multi-lock's other locks. To avoid deadlocks, the caller waits without a timeout only
+ * for locks that come later in the list.
  */
-function memberModes(holdfast: Holdfast, spec: LockSpec, index: number): readonly AccessMode[] {
+function singleMemberAccessModes(
+  holdfast: Holdfast,
+  spec: LockSpec,
+  memberIndex: number,
+): readonly AccessMode[] {
   const { members = [] } = spec
   const nestedAcquisitions = members.flatMap((otherMember, i): NestedAcquisition[] => {
-    if (i === index) return []
+    if (i === memberIndex) return []
     const mode = { ...exclusiveMemberMode(holdfast, otherMember), inner: [] }
-    return [{ mode, waitMs: i > index ? undefined : NESTED_WAIT_MS }]
+    return [{ mode, waitMs: i > memberIndex ? undefined : NESTED_WAIT_MS }]
   })
-  if (index === 0) nestedAcquisitions.push({ mode: multiLockMode(holdfast, spec, [1, 2]), waitMs: undefined })
-  if (index === 2)
+  if (memberIndex === 0)
+    nestedAcquisitions.push({ mode: multiLockMode(holdfast, spec, [1, 2]), waitMs: undefined })
+  if (memberIndex === 2)
     nestedAcquisitions.push({ mode: multiLockMode(holdfast, spec, [0, 1]), waitMs: NESTED_WAIT_MS })
-  const member = members[index]
+  const member = members[memberIndex]
   return member === undefined ? [] : [{ ...exclusiveMemberMode(holdfast, member), inner: nestedAcquisitions }]
 }
 

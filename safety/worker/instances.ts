@@ -46,8 +46,8 @@ export async function openInstances(library: typeof Library, config: WorkerConfi
   ): Holdfast => new library.Holdfast(client, { ...options, replication })
   return {
     holdfast: createInstance(mainConnection, config.replication),
-    // The second instance waits for no replicas and so never queries their count. Every replica count in the
-    // history then belongs to the first instance.
+    // With `acks: 0`, the second instance never asks the primary how many replicas it has. The checker can
+    // then attribute every replica count that the proxies record to the first instance.
     second: createInstance(mainConnection, endpoint.kind === 'database' ? undefined : { acks: 0 }),
     others: otherConnections.map((connection) => createInstance(connection, config.replication)),
     close: () => {

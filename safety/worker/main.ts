@@ -24,7 +24,7 @@ import { HeldLeases, runOperation, recordDeadline, type CallerContext } from './
 import { accessModesOf, type AccessMode } from './access-modes.js'
 
 const STALL_TICK_MS = 5
-/** A timer tick that is later than this is recorded as a stall. */
+/** If the periodic timer fires more than this many ms late, the worker records an event-loop stall. */
 const STALL_TOLERANCE_MS = 3
 const FINAL_WAIT_MS = 15_000
 const PENDING_WORK_TIMEOUT_MS = 2_000
@@ -35,7 +35,7 @@ const library = (await import(config.source)) as typeof Library
 const journal = new Journal(config.folder, config.process)
 const random = new Random(`${config.seed} ${config.process}`)
 const leases = new HeldLeases()
-/** The promises of the running `compete()` calls, keyed by lock name. */
+/** The promises of the running `competeAtFullSpeed()` calls, keyed by lock name. */
 const competeLoopsByLock = new Map<string, Promise<void>>()
 let callCount = 0
 let isFinishing = false
@@ -45,8 +45,8 @@ function writeEvent(line: JournalLine): void {
   journal.write(line)
 }
 
-function recordCall(call: string, event: CallEvent, t = now()): void {
-  writeEvent({ t, call, ...event })
+function recordCall(call: string, event: CallEvent, timeMs = now()): void {
+  writeEvent({ t: timeMs, call, ...event })
   if (event.is === 'granted' && !clientIdReported) {
     clientIdReported = true
     sendToCoordinator({ report: 'client', id: event.owner.slice(0, event.owner.lastIndexOf(':')) })
@@ -75,8 +75,8 @@ async function runCaller(caller: CallerContext, modes: readonly AccessMode[]): P
   while (!isFinishing) {
     await sleep(random.between(0, config.profile.pauseMs))
     const mode = random.pick(modes)
-    // Pause while `compete()` runs on this lock. This caller's long holds would reduce the number of grants,
-    // and the starvation check needs many.
+    // Pause while `competeAtFullSpeed()` runs on this lock. The starvation check needs many grants, and this
+    // caller's long critical sections would reduce their number.
     await competeLoopsByLock.get(mode.name)
     await runOperation(caller, mode, drawPlan(random, mode, config.profile, config.watchdogMs))
   }
@@ -86,7 +86,7 @@ async function runCaller(caller: CallerContext, modes: readonly AccessMode[]): P
  * Acquires and releases a lock without pausing for `ms`. Fast workers then overtake slow ones, which tests
  * the protection against starvation.
  */
-async function compete(
+async function competeAtFullSpeed(
   spec: LockSpec,
   { ms, large }: Extract<WorkerCommand, { do: 'compete' }>,
 ): Promise<void> {
@@ -133,10 +133,10 @@ async function runHandOverRounds(holder: Holdfast, waiter: Holdfast): Promise<vo
 async function runFinalRound(
   caller: CallerContext,
   holdfast: Holdfast,
-  others: readonly Holdfast[],
+  otherInstances: readonly Holdfast[],
 ): Promise<void> {
   for (const spec of withMembers(config.specs)) {
-    const modes = accessModesOf(holdfast, spec, others)
+    const modes = accessModesOf(holdfast, spec, otherInstances)
     const mode = modes.find(({ exclusive }) => exclusive) ?? modes[0]
     if (mode !== undefined)
       await runOperation(caller, mode, { ...briefPlan('acquire', FINAL_WAIT_MS, 0), final: true })
@@ -156,7 +156,7 @@ function startListening(): void {
     else if (command.do === 'block') blockEventLoop(command.ms)
     else
       for (const spec of starvationBoundedLocks(config.specs))
-        competeLoopsByLock.set(spec.name, compete(spec, command))
+        competeLoopsByLock.set(spec.name, competeAtFullSpeed(spec, command))
   })
   // Without the coordinator, nothing would ever stop this worker.
   process.on('disconnect', () => process.exit(1))

@@ -20,7 +20,7 @@ export interface CallerContext {
   readonly watchdogMs: number
   readonly leases: HeldLeases
   newCall(): string
-  record(call: string, event: CallEvent, t?: number): void
+  record(call: string, event: CallEvent, timeMs?: number): void
 }
 
 /** The lease that encloses a nested operation. */
@@ -62,16 +62,16 @@ export class HeldLeases {
  * `remaining`, so the result is never later than the true deadline.
  */
 function deadlineOf(lease: Lease): number | undefined {
-  const at = now()
+  const readAt = now()
   const { remaining } = lease
-  return remaining > 0 ? at + remaining : undefined
+  return remaining > 0 ? readAt + remaining : undefined
 }
 
 /** Records the lease's current deadline. Returns false and records nothing if the lease is no longer held. */
 export function recordDeadline(caller: CallerContext, call: string, lease: Lease): boolean {
-  const until = deadlineOf(lease)
-  if (until !== undefined) caller.record(call, { is: 'until', until })
-  return until !== undefined
+  const deadline = deadlineOf(lease)
+  if (deadline !== undefined) caller.record(call, { is: 'until', until: deadline })
+  return deadline !== undefined
 }
 
 /** Runs one operation according to `plan`. Errors are recorded, so the promise never rejects. */
@@ -91,11 +91,11 @@ export async function runOperation(
     parent: enclosingLease?.call,
     side: mode.side,
     permits: mode.permits,
-    ...flagsOf(plan),
+    ...invokeEventFlagsOf(plan),
     final: plan.final,
   })
   try {
-    await operation.take(optionsOf(mode, plan, enclosingLease))
+    await operation.take(acquireOptionsOf(mode, plan, enclosingLease))
   } catch (error) {
     operation.failed(error)
   }
@@ -105,17 +105,20 @@ function waitMsOf({ how, waitMs }: Plan): number | undefined {
   return how === 'try' ? (waitMs ?? 0) : waitMs
 }
 
-function flagsOf({ minHoldMs, leaseMs }: Plan): { keeps: true | undefined; leased: true | undefined } {
+function invokeEventFlagsOf({ minHoldMs, leaseMs }: Plan): {
+  keeps: true | undefined
+  leased: true | undefined
+} {
   return {
     keeps: minHoldMs === undefined ? undefined : true,
     leased: leaseMs === undefined ? undefined : true,
   }
 }
 
-function optionsOf(
+function acquireOptionsOf(
   mode: AccessMode,
   { waitMs, leaseMs, minHoldMs, abortMs }: Plan,
-  enclosing: EnclosingLease | undefined,
+  enclosingLease: EnclosingLease | undefined,
 ): AcquireOptions {
   return {
     waitTime: waitMs,
@@ -123,9 +126,9 @@ function optionsOf(
     minHold: minHoldMs,
     signal: abortMs === undefined ? undefined : AbortSignal.timeout(abortMs),
     within:
-      enclosing === undefined || enclosing.scoped || enclosing.mode.name !== mode.name
+      enclosingLease === undefined || enclosingLease.scoped || enclosingLease.mode.name !== mode.name
         ? undefined
-        : enclosing.lease,
+        : enclosingLease.lease,
   }
 }
 
@@ -147,7 +150,10 @@ interface OperationOptions {
 class Operation {
   readonly #caller: CallerContext
   readonly #options: OperationOptions
-  /** The granted lease, followed by those of its members. Empty before the grant. */
+  /**
+   * The lease that the call acquired. For a multi-lock, the leases of its individual locks follow. The list
+   * is empty until the lock is granted.
+   */
   #grantedLeases: readonly RecordedLease[] = []
 
   constructor(caller: CallerContext, options: OperationOptions) {
@@ -185,23 +191,25 @@ class Operation {
   }
 
   #recordReleased(outcome: string): void {
-    this.#recordForAll({ is: 'released', outcome })
+    this.#recordForLockAndMembers({ is: 'released', outcome })
   }
 
   /**
    * Runs the critical section. The `release` event is recorded at the end, because the lease is released as
    * soon as this method returns.
    */
-  async #runSection(lease: Lease, scoped: boolean): Promise<void> {
+  async #runSection(lease: Lease, isInUsingCallback: boolean): Promise<void> {
     const { enclosing, plan } = this.#options
     this.#recordSectionStart(lease)
-    for (const granted of this.#grantedLeases) this.#caller.leases.add(granted.call, granted.lease)
+    for (const grantedLease of this.#grantedLeases)
+      this.#caller.leases.add(grantedLease.call, grantedLease.lease)
     try {
-      if (enclosing === undefined) await this.#withResources(lease, () => this.#runSectionBody(lease, scoped))
+      if (enclosing === undefined)
+        await this.#withResources(lease, () => this.#runSectionBody(lease, isInUsingCallback))
       else await this.#hold(lease, plan.holdMs)
     } finally {
       for (const granted of this.#grantedLeases) this.#caller.leases.remove(granted.call, granted.lease)
-      this.#recordForAll({ is: 'release' })
+      this.#recordForLockAndMembers({ is: 'release' })
     }
   }
 
@@ -216,13 +224,14 @@ class Operation {
     for (const { call: memberCall, name } of members)
       this.#caller.record(memberCall, {
         ...{ is: 'invoke', lock: name, waitMs: waitMsOf(plan) ?? null, whole: call, parent: enclosing?.call },
-        ...flagsOf(plan),
+        ...invokeEventFlagsOf(plan),
       })
     for (const granted of this.#grantedLeases) this.#recordGrant(granted)
     const onLost = (): void => {
-      // The members of a lost multi-lock may stay held for a while, but the caller no longer relies on them.
+      // When a multi-lock is lost, some of its individual locks may stay held for a while. Stop tracking them
+      // all, because the caller no longer relies on any of them.
       for (const granted of this.#grantedLeases) this.#caller.leases.remove(granted.call, granted.lease)
-      this.#recordForAll({ is: 'lost', reason: reasonOf(lease.signal) })
+      this.#recordForLockAndMembers({ is: 'lost', reason: abortReasonOf(lease.signal) })
     }
     if (lease.signal.aborted) onLost()
     else lease.signal.addEventListener('abort', onLost)
@@ -262,14 +271,23 @@ class Operation {
     )
   }
 
-  async #runSectionBody(lease: Lease, scoped: boolean): Promise<void> {
+  async #runSectionBody(lease: Lease, isInUsingCallback: boolean): Promise<void> {
     const { plan, call, mode } = this.#options
     await this.#hold(lease, plan.holdMs / 2)
     if (plan.extendMs !== undefined) await this.#extend(lease, plan.extendMs)
     for (let nestedIndex = 0; nestedIndex < plan.nested; nestedIndex++) {
       const { mode: nestedMode, waitMs } = this.#caller.random.pick(mode.inner)
-      const nestedPlan = briefPlan(scoped ? 'using' : 'acquire', waitMs, this.#caller.random.between(0, 30))
-      await runOperation(this.#caller, nestedMode, nestedPlan, { call, lease, mode, scoped })
+      const nestedPlan = briefPlan(
+        isInUsingCallback ? 'using' : 'acquire',
+        waitMs,
+        this.#caller.random.between(0, 30),
+      )
+      await runOperation(this.#caller, nestedMode, nestedPlan, {
+        call,
+        lease,
+        mode,
+        scoped: isInUsingCallback,
+      })
     }
     await this.#hold(lease, plan.holdMs / 2)
   }
@@ -284,7 +302,7 @@ class Operation {
   }
 
   async #extend(lease: Lease, ttlMs: number): Promise<void> {
-    this.#recordForAll({ is: 'extend', ttlMs })
+    this.#recordForLockAndMembers({ is: 'extend', ttlMs })
     try {
       await lease.extend(ttlMs)
     } catch {
@@ -298,14 +316,15 @@ class Operation {
     if (mainLease === undefined || !recordDeadline(this.#caller, mainLease.call, mainLease.lease))
       return false
     for (const { call, lease } of members) {
-      // Losing one member ends the whole multi-lock, although other members may last a moment longer.
+      // Stop once the main lease is lost. A multi-lock is lost as soon as one of its locks is, even if its
+      // other locks are still held.
       if (mainLease.lease.signal.aborted) return false
       recordDeadline(this.#caller, call, lease)
     }
     return true
   }
 
-  #recordForAll(event: CallEvent): void {
+  #recordForLockAndMembers(event: CallEvent): void {
     for (const { call } of this.#grantedLeases) this.#caller.record(call, event)
   }
 }
@@ -314,7 +333,7 @@ function errorName(error: unknown): string {
   return codeOf(error) ?? (error instanceof Error ? error.name : String(error))
 }
 
-function reasonOf({ reason }: AbortSignal): string {
+function abortReasonOf({ reason }: AbortSignal): string {
   const abortReason: unknown = reason
   return typeof abortReason === 'object' && abortReason !== null && 'reason' in abortReason
     ? String(abortReason.reason)

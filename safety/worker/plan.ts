@@ -5,22 +5,25 @@ import type { AccessMode } from './access-modes.js'
 
 export interface Plan {
   readonly how: 'acquire' | 'try' | 'using'
-  /** Undefined means an unlimited wait, or a single attempt for `try`. */
+  /**
+   * How long the call may wait for the lock. If undefined, `acquire` and `using` wait indefinitely, and `try`
+   * makes a single attempt.
+   */
   readonly waitMs: number | undefined
   readonly abortMs: number | undefined
-  /** Undefined means that the watchdog renews the lease. */
+  /** The fixed lease time. If undefined, the watchdog renews the lease until it is released. */
   readonly leaseMs: number | undefined
   readonly minHoldMs: number | undefined
   readonly holdMs: number
-  /** If set, the holder calls `extend` with this time halfway through the section. */
+  /** If set, the holder extends its lease to this duration halfway through the critical section. */
   readonly extendMs: number | undefined
-  /** The number of nested acquisitions in the section. */
+  /** How many more times the holder acquires a lock from inside its critical section. */
   readonly nested: number
   /** Marks the final round, in which every worker acquires every lock. */
   readonly final?: true | undefined
 }
 
-/** The longest TTL that a plan may ask for. */
+/** The longest lease time that a worker may request for a lock. */
 export const LONGEST_TTL_MS = 5_000
 
 export function drawPlan(
@@ -50,8 +53,9 @@ export function drawPlan(
 }
 
 /**
- * Returns a plan for a single attempt with a long lease. If the reply is lost and the library fails to
- * release the lock, the long lease keeps the orphaned owner on the server for the checker to find.
+ * Returns a plan that tries to acquire only once, with a long lease. This tests the cleanup after a lost
+ * reply: if the library fails to release the lock, the lock stays on the server long enough for the checker
+ * to find it.
  */
 function singleAttemptPlan(random: Random): Plan {
   return {

@@ -39,11 +39,17 @@ export interface Replication {
 
 /** The mix of operations that workers generate. */
 export interface WorkloadProfile {
-  /** The fraction of critical sections that last until the lease is lost, or for more than two renewals. */
+  /**
+   * The fraction of critical sections that are long. A long section lasts from 0.7 to 2.5 lease times, so its
+   * lease has to be renewed or may expire.
+   */
   readonly longHoldRate: number
   /** The fraction of calls that make a single attempt with a long lease time. */
   readonly singleAttemptRate: number
-  /** The fraction of the remaining calls that use a fixed lease time instead of the watchdog. */
+  /**
+   * The fraction of calls that use a fixed lease time instead of watchdog renewal. Single attempts (see
+   * `singleAttemptRate`) are not counted.
+   */
   readonly fixedLeaseRate: number
   /** The longest pause between two attempts. */
   readonly pauseMs: number

@@ -16,17 +16,23 @@ export class ResourceStore {
     this.#port = port
   }
 
-  /** Sets the canary, and returns the call whose canary it replaced, if any. */
+  /**
+   * Marks `call` as being inside the lock's critical section. Returns the ID of the call whose marker (the
+   * canary) was still set, or null if there was no marker.
+   */
   async enter(lock: string, call: string): Promise<string | null> {
     return toStringOrNull(await this.#send('SET', `canary:${lock}`, call, 'GET'))
   }
 
-  /** Removes the canary if it still belongs to this call, and returns whether it did. */
+  /**
+   * Removes the marker (the canary) that `enter` set, unless another call has replaced it. Returns whether
+   * the marker was removed.
+   */
   async leave(lock: string, call: string): Promise<boolean> {
     return (await this.#send('EVAL', REMOVE_CANARY_SCRIPT, 1, `canary:${lock}`, call)) === 1
   }
 
-  /** Returns the ID of the call that wrote last. */
+  /** Reads the value that the lock protects. The value is the ID of the call that last wrote it. */
   async read(lock: string): Promise<string> {
     return toStringOrNull(await this.#send('GET', `last:${lock}`)) ?? ''
   }

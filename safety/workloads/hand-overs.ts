@@ -15,15 +15,15 @@ import type { History } from '../history/history.js'
 import type { LockKind } from './lock-specs.js'
 import { accessModesOf, type AccessMode } from '../worker/access-modes.js'
 
-/** The name prefix of the hand-over locks. */
+/** The name prefix of the locks that test whether a release wakes a waiter. */
 export const HAND_OVER_PREFIX = 'handed on by '
 
 /** The kinds of lock whose waiters sleep until they are notified. */
 const NOTIFIED_KINDS: readonly LockKind[] = ['lock', 'fair', 'fenced', 'read-write', 'permits']
 const KINDS_WITH_COUNTERS: ReadonlySet<LockKind> = new Set(['fenced', 'permits'])
 const LEASE_MS = 10_000
-const WAIT_MS = 5_000
-/** The waiter's poll interval. It exceeds `WAIT_MS`, so that a poll cannot hide a lost notification. */
+const WAITER_TIMEOUT_MS = 5_000
+/** The waiter's poll interval. It exceeds `WAITER_TIMEOUT_MS`, so a poll cannot hide a lost notification. */
 const POLL_INTERVAL_MS = 20_000
 /**
  * The longest time for which the first caller holds the lock. A short random hold makes the release race with
@@ -49,22 +49,29 @@ export interface HandOverPair {
   readonly polls: boolean
 }
 
-/** Runs one hand-over. Returns undefined if a call failed or the lease ended before its release. */
-export async function handOverRound(pair: HandOverPair, random: Random): Promise<HandOverEvent | undefined> {
+/**
+ * Runs one hand-over test, in which one caller releases a lock while another waits for it. Returns undefined
+ * if a call failed, or if the holder lost its lease before releasing it.
+ */
+export async function handOverRound(
+  participants: HandOverPair,
+  random: Random,
+): Promise<HandOverEvent | undefined> {
   const kind = random.pick(NOTIFIED_KINDS)
-  // Use a new lock name in each round, because an old name may still have a subscription. Fenced locks and
-  // semaphores reuse their names, because each name leaves a permanent counter.
-  const roundSuffix = KINDS_WITH_COUNTERS.has(kind) ? '' : `#${String(pair.round)}`
-  const lock = `${HAND_OVER_PREFIX}${pair.workerName}${roundSuffix}: ${kind}`
-  const holderMode = exclusiveMode(accessModesOf(pair.holder, { kind, name: lock }, []))
-  const waiterMode = random.pick(accessModesOf(pair.waiter, { kind, name: lock }, []))
+  // Use a new lock name in each round, because the waiter may still be subscribed to the previous name.
+  // Fenced locks and semaphores are the exception: each name leaves a permanent counter on the server, so
+  // they reuse one name.
+  const roundSuffix = KINDS_WITH_COUNTERS.has(kind) ? '' : `#${String(participants.round)}`
+  const lock = `${HAND_OVER_PREFIX}${participants.workerName}${roundSuffix}: ${kind}`
+  const holderMode = exclusiveMode(accessModesOf(participants.holder, { kind, name: lock }, []))
+  const waiterMode = random.pick(accessModesOf(participants.waiter, { kind, name: lock }, []))
   const startedAt = now()
   const abortController = new AbortController()
   try {
     const lease = await holderMode.acquirer.acquire({ waitTime: LEASE_MS, leaseTime: LEASE_MS })
     const waiterGrant = waitForGrant(
       waiterMode,
-      pair.polls ? undefined : POLL_INTERVAL_MS,
+      participants.polls ? undefined : POLL_INTERVAL_MS,
       abortController.signal,
     )
     // Avoid an unhandled rejection if the waiter fails while the release is still pending.
@@ -93,7 +100,7 @@ async function waitForGrant(
   pollInterval: number | undefined,
   signal: AbortSignal,
 ): Promise<number | null> {
-  const options = { waitTime: WAIT_MS, leaseTime: LEASE_MS, pollInterval, signal }
+  const options = { waitTime: WAITER_TIMEOUT_MS, leaseTime: LEASE_MS, pollInterval, signal }
   const lease = await acquirer.tryAcquire(options)
   const grantedAt = now()
   await lease?.release()
@@ -124,7 +131,8 @@ export function checkHandOvers(history: History): Finding[] {
       ...lossesOf(history, lock, span),
       ...history.undoneReleases.filter((rollback) => intersects(rollback, span)),
     ]
-    // Data loss explains the delay only if the wake-up was not already late when the loss began.
+    // A data loss excuses the late wake-up, unless the waiter had already waited too long before the loss
+    // began.
     if (
       losses.some(
         (loss) => unexplainedDelayMs(history, { ...handOver, grantedAt: loss.from }) <= MAX_WAKEUP_DELAY_MS,

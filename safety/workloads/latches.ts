@@ -20,9 +20,9 @@ const OPEN_WITHIN_MS = 20_000
  * Creates a latch, waits for it and counts it down to zero. If a command fails, returns undefined, unless the
  * latch had already opened too early.
  */
-export async function latchRound(holdfast: Holdfast, latch: string): Promise<LatchEvent | undefined> {
+export async function latchRound(holdfast: Holdfast, latchName: string): Promise<LatchEvent | undefined> {
   const startedAt = now()
-  const countDownLatch = holdfast.countDownLatch(latch)
+  const countDownLatch = holdfast.countDownLatch(latchName)
   const abortController = new AbortController()
   let openedAtPromise: Promise<number | undefined> | undefined
   let lastCountDownAt: number | undefined
@@ -34,7 +34,7 @@ export async function latchRound(holdfast: Holdfast, latch: string): Promise<Lat
     await countDownLatch.countDown()
     return {
       is: 'latch',
-      latch,
+      latch: latchName,
       from: startedAt,
       lastAt: lastCountDownAt,
       openedAt: (await openedAtPromise) ?? null,
@@ -43,11 +43,11 @@ export async function latchRound(holdfast: Holdfast, latch: string): Promise<Lat
     abortController.abort()
     lastCountDownAt ??= now()
     const openedAt = await openedAtPromise
-    // Delete the latch, because no other caller would count it down.
+    // Delete the latch so that it does not stay on the server. No other caller would finish counting it down.
     await countDownLatch.delete().catch(() => false)
     return openedAt === undefined || openedAt >= lastCountDownAt
       ? undefined
-      : { is: 'latch', latch, from: startedAt, lastAt: lastCountDownAt, openedAt }
+      : { is: 'latch', latch: latchName, from: startedAt, lastAt: lastCountDownAt, openedAt }
   }
 }
 

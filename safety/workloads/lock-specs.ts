@@ -20,7 +20,7 @@ export interface LockSpec {
   readonly name: string
   /** The total permits of a semaphore. */
   readonly permits?: number
-  /** The members of a multi-lock, in the order in which they can be nested without deadlock. */
+  /** The individual locks that make up a multi-lock. Acquiring them in this order cannot deadlock. */
   readonly members?: readonly LockSpec[]
 }
 

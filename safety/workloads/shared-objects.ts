@@ -24,8 +24,8 @@ const EPOCH_MS = 4_000
  * switch, because a later initialisation could reset a latch that has already opened.
  */
 const INITIALISE_WITHIN_MS = 300
-const WAIT_MS = 1_500
-const TTL_MS = 60_000
+const PERMIT_WAIT_MS = 1_500
+const SEMAPHORE_TTL_MS = 60_000
 
 export interface SharedWorkloadContext {
   readonly holdfast: Holdfast
@@ -73,8 +73,8 @@ async function usePermits(
   request: PermitRequest,
 ): Promise<boolean> {
   const semaphore = holdfast.semaphore(request.semaphore)
-  await semaphore.trySet(TOTAL_PERMITS, { ttl: TTL_MS })
-  const grant = await semaphore.tryAcquire(request.permits, { waitTime: WAIT_MS })
+  await semaphore.trySet(TOTAL_PERMITS, { ttl: SEMAPHORE_TTL_MS })
+  const grant = await semaphore.tryAcquire(request.permits, { waitTime: PERMIT_WAIT_MS })
   if (grant === null) return true
   // Record only the time between the grant and the release call. The permits are certainly held during that
   // time.
@@ -103,7 +103,7 @@ export async function runSharedLatches(
       const countDownLatch = holdfast.countDownLatch(LATCH_PREFIX + name)
       // After an error, this worker skips the latch until the next epoch.
       await (isInitialiser ? countDownLatch.trySetCount(SHARED_LATCH_COUNT) : sleep(2 * INITIALISE_WITHIN_MS))
-        .then(() => countDown(workload, countDownLatch, LATCH_PREFIX + name))
+        .then(() => countDownUntilOpen(workload, countDownLatch, LATCH_PREFIX + name))
         .catch(() => undefined)
     }
     await sleep(random.between(20, 100))
@@ -111,18 +111,19 @@ export async function runSharedLatches(
 }
 
 /** Counts down repeatedly, so that the latch opens even if other workers are killed. */
-async function countDown(
+async function countDownUntilOpen(
   { random, record }: SharedWorkloadContext,
   countDownLatch: CountDownLatch,
-  latch: string,
+  latchName: string,
 ): Promise<void> {
   const startedAt = now()
   const countDownOnce = (): Promise<number> => {
-    record({ is: 'counted', latch })
+    record({ is: 'counted', latch: latchName })
     return countDownLatch.countDown()
   }
-  // Stop if the count is 0, which means that the latch is unset or already open. A non-zero count might come
-  // from a write that a failover will undo, so confirm the count with a count-down before waiting.
+  // A count of 0 means that the latch is not initialised or is already open, so there is nothing to wait for.
+  // A non-zero count that was only read might still be undone by a failover. Count down once to confirm the
+  // count before waiting.
   if ((await countDownLatch.getCount()) === 0 || (await countDownOnce()) === 0) return
   const pendingWait = countDownLatch
     .tryWait({ waitTime: EPOCH_MS })
@@ -133,7 +134,7 @@ async function countDown(
     await sleep(random.between(0, 30))
   }
   const openedAt = await openedAtPromise
-  if (openedAt !== undefined) record({ is: 'opened', latch, from: startedAt, at: openedAt })
+  if (openedAt !== undefined) record({ is: 'opened', latch: latchName, from: startedAt, at: openedAt })
 }
 
 /** Returns the spans in which a shared semaphore had more permits in use than its limit. */
@@ -151,16 +152,16 @@ export function sharedExcesses(history: History): (Overlap & { readonly out: num
       heldPermits += by
       if (heldPermits <= TOTAL_PERMITS) return []
       const losses = lossesOf(history, key, { from: firstUsedAt, to: t })
-      const extraPermits = losses.reduce((sum, loss) => sum + permitsInUse(history, key, loss), 0)
-      const cause = heldPermits <= TOTAL_PERMITS + extraPermits ? losses.at(-1) : undefined
+      const tolerableExcessPermits = losses.reduce((sum, loss) => sum + permitsInUse(history, key, loss), 0)
+      const cause = heldPermits <= TOTAL_PERMITS + tolerableExcessPermits ? losses.at(-1) : undefined
       return [{ key, from: t, to: permitChanges[i + 1]?.t ?? t, calls: [], cause, out: heldPermits }]
     })
   })
 }
 
 /**
- * Returns how many permits were in use during a data loss. The recreated counter does not include these
- * permits, so releasing them lets the semaphore exceed its limit by that number.
+ * Returns how many permits callers held when the server lost a semaphore's data. The semaphore is then
+ * recreated with all permits available, so up to this many extra permits can be in use afterwards.
  */
 function permitsInUse(history: History, semaphore: string, loss: Span): number {
   const activeUses = [
@@ -187,14 +188,14 @@ export function checkSharedSemaphores(history: History): Finding[] {
 }
 
 /**
- * Returns the spans in which a shared latch was open too early. Each span starts when a waiter passed the
- * latch. It ends with the count-down that should have opened the latch, or with the last count-down if too
- * few were sent.
+ * Finds the waiters that passed a shared latch before enough count-downs had been sent. Each returned span
+ * starts when the waiter passed. It ends at the count-down that should have opened the latch, or at the last
+ * count-down if too few were ever sent.
  */
 export function earlySharedLatches(history: History): (Overlap & { readonly counted: number })[] {
   return history.opened.flatMap(({ latch: key, from, at }) => {
     const countDownTimes = history.counted.get(key) ?? []
-    const sentCountDowns = countDownTimes.filter((t) => t <= at).length
+    const sentCountDowns = countDownTimes.filter((sentAt) => sentAt <= at).length
     if (sentCountDowns >= SHARED_LATCH_COUNT) return []
     const cause = lossesOf(history, key, { from, to: at }).at(-1)
     return [

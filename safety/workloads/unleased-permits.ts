@@ -18,15 +18,15 @@ export const TOTAL_PERMITS = 3
 
 const CALLER_COUNT = 4
 const OPERATIONS_PER_CALLER = 3
-const WAIT_MS = 2_000
+const PERMIT_WAIT_MS = 2_000
 const RETRY_DELAY_MS = 50
 /**
  * How long to wait for all permits to return. Within this time, the client reconnects and the library
  * completes or undoes any command that got no reply.
  */
-const COMPLETE_WITHIN_MS = 20_000
+const PERMIT_RETURN_TIMEOUT_MS = 20_000
 /** The TTL of each semaphore. It ensures that the semaphores of a killed worker expire. */
-const TTL_MS = 120_000
+const SEMAPHORE_TTL_MS = 120_000
 
 /**
  * Lets several callers use a new semaphore, and returns the result. Returns undefined if the semaphore could
@@ -39,7 +39,7 @@ export async function semaphoreRound(
 ): Promise<SemaphoreEvent | undefined> {
   const startedAt = now()
   const semaphore = holdfast.semaphore(name)
-  const isInitialised = await semaphore.trySet(TOTAL_PERMITS, { ttl: TTL_MS }).catch(() => false)
+  const isInitialised = await semaphore.trySet(TOTAL_PERMITS, { ttl: SEMAPHORE_TTL_MS }).catch(() => false)
   if (!isInitialised) return undefined
   let permitsInUse = 0
   let maxPermitsInUse = 0
@@ -47,16 +47,16 @@ export async function semaphoreRound(
   let exceededMs = 0
   let changedAt = startedAt
   const trackPermits = (permits: number): void => {
-    const t = now()
-    if (permitsInUse > TOTAL_PERMITS) exceededMs += t - changedAt
-    changedAt = t
+    const nowMs = now()
+    if (permitsInUse > TOTAL_PERMITS) exceededMs += nowMs - changedAt
+    changedAt = nowMs
     permitsInUse += permits
     maxPermitsInUse = Math.max(maxPermitsInUse, permitsInUse)
-    if (permitsInUse > TOTAL_PERMITS) firstExceededAt ??= t
+    if (permitsInUse > TOTAL_PERMITS) firstExceededAt ??= nowMs
   }
   const usePermitsOnce = async (): Promise<void> => {
     const permits = random.between(1, 2)
-    await semaphore.using(permits, { waitTime: WAIT_MS }, async () => {
+    await semaphore.using(permits, { waitTime: PERMIT_WAIT_MS }, async () => {
       trackPermits(permits)
       await sleep(random.between(0, 10))
       trackPermits(-permits)
@@ -87,7 +87,7 @@ export async function semaphoreRound(
  * permits.
  */
 async function waitForAllPermits(semaphore: Semaphore): Promise<number | undefined> {
-  const endAt = now() + COMPLETE_WITHIN_MS
+  const endAt = now() + PERMIT_RETURN_TIMEOUT_MS
   for (;;) {
     const availableCount = await semaphore.available().catch(() => undefined)
     if (availableCount === TOTAL_PERMITS || now() >= endAt) return availableCount
@@ -99,7 +99,8 @@ async function waitForAllPermits(semaphore: Semaphore): Promise<number | undefin
 export function unleasedPermitExcesses(history: History): Overlap[] {
   return history.semaphores.flatMap(({ semaphore: key, from, most, overAt = from, overMs }) => {
     if (most <= TOTAL_PERMITS) return []
-    // All permits may have been in use during a data loss, so a loss explains up to twice the limit.
+    // A data loss resets the semaphore while callers may still hold all its permits. A loss therefore
+    // explains at most twice the normal number of permits in use.
     const cause = most <= 2 * TOTAL_PERMITS ? lossesOf(history, key, { from, to: overAt }).at(-1) : undefined
     return [{ key, from: overAt, to: overAt + overMs, calls: [], cause }]
   })

@@ -21,8 +21,8 @@ interface MemberServer {
 }
 
 /**
- * Checks that a red lock's members are independent servers. A member without facts (undefined) counts towards
- * the number of members, but is not compared with the others.
+ * Checks that a red lock's members are independent servers. An undefined item stands for a member about which
+ * nothing is known. Such a member is counted, but is not compared with the others.
  */
 export function checkMembers(members: readonly (MemberFacts | undefined)[]): readonly Finding[] {
   const servers = members.flatMap((member, i) =>
@@ -63,7 +63,7 @@ function checkMemberCount(memberCount: number): readonly Finding[] {
       consequence:
         memberCount === 1
           ? 'a red lock on one server is no safer than a plain lock, and costs more.'
-          : `an even number of members tolerates no more failures than a red lock with ${String(memberCount - 1)}.`,
+          : `an even number of members adds no safety: this red lock tolerates no more failures than a red lock with ${String(memberCount - 1)}.`,
       remedy: 'use three or five members.',
     }),
   ]
@@ -73,7 +73,7 @@ function clusterNodeFinding(server: MemberServer): Finding {
   return findingFactory(`member ${formatServer(server)}`)('error', 'member-in-cluster', {
     what: 'This member is a single node of a Redis cluster.',
     consequence:
-      'the node serves only its own hash slots and answers MOVED otherwise, so most names never reach a majority.',
+      'the node serves only its own hash slots and answers MOVED otherwise, so this member refuses most lock names, and they may never be granted by a majority.',
     remedy: 'give each member its own server, outside any cluster.',
   })
 }
@@ -93,7 +93,7 @@ function checkIndependence(server: MemberServer, otherServer: MemberServer): rea
     return value !== undefined && value !== '' && value === otherServer.info?.get(field)
   }
   const consequence =
-    'the members are not independent: one failure loses several votes, so a majority is not reliable.'
+    'the members are not independent: a single failure affects both, so holding the lock on a majority of members is not reliable.'
   const remedy = 'give each member its own server, which must not be a replica.'
   if (hasSameField('run_id'))
     return [
@@ -103,7 +103,8 @@ function checkIndependence(server: MemberServer, otherServer: MemberServer): rea
         remedy,
       }),
     ]
-  // Before its first sync a replica has a different replication id, so compare addresses too.
+  // A primary and its replicas normally share a replication id. A replica that has never synced still has its
+  // own id, so also check whether one server is configured to replicate from the other.
   if (hasSameField('master_replid') || isReplicaOf(server, otherServer) || isReplicaOf(otherServer, server))
     return [
       finding('error', 'member-same-data', {
@@ -116,7 +117,7 @@ function checkIndependence(server: MemberServer, otherServer: MemberServer): rea
   return [
     finding('warning', 'member-same-host', {
       what: `Both members run on ${hostOf(server.address)}.`,
-      consequence: 'if that machine fails, two votes are lost.',
+      consequence: 'if that machine fails, the red lock loses two members at once.',
       remedy: 'put each member on its own machine.',
     }),
   ]

@@ -28,8 +28,8 @@ export async function runDoctor(
   members: readonly DoctorTarget[],
   options: ResolvedDoctorOptions,
 ): Promise<DoctorReport> {
-  // Examine each engine once. Do not skip an engine just because its address equals another's: every member
-  // must be queried to find out whether two members share a server.
+  // Several instances may share an engine, so examine each engine only once. Different engines with the same
+  // address are all examined, because their replies show whether two red lock members share a server.
   const instances = [...new Map([target, ...members].map((instance) => [instance.engine, instance])).values()]
   const probeTargets = instances.map((instance) => ({
     instance,
@@ -110,9 +110,9 @@ const MEMORY_STORE_FINDING: Finding = findingFactory('memory')('note', 'memory-e
  * Returns a function that generates random lock names. The doctor uses them to test permissions without
  * touching real locks.
  */
-function probeNameFactory({ nameOf }: DoctorTarget, name: string): (n: number) => string {
+function probeNameFactory({ nameOf }: DoctorTarget, name: string): (index: number) => string {
   const suffix = randomBytes(8).toString('hex')
-  const probeName = (n: number): string => nameOf(`${name}:${suffix}:${String(n)}`)
+  const probeName = (index: number): string => nameOf(`${name}:${suffix}:${String(index)}`)
   // Reject an invalid name before any I/O.
   probeName(0)
   return probeName

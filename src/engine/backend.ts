@@ -24,6 +24,8 @@ export class PreparedBackend {
 /** A backend that has already connected to its store, with a way to disconnect again. */
 export interface ConnectedBackend {
   readonly backend: PreparedBackend
-  /** Closes the connection. Call it if no `Holdfast` instance is created from the backend. */
+  /**
+   * Closes the connection. Call it to clean up if the backend will not be passed to a `Holdfast` instance.
+   */
   abandon(): Promise<void>
 }

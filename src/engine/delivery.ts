@@ -13,9 +13,9 @@ export interface Delivery {
   /** How many times the operation was sent, or handed to the client library. */
   sends: number
   /**
-   * The monotonic time just before the first send, or 0 if nothing was sent. A lock holder counts its lease
-   * from this time. For an operation with several steps, the engine replaces it with the send time of the
-   * write that confirms the result.
+   * The monotonic time just before the operation was first sent, or 0 if it was never sent. A lock holder
+   * calculates its lease deadline from this time. If the operation takes several requests, this is instead
+   * the send time of the write that confirmed the result.
    */
   firstSentAtMs: number
   /** The monotonic time just before the last send, or 0 if there was none. */
@@ -65,9 +65,9 @@ export function recordSend(delivery: Delivery, nowMs: number): number {
  * Records the first and last send time of an operation that is batched or split into several commands. The
  * send count is not changed; use {@link addSends} for that.
  */
-export function recordSendTimes(delivery: Delivery, firstMs: number, lastMs: number): void {
-  delivery.firstSentAtMs = firstMs
-  delivery.lastSentAtMs = lastMs
+export function recordSendTimes(delivery: Delivery, firstSentAtMs: number, lastSentAtMs: number): void {
+  delivery.firstSentAtMs = firstSentAtMs
+  delivery.lastSentAtMs = lastSentAtMs
 }
 
 /** Adds to the send count without changing the send times. */
@@ -98,8 +98,8 @@ export function recordReply(delivery: Delivery, atMostOnce: boolean): void {
 }
 
 /**
- * Records that the last send changed nothing on the server. If that was certainly the only send, the send
- * count is reset to 0, so that the operation counts as never sent.
+ * Records that the latest attempt to send the operation had no effect on the server. If the server certainly
+ * received no other copy, the send count is reset to 0, and the operation counts as never sent.
  */
 export function recordNoEffect(delivery: Delivery): void {
   if (delivery.atMostOnce) delivery.sends = 0

@@ -22,7 +22,10 @@ export type EngineErrorKind =
 /** The cause and the possible effect of an operation that got no reply. */
 export interface EngineErrorDetails {
   readonly kind: EngineErrorKind
-  /** Whether the operation may have been executed, or may be later. */
+  /**
+   * `not-applied` if the operation certainly had no effect. `unknown` if the server may have executed it, or
+   * may still do so.
+   */
   readonly outcome: 'not-applied' | 'unknown'
   readonly cause?: unknown
   /** Set if the server granted the lock or permits, but too few replicas acknowledged that write. */
@@ -39,7 +42,10 @@ export interface ReplicaShortfall {
 export class EngineError extends Error {
   override readonly name: string = 'EngineError'
   readonly kind: EngineErrorKind
-  /** Whether the operation may have been executed, or may be later. */
+  /**
+   * `not-applied` if the operation certainly had no effect. `unknown` if the server may have executed it, or
+   * may still do so.
+   */
   readonly outcome: 'not-applied' | 'unknown'
   /**
    * Set if the server granted the lock or permits, but too few replicas acknowledged that write. The caller
@@ -81,7 +87,9 @@ export interface Topic {
  */
 export type WakeHint = 'one' | 'all' | 'resync' | 'down'
 
-/** One listener's registration on a channel, which other listeners may share. */
+/**
+ * A listener's subscription to a notification channel. Several listeners may subscribe to the same channel.
+ */
 export interface Subscription {
   /** Resolves to true when the subscription is confirmed, or to false if subscribing failed. Never rejects. */
   readonly live: Promise<boolean>
@@ -134,7 +142,8 @@ export interface Engine {
   /** The prefix of every key. The runtime prepends it to the names that users give. */
   readonly keyPrefix: string
   /**
-   * Set if replies and messages arrive over the network, so that they are seen only when the event loop polls for I/O.
+   * Set if the store is reached over the network. Its replies and notifications then arrive only in the I/O
+   * phase of the event loop.
    */
   readonly remote?: true
   /**
@@ -143,8 +152,9 @@ export interface Engine {
    */
   readonly unrefsConnections?: true
   /**
-   * The longest time for which a holder may rely on a grant or renewal, even if it requested a longer lease.
-   * Holders renew within this time. If undefined, a holder may rely on its whole lease.
+   * The maximum time for which a holder may consider its lock held after the last confirmed grant or renewal,
+   * even if its lease is longer. ZooKeeper sets it, because its locks end with the session. If undefined,
+   * only the lease time limits the holder.
    */
   readonly trustMs?: number
   /** Set if the engine serves waiters in order of arrival, so that even a reader does not overtake a waiting writer. */
@@ -154,7 +164,10 @@ export interface Engine {
    * would exceed the command timeout.
    */
   readonly maxNames?: number
-  /** Whether the client reports a connection; undefined if the engine needs none. */
+  /**
+   * Whether the client is currently connected, according to the client library. Undefined if the engine needs
+   * no connection.
+   */
   readonly connected?: boolean
   /** Whether the client was closed; undefined if the engine has no client. */
   readonly closed?: boolean
@@ -165,8 +178,8 @@ export interface Engine {
   /** Reopens the engine's own connections, never the user's. It is called when commands repeatedly go unanswered. */
   reopen?(): void
   /**
-   * Registers a condition under which the engine must keep a connection open. Only engines that close their
-   * idle connections implement this method.
+   * Makes the engine keep a connection open for as long as `isNeeded` returns true. Only engines that close
+   * their idle connections implement this method.
    */
   stayConnectedWhile?(isNeeded: () => boolean): void
   /**
@@ -199,9 +212,9 @@ export interface Engine {
   /** Subscribes to keyspace notifications, which report writes by any client. */
   subscribeToKeys(topic: KeyTopic, listener: KeyEventListener): Subscription
   /**
-   * Returns a string by which lock names are grouped into batches. Locks with the same batch key may be
-   * renewed in one operation. If such an operation fails and the batch key is not empty, each lock is retried
-   * separately.
+   * Returns the key that decides which locks may be renewed together. Locks with the same batch key may share
+   * one renewal operation. If a shared renewal fails and its batch key is not empty, each lock is then
+   * renewed separately.
    */
   batchKey(name: string): string
   /**
@@ -211,8 +224,8 @@ export interface Engine {
    */
   scanNames(pattern: string): AsyncIterable<readonly string[]>
   /**
-   * Lists the ids of the clients that have stored a presence record, which describes their process. As with
-   * {@link Engine.scanNames}, an id may be repeated or missed.
+   * Lists the ids of the Holdfast instances that have stored a description of their process (a presence
+   * record). As with {@link Engine.scanNames}, an id may be repeated or missed.
    */
   scanClients(): AsyncIterable<readonly string[]>
   /** Throws if the name cannot be used safely on this engine. It does no I/O. */

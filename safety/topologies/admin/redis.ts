@@ -173,18 +173,19 @@ export class RedisAdmin implements AdminClient {
     try {
       return toStrings(await this.send(...command))
     } catch {
-      // The script may have run, so also report the holders that were seen before it.
+      // The failed call may still have removed the holders, and the retry would then return none. So also
+      // return the holders from the earlier snapshot.
       return [...holders.map(({ field }) => field), ...toStrings(await this.sendWithRetry(...command))]
     }
   }
 
   async killConnections(type: ConnectionType): Promise<void> {
     await this.dropStaleConnection()
-    const ownId = String(await this.sendWithRetry('CLIENT', 'ID'))
+    const ownClientId = String(await this.sendWithRetry('CLIENT', 'ID'))
     const lines = String(await this.sendWithRetry('CLIENT', 'LIST', 'TYPE', type)).split('\n')
     for (const line of lines) {
       const id = /\bid=(\d+)/.exec(line)?.[1]
-      if (id === undefined || id === ownId) continue
+      if (id === undefined || id === ownClientId) continue
       await this.sendWithRetry('CLIENT', 'KILL', 'ID', id)
     }
   }

@@ -68,7 +68,7 @@ export class SqlAdmin implements AdminClient {
     })
     this.#dialect =
       driver.dialect === 'postgres' ? postgresDialect('"holdfast_locks"') : mysqlDialect('`holdfast_locks`')
-    // The workers create the table.
+    // The admin client does not create the lock table, because the workers do.
     this.#table = new Table(this.#connections, driver, {
       table: { name: 'holdfast_locks' },
       createTable: false,
@@ -94,22 +94,25 @@ export class SqlAdmin implements AdminClient {
     return { holders: holdersIn(state, nowMs), queue: state.fair?.owners ?? [] }
   }
 
-  /** Removes the holders from the row and returns permits to the semaphore. Queues, tokens and tombstones stay. */
+  /**
+   * Force-releases a lock by removing all holders from its table row. A semaphore gets its permits back. The
+   * row's other data, such as the waiter queue and the fencing token, is kept.
+   */
   forceRelease({ name }: LockSpec): Promise<readonly string[]> {
-    // A write without a reply may have succeeded, so collect the holders of all attempts.
-    const fields = new Set<string>()
+    // An attempt that got no reply may still have removed holders, so collect the holders across all retries.
+    const removedHolderFields = new Set<string>()
     return retry(async () => {
       for (;;) {
         const { state, version, nowMs } = await this.#readRow(name)
-        for (const { field } of holdersIn(state, nowMs)) fields.add(field)
-        if (version === undefined) return [...fields]
+        for (const { field } of holdersIn(state, nowMs)) removedHolderFields.add(field)
+        if (version === undefined) return [...removedHolderFields]
         const row = {
           id: rowIdOf(name),
           name: escapeName(name),
           version: newVersion(),
           ...encode(withoutHolders(state)),
         }
-        if (await writeRow(this.#table, row, version)) return [...fields]
+        if (await writeRow(this.#table, row, version)) return [...removedHolderFields]
       }
     })
   }
@@ -120,13 +123,13 @@ export class SqlAdmin implements AdminClient {
     const { rows } = await retry(() => this.#connections.run({ text: sql, values: [] }))
     if (this.#dialectName === 'postgres') return
     for (const [killStatement] of rows)
-      // The connection may have closed in the meantime.
+      // Ignore errors, because the connection to kill may have closed since it was listed.
       await this.#connections.run({ text: String(killStatement), values: [] }).catch(() => undefined)
   }
 
   /**
-   * Lists the unexpired data in all rows, named like the equivalent Redis keys. The check for leftover keys
-   * can then treat all stores alike.
+   * Lists the unexpired data in the lock table, under the key names that Redis would use for the same data.
+   * One check for leftover keys then works for all stores.
    */
   async keys(locks: readonly LockSpec[]): Promise<RemainingKey[]> {
     const kindByName = new Map(locks.map(({ name, kind }) => [name, kind]))
@@ -136,12 +139,12 @@ export class SqlAdmin implements AdminClient {
     for (const escapedName of new Set(rows.map(([name]) => String(name)))) {
       const name = unescapeName(escapedName) ?? escapedName
       const row = await retry(() => this.#readRow(name))
-      remainingKeys.push(...keysOf(name, { ...row, isMutex: kindByName.get(name) === 'mutex' }))
+      remainingKeys.push(...toRemainingKeys(name, { ...row, isMutex: kindByName.get(name) === 'mutex' }))
     }
     return remainingKeys
   }
 
-  /** Always empty: subscriptions end with the workers' connections. */
+  /** Returns an empty list. A SQL subscription ends with its connection, so none can be left over. */
   channels(): Promise<readonly string[]> {
     return Promise.resolve([])
   }
@@ -190,7 +193,7 @@ function withoutHolders(state: KeyState): KeyState {
   return { ...state, value: { ...value, count: value.count + (permits?.size ?? 0) }, permits: new Map() }
 }
 
-function keysOf(
+function toRemainingKeys(
   name: string,
   { state, reservation, nowMs, isMutex }: LockRow & { readonly isMutex: boolean },
 ): RemainingKey[] {

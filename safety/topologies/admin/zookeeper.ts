@@ -58,25 +58,27 @@ export class ZookeeperAdmin implements AdminClient {
     const { session } = await this.#open()
     await ignoreCodes('NoNode', session.multi([{ op: 'check', path: '/' }]))
     const { holding, waiting } = await this.#readQueue(spec)
-    const queue = spec.kind === 'fair' ? await this.#fieldsOf(waiting) : []
-    const fields = spec.kind === 'permits' ? holding.map(({ id }) => id) : await this.#fieldsOf(holding)
+    const queue = spec.kind === 'fair' ? await this.#readHolderFields(waiting) : []
+    const fields =
+      spec.kind === 'permits' ? holding.map(({ id }) => id) : await this.#readHolderFields(holding)
     return { holders: fields.map((field): Holder => ({ field, count: 1 })), queue }
   }
 
   forceRelease(spec: LockSpec): Promise<readonly string[]> {
-    // An attempt without a reply may have succeeded, so collect the holders of all attempts.
-    const fields = new Set<string>()
+    // An attempt that got no reply may still have removed holders, so collect the holders across all retries.
+    const removedHolderFields = new Set<string>()
     return retry(async () => {
       const { holders } = await this.snapshot(spec)
-      for (const { field } of holders) fields.add(field)
+      for (const { field } of holders) removedHolderFields.add(field)
       const { znodes } = await this.#open()
       const { holding } = await this.#readQueue(spec)
       for (const node of holding) {
-        const [field] = spec.kind === 'permits' ? [node.id] : await this.#fieldsOf([node])
-        // Keep the nodes of holders that arrived after the snapshot.
-        if (field !== undefined && fields.has(field)) await znodes.deleteNode(node)
+        const [field] = spec.kind === 'permits' ? [node.id] : await this.#readHolderFields([node])
+        // Delete only the holders that were read above. A caller that got the lock after that read keeps its
+        // znode.
+        if (field !== undefined && removedHolderFields.has(field)) await znodes.deleteNode(node)
       }
-      return [...fields]
+      return [...removedHolderFields]
     })
   }
 
@@ -109,7 +111,7 @@ export class ZookeeperAdmin implements AdminClient {
     })
   }
 
-  /** Always empty: watches end with their session. */
+  /** Returns an empty list. A ZooKeeper watch ends with its session, so none can be left over. */
   channels(): Promise<readonly string[]> {
     return Promise.resolve([])
   }
@@ -137,10 +139,10 @@ export class ZookeeperAdmin implements AdminClient {
   }
 
   /**
-   * Reads the owner of each node, formatted like a Redis holder field. Nodes that no longer exist are
-   * skipped.
+   * Reads the owner ID stored in each znode, in the format that Redis uses for a lock's holders. Znodes that
+   * no longer exist are skipped.
    */
-  async #fieldsOf(nodes: readonly QueueNode[]): Promise<readonly string[]> {
+  async #readHolderFields(nodes: readonly QueueNode[]): Promise<readonly string[]> {
     const { znodes } = await this.#open()
     const owners = await Promise.all(nodes.map((node) => znodes.readOwner(node)))
     return owners.flatMap((owner, i) => {

@@ -37,7 +37,11 @@ export function checkClient(client: string, settings: readonly HarmfulClientSett
   const finding = findingFactory('client')
   return settings.map(({ problem, setting, recommended }) => {
     const [severity, consequence] = CLIENT_PROBLEMS[problem]
-    const what = `The client (${client}) has ${setting}.`
-    return finding(severity, `client-${problem}`, { what, consequence, remedy: `set ${recommended}.` })
+    const description = `The client (${client}) has ${setting}.`
+    return finding(severity, `client-${problem}`, {
+      what: description,
+      consequence,
+      remedy: `set ${recommended}.`,
+    })
   })
 }

@@ -11,7 +11,7 @@ export function checkMemory(info: InfoFields, finding: FindingFactory): readonly
     return [
       maxMemoryBytes > 0
         ? evictionFinding(finding, policy, maxMemoryBytes)
-        : latentEvictionFinding(finding, policy),
+        : inactiveEvictionPolicyFinding(finding, policy),
     ]
   const usedBytes = Number(info.get('used_memory') ?? 0)
   return maxMemoryBytes > 0 && usedBytes > maxMemoryBytes * NEARLY_FULL_RATIO
@@ -28,7 +28,7 @@ function evictionFinding(finding: FindingFactory, policy: string, maxMemoryBytes
   })
 }
 
-function latentEvictionFinding(finding: FindingFactory, policy: string): Finding {
+function inactiveEvictionPolicyFinding(finding: FindingFactory, policy: string): Finding {
   return finding('note', 'eviction-latent', {
     what: `maxmemory-policy is ${policy}, but maxmemory is 0, so no keys are evicted yet.`,
     consequence: 'once maxmemory is set, locks can be evicted while they are held.',

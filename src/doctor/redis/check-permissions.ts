@@ -17,7 +17,7 @@ export function checkPermissions(
   if ('why' in missingPermissions) return databaseFindings
   const permissionFindings = missingPermissions.value.flatMap((entry) => [
     ...(entry.commands.length + entry.keys.length > 0
-      ? [objectDeniedFinding(entry, { user, objectsExplicit }, finding)]
+      ? [missingPermissionsFinding(entry, { user, objectsExplicit }, finding)]
       : []),
     ...(entry.channels.length > 0 ? [channelDeniedFinding(entry, user, finding)] : []),
   ])
@@ -44,18 +44,18 @@ function scriptsDeniedFinding(reason: string, finding: FindingFactory): Finding 
 const NAME_OPTION_ADVICE =
   '; or, if your ACL allows only certain names, set the name option of the doctor to one of them'
 
-function objectDeniedFinding(
+function missingPermissionsFinding(
   { object, commands, keys }: MissingPermissions,
   { user, objectsExplicit }: { readonly user: string; readonly objectsExplicit: boolean },
   finding: FindingFactory,
 ): Finding {
-  const deniedLists = [labelledList('commands', commands), labelledList('keys', keys)].filter(
+  const deniedItemTexts = [labelledList('commands', commands), labelledList('keys', keys)].filter(
     (part) => part !== '',
   )
   const aclRules = [...commands.map((command) => `+${command}`), ...keys.map((key) => `~${key}`)]
   return finding(objectsExplicit ? 'error' : 'warning', 'acl-object', {
-    what: `${user} lacks permissions for ${object}: ${deniedLists.join('; ')}.`,
-    consequence: MINOR_CONSEQUENCES[object] ?? defaultConsequence(object),
+    what: `${user} lacks permissions for ${object}: ${deniedItemTexts.join('; ')}.`,
+    consequence: OPTIONAL_FEATURE_CONSEQUENCES[object] ?? defaultConsequence(object),
     remedy: `ACL SETUSER … ${aclRules.join(' ')}${keys.includes('<your names>') ? NAME_OPTION_ADVICE : ''}.`,
   })
 }
@@ -64,13 +64,13 @@ function objectDeniedFinding(
  * The consequences to report for missing permissions that affect only an optional feature, not locking
  * itself.
  */
-const MINOR_CONSEQUENCES: Readonly<Partial<Record<string, string>>> = {
+const OPTIONAL_FEATURE_CONSEQUENCES: Readonly<Partial<Record<string, string>>> = {
   identity: 'other processes see only the owner id of a lock, not which process holds it.',
   locks: 'holdfast.locks() fails or returns incomplete results.',
 }
 
 function defaultConsequence(objectKind: string): string {
-  return `without these permissions a ${objectKind} fails (UnavailableError with NOPERM), possibly not until it is released or renewed.`
+  return `without these permissions a ${objectKind} fails (UnavailableError with NOPERM), and the error may appear only when it is released or renewed.`
 }
 
 function channelDeniedFinding(

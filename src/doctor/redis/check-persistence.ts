@@ -87,10 +87,13 @@ function checkAppendFsync(
 const ENABLE_AOF_REMEDY =
   'CONFIG SET appendonly yes, and CONFIG REWRITE. On the members of a red lock, also set appendfsync always, which costs a disk write per operation.'
 
-function checkSnapshots(save: ProbeResult<string> | undefined, finding: FindingFactory): readonly Finding[] {
+function checkSnapshots(
+  saveSetting: ProbeResult<string> | undefined,
+  finding: FindingFactory,
+): readonly Finding[] {
   // If the setting could not be read, `checkFailedProbes` has already reported that.
-  if (save === undefined || 'why' in save) return []
-  if (save.value === '')
+  if (saveSetting === undefined || 'why' in saveSetting) return []
+  if (saveSetting.value === '')
     return [
       finding('warning', 'no-persistence', {
         what: 'appendonly is no, and there are no snapshots (save is empty).',
@@ -101,7 +104,7 @@ function checkSnapshots(save: ProbeResult<string> | undefined, finding: FindingF
     ]
   return [
     finding('warning', 'snapshots-only', {
-      what: `appendonly is no, so data is saved only in periodic snapshots (save ${save.value}).`,
+      what: `appendonly is no, so data is saved only in periodic snapshots (save ${saveSetting.value}).`,
       consequence:
         'a restart can load data that is minutes old: newer locks are freed while their holders are still working, and semaphores and latches have wrong counts.',
       remedy: ENABLE_AOF_REMEDY,

@@ -19,10 +19,13 @@ export function checkReplicaClocks(
           finding,
         ),
   )
-  return [...offsetFindings, ...checkUnreadClocks(replicas, finding)]
+  return [...offsetFindings, ...checkUnreachableReplicas(replicas, finding)]
 }
 
-function checkUnreadClocks(replicas: readonly ReplicaFacts[], finding: FindingFactory): readonly Finding[] {
+function checkUnreachableReplicas(
+  replicas: readonly ReplicaFacts[],
+  finding: FindingFactory,
+): readonly Finding[] {
   const unreachableReplicas = replicas.flatMap(({ address, clock }) =>
     'why' in clock ? [`${address} (${clock.why})`] : [],
   )
@@ -52,12 +55,15 @@ function checkReplicaClock(
   if (Math.abs(offsetMs) - uncertaintyMs <= toleranceMs) return []
   const [direction, effect] =
     offsetMs > 0
-      ? (['ahead of', 'early, so locks that are still held can be granted again'] as const)
-      : (['behind', 'late, so the locks of crashed holders stay locked for longer'] as const)
+      ? (['ahead of', 'leases expire too early, so locks that are still held can be granted again'] as const)
+      : ([
+          'behind',
+          'leases expire too late, so the locks of crashed holders stay locked for longer',
+        ] as const)
   return [
     finding('warning', 'replica-clock', {
       what: `The clock of the replica ${address} is ${formatMs(Math.abs(offsetMs))} ms ${direction} its primary's (±${formatMs(uncertaintyMs)} ms); clockTolerance is ${formatMs(toleranceMs)} ms.`,
-      consequence: `expiry times are replicated as timestamps: if this replica takes over, each lease expires that much too ${effect}.`,
+      consequence: `expiry times are replicated as timestamps: if this replica takes over, ${effect}.`,
       remedy: 'use NTP or chrony to sync the clocks of all servers.',
     }),
   ]

@@ -17,7 +17,7 @@ export function checkDatabaseClock(
     finding('warning', 'clock-offset', {
       what: `The database's clock is ${formatMs(Math.abs(offsetMs))} ms ${offsetMs > 0 ? 'ahead of' : 'behind'} the local clock (±${formatMs(uncertaintyMs)} ms); clockTolerance is ${formatMs(toleranceMs)} ms.`,
       consequence:
-        'leases are timed by the database’s clock. If that clock is wrong, held leases can expire early when it is set forward or a replica with the correct time is promoted.',
+        'leases are timed by the database’s clock. If that clock is wrong, held leases can expire early when the clock is set forward, or when a replica with the correct time is promoted.',
       remedy: 'use NTP or chrony to sync the clocks of all servers.',
     }),
   ]

@@ -94,8 +94,8 @@ function checkDurability(
 ): readonly Finding[] {
   const hasBinlog = settings.get('log_bin') === 'ON'
   const flushVariables = ['innodb_flush_log_at_trx_commit', ...(hasBinlog ? ['sync_binlog'] : [])]
-  const relaxedVariables = flushVariables.filter((name) => (settings.get(name) ?? '1') !== '1')
-  return relaxedVariables.map((name) =>
+  const nonDurableVariables = flushVariables.filter((name) => (settings.get(name) ?? '1') !== '1')
+  return nonDurableVariables.map((name) =>
     finding(isInReplicationGroup ? 'note' : 'warning', 'commit-not-durable', {
       what: `${name} is ${settings.get(name) ?? ''}.`,
       consequence:
@@ -113,9 +113,9 @@ function checkReplicas(
   if (replicaCount === 0) return [noReplicaFinding(finding)]
   const activeSemiSync = SEMI_SYNC_VARIABLES.find(({ prefix }) => settings.get(`${prefix}_status`) === 'ON')
   if (activeSemiSync !== undefined) return checkSemiSyncFallback(settings, activeSemiSync, finding)
-  const what = 'semi-synchronous replication is not active'
+  const problem = 'semi-synchronous replication is not active'
   const remedy = 'enable it on this server and its replicas (rpl_semi_sync_…_enabled)'
-  return [asyncReplicationFinding({ count: replicaCount, what, remedy }, finding)]
+  return [asyncReplicationFinding({ count: replicaCount, what: problem, remedy }, finding)]
 }
 
 /**

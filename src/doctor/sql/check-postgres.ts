@@ -59,8 +59,10 @@ function checkStandbys(
   const standbyNames = settings.get('synchronous_standby_names') ?? ''
   if (standbyNames === '') {
     if (count === 0) return [noReplicaFinding(finding)]
-    const what = 'synchronous_standby_names is empty'
-    return [asyncReplicationFinding({ count, what, remedy: 'set synchronous_standby_names' }, finding)]
+    const problem = 'synchronous_standby_names is empty'
+    return [
+      asyncReplicationFinding({ count, what: problem, remedy: 'set synchronous_standby_names' }, finding),
+    ]
   }
   const requiredCount = parseRequiredStandbyCount(standbyNames)
   if (synchronous >= requiredCount) return []

@@ -57,7 +57,7 @@ function ambiguousTableFinding({ name, sameNameTables }: TableFacts, finding: Fi
     what: `The table option does not name a schema. This program uses ${name}, but the database also has ${tableList}.`,
     consequence:
       'programs with another user or search_path may use another table, and hold the same locks at the same time.',
-    remedy: `to share one table, stop the programs that must move, grant them access, and give every program the same qualified name. To keep the tables apart, set table: '${name}' here.`,
+    remedy: `to share one table, stop the programs that use the other tables, grant them access to the shared table, and give every program the same qualified name. To keep the tables apart, set table: '${name}' here.`,
   })
 }
 
@@ -111,9 +111,9 @@ function unusableTableFinding(
 function checkStorage(name: string, storage: TableStorage, finding: FindingFactory): readonly Finding[] {
   const { kind, bytes, rows } = storage
   const isSupported = ['logged', 'unlogged', 'InnoDB'].includes(kind)
-  const unwrittenColumns = storage.requiredColumns.filter((column) => !WRITTEN_COLUMNS.includes(column))
+  const extraRequiredColumns = storage.requiredColumns.filter((column) => !WRITTEN_COLUMNS.includes(column))
   return [
-    ...(unwrittenColumns.length > 0 ? [extraColumnsFinding(name, unwrittenColumns, finding)] : []),
+    ...(extraRequiredColumns.length > 0 ? [extraColumnsFinding(name, extraRequiredColumns, finding)] : []),
     ...(storage.rowSecurity ? [rowSecurityFinding(name, finding)] : []),
     ...(kind === 'unlogged' ? [unloggedTableFinding(name, finding)] : []),
     ...(isSupported ? [] : [wrongEngineFinding(name, kind, finding)]),

@@ -65,7 +65,7 @@ function missingPermissionFinding(
     what: `The user lacks a permission on ${path}: ${permission}. The server answered NoAuth.`,
     consequence:
       permission === 'CREATE'
-        ? 'locks that have no node yet cannot be acquired.'
+        ? 'a lock cannot be acquired unless its znode already exists.'
         : 'Holdfast.connect() and holdfast.locks() fail.',
     remedy: `setAcl ${path} with crdwa for the user in the address, or log in as the owner of the path.`,
   })
@@ -75,7 +75,7 @@ function tooManyNodesFinding(path: string, finding: FindingFactory): Finding {
   return finding('warning', 'path-too-large', {
     what: `The list of nodes below ${path} exceeds 16 MB.`,
     consequence:
-      'holdfast.locks() fails, and so do Java clients that list it with the default jute.maxbuffer. Locks still work.',
+      'holdfast.locks() fails, and so do Java clients that list this path with the default jute.maxbuffer. Locks still work.',
     remedy:
       'use fewer distinct lock names, or raise znode.container.maxPerMinute so that the servers remove unused ones faster.',
   })
