@@ -7,8 +7,8 @@ const root = import.meta.dirname
 const require = createRequire(import.meta.url)
 
 /**
- * Takes Node's own modules from `process.getBuiltinModule`. An application that esbuild bundles as ESM has no
- * `require`, and Holdfast has to load there too.
+ * A plugin that loads Node's built-in modules with `process.getBuiltinModule` instead of `require`. This lets
+ * Holdfast load in an application that esbuild has bundled as ESM, where `require` does not exist.
  * @type {import('rolldown').Plugin}
  */
 const builtinsFromProcessPlugin = {
@@ -35,9 +35,9 @@ const rejectPackagesPlugin = {
   },
 }
 
-const input = { cwd: root, platform: 'node', transform: { target: 'node20' } }
+const inputOptions = { cwd: root, platform: 'node', transform: { target: 'node20' } }
 // Strip comments from the bundles. The doc comments remain available in the .d.ts files and source maps.
-const output = { sourcemap: true, minify: false, comments: false }
+const outputOptions = { sourcemap: true, minify: false, comments: false }
 
 /**
  * The library is built only as CommonJS. `import`, `require`, bundlers and test runners can all load that
@@ -47,12 +47,12 @@ const output = { sourcemap: true, minify: false, comments: false }
  * for export names, and scanning all of the code would take longer than loading it.
  */
 const libraryConfig = defineConfig({
-  ...input,
+  ...inputOptions,
   input: { index: 'src/index.ts', otel: 'src/otel/index.ts' },
   external: Object.keys(require('./package.json').peerDependencies),
   plugins: [builtinsFromProcessPlugin, rejectPackagesPlugin],
   output: {
-    ...output,
+    ...outputOptions,
     dir: 'dist',
     format: 'cjs',
     // Use the minifier only to escape non-ASCII characters. If a file contains any character outside Latin-1,
@@ -87,11 +87,11 @@ const cliConfigs = Object.entries({
   guardian: 'cli/src/running/guardian.ts',
 }).map(([name, source]) =>
   defineConfig({
-    ...input,
+    ...inputOptions,
     input: { [name]: source },
     external: Object.keys(require('./cli/package.json').dependencies),
     plugins: [rejectPackagesPlugin, commonJsFolderPlugin],
-    output: { ...output, dir: 'cli/dist', format: 'cjs', strict: true },
+    output: { ...outputOptions, dir: 'cli/dist', format: 'cjs', strict: true },
   }),
 )
 

@@ -43,7 +43,7 @@ function seededRandom(seed) {
 }
 
 /** Simulates one node. Returns its utilisation and the p99 of its queueing delay in microseconds. */
-function simulate({ pairs, renewals, waiters }, cost, random) {
+function simulateNode({ pairs, renewals, waiters }, cost, random) {
   const commandKinds = [
     { perSecond: pairs * 2, micros: cost.pair / 2 },
     { perSecond: renewals / cost.batch, micros: cost.renewal * cost.batch },
@@ -56,11 +56,11 @@ function simulate({ pairs, renewals, waiters }, cost, random) {
     })),
   )
   arrivals.sort((a, b) => a.at - b.at)
-  let freeAt = 0
+  let nodeIdleAt = 0
   let busyMicros = 0
   const delays = arrivals.map(({ at, micros }) => {
-    const startsAt = Math.max(at, freeAt)
-    freeAt = startsAt + micros
+    const startsAt = Math.max(at, nodeIdleAt)
+    nodeIdleAt = startsAt + micros
     busyMicros += micros
     return startsAt - at
   })
@@ -72,24 +72,29 @@ function simulate({ pairs, renewals, waiters }, cost, random) {
 }
 
 /**
- * Returns the busiest node's share of the names, if slots are split evenly and names hash to random slots.
+ * Returns the fraction of all lock names that the busiest cluster node stores. Assumes that the nodes have
+ * equal numbers of hash slots, and that names hash to random slots.
  */
-function largestShare(nodes, names, random) {
-  const mean = names / nodes
+function busiestNodeShare(nodeCount, nameCount, random) {
+  const meanNamesPerNode = nameCount / nodeCount
   // Approximates the binomial distribution of names per node by a normal distribution.
-  const standardDeviation = Math.sqrt(mean * (1 - 1 / nodes))
-  const nodeShares = Array.from({ length: nodes }, () => {
+  const standardDeviation = Math.sqrt(meanNamesPerNode * (1 - 1 / nodeCount))
+  const nodeShares = Array.from({ length: nodeCount }, () => {
     const normalSample = Math.sqrt(-2 * Math.log(1 - random())) * Math.cos(2 * Math.PI * random())
-    return Math.max(0, mean + normalSample * standardDeviation) / names
+    return Math.max(0, meanNamesPerNode + normalSample * standardDeviation) / nameCount
   })
   return Math.max(...nodeShares)
 }
 
 function forecastLoad(nodes, { locks, pairs, waiters, renewals }, cost) {
   const random = seededRandom(nodes)
-  const share = nodes === 1 ? 1 : largestShare(nodes, Math.max(locks, 1), random)
-  const load = { pairs: pairs * share, renewals: renewals * share, waiters: waiters * share }
-  const { utilisation, p99 } = simulate(load, cost, random)
+  const busiestShare = nodes === 1 ? 1 : busiestNodeShare(nodes, Math.max(locks, 1), random)
+  const load = {
+    pairs: pairs * busiestShare,
+    renewals: renewals * busiestShare,
+    waiters: waiters * busiestShare,
+  }
+  const { utilisation, p99 } = simulateNode(load, cost, random)
   return {
     nodes,
     'busiest node, %': (utilisation * 100).toFixed(1),
@@ -112,9 +117,9 @@ function computeCapacity(nodes, { watchdog }, cost) {
   }
 }
 
-function buildCostRow(server, { pair, renewal, batch, waiter }) {
+function buildCostRow(serverLabel, { pair, renewal, batch, waiter }) {
   return {
-    server,
+    server: serverLabel,
     'acquire + release': pair.toFixed(1),
     renewal: renewal.toFixed(1),
     'renewals per command': batch.toFixed(0),

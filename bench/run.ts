@@ -78,7 +78,7 @@ function selectedCases(): readonly Case[] {
   return CASES.filter(({ name }) => positionals.length === 0 || positionals.includes(name))
 }
 
-function contenderFilter(hasPeers: boolean): (contender: Contender) => boolean {
+function createContenderFilter(hasPeers: boolean): (contender: Contender) => boolean {
   const { only } = values
   return (contender) => {
     if (contender.kind === 'peer' && !hasPeers) return false
@@ -100,7 +100,7 @@ async function main(): Promise<void> {
     rounds: Number(values.rounds ?? rounds),
     sliceMs: Number(values.slice ?? sliceMs),
     quick: values.quick,
-    isSelected: contenderFilter(hasPeers),
+    isSelected: createContenderFilter(hasPeers),
   }
   await using server = await startRedis()
   const command = ['npm run bench --', ...process.argv.slice(2)].join(' ').replace(/ --$/, '')

@@ -67,7 +67,7 @@ async function startSetups(): Promise<readonly Setup[]> {
       infoPatterns: [/^aof_enabled:1/m],
     })
   }
-  const access = { tls: await makeCertificates() }
+  const tlsAccess = { tls: await makeCertificates() }
   const [withOneReplica, withTwoReplicas] = [
     await startReplicas({ replicas: 1 }),
     await startReplicas({ replicas: 2 }),
@@ -81,7 +81,7 @@ async function startSetups(): Promise<readonly Setup[]> {
     await startAofSetup('everysec'),
     await startAofSetup('always'),
     // This server accepts only TLS connections.
-    createSetup('TLS', await startRedis({ access }), { tls: access.tls }),
+    createSetup('TLS', await startRedis({ access: tlsAccess }), { tls: tlsAccess.tls }),
     createSetup("one replica, `acks: 'any'`", withOneReplica.primary, {
       ...replicationOptions('any', 1),
       resource: withOneReplica,
@@ -93,12 +93,13 @@ async function startSetups(): Promise<readonly Setup[]> {
   ]
 }
 
-type UseObject = (holdfast: Holdfast, name: string) => Promise<unknown>
+type AcquireAndRelease = (holdfast: Holdfast, name: string) => Promise<unknown>
 
-const useLock: UseObject = async (holdfast, name) => (await holdfast.lock(name).acquire()).release()
+const acquireAndReleaseLock: AcquireAndRelease = async (holdfast, name) =>
+  (await holdfast.lock(name).acquire()).release()
 
-const USE_BY_OBJECT: Readonly<Record<string, UseObject>> = {
-  lock: useLock,
+const OPERATION_BY_OBJECT_TYPE: Readonly<Record<string, AcquireAndRelease>> = {
+  lock: acquireAndReleaseLock,
   semaphore: async (holdfast, name) => (await holdfast.semaphore(name, { permits: 4 }).acquire()).release(),
   permitSemaphore: async (holdfast, name) =>
     (await holdfast.permitSemaphore(name, { permits: 4 }).acquire()).release(),
@@ -115,23 +116,23 @@ const USE_BY_OBJECT: Readonly<Record<string, UseObject>> = {
 async function measureRate(
   { server, holdfast }: Setup,
   callers: number,
-  use: UseObject = useLock,
+  operation: AcquireAndRelease = acquireAndReleaseLock,
 ): Promise<Rate> {
-  let count = 0
+  let operationCount = 0
   const cpuMicrosBefore = await cpuTimeMicros(server)
   const endAt = performance.now() + SLICE_MS
   const runCaller = async (index: number): Promise<void> => {
     while (performance.now() < endAt) {
-      await use(holdfast, `${use.name}:${String(index)}`)
-      count += 1
+      await operation(holdfast, `${operation.name}:${String(index)}`)
+      operationCount += 1
     }
   }
   const startedAt = performance.now()
   await Promise.all(Array.from({ length: callers }, (_, index) => runCaller(index)))
   const seconds = (performance.now() - startedAt) / SECOND_MS
   return {
-    perSecond: count / seconds,
-    serverMicros: ((await cpuTimeMicros(server)) - cpuMicrosBefore) / count,
+    perSecond: operationCount / seconds,
+    serverMicros: ((await cpuTimeMicros(server)) - cpuMicrosBefore) / operationCount,
   }
 }
 
@@ -143,7 +144,7 @@ async function printSettingCosts(): Promise<void> {
   for (let round = -1; round < ROUNDS; round++)
     for (const setup of setups) {
       const [single, concurrent] = [await measureRate(setup, 1), await measureRate(setup, 64)]
-      // The first round warms up.
+      // Discard the results of the warm-up round, which has the index -1.
       if (round < 0) continue
       rates.get(setup.name)?.single.push(single)
       rates.get(setup.name)?.concurrent.push(concurrent)
@@ -163,9 +164,9 @@ async function printSettingCosts(): Promise<void> {
   )
   console.log('| --- | --: | --: | --: | --: |')
   for (const [name, { single, concurrent }] of rates) {
-    const ratio = (setupRates: readonly Rate[], baselineRates: readonly Rate[]): string =>
+    const formatRateRatio = (setupRates: readonly Rate[], baselineRates: readonly Rate[]): string =>
       (medianOf(setupRates, 'perSecond') / medianOf(baselineRates, 'perSecond')).toFixed(2)
-    const cells = [name, ratio(single, base.single), ratio(concurrent, base.concurrent)]
+    const cells = [name, formatRateRatio(single, base.single), formatRateRatio(concurrent, base.concurrent)]
     const costs = [single, concurrent].map((samples) => medianOf(samples, 'serverMicros').toFixed(1))
     console.log(`| ${[...cells, ...costs].join(' | ')} |`)
   }
@@ -174,7 +175,7 @@ async function printSettingCosts(): Promise<void> {
 /** Prints the server CPU time of each object type. Uses one caller, so that no commands are batched. */
 async function printObjectCosts(): Promise<void> {
   await using setup = createSetup('objects', await startRedis())
-  const measurements = Object.entries(USE_BY_OBJECT).map(([name, use]) => ({
+  const measurements = Object.entries(OPERATION_BY_OBJECT_TYPE).map(([name, use]) => ({
     name,
     use,
     micros: [] as number[],
@@ -194,21 +195,21 @@ async function printHeldLockCosts(): Promise<void> {
   const names = Array.from({ length: HELD_LOCK_COUNT }, (_, i) => `held:${String(i)}`)
   await Promise.all(names.map((name) => holdfast.lock(name).acquire()))
   await verifyTtl((...command) => server.send(...command), 'held:0', WATCHDOG_MS)
-  const bytes = ((await usedMemory(server)) - memoryBefore) / HELD_LOCK_COUNT
+  const bytesPerLock = ((await usedMemory(server)) - memoryBefore) / HELD_LOCK_COUNT
   const [startMicros, startCommands, startCpu] = [
     await cpuTimeMicros(server),
     await commandsExecuted(server),
     process.cpuUsage(),
   ]
   await sleep(HOLD_MS)
-  const renewals = (HELD_LOCK_COUNT * HOLD_MS) / (WATCHDOG_MS / 3)
-  const micros = ((await cpuTimeMicros(server)) - startMicros) / renewals
-  const commandsPerRenewal = ((await commandsExecuted(server)) - startCommands) / renewals
+  const renewalCount = (HELD_LOCK_COUNT * HOLD_MS) / (WATCHDOG_MS / 3)
+  const microsPerRenewal = ((await cpuTimeMicros(server)) - startMicros) / renewalCount
+  const commandsPerRenewal = ((await commandsExecuted(server)) - startCommands) / renewalCount
   const { user, system } = process.cpuUsage(startCpu)
   console.log('| a held lock | |\n| --- | --: |')
-  console.log(`| server memory | ${bytes.toFixed(0)} bytes |`)
-  console.log(`| server CPU per renewal | ${micros.toFixed(1)} µs |`)
-  console.log(`| client CPU per renewal | ${((user + system) / renewals).toFixed(1)} µs |`)
+  console.log(`| server memory | ${bytesPerLock.toFixed(0)} bytes |`)
+  console.log(`| server CPU per renewal | ${microsPerRenewal.toFixed(1)} µs |`)
+  console.log(`| client CPU per renewal | ${((user + system) / renewalCount).toFixed(1)} µs |`)
   console.log(`| commands per renewal, including those in scripts | ${commandsPerRenewal.toFixed(2)} |`)
 }
 

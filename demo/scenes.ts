@@ -1,4 +1,4 @@
-/** The two scenes of the default demo. Each returns whether the lock worked. */
+/** The two scenes of the default demo. Each function returns whether the lock provided mutual exclusion. */
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -15,10 +15,10 @@ export async function showTurns(workers: readonly Worker[], workMs: number): Pro
     `The lock expires after ${LOCK_TTL_MS} ms unless its holder renews it.`,
   )
   const job = { type: 'hold', workMs, sceneStartMs: monotonicMs() } as const
-  const turns = await Promise.all(
+  const workIntervals = await Promise.all(
     workers.slice(0, 2).map(async (worker) => ({ name: worker.name, ...(await worker.run(job)) })),
   )
-  const [first, second] = turns.sort((a, b) => a.startMs - b.startMs)
+  const [first, second] = workIntervals.sort((a, b) => a.startMs - b.startMs)
   console.log()
   if (first === undefined || second === undefined || second.startMs < first.endMs)
     return printVerdict(false, 'both workers held the lock at the same time')
@@ -36,10 +36,10 @@ export async function showCounter(workers: readonly Worker[], increments: number
     await writeFile(file, '0')
     console.log(useLock ? '\n  with the lock' : '  without the lock')
     await Promise.all(workers.map((worker) => worker.run({ type: 'count', file, increments, useLock })))
-    const actual = Number(await readFile(file, 'utf8'))
-    const lostUpdates = expectedCount - actual
+    const actualCount = Number(await readFile(file, 'utf8'))
+    const lostUpdates = expectedCount - actualCount
     const outcome = lostUpdates === 0 ? 'none lost' : `${lostUpdates} updates lost`
-    return printVerdict(lostUpdates === 0, `expected ${expectedCount}, got ${actual}: ${outcome}`)
+    return printVerdict(lostUpdates === 0, `expected ${expectedCount}, got ${actualCount}: ${outcome}`)
   }
 
   try {

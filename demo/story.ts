@@ -28,7 +28,7 @@ interface Step {
   run(lock: StoryLock, signal: AbortSignal): Promise<boolean>
 }
 
-const LOCK = 'story_lock'
+const LOCK_NAME = 'story_lock'
 const TTL_MS = 1_000
 const DELAY_MS = 1_200
 
@@ -69,7 +69,7 @@ const STEPS: readonly Step[] = [
 /** Runs every step on both locks. Returns whether all of them succeeded with Holdfast. */
 export async function showStory({ url, options }: StoreConfig, signal: AbortSignal): Promise<boolean> {
   const redis = new Redis(url, { retryStrategy: () => null }).on('error', () => undefined)
-  const key = `${options.keyPrefix ?? ''}${LOCK}`
+  const key = `${options.keyPrefix ?? ''}${LOCK_NAME}`
 
   async function runStep(step: Step, title: string, lock: StoryLock): Promise<boolean> {
     console.log(title)
@@ -98,11 +98,11 @@ function plainLock(redis: Redis, key: string): StoryLock {
   return {
     async tryAcquire(actor) {
       const reply = await redis.set(key, actor, 'PX', TTL_MS, 'NX')
-      printAction(actor, `SET ${LOCK} ${actor} PX ${TTL_MS} NX`, reply ?? 'nil')
+      printAction(actor, `SET ${LOCK_NAME} ${actor} PX ${TTL_MS} NX`, reply ?? 'nil')
       return reply === 'OK'
     },
     async release(actor) {
-      printAction(actor, `DEL ${LOCK}`, String(await redis.del(key)))
+      printAction(actor, `DEL ${LOCK_NAME}`, String(await redis.del(key)))
     },
     async tryUsing(actor, work) {
       return (await this.tryAcquire(actor)) && work().finally(() => this.release(actor))
@@ -111,7 +111,7 @@ function plainLock(redis: Redis, key: string): StoryLock {
 }
 
 function holdfastLock(holdfast: Holdfast): StoryLock {
-  const lock = holdfast.lock(LOCK)
+  const lock = holdfast.lock(LOCK_NAME)
   const leases = new Map<Actor, Lease | null>()
   return {
     async tryAcquire(actor, options) {

@@ -42,6 +42,7 @@ process.on('message', (request) => {
     .then((reply) => process.send?.(reply, undefined, undefined, () => undefined))
 })
 process.on('disconnect', () => void shutDown())
-// The demo handles Ctrl-C and a closed stdout, and then disconnects.
+// Ignore Ctrl-C here. The parent process handles Ctrl-C and a closed stdout, and stops this worker by closing
+// the IPC channel.
 process.on('SIGINT', () => undefined)
 process.stdout.on('error', () => undefined)

@@ -16,8 +16,8 @@ const holdfast = new Holdfast(redis)
 // The readers and the writer of a process share one lock object, so that neither side starves the other.
 const { read, write } = holdfast.readWriteLock('prices')
 
-async function handleRequests(requests: number): Promise<number> {
-  const handle = async (): Promise<void> => {
+async function handleRequests(requestCount: number): Promise<number> {
+  const handleRequest = async (): Promise<void> => {
     while (isRebuilding) {
       await read.using(async () => {
         maxReaders = Math.max(maxReaders, (activeReaders += 1))
@@ -32,12 +32,12 @@ async function handleRequests(requests: number): Promise<number> {
     }
   }
   let servedCount = 0
-  await Promise.all(Array.from({ length: requests }, handle))
+  await Promise.all(Array.from({ length: requestCount }, handleRequest))
   return servedCount
 }
 
-async function rebuildPrices(versions: number): Promise<void> {
-  for (let version = 1; version <= versions; version++) {
+async function rebuildPrices(versionCount: number): Promise<void> {
+  for (let version = 1; version <= versionCount; version++) {
     await write.using(async (writeLease) => {
       for (const item of ITEMS) {
         writeLease.assertHeld()

@@ -29,8 +29,8 @@ const work = holdfast.lock('shutdown:job').using(async (lease) => {
 // The leader runs until it loses the lock or the instance starts closing.
 const leader = holdfast.lock('shutdown:leader').using(async (lease) => {
   markStarted()
-  const stop = AbortSignal.any([lease.signal, holdfast.closing])
-  while (!stop.aborted) await sleep(50, undefined, { signal: stop }).catch(() => undefined)
+  const stopSignal = AbortSignal.any([lease.signal, holdfast.closing])
+  while (!stopSignal.aborted) await sleep(50, undefined, { signal: stopSignal }).catch(() => undefined)
   console.log(`the leader steps down, its lock was held to the end: ${String(lease.held)}`)
 })
 const waiter = holdfast

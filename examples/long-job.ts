@@ -10,13 +10,13 @@ const lock = holdfast.lock('migration:orders')
 let stepCount = 0
 
 async function migrate(lease: Lease): Promise<number> {
-  const stop = AbortSignal.any([lease.signal, holdfast.closing])
-  while (stepCount < 100 && !stop.aborted) {
+  const stopSignal = AbortSignal.any([lease.signal, holdfast.closing])
+  while (stepCount < 100 && !stopSignal.aborted) {
     // Check the lease right before each step that must not run twice. The abort signal may report a lost lock
     // one event loop tick later than `assertHeld` does.
     lease.assertHeld()
     stepCount += 1
-    await sleep(50, undefined, { signal: stop }).catch(() => undefined)
+    await sleep(50, undefined, { signal: stopSignal }).catch(() => undefined)
   }
   return stepCount
 }

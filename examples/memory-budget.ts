@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { Holdfast } from 'holdfast'
 
-const GIGABYTES = 8
+const TOTAL_GIGABYTES = 8
 const url = process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379'
 const files = Array.from({ length: 24 }, (_, i) => ({
   name: `film-${String(i)}.mov`,
@@ -25,11 +25,11 @@ async function convert(gigabytes: number): Promise<void> {
 async function runWorker(): Promise<void> {
   const redis = new Redis(url)
   const holdfast = new Holdfast(redis)
-  const memory = holdfast.semaphore('converter:memory', { permits: GIGABYTES })
+  const memorySemaphore = holdfast.semaphore('converter:memory', { permits: TOTAL_GIGABYTES })
   try {
     for (let file = files.shift(); file !== undefined; file = files.shift()) {
       const { gigabytes } = file
-      await memory.using(gigabytes, { waitTime: 30_000 }, () => convert(gigabytes))
+      await memorySemaphore.using(gigabytes, { waitTime: 30_000 }, () => convert(gigabytes))
     }
   } finally {
     await holdfast.close()
@@ -50,5 +50,5 @@ try {
   await holdfast.close()
   redis.disconnect()
 }
-if (convertedCount !== 24 || peakGigabytes > GIGABYTES)
+if (convertedCount !== 24 || peakGigabytes > TOTAL_GIGABYTES)
   throw new Error('A conversion is missing, or the memory budget was exceeded')

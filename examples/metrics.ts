@@ -27,10 +27,10 @@ try {
   await Promise.all([1, 2, 3, 4, 5].map(() => holdfast.lock('orders:42').using(() => sleep(20))))
 
   const { port } = server.address() as AddressInfo
-  const page = await (await fetch(`http://127.0.0.1:${String(port)}/metrics`)).text()
-  const counts = page.match(/^holdfast_lock_(acquisitions|contentions)_total.*$/gm) ?? []
-  console.log(counts.join('\n'))
-  if (!counts.some((line) => line.endsWith(' 5'))) throw new Error('Not every acquisition was counted')
+  const metricsText = await (await fetch(`http://127.0.0.1:${String(port)}/metrics`)).text()
+  const counterLines = metricsText.match(/^holdfast_lock_(acquisitions|contentions)_total.*$/gm) ?? []
+  console.log(counterLines.join('\n'))
+  if (!counterLines.some((line) => line.endsWith(' 5'))) throw new Error('Not every acquisition was counted')
 } finally {
   await holdfast.close()
   redis.disconnect()

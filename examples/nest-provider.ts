@@ -16,7 +16,10 @@ interface CallHandler<T = unknown> {
 // --- Copy from here ---
 const redis = new Redis(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379')
 
-/** Nest calls the hook from `app.close()`, and on signals after `app.enableShutdownHooks()`. */
+/**
+ * Adds Nest's `onApplicationShutdown` hook to Holdfast. Nest calls the hook from `app.close()`, and also on a
+ * termination signal if `app.enableShutdownHooks()` was called.
+ */
 class ManagedHoldfast extends Holdfast {
   async onApplicationShutdown(): Promise<void> {
     await this.close()
@@ -64,11 +67,12 @@ const contextOf = (controller: string): ExecutionContext => ({
 })
 const request = (controller: string) => lastValueFrom(interceptor.intercept(contextOf(controller), handler))
 try {
-  const answers = await Promise.all(['Orders', 'Orders', 'Orders'].map(request))
-  console.log(`three requests answered ${answers.join(', ')}; at most ${String(maxRunning)} ran at a time`)
+  const responses = await Promise.all(['Orders', 'Orders', 'Orders'].map(request))
+  console.log(`three requests answered ${responses.join(', ')}; at most ${String(maxRunning)} ran at a time`)
   if (maxRunning !== 1) throw new Error('The handler ran twice at once')
-  if (answers.some((answer) => answer !== 'done')) throw new Error('The interceptor dropped a result')
-  // Rejects after 5 s if the two controllers share a lock.
+  if (responses.some((response) => response !== 'done')) throw new Error('The interceptor dropped a result')
+  // Check that different controllers use different locks. With a shared lock, this nested call would time out
+  // after 5 s.
   await lastValueFrom(interceptor.intercept(contextOf('Orders'), { handle: () => from(request('Users')) }))
 } finally {
   await holdfast.onApplicationShutdown()

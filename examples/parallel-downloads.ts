@@ -7,33 +7,35 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { Holdfast } from 'holdfast'
 
-const LIMIT = 3
+const MAX_CONCURRENT_DOWNLOADS = 3
 const url = process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379'
 let runningCount = 0
 let maxRunning = 0
 
 // A simulated partner server. It responds slowly, and returns HTTP 429 if too many downloads run at once.
-const partner = createServer((_request, response) => {
+const partnerServer = createServer((_request, response) => {
   runningCount += 1
   maxRunning = Math.max(maxRunning, runningCount)
-  response.statusCode = runningCount > LIMIT ? 429 : 200
+  response.statusCode = runningCount > MAX_CONCURRENT_DOWNLOADS ? 429 : 200
   setTimeout(() => {
     runningCount -= 1
     response.end('a file')
   }, 30)
 }).listen(0, '127.0.0.1')
-await new Promise((resolve) => partner.once('listening', resolve))
-const { port } = partner.address() as AddressInfo
+await new Promise((resolve) => partnerServer.once('listening', resolve))
+const { port } = partnerServer.address() as AddressInfo
 
 async function downloadFiles(fileCount: number): Promise<number> {
   const redis = new Redis(url)
   const holdfast = new Holdfast(redis)
-  const downloads = holdfast.permitSemaphore('partner:downloads', { permits: LIMIT })
+  const downloadSemaphore = holdfast.permitSemaphore('partner:downloads', {
+    permits: MAX_CONCURRENT_DOWNLOADS,
+  })
   try {
     const statuses = await Promise.all(
       Array.from({ length: fileCount }, (_, i) =>
         // The signal aborts the download if the permit is lost, so that the limit still holds.
-        downloads.using({ waitTime: 20_000 }, async ({ signal }) => {
+        downloadSemaphore.using({ waitTime: 20_000 }, async ({ signal }) => {
           const response = await fetch(`http://127.0.0.1:${String(port)}/${String(i)}`, { signal })
           await response.text()
           return response.status
@@ -51,26 +53,28 @@ async function downloadFiles(fileCount: number): Promise<number> {
 async function crash(): Promise<void> {
   const redis = new Redis(url)
   const lease = await new Holdfast(redis, { lockWatchdogTimeout: 1_000 })
-    .permitSemaphore('partner:downloads', { permits: LIMIT })
+    .permitSemaphore('partner:downloads', { permits: MAX_CONCURRENT_DOWNLOADS })
     .acquire()
-  console.log(`a process dies with ${String(lease.ids.length)} of ${String(LIMIT)} permits`)
+  console.log(
+    `a process dies with ${String(lease.ids.length)} of ${String(MAX_CONCURRENT_DOWNLOADS)} permits`,
+  )
   redis.disconnect()
 }
 
 await crash()
 const downloadCounts = await Promise.all([downloadFiles(8), downloadFiles(8), downloadFiles(8)]).finally(() =>
-  partner.close(),
+  partnerServer.close(),
 )
 console.log(
-  `${String(downloadCounts.reduce((sum, files) => sum + files, 0))} files, at most ${String(maxRunning)} at a time`,
+  `${String(downloadCounts.reduce((sum, fileCount) => sum + fileCount, 0))} files, at most ${String(maxRunning)} at a time`,
 )
-if (maxRunning > LIMIT) throw new Error('The download limit was exceeded')
+if (maxRunning > MAX_CONCURRENT_DOWNLOADS) throw new Error('The download limit was exceeded')
 
 const redis = new Redis(url)
 const holdfast = new Holdfast(redis)
 const downloads = holdfast.permitSemaphore('partner:downloads')
 try {
-  while ((await downloads.available()) < LIMIT) await sleep(50)
+  while ((await downloads.available()) < MAX_CONCURRENT_DOWNLOADS) await sleep(50)
   console.log(`all ${String(await downloads.total())} permits are back`)
 } finally {
   await holdfast.close()

@@ -10,7 +10,7 @@ import { Holdfast } from 'holdfast'
 
 const url = process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379'
 const folder = await mkdtemp(join(tmpdir(), 'printer-'))
-const paper = join(folder, 'paper.txt')
+const outputFile = join(folder, 'paper.txt')
 
 // In production, each desk would be a separate process.
 const desks = ['north', 'south', 'east'].map((name) => {
@@ -26,13 +26,13 @@ interface Job {
 }
 
 async function print({ desk, title, pages, signal }: Job): Promise<string> {
-  const printer = desks[desk]?.holdfast.fairLock('printer:first-floor')
-  if (printer === undefined) throw new Error('No such desk')
+  const printerLock = desks[desk]?.holdfast.fairLock('printer:first-floor')
+  if (printerLock === undefined) throw new Error('No such desk')
   try {
-    return await printer.using({ signal }, async () => {
+    return await printerLock.using({ signal }, async () => {
       for (let page = 1; page <= pages; page++) {
         await sleep(100)
-        await appendFile(paper, `${title} ${String(page)}/${String(pages)}\n`)
+        await appendFile(outputFile, `${title} ${String(page)}/${String(pages)}\n`)
       }
       return `${title}: printed`
     })
@@ -63,8 +63,8 @@ try {
   cancellation.abort('the customer left')
   for (const line of await Promise.all(printResults)) console.log(line)
 
-  const printedLines = (await readFile(paper, 'utf8')).trim().split('\n')
-  const expected = [
+  const printedLines = (await readFile(outputFile, 'utf8')).trim().split('\n')
+  const expectedLines = [
     'report 1/3',
     'report 2/3',
     'report 3/3',
@@ -73,7 +73,8 @@ try {
     'poster 1/2',
     'poster 2/2',
   ]
-  if (printedLines.join() !== expected.join()) throw new Error(`Out of order: ${printedLines.join(', ')}`)
+  if (printedLines.join() !== expectedLines.join())
+    throw new Error(`Out of order: ${printedLines.join(', ')}`)
 } finally {
   await Promise.all(desks.map(({ holdfast }) => holdfast.close()))
   for (const { client } of desks) client.disconnect()

@@ -12,7 +12,10 @@ const redis = new Redis(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379')
 // Holdfast from treating the request as a re-entrant call of that code.
 const holdfast = new Holdfast(redis, { nesting: 'within' })
 
-const STATUS: Readonly<Record<string, number>> = { HOLDFAST_WAIT_TIMEOUT: 409, HOLDFAST_UNAVAILABLE: 503 }
+const HTTP_STATUS_BY_ERROR_CODE: Readonly<Record<string, number>> = {
+  HOLDFAST_WAIT_TIMEOUT: 409,
+  HOLDFAST_UNAVAILABLE: 503,
+}
 
 async function pay(request: IncomingMessage, response: ServerResponse): Promise<void> {
   request.resume()
@@ -28,7 +31,7 @@ async function pay(request: IncomingMessage, response: ServerResponse): Promise<
       .using({ waitTime: 300, signal: disconnectController.signal }, () => sleep(500))
     response.writeHead(200).end('paid')
   } catch (error) {
-    const status = error instanceof HoldfastError ? STATUS[error.code] : undefined
+    const status = error instanceof HoldfastError ? HTTP_STATUS_BY_ERROR_CODE[error.code] : undefined
     response.writeHead(status ?? 500).end(String(error))
   }
 }
@@ -40,9 +43,9 @@ const { port } = server.address() as AddressInfo
 const request = async (): Promise<number> =>
   (await fetch(`http://127.0.0.1:${String(port)}/pay`, { method: 'POST', body: 'order 42' })).status
 try {
-  const answers = (await Promise.all([request(), request()])).sort()
-  console.log(`two requests for one order at once: ${answers.join(' and ')}`)
-  if (answers.join() !== '200,409') throw new Error('One payment and one refusal were expected')
+  const responses = (await Promise.all([request(), request()])).sort()
+  console.log(`two requests for one order at once: ${responses.join(' and ')}`)
+  if (responses.join() !== '200,409') throw new Error('One payment and one refusal were expected')
 } finally {
   server.close()
   server.closeAllConnections()

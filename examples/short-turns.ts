@@ -4,9 +4,9 @@ import { Redis } from 'ioredis'
 import { exponentialBackoff, Holdfast } from 'holdfast'
 
 const url = process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379'
-const STOCK = 40
+const INITIAL_TICKET_COUNT = 40
 const store = new Redis(url)
-await store.set('tickets', STOCK).finally(() => {
+await store.set('tickets', INITIAL_TICKET_COUNT).finally(() => {
   store.disconnect()
 })
 
@@ -16,7 +16,7 @@ async function sellTickets(): Promise<number> {
   const lock = holdfast.spinLock('lock:tickets', { backoff: exponentialBackoff({ max: 20 }) })
   let soldCount = 0
   try {
-    for (let remaining = STOCK; remaining > 0;) {
+    for (let remaining = INITIAL_TICKET_COUNT; remaining > 0;) {
       remaining = await lock.using({ leaseTime: 2_000 }, async () => {
         // The read and the write are separate commands, so without the lock two services could sell the same ticket.
         const inStock = Number(await redis.get('tickets'))
@@ -36,4 +36,5 @@ async function sellTickets(): Promise<number> {
 const soldByService = await Promise.all([sellTickets(), sellTickets(), sellTickets(), sellTickets()])
 console.log(`sold by each service: ${soldByService.join(', ')}`)
 const total = soldByService.reduce((sum, count) => sum + count, 0)
-if (total !== STOCK) throw new Error(`${String(total)} tickets were sold, but the stock was ${String(STOCK)}`)
+if (total !== INITIAL_TICKET_COUNT)
+  throw new Error(`${String(total)} tickets were sold, but the stock was ${String(INITIAL_TICKET_COUNT)}`)

@@ -21,7 +21,7 @@ import { estimate, ratios, shuffled } from '../support/statistics.js'
 const CLI_PATH = fileURLToPath(new URL('../../cli/dist/holdfast.js', import.meta.url))
 const ROUND_MULTIPLIER = 4
 const MAX_RATIO_TO_BARE_NODE = 3
-const KIB = 1_024
+const KIB_PER_MIB = 1_024
 
 /** The baseline: a minimal command wrapper that uses only ioredis. */
 const MINIMAL_WRAPPER_SOURCE = `
@@ -41,7 +41,8 @@ const CONTENDERS = {
 const CONTENDER_NAMES = ['node', 'minimal', 'run'] as const
 
 /**
- * A shell script that prints the memory use of the guardian process and of its parent, the CLI. Linux only.
+ * A shell script that prints the memory use of two processes: the `holdfast` CLI, and the child process (the
+ * guardian) through which the CLI runs a command. Works only on Linux.
  */
 const PRINT_MEMORY_SCRIPT = `read -r _ _ _ guardian _ </proc/$PPID/stat; read -r _ _ _ supervisor _ </proc/$guardian/stat
   cat /proc/$guardian/status /proc/$supervisor/status`
@@ -55,40 +56,42 @@ async function runNode(args: readonly string[], env: NodeJS.ProcessEnv): Promise
 }
 
 async function measureStartUp({ rounds }: BenchContext, env: NodeJS.ProcessEnv): Promise<Findings> {
-  const condition = `${'NODE_EXTRA_CA_CERTS' in env ? 'with' : 'without'} \`NODE_EXTRA_CA_CERTS\``
-  const times = { node: [] as number[], minimal: [] as number[], run: [] as number[] }
+  const certificateLabel = `${'NODE_EXTRA_CA_CERTS' in env ? 'with' : 'without'} \`NODE_EXTRA_CA_CERTS\``
+  const timesMsByContender = { node: [] as number[], minimal: [] as number[], run: [] as number[] }
   // Run each contender once without measuring, to warm the caches of the file system, the server and Node.
   for (const name of CONTENDER_NAMES) await runNode(CONTENDERS[name].args, env)
   for (let round = 0; round < rounds * ROUND_MULTIPLIER; round++)
     for (const name of shuffled(CONTENDER_NAMES, round)) {
       const startedAt = performance.now()
       await runNode(CONTENDERS[name].args, env)
-      times[name].push(performance.now() - startedAt)
+      timesMsByContender[name].push(performance.now() - startedAt)
     }
-  const ratio = (name: keyof typeof times) => estimate(ratios(times[name], times.node))
-  const aim = `${CONTENDERS.run.title} ≤ ${MAX_RATIO_TO_BARE_NODE} × ${CONTENDERS.node.title}, ${condition}`
+  const ratioToBareNode = (name: keyof typeof timesMsByContender) =>
+    estimate(ratios(timesMsByContender[name], timesMsByContender.node))
+  const aimLabel = `${CONTENDERS.run.title} ≤ ${MAX_RATIO_TO_BARE_NODE} × ${CONTENDERS.node.title}, ${certificateLabel}`
   const rows = CONTENDER_NAMES.map(
     (name) =>
       [
         CONTENDERS[name].title,
-        formatEstimate(estimate(times[name]), 0),
-        formatEstimate(ratio(name)),
+        formatEstimate(estimate(timesMsByContender[name]), 0),
+        formatEstimate(ratioToBareNode(name)),
       ] as const,
   )
   return {
-    aims: [atMost(aim, ratio('run'), MAX_RATIO_TO_BARE_NODE)],
-    tables: [{ title: `Start-up ${condition}`, columns: ['ms', '× `node -e 0`'], rows }],
+    aims: [atMost(aimLabel, ratioToBareNode('run'), MAX_RATIO_TO_BARE_NODE)],
+    tables: [{ title: `Start-up ${certificateLabel}`, columns: ['ms', '× `node -e 0`'], rows }],
     charts: [],
-    raw: { condition, times },
+    raw: { condition: certificateLabel, times: timesMsByContender },
   }
 }
 
 async function measureMemory({ rounds }: BenchContext, env: NodeJS.ProcessEnv): Promise<Findings> {
-  const statuses: string[] = []
+  const procStatusTexts: string[] = []
   for (let round = 0; round < rounds; round++)
-    statuses.push(await runNode([CLI_PATH, 'run', 'bench:cli', '-c', PRINT_MEMORY_SCRIPT], env))
-  const totalsOf = (field: string): number[] => statuses.map((status) => sumField(status, field))
-  const [residentMib, anonymousMib] = [totalsOf('VmRSS'), totalsOf('RssAnon')]
+    procStatusTexts.push(await runNode([CLI_PATH, 'run', 'bench:cli', '-c', PRINT_MEMORY_SCRIPT], env))
+  const totalMibPerRun = (field: string): number[] =>
+    procStatusTexts.map((status) => sumStatusFieldMib(status, field))
+  const [residentMib, anonymousMib] = [totalMibPerRun('VmRSS'), totalMibPerRun('RssAnon')]
   const rows = [
     ['resident', formatEstimate(estimate(residentMib), 0)],
     ['not shared with other processes', formatEstimate(estimate(anonymousMib), 0)],
@@ -101,11 +104,14 @@ async function measureMemory({ rounds }: BenchContext, env: NodeJS.ProcessEnv): 
   }
 }
 
-/** The sum of a field of /proc/PID/status over both processes, in MiB. */
-function sumField(status: string, field: string): number {
+/**
+ * Sums a memory field, such as VmRSS, over the CLI process and its guardian child process. `status` contains
+ * the /proc/PID/status files of both. Returns MiB.
+ */
+function sumStatusFieldMib(status: string, field: string): number {
   const values = [...status.matchAll(new RegExp(`^${field}:\\s*(\\d+) kB`, 'gm'))]
   if (values.length !== 2) throw new Error(`Expected ${field} of two processes, but found ${values.length}`)
-  return values.reduce((sum, [, kib]) => sum + Number(kib), 0) / KIB
+  return values.reduce((sum, [, kib]) => sum + Number(kib), 0) / KIB_PER_MIB
 }
 
 export const commandLine: Case = {
@@ -115,13 +121,13 @@ export const commandLine: Case = {
     'Measures elapsed times on Redis, in interleaved rounds. `NODE_EXTRA_CA_CERTS` slows down every start of Node.js, which lowers the ratio, so the case runs with and without it.',
   async run(bench): Promise<Findings> {
     const folder = mkdtempSync(join(tmpdir(), 'holdfast-bench-'))
-    const certificates = join(folder, 'certificates.pem')
+    const certificatesFile = join(folder, 'certificates.pem')
     const env = { PATH: process.env['PATH'], HOLDFAST_URL: bench.server.url, XDG_CACHE_HOME: folder }
     try {
-      writeFileSync(certificates, rootCertificates.join('\n'))
+      writeFileSync(certificatesFile, rootCertificates.join('\n'))
       return mergeFindings([
         await measureStartUp(bench, env),
-        await measureStartUp(bench, { ...env, NODE_EXTRA_CA_CERTS: certificates }),
+        await measureStartUp(bench, { ...env, NODE_EXTRA_CA_CERTS: certificatesFile }),
         await measureMemory(bench, env),
       ])
     } finally {

@@ -24,9 +24,10 @@ const CALLERS_PER_PROCESS = 16
 const MIN_RATIO_TO_BEST_PEER = 10
 const MAX_COMMANDS_PER_GRANT = 1
 const MAX_GRANT_IMBALANCE = 1.5
-const MAX_LONGEST_TO_MEDIAN_WAIT = 10
+const MAX_LONGEST_WAIT_RATIO = 10
 /**
- * The fixed lease time. It differs from the watchdog's 30 s, so a key's TTL shows which of the two applies.
+ * The `leaseTime` of the lock that is not renewed. It differs from the 30 s TTL of a renewed lock, so the
+ * benchmark can verify from the key's TTL that the option took effect.
  */
 const LEASE_MS = 20_000
 const FIXED_LEASE_LOCK: Contender = {
@@ -35,7 +36,7 @@ const FIXED_LEASE_LOCK: Contender = {
   setting: 'leased',
   leaseMs: LEASE_MS,
 }
-const MIN_LEASED_TO_RENEWED_RATE = 0.8
+const MIN_FIXED_LEASE_RATE_RATIO = 0.8
 
 type Series = Measured<ContentionResult>
 
@@ -68,10 +69,10 @@ function sumOverRounds(series: Series, getValue: (result: ContentionResult) => n
  * total divided by the lowest.
  */
 function grantImbalance(series: Series, getValue: (result: ContentionResult) => readonly number[]): number {
-  const sums = (series.rounds[0] === undefined ? [] : getValue(series.rounds[0])).map((_, i) =>
+  const grantTotals = (series.rounds[0] === undefined ? [] : getValue(series.rounds[0])).map((_, i) =>
     sumOverRounds(series, (result) => getValue(result)[i] ?? 0),
   )
-  return Math.max(...sums) / Math.min(...sums)
+  return Math.max(...grantTotals) / Math.min(...grantTotals)
 }
 
 function longestWaitMs(series: Series): number {
@@ -129,12 +130,12 @@ function buildTable(processes: number, allSeries: readonly Series[]): Table {
 
 /** Picks the measurement series that are needed to evaluate this case's performance targets. */
 function pickComparedSeries(allSeries: readonly Series[]) {
-  const find = (target: Contender): Series | undefined =>
-    allSeries.find(({ contender }) => labelOf(contender) === labelOf(target))
+  const findSeries = (wantedContender: Contender): Series | undefined =>
+    allSeries.find(({ contender }) => labelOf(contender) === labelOf(wantedContender))
   const peers = allSeries.filter(({ contender }) => contender.kind === 'peer')
   return {
-    lock: find(LOCK),
-    leased: find(FIXED_LEASE_LOCK),
+    lock: findSeries(LOCK),
+    leased: findSeries(FIXED_LEASE_LOCK),
     queue: best(
       allSeries.filter(({ contender }) => contender.file === 'blpop-queue'),
       RATE_METRIC,
@@ -146,12 +147,12 @@ function pickComparedSeries(allSeries: readonly Series[]) {
 
 function evaluateRateAim(
   series: Series | undefined,
-  reference: Series | undefined,
-  factor: number,
+  referenceSeries: Series | undefined,
+  minRatio: number,
 ): AimResult | undefined {
-  if (series === undefined || reference === undefined) return undefined
-  const aim = `${series.contender.name} ≥ ${factor} × ${labelOf(reference.contender)}`
-  return atLeast(aim, ratio(series, reference, RATE_METRIC.of), factor)
+  if (series === undefined || referenceSeries === undefined) return undefined
+  const aimLabel = `${series.contender.name} ≥ ${minRatio} × ${labelOf(referenceSeries.contender)}`
+  return atLeast(aimLabel, ratio(series, referenceSeries, RATE_METRIC.of), minRatio)
 }
 
 function evaluateAims(processes: number, allSeries: readonly Series[]): readonly AimResult[] {
@@ -159,12 +160,12 @@ function evaluateAims(processes: number, allSeries: readonly Series[]): readonly
   if (lock === undefined) return []
   const evaluateLimitAim = (description: string, value: number, limit: number): AimResult =>
     atMost(`${description} ≤ ${limit}`, value, limit)
-  const results = [
+  const aimResults = [
     evaluateRateAim(lock, fastest, MIN_RATIO_TO_BEST_PEER),
     evaluateRateAim(lock, queue, 1),
     evaluateRateAim(leased, fastest, MIN_RATIO_TO_BEST_PEER),
     evaluateRateAim(leased, queue, 1),
-    evaluateRateAim(leased, lock, MIN_LEASED_TO_RENEWED_RATE),
+    evaluateRateAim(leased, lock, MIN_FIXED_LEASE_RATE_RATIO),
     evaluateLimitAim(
       'commands per grant',
       medianOf(lock, ({ sent }) => sent),
@@ -178,25 +179,25 @@ function evaluateAims(processes: number, allSeries: readonly Series[]): readonly
     evaluateLimitAim(
       'longest wait ÷ median wait',
       longestWaitMs(lock) / medianOf(lock, ({ waits }) => waits.p50),
-      MAX_LONGEST_TO_MEDIAN_WAIT,
+      MAX_LONGEST_WAIT_RATIO,
     ),
     lowestP99 &&
       atMost(`p99 wait ≤ 1 × ${labelOf(lowestP99.contender)}`, ratio(lock, lowestP99, P99_METRIC.of), 1),
   ]
-  return results
+  return aimResults
     .filter((result) => result !== undefined)
     .map((result) => ({ ...result, aim: `${processes} processes: ${result.aim}` }))
 }
 
 function buildRemark(processes: number, allSeries: readonly Series[]): string {
   const { lock, leased, queue, fastest } = pickComparedSeries(allSeries)
-  const shares = [lock, leased, fastest, queue]
+  const crossProcessDescriptions = [lock, leased, fastest, queue]
     .filter((series) => series !== undefined)
     .map((series) => {
-      const rate = formatNumber(medianOf(series, ({ toOtherProcess }) => toOtherProcess))
-      return `${series.contender.name}: ${formatNumber(crossProcessPercent(series))} % (${rate} per second)`
+      const crossProcessRate = formatNumber(medianOf(series, ({ toOtherProcess }) => toOtherProcess))
+      return `${series.contender.name}: ${formatNumber(crossProcessPercent(series))} % (${crossProcessRate} per second)`
     })
-  return `Share of grants that move to another process, with ${processes} processes. ${shares.join('; ')}.`
+  return `Share of grants that move to another process, with ${processes} processes. ${crossProcessDescriptions.join('; ')}.`
 }
 
 function buildChart(processes: number, allSeries: readonly Series[]): Chart {

@@ -1,4 +1,7 @@
-/** Measures how long a distant process waits for a lock that a process next to the server keeps busy. */
+/**
+ * Measures how long a process with high network latency waits for a lock. A second process, which runs next
+ * to the server, acquires the same lock repeatedly.
+ */
 import { startProxy } from '../../test/support/proxy.js'
 import { LOCK, type Contender } from '../contenders/index.mjs'
 import {
@@ -20,22 +23,28 @@ import { median } from '../support/statistics.js'
 
 const ROUND_TRIP_MS = 20
 const HOLD_MS = 20
-/** The distant caller pauses this long after each release, so that the near process gets the lock back. */
+/**
+ * How long the caller with high network latency pauses after each release. The pause lets the process that
+ * runs next to the server acquire the lock again.
+ */
 const PAUSE_MS = 100
-/** The length of a measurement round, as a multiple of `sliceMs`. Longer waits cannot be measured. */
+/**
+ * The length of a measurement round, as a multiple of `sliceMs`. A round must be long, because it cannot
+ * record a wait that is longer than the round itself.
+ */
 const SLICES_PER_ROUND = 10
 const MAX_WAIT_MS = 1_500
 const START_DELAY_MS = 50
-const DRAIN_MS = 3_000
+const DRAIN_TIMEOUT_MS = 3_000
 
 /** The distant caller's wait times in one round, in ms. A wait is counted only up to the end of the round. */
-interface Round {
+interface RoundResult {
   readonly waits: readonly number[]
   readonly grants: number
 }
-type Series = Measured<Round>
+type Series = Measured<RoundResult>
 
-interface Processes {
+interface NearAndFarWorkers {
   readonly near: Worker
   readonly far: Worker
   readonly farUrl: string
@@ -43,19 +52,19 @@ interface Processes {
 
 async function runRound(
   bench: BenchContext,
-  { near, far, farUrl }: Processes,
+  { near, far, farUrl }: NearAndFarWorkers,
   contender: Contender,
-): Promise<Round> {
+): Promise<RoundResult> {
   const { server } = bench
   await near.call('contend', 'open', { contender, url: server.url })
   await far.call('contend', 'open', { contender, url: farUrl })
   const sliceMs = bench.sliceMs * SLICES_PER_ROUND
   const beginAt = Number(process.hrtime.bigint()) / 1e6 + START_DELAY_MS
   const endAt = beginAt + sliceMs
-  const input = { names: ['bench:distant'], callers: 1, endAt, holdMs: HOLD_MS, drainMs: DRAIN_MS }
+  const jobInput = { names: ['bench:distant'], callers: 1, endAt, holdMs: HOLD_MS, drainMs: DRAIN_TIMEOUT_MS }
   const timelines = (await Promise.all([
-    near.call('contend', 'run', { ...input, beginAt, pauseMs: 0 }),
-    far.call('contend', 'run', { ...input, beginAt: beginAt + PAUSE_MS, pauseMs: PAUSE_MS }),
+    near.call('contend', 'run', { ...jobInput, beginAt, pauseMs: 0 }),
+    far.call('contend', 'run', { ...jobInput, beginAt: beginAt + PAUSE_MS, pauseMs: PAUSE_MS }),
   ])) as [Timeline, Timeline]
   await Promise.all([near, far].map((worker) => worker.call('contend', 'close')))
   await server.send('FLUSHALL')
@@ -87,8 +96,8 @@ function buildRow(series: Series): readonly [string, ...string[]] {
 }
 
 function evaluateWaitAim(series: Series): AimResult {
-  const aim = `${labelOf(series.contender)}: longest wait ≤ ${formatNumber(MAX_WAIT_MS)} ms`
-  return atMost(aim, longestWaitMs(series), MAX_WAIT_MS, 0)
+  const aimLabel = `${labelOf(series.contender)}: longest wait ≤ ${formatNumber(MAX_WAIT_MS)} ms`
+  return atMost(aimLabel, longestWaitMs(series), MAX_WAIT_MS, 0)
 }
 
 /**

@@ -26,8 +26,11 @@ interface SliceResult {
 
 type Series = Measured<SliceResult>
 
-/** Divides each time slice into shorter ones, so that background load affects all contenders equally. */
-const SLICE_DIVISOR = 6
+/**
+ * Each contender runs for `sliceMs` divided by this number before the next contender runs. Switching often
+ * spreads any background load on the machine evenly over the contenders.
+ */
+const SUBSLICES_PER_SLICE = 6
 const ROUND_MULTIPLIER = 5
 
 interface Workload {
@@ -68,24 +71,24 @@ async function measureContenders(
   client: Contender['client'],
   callers: number,
 ): Promise<readonly Series[]> {
-  const withRedisson = client === 'ioredis' && callers === 1 && bench.isSelected(REDISSON)
-  await using redisson = withRedisson ? await startRedisson(bench.server, 1) : undefined
+  const includesRedisson = client === 'ioredis' && callers === 1 && bench.isSelected(REDISSON)
+  await using redisson = includesRedisson ? await startRedisson(bench.server, 1) : undefined
   const nodeContenders = selectContenders(client, bench).filter(
     ({ setting }) => callers === 1 || setting !== 'silent',
   )
   const contenders = [...nodeContenders, ...(redisson === undefined ? [] : [REDISSON])]
   await using worker = new Worker()
   await worker.call('pairs', 'prepare', { contenders: nodeContenders, url: bench.server.url })
-  const run = async (contender: Contender, { callers, sliceMs }: Workload): Promise<SliceResult> => {
+  const runSlice = async (contender: Contender, { callers, sliceMs }: Workload): Promise<SliceResult> => {
     if (contender === REDISSON && redisson !== undefined)
       return { perSecond: await redisson.pairs(sliceMs), cpuMicros: NaN }
-    const input = { index: contenders.indexOf(contender), callers, sliceMs }
-    return (await worker.call('pairs', 'slice', input)) as SliceResult
+    const jobInput = { index: contenders.indexOf(contender), callers, sliceMs }
+    return (await worker.call('pairs', 'slice', jobInput)) as SliceResult
   }
-  for (const contender of contenders) await run(contender, WARM_UP_WORKLOAD)
-  const [rounds, sliceMs] = [bench.rounds * ROUND_MULTIPLIER, bench.sliceMs / SLICE_DIVISOR]
+  for (const contender of contenders) await runSlice(contender, WARM_UP_WORKLOAD)
+  const [rounds, sliceMs] = [bench.rounds * ROUND_MULTIPLIER, bench.sliceMs / SUBSLICES_PER_SLICE]
   return await interleave(contenders, { ...bench, rounds }, (contender) =>
-    run(contender, { callers, sliceMs }),
+    runSlice(contender, { callers, sliceMs }),
   )
 }
 
@@ -131,14 +134,14 @@ function buildTable({ callers, all, serverLimit }: Measurement): Table {
 /** Evaluates a throughput target: `series` must reach at least `factor` times the rate of `reference`. */
 function evaluateRateAim(
   series: Series | undefined,
-  reference: Series | undefined,
-  factor: number,
+  referenceSeries: Series | undefined,
+  minRatio: number,
 ): AimResult | undefined {
-  if (series === undefined || reference === undefined) return undefined
-  const name = reference.contender.file === 'set-nx' ? 'the baseline' : reference.contender.name
-  const setting = reference.contender.pipelining ? ', with pipelining' : ''
-  const aim = `${labelOf(series.contender)} ${factor === 1 ? 'ahead of' : `≥ ${factor} ×`} ${name}${setting}`
-  return atLeast(aim, ratio(series, reference, RATE_METRIC.of), factor, 3)
+  if (series === undefined || referenceSeries === undefined) return undefined
+  const name = referenceSeries.contender.file === 'set-nx' ? 'the baseline' : referenceSeries.contender.name
+  const setting = referenceSeries.contender.pipelining ? ', with pipelining' : ''
+  const aimLabel = `${labelOf(series.contender)} ${minRatio === 1 ? 'ahead of' : `≥ ${minRatio} ×`} ${name}${setting}`
+  return atLeast(aimLabel, ratio(series, referenceSeries, RATE_METRIC.of), minRatio, 3)
 }
 
 function evaluateBestPeerAim(allSeries: readonly Series[]): AimResult | undefined {
@@ -147,14 +150,14 @@ function evaluateBestPeerAim(allSeries: readonly Series[]): AimResult | undefine
   return result && { ...result, aim: `${result.aim}, the best peer` }
 }
 
-function evaluateCpuAim(allSeries: readonly Series[], factor: number): AimResult | undefined {
+function evaluateCpuAim(allSeries: readonly Series[], maxRatio: number): AimResult | undefined {
   const [lock, baseline] = [
     findHoldfastSeries(allSeries, 'lock'),
     findBestSeries(allSeries, 'set-nx', CPU_METRIC),
   ]
   if (lock === undefined || baseline === undefined) return undefined
-  const aim = `client CPU: ${labelOf(lock.contender)} ≤ ${factor} × the baseline`
-  return atMost(aim, ratio(lock, baseline, CPU_METRIC.of), factor, 3)
+  const aim = `client CPU: ${labelOf(lock.contender)} ≤ ${maxRatio} × the baseline`
+  return atMost(aim, ratio(lock, baseline, CPU_METRIC.of), maxRatio, 3)
 }
 
 function buildChart(callers: number, allSeries: readonly Series[]): Chart {

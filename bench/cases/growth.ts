@@ -51,8 +51,11 @@ function evaluateConstantCostAim(
   return atMost(aim, largeScaleCosts.length > 1 ? costRatio : costRatio.value, MAX_COST_RATIO)
 }
 
-/** Returns the series with the lowest and the highest count. */
-function firstAndLast<Series extends { readonly count: number }>(
+/**
+ * Returns the measurement series for the smallest and the largest number of locks, processes, waiters or
+ * nodes. `allSeries` must be sorted by `count`.
+ */
+function smallestAndLargestSeries<Series extends { readonly count: number }>(
   allSeries: readonly Series[],
 ): readonly [Series, Series] {
   const [smallest, largest] = [allSeries[0], allSeries.at(-1)]
@@ -61,42 +64,48 @@ function firstAndLast<Series extends { readonly count: number }>(
 }
 
 function evaluatePairAims({ held, processes, nodes }: Growth): readonly AimResult[] {
-  const compare = (
+  const compareSmallestAndLargest = (
     allSeries: readonly PairSeries[],
-    describe: (lowCount: string, highCount: string) => string,
+    formatAimLabel: (lowCount: string, highCount: string) => string,
   ): AimResult => {
-    const [smallest, largest] = firstAndLast(allSeries)
+    const [smallest, largest] = smallestAndLargestSeries(allSeries)
     return evaluateConstantCostAim(
-      describe(formatNumber(smallest.count), formatNumber(largest.count)),
+      formatAimLabel(formatNumber(smallest.count), formatNumber(largest.count)),
       cpuMicrosOf(largest.rounds),
       cpuMicrosOf(smallest.rounds),
     )
   }
   const limitText = `≤ ${MAX_COST_RATIO} × the cost with`
   return [
-    compare(held, (_, largest) => `server CPU per pair: ${largest} held locks ${limitText} none`),
-    compare(
-      processes,
-      (smallest, largest) => `server CPU per pair: ${largest} processes ${limitText} ${smallest}`,
+    compareSmallestAndLargest(
+      held,
+      (_, highCount) => `server CPU per pair: ${highCount} held locks ${limitText} none`,
     ),
-    compare(nodes, (smallest, largest) => `server CPU per pair: ${largest} nodes ${limitText} ${smallest}`),
+    compareSmallestAndLargest(
+      processes,
+      (lowCount, highCount) => `server CPU per pair: ${highCount} processes ${limitText} ${lowCount}`,
+    ),
+    compareSmallestAndLargest(
+      nodes,
+      (smallest, largest) => `server CPU per pair: ${largest} nodes ${limitText} ${smallest}`,
+    ),
   ]
 }
 
 function evaluateRenewalAndWaiterAims({ renewals, nodes, waiters }: Growth): readonly AimResult[] {
-  const [fewestLocks, mostLocks] = firstAndLast(renewals)
-  const [smallestCluster, largestCluster] = firstAndLast(nodes)
-  const [, mostWaiters] = firstAndLast(waiters)
-  const fewerWaiters = waiters.at(-2) ?? mostWaiters
+  const [fewestLocks, mostLocks] = smallestAndLargestSeries(renewals)
+  const [smallestCluster, largestCluster] = smallestAndLargestSeries(nodes)
+  const [, mostWaiters] = smallestAndLargestSeries(waiters)
+  const secondLargestWaiterSeries = waiters.at(-2) ?? mostWaiters
   const [renewalCost] = mostLocks.rounds
   const cpuCostsOf = ({ rounds }: typeof fewestLocks): readonly number[] =>
     rounds.map((round) => round.micros)
-  const label = ({ count, rounds }: typeof fewestLocks): string =>
+  const describeLockCount = ({ count, rounds }: typeof fewestLocks): string =>
     `${formatNumber(count)} locks (TTL ${(rounds[0]?.ttlMs ?? NaN) / 1_000} s)`
   const limitText = `≤ ${MAX_COST_RATIO} × the cost with`
   return [
     evaluateConstantCostAim(
-      `server CPU per renewal: ${label(mostLocks)} ${limitText} ${label(fewestLocks)}`,
+      `server CPU per renewal: ${describeLockCount(mostLocks)} ${limitText} ${describeLockCount(fewestLocks)}`,
       cpuCostsOf(mostLocks),
       cpuCostsOf(fewestLocks),
     ),
@@ -111,9 +120,9 @@ function evaluateRenewalAndWaiterAims({ renewals, nodes, waiters }: Growth): rea
       [smallestCluster.renewals.micros],
     ),
     evaluateConstantCostAim(
-      `server CPU per waiter: ${formatNumber(mostWaiters.count)} waiters ${limitText} ${formatNumber(fewerWaiters.count)}`,
+      `server CPU per waiter: ${formatNumber(mostWaiters.count)} waiters ${limitText} ${formatNumber(secondLargestWaiterSeries.count)}`,
       mostWaiters.rounds,
-      fewerWaiters.rounds,
+      secondLargestWaiterSeries.rounds,
     ),
   ]
 }

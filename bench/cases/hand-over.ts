@@ -19,7 +19,10 @@ import { participantsOf, REDISSON, startRedisson } from '../support/redisson.js'
 import { waitingContenders, measureBest, type Metric } from '../support/settings.js'
 import { bootstrap, median, quantile } from '../support/statistics.js'
 
-/** The numbers of processes and locks. More locks give more hand-overs in the same time. */
+/**
+ * The number of processes and locks in one measurement. Using more locks yields more latency samples per
+ * round.
+ */
 interface Scenario {
   readonly processes: number
   readonly locks: number
@@ -99,23 +102,30 @@ function buildRow(series: Series): readonly [string, ...string[]] {
 }
 
 function evaluateAims(allSeries: readonly Series[], { processes }: Scenario): readonly AimResult[] {
-  const [lockSeries, baselineSeries] = [LOCK, MESSAGE_BASELINE].map((target) =>
-    allSeries.find(({ contender }) => labelOf(contender) === labelOf(target)),
+  const [lockSeries, baselineSeries] = [LOCK, MESSAGE_BASELINE].map((wantedContender) =>
+    allSeries.find(({ contender }) => labelOf(contender) === labelOf(wantedContender)),
   )
   if (lockSeries === undefined || baselineSeries === undefined) return []
-  const aim = `${processes} processes: p50 ≤ ${MAX_RATIO_TO_BASELINE} × ${MESSAGE_BASELINE.name}`
-  const p50 = atMost(aim, ratio(lockSeries, baselineSeries, median), MAX_RATIO_TO_BASELINE)
+  const aimLabel = `${processes} processes: p50 ≤ ${MAX_RATIO_TO_BASELINE} × ${MESSAGE_BASELINE.name}`
+  const medianLatencyAim = atMost(aimLabel, ratio(lockSeries, baselineSeries, median), MAX_RATIO_TO_BASELINE)
   const peers = allSeries.filter(({ contender }) => contender.kind === 'peer')
   const [peer] = peers.sort((a, b) => latencyQuantile(a, 0.99) - latencyQuantile(b, 0.99))
-  if (peer === undefined) return [p50]
-  // One round has too few hand-overs for a p99, so the rounds are pooled.
+  if (peer === undefined) return [medianLatencyAim]
+  // One round has too few samples for a 99th percentile, so combine the latencies of several rounds.
   const pooledP99 = ({ rounds }: Series, roundIndexes: readonly number[]): number =>
     P99_METRIC.of(roundIndexes.flatMap((round) => rounds[round] ?? []))
-  const p99 = bootstrap(
+  const p99RatioEstimate = bootstrap(
     [...lockSeries.rounds.keys()],
     (roundIndexes) => pooledP99(lockSeries, roundIndexes) / pooledP99(peer, roundIndexes),
   )
-  return [p50, atMost(`${processes} processes: p99 ≤ 1 × ${labelOf(peer.contender)}, the best peer`, p99, 1)]
+  return [
+    medianLatencyAim,
+    atMost(
+      `${processes} processes: p99 ≤ 1 × ${labelOf(peer.contender)}, the best peer`,
+      p99RatioEstimate,
+      1,
+    ),
+  ]
 }
 
 export const handOver: Case = {
@@ -143,13 +153,13 @@ export const handOver: Case = {
           ? measureBaseline(bench, workers, scenario)
           : measureHandOvers(bench, participantsOf(contender, { workers, redisson }), { contender, scenario })
       const { all, trials } = await measureBest(bench, { contenders, metrics: [P99_METRIC], run })
-      partialFindings.unshift(toFindings(all, trials, scenario))
+      partialFindings.unshift(buildFindings(all, trials, scenario))
     }
     return mergeFindings(partialFindings)
   },
 }
 
-function toFindings(allSeries: readonly Series[], trials: Table, scenario: Scenario): Findings {
+function buildFindings(allSeries: readonly Series[], trialsTable: Table, scenario: Scenario): Findings {
   const { processes, file } = scenario
   return {
     aims: evaluateAims(allSeries, scenario),
@@ -159,7 +169,7 @@ function toFindings(allSeries: readonly Series[], trials: Table, scenario: Scena
         columns: ['p50 ms', 'p99 ms', 'longest ms', 'hand-overs'],
         rows: allSeries.map(buildRow),
       },
-      trials,
+      trialsTable,
     ],
     charts: [
       {

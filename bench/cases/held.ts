@@ -17,12 +17,12 @@ import { median } from '../support/statistics.js'
 
 const LOCK_COUNT = 10_000
 const TTL_MS = 3_000
-const SAMPLE_MS = 3_000
+const PHASE_DURATION_MS = 3_000
 const SAMPLE_INTERVAL_MS = 100
 /**
- * The performance target: the competing library's renewals should cost at least this many times as much as
- * Holdfast's. The target is out of reach for CPU time, because just writing the lock names and owners to a
- * socket takes about 1/25 of that library's time.
+ * The performance target: a competing library's renewals should cost at least this many times as much as
+ * Holdfast's. Holdfast cannot meet this target for CPU time. Just writing the lock names and owner IDs to a
+ * socket takes about 1/25 of the competing library's CPU time.
  */
 const MIN_PEER_COST_RATIO = 50
 const MIN_TTL_FRACTION = 0.5
@@ -53,25 +53,25 @@ async function sampleMinTtlFraction({ server }: BenchContext, prefix: string): P
 }
 
 async function measureRenewals(bench: BenchContext, contender: Contender): Promise<RenewalCost> {
-  // Each lost lease would print a warning.
+  // Disable warnings in the worker process, which would otherwise print one for every lost lease.
   await using worker = new Worker(['--no-warnings'])
   const names = Array.from({ length: LOCK_COUNT }, (_, i) => `held:${i}`)
   await worker.call('held', 'hold', { contender, url: bench.server.url, ttlMs: TTL_MS, names })
-  const pendingCost = worker.call('held', 'measureRenewals', { ms: SAMPLE_MS }) as Promise<
+  const renewalCostPromise = worker.call('held', 'measureRenewals', { ms: PHASE_DURATION_MS }) as Promise<
     Omit<RenewalCost, 'minTtlFraction' | 'lost'>
   >
-  const samples: number[] = []
-  const endAt = performance.now() + 3 * SAMPLE_MS
+  const ttlFractionSamples: number[] = []
+  const endAt = performance.now() + 3 * PHASE_DURATION_MS
   while (performance.now() < endAt) {
-    samples.push(
+    ttlFractionSamples.push(
       await sampleMinTtlFraction(bench, contender.file === 'redis-semaphore' ? 'mutex:held:' : 'held:'),
     )
     await new Promise((resolve) => setTimeout(resolve, SAMPLE_INTERVAL_MS))
   }
-  const renewalCost = await pendingCost
+  const renewalCost = await renewalCostPromise
   const lostLockCount = (await worker.call('held', 'releaseAll')) as number
   await bench.server.send('FLUSHALL')
-  return { ...renewalCost, minTtlFraction: Math.min(...samples), lost: lostLockCount }
+  return { ...renewalCost, minTtlFraction: Math.min(...ttlFractionSamples), lost: lostLockCount }
 }
 
 function evaluateAims(allSeries: readonly Series[]): readonly AimResult[] {
@@ -83,8 +83,8 @@ function evaluateAims(allSeries: readonly Series[]): readonly AimResult[] {
     const getCost = (cost: RenewalCost): number => cost[field]
     const peer = best(peers, { name, of: getCost, lowerIsBetter: true })
     if (peer === undefined) return []
-    const aim = `${labelOf(peer.contender)} needs ≥ ${MIN_PEER_COST_RATIO} × the ${name} of Lock`
-    return atLeast(aim, ratio(peer, lockSeries, getCost), MIN_PEER_COST_RATIO, 1)
+    const aimLabel = `${labelOf(peer.contender)} needs ≥ ${MIN_PEER_COST_RATIO} × the ${name} of Lock`
+    return atLeast(aimLabel, ratio(peer, lockSeries, getCost), MIN_PEER_COST_RATIO, 1)
   })
   const minTtlFraction = Math.min(...lockSeries.rounds.map((round) => round.minTtlFraction))
   return [
@@ -100,7 +100,7 @@ function evaluateAims(allSeries: readonly Series[]): readonly AimResult[] {
 export const held: Case = {
   name: 'held',
   title: 'Many held locks',
-  description: `One process holds ${formatNumber(LOCK_COUNT)} locks with a TTL of ${TTL_MS / 1_000} s and renews each after a third of the TTL. The peer sends one command per renewal. The TTLs are sampled on the server every ${SAMPLE_INTERVAL_MS} ms, for ${(3 * SAMPLE_MS) / 1_000} s per round.`,
+  description: `One process holds ${formatNumber(LOCK_COUNT)} locks with a TTL of ${TTL_MS / 1_000} s and renews each after a third of the TTL. The peer sends one command per renewal. The TTLs are sampled on the server every ${SAMPLE_INTERVAL_MS} ms, for ${(3 * PHASE_DURATION_MS) / 1_000} s per round.`,
   async run(bench): Promise<Findings> {
     const peers = onRedis.filter(({ file }) => file === 'redis-semaphore').flatMap(withPipelining)
     const contenders = [LOCK, ...peers].filter(bench.isSelected)

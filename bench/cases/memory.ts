@@ -14,16 +14,19 @@ export const memory: Case = {
   description: `One process holds ${formatNumber(HELD_LOCK_COUNT)} locks, and then uses ${formatNumber(NAME_COUNT)} different names once each. The figures are heap sizes.`,
   async run({ server }): Promise<Findings> {
     await using worker = new Worker(['--expose-gc'])
-    const input = { url: server.url, held: HELD_LOCK_COUNT, names: NAME_COUNT }
-    const heapBytes = (await worker.call('memory', 'run', input)) as { perHeldLock: number; perName: number }
+    const jobInput = { url: server.url, held: HELD_LOCK_COUNT, names: NAME_COUNT }
+    const heapBytes = (await worker.call('memory', 'run', jobInput)) as {
+      perHeldLock: number
+      perName: number
+    }
     await server.send('FLUSHALL')
     const rows: readonly (readonly [string, string])[] = [
       ['a held lock', formatNumber(heapBytes.perHeldLock)],
       ['a used name', formatNumber(heapBytes.perName, 1)],
     ]
-    const aim = `a used name retains no memory (≤ ${MAX_BYTES_PER_NAME} bytes of noise)`
+    const aimLabel = `a used name retains no memory (≤ ${MAX_BYTES_PER_NAME} bytes of noise)`
     const result = check(
-      aim,
+      aimLabel,
       `${formatNumber(heapBytes.perName, 1)} bytes`,
       heapBytes.perName <= MAX_BYTES_PER_NAME,
     )

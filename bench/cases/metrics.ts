@@ -34,14 +34,14 @@ async function measureBothVariants(bench: BenchContext): Promise<readonly (reado
     [WITHOUT_METRICS, workerWithoutMetrics],
     [WITH_METRICS, workerWithMetrics],
   ])
-  const run = async (contender: Contender, callers: number, sliceMs: number): Promise<SliceResult> =>
+  const runSlice = async (contender: Contender, callers: number, sliceMs: number): Promise<SliceResult> =>
     (await workers.get(contender)?.call('pairs', 'slice', { index: 0, callers, sliceMs })) as SliceResult
   for (const [contender, worker] of workers) {
     await worker.call('pairs', 'prepare', { contenders: [contender], url: bench.server.url })
-    await run(contender, 64, WARM_UP_MS)
+    await runSlice(contender, 64, WARM_UP_MS)
   }
   const allSeries = await interleave([WITHOUT_METRICS, WITH_METRICS], bench, (contender) =>
-    run(contender, 1, bench.sliceMs / 2),
+    runSlice(contender, 1, bench.sliceMs / 2),
   )
   for (const worker of workers.values()) await worker.call('pairs', 'close', undefined)
   return allSeries.map(({ rounds }) => rounds)

@@ -17,30 +17,34 @@ const MAX_ROUNDS = 3
 const LATCH_COUNT = 200
 
 /**
- * The caller and process counts to measure. Callers are split between two processes; when the process count
- * varies, each process has one caller.
+ * The numbers of callers and of processes to measure with. When the number of callers varies, the callers are
+ * split between two processes. When the number of processes varies, each process has one caller.
  */
 const COUNTS_BY_DIMENSION = { callers: [10, 100, 1_000], processes: [2, 8] }
 
-interface Sweep {
+interface ScalingScenario {
   readonly contender: Contender
   readonly dimension: keyof typeof COUNTS_BY_DIMENSION
 }
 
-function defineSweep(name: string, dimension: Sweep['dimension'], overrides: Partial<Contender>): Sweep {
+function defineScenario(
+  name: string,
+  dimension: ScalingScenario['dimension'],
+  overrides: Partial<Contender>,
+): ScalingScenario {
   return { contender: { ...LOCK, name, ...overrides }, dimension }
 }
 
 // For locks and latches, vary the number of processes: callers within one process share their commands, so
 // adding callers would not add server load.
-const SWEEPS: readonly Sweep[] = [
-  defineSweep('lock', 'processes', { setting: 'lock' }),
-  defineSweep('latch', 'processes', { setting: 'latch' }),
-  defineSweep('fair lock', 'callers', { setting: 'fair' }),
-  defineSweep('read/write lock, writers', 'callers', { setting: 'write' }),
-  defineSweep('read/write lock, readers', 'callers', { setting: 'read', holders: Infinity }),
-  defineSweep('semaphore', 'callers', { setting: 'semaphore', holders: PERMITS }),
-  defineSweep('permit semaphore', 'callers', { setting: 'permits', holders: PERMITS }),
+const SCALING_SCENARIOS: readonly ScalingScenario[] = [
+  defineScenario('lock', 'processes', { setting: 'lock' }),
+  defineScenario('latch', 'processes', { setting: 'latch' }),
+  defineScenario('fair lock', 'callers', { setting: 'fair' }),
+  defineScenario('read/write lock, writers', 'callers', { setting: 'write' }),
+  defineScenario('read/write lock, readers', 'callers', { setting: 'read', holders: Infinity }),
+  defineScenario('semaphore', 'callers', { setting: 'semaphore', holders: PERMITS }),
+  defineScenario('permit semaphore', 'callers', { setting: 'permits', holders: PERMITS }),
 ]
 
 interface GrantCost {
@@ -49,7 +53,7 @@ interface GrantCost {
   readonly grants: number
 }
 
-interface Series extends Sweep {
+interface Series extends ScalingScenario {
   readonly count: number
   readonly rounds: GrantCost[]
 }
@@ -59,12 +63,12 @@ async function measureGrantCost(
   workers: Workers,
   { contender, dimension, count }: Series,
 ): Promise<GrantCost> {
-  const counts =
+  const processAndCallerCounts =
     dimension === 'callers' ? { processes: 2, callers: count / 2 } : { processes: count, callers: 1 }
-  const times = { sliceMs, holdMs: 0, pauseMs: 0, warmUpMs: Math.max(count, 100) }
+  const timingOptions = { sliceMs, holdMs: 0, pauseMs: 0, warmUpMs: Math.max(count, 100) }
   const result = await runContention({ server, participants: workers }, contender, {
-    ...counts,
-    ...times,
+    ...processAndCallerCounts,
+    ...timingOptions,
     locks: 1,
   })
   return { micros: result.serverMicros, grants: result.granted }
@@ -101,7 +105,10 @@ async function measureLatchCost(
   return { micros: ((await cpuTimeMicros(server)) - cpuMicrosBefore) / grants, grants: grants / seconds }
 }
 
-function evaluateScalingAim(allSeries: readonly Series[], { contender, dimension }: Sweep): AimResult {
+function evaluateScalingAim(
+  allSeries: readonly Series[],
+  { contender, dimension }: ScalingScenario,
+): AimResult {
   const objectSeries = allSeries.filter((series) => series.contender === contender)
   const [costsAtLowestCount = [], costsAtHighestCount = []] = [objectSeries[0], objectSeries.at(-1)].map(
     (series) => series?.rounds.map(({ micros }) => micros),
@@ -114,10 +121,13 @@ function evaluateScalingAim(allSeries: readonly Series[], { contender, dimension
   )
 }
 
-async function measureSweeps(bench: BenchContext, sweeps: readonly Sweep[]): Promise<readonly Series[]> {
+async function measureScenarios(
+  bench: BenchContext,
+  scenarios: readonly ScalingScenario[],
+): Promise<readonly Series[]> {
   await using workers = new Workers(Math.max(...COUNTS_BY_DIMENSION.processes))
-  const allSeries = sweeps.flatMap((sweep) =>
-    COUNTS_BY_DIMENSION[sweep.dimension].map((count): Series => ({ ...sweep, count, rounds: [] })),
+  const allSeries = scenarios.flatMap((scenario) =>
+    COUNTS_BY_DIMENSION[scenario.dimension].map((count): Series => ({ ...scenario, count, rounds: [] })),
   )
   // Warm up the latches here. `runContention` warms up the other object types.
   for (const series of allSeries)
@@ -125,8 +135,8 @@ async function measureSweeps(bench: BenchContext, sweeps: readonly Sweep[]): Pro
   for (let round = 0; round < Math.min(bench.rounds, MAX_ROUNDS); round++)
     for (const series of allSeries) {
       bench.showProgress(`round ${round + 1}, ${series.contender.name}, ${series.count}`)
-      const run = series.contender.setting === 'latch' ? measureLatchCost : measureGrantCost
-      series.rounds.push(await run(bench, workers, series))
+      const measureCost = series.contender.setting === 'latch' ? measureLatchCost : measureGrantCost
+      series.rounds.push(await measureCost(bench, workers, series))
     }
   return allSeries
 }
@@ -137,8 +147,8 @@ export const objects: Case = {
   description:
     "Callers in two processes contend for the same object. The figures compare the server's CPU time per grant with many callers and with few. The callers of one process share the commands of a lock or latch, so for those the number of processes grows instead, with one caller each.",
   async run(bench): Promise<Findings> {
-    const sweeps = SWEEPS.filter(({ contender }) => bench.isSelected(contender))
-    const allSeries = await measureSweeps(bench, sweeps)
+    const scenarios = SCALING_SCENARIOS.filter(({ contender }) => bench.isSelected(contender))
+    const allSeries = await measureScenarios(bench, scenarios)
     const medianOf = ({ rounds }: Series, field: keyof GrantCost): number =>
       median(rounds.map((cost) => cost[field]))
     const rows = allSeries.map((series): readonly [string, ...string[]] => [
@@ -153,7 +163,7 @@ export const objects: Case = {
     const title = 'Server CPU time per grant'
     const chart = { file: 'objects', title, value: 'µs', xLabel: 'callers', logarithmic: true, points }
     return {
-      aims: sweeps.map((sweep) => evaluateScalingAim(allSeries, sweep)),
+      aims: scenarios.map((sweep) => evaluateScalingAim(allSeries, sweep)),
       tables: [{ title, columns: ['server, µs per grant', 'grants/s'], rows }],
       charts: [chart],
       raw: allSeries,

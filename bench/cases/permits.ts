@@ -17,23 +17,23 @@ const P99_METRIC: Metric<ContentionResult> = {
   lowerIsBetter: true,
 }
 
-interface Load {
+interface Workload {
   readonly name: string
   readonly processes: number
   readonly callers: number
   readonly holdMs: number
 }
 
-const CONTENDED_LOAD: Load = { name: '2 processes × 16 callers', processes: 2, callers: 16, holdMs: 5 }
-const UNCONTENDED_LOAD: Load = { name: 'one caller', processes: 1, callers: 1, holdMs: 0 }
+const CONTENDED_LOAD: Workload = { name: '2 processes × 16 callers', processes: 2, callers: 16, holdMs: 5 }
+const UNCONTENDED_LOAD: Workload = { name: 'one caller', processes: 1, callers: 1, holdMs: 0 }
 
-async function measureLoad(bench: BenchContext, workers: Workers, load: Load): Promise<Findings> {
+async function measureLoad(bench: BenchContext, workers: Workers, load: Workload): Promise<Findings> {
   const { server, sliceMs, isSelected } = bench
   const isUncontended = load === UNCONTENDED_LOAD
-  const settings = isUncontended ? semaphores : semaphores.flatMap(withRetryDelays)
-  const contenders = settings.flatMap(withPipelining).filter(isSelected)
+  const semaphoreVariants = isUncontended ? semaphores : semaphores.flatMap(withRetryDelays)
+  const contenders = semaphoreVariants.flatMap(withPipelining).filter(isSelected)
   const metrics = isUncontended ? [RATE_METRIC] : [RATE_METRIC, P99_METRIC]
-  const run = async (contender: Contender): Promise<ContentionResult> => {
+  const runRound = async (contender: Contender): Promise<ContentionResult> => {
     const options = { ...load, locks: 1, sliceMs, pauseMs: 0 }
     const result = await runContention({ server, participants: workers }, contender, options)
     const expectedHolders = isUncontended ? 1 : PERMITS
@@ -43,7 +43,7 @@ async function measureLoad(bench: BenchContext, workers: Workers, load: Load): P
     )
     return result
   }
-  const { all, trials } = await measureBest(bench, { contenders, metrics, run })
+  const { all, trials } = await measureBest(bench, { contenders, metrics, run: runRound })
   const holdfastSeries = all.find(({ contender }) => contender.kind === 'ours')
   const peers = all.filter((series) => series !== holdfastSeries)
   const aims = metrics.flatMap((metric) => {

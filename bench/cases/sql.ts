@@ -32,8 +32,8 @@ interface Database {
 }
 
 const DATABASES: readonly Database[] = [
-  { name: 'PostgreSQL', client: 'pg', start: () => ensureAndStart('postgres', startPostgres) },
-  { name: 'MariaDB', client: 'mysql2', start: () => ensureAndStart('mariadb', startMariadb) },
+  { name: 'PostgreSQL', client: 'pg', start: () => installAndStartServer('postgres', startPostgres) },
+  { name: 'MariaDB', client: 'mysql2', start: () => installAndStartServer('mariadb', startMariadb) },
 ]
 
 const MAX_CALLERS = 64
@@ -42,11 +42,11 @@ const CALLER_COUNTS = [1, 16, MAX_CALLERS]
  * The throughput target for `Lock` on PostgreSQL, keyed by the number of callers. Each value is the minimum
  * ratio to the throughput of plain SQL statements.
  */
-const MIN_RATIO_TO_BARE: Readonly<Record<number, number>> = { 1: 0.8, [MAX_CALLERS]: 4 }
+const MIN_RATIO_TO_PLAIN_SQL: Readonly<Record<number, number>> = { 1: 0.8, [MAX_CALLERS]: 4 }
 const ROUND_MULTIPLIER = 3
 const WARM_UP_MS = 700
 const MAX_STATEMENTS_PER_PAIR = 2
-const MAX_RATIO_TO_NOTIFY = 2
+const MAX_RATIO_TO_NOTIFY_LATENCY = 2
 const HOLD_MS = 50
 const SLICES_PER_ROUND = 4
 
@@ -77,7 +77,7 @@ async function verifyDurability({ name, client }: Database, url: string): Promis
   verify(isDurable === true, `${name} should wait for the disk at each commit`)
 }
 
-async function ensureAndStart(
+async function installAndStartServer(
   program: string,
   start: () => Promise<DatabaseServer>,
 ): Promise<DatabaseServer> {
@@ -112,35 +112,37 @@ async function measurePairs(
     .filter(({ client }) => client === database.client)
     // With the most callers, measure only the default lock and the plain SQL baseline. The other contenders
     // need one connection per caller, and their pools have only 16 connections.
-    .filter((contender) => callers < MAX_CALLERS || usesBareStatements(contender) || isDefaultLock(contender))
+    .filter((contender) => callers < MAX_CALLERS || isPlainSqlBaseline(contender) || isDefaultLock(contender))
     .filter(bench.isSelected)
   await using worker = new Worker()
   await worker.call('pairs', 'prepare', { contenders, url })
-  const run = async (contender: Contender, sliceMs: number): Promise<SliceResult> =>
+  const runSlice = async (contender: Contender, sliceMs: number): Promise<SliceResult> =>
     (await worker.call('pairs', 'slice', {
       index: contenders.indexOf(contender),
       callers,
       sliceMs,
     })) as SliceResult
   for (const contender of contenders) {
-    // A pool opens its connections one by one, which can take more than one warm-up.
+    // A connection pool opens its connections one by one, so repeat the warm-up until all of them are in use.
     const requiredConnections = contender.kind === 'peer' ? callers : 1
     const isWarm = await becomesTrue(
-      async () => (await run(contender, WARM_UP_MS)).connections >= requiredConnections,
+      async () => (await runSlice(contender, WARM_UP_MS)).connections >= requiredConnections,
     )
     verify(isWarm, `${labelOf(contender)} should use ${requiredConnections} connections`)
   }
   const rounds = bench.rounds * ROUND_MULTIPLIER
   const showProgress = (message: string): void =>
     bench.showProgress(`${database.name}, callers: ${callers}, ${message}`)
-  return await interleave(contenders, { rounds, showProgress }, (contender) => run(contender, bench.sliceMs))
+  return await interleave(contenders, { rounds, showProgress }, (contender) =>
+    runSlice(contender, bench.sliceMs),
+  )
 }
 
 function isDefaultLock({ kind, setting }: Contender): boolean {
   return kind === 'ours' && setting === 'default'
 }
 
-function usesBareStatements({ file }: Contender): boolean {
+function isPlainSqlBaseline({ file }: Contender): boolean {
   return file === 'bare-statements'
 }
 
@@ -148,16 +150,16 @@ function findLockSeries(allSeries: readonly Series[]): Series | undefined {
   return allSeries.find(({ contender }) => isDefaultLock(contender))
 }
 
-function findBareStatementSeries(allSeries: readonly Series[]): Series | undefined {
-  return allSeries.find(({ contender }) => usesBareStatements(contender))
+function findPlainSqlSeries(allSeries: readonly Series[]): Series | undefined {
+  return allSeries.find(({ contender }) => isPlainSqlBaseline(contender))
 }
 
 function buildTable(name: string, callers: number, allSeries: readonly Series[]): Table {
-  const references = [findLockSeries(allSeries), findBareStatementSeries(allSeries)]
+  const referenceSeries = [findLockSeries(allSeries), findPlainSqlSeries(allSeries)]
   const rows = allSeries.map((series): Table['rows'][number] => [
     labelOf(series.contender),
     formatNumber(median(series.rounds.map(({ perSecond }) => perSecond))),
-    ...references.map((reference) =>
+    ...referenceSeries.map((reference) =>
       reference === undefined ? '' : formatEstimate(ratio(series, reference, RATE_METRIC.of)),
     ),
     formatNumber(median(series.rounds.map(({ sent }) => sent)), 2),
@@ -172,16 +174,16 @@ function buildTable(name: string, callers: number, allSeries: readonly Series[])
 
 function evaluateAims(name: string, callers: number, allSeries: readonly Series[]): readonly AimResult[] {
   const aimPrefix = callers === 1 ? `${name}, 1 caller` : `${name}, ${callers} callers`
-  const factor = name === 'PostgreSQL' ? MIN_RATIO_TO_BARE[callers] : undefined
-  const [lock, baseline] = [findLockSeries(allSeries), findBareStatementSeries(allSeries)]
+  const minRatioToBaseline = name === 'PostgreSQL' ? MIN_RATIO_TO_PLAIN_SQL[callers] : undefined
+  const [lock, baseline] = [findLockSeries(allSeries), findPlainSqlSeries(allSeries)]
   const baselineAims =
-    factor === undefined || lock === undefined || baseline === undefined
+    minRatioToBaseline === undefined || lock === undefined || baseline === undefined
       ? []
       : [
           atLeast(
-            `${aimPrefix}: Lock ≥ ${factor} × ${baseline.contender.name}`,
+            `${aimPrefix}: Lock ≥ ${minRatioToBaseline} × ${baseline.contender.name}`,
             ratio(lock, baseline, RATE_METRIC.of),
-            factor,
+            minRatioToBaseline,
           ),
         ]
   return [
@@ -213,8 +215,8 @@ function evaluatePeerAims(aimPrefix: string, allSeries: readonly Series[]): read
     ),
   )
   if (lock === undefined || peer === undefined) return []
-  const aim = `${aimPrefix}: ${labelOf(lock.contender)} ahead of ${peer.contender.name}`
-  return [atLeast(aim, ratio(lock, peer, RATE_METRIC.of), 1)]
+  const aimLabel = `${aimPrefix}: ${labelOf(lock.contender)} ahead of ${peer.contender.name}`
+  return [atLeast(aimLabel, ratio(lock, peer, RATE_METRIC.of), 1)]
 }
 
 /** Latencies in ms, from the release in one process to the acquisition in the other. */
@@ -235,20 +237,20 @@ async function measureNotifyBaseline(workers: Workers, url: string, sliceMs: num
 }
 
 async function measureHandOvers(bench: BenchContext, { database, url }: DatabaseTarget): Promise<Findings> {
-  const locks = onDatabases.filter(
+  const lockContenders = onDatabases.filter(
     (contender) => contender.client === database.client && isDefaultLock(contender),
   )
   const contenders = [
     ...(database.client === 'pg' ? [NOTIFY_BASELINE] : []),
-    ...locks.filter(bench.isSelected),
+    ...lockContenders.filter(bench.isSelected),
   ]
   await using workers = new Workers(2)
   const sliceMs = bench.sliceMs * SLICES_PER_ROUND
-  const turnsOptions = { url, processes: 2, holdMs: HOLD_MS, sliceMs }
+  const handOverOptions = { url, processes: 2, holdMs: HOLD_MS, sliceMs }
   const run = async (contender: Contender): Promise<Latencies> =>
     contender === NOTIFY_BASELINE
       ? measureNotifyBaseline(workers, url, sliceMs)
-      : (await takeTurns(workers, contender, turnsOptions)).handOvers
+      : (await takeTurns(workers, contender, handOverOptions)).handOvers
   for (const contender of contenders) await run(contender)
   const showProgress = (message: string): void =>
     bench.showProgress(`${database.name}, hand-overs, ${message}`)
@@ -273,8 +275,8 @@ function evaluateHandOverAims(allSeries: readonly Measured<Latencies>[]): readon
     allSeries.find(({ contender }) => contender.kind === kind),
   )
   if (baseline === undefined || lock === undefined) return []
-  const aim = `PostgreSQL, 2 processes: a hand-over ≤ ${MAX_RATIO_TO_NOTIFY} × ${NOTIFY_BASELINE.name}`
-  return [atMost(aim, ratio(lock, baseline, median), MAX_RATIO_TO_NOTIFY)]
+  const aim = `PostgreSQL, 2 processes: a hand-over ≤ ${MAX_RATIO_TO_NOTIFY_LATENCY} × ${NOTIFY_BASELINE.name}`
+  return [atMost(aim, ratio(lock, baseline, median), MAX_RATIO_TO_NOTIFY_LATENCY)]
 }
 
 async function measureDatabase(database: Database, bench: BenchContext): Promise<Findings> {

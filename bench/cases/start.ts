@@ -55,11 +55,11 @@ export const startUp: Case = {
   description:
     'One fresh process imports ioredis. Another imports Holdfast first and later calls `new Holdfast(client)`. The figure is the ratio of their elapsed times.',
   async run(bench): Promise<Findings> {
-    const starts: StartUpCost[] = []
+    const startUpCosts: StartUpCost[] = []
     for (let round = 0; round < bench.rounds * ROUND_MULTIPLIER; round++)
-      starts.push(await measureStartUp(bench))
-    const formatField = (field: keyof StartUpCost, unit = 1, decimals = 1): string => {
-      return formatEstimate(estimate(starts.map((cost) => cost[field] / unit)), decimals)
+      startUpCosts.push(await measureStartUp(bench))
+    const formatField = (field: keyof StartUpCost, unitDivisor = 1, decimals = 1): string => {
+      return formatEstimate(estimate(startUpCosts.map((cost) => cost[field] / unitDivisor)), decimals)
     }
     const { size, unpackedSize } = await measurePackageSize()
     const rows: readonly (readonly [string, string])[] = [
@@ -71,12 +71,12 @@ export const startUp: Case = {
       ['package, KiB', formatNumber(size / KIB)],
       ['package when unpacked, with source maps, KiB', formatNumber(unpackedSize / KIB)],
     ]
-    const loadTimeRatio = estimate(starts.map(({ oursMs, clientMs }) => oursMs / clientMs))
+    const loadTimeRatio = estimate(startUpCosts.map(({ oursMs, clientMs }) => oursMs / clientMs))
     return {
       aims: [atMost('`import` plus `new Holdfast(client)` ≤ 1 × importing ioredis', loadTimeRatio, 1)],
       tables: [{ title: 'A fresh process', columns: ['median (95 % CI)'], rows }],
       charts: [],
-      raw: { starts, size, unpackedSize },
+      raw: { starts: startUpCosts, size, unpackedSize },
     }
   },
 }

@@ -36,14 +36,19 @@ async function measureWaiters(
   const { url } = server
   const names = Array.from({ length: workload.locks }, (_, i) => `waited:${i}`)
   await holder.call('held', 'hold', { contender, url, names })
-  const idleCost = await waiter.call('waiters', 'wait', { contender, url, names, count: workload.count })
+  const costWhileWaiting = await waiter.call('waiters', 'wait', {
+    contender,
+    url,
+    names,
+    count: workload.count,
+  })
   const pendingRelease = holder.call('held', 'releaseAll')
-  const drainCost = await waiter.call('waiters', 'drain')
+  const costOfAcquiring = await waiter.call('waiters', 'drain')
   await pendingRelease
   await server.send('FLUSHALL')
   return {
-    ...(idleCost as Pick<WaiterCost, 'bytes' | 'commands'>),
-    ...(drainCost as Pick<WaiterCost, 'ms' | 'sent'>),
+    ...(costWhileWaiting as Pick<WaiterCost, 'bytes' | 'commands'>),
+    ...(costOfAcquiring as Pick<WaiterCost, 'ms' | 'sent'>),
   }
 }
 
@@ -61,8 +66,8 @@ function evaluateScalingAim(scenario: string, allSeries: readonly Series[]): Aim
   const [first, last] = [allSeries[0], allSeries.at(-1)]
   const msPerWaiter = (series: Series | undefined): number[] =>
     series?.rounds.map(({ ms }) => ms / series.count) ?? []
-  const aim = `${scenario}: time per grant with ${formatNumber(WAITER_COUNTS.at(-1) ?? 0)} waiters ≤ ${MAX_TIME_RATIO} × with ${formatNumber(WAITER_COUNTS[0] ?? 0)}`
-  return atMost(aim, estimate(ratios(msPerWaiter(last), msPerWaiter(first))), MAX_TIME_RATIO)
+  const aimLabel = `${scenario}: time per grant with ${formatNumber(WAITER_COUNTS.at(-1) ?? 0)} waiters ≤ ${MAX_TIME_RATIO} × with ${formatNumber(WAITER_COUNTS[0] ?? 0)}`
+  return atMost(aimLabel, estimate(ratios(msPerWaiter(last), msPerWaiter(first))), MAX_TIME_RATIO)
 }
 
 export const waiters: Case = {

@@ -110,8 +110,8 @@ function evaluateCuratorAims(allSeries: readonly Series[]): readonly AimResult[]
 }
 
 /**
- * Counts the wake-ups in a long queue. A fair lock gives each caller its own queue node, so one process can
- * simulate many.
+ * Counts the watch notifications that ZooKeeper sends while many queued waiters acquire a lock in turn. A
+ * fair lock creates one znode per caller, so a single process can simulate many waiting processes.
  */
 async function measureQueue(contender: Contender): Promise<Findings> {
   await using server = await startZookeeper()

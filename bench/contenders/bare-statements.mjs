@@ -1,5 +1,5 @@
-// The baseline for SQL locks: one plain UPDATE to acquire and one to release, with the same durability as
-// `Lock`.
+// The baseline for SQL locks. It sends one plain UPDATE to acquire and one to release, with the same commit
+// durability as Holdfast's `Lock`.
 import mysql from 'mysql2/promise'
 import pg from 'pg'
 
@@ -8,10 +8,10 @@ export const settings = { default: { connections: 3 } }
 
 const CREATE_TABLE_SQL = `CREATE TABLE IF NOT EXISTS bench_leases
   (name VARCHAR(200) PRIMARY KEY, owner VARCHAR(50) NOT NULL, until_ms BIGINT NOT NULL)`
-const PG_NOW = "floor(date_part('epoch', clock_timestamp()) * 1000)::bigint"
-const MYSQL_NOW = "(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) DIV 1000)"
+const PG_NOW_MS_SQL = "floor(date_part('epoch', clock_timestamp()) * 1000)::bigint"
+const MYSQL_NOW_MS_SQL = "(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) DIV 1000)"
 
-const openByClient = {
+const connectorsByClient = {
   pg(url, { connections }) {
     const pool = new pg.Pool({ connectionString: url, max: connections })
     const prepareStatement = (name, text) => async (values) =>
@@ -21,11 +21,11 @@ const openByClient = {
       add: prepareStatement('add', "INSERT INTO bench_leases VALUES ($1, '', 0) ON CONFLICT DO NOTHING"),
       take: prepareStatement(
         'take',
-        `UPDATE bench_leases SET owner = $1, until_ms = ${PG_NOW} + $2 WHERE name = $3 AND until_ms <= ${PG_NOW}`,
+        `UPDATE bench_leases SET owner = $1, until_ms = ${PG_NOW_MS_SQL} + $2 WHERE name = $3 AND until_ms <= ${PG_NOW_MS_SQL}`,
       ),
       release: prepareStatement(
         'release',
-        `UPDATE bench_leases SET until_ms = 0 WHERE name = $1 AND owner = $2 AND until_ms > ${PG_NOW}
+        `UPDATE bench_leases SET until_ms = 0 WHERE name = $1 AND owner = $2 AND until_ms > ${PG_NOW_MS_SQL}
           RETURNING set_config('synchronous_commit', 'off', true)`,
       ),
       close: () => pool.end(),
@@ -33,15 +33,15 @@ const openByClient = {
   },
   mysql2(url, { connections }) {
     const pool = mysql.createPool({ uri: url, connectionLimit: connections })
-    const statement = (text) => async (values) => (await pool.query(text, values))[0].affectedRows
+    const createQueryFunction = (text) => async (values) => (await pool.query(text, values))[0].affectedRows
     return {
       create: () => pool.query(CREATE_TABLE_SQL),
-      add: statement("INSERT IGNORE INTO bench_leases VALUES (?, '', 0)"),
-      take: statement(
-        `UPDATE bench_leases SET owner = ?, until_ms = ${MYSQL_NOW} + ? WHERE name = ? AND until_ms <= ${MYSQL_NOW}`,
+      add: createQueryFunction("INSERT IGNORE INTO bench_leases VALUES (?, '', 0)"),
+      take: createQueryFunction(
+        `UPDATE bench_leases SET owner = ?, until_ms = ${MYSQL_NOW_MS_SQL} + ? WHERE name = ? AND until_ms <= ${MYSQL_NOW_MS_SQL}`,
       ),
-      release: statement(
-        `UPDATE bench_leases SET until_ms = 0 WHERE name = ? AND owner = ? AND until_ms > ${MYSQL_NOW}`,
+      release: createQueryFunction(
+        `UPDATE bench_leases SET until_ms = 0 WHERE name = ? AND owner = ? AND until_ms > ${MYSQL_NOW_MS_SQL}`,
       ),
       close: () => pool.end(),
     }
@@ -49,7 +49,7 @@ const openByClient = {
 }
 
 export async function createLocks({ client, url, setting, ttlMs = 30_000 }) {
-  const { create, add, take, release, close } = openByClient[client](url, setting)
+  const { create, add, take, release, close } = connectorsByClient[client](url, setting)
   const insertedNames = new Set()
   let ownerCount = 0
   await create()

@@ -20,7 +20,10 @@ export const settings = {
   permits: (holdfast, name, permits) => holdfast.permitSemaphore(name, { permits }),
 }
 
-/** Checks that the Redis key of the held object has the type and contents that `setting` implies. */
+/**
+ * Checks that the Redis key of a held lock or semaphore has the type and contents that are expected for the
+ * kind of lock named by `setting`.
+ */
 async function verifyKey(send, name, { setting }, object) {
   const expectedType = ['mutex', 'semaphore', 'permits'].includes(setting) ? 'string' : 'hash'
   const type = await send('TYPE', name)

@@ -85,4 +85,4 @@ export const onZooKeeper = [
   { name: 'readWriteLock, reading', setting: 'read', holders: Infinity },
   { name: 'readWriteLock, writing', setting: 'write' },
   { name: 'permitSemaphore', setting: 'permits', holders: PERMITS },
-].map((object) => ({ ...LOCK, client: 'ZooKeeper', ...object }))
+].map((lockVariant) => ({ ...LOCK, client: 'ZooKeeper', ...lockVariant }))

@@ -16,8 +16,8 @@ export function createLocks({ redis, send, label, setting }) {
   executor.eventEmitter.setMaxListeners(0)
   // Drop the timeout argument. node-redisson would set a 30 s timer for each wait and never clear it, so the
   // timers would fire on a closed connection during another contender's round.
-  const wait = executor.waitSubscribeOnce.bind(executor)
-  executor.waitSubscribeOnce = (channel) => wait(channel)
+  const originalWait = executor.waitSubscribeOnce.bind(executor)
+  executor.waitSubscribeOnce = (channel) => originalWait(channel)
 
   async function acquire(name) {
     const lock = redisson.getLock(name)

@@ -49,11 +49,11 @@ export function connectionsUsed() {
   return size
 }
 
-onCall(Redis.prototype, 'sendCommand', () => (commandCountByClient.ioredis += 1))
-onCall(createClient(), 'sendCommand', () => (commandCountByClient['node-redis'] += 1))
-for (const { prototype } of [Redis, Cluster]) onCall(prototype, 'pipeline', () => (pipelineCount += 1))
+spyOnMethod(Redis.prototype, 'sendCommand', () => (commandCountByClient.ioredis += 1))
+spyOnMethod(createClient(), 'sendCommand', () => (commandCountByClient['node-redis'] += 1))
+for (const { prototype } of [Redis, Cluster]) spyOnMethod(prototype, 'pipeline', () => (pipelineCount += 1))
 
-function onCall(client, method, listener) {
+function spyOnMethod(client, method, listener) {
   let prototype = client
   while (!Object.hasOwn(prototype, method)) prototype = Object.getPrototypeOf(prototype)
   const originalMethod = prototype[method]
@@ -63,7 +63,10 @@ function onCall(client, method, listener) {
   }
 }
 
-/** Loads the connection prototype of each database driver. Database contenders open their own connections. */
+/**
+ * For each SQL driver, a function that loads the prototype of its connection class. The benchmark patches the
+ * prototype to count queries, because SQL contenders open their own connections.
+ */
 const PROTOTYPE_LOADERS = {
   pg: async () => (await import('pg')).default.Client.prototype,
   mysql2: async () => (await import('mysql2')).default.Connection.prototype,
@@ -73,7 +76,7 @@ const instrumentationByClient = {}
 async function connect(client, { url, pipelining }) {
   if (Object.hasOwn(PROTOTYPE_LOADERS, client)) {
     instrumentationByClient[client] ??= PROTOTYPE_LOADERS[client]().then((prototype) =>
-      onCall(prototype, 'query', (connection) => {
+      spyOnMethod(prototype, 'query', (connection) => {
         commandCountByClient[client] += 1
         usedConnections.add(connection)
       }),

@@ -1,7 +1,7 @@
 import { createLock, IoredisAdapter, LogLevel, Logger, NodeRedisAdapter } from 'redlock-universal'
 
-// Use the lean mode. The library's standard mode is slower on a free lock, and its circuit breaker leaves
-// waiters stuck.
+// Use the library's `lean` performance mode. Its standard mode is slower on an uncontended lock, and the
+// standard mode's circuit breaker leaves waiters stuck.
 export const settings = { lean: { retryAttempts: 1e9, performance: 'lean' } }
 
 export function createLocks({ redis, client, setting, label }) {

@@ -6,7 +6,7 @@ export const settings = { default: { connections: 16 } }
 
 const CREATE_TABLE_SQL = 'CREATE TABLE IF NOT EXISTS bench_rows (name VARCHAR(200) PRIMARY KEY)'
 
-const openByClient = {
+const connectorsByClient = {
   async pg(url, { connections }) {
     const pool = new pg.Pool({ connectionString: url, max: connections })
     return {
@@ -28,7 +28,7 @@ const openByClient = {
 }
 
 export async function createLocks({ client, url, setting }) {
-  const { borrow, add, take, close } = await openByClient[client](url, setting)
+  const { borrow, add, take, close } = await connectorsByClient[client](url, setting)
   const insertedNames = new Set()
   const setupConnection = await borrow()
   await setupConnection.query(CREATE_TABLE_SQL)

@@ -4,13 +4,13 @@ import pg from 'pg'
 
 export const settings = { default: {} }
 
-const openByClient = {
+const connectorsByClient = {
   async pg(url) {
     const client = new pg.Client({ connectionString: url })
     await client.connect()
     let lastQuery
     // pg expects one query at a time on a connection.
-    const select = async (sqlFunction, name) => {
+    const callSqlFunction = async (sqlFunction, name) => {
       const previousQuery = lastQuery
       lastQuery = (async () => {
         await previousQuery
@@ -20,27 +20,27 @@ const openByClient = {
       return rows[0].done !== false
     }
     return {
-      take: (name) => select('pg_advisory_lock', name),
-      free: (name) => select('pg_advisory_unlock', name),
+      take: (name) => callSqlFunction('pg_advisory_lock', name),
+      free: (name) => callSqlFunction('pg_advisory_unlock', name),
       close: () => client.end(),
     }
   },
   async mysql2(url) {
     const connection = await mysql.createConnection(url)
-    const select = async (sqlFunction, values) => {
+    const callSqlFunction = async (sqlFunction, values) => {
       const [rows] = await connection.query(`SELECT ${sqlFunction} AS done`, values)
       return rows[0].done === 1
     }
     return {
-      take: (name) => select('GET_LOCK(?, 30)', [name]),
-      free: (name) => select('RELEASE_LOCK(?)', [name]),
+      take: (name) => callSqlFunction('GET_LOCK(?, 30)', [name]),
+      free: (name) => callSqlFunction('RELEASE_LOCK(?)', [name]),
       close: () => connection.end(),
     }
   },
 }
 
 export async function createLocks({ client, url }) {
-  const { take, free, close } = await openByClient[client](url)
+  const { take, free, close } = await connectorsByClient[client](url)
   return {
     async acquire(name) {
       if (!(await take(name))) throw new Error(`${name} could not be acquired`)

@@ -6,7 +6,7 @@ export const settings = { default: {} }
 const RELEASE_SCRIPT =
   "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0"
 const RELEASE_SHA = createHash('sha1').update(RELEASE_SCRIPT).digest('hex')
-const ONLY_IF_FREE = { condition: 'NX', expiration: { type: 'PX', value: 30_000 } }
+const SET_NX_OPTIONS = { condition: 'NX', expiration: { type: 'PX', value: 30_000 } }
 
 const commandsByClient = {
   ioredis: (redis) => ({
@@ -16,7 +16,7 @@ const commandsByClient = {
   }),
   'node-redis': (redis) => ({
     load: () => redis.scriptLoad(RELEASE_SCRIPT),
-    take: (name, token) => redis.set(name, token, ONLY_IF_FREE),
+    take: (name, token) => redis.set(name, token, SET_NX_OPTIONS),
     free: (name, token) => redis.evalSha(RELEASE_SHA, { keys: [name], arguments: [token] }),
   }),
 }

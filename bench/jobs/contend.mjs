@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { commandsSent, openContender } from '../contenders/open.mjs'
 
 /** Pauses vary by this fraction, so that a polling waiter does not synchronise with the releases. */
-const JITTER = 0.3
+const PAUSE_JITTER_FRACTION = 0.3
 
 let contender
 let openCount = 0
@@ -30,30 +30,30 @@ export async function close() {
 }
 
 /**
- * Runs until `endAt`, then waits up to `drainMs` for the pending acquisitions. Each caller pauses for
- * `pauseMs` after a release, which lets other callers go first. The locks' start times are spread over one
- * hold, so that their releases do not coincide.
+ * Makes the callers acquire and release their locks until `endAt`, then waits up to `drainMs` for pending
+ * acquisitions. Each caller pauses for `pauseMs` after a release, so that other callers can acquire the lock.
+ * Start times are staggered across `holdMs`, so that different locks are not released at the same moment.
  */
 export async function run({ names, callers, beginAt, endAt, holdMs, pauseMs, drainMs }) {
   const grants = { caller: [], requestedAt: [], acquiredAt: [], releasedAt: [] }
-  const waitingSince = new Map()
+  const requestTimeByCaller = new Map()
   const [sentBefore, cpuBefore] = [commandsSent(), process.cpuUsage()]
 
   async function runCaller(name, index, startDelayMs) {
     if (startDelayMs > 0) await sleep(startDelayMs)
     while (now() < endAt) {
       const requestedAt = now()
-      waitingSince.set(index, requestedAt)
+      requestTimeByCaller.set(index, requestedAt)
       const release = await contender.acquire(name)
       const acquiredAt = now()
-      waitingSince.delete(index)
+      requestTimeByCaller.delete(index)
       if (holdMs > 0) await sleep(holdMs)
       grants.caller.push(index)
       grants.requestedAt.push(requestedAt)
       grants.acquiredAt.push(acquiredAt)
       grants.releasedAt.push(now())
       await release()
-      if (pauseMs > 0) await sleep(pauseMs * (1 + JITTER * (2 * Math.random() - 1)))
+      if (pauseMs > 0) await sleep(pauseMs * (1 + PAUSE_JITTER_FRACTION * (2 * Math.random() - 1)))
     }
   }
 
@@ -67,7 +67,7 @@ export async function run({ names, callers, beginAt, endAt, holdMs, pauseMs, dra
   const { user, system } = process.cpuUsage(cpuBefore)
   return {
     ...Object.fromEntries(Object.entries(grants).map(([key, values]) => [key, Float64Array.from(values)])),
-    waitingSince: [...waitingSince.values()],
+    waitingSince: [...requestTimeByCaller.values()],
     sent: commandsSent() - sentBefore,
     cpuMs: (user + system) / 1_000,
   }

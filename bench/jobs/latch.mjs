@@ -1,4 +1,5 @@
-// A process that waits for many latches. One of the processes also sets and opens them.
+// A benchmark job in which each process waits for many count-down latches. One of the processes also creates
+// the latches and counts them down.
 import { Redis } from 'ioredis'
 import { Holdfast } from '../holdfast.mjs'
 import { verify } from '../support/verify.mjs'

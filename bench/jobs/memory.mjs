@@ -4,7 +4,7 @@ import { Redis } from 'ioredis'
 import { Holdfast } from '../holdfast.mjs'
 
 const BATCH_SIZE = 100
-const WARM_UP_NAMES = 2_000
+const WARM_UP_NAME_COUNT = 2_000
 
 async function heapUsedAfterGc() {
   for (let i = 0; i < 4; i++) {
@@ -14,7 +14,7 @@ async function heapUsedAfterGc() {
   return process.memoryUsage().heapUsed
 }
 
-async function useNames(holdfast, startIndex, endIndex) {
+async function lockAndReleaseNames(holdfast, startIndex, endIndex) {
   for (let batchStart = startIndex; batchStart < endIndex; batchStart += BATCH_SIZE) {
     const names = Array.from({ length: BATCH_SIZE }, (_, i) => `bench:name:${batchStart + i}`)
     await Promise.all(names.map((name) => holdfast.lock(name).using(() => undefined)))
@@ -24,18 +24,18 @@ async function useNames(holdfast, startIndex, endIndex) {
 export async function run({ url, held, names }) {
   const redis = new Redis(url)
   const holdfast = new Holdfast(redis)
-  await useNames(holdfast, 0, WARM_UP_NAMES)
+  await lockAndReleaseNames(holdfast, 0, WARM_UP_NAME_COUNT)
   const idleHeapBytes = await heapUsedAfterGc()
   const acquisitions = Array.from({ length: held }, (_, i) => holdfast.lock(`bench:held:${i}`).acquire())
   const leases = await Promise.all(acquisitions)
-  const perHeldLock = ((await heapUsedAfterGc()) - idleHeapBytes) / held
+  const bytesPerHeldLock = ((await heapUsedAfterGc()) - idleHeapBytes) / held
   await Promise.all(leases.map((lease) => lease.release()))
   leases.length = 0
   acquisitions.length = 0
   const heapBytesBefore = await heapUsedAfterGc()
-  await useNames(holdfast, WARM_UP_NAMES, WARM_UP_NAMES + names)
-  const perName = ((await heapUsedAfterGc()) - heapBytesBefore) / names
+  await lockAndReleaseNames(holdfast, WARM_UP_NAME_COUNT, WARM_UP_NAME_COUNT + names)
+  const bytesPerName = ((await heapUsedAfterGc()) - heapBytesBefore) / names
   await holdfast.close()
   redis.disconnect()
-  return { perHeldLock, perName }
+  return { perHeldLock: bytesPerHeldLock, perName: bytesPerName }
 }

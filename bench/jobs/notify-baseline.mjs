@@ -1,5 +1,5 @@
-// The baseline for a hand-over on PostgreSQL: one NOTIFY to another process, which then runs the acquire
-// statement.
+// Measures the minimum time for passing a PostgreSQL lock to another process. One process sends NOTIFY, and
+// the receiving process then runs the acquire statement.
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import pg from 'pg'

@@ -1,4 +1,5 @@
-// The baseline for a hand-over on Redis: one message to another process, which then runs the acquire script.
+// Measures the minimum time for passing a Redis lock to another process. One process publishes a message, and
+// the receiving process then runs the acquire script.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { importSource } from '../support/import-source.mjs'

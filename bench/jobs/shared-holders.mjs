@@ -1,4 +1,5 @@
-// Measures shared objects with few and with many other holders, in interleaved rounds.
+// Measures the throughput of read locks and semaphores while few or many other callers hold them. The two
+// setups run in alternating rounds.
 import { Redis } from 'ioredis'
 import { Holdfast } from '../holdfast.mjs'
 import { verify } from '../support/verify.mjs'
@@ -29,7 +30,7 @@ async function measureRate({ callers, run }, sliceMs) {
   return (pairCount * 1_000) / (performance.now() - startedAt)
 }
 
-async function compare(contenders, { rounds, sliceMs }) {
+async function measureInterleavedRates(contenders, { rounds, sliceMs }) {
   const rates = contenders.map(() => [])
   for (const contender of contenders) await measureRate(contender, sliceMs)
   for (let round = 0; round < rounds; round++) {
@@ -47,10 +48,10 @@ async function compareReadersWithLocks(holdfast, timing) {
     { callers: 64, run: (i) => acquireAndRelease(holdfast.lock(`bench:lock:${String(i)}`).acquire()) },
     { callers: 64, run: () => acquireAndRelease(read.acquire()) },
   ]
-  return compare(contenders, timing)
+  return measureInterleavedRates(contenders, timing)
 }
 
-async function compareByReaders(holdfast, redis, timing) {
+async function compareReaderCounts(holdfast, redis, timing) {
   const [lockWithFewReaders, lockWithManyReaders] = ['bench:few', 'bench:many'].map(
     (name) => holdfast.readWriteLock(name).read,
   )
@@ -60,14 +61,14 @@ async function compareByReaders(holdfast, redis, timing) {
     { callers: 1, run: () => acquireAndRelease(lockWithFewReaders.acquire()) },
     { callers: 1, run: () => acquireAndRelease(lockWithManyReaders.acquire()) },
   ]
-  const rates = await compare(contenders, timing)
+  const rates = await measureInterleavedRates(contenders, timing)
   // Subtract the `mode` field, which is not a reader.
   const readerCount = (await redis.hlen('bench:many')) - 1
   verify(readerCount === 500, `500 readers should hold the lock, but ${readerCount} do`)
   return rates
 }
 
-async function compareByPermits(holdfast, redis, timing) {
+async function compareHeldPermitCounts(holdfast, redis, timing) {
   const [smallSemaphore, largeSemaphore] = [10, 10_000].map((heldCount) => ({
     live: heldCount,
     permits: holdfast.permitSemaphore(`bench:permits:${String(heldCount)}`, { permits: heldCount + 10 }),
@@ -78,7 +79,7 @@ async function compareByPermits(holdfast, redis, timing) {
     { callers: 1, run: () => acquireAndRelease(smallSemaphore.permits.acquire()) },
     { callers: 1, run: () => acquireAndRelease(largeSemaphore.permits.acquire()) },
   ]
-  const rates = await compare(contenders, timing)
+  const rates = await measureInterleavedRates(contenders, timing)
   const freePermits = Number(await redis.get('bench:permits:10000'))
   verify(freePermits === 10, `10 of 10,010 permits should be free, but ${freePermits} are`)
   return rates
@@ -89,8 +90,8 @@ export async function run({ url, ...timing }) {
   const holdfast = new Holdfast(redis)
   const comparisons = {
     '64 readers of one lock vs. 64 separate locks': await compareReadersWithLocks(holdfast, timing),
-    'a reader with 500 other readers vs. with 1': await compareByReaders(holdfast, redis, timing),
-    'a permit with 10,000 others held vs. with 10': await compareByPermits(holdfast, redis, timing),
+    'a reader with 500 other readers vs. with 1': await compareReaderCounts(holdfast, redis, timing),
+    'a permit with 10,000 others held vs. with 10': await compareHeldPermitCounts(holdfast, redis, timing),
   }
   await holdfast.close({ drain: 0 })
   redis.disconnect()

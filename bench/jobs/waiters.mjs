@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { commandsSent, openContender } from '../contenders/open.mjs'
 import { verify } from '../support/verify.mjs'
 
-const QUIET_MS = 250
+const QUIET_PERIOD_MS = 250
 const SETTLE_TIMEOUT_MS = 5_000
 const SAMPLE_MS = 1_000
 
@@ -22,11 +22,11 @@ async function heapUsedAfterGc() {
 /** Waits until the callers have subscribed and stopped sending commands, or until the timeout. */
 async function waitUntilQuiet() {
   const endAt = performance.now() + SETTLE_TIMEOUT_MS
-  let sentBefore
+  let previousCommandCount
   do {
-    sentBefore = commandsSent()
-    await sleep(QUIET_MS)
-  } while (commandsSent() > sentBefore && performance.now() < endAt)
+    previousCommandCount = commandsSent()
+    await sleep(QUIET_PERIOD_MS)
+  } while (commandsSent() > previousCommandCount && performance.now() < endAt)
 }
 
 /**
@@ -44,11 +44,11 @@ export async function wait({ contender: label, url, names, count }) {
     await release()
   })
   await waitUntilQuiet()
-  const bytes = ((await heapUsedAfterGc()) - heapBytesBefore) / count
+  const heapBytesPerWaiter = ((await heapUsedAfterGc()) - heapBytesBefore) / count
   const sentBefore = commandsSent()
   await sleep(SAMPLE_MS)
   verify(acquiredCount === 0, `all ${count} callers should wait, but ${acquiredCount} acquired a lock`)
-  return { bytes, commands: ((commandsSent() - sentBefore) * 1_000) / SAMPLE_MS }
+  return { bytes: heapBytesPerWaiter, commands: ((commandsSent() - sentBefore) * 1_000) / SAMPLE_MS }
 }
 
 /** Resolves when every waiter has acquired and released its lock. */

@@ -4,12 +4,12 @@ import type { Estimate } from './statistics.js'
 
 /** Evaluates a performance target that is met if the measurement is at least `limit`. */
 export function atLeast(aim: string, measurement: Estimate | number, limit: number, decimals = 2): AimResult {
-  return compare(aim, measurement, { limit, decimals, passes: (value) => value >= limit })
+  return evaluateAim(aim, measurement, { limit, decimals, passes: (value) => value >= limit })
 }
 
 /** Evaluates a performance target that is met if the measurement is at most `limit`. */
 export function atMost(aim: string, measurement: Estimate | number, limit: number, decimals = 2): AimResult {
-  return compare(aim, measurement, { limit, decimals, passes: (value) => value <= limit })
+  return evaluateAim(aim, measurement, { limit, decimals, passes: (value) => value <= limit })
 }
 
 /** Returns the result for a pass/fail performance target, which has no confidence interval. */
@@ -25,10 +25,15 @@ interface Limit {
 
 /**
  * Compares a measurement with the limit of a performance target, and returns the verdict. The target is met
- * if the whole confidence interval satisfies the limit. The verdict is a tie if the interval contains the
- * limit and either the median satisfies it or the limit is 1. In all other cases, the target is missed.
+ * if the whole confidence interval satisfies the limit. If the limit lies inside the interval, the verdict is
+ * a tie in two cases: the median satisfies the limit, or the limit is a ratio of 1 (equal performance).
+ * Otherwise the target is missed.
  */
-function compare(aim: string, measurement: Estimate | number, { limit, decimals, passes }: Limit): AimResult {
+function evaluateAim(
+  aim: string,
+  measurement: Estimate | number,
+  { limit, decimals, passes }: Limit,
+): AimResult {
   if (typeof measurement === 'number')
     return check(aim, formatNumber(measurement, decimals), passes(measurement))
   const { value, low, high } = measurement

@@ -24,7 +24,7 @@ export interface Case {
   readonly run: (bench: BenchContext) => Promise<Findings>
 }
 
-/** A performance aim, the measured figure and the verdict. */
+/** A performance target (`aim`), the value that was measured, and whether the target was met. */
 export interface AimResult {
   readonly aim: string
   readonly figure: string

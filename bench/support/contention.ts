@@ -29,7 +29,7 @@ export interface Participants {
   close(count: number): Promise<void>
 }
 
-const DRAIN_MS = 1_500
+const DRAIN_TIMEOUT_MS = 1_500
 const WARM_UP_MS = 150
 const JIT_WARM_UP_MS = 2_500
 const START_DELAY_MS = 30
@@ -51,7 +51,10 @@ interface Environment {
   readonly participants: Participants
 }
 
-/** For each library and setting, the number of processes that are warmed up. */
+/**
+ * Tracks how many processes of each worker pool have already run the JIT warm-up, for each library and
+ * setting.
+ */
 const warmProcessCounts = new WeakMap<Participants, Map<string, number>>()
 
 /**
@@ -70,8 +73,14 @@ async function warmUpJit(
   warmCountByLibrary.set(key, processes)
   await participants.open(processes, { contender, url: server.url })
   const beginAt = now() + START_DELAY_MS
-  const times = { beginAt, endAt: beginAt + JIT_WARM_UP_MS, holdMs: 0, pauseMs: 0, drainMs: DRAIN_MS }
-  await participants.run(processes, { names: ['bench:compile'], callers, ...times })
+  const timingOptions = {
+    beginAt,
+    endAt: beginAt + JIT_WARM_UP_MS,
+    holdMs: 0,
+    pauseMs: 0,
+    drainMs: DRAIN_TIMEOUT_MS,
+  }
+  await participants.run(processes, { names: ['bench:compile'], callers, ...timingOptions })
   await participants.close(processes)
   await server.send('FLUSHALL')
 }
@@ -94,14 +103,20 @@ export async function runContention(
   const beginAt = now() + START_DELAY_MS
   const startMs = beginAt + warmUpMs
   const endAt = startMs + sliceMs
-  const times = { beginAt, endAt, holdMs, pauseMs, drainMs: DRAIN_MS }
+  const times = { beginAt, endAt, holdMs, pauseMs, drainMs: DRAIN_TIMEOUT_MS }
   const cpuMeasurement = cpuMicrosBetween(server, startMs, endAt)
   const timelines = await participants.run(processes, { names, callers, ...times })
-  const micros = await cpuMeasurement
-  const commands = (await commandsExecuted(server)) - commandCountBefore
+  const serverCpuMicros = await cpuMeasurement
+  const commandCount = (await commandsExecuted(server)) - commandCountBefore
   await participants.close(processes)
   await server.send('FLUSHALL')
-  const result = analyzeRound(timelines, { ...options, from: startMs, to: endAt, commands, micros })
+  const result = analyzeRound(timelines, {
+    ...options,
+    from: startMs,
+    to: endAt,
+    commands: commandCount,
+    micros: serverCpuMicros,
+  })
   verifyExclusion(result, contender.holders)
   return result
 }

@@ -13,7 +13,10 @@ import { DisposableGroup, Deployment } from './deployment.js'
 
 /** Callers per process. */
 export const CALLERS = 64
-/** Callers per cluster node: enough that each read returns several commands, as on a busy node. */
+/**
+ * The number of concurrent callers per cluster node. With this many callers, the node receives several
+ * commands in each socket read, as a busy production node does.
+ */
 export const CALLERS_PER_NODE = 256
 const MAX_ROUNDS = 3
 const IDLE_SAMPLE_MS = 1_000
@@ -23,7 +26,7 @@ const WAIT_SAMPLE_MS = 10_000
 export const HELD_IN_CLUSTER = 10_000
 
 /** The numbers of locks, processes, waiters and nodes to run the measurements with. */
-interface Scale {
+interface MeasurementSizes {
   readonly held: readonly number[]
   readonly processes: readonly number[]
   readonly unbatched: readonly number[]
@@ -32,7 +35,7 @@ interface Scale {
   readonly nodes: readonly number[]
 }
 
-const FULL_SCALE: Scale = {
+const FULL_SCALE: MeasurementSizes = {
   held: [0, 10_000, 100_000],
   processes: [1, 2, 4, 8],
   unbatched: [1, 8],
@@ -40,7 +43,7 @@ const FULL_SCALE: Scale = {
   waiters: [100, 1_000, 10_000],
   nodes: [1, 3, 6],
 }
-const QUICK_SCALE: Scale = {
+const QUICK_SCALE: MeasurementSizes = {
   held: [0, 10_000],
   processes: [1, 2],
   unbatched: [1, 2],
@@ -85,9 +88,9 @@ export interface ClusterSeries extends PairSeries {
 async function runInterleaved(
   { rounds, showProgress }: BenchContext,
   label: string,
-  runs: readonly (() => Promise<PairCost>)[],
+  measureFunctions: readonly (() => Promise<PairCost>)[],
 ): Promise<readonly (readonly PairCost[])[]> {
-  const measurements = runs.map((run) => ({ run, costs: [] as PairCost[] }))
+  const measurements = measureFunctions.map((run) => ({ run, costs: [] as PairCost[] }))
   for (let round = 0; round <= Math.min(rounds, MAX_ROUNDS); round++) {
     showProgress(`${label}, round ${round}`)
     for (const { run, costs } of measurements) {
@@ -151,11 +154,11 @@ async function measureByWaiters(
   counts: readonly number[],
 ): Promise<readonly Series<number>[]> {
   bench.showProgress('waiters')
-  const measure = async (count: number): Promise<Series<number>> => {
+  const measureWaiterCount = async (count: number): Promise<Series<number>> => {
     await using deployment = await Deployment.standalone()
     return { count, rounds: [await measureWaiters(deployment, { count, ms: WAIT_SAMPLE_MS })] }
   }
-  return Promise.all(counts.map(measure))
+  return Promise.all(counts.map(measureWaiterCount))
 }
 
 async function measureByNodes(
@@ -184,7 +187,7 @@ async function measureByNodes(
   const allSeries: ClusterSeries[] = []
   for (const [i, deployment] of deployments.members.entries()) {
     const renewals = await measureRenewals(deployment, { count: HELD_IN_CLUSTER, ms: RENEWAL_SAMPLE_MS })
-    // Lost locks are not renewed, which would make renewals look cheap.
+    // A lost lock is no longer renewed, so any loss would make the measured renewal cost too low.
     verify(renewals.lost === 0, `a cluster should keep all its locks, but lost ${renewals.lost}`)
     const [rounds = [], pipelined = [], unbatched = []] = [0, 1, 2].map(
       (run) => costs[run * counts.length + i],

@@ -1,4 +1,5 @@
-// Gives baselines the exact scripts and statements that Holdfast sends, which the package does not export.
+// Imports Holdfast's internal Lua scripts and SQL statements from src/, because the package does not export
+// them. The baseline benchmarks use them to send the same commands as Holdfast.
 import { Buffer } from 'node:buffer'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'

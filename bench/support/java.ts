@@ -7,7 +7,7 @@ const WARM_UP_MS = 2_000
 // This JVM flag speeds up the start but disables the optimising compiler.
 const FAST_START_FLAG = '-XX:TieredStopAtLevel=1'
 
-/** Removes the JVM flag that would make a long-running measurement slower. */
+/** Removes the JVM flag that disables the optimising JIT compiler, so that Java is measured at full speed. */
 export function withFullJit(args: readonly string[]): readonly string[] {
   return args.filter((argument) => argument !== FAST_START_FLAG)
 }
@@ -15,8 +15,8 @@ export function withFullJit(args: readonly string[]): readonly string[] {
 /** One running JVM. */
 export interface JavaProcess {
   /**
-   * Makes the JVM repeatedly acquire and release the lock `name`, on the schedule given by `planFor`.
-   * `thread` names the Java thread to use. Each thread handles one request at a time.
+   * Makes the JVM repeatedly acquire and release the lock `name`. `planFor` supplies the timing of these
+   * acquisitions. `thread` names the Java thread that runs them; each thread handles one request at a time.
    */
   takeTurns(name: string, planFor: TurnsPlan, thread: string): Promise<readonly Turn[]>
   kill(): Promise<void>
@@ -46,8 +46,8 @@ export class JavaProcesses implements Participants, AsyncDisposable {
   async pairs(sliceMs: number): Promise<number> {
     const beginAt = Number(process.hrtime.bigint()) / 1e6
     const endAt = beginAt + sliceMs
-    const times = { beginAt, endAt, holdMs: 0, pauseMs: 0, drainMs: 0 }
-    const [timeline] = await this.run(1, { names: ['bench:pairs'], callers: 1, ...times })
+    const timingOptions = { beginAt, endAt, holdMs: 0, pauseMs: 0, drainMs: 0 }
+    const [timeline] = await this.run(1, { names: ['bench:pairs'], callers: 1, ...timingOptions })
     const elapsedMs = (timeline?.releasedAt.at(-1) ?? endAt) - (timeline?.requestedAt[0] ?? beginAt)
     return ((timeline?.releasedAt.length ?? 0) * 1_000) / elapsedMs
   }
@@ -89,12 +89,16 @@ async function runWorkload(jvm: JavaProcess, input: RunInput): Promise<Timeline>
   const turns = turnsByLock.flatMap((lockTurns, lock) =>
     lockTurns.map(([thread, ...rest]): Turn => [lock * callers + thread, ...rest]),
   )
-  const column = (fieldIndex: 1 | 2 | 3): Float64Array =>
+  const extractTimestampsMs = (fieldIndex: 1 | 2 | 3): Float64Array =>
     Float64Array.from(turns, (turn) => turn[fieldIndex] / 1e6)
-  const timeline = { requestedAt: column(1), acquiredAt: column(2), releasedAt: column(3) }
-  const caller = Float64Array.from(turns, ([index]) => index)
+  const timeline = {
+    requestedAt: extractTimestampsMs(1),
+    acquiredAt: extractTimestampsMs(2),
+    releasedAt: extractTimestampsMs(3),
+  }
+  const callerIndexes = Float64Array.from(turns, ([index]) => index)
   // Commands and CPU time are not measured for Java.
-  return { caller, ...timeline, waitingSince: [], sent: NaN, cpuMs: NaN }
+  return { caller: callerIndexes, ...timeline, waitingSince: [], sent: NaN, cpuMs: NaN }
 }
 
 function toNanoseconds(ms: number): bigint {

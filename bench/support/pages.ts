@@ -43,11 +43,11 @@ export function updatePage(
     page,
     cases.flatMap((benchCase) => sectionOf(benchCase) ?? findSection(page, benchCase.title) ?? []),
   )
-  const cells = updatedPage.match(/(?<= \| )(?:yes|tie|\*\*no\*\*)(?= *\|$)/gm) ?? []
-  const count = (verdict: AimResult['verdict']): number =>
-    cells.filter((cell) => cell === VERDICT_CELLS[verdict]).length
-  const counts = `${count('met')} are met, ${count('tie')} tied and ${count('missed')} missed`
-  return updatedPage.replace(AIM_COUNTS_SENTENCE, `Of ${cells.length} aims, ${counts}`)
+  const verdictCells = updatedPage.match(/(?<= \| )(?:yes|tie|\*\*no\*\*)(?= *\|$)/gm) ?? []
+  const countVerdicts = (verdict: AimResult['verdict']): number =>
+    verdictCells.filter((cell) => cell === VERDICT_CELLS[verdict]).length
+  const verdictSummary = `${countVerdicts('met')} are met, ${countVerdicts('tie')} tied and ${countVerdicts('missed')} missed`
+  return updatedPage.replace(AIM_COUNTS_SENTENCE, `Of ${verdictCells.length} aims, ${verdictSummary}`)
 }
 
 /** Formats a case's section of bench/aims.md: what it measures, and the verdict on each aim. */

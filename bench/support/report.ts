@@ -35,14 +35,19 @@ function peerVersions(): readonly string[] {
 
 function describeRun(command: string): RunInfo {
   const { stdout } = spawnSync(findRedisServer() ?? '', ['--version'], { encoding: 'utf8' })
-  const server = /v=(\S+)/.exec(stdout)?.[1] ?? 'unknown'
-  const clients = ['ioredis', 'redis', 'pg', 'mysql2'].map(
+  const serverVersion = /v=(\S+)/.exec(stdout)?.[1] ?? 'unknown'
+  const clientVersions = ['ioredis', 'redis', 'pg', 'mysql2'].map(
     (name) => `${name}@${readPackageVersion(`node_modules/${name}/package.json`)}`,
   )
   return {
     command,
     date: new Date().toISOString().slice(0, 10),
-    versions: [`Node ${process.versions.node}`, `Redis ${server}`, ...clients, ...peerVersions()].join(', '),
+    versions: [
+      `Node ${process.versions.node}`,
+      `Redis ${serverVersion}`,
+      ...clientVersions,
+      ...peerVersions(),
+    ].join(', '),
     machine: `${cpus().length} cores`,
   }
 }

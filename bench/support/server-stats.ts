@@ -4,8 +4,9 @@ import type { RedisServer } from '../../test/support/server.js'
 /** Returns the server's total CPU time in microseconds. */
 export async function cpuTimeMicros(server: RedisServer): Promise<number> {
   const info = String(await server.send('INFO', 'cpu'))
-  const seconds = (field: string): number => Number(new RegExp(`^${field}:([\\d.]+)`, 'm').exec(info)?.[1])
-  return (seconds('used_cpu_user') + seconds('used_cpu_sys')) * 1e6
+  const readSeconds = (field: string): number =>
+    Number(new RegExp(`^${field}:([\\d.]+)`, 'm').exec(info)?.[1])
+  return (readSeconds('used_cpu_user') + readSeconds('used_cpu_sys')) * 1e6
 }
 
 /** Returns the number of commands that the server has executed, including those inside scripts. */

@@ -24,8 +24,9 @@ export function withRetryDelays(contender: Contender): readonly Contender[] {
 }
 
 /**
- * Returns variants of a contender with and without the automatic pipelining of ioredis. Holdfast gets no
- * variant, because it bypasses pipelining on a single server unless the application has commands queued.
+ * Returns two variants of a contender: with and without the automatic pipelining of ioredis. Holdfast is
+ * returned unchanged. On a single server, its commands skip the pipeline unless the application has queued
+ * commands of its own.
  */
 export function withPipelining(contender: Contender): readonly Contender[] {
   const supportsPipelining = contender.client === 'ioredis' && contender.kind !== 'ours'
@@ -37,7 +38,10 @@ export function waitingContenders(): readonly Contender[] {
   return onRedis.filter(({ only }) => only !== 'free').flatMap(withRetryDelays)
 }
 
-/** Returns a sort key for which lower is better. A series without a figure sorts last. */
+/**
+ * Returns a sort key for a contender's results, where a lower key is better. A contender without a measured
+ * value sorts last.
+ */
 function sortKeyOf<Result>(
   { rounds }: Measured<Result>,
   { of, lowerIsBetter = false }: Metric<Result>,

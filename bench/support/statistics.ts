@@ -25,7 +25,8 @@ export function estimate(values: readonly number[]): Estimate {
 }
 
 /**
- * Estimates a statistic of the rounds. The interval is the middle 95 % of its values over resampled rounds.
+ * Computes `statistic` over the measurement rounds, with a 95 % bootstrap confidence interval. The interval
+ * comes from recomputing the statistic on random resamples of the rounds.
  */
 export function bootstrap<Round>(
   rounds: readonly Round[],
@@ -49,7 +50,10 @@ export function shuffled<Item>(items: readonly Item[], seed: number): readonly I
   return itemsWithKeys.sort((a, b) => a.key - b.key).map(({ item }) => item)
 }
 
-/** Returns a seeded linear congruential generator, so that the same figures always give the same interval. */
+/**
+ * Returns a seeded pseudo-random number generator (linear congruential). Seeding ensures that the same
+ * measurements always produce the same confidence interval.
+ */
 function createRandomGenerator(seed: number): () => number {
   let state = seed + 1
   return () => {

@@ -15,7 +15,7 @@ interface Column {
    */
   readonly table?: string
   readonly lowerIsBetter?: boolean
-  /** Converts the source figure. Without it, the cell is copied unchanged. */
+  /** Converts the number from figures.md into the cell's text. If omitted, the cell is copied unchanged. */
   readonly derive?: (value: number) => string
 }
 
@@ -24,7 +24,7 @@ interface Column {
  * values in the first column.
  */
 interface RowGroup {
-  /** The start of a table's title in figures.md. */
+  /** Identifies the table in figures.md that the rows are read from, by a prefix of its title. */
   readonly table: string
   /**
    * The labels of Holdfast's rows. Each competing library is compared with the first of these rows that uses
@@ -43,7 +43,7 @@ interface Section {
   readonly groups: readonly [RowGroup, ...RowGroup[]]
 }
 
-const PEERS_SHOWN = 3
+const MAX_PEERS_SHOWN = 3
 
 /**
  * The names of the peers to show: other libraries and the databases' built-in locks. Baselines that are not
@@ -192,42 +192,52 @@ function isPeer(label: string): boolean {
   return PEER_NAMES.has(name) || client === 'Java'
 }
 
-/** Returns Holdfast's rows and those of the best peers, each peer with its best setting. */
-function groupRows(section: string, { table, holdfast, columns, labelPrefix = '' }: RowGroup): Table['rows'] {
+/**
+ * Builds the summary table rows for Holdfast and for the best competing libraries. Each competing library
+ * appears once, with its best-performing setting.
+ */
+function buildGroupRows(
+  section: string,
+  { table, holdfast, columns, labelPrefix = '' }: RowGroup,
+): Table['rows'] {
   const toNumber = (text: string): number => Number(text.replaceAll(',', ''))
   const readCell = (label: string, column: Column): string => {
     const text = parseTable(section, column.table ?? table).read(label, column.source)
     return text === undefined ? '–' : (column.derive?.(toNumber(text)) ?? text)
   }
-  const cost = (label: string, column: Column): number =>
+  const sortKeyOf = (label: string, column: Column): number =>
     toNumber(readCell(label, column)) * (column.lowerIsBetter ? 1 : -1)
 
   const peers = parseTable(section, table)
     .labels.filter(isPeer)
-    .sort((a, b) => cost(a, columns[0]) - cost(b, columns[0]))
+    .sort((a, b) => sortKeyOf(a, columns[0]) - sortKeyOf(b, columns[0]))
     .filter(
       (label, i, labels) =>
         labels.findIndex((otherLabel) => parseLabel(otherLabel).name === parseLabel(label).name) === i,
     )
-    .slice(0, PEERS_SHOWN)
+    .slice(0, MAX_PEERS_SHOWN)
 
   return [...holdfast, ...peers].map((label) => {
     const holdfastLabel =
       holdfast.find((otherLabel) => parseLabel(otherLabel).client === parseLabel(label).client) ?? holdfast[0]
     const cells = columns.map((column) => {
-      const isAhead = isPeer(label) && cost(label, column) < cost(holdfastLabel ?? '', column)
-      return isAhead ? `**${readCell(label, column)}**` : readCell(label, column)
+      const peerBeatsHoldfast =
+        isPeer(label) && sortKeyOf(label, column) < sortKeyOf(holdfastLabel ?? '', column)
+      return peerBeatsHoldfast ? `**${readCell(label, column)}**` : readCell(label, column)
     })
     return [labelPrefix + (isPeer(label) ? label : `Holdfast ${label}`), ...cells]
   })
 }
 
-/** States the dates, hardware and main versions of the sections' runs. */
+/**
+ * Returns a sentence that states when the benchmarks in `sections` were run, on which hardware, and with
+ * which Node and Redis versions.
+ */
 function describeRuns(sections: readonly string[]): string {
   const pattern = /` on (\d{4}-\d\d-\d\d), (.+?): (Node [^,]+), (Redis [^,]+)/
-  const runs = sections.map((section) => pattern.exec(section.replaceAll('\n', ' ')) ?? [])
-  const joinDistinctValues = (group: number): string =>
-    [...new Set(runs.map((run) => run[group]))].sort().join(' and ')
+  const runMatches = sections.map((section) => pattern.exec(section.replaceAll('\n', ' ')) ?? [])
+  const joinDistinctValues = (captureGroupIndex: number): string =>
+    [...new Set(runMatches.map((run) => run[captureGroupIndex]))].sort().join(' and ')
   return `Measured on ${joinDistinctValues(1)}, on ${joinDistinctValues(2)}, with ${joinDistinctValues(3)} and ${joinDistinctValues(4)}.`
 }
 
@@ -241,7 +251,7 @@ export function updateSummary(page: string, figures: string): string {
   const sections = SECTIONS.map((section) => {
     const { heading, description, groups } = section
     const columns = groups[0].columns.map((column) => column.heading)
-    const rows = groups.flatMap((group) => groupRows(findSourceSection(section), group))
+    const rows = groups.flatMap((group) => buildGroupRows(findSourceSection(section), group))
     return [`## ${heading}`, description, markdownTable({ columns, rows })].join('\n\n')
   })
   return replaceGenerated(page, [describeRuns(SECTIONS.map(findSourceSection)), ...sections])

@@ -73,27 +73,30 @@ export interface RoundInfo extends ContentionOptions {
 }
 
 /**
- * A caller counts as having waited only if it requested the lock some time before the previous holder
- * released it. This is that minimum time, as a fraction of the hold time.
+ * The minimum time that a caller must have waited before a release, as a fraction of the hold time. A caller
+ * that requested the lock later than that does not count as a waiter.
  */
 const MIN_WAIT_FRACTION = 0.2
 /**
- * When the lock moves to another process, the new holder should already have been waiting. This is the
- * minimum fraction of such moves for which that must be true. It is below 1 because processes can stall.
+ * The minimum fraction of cross-process grants that must go to a caller that was already waiting. The value
+ * is below 1 because a stalled process may request the lock late.
  */
-const MIN_WAITING_SHARE = 0.8
+const MIN_HAND_OVER_FRACTION = 0.8
 
 /** Throws if the object had more simultaneous holders than it allows. */
-export function verifyExclusion({ maxHolders }: ContentionResult, holders = 1): void {
-  verify(maxHolders <= holders, `expected at most ${holders} simultaneous holders, but found ${maxHolders}`)
+export function verifyExclusion({ maxHolders }: ContentionResult, allowedHolders = 1): void {
+  verify(
+    maxHolders <= allowedHolders,
+    `expected at most ${allowedHolders} simultaneous holders, but found ${maxHolders}`,
+  )
 }
 
 /** Throws unless the lock moved between processes, mostly to callers that were already waiting. */
 export function verifyWaiting({ toOtherProcess, handOvers }: ContentionResult, sliceMs: number): void {
-  const grants = Math.round((toOtherProcess * sliceMs) / 1_000)
+  const crossProcessGrantCount = Math.round((toOtherProcess * sliceMs) / 1_000)
   verify(
-    grants > 0 && handOvers.length >= grants * MIN_WAITING_SHARE,
-    `only ${handOvers.length} of ${grants} cross-process grants went to a caller that was already waiting`,
+    crossProcessGrantCount > 0 && handOvers.length >= crossProcessGrantCount * MIN_HAND_OVER_FRACTION,
+    `only ${handOvers.length} of ${crossProcessGrantCount} cross-process grants went to a caller that was already waiting`,
   )
 }
 
@@ -109,7 +112,7 @@ export function analyzeRound(timelines: readonly Timeline[], round: RoundInfo): 
     )
   })
   const measuredGrants = allGrants.filter(({ acquiredAt }) => acquiredAt >= from && acquiredAt < to)
-  // A wait that outlasts the round counts up to the end of the round.
+  // If a caller is still waiting when the round ends, count its wait only up to the end of the round.
   const waits = [
     ...measuredGrants.map(({ requestedAt, acquiredAt }) => acquiredAt - requestedAt),
     ...allGrants
@@ -117,13 +120,13 @@ export function analyzeRound(timelines: readonly Timeline[], round: RoundInfo): 
       .map(({ requestedAt }) => to - requestedAt),
     ...timelines.flatMap(({ waitingSince }) => waitingSince.map((requestedAt) => to - requestedAt)),
   ]
-  const perSecond = 1_000 / sliceMs
-  const sum = (getValue: (stats: LockStats) => number): number =>
+  const roundsPerSecond = 1_000 / sliceMs
+  const sumOverLocks = (getValue: (stats: LockStats) => number): number =>
     lockStats.reduce((total, stats) => total + getValue(stats), 0)
   return {
-    granted: measuredGrants.length * perSecond,
-    toOtherCaller: sum(({ toOtherCaller }) => toOtherCaller) * perSecond,
-    toOtherProcess: sum(({ toOtherProcess }) => toOtherProcess) * perSecond,
+    granted: measuredGrants.length * roundsPerSecond,
+    toOtherCaller: sumOverLocks(({ toOtherCaller }) => toOtherCaller) * roundsPerSecond,
+    toOtherProcess: sumOverLocks(({ toOtherProcess }) => toOtherProcess) * roundsPerSecond,
     waits: { p50: quantile(waits, 0.5), p99: quantile(waits, 0.99), max: quantile(waits, 1) },
     ...countGrants(measuredGrants, round),
     sent: timelines.reduce((total, { sent }) => total + sent, 0) / allGrants.length,

@@ -4,7 +4,7 @@ import type { Participants } from './contention.js'
 import { analyzeRound, verifyExclusion, verifyWaiting, type ContentionResult } from './timeline.js'
 
 const START_DELAY_MS = 30
-const DRAIN_MS = 1_500
+const DRAIN_TIMEOUT_MS = 1_500
 
 export interface TurnsOptions {
   readonly url: string
@@ -22,8 +22,8 @@ export interface TurnsOptions {
 let lockCount = 0
 
 /**
- * Runs and analyses one round. Rejects if two callers held the lock at once, or if the processes did not
- * wait.
+ * Runs and analyses one benchmark round. Rejects if two callers held the lock at once, or if too few
+ * acquisitions had to wait for another process.
  */
 export async function takeTurns(
   participants: Participants,
@@ -35,10 +35,10 @@ export async function takeTurns(
   const beginAt = Number(process.hrtime.bigint()) / 1e6 + START_DELAY_MS
   const [from, to] = [beginAt + holdMs, beginAt + holdMs + sliceMs]
   const workload = { callers: 1, holdMs, pauseMs: holdMs / 2 }
-  const times = { beginAt, endAt: to, drainMs: DRAIN_MS }
+  const timingOptions = { beginAt, endAt: to, drainMs: DRAIN_TIMEOUT_MS }
   const timelines = await participants.run(processes, {
     ...workload,
-    ...times,
+    ...timingOptions,
     names: [`bench:turns:${++lockCount}`],
   })
   const serverUsage = { commands: (await commands()) - commandCountBefore, micros: 0 }

@@ -95,7 +95,8 @@ export async function verifyHolders(tryAcquire, { attempts, holders }) {
 }
 
 /**
- * Verifies whether the holder of this re-entrant lock has published a presence record.
+ * Verifies that the lock's holder has a presence record in Redis if `expected` is true, and has none
+ * otherwise. A presence record is a key that describes the holder's process.
  * @param {Send} send
  * @param {string} key
  * @param {boolean} expected
@@ -104,7 +105,7 @@ export async function verifyHolders(tryAcquire, { attempts, holders }) {
 export async function verifyIdentity(send, key, expected) {
   const [owner = ''] = /** @type {string[]} */ (await send('HKEYS', key))
   const presenceKey = `holdfast_process:${owner.split(':')[0]}`
-  // The presence record is written within a tick of the first command.
+  // Poll for the key, because Holdfast writes it asynchronously just after its first command.
   const recordExists = await becomesTrue(
     async () => (await send('EXISTS', presenceKey)) === 1,
     expected ? TIMEOUT_MS : 100,

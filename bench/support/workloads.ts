@@ -8,12 +8,12 @@ import type { Deployment } from './deployment.js'
 const HOUR_MS = 3_600_000
 /**
  * The TTL of held locks, chosen so that each lock is renewed once a second. With more than
- * `LONG_TTL_THRESHOLD` locks, `LONG_TTL_MS` is used instead, because one process could not renew them all
+ * `LONG_TTL_LOCK_COUNT` locks, `LONG_TTL_MS` is used instead, because one process could not renew them all
  * that often.
  */
-const USUAL_TTL_MS = 3_000
+const DEFAULT_TTL_MS = 3_000
 const LONG_TTL_MS = 9_000
-const LONG_TTL_THRESHOLD = 50_000
+const LONG_TTL_LOCK_COUNT = 50_000
 const SAMPLE_INTERVAL_MS = 100
 const KEYS_PER_SAMPLE = 10_000
 
@@ -64,7 +64,7 @@ export class LoadGenerator implements AsyncDisposable {
     return new LoadGenerator(deployment, workers)
   }
 
-  async run({ processes = 1, callers, ms }: Traffic): Promise<PairCost> {
+  async run({ processes = 1, callers, ms }: LoadOptions): Promise<PairCost> {
     const run = (): Promise<unknown[]> =>
       this.#workers.call(processes, 'unique-locks', 'run', { callers, ms })
     const { result, micros, commands, seconds } = await this.#deployment.observe(run)
@@ -91,18 +91,18 @@ export class LoadGenerator implements AsyncDisposable {
   }
 }
 
-interface Traffic {
+interface LoadOptions {
   readonly processes?: number
   /** Callers per process. */
   readonly callers: number
   readonly ms: number
 }
 
-/** Leaves `count` locks on the servers, with a TTL long enough to need no renewal. */
+/** Acquires `count` locks and never releases them. Their TTL is long enough that they need no renewal. */
 export async function leaveLocks(deployment: Deployment, count: number): Promise<void> {
   await using holder = new Worker()
-  const input = { contender: LOCK, url: deployment.url, ttlMs: HOUR_MS, names: lockNames(count) }
-  await holder.call('held', 'hold', input)
+  const jobInput = { contender: LOCK, url: deployment.url, ttlMs: HOUR_MS, names: lockNames(count) }
+  await holder.call('held', 'hold', jobInput)
   const keyCount = sum(
     await Promise.all(deployment.nodes.map(async (node) => Number(await node.send('DBSIZE')))),
   )
@@ -125,9 +125,9 @@ export interface RenewalCost {
 
 /** Holds `count` locks and measures the cost of renewing them. */
 export async function measureRenewals(deployment: Deployment, { count, ms }: Workload): Promise<RenewalCost> {
-  // Each lost lease would print a warning.
+  // Disable warnings in the worker process, which would otherwise print one for every lost lease.
   await using holder = new Worker(['--no-warnings'])
-  const ttlMs = count > LONG_TTL_THRESHOLD ? LONG_TTL_MS : USUAL_TTL_MS
+  const ttlMs = count > LONG_TTL_LOCK_COUNT ? LONG_TTL_MS : DEFAULT_TTL_MS
   const input = { contender: LOCK, url: deployment.url, ttlMs, names: lockNames(count) }
   await holder.call('held', 'hold', input)
   const clientCost = holder.call('held', 'measureRenewals', { ms }) as Promise<Pick<RenewalCost, 'commands'>>
@@ -138,13 +138,13 @@ export async function measureRenewals(deployment: Deployment, { count, ms }: Wor
     : (await minRemainingTtlMs(deployment, { count, ms: 2 * ms })) / ttlMs
   const { commands } = await clientCost
   const lostLockCount = Number(await holder.call('held', 'releaseAll'))
-  const renewals = (count * 1_000) / (ttlMs / 3)
-  const perRenewal = sum(micros) / seconds / renewals
+  const renewalsPerSecond = (count * 1_000) / (ttlMs / 3)
+  const cpuMicrosPerRenewal = sum(micros) / seconds / renewalsPerSecond
   return {
     ttlMs,
-    micros: perRenewal,
+    micros: cpuMicrosPerRenewal,
     commands,
-    batch: renewals / commands,
+    batch: renewalsPerSecond / commands,
     minTtlFraction,
     lost: lostLockCount,
   }

@@ -22,10 +22,10 @@ export class ZooKeeperStatsReader {
   }
 
   async read(): Promise<ZooKeeperStats> {
-    const answer = await fourLetterCommand(this.#port, 'mntr')
+    const mntrOutput = await fourLetterCommand(this.#port, 'mntr')
     this.#mntrQueryCount += 1
     const readCounter = (name: string): number =>
-      Number(new RegExp(`^zk_${name}\\t(\\S+)$`, 'm').exec(answer)?.[1] ?? NaN)
+      Number(new RegExp(`^zk_${name}\\t(\\S+)$`, 'm').exec(mntrOutput)?.[1] ?? NaN)
     return {
       requests: readCounter('packets_received') - this.#mntrQueryCount,
       wakeUps: readCounter('sum_node_deleted_watch_count'),

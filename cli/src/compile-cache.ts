@@ -18,11 +18,12 @@ const STICKY_BIT = 0o1000
  * users share.
  */
 export function enableCompileCache(): void {
-  const loader: object = process.getBuiltinModule('node:module')
-  if (!('enableCompileCache' in loader) || typeof loader.enableCompileCache !== 'function') return
+  const nodeModuleApi: object = process.getBuiltinModule('node:module')
+  if (!('enableCompileCache' in nodeModuleApi) || typeof nodeModuleApi.enableCompileCache !== 'function')
+    return
   if ('NODE_DISABLE_COMPILE_CACHE' in process.env) return
   const folder = privateCacheFolder(process.env['XDG_CACHE_HOME'])
-  if (folder !== undefined) Reflect.apply(loader.enableCompileCache, loader, [folder])
+  if (folder !== undefined) Reflect.apply(nodeModuleApi.enableCompileCache, nodeModuleApi, [folder])
 }
 
 /**
@@ -32,13 +33,13 @@ export function enableCompileCache(): void {
  */
 export function privateCacheFolder(cacheHome = ''): string | undefined {
   try {
-    const user = process.geteuid?.()
-    const cache = realpathSync(isAbsolute(cacheHome) ? cacheHome : join(homedir(), '.cache'))
-    if (!isProtected(cache, user)) return undefined
-    const folder = join(cache, 'holdfast-cli')
+    const userId = process.geteuid?.()
+    const userCacheFolder = realpathSync(isAbsolute(cacheHome) ? cacheHome : join(homedir(), '.cache'))
+    if (!isProtected(userCacheFolder, userId)) return undefined
+    const folder = join(userCacheFolder, 'holdfast-cli')
     mkdirSync(folder, { recursive: true, mode: OWNER_ONLY_MODE })
     const stats = lstatSync(folder)
-    return stats.isDirectory() && stats.uid === user && (stats.mode & GROUP_AND_OTHER_BITS) === 0
+    return stats.isDirectory() && stats.uid === userId && (stats.mode & GROUP_AND_OTHER_BITS) === 0
       ? folder
       : undefined
   } catch {
@@ -50,9 +51,9 @@ export function privateCacheFolder(cacheHome = ''): string | undefined {
 /**
  * Returns whether the folder and all of its ancestors are safe from changes by anyone but `user` and root.
  */
-function isProtected(folder: string, user: number | undefined): boolean {
+function isProtected(folder: string, userId: number | undefined): boolean {
   const { uid, mode } = lstatSync(folder)
-  if (uid !== user && uid !== ROOT_UID) return false
+  if (uid !== userId && uid !== ROOT_UID) return false
   if ((mode & GROUP_AND_OTHER_WRITE_BITS) !== 0 && (mode & STICKY_BIT) === 0) return false
-  return dirname(folder) === folder || isProtected(dirname(folder), user)
+  return dirname(folder) === folder || isProtected(dirname(folder), userId)
 }

@@ -101,8 +101,8 @@ function fishScript(contexts: readonly CompletionContext[]): string {
         ? '__fish_use_subcommand'
         : subcommands.map((word) => `__fish_seen_subcommand_from ${word}`).join('; and ')
     return candidates.map(({ word, description }) => {
-      const kind = word.startsWith('--') ? `-l ${word.slice(2)}` : `-f -a ${word}`
-      return `complete -c holdfast -n ${shellQuote(condition)} ${kind} -d ${shellQuote(description)}`
+      const fishFlags = word.startsWith('--') ? `-l ${word.slice(2)}` : `-f -a ${word}`
+      return `complete -c holdfast -n ${shellQuote(condition)} ${fishFlags} -d ${shellQuote(description)}`
     })
   })
   return lines.join('\n')

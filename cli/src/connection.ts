@@ -32,7 +32,7 @@ export async function withConnection<T>(
     holdfast = await Holdfast.connect(storeOptions.url, { ...libraryOptions(storeOptions), ...options })
     return await work(holdfast)
   } catch (error) {
-    throw toExit(error)
+    throw toExitError(error)
   } finally {
     await holdfast?.close({ drain: 0 })
   }
@@ -40,20 +40,20 @@ export async function withConnection<T>(
 
 /**
  * Connects for a read-only command, runs `work` and closes the connection. Unlike `withConnection`, this
- * creates no table, ZooKeeper root node or presence record.
+ * creates no lock table or ZooKeeper root node, and does not register this process in the store.
  *
- * `work` receives a description of the store, table and key prefix, which is also logged on a terminal. The
- * `sql` options apply only to SQL databases.
+ * `work` receives a description of the store, table and key prefix, which is also logged on a terminal.
+ * `sqlOptions` applies only to SQL databases.
  */
 export async function withInspection<T>(
   storeOptions: StoreOptions,
   work: (holdfast: Holdfast, storeDescription: string) => Promise<T>,
-  sql: Pick<HoldfastOptions, 'createTable' | 'subscriber'> = {},
+  sqlOptions: Pick<HoldfastOptions, 'createTable' | 'subscriber'> = {},
 ): Promise<T> {
   const { store, display } = parseStoreAddress(storeOptions)
   const options: HoldfastOptions = {
     identity: false,
-    ...(store === 'sql' && { createTable: false, ...sql }),
+    ...(store === 'sql' && { createTable: false, ...sqlOptions }),
     ...(store === 'zookeeper' && { zookeeper: { createRoot: false } }),
   }
   return withConnection(storeOptions, options, async (holdfast) => {
@@ -107,7 +107,7 @@ function parseStoreAddress({ url }: StoreOptions): {
       )
     return { store: store === 'postgres' || store === 'mysql' ? 'sql' : store, display }
   } catch (error) {
-    throw toExit(error)
+    throw toExitError(error)
   }
 }
 
@@ -119,7 +119,7 @@ async function describeTable(holdfast: Holdfast): Promise<string> {
   return `table ${table.name}${table.exists ? '' : ' (does not exist)'}`
 }
 
-function toExit(error: unknown): unknown {
+function toExitError(error: unknown): unknown {
   if (error instanceof HoldfastError) return new Exit(EXIT_CODES.unavailable, error.message)
   if (error instanceof TypeError || error instanceof RangeError)
     return new Exit(EXIT_CODES.usage, error.message)

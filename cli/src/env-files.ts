@@ -44,7 +44,8 @@ export function prefixWarning(prefix: string, fromEnv: boolean): string | undefi
  */
 export function nameWarnings(env: NodeJS.ProcessEnv): readonly string[] {
   return Object.keys(env).flatMap((name) => {
-    // From a UTF-16 file, `node --env-file` keeps only the undecodable byte order mark and the first letter.
+    // If an env file is in UTF-16, `node --env-file` garbles the first variable's name. The name then
+    // consists of two replacement characters (the byte order mark) and one letter.
     if (name.startsWith('\ufffd\ufffd') && !('HOLDFAST_URL' in env))
       return 'HOLDFAST_URL is not set, and an env file seems to be in UTF-16. Save it as UTF-8'
     // `trim` also removes a byte order mark.

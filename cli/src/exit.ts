@@ -1,6 +1,6 @@
 import { constants } from 'node:os'
 
-/** The exit codes. Those from 64 to 78 are the closest ones in sysexits.h. */
+/** The CLI's exit codes. Codes 64 to 78 use the value from sysexits.h with the closest meaning. */
 export const EXIT_CODES = {
   /** The lock is busy; `-E` sets another code. */
   busy: 1,

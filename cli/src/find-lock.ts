@@ -40,8 +40,8 @@ export async function findLock(holdfast: Holdfast, name: string): Promise<LockIn
 }
 
 /**
- * Returns the error for a lock that is not held. The message includes `storeDescription`, except on a
- * terminal, where the description has already been printed.
+ * Returns the error for a lock that is not held. The message names the store (`storeDescription`) only in
+ * non-interactive use, because on a terminal the store has already been printed.
  */
 export function notHeldError(name: string, storeDescription: string): Exit {
   return new Exit(

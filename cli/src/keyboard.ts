@@ -19,7 +19,7 @@ export function onKey(listener: (key: string) => void): () => void {
     for (const key of keys) {
       const signal = SIGNAL_KEYS[key]
       if (signal === undefined) listener(key)
-      else signalForeground(signal)
+      else signalOwnProcessGroup(signal)
     }
   }
   // Ignore stdin errors. They mean that the terminal has closed, which also raises SIGHUP.
@@ -32,7 +32,7 @@ export function onKey(listener: (key: string) => void): () => void {
  * Sends a signal to this process's whole group, as the terminal would. For SIGTSTP, `process.kill` returns
  * only after this process has been resumed.
  */
-function signalForeground(signal: NodeJS.Signals): void {
+function signalOwnProcessGroup(signal: NodeJS.Signals): void {
   process.stdin.setRawMode(false)
   process.kill(0, signal)
   process.stdin.setRawMode(true)

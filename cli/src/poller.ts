@@ -1,7 +1,10 @@
 import { UnavailableError } from 'holdfast'
 import { log } from './output/print.js'
 
-/** Lets a polling command continue through outages, once its first poll has succeeded. */
+/**
+ * Runs the repeated queries of a command such as `top` or `wait`. After the first query has succeeded, a
+ * server outage is reported but does not end the command.
+ */
 export class Poller {
   readonly #onOutage: (message: string) => void
   #state: 'initial' | 'available' | 'unavailable' = 'initial'

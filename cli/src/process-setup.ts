@@ -28,7 +28,7 @@ function useBlockingWrites(name: 'stdout' | 'stderr', fd: number): void {
   const stream = new Writable({
     write(chunk: Buffer, _encoding, done) {
       try {
-        for (let offset = 0; offset < chunk.length;) offset += writeSome(fd, chunk, offset)
+        for (let offset = 0; offset < chunk.length;) offset += writePartOfChunk(fd, chunk, offset)
       } catch (error) {
         done(error as Error)
         return
@@ -39,12 +39,13 @@ function useBlockingWrites(name: 'stdout' | 'stderr', fd: number): void {
   Object.defineProperty(process, name, { value: Object.assign(stream, { fd, isTTY: false }) })
 }
 
-function writeSome(fd: number, chunk: Buffer, offset: number): number {
+function writePartOfChunk(fd: number, chunk: Buffer, offset: number): number {
   try {
     return writeSync(fd, chunk, offset)
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error
-    // The pipe is full, and another program has made it non-blocking.
+    // The write failed with EAGAIN: the pipe is full, and another program has made it non-blocking. Sleep
+    // briefly, so that the caller can retry.
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, FULL_PIPE_RETRY_MS)
     return 0
   }

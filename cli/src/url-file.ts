@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { EXIT_CODES, Exit } from './exit.js'
 import { quoted } from './output/text.js'
 
-const ASSIGNMENT = /^(export\s+)?\w+\s*=/
+const ENV_ASSIGNMENT_PATTERN = /^(export\s+)?\w+\s*=/
 
 /** Reads the address for `--url-file`. Errors never quote the content, which is a secret. @throws Exit */
 export function readUrlFile(path: string): string {
@@ -19,7 +19,7 @@ export function readUrlFile(path: string): string {
   if (text === undefined) throw usageError('is not text in UTF-8, or in UTF-16 with a byte order mark')
   const lines = text.split(/[\r\n]+/).filter((line) => !/^\s*(#|$)/.test(line))
   const [address] = lines
-  if (lines.some((line) => ASSIGNMENT.test(line)))
+  if (lines.some((line) => ENV_ASSIGNMENT_PATTERN.test(line)))
     throw usageError('must contain only the address, without NAME= before it')
   if (address === undefined) throw usageError('is empty')
   if (lines.length > 1) throw usageError(`must contain one address, but has ${String(lines.length)} lines`)

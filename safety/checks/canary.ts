@@ -21,13 +21,15 @@ export function checkCanary(history: History): Finding[] {
 function checkEntry(history: History, hold: Hold): Finding[] {
   const { entered } = hold
   if (entered?.found == null || entered.found === hold.call) return []
-  // A holder that was paused after its grant may enter when its lease has already ended. Do not report that.
+  // A process that was paused after acquiring the lock may enter the critical section after its lease has
+  // expired. No lock can prevent that, so it is not a violation.
   if (believedSpan(hold).to <= entered.to || isExcused(history, hold, entered)) return []
   const canaryOwner = history.holdsOf(hold.lock).find((candidate) => {
     const { from, to } = believedSpan(candidate)
     return candidate.call === entered.found && from < entered.from && to > entered.to
   })
-  // The canary of a holder that was killed or lost its lease may still be set.
+  // A holder that was killed or lost its lease may have left its marker (the canary) behind. Finding such a
+  // stale marker is not a violation.
   if (canaryOwner === undefined || isExcused(history, canaryOwner, entered)) return []
   const message = `call ${hold.call} entered the critical section while ${canaryOwner.call} was inside and held the lock`
   return [
@@ -50,8 +52,8 @@ function checkExit(history: History, hold: Hold): Finding[] {
 }
 
 /**
- * Whether `otherHold` entered the critical section without a valid lease while the given holder was inside.
- * Such an entry overwrites the holder's canary, but is not a bug in the lock.
+ * Returns whether `otherHold` entered the critical section without a valid lease while the given holder was
+ * inside. Such a late entry overwrites the holder's marker (the canary), but is not a bug in the lock.
  */
 function isLateIntruder(
   history: History,
@@ -118,7 +120,10 @@ function isWriteInTime(history: History, hold: Hold): boolean {
   return to !== undefined && to <= believedSpan(hold).to && !isExcused(history, hold, { from, to })
 }
 
-/** Groups writers by the lock and the value that they read before writing. */
+/**
+ * Groups the holders that wrote to the protected resource by their lock and by the value that they had read.
+ * Two writers in the same group indicate a lost update.
+ */
 export function groupByReadValue(writers: readonly Hold[]): readonly (readonly Hold[])[] {
   const groups = new Map<string, Hold[]>()
   for (const hold of writers) {

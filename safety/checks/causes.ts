@@ -6,7 +6,10 @@ interface CauseDescription {
   readonly description: string
   readonly why: string
   readonly remedy: string
-  /** Whether the server can lose grants in this way. If false, it can lose only renewals and releases. */
+  /**
+   * Whether this kind of failure can lose a lock acquisition. If false, it can lose only renewals and
+   * releases.
+   */
   readonly losesGrants: boolean
   /** Whether the loss only undoes recent releases, and so never takes a lock from its holder. */
   readonly onlyUndoesReleases?: boolean
@@ -64,7 +67,7 @@ export const CAUSES = {
   },
 } as const satisfies Readonly<Record<string, CauseDescription>>
 
-/** A cause of data loss that can explain an overlap. */
+/** The name of a kind of server data loss that can explain why two callers held a lock at once. */
 export type Cause = keyof typeof CAUSES
 
 /** The reason why a server lost its most recent writes, for example in a failover. */

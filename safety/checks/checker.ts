@@ -21,7 +21,10 @@ import { checkHoldCounts, checkExits, checkOrphanedOwners, checkRemainingKeys } 
  * The minimum number of operations for each workload. With fewer operations, passing the checks means little.
  */
 const MIN_OPERATIONS_PER_WORKLOAD = 20
-/** The next three constants limit the excerpt of the history that is printed for a finding. */
+/**
+ * When a violation is found, the surrounding events are printed. The next three constants limit how far back
+ * and forward this excerpt reaches, and how many lock events it contains.
+ */
 const EXCERPT_BEFORE_MS = 1_500
 const EXCERPT_AFTER_MS = 100
 const MAX_EXCERPT_LOCK_EVENTS = 40
@@ -105,7 +108,7 @@ export function inapplicableChecks({ locks, acks, bare = true, counts = true }: 
 
 /** Reports workloads that ran too rarely for the other checks to be meaningful. */
 export function checkCoverage(history: History): Finding[] {
-  const checkCount = (count: number, activity: string, lock?: string): Finding[] =>
+  const checkCount = (count: number, workloadName: string, lock?: string): Finding[] =>
     count < MIN_OPERATIONS_PER_WORKLOAD
       ? [
           {
@@ -113,7 +116,7 @@ export function checkCoverage(history: History): Finding[] {
             lock,
             at: history.end,
             calls: [],
-            message: `${activity} only ${String(count)} times`,
+            message: `${workloadName} only ${String(count)} times`,
           },
         ]
       : []
@@ -134,7 +137,10 @@ function totalLength(lists: ReadonlyMap<string, readonly unknown[]>): number {
   return [...lists.values()].reduce((sum, { length }) => sum + length, 0)
 }
 
-/** Fault and process events, which every excerpt includes. */
+/**
+ * The types of event that concern injected faults and worker processes. They are printed with a violation
+ * regardless of which lock it affects.
+ */
 const FAULT_EVENTS: ReadonlySet<Entry['is']> = new Set([
   'fault',
   'heal',
@@ -146,8 +152,8 @@ const FAULT_EVENTS: ReadonlySet<Entry['is']> = new Set([
 const LOCK_EVENTS: ReadonlySet<Entry['is']> = new Set(['granted', 'lost', 'release', 'released', 'seen'])
 
 /**
- * Returns the events to print for a finding: those of the calls involved, and nearby fault and lock events.
- * Snapshots and deadlines that repeat the previous value are left out.
+ * Returns the events to print for a violation: the events of the calls involved, and the fault and lock
+ * events around the same time. Server snapshots and lease deadlines are omitted if they have not changed.
  */
 export function excerpt(history: History, { lock, at, calls }: Finding): Entry[] {
   const deduplicatedEvents = history.entries.filter(createChangeFilter())
@@ -165,14 +171,17 @@ export function excerpt(history: History, { lock, at, calls }: Finding): Entry[]
   return deduplicatedEvents.filter((entry) => selectedEvents.has(entry))
 }
 
-/** Returns a filter that drops snapshots and deadlines that have not changed since the previous one. */
+/**
+ * Returns an event filter that drops a server snapshot or a lease deadline event if it only repeats the
+ * previous value.
+ */
 function createChangeFilter(): (entry: Entry) => boolean {
   const lastFieldsByLock = new Map<string, string>()
   const deadlineByCall = new Map<string, number>()
   return (entry) => {
     if (entry.is === 'seen') {
       const previousFields = lastFieldsByLock.get(entry.lock)
-      const currentFields = fieldsOf(entry)
+      const currentFields = formatHoldersAndQueue(entry)
       lastFieldsByLock.set(entry.lock, currentFields)
       return previousFields !== currentFields
     }
@@ -183,7 +192,7 @@ function createChangeFilter(): (entry: Entry) => boolean {
   }
 }
 
-function fieldsOf({
+function formatHoldersAndQueue({
   holders,
   queue = [],
 }: {

@@ -1,6 +1,6 @@
 /**
- * Determines how many replicas had acknowledged a grant when its caller received it, from the replies on the
- * worker's connections.
+ * Determines how many replicas had acknowledged a lock acquisition by the time the caller received the lock.
+ * The counts come from the server replies that were recorded on the worker's connections.
  */
 import type { Finding } from './findings.js'
 import type { WaitReply, ReplicaCount, Hold, History } from '../history/history.js'
@@ -28,12 +28,15 @@ export function confirmationOf(history: History, hold: Hold): Confirmation {
   // needed.
   const { acks = 0 } = reply
   if (acks >= Math.max(1, requiredAckCount)) return acks
-  // If the library learns that there is no replica to wait for, it repeats the acquire with the same owner
-  // ID.
+  // Too few replicas acknowledged the WAIT. That is acceptable only if the primary had reported no replica in
+  // sync. The library then repeats the acquire with the same owner ID, so the recorded WAIT reply may belong
+  // to the earlier attempt.
   return requiredAckCount === 0 && sawNoReplicas(history, hold) ? 'alone' : 'short'
 }
 
-/** Whether the latest reply of at least one primary reported no replica in sync. */
+/**
+ * Returns whether any primary reported zero in-sync replicas in its last reply before this lock was granted.
+ */
 function sawNoReplicas(history: History, hold: Hold): boolean {
   const latestCountByProxy = new Map(
     replicaCountsBeforeGrant(history, hold).map(({ way, inStep }) => [way, inStep]),
@@ -41,7 +44,10 @@ function sawNoReplicas(history: History, hold: Hold): boolean {
   return [...latestCountByProxy.values()].includes(0)
 }
 
-/** Returns the last WAIT reply that covered this hold and arrived before the caller received the grant. */
+/**
+ * Returns the last reply to a Redis WAIT command that was sent for this acquisition. Only replies that
+ * arrived before the caller received the lock are considered.
+ */
 function waitReplyFor({ waitReplies }: History, { owner, fields, grantedAt }: Hold): WaitReply | undefined {
   const replies = waitReplies.get(owner) ?? waitReplies.get(fields[0] ?? '')
   return replies?.filter(({ at }) => at <= grantedAt).at(-1)
@@ -56,7 +62,7 @@ function requiredAcks(history: History, hold: Hold): number {
   if (typeof acks === 'number') return acks
   const counts = replicaCountsBeforeGrant(history, hold)
   const recentCounts = counts.filter(({ at }) => at >= hold.attempt.invokedAt - REPLICA_COUNT_VALID_MS)
-  // If the primary has not replied recently, its last count still applies.
+  // If the primary has not reported its number of replicas recently, use the last number that it reported.
   const requiredAckCount = Math.min(
     ...(recentCounts.length > 0 ? recentCounts : counts.slice(-1)).map(({ inStep }) => inStep),
   )
@@ -68,8 +74,9 @@ function replicaCountsBeforeGrant({ replicaCounts }: History, { process, granted
 }
 
 /**
- * Reports grants that too few replicas acknowledged. Only an owner's first grant is checked, because
- * re-entries and hand-overs within a process rely on that grant.
+ * Reports a violation for each lock acquisition that too few replicas acknowledged. Only an owner's first
+ * acquisition is checked. Re-entrant calls, and callers that take over the lock within the same process, rely
+ * on the replication of that first acquisition.
  */
 export function checkConfirmations(history: History): Finding[] {
   const seenOwnerships = new Set<Hold['ownership']>()

@@ -1,4 +1,7 @@
-/** Finds the data losses that can explain a violation on a latch, an unleased semaphore or a hand-over lock. */
+/**
+ * Finds server data losses that can explain a violation in three workloads: latches, semaphores without
+ * leases, and wake-up notifications.
+ */
 import { intersects, type Span } from '../history/intervals.js'
 import { REPLICATION_LAG_MS, type Cause } from './causes.js'
 import type { History } from '../history/history.js'
@@ -16,9 +19,9 @@ export interface DataLoss extends Span {
  * first use of the key to the violation. Forced releases are not included, because they target other keys.
  */
 export function lossesOf(history: History, key: string, span: Span): DataLoss[] {
-  const wipes = history
+  const flushesAndEvictions = history
     .wipesOf(key)
-    .filter((wipe) => intersects(wipe, span))
+    .filter((flushOrEviction) => intersects(flushOrEviction, span))
     .map(({ from, to }): DataLoss => ({ from, to, why: 'removed', lostAt: from }))
   // A rollback can also lose writes made up to `REPLICATION_LAG_MS` before it began. Clients see the loss
   // only once the new primary has taken over.
@@ -31,5 +34,5 @@ export function lossesOf(history: History, key: string, span: Span): DataLoss[] 
       why,
       lostAt: to,
     }))
-  return [...wipes, ...rollbacks].sort((a, b) => a.from - b.from)
+  return [...flushesAndEvictions, ...rollbacks].sort((a, b) => a.from - b.from)
 }

@@ -9,8 +9,8 @@ import { CAUSES, REPLICATION_LAG_MS, type Cause } from './causes.js'
 import type { Grant, Hold, Rollback, History, Removal } from '../history/history.js'
 
 /**
- * A span in which a fault may have removed a hold from the server, while its owner believes that it still has
- * the lock.
+ * A time span in which a safety violation is tolerated. During the span, an injected fault may have deleted a
+ * lock from the server while its holder still believes that it has the lock.
  */
 export interface Excuse extends Span {
   readonly why: Cause
@@ -39,12 +39,15 @@ export function excusesOf(history: History, hold: Hold): readonly Excuse[] {
   return excuses
 }
 
-/** Whether the hold may be missing on the server at some moment of the span. */
+/**
+ * Returns whether an injected fault may have deleted this held lock from the server at any time during
+ * `span`.
+ */
 export function isExcused(history: History, hold: Hold, span: Span): boolean {
   return excusesOf(history, hold).some((excuse) => intersects(excuse, span))
 }
 
-/** Returns the injected key removals that deleted this hold, or a part of it, from a server. */
+/** Returns the injected key deletions that removed this held lock, or some of its permits, from a server. */
 export function removalsOf(history: History, { lock, fields }: Hold): Removal[] {
   return history.removals.filter(
     (removal) => removal.lock === lock && fields.some((field) => removal.fields.includes(field)),
@@ -53,7 +56,7 @@ export function removalsOf(history: History, { lock, fields }: Hold): Removal[] 
 
 function excusesAfterRemoval(history: History, hold: Hold, removal: Removal): Excuse[] {
   const excusedFrom = history.spec(hold.lock)?.kind === 'red' ? majorityLostAt(hold, removal) : removal.from
-  const excusedUntil = noticeDeadline(history, hold, removal)
+  const excusedUntil = lossDetectionDeadline(history, hold, removal)
   const permits = hold.fields.filter((field) => removal.fields.includes(field)).length
   return excusedFrom < excusedUntil
     ? [{ from: excusedFrom, to: excusedUntil, why: 'removed', lostAt: removal.from, permits }]
@@ -61,30 +64,31 @@ function excusesAfterRemoval(history: History, hold: Hold, removal: Removal): Ex
 }
 
 /**
- * Returns the time at which a red lock stops excluding other callers after one server lost its key. That
- * happens once the holder's keys remain on too few servers to keep another caller from a majority.
+ * Returns the time at which a Redlock (a majority lock on several servers) stops being exclusive after one
+ * server has lost its key. That happens when enough of the holder's keys on the other servers have expired
+ * for another caller to acquire a majority.
  */
 function majorityLostAt({ owner }: Hold, { from, votes }: Removal): number {
   if (votes === undefined) return Infinity
   const expiries = votes.others.filter(({ field }) => field === owner).map(({ until }) => until)
-  const blockingVoteCount = Math.ceil(votes.members / 2)
-  return Math.max(from, expiries.sort((a, b) => b - a)[blockingVoteCount - 1] ?? from)
+  const minServersToBlockMajority = Math.ceil(votes.members / 2)
+  return Math.max(from, expiries.sort((a, b) => b - a)[minServersToBlockMajority - 1] ?? from)
 }
 
 /**
- * Returns the time by which the holder must have noticed a removal. The watchdog sends its next renewal
- * within a third of the TTL, and the reply reveals the removal. A lease without a watchdog, or one whose
- * renewals cannot reach the server, lasts until its deadline.
+ * Returns the time by which a holder must have noticed that its lock key was deleted. The next renewal is
+ * sent within a third of the TTL, and its reply reveals the deletion. If the lease is not renewed, or its
+ * renewals cannot reach the server, the holder notices only when the lease expires.
  */
-function noticeDeadline(history: History, hold: Hold, removal: Span): number {
+function lossDetectionDeadline(history: History, hold: Hold, removal: Span): number {
   const { ownership, process } = hold
   const ttlMs = longestTtlOf(hold)
   const deadline = removal.to + ttlMs
   if (!ownership.watched) return deadline
-  // The watchdog starts when the grant arrives, which may be after the removal.
-  const watchedSince = Math.max(removal.to, ownership.grants[0].to)
+  // Renewals begin when the holder receives the lock, which may be after the fault deleted the key.
+  const watchdogStartAt = Math.max(removal.to, ownership.grants[0].to)
   const pauses = [...history.stalls(process), ...history.stalls('world'), ...history.slowPolls]
-  const noticedAt = addRunningTime(watchedSince + ttlMs / 3, history.config.renewalReplyMs, pauses)
+  const noticedAt = addRunningTime(watchdogStartAt + ttlMs / 3, history.config.renewalReplyMs, pauses)
   const areRenewalsBlocked =
     ownership.failedRenewals.some((at) => at >= removal.from) ||
     history.outages(process).some(({ from, to }) => from <= noticedAt && to + RECONNECT_MS >= removal.from)
@@ -101,7 +105,7 @@ function excusesAfterRollback(history: History, hold: Hold, rollback: Rollback):
     lostAt: rollback.to,
     permits: hold.fields.length,
   }
-  const grantLossCause = whyGrantLost(history, hold.ownership.grants[0], rollback)
+  const grantLossCause = causeOfLostGrant(history, hold.ownership.grants[0], rollback)
   const excusedFrom =
     grantLossCause === undefined ? expiryWithoutRenewals(history, hold, rollback) : rollback.takeoverAt
   if (excusedFrom >= commonFields.to || isRenewedAfter(history, hold, rollback)) return []
@@ -115,14 +119,15 @@ function excusesAfterRollback(history: History, hold: Hold, rollback: Rollback):
 }
 
 /**
- * Returns the time at which the key expires if the rollback lost a renewal or a re-entry. The key then keeps
- * the last deadline from before the rollback. Returns `Infinity` if there was no renewal or re-entry to lose.
+ * Returns the time at which the lock's key expires if a failover discarded a write that extended its TTL (a
+ * renewal or a re-entrant acquire). The key then keeps the expiry time that it had before the failover.
+ * Returns `Infinity` if there was no such write to discard.
  */
 function expiryWithoutRenewals(history: History, hold: Hold, rollback: Rollback): number {
   const { renewals, grants } = hold.ownership
   const lossWindowStart = rollback.from - REPLICATION_LAG_MS
   const firstRenewal = renewals.find(({ at }) => at >= lossWindowStart)
-  if (firstRenewal === undefined || firstRenewal.at > repliesRecordedBy(history, hold, rollback))
+  if (firstRenewal === undefined || firstRenewal.at > replyRecordingDeadline(history, hold, rollback))
     return Infinity
   const confirmedDeadlines = renewals.filter(({ at }) => at < lossWindowStart).map(({ until }) => until)
   return Math.max(rollback.takeoverAt, grants[0].until, ...confirmedDeadlines)
@@ -143,8 +148,11 @@ function isRenewedAfter(history: History, hold: Hold, rollback: Rollback): boole
   })
 }
 
-/** Returns the time by which the holder has recorded every reply that was sent before the rollback ended. */
-function repliesRecordedBy(history: History, { process }: Hold, { to }: Rollback): number {
+/**
+ * Returns the time by which the holder's process must have received and recorded all replies that the server
+ * sent before the failover ended.
+ */
+function replyRecordingDeadline(history: History, { process }: Hold, { to }: Rollback): number {
   const stall = history
     .stalls(process)
     .filter(({ from }) => from <= to + MAX_REPLY_TRANSIT_MS)
@@ -153,16 +161,17 @@ function repliesRecordedBy(history: History, { process }: Hold, { to }: Rollback
 }
 
 /**
- * Returns the time from which a new primary may reissue one of this owner's fencing tokens, because a
- * failover lost the grant. Only grants up to time `at` count. Returns `Infinity` if no grant was lost. Other
- * faults cannot repeat a token, because the safety run restores every token counter that it removes.
+ * Returns the time from which a new primary may issue this owner's fencing token a second time, because a
+ * failover lost the acquisition. Considers only acquisitions up to time `at`, and returns `Infinity` if none
+ * was lost. Only failovers matter here, because the test harness restores any token counter that it deletes.
  */
 export function tokenLostAt(history: History, hold: Hold, at: number = Infinity): number {
   const [firstGrant, ...nestedGrants] = hold.ownership.grants
   const losses = history.rollbacksOf(hold.lock).filter((rollback) => {
     const isGrantLost = (grant: Grant): boolean =>
-      grant.to <= at && whyGrantLost(history, grant, rollback) !== undefined
-    // A renewal proves that the first grant survived, but not that a nested one did.
+      grant.to <= at && causeOfLostGrant(history, grant, rollback) !== undefined
+    // A successful renewal after the failover proves that the owner's first acquisition survived. It proves
+    // nothing about re-entrant acquisitions.
     return (
       nestedGrants.some(isGrantLost) || (isGrantLost(firstGrant) && !isRenewedAfter(history, hold, rollback))
     )
@@ -170,19 +179,23 @@ export function tokenLostAt(history: History, hold: Hold, at: number = Infinity)
   return Math.min(...losses.map(({ takeoverAt }) => takeoverAt))
 }
 
-/** Returns why the rollback may have lost this grant, or undefined if the new primary must have it. */
-function whyGrantLost(history: History, grant: Grant, rollback: Rollback): Cause | undefined {
+/**
+ * Returns the kind of data loss by which a failover may have discarded this lock acquisition. Returns
+ * undefined if the acquisition must have survived on the new primary.
+ */
+function causeOfLostGrant(history: History, grant: Grant, rollback: Rollback): Cause | undefined {
   const { hold } = grant.attempt
   if (hold === undefined || !intersects(grant, { from: rollback.from - REPLICATION_LAG_MS, to: rollback.to }))
     return undefined
   const confirmation = confirmationOf(history, hold)
-  // A grant with too few acknowledgements is a bug, so no fault excuses it. A grant that all replicas
-  // acknowledged cannot be lost, because the promoted replica has it.
+  // If too few replicas acknowledged the acquisition ('short'), that is a library bug and must not be blamed
+  // on the fault. If all replicas acknowledged it, the acquisition cannot be lost, because the promoted
+  // replica has it.
   if (confirmation === 'short') return undefined
   const mayBeMissing = confirmation === 'alone' || confirmation < (history.config.replicas ?? 0)
   if (mayBeMissing && CAUSES[rollback.why].losesGrants && grant.to >= rollback.from) return rollback.why
-  // The worker saw no replicas and so waited for none, but a replica may have reconnected and been promoted
-  // since.
+  // The worker saw no replicas, so it did not wait for an acknowledgement. A replica may have reconnected
+  // afterwards and been promoted without having received the acquisition.
   return confirmation === 'alone' && history.config.acks !== undefined ? 'uncounted' : undefined
 }
 

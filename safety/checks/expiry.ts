@@ -8,15 +8,16 @@ import { isLongStall, lengthInside } from '../history/intervals.js'
 import type { Hold, History } from '../history/history.js'
 
 /**
- * When a holder was notified that its lease had expired. Delays count from the earliest moment at which
- * another caller could get the lock, so a negative delay means that the notification came in time.
+ * Records how late a holder was notified that its lease had expired. The delay is measured from the earliest
+ * moment at which another caller could acquire the lock. A negative delay means that the holder was notified
+ * in time.
  */
 export interface LossSignalDelay {
   readonly hold: Hold
   readonly at: number
-  /** The delay of the notification in ms, including stalls. */
+  /** The delay of the notification in ms, including any time for which the holder's process was paused. */
   readonly ms: number
-  /** The delay excluding stalls of the holder's process. */
+  /** The delay of the notification in ms, excluding any time for which the holder's process was paused. */
   readonly runningMs: number
 }
 
@@ -32,14 +33,14 @@ export function measureLateness(history: History): LossSignalDelay[] {
   return history.holds.flatMap((hold) => {
     if (hold.lost?.reason !== 'expired') return []
     const { at } = hold.lost
-    const earliestGrant = hold.ownership.until + Math.min(...hold.ownership.ttls.map(driftAllowanceMs))
-    const delayMs = at - earliestGrant
+    const earliestNextGrantAt = hold.ownership.until + Math.min(...hold.ownership.ttls.map(driftAllowanceMs))
+    const delayMs = at - earliestNextGrantAt
     const stalledMs = lengthInside({ from: hold.ownership.until, to: at }, history.stalls(hold.process))
     return [{ hold, at, ms: delayMs, runningMs: delayMs - stalledMs }]
   })
 }
 
-/** The longest stall that a worker's stall detector can miss. */
+/** The longest event loop stall that a worker process might not detect and record. */
 const UNDETECTED_STALL_MS = 8
 
 export function checkLossSignalTiming(history: History): Finding[] {

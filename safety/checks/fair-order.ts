@@ -9,8 +9,8 @@ const RECOVERY_MS = 3_000
 /** A waiter that cannot reach the server for this long may lose its queue entry. */
 const MIN_EVICTING_OUTAGE_MS = 1_000
 /**
- * After a waiter's outage ends, another caller may still remove the waiter's expired queue entry for this
- * long.
+ * A waiter's queue entry can expire while the waiter cannot reach the server. This is how long after such an
+ * outage another caller may still remove the expired entry.
  */
 const EVICTION_WINDOW_MS = 1_000
 
@@ -51,16 +51,16 @@ function outermostHolds(holds: readonly Hold[]): Hold[] {
 }
 
 function findQueueOrders(snapshots: readonly Snapshot[]): QueueOrder[] {
-  const orders = new Map<string, QueueOrder>()
+  const orderByWaiterPair = new Map<string, QueueOrder>()
   for (const snapshot of snapshots) {
     snapshot.queue.forEach((first, i) => {
       for (const second of snapshot.queue.slice(i + 1)) {
-        orders.set(`${first} ${second}`, { first, second, snapshot })
-        orders.delete(`${second} ${first}`)
+        orderByWaiterPair.set(`${first} ${second}`, { first, second, snapshot })
+        orderByWaiterPair.delete(`${second} ${first}`)
       }
     })
   }
-  return [...orders.values()]
+  return [...orderByWaiterPair.values()]
 }
 
 /** Reports calls that overtook a waiter which was already in the queue when the call began. */
@@ -95,8 +95,9 @@ function checkOvertaking(history: History, { first, second, snapshot }: OrderedH
   const failovers = history.faults.filter((fault) =>
     rollbacks.some((rollback) => intersects(fault, rollback)),
   )
-  const recoveries = failovers.map(({ to }) => ({ from: to, to: to + RECOVERY_MS }))
-  // Lost notifications do not justify overtaking a waiter, because its polls keep its queue entry alive.
+  const recoverySpans = failovers.map(({ to }) => ({ from: to, to: to + RECOVERY_MS }))
+  // Do not count lost Pub/Sub notifications as an outage. The waiter still polls the server, so it keeps its
+  // position in the queue and must not be overtaken.
   const outages = history
     .disruptions(first.process)
     .filter((span) => !('fault' in span && span.fault === NOTIFICATIONS_LOST))
@@ -105,7 +106,7 @@ function checkOvertaking(history: History, { first, second, snapshot }: OrderedH
     from,
     to: to - from < MIN_EVICTING_OUTAGE_MS ? to : to + EVICTION_WINDOW_MS,
   }))
-  const disruptions = [...evictionRiskSpans, ...recoveries]
+  const disruptions = [...evictionRiskSpans, ...recoverySpans]
   if (disruptions.some(({ from, to }) => from <= first.grantedAt && to >= snapshot.from)) return []
   const message = `call ${second.call} was granted before ${first.call}, which was ahead of it in the queue`
   return [

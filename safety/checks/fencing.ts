@@ -5,9 +5,9 @@ import type { Finding } from './findings.js'
 import type { Hold, History } from '../history/history.js'
 
 /**
- * Checks that each fencing token is higher than the tokens of all earlier grants. The same owner may get the
- * same token again. Grants that a failover lost are exempt. A forced release or a lost renewal is no
- * exception, because neither changes the token counter.
+ * Checks that each fencing token is higher than the tokens of all earlier acquisitions. There are two
+ * exceptions: the same owner may get the same token again, and acquisitions that a failover lost are ignored.
+ * The rule still applies after a forced release or a lost renewal, because neither changes the token counter.
  */
 export function checkTokens(history: History): Finding[] {
   return fencedLockNames(history).flatMap((lock) => {
@@ -17,29 +17,30 @@ export function checkTokens(history: History): Finding[] {
       const previousHighestHold = highestTokenHold
       if (tokenOf(hold) > tokenOf(highestTokenHold)) highestTokenHold = hold
       if (previousHighestHold === undefined || areTokensOrdered(previousHighestHold, hold)) return []
-      const conflict = findConflictingHold(history, hold, holds)
-      return conflict === undefined ? [] : [createTokenFinding(conflict, hold)]
+      const conflictingHold = findConflictingHold(history, hold, holds)
+      return conflictingHold === undefined ? [] : [createTokenFinding(conflictingHold, hold)]
     })
   })
 }
 
 /**
- * Returns an earlier hold whose token is out of order with this hold's token. If a fault removed this hold,
- * its grant may have been recorded after the next holder's grant. In that case this hold's token only has to
- * be unique, and higher than all tokens from before the removal.
+ * Returns an earlier acquisition whose fencing token should be lower than the token of `hold`, but is not.
+ *
+ * If a fault deleted the lock of `hold`, the next holder may have recorded its acquisition first. The token
+ * of `hold` then only has to be unique, and higher than all tokens issued before the deletion.
  */
 function findConflictingHold(history: History, hold: Hold, holds: readonly Hold[]): Hold | undefined {
-  const isTokenKept = (candidate: Hold): boolean =>
+  const tokenSurvivedFailovers = (candidate: Hold): boolean =>
     tokenLostAt(history, candidate, candidate.grantedAt) > hold.grantedAt
-  if (!isTokenKept(hold)) return undefined
-  const orderedUntil = Math.min(hold.grantedAt, ...excusesOf(history, hold).map(({ from }) => from))
+  if (!tokenSurvivedFailovers(hold)) return undefined
+  const orderRequiredUntil = Math.min(hold.grantedAt, ...excusesOf(history, hold).map(({ from }) => from))
   return holds
     .slice(0, holds.indexOf(hold))
     .find(
       (earlierHold) =>
         !areTokensOrdered(earlierHold, hold) &&
-        (earlierHold.grantedAt <= orderedUntil || earlierHold.token === hold.token) &&
-        isTokenKept(earlierHold),
+        (earlierHold.grantedAt <= orderRequiredUntil || earlierHold.token === hold.token) &&
+        tokenSurvivedFailovers(earlierHold),
     )
 }
 

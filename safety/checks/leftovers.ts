@@ -1,4 +1,7 @@
-/** Checks for leftovers: owners without a lease, excess hold counts, unclean worker exits and remaining keys. */
+/**
+ * Checks that nothing is left behind: owner IDs that no caller holds, re-entry counts that are too high,
+ * workers that did not exit cleanly, and Redis keys that remain after the run.
+ */
 import type { Finding } from './findings.js'
 import type { RemainingKey } from '../history/events.js'
 import { UNLEASED_PREFIX } from '../workloads/unleased-permits.js'
@@ -12,17 +15,17 @@ import type { Attempt, Hold, Snapshot, History } from '../history/history.js'
 import type { LockSpec } from '../workloads/lock-specs.js'
 
 /**
- * The time allowed for removing an owner from the server, counted from the end of its call or of the last
- * fault.
+ * How long an owner ID may stay on the server after its call has ended. If a fault disrupted the worker, the
+ * time is counted from the recovery instead.
  */
-const RELEASE_WITHIN_MS = 2_500
+const MAX_RELEASE_DELAY_MS = 2_500
 /** Commands may fail for this long after a fault, until the client has reconnected. */
 const RECOVERY_MS = 1_000
 /** A timer may fire this much early. */
 const TIMER_TOLERANCE_MS = 1
 /**
- * How far to look back for calls that may have acquired an orphaned permit, from when the permit was first
- * seen.
+ * A permit that no caller holds is traced to the acquire calls that may have created it. This is how far to
+ * search back for such calls, starting from the first snapshot that showed the permit.
  */
 const PERMIT_LOOKBACK_MS = 6_000
 
@@ -30,18 +33,18 @@ const PERMIT_LOOKBACK_MS = 6_000
  * The time span in which server snapshots showed one owner or permit, either as a holder or as a queued
  * waiter.
  */
-interface Sighting extends Span {
+interface OwnerSighting extends Span {
   readonly field: string
   readonly lock: string
   readonly queued: boolean
 }
 
-function queueEntryOf({ lock, field: owner }: Sighting, { from, to }: Span) {
+function queueEntryOf({ lock, field: owner }: OwnerSighting, { from, to }: Span) {
   return { lock, owner, from, to }
 }
 
 /** The worker process and the calls that are responsible for an owner or permit seen on the server. */
-interface Attribution {
+interface ResponsibleWorker {
   readonly process: string
   /** The latest time at which the server may still show the owner. */
   readonly limit: number
@@ -49,13 +52,16 @@ interface Attribution {
   readonly calls: readonly Attempt[]
 }
 
-/** Reports owners that stayed on the server too long although none of their calls held a lease. */
+/**
+ * Reports a violation for each owner ID that stayed on the server for too long while no caller held the lock
+ * under that ID.
+ */
 export function checkOrphanedOwners(history: History): Finding[] {
-  const attributeSighting = createAttributor(history)
-  return findSightings(history.snapshots).flatMap((sighting) => {
-    const attribution = attributeSighting(sighting)
-    if (attribution === undefined) return []
-    const { process, limit, state, calls } = attribution
+  const findResponsibleWorker = createWorkerLookup(history)
+  return findOwnerSightings(history.snapshots).flatMap((sighting) => {
+    const responsibleWorker = findResponsibleWorker(sighting)
+    if (responsibleWorker === undefined) return []
+    const { process, limit, state, calls } = responsibleWorker
     const overdueMs = sighting.to - limit
     if (overdueMs <= 0) return []
     const queueLabel = sighting.queued ? 'in the queue ' : ''
@@ -75,12 +81,12 @@ export function checkOrphanedOwners(history: History): Finding[] {
 }
 
 /**
- * Returns, for each owner, the span from the first to the last snapshot that showed the owner. Two kinds of
- * field are ignored: the placeholder owner that enforces `minHold`, and expired readers. An expired reader's
- * field has the count 0 and stays until the last reader releases.
+ * Returns, for each owner ID, the time span from the first to the last server snapshot that showed it. Two
+ * kinds of entry are ignored: the placeholder owner that enforces `minHold`, and expired readers. An expired
+ * reader stays in the lock's hash with a count of 0 until the last reader releases.
  */
-function findSightings(snapshots: readonly Snapshot[]): Sighting[] {
-  const sightingsByKey = new Map<string, Sighting>()
+function findOwnerSightings(snapshots: readonly Snapshot[]): OwnerSighting[] {
+  const sightingsByKey = new Map<string, OwnerSighting>()
   for (const { holders, queue, lock, from, to } of snapshots) {
     const owners = [
       ...holders.filter(({ count }) => count > 0).map(({ field }) => ({ field, queued: false })),
@@ -95,8 +101,8 @@ function findSightings(snapshots: readonly Snapshot[]): Sighting[] {
   return [...sightingsByKey.values()]
 }
 
-function createAttributor(history: History): (sighting: Sighting) => Attribution | undefined {
-  const processByClientId = new Map(history.holds.map(({ owner, process }) => [clientOf(owner), process]))
+function createWorkerLookup(history: History): (sighting: OwnerSighting) => ResponsibleWorker | undefined {
+  const processByClientId = new Map(history.holds.map(({ owner, process }) => [clientIdOf(owner), process]))
   const ownerCalls = callsByOwner(history)
   const attempts = indexAttempts(history)
   return (sighting) => {
@@ -105,7 +111,8 @@ function createAttributor(history: History): (sighting: Sighting) => Attribution
     if (callsOfOwner !== undefined) {
       const { process, calls } = callsOfOwner
       const lastGrantedAt = Math.max(...calls.map(({ hold }) => hold?.grantedAt ?? 0))
-      // The first grant took the owner out of the queue. Nested calls and local hand-overs do not touch the queue.
+      // The owner left the queue when it first acquired the lock. Later acquisitions under the same owner ID
+      // happen within the process and do not change the queue.
       const dequeueSpan = calls[0]?.hold?.ownership.grants[0] ?? { from: lastGrantedAt, to: lastGrantedAt }
       if (sighting.queued && wasRestored(history, queueEntryOf(sighting, dequeueSpan))) return undefined
       return sighting.queued
@@ -122,9 +129,9 @@ function createAttributor(history: History): (sighting: Sighting) => Attribution
             limit: deadlineAfterRelease(history, lockAttempts, { sighting, tenure: callsOfOwner }),
           }
     }
-    // A permit ID does not identify its owner.
+    // Owner IDs start with a client ID and a colon. Permit IDs do not, so they cannot be mapped to a process.
     const isPermit = !sighting.field.includes(':')
-    const process = isPermit ? undefined : processByClientId.get(clientOf(sighting.field))
+    const process = isPermit ? undefined : processByClientId.get(clientIdOf(sighting.field))
     const state = 'never had a lease'
     if (sighting.queued && wasRestored(history, queueEntryOf(sighting, sighting))) return undefined
     if (process !== undefined)
@@ -134,15 +141,15 @@ function createAttributor(history: History): (sighting: Sighting) => Attribution
         state,
         limit: deadlineAfterCall(history, lockAttempts, { sighting, process }),
       }
-    return isPermit ? attributePermit(history, lockAttempts, sighting) : undefined
+    return isPermit ? findWorkerForPermit(history, lockAttempts, sighting) : undefined
   }
 }
 
-function attributePermit(
+function findWorkerForPermit(
   history: History,
   attempts: SpanIndex<Attempt>,
-  sighting: Sighting,
-): Attribution | undefined {
+  sighting: OwnerSighting,
+): ResponsibleWorker | undefined {
   const { from } = sighting
   const recentAttempts = attempts.during({ from: from - PERMIT_LOOKBACK_MS, to: from })
   const deadlines = [...new Set(recentAttempts.map(({ process }) => process))].map((process) =>
@@ -170,11 +177,14 @@ function spanOf({ invokedAt, endedAt = Infinity }: Attempt): Span {
   return { from: invokedAt, to: endedAt }
 }
 
-/** Returns the latest time at which a call that got no lease may still have an owner on the server. */
+/**
+ * Returns the latest time at which the server may still show the owner ID of an acquire call that failed or
+ * was cancelled.
+ */
 function deadlineAfterCall(
   history: History,
   attempts: SpanIndex<Attempt>,
-  { sighting, process }: { readonly sighting: Sighting; readonly process: string },
+  { sighting, process }: { readonly sighting: OwnerSighting; readonly process: string },
 ): number {
   const callEndTimes = attempts
     .during({ from: sighting.from, to: sighting.from })
@@ -187,7 +197,7 @@ function deadlineAfterCall(
 function deadlineAfterRelease(
   history: History,
   attempts: SpanIndex<Attempt>,
-  { sighting, tenure }: { readonly sighting: Sighting; readonly tenure: OwnerCalls },
+  { sighting, tenure }: { readonly sighting: OwnerSighting; readonly tenure: OwnerCalls },
 ): number {
   const { process, calls } = tenure
   const callEndTimes = calls.map((call) => callSpan(call).to)
@@ -198,16 +208,19 @@ function deadlineAfterRelease(
     ({ from, to }) => from - REPLICATION_LAG_MS <= endedAt && endedAt <= to + RECOVERY_MS,
   )
   const hold = lastCall?.hold
-  if (hold?.released?.outcome === 'released' && !mayBeRolledBack && !mayBeHandedOn(attempts, hold))
+  if (hold?.released?.outcome === 'released' && !mayBeRolledBack && !mayHaveLocalHandOver(attempts, hold))
     return endedAt
   return releaseDeadline(history, sighting, { process, endedAt })
 }
 
 /**
- * Whether the lock may have been handed to a waiter in the same process just as that waiter gave up. The
- * library then releases the lock on the server slightly later.
+ * Returns whether the holder may have passed the lock to a waiter in the same process just as that waiter
+ * gave up. In that case, the library releases the lock on the server slightly later than usual.
  */
-function mayBeHandedOn(attempts: SpanIndex<Attempt>, { process, lock, releaseAt, released }: Hold): boolean {
+function mayHaveLocalHandOver(
+  attempts: SpanIndex<Attempt>,
+  { process, lock, releaseAt, released }: Hold,
+): boolean {
   if (releaseAt === undefined || released === undefined) return false
   return attempts
     .during({ from: releaseAt, to: released.at })
@@ -216,27 +229,28 @@ function mayBeHandedOn(attempts: SpanIndex<Attempt>, { process, lock, releaseAt,
 
 function releaseDeadline(
   history: History,
-  sighting: Sighting,
+  sighting: OwnerSighting,
   { process, endedAt }: { readonly process: string; readonly endedAt: number },
 ): number {
   const exit = history.exits.get(process)
-  // A dead process cannot release, so its owner stays until the TTL expires.
+  // A worker that has exited cannot release its lock, so its owner ID stays on the server until the TTL
+  // expires.
   if (exit !== undefined && exit.at <= sighting.to) return Infinity
   const recoveryTimes = history
     .disruptions(process)
     .filter(({ from }) => from <= sighting.to)
     .map(({ to }) => to + RECOVERY_MS)
-  // If the release was rolled back, the owner stays until the TTL expires. The next snapshot may come long
-  // after the rollback.
+  // If a failover undid the release, the owner ID stays on the server until the TTL expires. Search for such
+  // failovers from the end of the call, because the first snapshot that shows the owner may be much later.
   const lookbackStart = Math.min(sighting.from, endedAt)
   const restoredKeyExpiries = [...history.rollbacksOf(sighting.lock), ...history.undoneReleases]
     .filter(({ from, to }) => from <= sighting.to && to >= lookbackStart)
     .map(({ to }) => to + history.config.longestTtlMs)
-  return Math.max(Math.max(endedAt, ...recoveryTimes) + RELEASE_WITHIN_MS, ...restoredKeyExpiries)
+  return Math.max(Math.max(endedAt, ...recoveryTimes) + MAX_RELEASE_DELAY_MS, ...restoredKeyExpiries)
 }
 
 /** Returns the client ID, the prefix that all owners of one process share. */
-function clientOf(owner: string): string {
+function clientIdOf(owner: string): string {
   return owner.slice(0, Math.max(0, owner.indexOf(':')))
 }
 
@@ -254,7 +268,7 @@ export function checkHoldCounts(history: History): Finding[] {
   )
 }
 
-/** The calls of one owner. */
+/** All acquire calls that used the same owner ID on one lock, and the worker process that made them. */
 interface OwnerCalls {
   readonly process: string
   readonly calls: readonly Attempt[]
@@ -263,7 +277,7 @@ interface OwnerCalls {
 function callsByOwner(history: History): Map<string, OwnerCalls> {
   const attemptsByOwner = new Map<string, Attempt[]>()
   for (const attempt of history.attempts.values()) {
-    for (const field of fieldsOf(history, attempt)) {
+    for (const field of holderFieldsOf(history, attempt)) {
       const key = `${attempt.lock} ${field}`
       const existingAttempts = attemptsByOwner.get(key)
       if (existingAttempts === undefined) attemptsByOwner.set(key, [attempt])
@@ -278,10 +292,10 @@ function callsByOwner(history: History): Map<string, OwnerCalls> {
 }
 
 /**
- * Returns the owner fields or permit IDs that a call may have written on the server. A nested call that
- * failed may still have incremented the hold count of the enclosing call's owner.
+ * Returns the owner IDs or permit IDs that an acquire call may have written to the server. A re-entrant call
+ * that failed may still have incremented the hold count under the outer call's owner ID.
  */
-function fieldsOf(history: History, { hold, parent, lock, side }: Attempt): readonly string[] {
+function holderFieldsOf(history: History, { hold, parent, lock, side }: Attempt): readonly string[] {
   if (hold !== undefined) return hold.fields
   const parentAttempt = parent === undefined ? undefined : history.attempts.get(parent)
   return parentAttempt?.lock === lock && parentAttempt.side === side ? (parentAttempt.hold?.fields ?? []) : []
@@ -289,8 +303,9 @@ function fieldsOf(history: History, { hold, parent, lock, side }: Attempt): read
 
 /**
  * Returns the highest re-entry count that the server may show for an owner. Normally that is the number of
- * active calls. If a nested command has an unknown outcome, the library stops updating the count until the
- * last release. So after a fault or a timeout, the limit is the owner's deepest nesting.
+ * the owner's active calls. After a fault or a timeout, the library may not know whether a re-entrant command
+ * ran, and stops updating the count until the last release. The limit is then the deepest nesting that the
+ * owner reached.
  */
 function maxHoldCount(history: History, ownerCalls: OwnerCalls, snapshot: Snapshot): number {
   const { process, calls } = ownerCalls
@@ -382,23 +397,26 @@ function describeKey({ key, ttlMs, value }: RemainingKey): string {
 }
 
 /**
- * Whether a key may remain after the run: an expiring tombstone, a token counter, or a semaphore with all its
- * permits.
+ * Returns whether a Redis key is allowed to exist after the test run. Allowed keys include fencing token
+ * counters, semaphores with all permits available, and records of past releases (tombstones) that have a TTL.
  */
 export function mayRemain(locks: readonly LockSpec[], { key, ttlMs, value }: RemainingKey): boolean {
-  // No reservation key may remain, even with a TTL. Its name resembles that of a tombstone, but a reservation
-  // must expire within seconds after its waiter leaves.
+  // A reservation key, which reserves a lock for a waiter, must expire within seconds after the waiter
+  // leaves. Reject it first, because its name would also match the pattern for release records below.
   if (key.endsWith(':reservation')) return false
-  // A killed worker can leave a latch behind. Idempotency records and unleased semaphores must have a TTL.
+  // A latch key may remain without a TTL, because its worker may have been killed. The next condition allows
+  // semaphores without leases, and the keys that deduplicate retried commands, but only if they have a TTL.
   if (key.startsWith(LATCH_PREFIX)) return true
   if (
     [LATCH_PREFIX, UNLEASED_PREFIX].some((prefix) => key.startsWith(prefix) || key.includes(`{${prefix}`)) &&
     ttlMs >= 0
   )
     return true
-  // A killed worker's presence record must have a TTL.
+  // A killed worker leaves behind the key that describes its process. That key is allowed only if it has a
+  // TTL.
   if (key.startsWith('holdfast_process:')) return ttlMs >= 0
-  // The hand-over workload uses fenced locks and semaphores, whose counters never expire.
+  // The workload that tests wake-up notifications uses fenced locks and semaphores. Their counter keys never
+  // expire, so they may remain.
   if (key.startsWith(HAND_OVER_PREFIX) || key.includes(`{${HAND_OVER_PREFIX}`)) return true
   return locks.some(({ name, kind, permits }) => {
     if (kind === 'permits' && key === name) return ttlMs < 0 && value === String(permits)

@@ -10,20 +10,20 @@ const REGRANT_SLACK_MS = 1_000
  * How long after its own timeout a call may settle. The slack is generous because the check looks for hangs,
  * not slowness: the workers, their proxies and up to seven servers share one machine.
  */
-const SETTLE_SLACK_MS = 5_000
+const TIMEOUT_TOLERANCE_MS = 5_000
 /**
  * A call without a timeout must settle within this time, not counting the time during which faults were
  * active.
  */
-const UNLIMITED_WAIT_BOUND_MS = 40_000
+const MAX_WAIT_WITHOUT_TIMEOUT_MS = 40_000
 /**
  * How long a call without a timeout may wait for a read/write lock while the lock is free. Waiting while the
  * lock is held is checked in `starvation.ts`.
  */
 const READ_WRITE_WAIT_BOUND_MS = 10_000
 /**
- * How long a multi-lock may hold one member while it waits for the next. A caller that waits less than this
- * for a member is therefore not a sign of a stuck lock.
+ * How long a multi-lock may hold one of its locks while it waits for the next one. Another caller may have to
+ * wait this long for one of those locks, so shorter waits do not indicate a stuck lock.
  */
 const MAX_MEMBER_WAIT_MS = 2_000
 
@@ -33,11 +33,15 @@ export interface Regrant {
   readonly lock: string
   /** The time of the next grant, or undefined if there was none. */
   readonly at: number | undefined
-  /** The time until that grant, excluding time in which the lock or one of its members was held. */
+  /**
+   * The time from the end of the fault to the next acquisition. Excludes any time in which the lock, or one
+   * of a multi-lock's member locks, was held.
+   */
   readonly idleMs: number
   /**
-   * The part of `idleMs` that has no explanation. Other faults, coordinator stalls, queue entries restored by
-   * a rollback, and waits for other members of a multi-lock all count as explanations.
+   * The part of `idleMs` for which no known cause kept the lock idle. The known causes are another fault, a
+   * stall of the test coordinator, a stale queue entry that a failover restored, and a multi-lock waiting for
+   * one of its other locks.
    */
   readonly unexplainedMs: number
 }
@@ -54,23 +58,23 @@ export function measureRegrants(history: History): Regrant[] {
 }
 
 /**
- * Returns the spans in which a member of a multi-lock may legitimately be unheld: another member was held,
- * and no caller was waiting for this member on its own.
+ * Returns the time spans in which `lock` was idle for a valid reason: it belongs to a multi-lock, and another
+ * lock of that multi-lock was held. Spans in which a caller was waiting for `lock` alone are excluded.
  */
-function spansBlockedByOtherMembers(history: History, lock: string, afterFault: Span): Span[] {
+function spansBlockedByOtherMembers(history: History, lock: string, spanAfterFault: Span): Span[] {
   const multiLocks = history.config.locks.filter(({ members = [] }) =>
     members.some(({ name }) => name === lock),
   )
   if (multiLocks.length === 0) return []
-  const directWaits = [...history.attempts.values()]
+  const singleLockWaitSpans = [...history.attempts.values()]
     .filter((attempt) => attempt.lock === lock && attempt.whole === undefined)
     .map(({ invokedAt, endedAt = history.end }) => ({ from: invokedAt, to: endedAt }))
-    .filter((wait) => lengthInside(wait, [afterFault]) > MAX_MEMBER_WAIT_MS)
+    .filter((wait) => lengthInside(wait, [spanAfterFault]) > MAX_MEMBER_WAIT_MS)
   const otherMembers = multiLocks.flatMap(({ members = [] }) => members.filter(({ name }) => name !== lock))
   const heldSpans = otherMembers.flatMap(({ name }) =>
-    history.holdsOf(name).map((hold) => intersection(believedSpan(hold), afterFault)),
+    history.holdsOf(name).map((hold) => intersection(believedSpan(hold), spanAfterFault)),
   )
-  return heldSpans.filter((span) => !directWaits.some((wait) => intersects(wait, span)))
+  return heldSpans.filter((span) => !singleLockWaitSpans.some((wait) => intersects(wait, span)))
 }
 
 function measureRegrant(
@@ -120,11 +124,12 @@ export function checkWaiting(history: History): Finding[] {
     if (isUnsettled && exit?.killed === true) return []
     const span = { from: attempt.invokedAt, to: attempt.endedAt ?? exit?.at ?? history.end }
     const maxWaitMs = waitLimitMs(history, attempt)
-    const exitedUnsettled = isUnsettled && exit !== undefined
-    // Most calls settle in time, so skip computing the excluded spans for them.
-    if (span.to - span.from <= maxWaitMs && !exitedUnsettled) return []
-    const waitedMs = countedWaitMs(history, attempt, span)
-    if (waitedMs <= maxWaitMs && !exitedUnsettled) return []
+    const exitedWithPendingCall = isUnsettled && exit !== undefined
+    // Return early if the call finished within its limit. This avoids computing how much of the wait was
+    // caused by faults and stalls.
+    if (span.to - span.from <= maxWaitMs && !exitedWithPendingCall) return []
+    const waitedMs = waitCountedAgainstLimitMs(history, attempt, span)
+    if (waitedMs <= maxWaitMs && !exitedWithPendingCall) return []
     const message = isUnsettled
       ? `call ${attempt.call} has not settled after ${waitedMs.toFixed(0)} ms`
       : `call ${attempt.call} settled after ${waitedMs.toFixed(0)} ms; the limit is ${maxWaitMs.toFixed(0)} ms`
@@ -133,11 +138,11 @@ export function checkWaiting(history: History): Finding[] {
 }
 
 function waitLimitMs(history: History, { waitMs, lock }: Attempt): number {
-  if (waitMs !== Infinity) return Math.max(waitMs, history.config.commandTimeoutMs) + SETTLE_SLACK_MS
-  return mayBeOvertaken(history, lock) ? READ_WRITE_WAIT_BOUND_MS : UNLIMITED_WAIT_BOUND_MS
+  if (waitMs !== Infinity) return Math.max(waitMs, history.config.commandTimeoutMs) + TIMEOUT_TOLERANCE_MS
+  return mayBeOvertaken(history, lock) ? READ_WRITE_WAIT_BOUND_MS : MAX_WAIT_WITHOUT_TIMEOUT_MS
 }
 
-function countedWaitMs(history: History, { process, waitMs, lock }: Attempt, span: Span): number {
+function waitCountedAgainstLimitMs(history: History, { process, waitMs, lock }: Attempt, span: Span): number {
   const stalls = history.stalls(process)
   const faults = waitMs === Infinity ? history.faultsOn(process) : []
   const heldSpans =

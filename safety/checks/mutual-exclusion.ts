@@ -33,20 +33,23 @@ export function leaseOverlaps(history: History): Overlap[] {
  * Whether two holds must not overlap. Two readers may overlap, and so may nested calls. Callers that hand a
  * lock over within a process must not overlap, although they share an owner ID.
  */
-function mustExcludeEachOther(history: History, first: Hold, second: Hold): boolean {
-  if (first.attempt.side === 'read' && second.attempt.side === 'read') return false
-  return history.root(first.attempt) !== history.root(second.attempt)
+function mustExcludeEachOther(history: History, firstHold: Hold, secondHold: Hold): boolean {
+  if (firstHold.attempt.side === 'read' && secondHold.attempt.side === 'read') return false
+  return history.root(firstHold.attempt) !== history.root(secondHold.attempt)
 }
 
-/** A set of granted holds, and the number of permits that they may have in total (1 for a lock). */
+/**
+ * The acquisitions that compete for one lock or semaphore, and the total number of permits that they may hold
+ * at once (1 for a lock).
+ */
 interface CompetingHolds {
   readonly holds: readonly Hold[]
   readonly permits: number
 }
 
 /**
- * Returns the parts of the span in which the holds exceed the permits, split wherever a hold or an excuse
- * starts or ends.
+ * Returns the parts of `span` in which more permits were held than exist. A new part begins whenever a holder
+ * acquires or releases, or a period of possible data loss starts or ends.
  */
 function findExcessSpans(history: History, { holds, permits }: CompetingHolds, span: Span): Overlap[] {
   if (totalPermits(holds) <= permits) return []
@@ -60,7 +63,7 @@ function findExcessSpans(history: History, { holds, permits }: CompetingHolds, s
     const activeHolds = holds.filter((hold) => believedSpan(hold).to > from)
     const excessPermits = totalPermits(activeHolds) - permits
     if (to === from || excessPermits <= 0) return []
-    const cause = causeOf(history, activeHolds, { at: from, over: excessPermits })
+    const cause = findExplainingDataLoss(history, activeHolds, { at: from, over: excessPermits })
     return [{ key: activeHolds[0]?.lock ?? '', from, to, calls: activeHolds.map(({ call }) => call), cause }]
   })
 }
@@ -70,10 +73,10 @@ function totalPermits(holds: readonly Hold[]): number {
 }
 
 /**
- * Returns the data loss that explains `over` excess permits at time `at`. Returns undefined if injected
- * faults cannot have removed that many permits.
+ * Returns the injected data loss that explains why too many permits were held at time `at`. `over` is the
+ * number of excess permits. Returns undefined if faults cannot have deleted that many permits.
  */
-function causeOf(
+function findExplainingDataLoss(
   history: History,
   holds: readonly Hold[],
   { at, over }: { readonly at: number; readonly over: number },
@@ -102,7 +105,7 @@ export function checkOverlap(history: History): Finding[] {
     }))
 }
 
-/** Checks that every server snapshot taken entirely within a hold shows that hold's owner. */
+/** Checks that a lock's holder appears in every server snapshot that was taken while it held the lock. */
 export function checkServerState(history: History): Finding[] {
   return history.simpleLockNames.flatMap((lock) => {
     const snapshots = history.snapshots.filter((snapshot) => snapshot.lock === lock)
@@ -149,14 +152,14 @@ function firstSnapshotIndexAfter(snapshots: readonly Snapshot[], at: number): nu
 /** Checks that a lease is reported as stolen only if an injected fault had removed it from the server. */
 export function checkStolenLeases(history: History): Finding[] {
   const stolenHolds = history.holds.filter((hold) => stolenAt(hold) !== undefined)
-  const explainedHolds = stolenHolds.filter((hold) =>
+  const holdsStolenByFault = stolenHolds.filter((hold) =>
     [...removalsOf(history, hold), ...excusesOf(history, hold)].some(
       ({ from }) => from <= (stolenAt(hold) ?? 0),
     ),
   )
-  const explainedCalls = new Set(explainedHolds.map(({ attempt }) => multiLockCallOf(attempt)))
+  const callsStolenByFault = new Set(holdsStolenByFault.map(({ attempt }) => multiLockCallOf(attempt)))
   return stolenHolds
-    .filter(({ attempt }) => !explainedCalls.has(multiLockCallOf(attempt)))
+    .filter(({ attempt }) => !callsStolenByFault.has(multiLockCallOf(attempt)))
     .map(({ call, lock, lost, released, grantedAt }) => ({
       check: 'theft',
       lock,
@@ -172,16 +175,17 @@ function stolenAt({ lost, released }: Hold): number | undefined {
 }
 
 /**
- * Returns the ID of the enclosing multi-lock call, or the attempt's own call ID if there is none. Members are
- * grouped by this ID, because losing one member makes the whole multi-lock stolen.
+ * Returns the ID of the multi-lock call that made this acquire attempt, or the attempt's own call ID for a
+ * single lock. The locks of a multi-lock are checked together, because losing any one of them causes the
+ * whole multi-lock to be reported as stolen.
  */
 function multiLockCallOf({ whole, call }: Attempt): string {
   return whole ?? call
 }
 
 /**
- * Reports leases that became held again after they were reported as lost. Members of a lost multi-lock are
- * exempt, because a renewal that is already under way may still extend them.
+ * Reports a violation if a lease became valid again after it had been reported as lost. The individual locks
+ * of a lost multi-lock are exempt, because a renewal that is already in flight may still extend them.
  */
 export function checkRevival(history: History): Finding[] {
   return history.revived

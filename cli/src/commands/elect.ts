@@ -18,7 +18,11 @@ import {
 
 const REFUSAL_RETRY_DELAY_MS = 1_000
 
-/** Runs a command while this process leads, restarting it in each term, and returns the exit code. @throws Exit */
+/**
+ * Campaigns for leadership and runs a command while this process is the leader. If leadership is lost and
+ * regained, the command is started again. Returns the exit code.
+ * @throws Exit
+ */
 export async function elect(
   name: string,
   argv: CommandArgv,
@@ -50,7 +54,7 @@ function runTerm(leader: Leader, command: SupervisedCommand): Promise<CommandOut
   return interruptible((interruptSignal) => {
     const campaignController = new AbortController()
     const signal = AbortSignal.any([interruptSignal, campaignController.signal])
-    const lead = async (term: Term): Promise<CommandOutcome> => {
+    const runAsLeader = async (term: Term): Promise<CommandOutcome> => {
       // Stop `leader.run` from starting another campaign if this term is lost. The `elect` function decides
       // whether to campaign again.
       campaignController.abort()
@@ -59,14 +63,15 @@ function runTerm(leader: Leader, command: SupervisedCommand): Promise<CommandOut
       return supervise(term, command)
     }
     return new Promise((resolve, reject) => {
-      leader.run({ signal }, (term) => lead(term).then(resolve, reject)).catch(reject)
+      leader.run({ signal }, (term) => runAsLeader(term).then(resolve, reject)).catch(reject)
     })
   })
 }
 
 /**
- * Runs a term after the first one. Unlike `runTerm`, this also retries when the server refuses the request,
- * because the first term has already shown that the user has the necessary permissions.
+ * Campaigns again after an earlier leadership term has ended, and runs the command. Unlike `runTerm`, this
+ * retries if the server refuses the request, because the earlier term proved that the user has the necessary
+ * permissions.
  */
 async function runNextTerm(leader: Leader, command: SupervisedCommand): Promise<CommandOutcome> {
   for (;;) {

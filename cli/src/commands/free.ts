@@ -15,8 +15,8 @@ export async function free(name: string, options: OutputOptions & { readonly yes
     if (lock === undefined) throw notHeldError(name, storeDescription)
     if (options.yes !== true) {
       await confirm(lock)
-      const current = await findLock(holdfast, name)
-      if (current !== undefined && formatOwners(current) !== formatOwners(lock))
+      const currentLock = await findLock(holdfast, name)
+      if (currentLock !== undefined && formatOwners(currentLock) !== formatOwners(lock))
         throw new Exit(EXIT_CODES.busy, `${quoted(name)} has a new holder: nothing was changed`)
     }
     const wasReleased = await forceRelease(holdfast, lock)
@@ -37,7 +37,7 @@ async function confirm({ name, holders, queue }: LockInUse): Promise<void> {
       `${quoted(name)} is held by ${describeProcess(holder)}${heldForText === '' ? '' : `, for ${heldForText}`}`,
     )
   }
-  log('A live holder keeps working until its next renewal, alongside the next holder')
+  log('A running holder notices the release only at its next renewal, so it may overlap with the next holder')
   const waiterCountText = `${String(queue.length)} ${queue.length === 1 ? 'is' : 'are'} waiting`
   const terminal = createInterface({ input: process.stdin, output: process.stderr })
   // If the user presses Ctrl-C or Ctrl-D at the prompt, treat the answer as "no".

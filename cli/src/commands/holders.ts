@@ -45,12 +45,14 @@ async function findPermitHolders(holdfast: Holdfast, name: string): Promise<read
 }
 
 /** Lists up to `MAX_LISTED_HOLDERS` distinct processes that hold permits. Returns undefined if none is known. */
-function describePermitHolders(permits: readonly Holder[]): string | undefined {
-  const knownProcesses = permits.filter(({ process }) => process !== undefined).map(describeProcess)
+function describePermitHolders(permitHolders: readonly Holder[]): string | undefined {
+  const knownProcesses = permitHolders.filter(({ process }) => process !== undefined).map(describeProcess)
   const listedProcesses = [...new Set(knownProcesses)].sort().slice(0, MAX_LISTED_HOLDERS)
   if (listedProcesses.length === 0) return undefined
-  const isComplete = permits.every((permit) => listedProcesses.includes(describeProcess(permit)))
-  return listedProcesses.join('; ') + (isComplete ? '' : ' and others')
+  const areAllHoldersListed = permitHolders.every((permit) =>
+    listedProcesses.includes(describeProcess(permit)),
+  )
+  return listedProcesses.join('; ') + (areAllHoldersListed ? '' : ' and others')
 }
 
 /**
@@ -64,8 +66,10 @@ export async function isHeldByParent(
 ): Promise<boolean> {
   if (kind.permits === undefined) {
     const locks = blockingLocks(holdfast, name, kind)
-    const counts = await Promise.all(locks.map((lock) => countEnclosing((owner) => lock.isHeldBy(owner))))
-    return counts.some((count) => count > 0)
+    const parentHolderCounts = await Promise.all(
+      locks.map((lock) => countEnclosing((owner) => lock.isHeldBy(owner))),
+    )
+    return parentHolderCounts.some((count) => count > 0)
   }
   const semaphore = holdfast.permitSemaphore(name)
   const enclosingPermitCount = await countEnclosing(async (id) => (await semaphore.remainingTime(id)) > 0)

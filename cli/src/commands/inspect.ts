@@ -51,8 +51,9 @@ async function readToken(
   { name, type, holders }: LockInUse,
 ): Promise<number | undefined> {
   const [holder] = holders
-  // A leader election is stored as a plain lock or a fair lock. Only the holder's `acquiredAs` field tells
-  // them apart. If the holder has not published that field yet, assume that the lock may be an election.
+  // A leader election is stored as a plain lock or a fair lock, so the stored type does not identify it. Only
+  // the holder's `acquiredAs` metadata does. If the holder has not published that metadata yet, assume that
+  // the lock may be an election.
   const kindsWithToken = holder?.acquiredAs === undefined ? ['lock', 'fairLock'] : ['leader', 'fencedLock']
   if (!kindsWithToken.includes(holder?.acquiredAs ?? type)) return undefined
   // Ignore errors: the ACL may forbid reading tokens if this user does not use fenced locks.

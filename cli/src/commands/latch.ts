@@ -12,10 +12,10 @@ export async function setLatch(
   options: OutputOptions & { readonly ttl?: number },
 ): Promise<void> {
   const ttl = options.ttl === undefined ? undefined : options.ttl * 1_000
-  const isSet = await withConnection(options, {}, (holdfast) =>
+  const wasCreated = await withConnection(options, {}, (holdfast) =>
     holdfast.countDownLatch(name).trySetCount(count, { ttl }),
   )
-  if (!isSet) throw new Exit(EXIT_CODES.busy, `The latch ${quoted(name)} is already set`)
+  if (!wasCreated) throw new Exit(EXIT_CODES.busy, `The latch ${quoted(name)} is already set`)
   printCount(name, count, options)
 }
 
@@ -35,7 +35,7 @@ export async function showLatch(name: string, options: OutputOptions): Promise<v
 /** Waits until a latch is open. @throws Exit if `-w` expires first */
 export async function waitForLatch(name: string, options: OutputOptions): Promise<void> {
   const deadlineMs = performance.now() + (options.wait ?? Infinity) * 1_000
-  const open = await withInspection(options, async (holdfast) => {
+  const isOpen = await withInspection(options, async (holdfast) => {
     const latch = holdfast.countDownLatch(name)
     // The count is read only to warn about a missing latch, so a failed read is ignored. The `tryWait` call
     // below keeps waiting through a server outage.
@@ -43,8 +43,8 @@ export async function waitForLatch(name: string, options: OutputOptions): Promis
     const waitTime = Math.max(0, deadlineMs - performance.now())
     return interruptible((signal) => latch.tryWait({ waitTime, signal }))
   })
-  if (options.json === true) print(formatJson({ name, open }))
-  if (!open) throw new Exit(EXIT_CODES.busy, `The latch ${quoted(name)} has not reached zero`)
+  if (options.json === true) print(formatJson({ name, open: isOpen }))
+  if (!isOpen) throw new Exit(EXIT_CODES.busy, `The latch ${quoted(name)} has not reached zero`)
 }
 
 /** Deletes a latch, which releases its waiters. @throws Exit if it does not exist */

@@ -75,13 +75,13 @@ function suggestStay({ code }: NodeJS.ErrnoException): void {
 
 async function acquire(holdfast: Holdfast, name: string, request: AcquireRequest): Promise<AnyLease> {
   const { signal, deadlineMs, conflictExitCode } = request
-  const attempt = (waitMs: number): Promise<AnyLease | undefined> =>
+  const tryAcquireWithin = (waitMs: number): Promise<AnyLease | undefined> =>
     acquireSelected(holdfast, name, { kind: request, waitMs, signal }).catch((error: unknown) => {
       if (error instanceof WaitTimeoutError) return undefined
       throw error
     })
   if (isNested()) {
-    const lease = await attempt(0)
+    const lease = await tryAcquireWithin(0)
     if (lease !== undefined) return lease
     if (await unlessAborted(signal, isHeldByParent(holdfast, name, request)))
       throw new Exit(conflictExitCode, nestedMessage(name))
@@ -91,12 +91,12 @@ async function acquire(holdfast: Holdfast, name: string, request: AcquireRequest
   const waitMessageTimer = setTimeout(() => {
     if (verbose) log(`Waiting for ${quoted(name)}`)
   }, REPORT_WAIT_AFTER_MS)
-  const lease = await attempt(Math.max(0, Math.ceil(deadlineMs - monotonicMs()))).finally(() => {
+  const lease = await tryAcquireWithin(Math.max(0, Math.ceil(deadlineMs - monotonicMs()))).finally(() => {
     clearTimeout(waitMessageTimer)
   })
   if (lease !== undefined) return lease
   if (!verbose) throw new Exit(conflictExitCode, '')
   const holders = await unlessAborted(signal, describeHolders(holdfast, name, request))
-  const state = holders === undefined ? 'busy' : `still held by ${holders}`
-  throw new Exit(conflictExitCode, `${quoted(name)} is ${state}`)
+  const lockStatusText = holders === undefined ? 'busy' : `still held by ${holders}`
+  throw new Exit(conflictExitCode, `${quoted(name)} is ${lockStatusText}`)
 }

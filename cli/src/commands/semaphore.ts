@@ -9,7 +9,7 @@ export async function showSemaphore(name: string, options: OutputOptions): Promi
   await withInspection(options, (holdfast) => printPermits(holdfast.permitSemaphore(name), options))
 }
 
-/** Sets the total number of permits. Holders keep theirs. */
+/** Sets the total number of permits. Permits that are already held stay valid. */
 export async function setSemaphore(name: string, permits: number, options: OutputOptions): Promise<void> {
   await withConnection(options, {}, async (holdfast) => {
     const semaphore = holdfast.permitSemaphore(name)

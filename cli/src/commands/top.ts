@@ -36,10 +36,10 @@ export async function top(
   }
   await withInspection(options, (holdfast) =>
     interruptible(async (interruptSignal) => {
-      const quit = new AbortController()
-      const signal = AbortSignal.any([interruptSignal, quit.signal])
+      const quitController = new AbortController()
+      const signal = AbortSignal.any([interruptSignal, quitController.signal])
       const quitOnQ = (key: string): void => {
-        if (key.toLowerCase() === 'q') quit.abort()
+        if (key.toLowerCase() === 'q') quitController.abort()
       }
       const restoreTerminal = options.json === true ? undefined : onKey(quitOnQ)
       const poller = new Poller(options.json === true ? log : showOutage)

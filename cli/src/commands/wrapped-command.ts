@@ -37,7 +37,9 @@ export function prepareCommand(
   }
 }
 
-/** Returns whether the command was interrupted by Ctrl-C or was forwarded INT, TERM or QUIT. */
+/**
+ * Returns whether the user pressed Ctrl-C, or holdfast forwarded SIGINT, SIGTERM or SIGQUIT to the command.
+ */
 export function wasAskedToEnd({ interrupted, forwardedSignals }: CommandOutcome): boolean {
   return interrupted || TERMINATING_SIGNALS.some((signal) => forwardedSignals.has(signal))
 }

@@ -3,7 +3,7 @@ import type { Command, Option } from 'commander'
 import type { CommandArgv } from '../commands/wrapped-command.js'
 import { EXIT_CODES, Exit } from '../exit.js'
 
-const EXAMPLE = 'as in: holdfast run nightly -- ./report.sh'
+const USAGE_EXAMPLE = 'as in: holdfast run nightly -- ./report.sh'
 
 /**
  * Rejects a command line in which the wrapped command does not follow `--`. Call this before Commander
@@ -18,7 +18,7 @@ export function checkSeparator(holdfast: Command, argv: readonly string[]): void
   if (extraOperand !== undefined)
     throw new Exit(
       EXIT_CODES.usage,
-      `Unexpected argument '${extraOperand}'. Put the command after --, ${EXAMPLE}`,
+      `Unexpected argument '${extraOperand}'. Put the command after --, ${USAGE_EXAMPLE}`,
     )
 }
 
@@ -34,21 +34,21 @@ export function commandOf(
     throw new Exit(EXIT_CODES.usage, 'Use either -c LINE or a command after --, not both')
   const countAfterSeparator = argv.includes('--') ? argv.length - argv.indexOf('--') - 1 : 0
   if (countAfterSeparator > operands.length)
-    throw new Exit(EXIT_CODES.usage, `Put the name of the lock before --, ${EXAMPLE}`)
+    throw new Exit(EXIT_CODES.usage, `Put the name of the lock before --, ${USAGE_EXAMPLE}`)
   if (file === undefined || countAfterSeparator !== operands.length)
-    throw new Exit(EXIT_CODES.usage, `Put the command after --, ${EXAMPLE}`)
+    throw new Exit(EXIT_CODES.usage, `Put the command after --, ${USAGE_EXAMPLE}`)
   return [file, ...args]
 }
 
 /** The arguments before `--` that are neither options nor their values. */
 function extractOperands(argv: readonly string[], options: readonly Option[]): readonly string[] {
   const operands: string[] = []
-  let isValue = false
+  let isOptionValue = false
   for (const arg of argv) {
-    if (isValue) isValue = false
+    if (isOptionValue) isOptionValue = false
     else if (arg === '--') break
     // This pattern matches options but not negative numbers, which Commander treats as operands.
-    else if (/^-[^\d.]/.test(arg)) isValue = takesNextArgument(arg, options)
+    else if (/^-[^\d.]/.test(arg)) isOptionValue = takesNextArgument(arg, options)
     else operands.push(arg)
   }
   return operands

@@ -8,7 +8,7 @@ const UNAVAILABLE_EXIT = { 69: 'the server is unavailable, or the name holds dat
 
 /** Defines the commands that inspect locks and servers. */
 export function addInspection(holdfast: Command): void {
-  addListings(holdfast)
+  addListCommands(holdfast)
   addLockCommands(holdfast)
   addSimpleCommand(holdfast, {
     usage: 'doctor',
@@ -26,7 +26,7 @@ export function addInspection(holdfast: Command): void {
     .option('--name <text>', 'name prefix for probe keys; must match your ACL')
 }
 
-function addListings(holdfast: Command): void {
+function addListCommands(holdfast: Command): void {
   addSimpleCommand(holdfast, {
     usage: 'ls [pattern]',
     description: 'list held locks, optionally matching a glob',
@@ -66,7 +66,7 @@ function addLockCommands(holdfast: Command): void {
     example: 'free orders:42',
     exits: {
       0: 'the lock was released',
-      1: 'not held, not confirmed, or the holder changed',
+      1: 'the lock is not held, you declined, or the holder changed',
       ...UNAVAILABLE_EXIT,
     },
     load: async () => (await import('../commands/free.js')).free,

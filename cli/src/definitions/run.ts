@@ -5,10 +5,10 @@ import { commandOf } from './command-arguments.js'
 import { integerParser, parseSeconds } from './values.js'
 
 const DEFAULT_LEASE_S = 30
-const MAX_HOLDER_LENGTH = 64
+const MAX_HOLDER_NAME_LENGTH = 64
 /** The limit for `--max-hold`, just below Node's maximum timer delay of 24.8 days. */
 const MAX_HOLD_DAYS = 24
-const DAY_S = 86_400
+const SECONDS_PER_DAY = 86_400
 
 const DURATIONS_HELP = 'Times are seconds, or durations such as 500ms, 30s, 5m, 2h and 1d.'
 
@@ -39,14 +39,14 @@ Example:
 
 Exit codes:
   the command's own, or 128 plus the signal that killed it
-  1         an enclosing holdfast holds this name
+  1         a parent holdfast process already holds this name
   64        the command line is wrong
   69        the server is unreachable at the start, or refuses the request
   70        holdfast failed
-  76        the term was lost during shutdown
+  76        leadership was lost during shutdown
   126, 127  the command is not executable, or was not found`
 
-/** Another spelling of an option, hidden from the help. */
+/** An alternative name for a command-line option. The alias is not shown in the help. */
 class Alias extends Option {
   readonly #attribute: string
 
@@ -80,7 +80,7 @@ export function addRun(holdfast: Command): void {
     .addOption(new Alias('--timeout <seconds>', 'wait').argParser(parseSeconds))
     .addOption(new Alias('--nb, --nonblocking', 'nonblock'))
     .addHelpText('after', RUN_HELP)
-  addLockKinds(command)
+  addLockKindOptions(command)
   addHolderOptions(command)
   command.action(
     async (name: string, operands: string[], { command: line }: { readonly command?: string }) => {
@@ -96,7 +96,7 @@ export function addRun(holdfast: Command): void {
 export function addElect(holdfast: Command): void {
   const command = addWrapperCommand(holdfast, 'elect', 'the name of the election')
     .description('run a command on one machine, with failover to the others')
-    .option('-v, --verbose', 'also log the start of the campaign')
+    .option('-v, --verbose', 'also log when this process starts waiting to be leader')
     .addHelpText('after', ELECT_HELP)
   addHolderOptions(command)
   command.action(
@@ -118,8 +118,8 @@ function addWrapperCommand(holdfast: Command, subcommand: string, nameHelp: stri
     .option('-c, --command <line>', 'run this command line with /bin/sh')
 }
 
-function addLockKinds(command: Command): void {
-  const kinds: readonly Option[] = [
+function addLockKindOptions(command: Command): void {
+  const lockKindOptions: readonly Option[] = [
     new Option('--fair', 'grant the lock in order of arrival'),
     new Option('-s, --read', 'take the read (shared) side of a read/write lock'),
     new Option('-x, --write', 'take the write (exclusive) side of a read/write lock'),
@@ -130,8 +130,8 @@ function addLockKinds(command: Command): void {
     new Alias('--shared', 'read'),
     new Alias('-e, --exclusive', 'write'),
   ]
-  const attributes = kinds.map((kind) => kind.attributeName())
-  for (const kind of kinds)
+  const attributes = lockKindOptions.map((kind) => kind.attributeName())
+  for (const kind of lockKindOptions)
     command.addOption(kind.conflicts(attributes.filter((attribute) => attribute !== kind.attributeName())))
 }
 
@@ -148,11 +148,11 @@ function addHolderOptions(command: Command): void {
 
 function parseMaxHold(text: string): number {
   const value = parseSeconds(text)
-  if (value > 0 && value <= MAX_HOLD_DAYS * DAY_S) return value
+  if (value > 0 && value <= MAX_HOLD_DAYS * SECONDS_PER_DAY) return value
   throw new InvalidArgumentError(`It must be more than 0 and at most ${String(MAX_HOLD_DAYS)} days.`)
 }
 
 function parseHolderName(text: string): string {
-  if (text.length <= MAX_HOLDER_LENGTH && /^[^\p{C}\p{Zl}\p{Zp}]+$/u.test(text)) return text
-  throw new InvalidArgumentError(`It must have 1 to ${String(MAX_HOLDER_LENGTH)} printable characters.`)
+  if (text.length <= MAX_HOLDER_NAME_LENGTH && /^[^\p{C}\p{Zl}\p{Zp}]+$/u.test(text)) return text
+  throw new InvalidArgumentError(`It must have 1 to ${String(MAX_HOLDER_NAME_LENGTH)} printable characters.`)
 }

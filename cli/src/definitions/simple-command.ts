@@ -11,35 +11,38 @@ interface Help {
 }
 
 /** The definition of a subcommand that takes at most one positional argument. */
-interface SimpleCommand<O> extends Help {
+interface SimpleCommand<Options> extends Help {
   readonly usage: string
   readonly description: string
   /** Imports the command's implementation when the command runs. */
-  readonly load: () => Promise<(argument: never, options: O) => Promise<void>>
+  readonly load: () => Promise<(argument: never, options: Options) => Promise<void>>
 }
 
-const COMMON_EXITS = {
+const COMMON_EXIT_DESCRIPTIONS = {
   [EXIT_CODES.usage]: 'invalid command line or address',
   [EXIT_CODES.unavailable]: 'the server is unreachable or refused the request',
 }
 
 /** Defines a subcommand of `parent`. */
-export function addSimpleCommand<O extends object>(parent: Command, definition: SimpleCommand<O>): Command {
+export function addSimpleCommand<Options extends object>(
+  parent: Command,
+  definition: SimpleCommand<Options>,
+): Command {
   const command = parent.command(definition.usage).description(definition.description)
   return withHelp(command, definition).action(async () => {
     const action = await definition.load()
-    await action(command.args[0] as never, command.optsWithGlobals<O>())
+    await action(command.args[0] as never, command.optsWithGlobals<Options>())
   })
 }
 
 /** Appends an example and the exit codes to the help. */
 export function withHelp(command: Command, { example, exits }: Help): Command {
-  const codes = Object.entries({ ...COMMON_EXITS, ...exits }).map(
+  const exitCodeLines = Object.entries({ ...COMMON_EXIT_DESCRIPTIONS, ...exits }).map(
     ([code, text]) => `  ${code.padEnd(5)}${text}`,
   )
   return command.addHelpText(
     'after',
-    ['', 'Example:', `  holdfast ${example}`, '', 'Exit codes:', ...codes].join('\n'),
+    ['', 'Example:', `  holdfast ${example}`, '', 'Exit codes:', ...exitCodeLines].join('\n'),
   )
 }
 

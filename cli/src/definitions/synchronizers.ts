@@ -2,33 +2,33 @@ import type { Command } from 'commander'
 import { addSimpleCommand, withHelp, withWait } from './simple-command.js'
 import { integerParser, parseSeconds } from './values.js'
 
-const SUCCESS = { 0: 'success' }
+const SUCCESS_EXIT = { 0: 'success' }
 
 /** Defines `latch` and its subcommands. */
 export function addLatch(holdfast: Command): void {
   const latch = holdfast.command('latch').description('manage count-down latches')
   withHelp(latch, {
     example: 'latch set parts 3',
-    exits: { ...SUCCESS, 1: 'set: already set; wait: timed out; delete: no such latch' },
+    exits: { ...SUCCESS_EXIT, 1: 'set: already set; wait: timed out; delete: no such latch' },
   })
-  const set = latch
+  const setCommand = latch
     .command('set <name>')
     .description('create a latch with this count')
     .argument('<count>', '', integerParser(1))
     .option('--ttl <duration>', 'delete the latch after this long, e.g. 600 or 10m', parseSeconds)
-  withHelp(set, {
+  withHelp(setCommand, {
     example: 'latch set parts 3 --ttl 1h',
-    exits: { ...SUCCESS, 1: 'the latch is already set' },
+    exits: { ...SUCCESS_EXIT, 1: 'the latch is already set' },
   })
-  set.action(async (name: string, count: number) => {
+  setCommand.action(async (name: string, count: number) => {
     const { setLatch } = await import('../commands/latch.js')
-    await setLatch(name, count, set.optsWithGlobals<Parameters<typeof setLatch>[2]>())
+    await setLatch(name, count, setCommand.optsWithGlobals<Parameters<typeof setLatch>[2]>())
   })
   addSimpleCommand(latch, {
     usage: 'down <name>',
     description: 'count down by one and print the new count',
     example: 'latch down parts',
-    exits: SUCCESS,
+    exits: SUCCESS_EXIT,
     load: async () => (await import('../commands/latch.js')).countDown,
   })
   withWait(
@@ -44,14 +44,14 @@ export function addLatch(holdfast: Command): void {
     usage: 'show <name>',
     description: 'print the count',
     example: 'latch show parts',
-    exits: SUCCESS,
+    exits: SUCCESS_EXIT,
     load: async () => (await import('../commands/latch.js')).showLatch,
   })
   addSimpleCommand(latch, {
     usage: 'delete <name>',
     description: 'delete a latch, which releases its waiters',
     example: 'latch delete parts',
-    exits: { ...SUCCESS, 1: 'the latch does not exist' },
+    exits: { ...SUCCESS_EXIT, 1: 'the latch does not exist' },
     load: async () => (await import('../commands/latch.js')).deleteLatch,
   })
 }
@@ -59,21 +59,21 @@ export function addLatch(holdfast: Command): void {
 /** Defines `semaphore` and its subcommands. */
 export function addSemaphore(holdfast: Command): void {
   const semaphore = holdfast.command('semaphore').description('manage the semaphores that run --permits uses')
-  const help = { example: 'semaphore set uploads 4', exits: SUCCESS }
+  const help = { example: 'semaphore set uploads 4', exits: SUCCESS_EXIT }
   withHelp(semaphore, help)
   addSimpleCommand(semaphore, {
     usage: 'show <name>',
     description: 'print the available and total permits',
     example: 'semaphore show uploads',
-    exits: SUCCESS,
+    exits: SUCCESS_EXIT,
     load: async () => (await import('../commands/semaphore.js')).showSemaphore,
   })
-  const set = semaphore
+  const setCommand = semaphore
     .command('set <name>')
-    .description('set the total number of permits; holders keep theirs')
+    .description('set the total permits; held permits stay valid')
     .argument('<permits>', '', integerParser(0))
-  withHelp(set, help).action(async (name: string, permits: number) => {
+  withHelp(setCommand, help).action(async (name: string, permits: number) => {
     const { setSemaphore } = await import('../commands/semaphore.js')
-    await setSemaphore(name, permits, set.optsWithGlobals<Parameters<typeof setSemaphore>[2]>())
+    await setSemaphore(name, permits, setCommand.optsWithGlobals<Parameters<typeof setSemaphore>[2]>())
   })
 }

@@ -1,11 +1,11 @@
 import { InvalidArgumentError } from 'commander'
 
 const SECONDS_PER_UNIT: Readonly<Record<string, number>> = { ms: 0.001, s: 1, m: 60, h: 3_600, d: 86_400 }
-const WITH_UNIT = /^(\d+(?:\.\d*)?|\.\d+)(ms|s|m|h|d)$/
+const DURATION_PATTERN = /^(\d+(?:\.\d*)?|\.\d+)(ms|s|m|h|d)$/
 
 /** Parses a duration such as `1.5`, `30s` or `5m` into seconds. @throws InvalidArgumentError */
 export function parseSeconds(text: string): number {
-  const [, amount = text, unit = 's'] = WITH_UNIT.exec(text) ?? []
+  const [, amount = text, unit = 's'] = DURATION_PATTERN.exec(text) ?? []
   const value = Number(amount) * (SECONDS_PER_UNIT[unit] ?? NaN)
   if (text.trim() !== '' && Number.isFinite(value) && value >= 0) return value
   throw new InvalidArgumentError(

@@ -1,14 +1,14 @@
 import type { Holder, LockInUse, Waiter } from 'holdfast'
 import { formatDuration } from './text.js'
 
-/** The headings for `terminalRow`. */
+/** The column headings for the table of locks whose rows `terminalRow` builds. */
 export const LOCK_HEADINGS = ['NAME', 'TYPE', 'HELD BY', 'FOR', 'TTL', 'WAITING']
 
 /**
  * Matches an owner's UUID or a permit's id. Captures the first eight hex digits, which tables show as an
  * abbreviation.
  */
-const LONG_ID = /^([\da-f]{8})[\da-f:-]{24,}/
+const LONG_ID_PATTERN = /^([\da-f]{8})[\da-f:-]{24,}/
 
 /** Returns the table cells for one lock when stdout is not a terminal. Scripts parse these columns. */
 export function pipedRow(lock: LockInUse): readonly string[] {
@@ -16,12 +16,14 @@ export function pipedRow(lock: LockInUse): readonly string[] {
 }
 
 /**
- * Returns the table cells for one lock on a terminal. Unlike `pipedRow`, this shortens ids and prefers the
- * lock type that the holder has published to the stored type.
+ * Returns the table cells for one lock on a terminal. Unlike `pipedRow`, this shortens ids. It also shows the
+ * lock type that the holder reports, such as `leader`, instead of the type under which the lock is stored.
  */
 export function terminalRow(lock: LockInUse): readonly string[] {
   const holder =
-    lock.holders[0]?.process === undefined ? formatHolders(lock).replace(LONG_ID, '$1…') : formatHolders(lock)
+    lock.holders[0]?.process === undefined
+      ? formatHolders(lock).replace(LONG_ID_PATTERN, '$1…')
+      : formatHolders(lock)
   return [lock.name, acquiredAs(lock), holder, ...numericColumns(lock)]
 }
 

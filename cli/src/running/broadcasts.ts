@@ -5,7 +5,7 @@ import { monotonicMs } from './protocol.js'
  * A program that signals every process does so one process at a time. This is how long to wait for the signal
  * to reach the remaining processes after it has reached the supervisor.
  */
-const SENDER_DELAY_MS = 50
+const BROADCAST_WAIT_MS = 50
 /** How long to wait for the signal to terminate the kill switch, a helper shell process. */
 const KILL_SWITCH_TIMEOUT_MS = 1_000
 const POLL_MS = 10
@@ -21,8 +21,9 @@ type Receiver = 'guardian' | 'kill switch'
  * Detects whether a signal was broadcast to every process, as systemd does when it stops a service. A
  * broadcast signal has already reached the command, so it must not be forwarded again.
  *
- * The evidence is that the signal also reached the kill switch, a helper shell with a different name and
- * process group than the supervisor. Reaching the guardian is not enough, since `pkill node` does that too.
+ * A signal counts as broadcast if it also reached the kill switch, a helper shell that has its own process
+ * name and process group. Checking only the Node processes would not be enough, because `pkill node` signals
+ * all of them without signalling the command.
  */
 export class BroadcastDetector {
   readonly #receivedAtMs = new Map<`${Receiver} ${NodeJS.Signals}`, number>()
@@ -43,10 +44,10 @@ export class BroadcastDetector {
    * only once for each such broadcast.
    */
   async consume(signal: NodeJS.Signals): Promise<boolean> {
-    const sinceMs = monotonicMs() - MAX_SIGNAL_AGE_MS
+    const oldestRelevantMs = monotonicMs() - MAX_SIGNAL_AGE_MS
     const hasReceived = (receiver: Receiver): boolean =>
-      (this.#receivedAtMs.get(`${receiver} ${signal}`) ?? -Infinity) > sinceMs
-    await sleep(SENDER_DELAY_MS)
+      (this.#receivedAtMs.get(`${receiver} ${signal}`) ?? -Infinity) > oldestRelevantMs
+    await sleep(BROADCAST_WAIT_MS)
     await afterPendingEvents()
     if (!hasReceived('guardian')) return false
     for (

@@ -1,6 +1,7 @@
 /**
- * An open file descriptor of a process. Node marks inherited descriptors close-on-exec, so a child process
- * receives them only if they are passed explicitly.
+ * Finds the file descriptors that this process inherited, so that the wrapped command can inherit them too.
+ * Node marks inherited descriptors close-on-exec, so a child process receives them only if they are passed
+ * explicitly.
  */
 import { lstatSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
 
@@ -37,7 +38,9 @@ function findInherited(): readonly Descriptor[] {
     target.startsWith('anon_inode:') ||
     (target.startsWith('pipe:') &&
       !parentTargets.has(target) &&
-      descriptors.some((other) => other.target === target && other.mode !== mode))
+      descriptors.some(
+        (otherDescriptor) => otherDescriptor.target === target && otherDescriptor.mode !== mode,
+      ))
   return descriptors.filter((descriptor) => descriptor.fd > 2 && !isInternal(descriptor))
 }
 

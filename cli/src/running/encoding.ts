@@ -11,11 +11,13 @@ const REPLACEMENT_CHARACTER = '\uFFFD'
  * @throws Exit
  */
 export function checkEncoding(argv: readonly string[]): void {
-  const suspectArgs = argv.filter((arg) => arg.includes(REPLACEMENT_CHARACTER))
-  const invalidRawArgs = findNonUtf8Entries('cmdline', suspectArgs)
+  const possiblyInvalidArgs = argv.filter((arg) => arg.includes(REPLACEMENT_CHARACTER))
+  const invalidRawArgs = findNonUtf8Entries('cmdline', possiblyInvalidArgs)
   // Compare with `endsWith`, because the raw argument may have an option name in front, as in
   // `--command=LINE`.
-  const invalidArg = suspectArgs.find((suspect) => invalidRawArgs.some((entry) => entry.endsWith(suspect)))
+  const invalidArg = possiblyInvalidArgs.find((decodedArg) =>
+    invalidRawArgs.some((entry) => entry.endsWith(decodedArg)),
+  )
   if (invalidArg !== undefined)
     throw new Exit(
       EXIT_CODES.usage,

@@ -7,11 +7,11 @@ import { isInForeground } from './terminal.js'
 let preforkedGuardian: ChildProcess | undefined
 
 /**
- * Starts the guardian process early, so that it boots while this process acquires the lock. If the guardian
- * is never used, it exits with this process.
+ * Starts the guardian, the child process that will run the command, so that it boots while this process
+ * acquires the lock. If the guardian is never used, it exits with this process.
  *
- * Does nothing in the foreground of a terminal. There, the user could move holdfast to the background during
- * the wait, and a background guardian has to be forked with different options.
+ * Does nothing if holdfast is a terminal's foreground job. The user could move holdfast to the background
+ * while it waits for the lock, and the guardian would then need different fork options.
  */
 export function preforkGuardian(): void {
   if (isInForeground()) return
@@ -43,17 +43,18 @@ export function takeGuardian(foreground: boolean): ChildProcess {
  */
 function forkGuardian(foreground: boolean): ChildProcess {
   const descriptors = inheritedDescriptors()
-  const channel = firstFreeFd(descriptors)
+  const ipcFd = firstFreeFd(descriptors)
   const stdio: (IOType | 'ipc' | number)[] = ['inherit', 'inherit', 'inherit', ...extraStdio(descriptors)]
-  stdio[channel] = 'ipc'
+  stdio[ipcFd] = 'ipc'
   return fork(fileURLToPath(new URL('guardian.js', import.meta.url)), [], {
     stdio,
     execArgv: [],
     // These two variables are meant for the command, which gets its environment from the `start` message.
     // Parsing the certificates would slow the guardian's start-up.
     env: { ...process.env, NODE_OPTIONS: undefined, NODE_EXTRA_CA_CERTS: undefined },
-    // Start a background guardian in its own session, so that a SIGKILL or SIGSTOP sent to this process group
-    // misses it. A foreground guardian must stay in this session to give the terminal to the command.
+    // In the background, start the guardian in its own session, so that it survives a SIGKILL or SIGSTOP sent
+    // to this process group. In the foreground, the guardian must stay in this session, because it hands the
+    // terminal to the command.
     detached: !foreground,
   })
 }

@@ -27,8 +27,8 @@ import {
 } from './protocol.js'
 
 /**
- * The safety margin between sending SIGKILL and the expiry of the lease, as a fraction of the grace period.
- * The margin is needed because timers can fire late.
+ * How long before the lease expires SIGKILL is sent to the command, as a fraction of the grace period. This
+ * safety margin is needed because timers can fire late.
  */
 const KILL_MARGIN_RATIO = 0.2
 const POLL_MS = 100
@@ -122,7 +122,10 @@ let terminator: Terminator | undefined
 let commandGroupId = 0
 /** The command's process id, until it ends. */
 let commandPid: number | undefined
-/** The signals, such as SIGHUP, that were forwarded only to the command and not to its process group. */
+/**
+ * The signals, such as SIGHUP, that have been forwarded to the command's main process but not to the rest of
+ * its process group. Servers typically treat these signals as a request to reload.
+ */
 const reloadSignals = new Set<NodeJS.Signals>()
 /** A promise chain that forwards signals in order, even when one of them is delayed. */
 let forwardingChain = Promise.resolve()
@@ -163,14 +166,15 @@ async function start(spec: CommandSpec): Promise<void> {
     return
   }
   if (commandExit.code === codeOfSignal('SIGKILL') && (await isCommandOrphaned())) {
-    // The command's exit code can no longer be read, so kill the command and exit. The supervisor reports
-    // that the guardian has died.
+    // The command's parent shell was killed, so nothing can report the command's exit code. Kill the command
+    // and exit; the main holdfast process then reports the failure.
     signalAll(commandGroups(), 'SIGKILL')
     process.exit(EXIT_CODES.internal)
   }
   commandPid = undefined
   if (terminator !== undefined) killSwitch.arm(commandGroups())
-  // If a reload signal such as HUP killed the command, send that signal to the rest of its group too.
+  // Signals such as SIGHUP are forwarded only to the command itself. If such a signal killed the command,
+  // send it to the rest of the command's process group too.
   for (const signal of reloadSignals)
     if (commandExit.code === codeOfSignal(signal)) signalAll(commandGroups(), signal)
   await waitForBackgroundProcesses()
@@ -212,25 +216,29 @@ function onCommandStarted(startedCommand: StartedCommand, spec: CommandSpec): vo
 /** Waits until the command's background processes have exited. The lock must stay held while they run. */
 async function waitForBackgroundProcesses(): Promise<void> {
   const endedMs = monotonicMs()
-  for (let isReported = false; isAnyAlive(commandGroupId);) {
+  for (let hasNotifiedSupervisor = false; isAnyAlive(commandGroupId);) {
     const elapsedMs = monotonicMs() - endedMs
-    if (!isReported && elapsedMs > POLL_MS) {
+    if (!hasNotifiedSupervisor && elapsedMs > POLL_MS) {
       notifySupervisor({ tell: 'lingering' })
-      isReported = true
+      hasNotifiedSupervisor = true
     }
     await sleep(Math.min(Math.max(1, elapsedMs * POLL_BACKOFF_RATIO), MAX_POLL_MS))
   }
 }
 
-async function forward(signal: NodeJS.Signals): Promise<void> {
-  const terminates = TERMINATING_SIGNALS.includes(signal)
+async function forwardSignal(signal: NodeJS.Signals): Promise<void> {
+  const isTerminatingSignal = TERMINATING_SIGNALS.includes(signal)
   // Do not forward a signal that the command has already received: many programs treat a second TERM as a
   // request to stop without cleaning up.
-  if (terminates && (await broadcasts.consume(signal)) && sharesControlGroup(commandPid ?? process.pid))
+  if (
+    isTerminatingSignal &&
+    (await broadcasts.consume(signal)) &&
+    sharesControlGroup(commandPid ?? process.pid)
+  )
     return
   if (state === 'finished') return
   if (commandPid === undefined) signalAll(commandGroups(), signal)
-  else if (terminates) for (const id of commandGroups()) signalGroup(id, signal)
+  else if (isTerminatingSignal) for (const id of commandGroups()) signalGroup(id, signal)
   else {
     reloadSignals.add(signal)
     signalProcess(commandPid, signal)
@@ -241,7 +249,8 @@ function handleMessage(message: SupervisorMessage): void {
   if (message.tell === 'start') void start(message.order)
   else if (terminator === undefined) pendingMessages.push(message)
   else if (message.tell === 'until') terminator.extend(message.untilMs)
-  else if (message.tell === 'signal') forwardingChain = forwardingChain.then(() => forward(message.signal))
+  else if (message.tell === 'signal')
+    forwardingChain = forwardingChain.then(() => forwardSignal(message.signal))
   else terminator.terminate()
 }
 

@@ -3,14 +3,15 @@ import type { Writable } from 'node:stream'
 import { FORWARDED_SIGNALS } from './protocol.js'
 
 /**
- * The shell reads process groups from stdin, keeping only the latest line. When the guardian dies, stdin ends
- * and the shell kills those groups.
+ * The script of the helper shell. It reads lines of process group ids from stdin and remembers the latest
+ * line. When the parent process dies, stdin closes, and the shell kills the groups on that line.
  */
 const SCRIPT = 'while read -r line; do groups=$line; done; [ -n "$groups" ] && kill -s KILL -- $groups'
 
 /**
- * A shell in its own session that kills the command's process group if the guardian dies. On a terminal the guardian
- * has to stay in the supervisor's process group, so one KILL can hit both.
+ * A helper shell that kills the command's process group if the guardian (the command's parent Node process)
+ * dies. On a terminal, the guardian shares a process group with the main holdfast process, so a single
+ * SIGKILL can kill both. The helper shell runs in its own session and therefore survives that signal.
  */
 export class KillSwitch {
   readonly #onSignal: (signal: NodeJS.Signals) => void
@@ -25,13 +26,13 @@ export class KillSwitch {
     this.#onSignal = onSignal
   }
 
-  /** Sets the process groups to kill. */
+  /** Sets the process groups that the helper shell will kill if this process dies. */
   arm(groups: readonly number[]): void {
     this.#groups = groups
     this.#shell.stdin.write(`${groups.map((group) => -group).join(' ')}\n`)
   }
 
-  /** Ends the shell without killing anything. */
+  /** Stops the helper shell without killing the command's process groups. */
   close(): void {
     this.arm([])
     this.#shell.stdin.end()

@@ -24,9 +24,9 @@ export function ownersWith(owners: readonly string[]): string {
  * Calls `holds` with the owner id of each parent `holdfast` process, and counts the true results. A call that
  * rejects, for example during a server outage, counts as false.
  */
-export async function countEnclosing(holds: (owner: string) => Promise<boolean>): Promise<number> {
-  const answers = await Promise.all(ENCLOSING_OWNERS.map((owner) => holds(owner).catch(() => false)))
-  return answers.filter(Boolean).length
+export async function countEnclosing(isHeldBy: (owner: string) => Promise<boolean>): Promise<number> {
+  const isHeldByOwner = await Promise.all(ENCLOSING_OWNERS.map((owner) => isHeldBy(owner).catch(() => false)))
+  return isHeldByOwner.filter(Boolean).length
 }
 
 /** The error message for a nested `holdfast` that would deadlock with an enclosing one. */

@@ -37,23 +37,25 @@ const REAL_TIME_SIGNALS =
   process.platform === 'linux' ? Array.from({ length: 31 }, (_, index) => 34 + index) : []
 
 /**
- * Runs a command in its own process group, and resolves when the command itself has ended. The command's
- * parent is a shell, because Node reports a child that was killed by a real-time signal as successful. In the
- * foreground, a second shell with job control hands the terminal to the command's group, which Node cannot
- * do.
+ * Runs a command in its own process group, and resolves when the command's main process has ended.
+ *
+ * The command is started through a shell, because Node wrongly reports success for a child that a real-time
+ * signal has killed. On a terminal, a second shell with job control makes the command the foreground job,
+ * which Node cannot do.
  * @throws the error of `spawn` if the file cannot be started
  */
 export function runInGroup(spec: CommandSpec, onStart: OnStart): Promise<CommandExit> {
   // Run the command directly if `sh` or `env` is missing. Do the same if the command is not executable,
   // because `spawn` reports a clearer error than the shell.
-  if (![SHELL, ENV_PROGRAM].every(isExecutable) || !isCommand(spec)) return runWithoutShell(spec, onStart)
+  if (![SHELL, ENV_PROGRAM].every(isExecutable) || !canExecuteCommand(spec))
+    return runWithoutShell(spec, onStart)
   if (spec.foreground) return runAsForegroundJob(spec, onStart)
   return firstFreeFd(spec.descriptors) > MAX_SHELL_FD
     ? runWithoutShell(spec, onStart)
     : runInOwnSession(spec, onStart)
 }
 
-function isCommand({ file, env }: CommandSpec): boolean {
+function canExecuteCommand({ file, env }: CommandSpec): boolean {
   if (file.includes('/')) return isExecutable(file)
   return (env['PATH'] ?? DEFAULT_PATH).split(':').some((folder) => isExecutable(join(folder, file)))
 }
@@ -89,9 +91,9 @@ async function runWithoutShell(
 }
 
 /**
- * Runs the command through a shell in a new session. The shell's stderr is redirected to the guardian, which
- * reads the process ids and exit code from it. This also hides shell messages such as "Killed". The command
- * receives the real stderr through a spare file descriptor.
+ * Runs the command through a shell in a new session. The shell reports the command's process ids and exit
+ * code on its stderr, which is piped to this process. That also hides shell messages such as "Killed". The
+ * command receives the real stderr through a spare file descriptor.
  */
 async function runInOwnSession(
   { file, args, env: commandEnv, descriptors }: CommandSpec,
@@ -139,11 +141,11 @@ exit "$holdfast_code"
 }
 
 /**
- * Returns the shell script of the process group leader. The leader's child writes the process ids to
- * `channel`, waits until the guardian has recorded them, and then executes the command. The leader traps
- * signals so that it survives to report the exit code; the command does not inherit the traps.
+ * Returns the script for the shell that leads the command's process group. The shell starts a child, which
+ * writes its process ids to `channelFd`, waits for an acknowledgement and then executes the command. The
+ * shell traps signals so that it survives to report the exit code. The command does not inherit the traps.
  */
-function buildLeaderScript(channel: string, command: string): string {
+function buildLeaderScript(channelFd: string, command: string): string {
   const trappedSignals = FORWARDED_SIGNALS.filter((signal) => signal !== 'SIGINT').map(
     (signal) => constants.signals[signal],
   )
@@ -151,9 +153,9 @@ function buildLeaderScript(channel: string, command: string): string {
 holdfast_by=
 trap 'holdfast_by=INT' INT
 trap : ${[...trappedSignals, ...REAL_TIME_SIGNALS].join(' ')} 2>/dev/null
-/bin/sh -c 'echo "pid $$ $PPID" >&${channel} && read -r holdfast_go <&${channel} && exec ${command}' holdfast "$@"
+/bin/sh -c 'echo "pid $$ $PPID" >&${channelFd} && read -r holdfast_go <&${channelFd} && exec ${command}' holdfast "$@"
 holdfast_code=$?
-echo "code $holdfast_code $holdfast_by" >&${channel}
+echo "code $holdfast_code $holdfast_by" >&${channelFd}
 exit "$holdfast_code"
 `
 }
@@ -161,41 +163,41 @@ exit "$holdfast_code"
 async function runAsForegroundJob(spec: CommandSpec, onStart: OnStart): Promise<CommandExit> {
   // The shell scripts need two file descriptors, and shells can only redirect numbers up to 9. If fewer than
   // two are free, descriptors 8 and 9 are used even if the command would have inherited them.
-  const channel = Math.min(firstFreeFd(spec.descriptors), MAX_SHELL_FD - 1)
-  const spareFd = Math.min(firstFreeFd([...spec.descriptors, channel]), MAX_SHELL_FD)
+  const channelFd = Math.min(firstFreeFd(spec.descriptors), MAX_SHELL_FD - 1)
+  const spareFd = Math.min(firstFreeFd([...spec.descriptors, channelFd]), MAX_SHELL_FD)
   const stdio: (IOType | number)[] = [
     'inherit',
     'inherit',
     'inherit',
-    ...extraStdio([...spec.descriptors, channel]),
+    ...extraStdio([...spec.descriptors, channelFd]),
   ]
-  stdio[channel] = 'pipe'
+  stdio[channelFd] = 'pipe'
   const { env, launcher } = shellEnvironment(spec.file, spec.env)
-  const leader = buildLeaderScript(String(channel), `${launcher} "$@" ${String(channel)}>&-`)
-  const scripts = [buildJobScript(String(spareFd)), 'holdfast', leader, 'holdfast']
-  const child = spawn(SHELL, ['-c', ...scripts, spec.file, ...spec.args], { stdio, env })
+  const leaderScript = buildLeaderScript(String(channelFd), `${launcher} "$@" ${String(channelFd)}>&-`)
+  const shellArgs = [buildJobScript(String(spareFd)), 'holdfast', leaderScript, 'holdfast']
+  const child = spawn(SHELL, ['-c', ...shellArgs, spec.file, ...spec.args], { stdio, env })
   const [exitCode, report] = await Promise.all([
     waitForExitCode(child),
-    readReport(child.stdio[channel] as Duplex, onStart),
+    readReport(child.stdio[channelFd] as Duplex, onStart),
   ])
-  // Ctrl-C reached the outer shell, not the command.
+  // Ctrl-C interrupted the job-control shell but did not reach the command. Report an interruption anyway.
   if (exitCode === SIGINT_EXIT_CODE && report?.code !== SIGINT_EXIT_CODE)
     return { code: SIGINT_EXIT_CODE, interrupted: true }
   return { code: commandExitCode(report, exitCode), interrupted: report?.interrupted ?? false }
 }
 
 /**
- * Returns the exit code from the report that the command's parent shell sent. If that shell was killed before
- * reporting, uses the shell's own `exitCode`. Node reports 0 for a process killed by an unknown signal, so 0
- * is replaced with 128.
+ * Returns the command's exit code as reported by its parent shell. If the shell was killed before it could
+ * report, returns the shell's own `exitCode`. In that case an `exitCode` of 0 becomes 128, because Node
+ * reports 0 for a process killed by a signal that Node does not know.
  */
 function commandExitCode(report: CommandExit | undefined, exitCode: number): number {
   return report?.code ?? (exitCode === 0 ? EXIT_CODES.signal : exitCode)
 }
 
 /**
- * Reads the group leader's messages: calls `onStart` with the process ids and acknowledges them. Resolves to
- * the command's exit status when the channel closes.
+ * Reads the messages that the command's parent shell writes to `channel`. When the process ids arrive, calls
+ * `onStart` and sends an acknowledgement. Resolves to the command's exit status when the channel closes.
  */
 function readReport(channel: Duplex, onStart: OnStart): Promise<CommandExit | undefined> {
   let partialLine = ''
@@ -203,15 +205,15 @@ function readReport(channel: Duplex, onStart: OnStart): Promise<CommandExit | un
   channel.on('data', (chunk: Buffer) => {
     const lines = (partialLine + chunk.toString()).split('\n')
     partialLine = lines.pop() ?? ''
-    for (const [kind, first, second] of lines.map((line) => line.split(' '))) {
-      if (kind === 'code') report = { code: Number(first), interrupted: second === 'INT' }
+    for (const [kind, pidOrCode, groupOrSignal] of lines.map((line) => line.split(' '))) {
+      if (kind === 'code') report = { code: Number(pidOrCode), interrupted: groupOrSignal === 'INT' }
       else if (kind === 'pid') {
-        onStart({ pid: Number(first), group: Number(second) })
+        onStart({ pid: Number(pidOrCode), group: Number(groupOrSignal) })
         channel.write('\n')
       }
     }
   })
-  // The job may be killed before it reads the acknowledgement.
+  // Ignore write errors: the shell may be killed before it reads our acknowledgement of its process ids.
   channel.on('error', () => undefined)
   return new Promise((resolve) =>
     channel.once('close', () => {

@@ -43,7 +43,7 @@ export function findByOwner(owner: string): readonly number[] {
       return false
     }
   }
-  return isOuterProc()
+  return isProcOfOuterNamespace()
     ? []
     : listProcesses()
         .filter(hasOwner)
@@ -52,12 +52,12 @@ export function findByOwner(owner: string): readonly number[] {
 
 /** Sends a signal to one process. */
 export function signalProcess(pid: number, signal: NodeJS.Signals): void {
-  if (isSafeTarget(pid)) signalTo(pid, signal)
+  if (isSafeTarget(pid)) sendSignal(pid, signal)
 }
 
 /** Sends a signal to a process group. Returns false if the group is empty. */
 export function signalGroup(id: number, signal: NodeJS.Signals | 0): boolean {
-  return signalTo(-id, signal)
+  return sendSignal(-id, signal)
 }
 
 /**
@@ -68,7 +68,7 @@ export function signalAll(ids: readonly number[], signal: NodeJS.Signals): void 
   const targets = ids.filter(isSafeTarget)
   for (const id of targets) signalGroup(id, signal)
   for (const { pid, group, session = 0 } of listProcesses())
-    if (targets.includes(session) && !targets.includes(group)) signalTo(pid, signal)
+    if (targets.includes(session) && !targets.includes(group)) sendSignal(pid, signal)
 }
 
 /**
@@ -83,7 +83,7 @@ export function sharesControlGroup(pid: number): boolean {
       return undefined
     }
   }
-  return isOuterProc() || readControlGroup(String(pid)) === readControlGroup('self')
+  return isProcOfOuterNamespace() || readControlGroup(String(pid)) === readControlGroup('self')
 }
 
 /** Whether the process exists and is not a zombie. */
@@ -107,7 +107,7 @@ function isSafeTarget(id: number): boolean {
   return Number.isSafeInteger(id) && id > 1
 }
 
-function signalTo(target: number, signal: NodeJS.Signals | 0): boolean {
+function sendSignal(target: number, signal: NodeJS.Signals | 0): boolean {
   if (!isSafeTarget(Math.abs(target))) return false
   try {
     return process.kill(target, signal)
@@ -125,7 +125,8 @@ function listGroupOrSessionMembers(id: number): readonly ProcessInfo[] {
 function listProcesses(): readonly ProcessInfo[] {
   try {
     const pids = readdirSync('/proc').filter((name) => /^\d+$/.test(name))
-    if (pids.length > 0) return pids.flatMap(isOuterProc() ? readFromOuterProc : readFromProc)
+    if (pids.length > 0)
+      return pids.flatMap(isProcOfOuterNamespace() ? readFromOuterNamespaceProc : readFromProc)
   } catch {
     // /proc is missing, so fall back to `ps`.
   }
@@ -148,7 +149,7 @@ function readFromProc(pid: string): readonly ProcessInfo[] {
 }
 
 /** Whether /proc belongs to an outer PID namespace, where processes have other ids. */
-function isOuterProc(): boolean {
+function isProcOfOuterNamespace(): boolean {
   try {
     return readlinkSync('/proc/self') !== String(process.pid)
   } catch {
@@ -157,10 +158,11 @@ function isOuterProc(): boolean {
 }
 
 /**
- * Reads the ids that a process has in our PID namespace; /proc/PID/status lists them last on each line.
- * Returns nothing for a process in another namespace.
+ * Reads a process's pid, group id and session id when /proc belongs to an outer PID namespace.
+ * /proc/PID/status lists each id once per namespace, and the last value applies to our namespace. Returns an
+ * empty list if the process is in a different namespace.
  */
-function readFromOuterProc(pid: string): readonly ProcessInfo[] {
+function readFromOuterNamespaceProc(pid: string): readonly ProcessInfo[] {
   try {
     if (readlinkSync(`/proc/${pid}/ns/pid`) !== readlinkSync('/proc/self/ns/pid')) return []
     const status = readFileSync(`/proc/${pid}/status`, 'utf8')
@@ -179,7 +181,7 @@ function readFromOuterProc(pid: string): readonly ProcessInfo[] {
 const START_TIME_INDEX = 19
 
 function readStartTime(pid: number): string | undefined {
-  return isOuterProc() ? undefined : readStatFields(pid)[START_TIME_INDEX]
+  return isProcOfOuterNamespace() ? undefined : readStatFields(pid)[START_TIME_INDEX]
 }
 
 /** The fields of /proc/PID/stat, starting with the state. Empty if the process has ended or there is no /proc. */

@@ -13,11 +13,17 @@ export interface CommandSpec {
   readonly args: readonly string[]
   /** The command's complete environment. */
   readonly env: NodeJS.ProcessEnv
-  /** The inherited descriptors above 2. The guardian has them under the same numbers. */
+  /**
+   * The inherited file descriptors, other than stdin, stdout and stderr, to pass on to the command. They have
+   * the same numbers in the guardian process as in the main holdfast process.
+   */
   readonly descriptors: readonly number[]
   /** Whether the command takes over the terminal. */
   readonly foreground: boolean
-  /** The time from TERM to KILL. TERM is sent at least this long before the lease ends. */
+  /**
+   * The time between SIGTERM and SIGKILL when the command must be stopped. SIGTERM is sent at least this long
+   * before the lease expires.
+   */
   readonly graceMs: number
   /** The time until which the lease is valid. */
   readonly untilMs: number
@@ -58,7 +64,7 @@ export const COMMAND_ONLY_SIGNALS: readonly NodeJS.Signals[] = (
   ['SIGHUP', 'SIGUSR1', 'SIGUSR2', 'SIGALRM', 'SIGABRT', 'SIGPWR', 'SIGWINCH'] as const
 ).filter((signal) => signal in constants.signals)
 
-/** All forwarded signals. */
+/** All signals that holdfast forwards to the wrapped command. */
 export const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [...TERMINATING_SIGNALS, ...COMMAND_ONLY_SIGNALS]
 
 /**

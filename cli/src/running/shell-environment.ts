@@ -8,7 +8,10 @@ export const ENV_PROGRAM = '/usr/bin/env'
 
 /** Variables that shells export even if they were not set. */
 const SHELL_ADDED_VARIABLES = ['PWD', 'OLDPWD', 'SHLVL', '_']
-/** Shells reset, drop or interpret these variables. Our own scripts use `holdfast_*`. */
+/**
+ * Matches environment variables that a shell would reset, drop or interpret. This includes `holdfast_*`,
+ * which the CLI's own shell scripts use.
+ */
 const SHELL_SPECIAL_VARIABLES =
   /^(?:IFS|OPT(?:IND|ARG|ERR)|P?PID|PS\d|LINENO|S?RANDOM|SECONDS|TMOUT|SHELLOPTS|POSIXLY_CORRECT|BASH\w*|holdfast_\w*)$/
 /**

@@ -1,4 +1,7 @@
-/** Builds the entries of a child's `stdio` option from index 3 on, so that each descriptor keeps its number. */
+/**
+ * Builds the entries of `spawn`'s `stdio` option that follow stdin, stdout and stderr. Each file descriptor
+ * in `fds` gets the same number in the child process.
+ */
 export function extraStdio(fds: readonly number[]): (number | 'ignore')[] {
   const length = Math.max(2, ...fds) - 2
   return Array.from({ length }, (_, index) => (fds.includes(index + 3) ? index + 3 : 'ignore'))

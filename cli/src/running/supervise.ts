@@ -74,19 +74,22 @@ const RELEASE_TIMEOUT_MS = 1_000
 
 type GuardianResult = Pick<CommandOutcome, 'code' | 'lost' | 'interrupted'>
 
-/** Runs a command for no longer than the lock is held, then releases the lock. @throws Exit if it cannot be started */
+/**
+ * Runs a command and releases the lock when the command ends. Terminates the command if the lock is lost.
+ * @throws Exit if the command cannot be started
+ */
 export async function supervise(lease: SupervisedLease, command: SupervisedCommand): Promise<CommandOutcome> {
   const forwardedSignals = new Set<NodeJS.Signals>()
-  const forward = (signal: NodeJS.Signals): void => {
+  const forwardSignal = (signal: NodeJS.Signals): void => {
     forwardedSignals.add(signal)
     send(guardian, { tell: 'signal', signal })
   }
   // Ctrl-Z can suspend the guardian before it has installed its signal handlers, so resume it.
-  const resume = (): void => void guardian.kill('SIGCONT')
+  const resumeGuardian = (): void => void guardian.kill('SIGCONT')
   // Install the signal handlers before forking the guardian, because a signal from the terminal reaches both
   // the guardian and this process.
-  for (const signal of FORWARDED_SIGNALS) process.on(signal, forward)
-  for (const signal of STOP_SIGNALS) process.on(signal, resume)
+  for (const signal of FORWARDED_SIGNALS) process.on(signal, forwardSignal)
+  for (const signal of STOP_SIGNALS) process.on(signal, resumeGuardian)
   const foreground = isInForeground()
   const guardian = takeGuardian(foreground)
   try {
@@ -108,13 +111,13 @@ export async function supervise(lease: SupervisedLease, command: SupervisedComma
       forwardedSignals,
     }
   } finally {
-    for (const signal of FORWARDED_SIGNALS) process.off(signal, forward)
-    for (const signal of STOP_SIGNALS) process.off(signal, resume)
+    for (const signal of FORWARDED_SIGNALS) process.off(signal, forwardSignal)
+    for (const signal of STOP_SIGNALS) process.off(signal, resumeGuardian)
   }
 }
 
 function send(guardian: ChildProcess, message: SupervisorMessage): void {
-  // If the guardian has died, its exit event reports that.
+  // Ignore send errors. If the guardian process has died, its `exit` event is handled separately.
   if (guardian.connected) guardian.send(message, () => undefined)
 }
 
@@ -131,12 +134,12 @@ async function runWithGuardian(
   let renewalTimer: NodeJS.Timeout | undefined
   let maxHoldTimer: NodeJS.Timeout | undefined
   let exceededMaxHold = false
-  const untilMs = (): number => monotonicMs() + lease.remaining
+  const readLeaseExpiryMs = (): number => monotonicMs() + lease.remaining
   const endCommand = (): void => {
     send(guardian, { tell: 'end' })
   }
   const reportRenewal = (): void => {
-    if (!lease.signal.aborted) send(guardian, { tell: 'until', untilMs: untilMs() })
+    if (!lease.signal.aborted) send(guardian, { tell: 'until', untilMs: readLeaseExpiryMs() })
   }
   const start = (): GuardianResult | Exit | undefined => {
     const signal = TERMINATING_SIGNALS.find((candidate) => forwardedSignals.has(candidate))
@@ -150,7 +153,7 @@ async function runWithGuardian(
       foreground,
       graceMs,
     }
-    send(guardian, { tell: 'start', order: { ...spec, untilMs: untilMs() } })
+    send(guardian, { tell: 'start', order: { ...spec, untilMs: readLeaseExpiryMs() } })
     renewalTimer = setInterval(
       reportRenewal,
       Math.min(MAX_REPORT_INTERVAL_MS, lease.remaining * REPORT_INTERVAL_RATIO),
@@ -174,9 +177,9 @@ async function runWithGuardian(
 }
 
 /**
- * Releases the lease. After a signal, such as a second Ctrl-C, waits up to `RELEASE_TIMEOUT_MS` for the
- * release.
- * @throws Exit after a signal
+ * Releases the lease. If a signal arrives during the release, such as a second Ctrl-C, waits at most another
+ * `RELEASE_TIMEOUT_MS` for the release to complete.
+ * @throws Exit if a signal arrived
  */
 function releaseLease(lease: SupervisedLease): Promise<ReleaseOutcome> {
   return interruptible(async (signal) => {
@@ -206,8 +209,9 @@ function buildCommandEnvironment({
 }
 
 /**
- * Calls `start` when the guardian is ready, and waits for the command to end. `start` returns undefined if it
- * has started the command. Otherwise it returns the result or error to use instead.
+ * Calls `start` when the guardian process is ready, and waits for the command to end. `start` returns
+ * undefined if it has started the command. If it decides not to start the command, it returns the result that
+ * this function resolves with, or the error that this function throws.
  */
 async function waitForResult(
   guardian: ChildProcess,
@@ -248,7 +252,8 @@ async function waitForResult(
   // The guardian has died, so kill the command before it outlives the lease. First check the pid: if this
   // process was suspended for a while, the pid may now belong to an unrelated process.
   if (!isPidReused(leader)) signalAll([leader.id], 'SIGKILL')
-  // The guardian may have died between starting the command and reporting its group.
+  // If the guardian process died before reporting the command's process group, the group id is still 0. Find
+  // the command's processes by the owner id in their environment instead.
   if (leader.id === 0) signalAll(findByOwner(ids.at(-1) ?? owner), 'SIGKILL')
   throw new Exit(EXIT_CODES.internal, 'The command was killed because its guardian process died')
 }
