@@ -1,4 +1,7 @@
-/** The facts that an engine collects about its servers and its client. The doctor evaluates them. */
+/**
+ * The facts that an engine collects about its servers and its client library. `holdfast.doctor()` uses them
+ * to find configuration problems.
+ */
 
 /**
  * A feature whose permissions the doctor can check. Most are named after their factory method on `Holdfast`.
@@ -53,7 +56,8 @@ export type ProbeResult<T> = { readonly value: T } | { readonly why: string }
 export interface FactsRequest {
   readonly objects: readonly ObjectKind[]
   /**
-   * Returns the n-th name to use for permission probes, including the key prefix. The names are distinct and unused.
+   * Returns the n-th lock name that the doctor may use to test permissions. The names are distinct, include
+   * the key prefix, and are not used by any real lock.
    */
   readonly probeName: (n: number) => string
   /** The timeout of each probe. */
@@ -201,8 +205,9 @@ export interface TableFacts {
   /** Tables of the same name in other schemas. Empty if the option `table` names a schema. */
   readonly sameNameTables: readonly string[]
   /**
-   * The connection hooks that are configured on the user's pool, and that Holdfast does not run. The list is
-   * empty if the `table` option names a schema.
+   * The connection hooks of the user's pool that Holdfast does not run on its own connections. They matter
+   * only if the schema of the lock table is implicit, so the list is empty if the `table` option names a
+   * schema.
    */
   readonly skippedHooks: readonly string[]
 }
@@ -221,7 +226,7 @@ export interface ReplicaCounts {
 export interface ServerIdentity {
   /** An id that is unique to the server. */
   readonly server: string
-  /** An id that is equal for servers with copies of the same data; empty if it is unknown. */
+  /** An id of the data set, which a primary shares with its replicas; empty if it is unknown. */
   readonly data: string
 }
 
@@ -257,8 +262,8 @@ export interface SqlFacts {
 }
 
 /**
- * The state of the ZooKeeper node under which locks are stored. It is either the reason why the node's
- * children cannot be listed, or lists of the children that have problems.
+ * The result of inspecting the ZooKeeper node under which locks are stored. If its children could not be
+ * listed, the value gives the reason. Otherwise it lists the children that are inaccessible or are not locks.
  */
 export type EnsemblePath =
   | 'missing'
@@ -274,7 +279,9 @@ export type EnsemblePath =
 /** Why the doctor could not acquire its test lock in ZooKeeper. */
 export interface TrialFailure {
   readonly kind: 'acl' | 'quota' | 'other'
-  /** The node under which the lock was tried: the root, or its closest existing ancestor. */
+  /**
+   * The parent node of the doctor's test lock: the configured root node, or its closest existing ancestor.
+   */
   readonly parent: string
   readonly why: string
 }

@@ -10,7 +10,8 @@ type GrantingOp = {
 }[Operation['op']]
 
 /**
- * The operations that can grant. This is a record rather than a set, so that the compiler checks that it is complete.
+ * The operations that can grant a lock or permits. The type is a record rather than a set, so that the
+ * compiler reports a missing operation.
  */
 const GRANTING_OPS: Readonly<Record<GrantingOp, true>> = {
   'lock.acquire': true,

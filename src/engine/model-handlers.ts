@@ -43,8 +43,8 @@ export interface StateStore {
 }
 
 /**
- * The operations on locks and synchronizers. Executing one requires only the stored state of the objects that
- * it names.
+ * The operations on locks, semaphores and latches. They need only the stored state of those objects, unlike
+ * the presence, server and watch operations.
  */
 export type ObjectOperation = Exclude<Operation, PresenceOperation | ServerOperation | WatchOperation>
 
@@ -66,47 +66,47 @@ export const objectHandlers: Handlers<ObjectOperation, [StateStore], false> = {
   'lock.leave': createHandler('lock', lock.leave),
   'lock.pass': createHandler('lock', lock.pass),
   'lock.release': createHandler('lock', lock.release),
-  'lock.renew': renewHandler('lock', lock.renew),
+  'lock.renew': createRenewHandler('lock', lock.renew),
   'lock.inspect': createHandler('lock', lock.inspect),
   'lock.force': createHandler('lock', lock.force),
 
   'spin.release': createHandler('lock', spin.release),
   'spin.force': createHandler('lock', spin.force),
 
-  'fair.acquire': fairHandler(fair.acquire),
-  'fair.abandon': fairHandler(fair.abandon),
+  'fair.acquire': createFairHandler(fair.acquire),
+  'fair.abandon': createFairHandler(fair.abandon),
   'fair.skip': (operation, store) => {
     const topic: Topic = { family: 'lock', name: operation.name }
     const isSubscribed = (owner: string): boolean => store.audience({ ...topic, owner }) > 0
     return store.apply(topic, (state) => fair.skip(state, operation, { ...fairClocks(store), isSubscribed }))
   },
-  'fair.release': fairHandler(fair.release),
-  'fair.force': fairHandler(fair.force),
+  'fair.release': createFairHandler(fair.release),
+  'fair.force': createFairHandler(fair.force),
 
-  'fenced.acquire': fencedHandler(fenced.acquire),
-  'fenced.pass': fencedHandler(fenced.pass),
-  'fenced.raise': fencedHandler(fenced.raise),
-  'fenced.token': fencedHandler(fenced.token),
+  'fenced.acquire': createFencedHandler(fenced.acquire),
+  'fenced.pass': createFencedHandler(fenced.pass),
+  'fenced.raise': createFencedHandler(fenced.raise),
+  'fenced.token': createFencedHandler(fenced.token),
 
-  'multi.acquire': multiHandler(multi.acquire),
-  'multi.release': multiHandler(multi.release),
+  'multi.acquire': createMultiHandler(multi.acquire),
+  'multi.release': createMultiHandler(multi.release),
 
   'mutex.acquire': createHandler('mutex', mutex.acquire),
   'mutex.release': createHandler('mutex', mutex.release),
-  'mutex.renew': renewHandler('mutex', mutex.renew),
+  'mutex.renew': createRenewHandler('mutex', mutex.renew),
   'mutex.inspect': createHandler('mutex', mutex.inspect),
   'mutex.force': createHandler('mutex', mutex.force),
 
   'read.acquire': createHandler('read-write', readWrite.readAcquire),
   'read.leave': createHandler('read-write', readWrite.readLeave),
   'read.release': createHandler('read-write', readWrite.readRelease),
-  'read.renew': renewHandler('read-write', readWrite.readRenew),
+  'read.renew': createRenewHandler('read-write', readWrite.readRenew),
   'read.inspect': createHandler('read-write', readWrite.readInspect),
   'read.force': createHandler('read-write', readWrite.readForce),
   'write.acquire': createHandler('read-write', readWrite.writeAcquire),
   'write.leave': createHandler('read-write', readWrite.writeLeave),
   'write.release': createHandler('read-write', readWrite.writeRelease),
-  'write.renew': renewHandler('read-write', readWrite.writeRenew),
+  'write.renew': createRenewHandler('read-write', readWrite.writeRenew),
   'write.inspect': createHandler('read-write', readWrite.writeInspect),
   'write.force': createHandler('read-write', readWrite.writeForce),
 
@@ -118,20 +118,19 @@ export const objectHandlers: Handlers<ObjectOperation, [StateStore], false> = {
   'semaphore.delete': createHandler('semaphore', semaphore.remove),
   'semaphore.inspect': createHandler('semaphore', semaphore.inspect),
 
-  'permits.acquire': permitsHandler(permits.acquire),
-  'permits.release': permitsHandler(permits.release),
+  'permits.acquire': createPermitsHandler(permits.acquire),
+  'permits.release': createPermitsHandler(permits.release),
   'permits.renew': (operation, store) =>
-    renewHandler('semaphore', (state, hold, nowMs) => permits.renew(state, hold, permitClocks(store, nowMs)))(
-      operation,
-      store,
-    ),
-  'permits.releaseByIds': permitsHandler(permits.releaseByIds),
-  'permits.update': permitsHandler(permits.update),
-  'permits.ttl': permitsHandler(permits.ttl),
-  'permits.count': permitsHandler(permits.count),
-  'permits.set': permitsHandler(permits.set),
-  'permits.try-set': permitsHandler(permits.trySet),
-  'permits.add': permitsHandler(permits.add),
+    createRenewHandler('semaphore', (state, hold, nowMs) =>
+      permits.renew(state, hold, permitClocks(store, nowMs)),
+    )(operation, store),
+  'permits.releaseByIds': createPermitsHandler(permits.releaseByIds),
+  'permits.update': createPermitsHandler(permits.update),
+  'permits.ttl': createPermitsHandler(permits.ttl),
+  'permits.count': createPermitsHandler(permits.count),
+  'permits.set': createPermitsHandler(permits.set),
+  'permits.try-set': createPermitsHandler(permits.trySet),
+  'permits.add': createPermitsHandler(permits.add),
 
   'latch.set': createHandler('latch', latch.set),
   'latch.countDown': createHandler('latch', latch.countDown),
@@ -145,8 +144,8 @@ export const objectHandlers: Handlers<ObjectOperation, [StateStore], false> = {
 }
 
 /**
- * Wraps a model function in an operation handler. The function must concern a single lock or synchronizer,
- * and need no clock other than the store's.
+ * Wraps a model function in an operation handler. The model function must operate on one lock, semaphore or
+ * latch, and must not need wall-clock time.
  */
 function createHandler<O, Reply>(
   family: Family,
@@ -157,7 +156,7 @@ function createHandler<O, Reply>(
 }
 
 /** Creates a handler that renews a batch of holds, one name at a time. */
-function renewHandler(
+function createRenewHandler(
   family: Family,
   renew: Model<{ readonly owner: string; readonly ttlMs: number }, number, RenewResult>,
 ): Handler<RenewRequest<string>, RenewReply> {
@@ -168,7 +167,7 @@ function renewHandler(
   })
 }
 
-function fairHandler<O extends NamedOperation, Reply>(
+function createFairHandler<O extends NamedOperation, Reply>(
   model: Model<O, fair.FairClocks, Reply>,
 ): Handler<O, Reply> {
   return (operation, store) =>
@@ -186,7 +185,7 @@ function fairClocks({ clock }: StateStore): fair.FairClocks {
   return { nowMs: clock.now(), wallMs, serverMs: wallMs }
 }
 
-function permitsHandler<O extends NamedOperation, Reply>(
+function createPermitsHandler<O extends NamedOperation, Reply>(
   model: Model<O, permits.PermitClocks, Reply>,
 ): Handler<O, Reply> {
   return (operation, store) =>
@@ -208,12 +207,12 @@ function permitClocks({ clock }: StateStore, nowMs: number): permits.PermitClock
  * Wraps a model function of the fenced lock in an operation handler. If the reply is `badToken`, the handler
  * adds the name of the token counter's Redis key, which the model does not know.
  */
-function fencedHandler<O extends NamedOperation, Reply extends { readonly outcome: string }>(
+function createFencedHandler<O extends NamedOperation, Reply extends { readonly outcome: string }>(
   model: Model<O, number, Reply>,
 ): Handler<O, Exclude<Reply, { readonly outcome: 'badToken' }> | BadTokenReply> {
-  const run = createHandler('lock', model)
+  const lockHandler = createHandler('lock', model)
   return (operation, store) => {
-    const reply = run(operation, store)
+    const reply = lockHandler(operation, store)
     if (hasValidToken(reply)) return reply
     const { name } = operation
     return { outcome: 'badToken', key: `redisson_lock_token:${name.includes('{') ? name : `{${name}}`}` }
@@ -230,7 +229,7 @@ function hasValidToken<Reply extends { readonly outcome: string }>(
  * Creates the handler for an operation on several locks. The operation is atomic because the handler reads
  * and writes all the locks synchronously.
  */
-function multiHandler<O extends { readonly names: readonly string[] }, Reply>(
+function createMultiHandler<O extends { readonly names: readonly string[] }, Reply>(
   model: (states: readonly KeyState[], operation: O, nowMs: number) => multi.MultiTransition<Reply>,
 ): Handler<O, Reply> {
   return (operation, store) => {
@@ -253,14 +252,17 @@ function describeLock({ name }: DescribeLock, store: StateStore): DescribeLockRe
     case 'lock': {
       const queue = state.fair?.owners.slice(0, MAX_LISTED_ENTRIES) ?? []
       const type = queue.length === 0 ? 'lock' : 'fair'
-      return describeAs(type, lock.inspect(state, { op: 'lock.inspect', name }, nowMs).reply, queue)
+      return toLockDescription(type, lock.inspect(state, { op: 'lock.inspect', name }, nowMs).reply, queue)
     }
     case 'read-write':
       return value.mode === 'read'
-        ? describeAs('read', readWrite.readInspect(state, { op: 'read.inspect', name }, nowMs).reply)
-        : describeAs('write', readWrite.writeInspect(state, { op: 'write.inspect', name }, nowMs).reply)
+        ? toLockDescription('read', readWrite.readInspect(state, { op: 'read.inspect', name }, nowMs).reply)
+        : toLockDescription(
+            'write',
+            readWrite.writeInspect(state, { op: 'write.inspect', name }, nowMs).reply,
+          )
     case 'mutex':
-      return describeAs('mutex', mutex.inspect(state, { op: 'mutex.inspect', name }, nowMs).reply)
+      return toLockDescription('mutex', mutex.inspect(state, { op: 'mutex.inspect', name }, nowMs).reply)
     case 'count':
       return describePermits(state, store.clock.wall())
     default:
@@ -268,7 +270,7 @@ function describeLock({ name }: DescribeLock, store: StateStore): DescribeLockRe
   }
 }
 
-function describeAs(
+function toLockDescription(
   type: 'lock' | 'fair' | 'read' | 'write' | 'mutex',
   inspectReply: InspectReply,
   queue: readonly string[] = [],

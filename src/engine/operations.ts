@@ -82,11 +82,11 @@ export type ReplyOf<O extends Operation> = O extends { readonly op: infer Op ext
 
 /**
  * A table with one handler function for each operation in `O`. Each handler receives the operation, followed
- * by the arguments listed in `A`.
+ * by the arguments listed in `ExtraArgs`.
  */
-export type Handlers<O extends Operation, A extends readonly unknown[], Async extends boolean> = {
+export type Handlers<O extends Operation, ExtraArgs extends readonly unknown[], Async extends boolean> = {
   readonly [Op in keyof Pick<Replies, O['op']>]: (
     operation: Extract<O, { readonly op: Op }>,
-    ...rest: A
+    ...extraArgs: ExtraArgs
   ) => Async extends true ? Promise<Replies[Op]> : Replies[Op]
 }

@@ -16,7 +16,7 @@ export interface ListedReplicas {
 export function listedReplicas(info: InfoFields): ListedReplicas {
   const lines = [...info].filter(([name, line]) => /^slave\d+$/.test(name) && line.includes('state='))
   const online = lines.filter(([, line]) => /\bstate=online\b/.test(line))
-  const syncing = lines.filter((line) => !online.includes(line)).map(([, line]) => addressIn(line))
+  const syncing = lines.filter((line) => !online.includes(line)).map(([, line]) => parseReplicaAddress(line))
   // With dual-channel replication, Valkey lists a syncing replica twice.
   return { online: online.length, syncing: [...new Set(syncing)] }
 }
@@ -24,9 +24,9 @@ export function listedReplicas(info: InfoFields): ListedReplicas {
 /** Returns the addresses of the online replicas, which a failover may promote. */
 export function replicaAddresses(info: InfoFields): readonly string[] {
   const lines = [...info].filter(([name, line]) => /^slave\d+$/.test(name) && line.includes('state=online'))
-  return [...new Set(lines.map(([, line]) => addressIn(line)))]
+  return [...new Set(lines.map(([, line]) => parseReplicaAddress(line)))]
 }
 
-function addressIn(line: string): string {
+function parseReplicaAddress(line: string): string {
   return /ip=([^,]*),port=(\d+)/.exec(line)?.slice(1).join(':') ?? line
 }

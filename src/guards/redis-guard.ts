@@ -96,12 +96,12 @@ export class RedisGuard implements AsyncDisposable {
     checkResource(key)
     return {
       key,
-      read: async (token) => (await this.#access(key, token, { step: 'read' })).values[0] ?? null,
+      read: async (token) => (await this.#accessWithToken(key, token, { step: 'read' })).values[0] ?? null,
       write: async (token, value) => {
-        await this.#access(key, token, { step: 'write', value: checkValue(value) })
+        await this.#accessWithToken(key, token, { step: 'write', value: checkValue(value) })
       },
       remove: async (token) => {
-        await this.#access(key, token, { step: 'remove' })
+        await this.#accessWithToken(key, token, { step: 'remove' })
       },
     }
   }
@@ -116,7 +116,7 @@ export class RedisGuard implements AsyncDisposable {
     await this.close()
   }
 
-  async #access(
+  async #accessWithToken(
     key: string,
     token: number,
     { step, value = '' }: { readonly step: AccessKind; readonly value?: string },

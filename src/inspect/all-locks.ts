@@ -54,7 +54,7 @@ export interface LockInUse {
 }
 
 /** The lock or pattern that the caller requested, as named in error messages. */
-interface ErrorSubject {
+interface LockLabel {
   readonly noun: 'Lock' | 'Locks'
   readonly displayName: string
 }
@@ -67,10 +67,10 @@ export function resolvePattern(options: LocksOptions, prefix: string): string {
   const { pattern = '*' } = options
   if (typeof pattern !== 'string')
     throw new TypeError(`pattern must be a string, but is ${describeValue(pattern)}`)
-  const patternMistake = findGlobMistake(pattern)
-  if (patternMistake !== undefined)
+  const patternSyntaxError = findGlobMistake(pattern)
+  if (patternSyntaxError !== undefined)
     throw new RangeError(
-      `pattern must be a glob pattern, but is ${describeValue(pattern)}: ${patternMistake}`,
+      `pattern must be a glob pattern, but is ${describeValue(pattern)}: ${patternSyntaxError}`,
     )
   return globEscape(prefix) + pattern
 }
@@ -82,19 +82,19 @@ export async function* listAllLocks(
 ): AsyncGenerator<LockInUse, void, undefined> {
   const yieldedNames = new Set<string>()
   const literalName = globLiteral(pattern)
-  const errorSubject: ErrorSubject =
+  const lockLabel: LockLabel =
     literalName === undefined
       ? { noun: 'Locks', displayName: pattern.slice(globEscape(prefix).length) }
       : { noun: 'Lock', displayName: literalName.slice(prefix.length) }
-  const allPresenceRecords = await fetchAllPresenceRecords(runtime, errorSubject).catch((error: unknown) => {
+  const allPresenceRecords = await fetchAllPresenceRecords(runtime, lockLabel).catch((error: unknown) => {
     if (literalName === undefined || !isForbidden(error)) throw error
-    // A user without permission to list all processes may still look up this lock's holders.
+    // The store user may lack permission to list all processes. The holders' records can still be read by id.
     return undefined
   })
   // A pattern without wildcards names a single lock, so there is no need to scan the store.
   const namePages =
     literalName === undefined ? runtime.commands.engine.scanNames(pattern) : singlePage(literalName)
-  for await (const page of withPublicErrors(runtime, namePages, errorSubject)) {
+  for await (const page of withPublicErrors(runtime, namePages, lockLabel)) {
     const newNames = [...new Set(page)].filter((name) => !yieldedNames.has(name))
     const replies = await Promise.all(
       newNames.map((name) => inspectLock(runtime, name, literalName !== undefined)),
@@ -138,14 +138,10 @@ function isForbidden(error: unknown): boolean {
  */
 async function fetchAllPresenceRecords(
   runtime: LockRuntime,
-  errorSubject: ErrorSubject,
+  lockLabel: LockLabel,
 ): Promise<readonly PresenceRecord[]> {
   const records = new Map<string, PresenceRecord>()
-  for await (const clients of withPublicErrors(
-    runtime,
-    runtime.commands.engine.scanClients(),
-    errorSubject,
-  )) {
+  for await (const clients of withPublicErrors(runtime, runtime.commands.engine.scanClients(), lockLabel)) {
     const pageRecords = await fetchPresenceRecords(
       runtime,
       clients.map((client) => `${client}:`),
@@ -170,7 +166,7 @@ async function fetchPresenceRecords(
 async function* withPublicErrors<T>(
   runtime: LockRuntime,
   pages: AsyncIterable<T>,
-  { noun, displayName }: ErrorSubject,
+  { noun, displayName }: LockLabel,
 ): AsyncGenerator<T, void, undefined> {
   try {
     for await (const page of pages) {

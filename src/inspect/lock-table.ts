@@ -14,8 +14,8 @@ export async function fetchLockTable({ closed, commands }: LockRuntime): Promise
   const { engine, timeoutMs } = commands
   if (engine.lockTable === undefined) return undefined
   try {
-    // Use a long timeout, so that the engine's own timeouts fire first; their errors name the cause. The main
-    // purpose of this timer is to keep the process alive until then.
+    // This timer mainly keeps the process alive. Its timeout is long so that the engine's own timeouts fire
+    // first, because their errors describe the cause.
     return await withTimeout(3 * timeoutMs, engine.lockTable(), true)
   } catch (error) {
     throw toUnavailableError(withEndpoint(toEngineError(error), engine), '*', 'Locks')

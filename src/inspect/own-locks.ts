@@ -15,7 +15,7 @@ export interface OwnLock {
   readonly type: ObjectType
   /** Whether the object is held or is being waited for. */
   readonly state: 'held' | 'waiting'
-  /** The owner in the store; undefined while waiting, or if the object has no owners. */
+  /** The holder's owner id in the store. Undefined for a waiting call, and for a plain semaphore. */
   readonly owner: string | undefined
   /** The hold count, or the number of permits taken; 0 while waiting. */
   readonly holdCount: number

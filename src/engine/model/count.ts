@@ -28,8 +28,8 @@ export function isWrongType(state: KeyState): boolean {
 }
 
 /**
- * Whether the stored value has a Redis type other than string. A string that is not a number gives false
- * here, because it is treated as a missing counter.
+ * Whether the name holds a Redis type other than string, such as a hash. Returns false for every string, even
+ * one that is not a number.
  */
 export function isNonString(state: KeyState): boolean {
   return isWrongType(state) && state.value?.kind !== 'mutex'
@@ -53,9 +53,9 @@ export function recordedResult(
 export function withRecord(
   state: KeyState,
   operation: RecordedRequest,
-  entry: { result: string; nowMs: number },
+  resultAndTime: { result: string; nowMs: number },
 ): KeyState {
-  const record = { note: entry.result, endMs: entry.nowMs + operation.requestMs }
+  const record = { note: resultAndTime.result, endMs: resultAndTime.nowMs + operation.requestMs }
   return { ...state, requests: (state.requests ?? new RequestRecords()).with(operation.request, record) }
 }
 

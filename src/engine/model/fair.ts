@@ -46,10 +46,10 @@ export interface FairClocks {
   readonly serverMs: number
 }
 
-/** How far the waiters' deadlines may fall behind their correct values before they are corrected. */
+/** Queue deadlines are corrected only if they are too early by more than this many milliseconds. */
 const DEADLINE_SLACK_MS = 100
 const EMPTY_QUEUE: FairQueue = { owners: [], deadlines: new Map() }
-const FREE_TTL = -2
+const FREE_LOCK_TTL = -2
 
 /** Acquires the lock for a new owner, or enqueues the owner if `join` is set. Safe to repeat. */
 export function acquire(
@@ -67,21 +67,22 @@ export function acquire(
   if (alreadyHeld || (outcome !== 'granted' && outcome !== 'busy')) return attempt
   const { queue, changed } = dropExpiredHeads(repairQueue(queueOf(state)), clocks, owner)
   const [head] = queue.owners
-  const queueLost = operation.wasQueued && head === undefined
+  const wasQueueDataLost = operation.wasQueued && head === undefined
   if (outcome === 'granted' && (head === undefined || head === owner)) {
     const updatedQueue = dequeue(queue, operation, clocks.wallMs + leaseMs)
     return {
       ...attempt,
       state: withQueue(attempt.state, updatedQueue),
-      wake: queueLost || wakeForNewHead(updatedQueue, leaseMs, { clocks, pollMs }),
+      wake: wasQueueDataLost || wakeMessageForNewHead(updatedQueue, leaseMs, { clocks, pollMs }),
     }
   }
-  const lockStatus = outcome === 'busy' ? attempt.reply : { ttlMs: FREE_TTL, holder: '' }
+  const lockStatus = outcome === 'busy' ? attempt.reply : { ttlMs: FREE_LOCK_TTL, holder: '' }
   const { next, untilMs } = join
     ? enqueue(queue, { ...operation, ttlMs: lockStatus.ttlMs }, clocks)
     : { next: queue }
   const wake =
-    queueLost || (changed && head !== owner && wakeForNewHead(queue, lockStatus.ttlMs, { clocks, pollMs }))
+    wasQueueDataLost ||
+    (changed && head !== owner && wakeMessageForNewHead(queue, lockStatus.ttlMs, { clocks, pollMs }))
   const transition = { state: withQueue(state, next), wake }
   if (untilMs === undefined)
     return { ...transition, reply: { outcome: 'busy', ttlMs: lockStatus.ttlMs, holder: lockStatus.holder } }
@@ -136,13 +137,14 @@ export function abandon(
   const queue = repairQueue(queueOf(state))
   const wasHead = queue.owners[0] === owner
   const releasedState = wasHolder ? lock.withoutOwners(state, [owner]) : state
-  const ttlMs = releasedState.value === undefined ? FREE_TTL : ttlOf(releasedState, clocks.nowMs)
+  const ttlMs = releasedState.value === undefined ? FREE_LOCK_TTL : ttlOf(releasedState, clocks.nowMs)
   const result = withQueue(releasedState, dequeue(queue, operation, clocks.wallMs + Math.max(0, ttlMs)))
   if (!wasHolder && !isQueued(queue, owner)) return withoutWake(result, { outcome: 'none' })
   if (!wasHead && !wasHolder) return withoutWake(result, { outcome: 'left' })
   const liveQueue = dropExpiredHeads(queueOf(result), clocks).queue
   const wake =
-    wakeForNewHead(liveQueue, ttlMs, { clocks, pollMs }) || (wasHolder && liveQueue.owners.length === 0)
+    wakeMessageForNewHead(liveQueue, ttlMs, { clocks, pollMs }) ||
+    (wasHolder && liveQueue.owners.length === 0)
   return { state: withQueue(result, liveQueue), reply: { outcome: 'left' }, wake }
 }
 
@@ -163,18 +165,21 @@ export function skip(
   const firstLiveIndex = owners.findIndex(
     (queuedOwner) => queuedOwner.split(':', 1)[0] !== client || clocks.isSubscribed(queuedOwner),
   )
-  const deadCount = firstLiveIndex === -1 ? owners.length : firstLiveIndex
-  if (deadCount === 0) return { state, reply: { outcome: 'kept' }, wake: { hint: 'one', owner } }
+  const deadWaiterCount = firstLiveIndex === -1 ? owners.length : firstLiveIndex
+  if (deadWaiterCount === 0) return { state, reply: { outcome: 'kept' }, wake: { hint: 'one', owner } }
   const remainingDeadlines = new Map(deadlines)
-  for (const queuedOwner of owners.slice(0, deadCount)) remainingDeadlines.delete(queuedOwner)
-  const updatedState = withQueue(state, { owners: owners.slice(deadCount), deadlines: remainingDeadlines })
+  for (const queuedOwner of owners.slice(0, deadWaiterCount)) remainingDeadlines.delete(queuedOwner)
+  const updatedState = withQueue(state, {
+    owners: owners.slice(deadWaiterCount),
+    deadlines: remainingDeadlines,
+  })
   return wakeHead({ state: updatedState, reply: { outcome: 'skipped' }, wake: false }, clocks)
 }
 
 /**
- * Wakes the waiter at the head of the queue. If the queue is empty, the wake-up goes to the lock's shared
- * channel instead. That reaches callers who wait for the same key as a plain lock, and waiters who must
- * rejoin because the queue was deleted.
+ * Wakes the first waiter in the queue. If the queue is empty, the wake-up is published on the lock's shared
+ * channel instead. There it reaches callers that use the same name as a plain lock, and waiters whose queue
+ * entries were deleted.
  */
 function wakeHead<R>(transition: Transition<R>, clocks: FairClocks): Transition<R> {
   const { queue } = dropExpiredHeads(queueOf(transition.state), clocks)
@@ -187,15 +192,16 @@ function wakeHead<R>(transition: Transition<R>, clocks: FairClocks): Transition<
  * Returns the wake-up for a waiter that has just become the head of the queue. Returns false if that waiter
  * will poll soon enough anyway. A `ttlMs` of -2 means that the lock is free.
  */
-function wakeForNewHead(
+function wakeMessageForNewHead(
   queue: FairQueue,
   ttlMs: number,
   { clocks, pollMs }: { readonly clocks: FairClocks; readonly pollMs: number },
 ): Transition<unknown>['wake'] {
   const [head] = queue.owners
   if (head === undefined) return false
-  const isUrgent = (ttlMs !== -1 && ttlMs <= pollMs) || entryTtlOf(queue, head, clocks) <= pollMs
-  return isUrgent && { hint: 'one', owner: head }
+  const mustRetryBeforeNextPoll =
+    (ttlMs !== -1 && ttlMs <= pollMs) || entryTtlOf(queue, head, clocks) <= pollMs
+  return mustRetryBeforeNextPoll && { hint: 'one', owner: head }
 }
 
 /**
@@ -204,16 +210,16 @@ function wakeForNewHead(
 function dropExpiredHeads(
   queue: FairQueue,
   clocks: FairClocks,
-  caller?: string,
+  callingOwner?: string,
 ): { readonly queue: FairQueue; readonly changed: boolean } {
   const firstLiveIndex = queue.owners.findIndex(
-    (owner) => owner === caller || entryTtlOf(queue, owner, clocks) > 0,
+    (owner) => owner === callingOwner || entryTtlOf(queue, owner, clocks) > 0,
   )
-  const deadCount = firstLiveIndex === -1 ? queue.owners.length : firstLiveIndex
-  if (deadCount === 0) return { queue, changed: false }
+  const deadWaiterCount = firstLiveIndex === -1 ? queue.owners.length : firstLiveIndex
+  if (deadWaiterCount === 0) return { queue, changed: false }
   const deadlines = new Map(queue.deadlines)
-  for (const owner of queue.owners.slice(0, deadCount)) deadlines.delete(owner)
-  return { queue: { owners: queue.owners.slice(deadCount), deadlines }, changed: true }
+  for (const owner of queue.owners.slice(0, deadWaiterCount)) deadlines.delete(owner)
+  return { queue: { owners: queue.owners.slice(deadWaiterCount), deadlines }, changed: true }
 }
 
 /**
@@ -223,10 +229,10 @@ function dropExpiredHeads(
 function repairQueue(queue: FairQueue): FairQueue {
   const { owners, deadlines } = queue
   if (owners.length === deadlines.size) return queue
-  const consistentOwners = new Set(owners.filter((owner) => deadlines.has(owner)))
+  const ownersWithDeadline = new Set(owners.filter((owner) => deadlines.has(owner)))
   return {
-    owners: [...consistentOwners],
-    deadlines: new Map([...deadlines].filter(([owner]) => consistentOwners.has(owner))),
+    owners: [...ownersWithDeadline],
+    deadlines: new Map([...deadlines].filter(([owner]) => ownersWithDeadline.has(owner))),
   }
 }
 
@@ -253,8 +259,8 @@ function enqueue(
 }
 
 /**
- * Returns how far the deadline of the first waiter has fallen behind its correct value, `lockExpiryMs +
- * waitMs`. Returns 0 if the lag is within `DEADLINE_SLACK_MS`, or if the given owner is not the first waiter.
+ * Returns how much too early the first waiter's deadline is. The correct deadline is `lockExpiryMs + waitMs`.
+ * Returns 0 if the difference is within `DEADLINE_SLACK_MS`, or if the given owner is not the first waiter.
  */
 function deadlineLagOf(
   { owners, deadlines }: FairQueue,

@@ -21,11 +21,12 @@ import * as lock from './lock.js'
 import { withoutExpired, withoutWake, type KeyState, type Transition } from './state.js'
 
 /**
- * A reply whose `badToken` variant lacks the `key` field. The model does not know key names, so the handler adds it.
+ * A fenced lock's reply without the name of the token counter's key. The model does not know key names, so
+ * the operation handler adds the name to `badToken` replies.
  */
-type WithoutKey<Reply> = Exclude<Reply, BadTokenReply> | Omit<BadTokenReply, 'key'>
+type WithoutTokenKeyName<Reply> = Exclude<Reply, BadTokenReply> | Omit<BadTokenReply, 'key'>
 
-type TokenReply = WithoutKey<FencedTokenReply>
+type TokenReply = WithoutTokenKeyName<FencedTokenReply>
 
 type RefusalReply<Reply> = Exclude<Reply, { readonly outcome: 'granted' }>
 
@@ -40,7 +41,7 @@ export function acquire(
   storedState: KeyState,
   operation: FencedAcquire,
   nowMs: number,
-): Transition<WithoutKey<FencedAcquireReply>> {
+): Transition<WithoutTokenKeyName<FencedAcquireReply>> {
   return withToken<RefusalReply<AcquireReply>>(
     storedState,
     lock.acquire(storedState, { ...operation, op: 'lock.acquire' }, nowMs),
@@ -53,7 +54,7 @@ export function pass(
   storedState: KeyState,
   operation: PassRequest<string>,
   nowMs: number,
-): Transition<WithoutKey<FencedPassReply>> {
+): Transition<WithoutTokenKeyName<FencedPassReply>> {
   return withToken<RefusalReply<PassReply>>(storedState, lock.pass(storedState, operation, nowMs), nowMs)
 }
 
@@ -63,9 +64,9 @@ export function pass(
  */
 function withToken<Refusal extends { readonly outcome: string }>(
   storedState: KeyState,
-  { state, reply, wake }: Transition<Refusal | PlainGrant>,
+  { state, reply, wake }: Transition<Refusal | GrantWithoutToken>,
   nowMs: number,
-): Transition<Refusal | (PlainGrant & { readonly token: number }) | Omit<BadTokenReply, 'key'>> {
+): Transition<Refusal | (GrantWithoutToken & { readonly token: number }) | Omit<BadTokenReply, 'key'>> {
   if (!isGranted(reply)) return { state, reply, wake }
   const lastToken = state.token ?? 0
   if (lastToken === 'foreign' || lastToken >= MAX_TOKEN)
@@ -74,11 +75,11 @@ function withToken<Refusal extends { readonly outcome: string }>(
   return { state: { ...state, token }, reply: { outcome: 'granted', token }, wake }
 }
 
-interface PlainGrant {
+interface GrantWithoutToken {
   readonly outcome: 'granted'
 }
 
-function isGranted(reply: { readonly outcome: string }): reply is PlainGrant {
+function isGranted(reply: { readonly outcome: string }): reply is GrantWithoutToken {
   return reply.outcome === 'granted'
 }
 

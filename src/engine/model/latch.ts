@@ -42,8 +42,8 @@ import {
   type WakeMessage,
 } from './state.js'
 
-const WAKE_OPENED: WakeMessage = { hint: 'one', payload: '0' }
-const WAKE_CLOSED: WakeMessage = { hint: 'all', payload: '1' }
+const LATCH_OPENED_MESSAGE: WakeMessage = { hint: 'one', payload: '0' }
+const LATCH_SET_MESSAGE: WakeMessage = { hint: 'all', payload: '1' }
 
 /** Sets the count if the latch is open. */
 export function set(storedState: KeyState, operation: LatchSet, nowMs: number): Transition<SetReply> {
@@ -60,7 +60,7 @@ export function set(storedState: KeyState, operation: LatchSet, nowMs: number): 
   const { count, ttlMs } = operation
   const newRoundState = withNewRound(withCounter(openState, count), operation, nowMs)
   const expiresAtMs = ttlMs === 0 ? Infinity : nowMs + ttlMs
-  return { state: { ...newRoundState, expiresAtMs }, reply: { outcome: 'set' }, wake: WAKE_CLOSED }
+  return { state: { ...newRoundState, expiresAtMs }, reply: { outcome: 'set' }, wake: LATCH_SET_MESSAGE }
 }
 
 /** Decrements the count. The last count-down deletes the counter, which opens the latch. */
@@ -90,13 +90,13 @@ export function countDown(
   return {
     state: openedState,
     reply: { outcome: 'counted', left: 0 },
-    wake: count === 1 ? WAKE_OPENED : false,
+    wake: count === 1 ? LATCH_OPENED_MESSAGE : false,
   }
 }
 
 /**
- * Undoes a count-down and rejects its late copies. The count-down is not undone if the latch has opened in the
- * meantime.
+ * Undoes an earlier count-down request, and rejects copies of that request that arrive later. The count stays
+ * unchanged if the latch has opened since that count-down.
  */
 export function cancel(
   storedState: KeyState,
@@ -104,19 +104,20 @@ export function cancel(
   nowMs: number,
 ): Transition<LatchCancelReply> {
   const state = withoutExpired(storedState, nowMs)
-  const endedState = withRecord(state, operation, { result: 'ended', nowMs })
+  const cancelledState = withRecord(state, operation, { result: 'ended', nowMs })
   const appliedCountDown = parseCountDown(recordedResult(state, operation))
-  if (appliedCountDown === undefined) return withoutWake(endedState, { outcome: 'marked' })
+  if (appliedCountDown === undefined) return withoutWake(cancelledState, { outcome: 'marked' })
   if (isNonString(state)) return withoutWake(state, WRONG_TYPE)
   const count = countOf(state) ?? 0
   const { id, undone } = state.round ?? { id: undefined, undone: 0 }
   const isOtherRound = id !== undefined && id !== appliedCountDown.id
-  // Detect whether a client that does not record rounds, such as Redisson, has set the latch again. Otherwise
-  // the count can have risen only by the number of count-downs that were undone.
+  // Redisson can set the latch again without recording a new round. Detect that from the count: within one
+  // round, the count rises only when a count-down is undone.
   const wasResetExternally = count > appliedCountDown.left + undone || !isCounterValue(count + 1)
-  if (count < 1 || isOtherRound || wasResetExternally) return withoutWake(endedState, { outcome: 'marked' })
+  if (count < 1 || isOtherRound || wasResetExternally)
+    return withoutWake(cancelledState, { outcome: 'marked' })
   const round: LatchRound = { id, undone: undone + 1, endMs: nowMs + operation.requestMs }
-  return withoutWake({ ...withCounter(endedState, count + 1), round }, { outcome: 'undone' })
+  return withoutWake({ ...withCounter(cancelledState, count + 1), round }, { outcome: 'undone' })
 }
 
 /** Deletes the counter, which opens the latch. */
@@ -136,7 +137,7 @@ export function remove(
   return {
     state: withNewRound(deletedState, operation, nowMs),
     reply: { outcome: 'deleted' },
-    wake: WAKE_OPENED,
+    wake: LATCH_OPENED_MESSAGE,
   }
 }
 

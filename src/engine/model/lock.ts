@@ -58,7 +58,7 @@ export function acquire(
   const counts = countsOf(state)
   const holdCount = counts.get(owner)
   if (holdCount !== undefined) {
-    const nextState = holdCount < count ? withCount(state, owner, count) : state
+    const nextState = holdCount < count ? withHoldCount(state, owner, count) : state
     return { state: withMinTtl(nextState, leaseMs, nowMs), reply: { outcome: 'granted' }, wake: false }
   }
   if (count > 1) return withoutWake(state, { outcome: 'lost' })
@@ -67,7 +67,7 @@ export function acquire(
   const [holder] = counts.keys()
   if (holder !== undefined) return withoutWake(state, { outcome: 'busy', ttlMs: ttlOf(state, nowMs), holder })
   if (isHeldBack(state, operation, FREE_LOCK)) return withoutWake(state, RESERVED)
-  const acquiredState = { ...withCount(state, owner, 1), expiresAtMs: nowMs + leaseMs }
+  const acquiredState = { ...withHoldCount(state, owner, 1), expiresAtMs: nowMs + leaseMs }
   return { state: acquiredState, reply: { outcome: 'granted' }, wake: false }
 }
 
@@ -85,11 +85,11 @@ export function pass(
   if (state.tombstones.has(nextOwner)) return withoutWake(state, { outcome: 'dead' })
   if (!counts.has(owner)) return withoutWake(state, notHeldReply(state))
   if (isHeldBack(state, operation, FREE_LOCK)) return withoutWake(state, RESERVED)
-  const passedState = {
-    ...withCount(withoutOwners(state, [owner]), nextOwner, 1),
+  const handedOffState = {
+    ...withHoldCount(withoutOwners(state, [owner]), nextOwner, 1),
     expiresAtMs: nowMs + leaseMs,
   }
-  return withoutWake(passedState, { outcome: 'granted' })
+  return withoutWake(handedOffState, { outcome: 'granted' })
 }
 
 /** Lowers the owner's hold count without changing the TTL. */
@@ -102,7 +102,8 @@ export function leave(
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const holdCount = countsOf(state).get(operation.owner)
   if (holdCount === undefined) return withoutWake(state, notHeldReply(state))
-  const nextState = holdCount > operation.count ? withCount(state, operation.owner, operation.count) : state
+  const nextState =
+    holdCount > operation.count ? withHoldCount(state, operation.owner, operation.count) : state
   return withoutWake(nextState, { outcome: 'kept' })
 }
 
@@ -120,19 +121,19 @@ export function release(
   const { owner, keepMs } = operation
   const tombstonedState = withTombstone(state, operation, nowMs)
   const counts = countsOf(state)
-  const placeholder = minHoldOwnerOf(owner)
+  const minHoldOwner = minHoldOwnerOf(owner)
   const isHeld = counts.has(owner)
-  if (!isHeld && !counts.has(placeholder)) return withoutWake(tombstonedState, notHeldReply(state))
+  if (!isHeld && !counts.has(minHoldOwner)) return withoutWake(tombstonedState, notHeldReply(state))
   if (keepMs > 0 && !isHeld) return withoutWake(tombstonedState, { outcome: 'released' })
   if (keepMs > 0) {
     const minHoldState = {
-      ...withCount(withoutOwners(tombstonedState, [owner]), placeholder, 1),
+      ...withHoldCount(withoutOwners(tombstonedState, [owner]), minHoldOwner, 1),
       expiresAtMs: nowMs + keepMs,
     }
     return { state: minHoldState, reply: { outcome: 'released' }, wake: true }
   }
   return {
-    state: withoutOwners(tombstonedState, [owner, placeholder]),
+    state: withoutOwners(tombstonedState, [owner, minHoldOwner]),
     reply: { outcome: 'released' },
     wake: true,
   }
@@ -182,16 +183,16 @@ function isWrongType(state: KeyState): boolean {
 
 /** Returns the hold count of each owner. The map is empty unless the value is a re-entrant lock. */
 export function countsOf(state: KeyState): LockValue['counts'] {
-  return state.value?.kind === 'lock' ? state.value.counts : NO_COUNTS
+  return state.value?.kind === 'lock' ? state.value.counts : EMPTY_HOLD_COUNTS
 }
 
-const NO_COUNTS: LockValue['counts'] = new Map()
+const EMPTY_HOLD_COUNTS: LockValue['counts'] = new Map()
 
 function notHeldReply(state: KeyState): { readonly outcome: 'gone' } | { readonly outcome: 'taken' } {
   return state.value === undefined ? { outcome: 'gone' } : { outcome: 'taken' }
 }
 
-function withCount(state: KeyState, owner: string, count: number): KeyState {
+function withHoldCount(state: KeyState, owner: string, count: number): KeyState {
   return { ...state, value: { kind: 'lock', counts: new Map(countsOf(state)).set(owner, count) } }
 }
 

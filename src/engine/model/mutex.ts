@@ -68,14 +68,14 @@ export function release(
   const { owner, keepMs } = operation
   const tombstonedState = withTombstone(state, operation, nowMs)
   const holder = ownerOf(state)
-  const placeholder = minHoldOwnerOf(owner)
-  if (holder !== owner && holder !== placeholder)
+  const minHoldOwner = minHoldOwnerOf(owner)
+  if (holder !== owner && holder !== minHoldOwner)
     return withoutWake(tombstonedState, { outcome: holder === undefined ? 'gone' : 'taken' })
-  if (keepMs > 0 && holder === placeholder) return withoutWake(tombstonedState, { outcome: 'released' })
+  if (keepMs > 0 && holder === minHoldOwner) return withoutWake(tombstonedState, { outcome: 'released' })
   if (keepMs > 0) {
     const minHoldState = {
       ...tombstonedState,
-      value: { kind: 'mutex', owner: placeholder },
+      value: { kind: 'mutex', owner: minHoldOwner },
       expiresAtMs: nowMs + keepMs,
     } as const
     return { state: minHoldState, reply: { outcome: 'released' }, wake: true }

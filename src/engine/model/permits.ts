@@ -86,7 +86,7 @@ export function acquire(
     const nextState = withPermits(state, new Map([...permitsOf(state), ...newExpiries]))
     return withoutWake(nextState, {
       outcome: 'granted',
-      left: availableOf(state),
+      left: availableCountOf(state),
       total: totalOf(state),
       ttlMs: 0,
     })
@@ -98,17 +98,17 @@ export function acquire(
   const initialisedState = withInitialTotal(state, total ?? 0)
   const reclaimLimit = Math.max(
     ids.length,
-    Math.min(ids.length - availableOf(initialisedState), RECLAIM_BATCH_SIZE),
+    Math.min(ids.length - availableCountOf(initialisedState), RECLAIM_BATCH_SIZE),
   )
   const reclaimableIds = new Set([
     ...heldIds,
     ...findExpiredIds(initialisedState, clocks).slice(0, reclaimLimit),
   ])
   const reclaimedState = reclaim(initialisedState, [...reclaimableIds])
-  const publishedCount =
-    reclaimableIds.size > 0 || initialisedState !== state ? availableOf(reclaimedState) : 0
-  const wake = publishedCount > 0 && wakeWithCount(publishedCount)
-  const spare = availableOf(reclaimedState) - ids.length
+  const availableCountToPublish =
+    reclaimableIds.size > 0 || initialisedState !== state ? availableCountOf(reclaimedState) : 0
+  const wake = availableCountToPublish > 0 && createWakeMessage(availableCountToPublish)
+  const spare = availableCountOf(reclaimedState) - ids.length
   if (spare >= 0 && isHeldBack(state, operation, { spare, idle: permitsOf(reclaimedState).size === 0 }))
     return { state: reclaimedState, reply: RESERVED, wake }
   return { ...grantIfAvailable(reclaimedState, newExpiries, clocks), wake }
@@ -119,13 +119,13 @@ function grantIfAvailable(
   requestedExpiries: ReadonlyMap<string, number>,
   clocks: PermitClocks,
 ): { readonly state: KeyState; readonly reply: PermitsAcquireReply } {
-  const remainingCount = availableOf(state) - requestedExpiries.size
+  const remainingCount = availableCountOf(state) - requestedExpiries.size
   if (remainingCount < 0) {
-    const counts = { available: availableOf(state), total: totalOf(state) }
+    const counts = { available: availableCountOf(state), total: totalOf(state) }
     return { state, reply: { outcome: 'busy', ...counts, ttlMs: nextExpiryInMs(state, clocks) } }
   }
   const acquiredState = withPermits(
-    withCount(state, remainingCount),
+    withAvailableCount(state, remainingCount),
     new Map([...permitsOf(state), ...requestedExpiries]),
   )
   const ttlMs = remainingCount > 0 ? 0 : nextExpiryInMs(acquiredState, clocks)
@@ -153,8 +153,8 @@ export function release(
     withTombstone(state, { owner: tombstoneIdOf(ids), tombstoneMs }, clocks.nowMs),
     heldIds,
   )
-  const publishedCount = ids.length === 1 ? (countOf(nextState) ?? 1) : heldIds.length
-  const wake = heldIds.length > 0 && wakeWithCount(publishedCount)
+  const availableCountToPublish = ids.length === 1 ? (countOf(nextState) ?? 1) : heldIds.length
+  const wake = heldIds.length > 0 && createWakeMessage(availableCountToPublish)
   return { state: nextState, reply: { outcome: heldIds.length === ids.length ? 'released' : 'gone' }, wake }
 }
 
@@ -171,11 +171,11 @@ export function releaseByIds(
   if (heldIds.length === 0 || (all && heldIds.length < ids.length))
     return withoutWake(state, { outcome: 'none' })
   const nextState = reclaim(state, heldIds)
-  const publishedCount = ids.length === 1 ? (countOf(nextState) ?? 1) : heldIds.length
+  const availableCountToPublish = ids.length === 1 ? (countOf(nextState) ?? 1) : heldIds.length
   return {
     state: nextState,
     reply: { outcome: 'released', number: heldIds.length },
-    wake: wakeWithCount(publishedCount),
+    wake: createWakeMessage(availableCountToPublish),
   }
 }
 
@@ -188,8 +188,8 @@ export function renew(
   const state = withoutExpired(storedState, clocks.nowMs)
   const ids = idsOf(hold.owner)
   if (!ids.every((id) => isHeld(state, id, clocks))) return withoutWake(state, 'gone')
-  const extended = extendedExpiries(state, ids, expiryOf(hold.ttlMs, clocks))
-  return withoutWake(withPermits(state, new Map([...permitsOf(state), ...extended])), 'renewed')
+  const renewedExpiries = extendedExpiries(state, ids, expiryOf(hold.ttlMs, clocks))
+  return withoutWake(withPermits(state, new Map([...permitsOf(state), ...renewedExpiries])), 'renewed')
 }
 
 /** Sets the expiry of one permit, which may shorten its lease. */
@@ -234,12 +234,15 @@ export function count(
   const acquired = permitsOf(state).size - expiredIds.length
   if (countOf(state) === undefined) return withoutWake(state, { outcome: 'uninitialised', acquired })
   const nextState = reclaim(state, expiredIds.slice(0, RECLAIM_BATCH_SIZE))
-  const availableCount = Math.min(availableOf(state) + expiredIds.length, MAX_COUNT)
+  const availableCount = Math.min(availableCountOf(state) + expiredIds.length, MAX_COUNT)
   const reply = { outcome: 'counted', available: availableCount, acquired } as const
   return {
     state: nextState,
     reply,
-    wake: expiredIds.length > 0 && availableOf(nextState) > 0 && wakeWithCount(availableOf(nextState)),
+    wake:
+      expiredIds.length > 0 &&
+      availableCountOf(nextState) > 0 &&
+      createWakeMessage(availableCountOf(nextState)),
   }
 }
 
@@ -257,9 +260,9 @@ export function set(
   const newAvailableCount = permits - permitsOf(state).size
   if (countOf(state) === newAvailableCount) return withoutWake(nextState, { outcome: 'set' })
   return {
-    state: withCount(nextState, newAvailableCount),
+    state: withAvailableCount(nextState, newAvailableCount),
     reply: { outcome: 'set' },
-    wake: wakeWithCount(permits),
+    wake: createWakeMessage(permits),
   }
 }
 
@@ -277,7 +280,7 @@ export function trySet(
   if (countOf(state) !== undefined)
     return withoutWake(recordResult(state, operation, { result: 'exists', clocks }), { outcome: 'exists' })
   const nextState = recordResult(withInitialTotal(state, permits), operation, { result: 'set', clocks })
-  return { state: nextState, reply: { outcome: 'set' }, wake: wakeWithCount(permits) }
+  return { state: nextState, reply: { outcome: 'set' }, wake: createWakeMessage(permits) }
 }
 
 /** Adds to the total number of permits. The amount may be negative. */
@@ -291,15 +294,17 @@ export function add(
   const { permits, total } = operation
   const result = recordedResult(state, operation)
   if (result !== undefined) return withoutWake(state, { outcome: result === 'overflow' ? result : 'set' })
-  const sum = availableOf(withInitialTotal(state, total ?? 0)) + permits
-  // Held permits will be added back to the counter when they are released. The counter must stay in range
-  // even then.
-  if (!isCounterValue(sum) || sum + permitsOf(state).size > MAX_COUNT)
+  const newAvailableCount = availableCountOf(withInitialTotal(state, total ?? 0)) + permits
+  // Check for overflow including the held permits, because releasing them will add them to the counter.
+  if (!isCounterValue(newAvailableCount) || newAvailableCount + permitsOf(state).size > MAX_COUNT)
     return withoutWake(recordResult(state, operation, { result: 'overflow', clocks }), {
       outcome: 'overflow',
     })
-  const nextState = recordResult(withCount(state, sum), operation, { result: 'set', clocks })
-  return { state: nextState, reply: { outcome: 'set' }, wake: permits > 0 && wakeWithCount(permits) }
+  const nextState = recordResult(withAvailableCount(state, newAvailableCount), operation, {
+    result: 'set',
+    clocks,
+  })
+  return { state: nextState, reply: { outcome: 'set' }, wake: permits > 0 && createWakeMessage(permits) }
 }
 
 /** Returns the permit ids in an owner string, which lists them separated by commas. */
@@ -332,13 +337,13 @@ function permitsOf(state: KeyState): ReadonlyMap<string, number> {
   return state.permits ?? NO_PERMITS
 }
 
-function availableOf(state: KeyState): number {
+function availableCountOf(state: KeyState): number {
   return countOf(state) ?? 0
 }
 
 /** Returns the number of available and acquired permits together. */
 function totalOf(state: KeyState): number {
-  return availableOf(state) + permitsOf(state).size
+  return availableCountOf(state) + permitsOf(state).size
 }
 
 function isWrongType({ value }: KeyState): boolean {
@@ -361,9 +366,11 @@ function findExpiredIds(state: KeyState, clocks: PermitClocks): readonly string[
 
 /** Returns the time until the next permit expires, or `Infinity` if none will. */
 function nextExpiryInMs(state: KeyState, clocks: PermitClocks): number {
-  let firstMs = Infinity
-  for (const expiryMs of permitsOf(state).values()) firstMs = Math.min(firstMs, expiryMs)
-  return firstMs < NEVER_EXPIRES_MS ? Math.max(firstMs - earlierClockMs(clocks), 0) : Infinity
+  let earliestExpiryMs = Infinity
+  for (const expiryMs of permitsOf(state).values()) earliestExpiryMs = Math.min(earliestExpiryMs, expiryMs)
+  return earliestExpiryMs < NEVER_EXPIRES_MS
+    ? Math.max(earliestExpiryMs - earlierClockMs(clocks), 0)
+    : Infinity
 }
 
 /**
@@ -388,7 +395,7 @@ function reclaim(state: KeyState, ids: readonly string[]): KeyState {
   const nextState = withPermits(state, permits)
   return countOf(state) === undefined
     ? nextState
-    : withCount(nextState, Math.min(availableOf(state) + ids.length, MAX_COUNT))
+    : withAvailableCount(nextState, Math.min(availableCountOf(state) + ids.length, MAX_COUNT))
 }
 
 /**
@@ -396,10 +403,10 @@ function reclaim(state: KeyState, ids: readonly string[]): KeyState {
  * already held.
  */
 function withInitialTotal(state: KeyState, total: number): KeyState {
-  return countOf(state) === undefined ? withCount(state, total - permitsOf(state).size) : state
+  return countOf(state) === undefined ? withAvailableCount(state, total - permitsOf(state).size) : state
 }
 
-function withCount(state: KeyState, value: number): KeyState {
+function withAvailableCount(state: KeyState, value: number): KeyState {
   return { ...state, value: { kind: 'count', count: value } }
 }
 
@@ -419,6 +426,6 @@ function recordResult(
  * Builds a message that wakes one waiter and carries a number of permits. A negative number is sent as 0,
  * because Redisson's listeners fail on negative numbers.
  */
-function wakeWithCount(permits: number): WakeMessage {
+function createWakeMessage(permits: number): WakeMessage {
   return { hint: 'one', payload: String(Math.max(permits, 0)) }
 }

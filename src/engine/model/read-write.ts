@@ -47,8 +47,8 @@ import {
 const WRONG_TYPE: WrongTypeReply = { outcome: 'foreign' }
 const WAKE_ALL = { hint: 'all' } as const
 /**
- * The longest interval between a waiter's polls. If the lock expires later than this, waiters need no
- * wake-up, because they will poll before it expires.
+ * The longest interval at which a waiter polls the lock. If the lock's TTL is longer than this, no wake-up is
+ * needed, because the next poll reads the TTL in time.
  */
 const POLL_INTERVAL_MS = 5_000
 
@@ -72,7 +72,7 @@ function isWriter(field: string): boolean {
   return /:write(:[\da-f]+)?$/i.test(field)
 }
 
-function isWriterOrPlaceholder(field: string): boolean {
+function isWriterOrMinHoldField(field: string): boolean {
   return isWriter(field) || field.endsWith(':00')
 }
 
@@ -92,10 +92,10 @@ export function readAcquire(
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const admitsReader = value?.mode !== 'write' || value.counts.has(writerFieldOf(writer))
   if (!isHeld && !admitsReader) return withoutWake(state, busyReply(state, value, nowMs))
-  // Check whether a waiter's reservation blocks this read. `spare: 1` expresses that other readers can still
-  // enter after this one. A read by the holder of the write lock counts as a re-entry and is never blocked.
-  const isNew = !isHeld && value?.mode !== 'write'
-  if (isNew && isHeldBack(state, operation, { spare: 1, idle: value === undefined }))
+  // Check whether a waiter's reservation blocks this reader. `spare: 1` says that the lock would still have
+  // room for other readers. The holder of the write lock may always read, so no reservation blocks it.
+  const isNewReader = !isHeld && value?.mode !== 'write'
+  if (isNewReader && isHeldBack(state, operation, { spare: 1, idle: value === undefined }))
     return withoutWake(state, RESERVED)
   return { state: withReadHold(state, operation, nowMs), reply: { outcome: 'granted' }, wake: false }
 }
@@ -142,9 +142,9 @@ export function readRelease(
   const startsMinHold = wasHeld && keepMs > 0
   const releasedState = withoutReader(tombstonedState, leavingOwner)
   const remainingState = startsMinHold
-    ? withPlaceholder(releasedState, minHoldOwnerOf(owner), { keepMs, nowMs })
+    ? withMinHoldReader(releasedState, minHoldOwnerOf(owner), { keepMs, nowMs })
     : releasedState
-  const nextState = valueOf(state)?.mode === 'read' ? trimTtl(remainingState) : remainingState
+  const nextState = valueOf(state)?.mode === 'read' ? trimTtlToLastReadHold(remainingState) : remainingState
   const reply = wasHeld ? ({ outcome: 'released' } as const) : notHeldReply(nextState)
   return { state: nextState, reply, wake: startsMinHold || shouldWake(state, nextState, nowMs) }
 }
@@ -193,7 +193,7 @@ export function readForce(
   const evictedFields = operation.owners.filter((owner) => countsOf(state).has(owner))
   if (valueOf(state)?.mode !== 'read' || evictedFields.length === 0)
     return withoutWake(state, { outcome: 'none' })
-  const nextState = trimTtl(evictedFields.reduce(withoutReader, state))
+  const nextState = trimTtlToLastReadHold(evictedFields.reduce(withoutReader, state))
   return { state: nextState, reply: { outcome: 'freed' }, wake: shouldWake(state, nextState, nowMs) }
 }
 
@@ -250,23 +250,24 @@ export function writeRelease(
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const { owner, keepMs, tombstoneMs } = operation
   const writer = writerFieldOf(owner)
-  const placeholder = writeMinHoldFieldOf(owner)
+  const minHoldField = writeMinHoldFieldOf(owner)
   const tombstonedState = withTombstone(state, { owner: writer, tombstoneMs }, nowMs)
   const counts = countsOf(state)
-  if (!counts.has(writer) && !counts.has(placeholder))
+  if (!counts.has(writer) && !counts.has(minHoldField))
     return withoutWake(tombstonedState, notHeldReply(state))
   const releasedState = counts.has(writer)
     ? withoutField(tombstonedState, writer)
-    : withoutReader(tombstonedState, placeholder)
+    : withoutReader(tombstonedState, minHoldField)
   if (keepMs === 0)
-    return { state: afterWriterLeft(releasedState), reply: { outcome: 'released' }, wake: WAKE_ALL }
+    return { state: stateAfterWriteRelease(releasedState), reply: { outcome: 'released' }, wake: WAKE_ALL }
   if (!counts.has(writer)) return withoutWake(tombstonedState, { outcome: 'released' })
-  // A placeholder owner enforces the minimum hold time. If the writer still holds the read lock, store the
-  // placeholder as a reader, so that it blocks only writers and has its own expiry.
+  // Keep the lock taken for the minimum hold time by storing a placeholder owner. If the writer also holds
+  // the read lock, the placeholder is stored as a reader. It then blocks only writers, and expires
+  // independently.
   const minHoldState =
     counts.size === 1
-      ? { ...withCount(releasedState, placeholder, 1), expiresAtMs: nowMs + keepMs }
-      : afterWriterLeft(withPlaceholder(releasedState, placeholder, { keepMs, nowMs }))
+      ? { ...withCount(releasedState, minHoldField, 1), expiresAtMs: nowMs + keepMs }
+      : stateAfterWriteRelease(withMinHoldReader(releasedState, minHoldField, { keepMs, nowMs }))
   return { state: minHoldState, reply: { outcome: 'released' }, wake: WAKE_ALL }
 }
 
@@ -290,7 +291,7 @@ export function writeInspect(
   const state = withoutExpired(storedState, nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const isWriteMode = valueOf(state)?.mode === 'write'
-  const writers = [...countsOf(state)].filter(([field]) => isWriteMode && isWriterOrPlaceholder(field))
+  const writers = [...countsOf(state)].filter(([field]) => isWriteMode && isWriterOrMinHoldField(field))
   return withoutWake(
     state,
     inspectReply(state, new Map(writers.map(([field, count]) => [ownerOf(field), count])), nowMs),
@@ -306,13 +307,13 @@ export function writeForce(
   const state = withoutExpired(storedState, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const fields = operation.owners.map((owner) =>
-    isWriterOrPlaceholder(owner) ? owner : writerFieldOf(owner),
+    isWriterOrMinHoldField(owner) ? owner : writerFieldOf(owner),
   )
   const evictedFields = fields.filter((field) => countsOf(state).has(field))
   if (valueOf(state)?.mode !== 'write' || evictedFields.length === 0)
     return withoutWake(state, { outcome: 'none' })
   return {
-    state: afterWriterLeft(evictedFields.reduce(withoutField, state)),
+    state: stateAfterWriteRelease(evictedFields.reduce(withoutField, state)),
     reply: { outcome: 'freed' },
     wake: WAKE_ALL,
   }
@@ -326,10 +327,10 @@ function valueOf({ value }: KeyState): ReadWriteValue | undefined {
   return value?.kind === 'read-write' ? value : undefined
 }
 
-const NO_COUNTS: ReadWriteValue['counts'] = new Map()
+const EMPTY_HOLD_COUNTS: ReadWriteValue['counts'] = new Map()
 
 function countsOf(state: KeyState): ReadWriteValue['counts'] {
-  return valueOf(state)?.counts ?? NO_COUNTS
+  return valueOf(state)?.counts ?? EMPTY_HOLD_COUNTS
 }
 
 function writeLockValue(writer: string): ReadWriteValue {
@@ -350,8 +351,8 @@ function readCountOf(state: KeyState, owner: string): number {
 }
 
 /**
- * Builds the `busy` reply. If possible, the reply names a reader whose lease has not expired as the holder. A
- * waiting writer relies on a change of holder to see that the lock is making progress.
+ * Builds the `busy` reply. In read mode, it names a reader with an unexpired lease as the holder, if there is
+ * one. A waiting writer watches this name change to detect that readers are still releasing the lock.
  */
 function busyReply(state: KeyState, value: ReadWriteValue, nowMs: number): AcquireReply {
   const fields = [...value.counts.keys()]
@@ -387,7 +388,7 @@ function withReadHold(state: KeyState, operation: ReadAcquire, nowMs: number): K
   if (previousCount === 0) holds.set(holdKey(owner, 1), endMs)
   for (const key of [holdKey(owner, 1), holdKey(owner, count)])
     holds.set(key, extendedExpiry(holds.get(key) ?? 0, endMs))
-  const value = valueOf(state) ?? { kind: 'read-write', mode: 'read', counts: NO_COUNTS }
+  const value = valueOf(state) ?? { kind: 'read-write', mode: 'read', counts: EMPTY_HOLD_COUNTS }
   const nextState =
     previousCount < count ? withCount({ ...state, value, holds }, owner, count) : { ...state, holds }
   return state.value === undefined
@@ -395,7 +396,7 @@ function withReadHold(state: KeyState, operation: ReadAcquire, nowMs: number): K
     : withMinTtl(nextState, leaseMs, nowMs)
 }
 
-function withPlaceholder(
+function withMinHoldReader(
   state: KeyState,
   placeholder: string,
   { keepMs, nowMs }: { readonly keepMs: number; readonly nowMs: number },
@@ -429,7 +430,7 @@ function withoutReader(state: KeyState, owner: string): KeyState {
  * Shortens the TTL of the lock's hash so that it expires with the last read hold. Deletes the hash if no read
  * hold remains.
  */
-function trimTtl(state: KeyState): KeyState {
+function trimTtlToLastReadHold(state: KeyState): KeyState {
   let endMs = -Infinity
   for (const [owner, count] of countsOf(state)) endMs = Math.max(endMs, latestExpiryOf(state, owner, count))
   if (endMs === -Infinity) return withoutValue(state)
@@ -457,8 +458,8 @@ function latestExpiryOf({ holds }: KeyState, owner: string, count: number): numb
  * Returns the state after the writer has left. The lock is free, unless the writer also holds the read lock;
  * then it is in read mode.
  */
-function afterWriterLeft(state: KeyState): KeyState {
+function stateAfterWriteRelease(state: KeyState): KeyState {
   const value = valueOf(state)
   if (value === undefined || value.counts.size === 0) return withoutValue(state)
-  return trimTtl({ ...state, value: { ...value, mode: 'read' } })
+  return trimTtlToLastReadHold({ ...state, value: { ...value, mode: 'read' } })
 }

@@ -44,28 +44,28 @@ export class RequestRecords implements Iterable<readonly [request: string, recor
   /** Returns a copy with this record, which replaces any earlier record of the request. */
   with(request: string, record: RequestRecord): RequestRecords {
     const segments = [...this.#segments]
-    let newest: Segment = { records: new Map([[request, record]]), endMs: record.endMs }
+    let newestSegment: Segment = { records: new Map([[request, record]]), endMs: record.endMs }
     for (
       let previousSegment = segments.at(-1);
       previousSegment !== undefined;
       previousSegment = segments.at(-1)
     ) {
-      if (previousSegment.records.size > newest.records.size) break
+      if (previousSegment.records.size > newestSegment.records.size) break
       segments.pop()
-      // Drop expired records only from the oldest segment. In a newer segment, an expired record may still hide an
-      // older record of the same request.
-      newest = merge([previousSegment, newest], segments.length === 0 ? this.#nowMs : -Infinity)
+      // Drop expired records only when merging into the oldest segment. Dropping one from a newer segment
+      // could expose an outdated record of the same request in an older segment.
+      newestSegment = merge([previousSegment, newestSegment], segments.length === 0 ? this.#nowMs : -Infinity)
     }
-    return new RequestRecords([...segments, newest], this.#nowMs)
+    return new RequestRecords([...segments, newestSegment], this.#nowMs)
   }
 
   /** Returns a copy without the records that have expired by `nowMs`. */
   at(nowMs: number): RequestRecords {
     if (nowMs <= this.#nowMs) return this
-    // Drop only the oldest expired segments. An expired record in a newer segment must stay, because it hides
-    // any older record of the same request.
-    const firstLive = this.#segments.findIndex(({ endMs }) => endMs > nowMs)
-    return new RequestRecords(firstLive < 0 ? [] : this.#segments.slice(firstLive), nowMs)
+    // Drop expired segments only from the oldest end. Dropping a newer segment could expose an outdated
+    // record of the same request in an older segment.
+    const firstUnexpiredIndex = this.#segments.findIndex(({ endMs }) => endMs > nowMs)
+    return new RequestRecords(firstUnexpiredIndex < 0 ? [] : this.#segments.slice(firstUnexpiredIndex), nowMs)
   }
 
   *[Symbol.iterator](): Iterator<readonly [string, RequestRecord]> {

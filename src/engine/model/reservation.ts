@@ -29,8 +29,8 @@ export const RESERVED: ReservedReply = { outcome: 'reserved' }
  */
 const TAKEOVER_MARGIN_MS = 300
 /**
- * The wait time after which a waiter may refresh its reservation only once a second. Its stored wait time is
- * then more out of date, so taking over its reservation requires the wider margin below.
+ * After waiting this long, a waiter may refresh its reservation only once a second. The wait time stored in
+ * the reservation is then less accurate, so a takeover requires `LONG_WAIT_TAKEOVER_MARGIN_MS`.
  */
 const LONG_WAIT_MS = 6_000
 const LONG_WAIT_TAKEOVER_MARGIN_MS = 1_300
@@ -54,9 +54,10 @@ export interface Availability {
 export const FREE_LOCK: Availability = { spare: 0, idle: true }
 
 /**
- * Whether a reservation blocks a request that could otherwise be granted. A request that will not wait is
- * never blocked while there are no holders. Otherwise the reservation of a dead waiter could cause a job to
- * be skipped.
+ * Whether another waiter's reservation blocks a request that could otherwise be granted.
+ *
+ * A caller that tries only once is never blocked while the lock has no holder. Without this exception, a
+ * reservation left by a crashed waiter could make that caller skip its work although the lock is free.
  */
 export function isHeldBack(
   { reservation }: KeyState,
@@ -69,9 +70,9 @@ export function isHeldBack(
 }
 
 /**
- * Whether a waiter takes over another waiter's reservation. Normally the waiter that has waited longer wins.
- * However, a waiter can send its permit count negated to let others go first; it then loses to any waiter
- * that needs fewer permits.
+ * Whether a waiter may take over another waiter's reservation. Normally the waiter that has waited longer
+ * wins. The exception is a waiter with a negative permit count, −n, which is letting others go first. That
+ * waiter loses to any waiter that needs fewer than n permits.
  */
 function shouldReplace(
   { waitedMs, permits }: Pick<Reservation, 'waitedMs' | 'permits'>,
@@ -105,12 +106,12 @@ export function reserve(
     !shouldReplace({ waitedMs, permits }, currentReservation)
   )
     return withoutWake(state, { outcome: 'theirs' })
-  const isWeakened =
+  const blocksFewerCallers =
     currentReservation !== undefined &&
     (waitedMs < currentReservation.waitedMs || permits < currentReservation.permits)
   return {
     state: { ...state, reservation: { id, waitedMs, permits, endMs: nowMs + ttlMs } },
     reply: { outcome: 'ours' },
-    wake: isWeakened && WAKE_ONE,
+    wake: blocksFewerCallers && WAKE_ONE,
   }
 }

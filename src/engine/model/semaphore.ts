@@ -67,13 +67,13 @@ export function acquire(
   if (count === undefined && initial < 0) return withoutWake(state, { outcome: 'uninitialised' })
   const available = count ?? initial
   const remainingCount = available - permits
-  const wakeFor = (freeCount: number): WakeMessage | false =>
-    count === undefined && freeCount > 0 ? wakeWithCount(freeCount) : false
+  const wakeMessageFor = (freeCount: number): WakeMessage | false =>
+    count === undefined && freeCount > 0 ? createWakeMessage(freeCount) : false
   if (remainingCount < 0)
     return {
       state: count === undefined ? withCounter(state, available) : state,
       reply: { outcome: 'busy', available },
-      wake: wakeFor(available),
+      wake: wakeMessageFor(available),
     }
   if (
     count !== undefined &&
@@ -87,17 +87,17 @@ export function acquire(
   return {
     state: acquiredState,
     reply: { outcome: 'granted', left: remainingCount },
-    wake: wakeFor(remainingCount),
+    wake: wakeMessageFor(remainingCount),
   }
 }
 
 /**
- * Estimates whether the semaphore has no holders, which the counter alone does not show. The estimate is true
- * in three cases: the counter has its initial value, the initial value is unknown, or there are enough free
- * permits for the waiter that has the reservation.
+ * Estimates whether the semaphore has no holders. The semaphore stores only its free permits, so this cannot
+ * be known exactly. It counts as idle if the free permits reach the initial count or the number that is
+ * reserved, or if the initial count is unknown.
  */
-function isIdle({ reservation }: KeyState, count: number, initial: number): boolean {
-  return count >= Math.min(initial, reservation?.permits ?? 0)
+function isIdle({ reservation }: KeyState, count: number, initialCount: number): boolean {
+  return count >= Math.min(initialCount, reservation?.permits ?? 0)
 }
 
 /**
@@ -114,15 +114,15 @@ export function end(
   if (result === 'ended') return withoutWake(state, { outcome: 'released' })
   if (result === 'gone') return withoutWake(state, { outcome: 'gone' })
   const appliedAmount = result === undefined ? undefined : amountOf(result)
-  const refund = appliedAmount === undefined ? operation.permits : 0 - appliedAmount
+  const permitsToReturn = appliedAmount === undefined ? operation.permits : 0 - appliedAmount
   const endedState = withRecord(state, operation, { result: 'ended', nowMs })
-  if (refund === 0) return withoutWake(endedState, { outcome: 'marked' })
+  if (permitsToReturn === 0) return withoutWake(endedState, { outcome: 'marked' })
   if (isNonString(state)) return withoutWake(state, WRONG_TYPE)
   const count = countOf(state)
-  if (count === undefined || !isCounterValue(count + refund))
+  if (count === undefined || !isCounterValue(count + permitsToReturn))
     return withoutWake(withRecord(state, operation, { result: 'gone', nowMs }), { outcome: 'gone' })
-  const wake = refund > 0 ? wakeWithCount(count + refund) : false
-  return { state: withCounter(endedState, count + refund), reply: { outcome: 'released' }, wake }
+  const wake = permitsToReturn > 0 ? createWakeMessage(count + permitsToReturn) : false
+  return { state: withCounter(endedState, count + permitsToReturn), reply: { outcome: 'released' }, wake }
 }
 
 /** Adds permits, or removes them if the number is negative. */
@@ -141,11 +141,11 @@ export function add(
   const count = countOf(state)
   if (count === undefined && initial < 0)
     return withoutWake(withRecord(state, operation, { result: 'missing', nowMs }), { outcome: 'missing' })
-  const sum = (count ?? initial) + permits
-  if (!isCounterValue(sum))
+  const newCount = (count ?? initial) + permits
+  if (!isCounterValue(newCount))
     return withoutWake(withRecord(state, operation, { result: 'overflow', nowMs }), { outcome: 'overflow' })
-  const addedState = withRecord(withCounter(state, sum), operation, { result: String(permits), nowMs })
-  return { state: addedState, reply: { outcome: 'added' }, wake: wakeWithCount(sum) }
+  const addedState = withRecord(withCounter(state, newCount), operation, { result: String(permits), nowMs })
+  return { state: addedState, reply: { outcome: 'added' }, wake: createWakeMessage(newCount) }
 }
 
 /** Acquires all free permits. */
@@ -182,7 +182,11 @@ export function set(storedState: KeyState, operation: SemaphoreSet, nowMs: numbe
   const { permits, ttlMs } = operation
   const createdState = withRecord(withCounter(state, permits), operation, { result: 'set', nowMs })
   const expiresAtMs = ttlMs === 0 ? Infinity : nowMs + ttlMs
-  return { state: { ...createdState, expiresAtMs }, reply: { outcome: 'set' }, wake: wakeWithCount(permits) }
+  return {
+    state: { ...createdState, expiresAtMs },
+    reply: { outcome: 'set' },
+    wake: createWakeMessage(permits),
+  }
 }
 
 /** Deletes the counter. */
@@ -199,7 +203,7 @@ export function remove(
   if (countOf(state) === undefined)
     return withoutWake(withRecord(state, operation, { result: 'missing', nowMs }), { outcome: 'missing' })
   const deletedState = withRecord(withoutValue(state), operation, { result: 'deleted', nowMs })
-  return { state: deletedState, reply: { outcome: 'deleted' }, wake: wakeWithCount(0) }
+  return { state: deletedState, reply: { outcome: 'deleted' }, wake: createWakeMessage(0) }
 }
 
 /** Reads the number of free permits. */
@@ -209,7 +213,7 @@ export function inspect(storedState: KeyState, _operation: object, nowMs: number
 
 // Builds a wake-up message that carries the number of free permits. A negative number is sent as 0, because
 // Redisson's listeners fail on negative numbers.
-function wakeWithCount(count: number): WakeMessage {
+function createWakeMessage(count: number): WakeMessage {
   const payload = String(Math.max(count, 0))
   return { hint: payload === '1' ? 'all' : 'one', payload }
 }

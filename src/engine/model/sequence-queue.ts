@@ -26,8 +26,9 @@ export interface QueueEntry {
 export type EntryStatus<Entry extends QueueEntry> = 'gone' | 'first' | { readonly behind: Entry }
 
 /**
- * For each kind of entry, a function that returns whether an earlier entry of a given kind blocks it. No
- * single entry blocks a permit, because permits are limited only by their number.
+ * The blocking rules. `IS_BLOCKED_BY[kind](earlierKind)` is true if an entry of `kind` must wait for an
+ * earlier entry of `earlierKind`. A permit never waits for one particular entry, since only the number of
+ * holders limits it.
  */
 const IS_BLOCKED_BY: Readonly<Record<QueueEntryKind, (earlierKind: QueueEntryKind) => boolean>> = {
   lock: () => true,
@@ -79,7 +80,10 @@ export function firstEntry<Entry extends QueueEntry>(entries: readonly Entry[]):
   )
 }
 
-/** Orders by sequence number. On a tie the writer comes first, so that the first entry shows the mode of the lock. */
+/**
+ * Orders entries by sequence number. If a write entry and a read entry have the same number, the write entry
+ * comes first. The first entry thus shows whether the lock is held for writing.
+ */
 function compareEntries(left: QueueEntry, right: QueueEntry): number {
   return (left.sequence - right.sequence) | 0 || Number(isRead(left)) - Number(isRead(right))
 }
@@ -95,13 +99,13 @@ export function holdersAndWaiters<Entry extends QueueEntry>(
   readonly holding: readonly Entry[]
   readonly waiting: readonly Entry[]
 } {
-  const sorted = [...entries].sort(compareEntries)
-  const [first] = sorted
-  const firstExclusive = sorted.find(({ kind }) => kind !== 'read')
+  const sortedEntries = [...entries].sort(compareEntries)
+  const [first] = sortedEntries
+  const firstExclusiveEntry = sortedEntries.find(({ kind }) => kind !== 'read')
   const holding: Entry[] = []
   const waiting: Entry[] = []
-  for (const entry of sorted) {
-    const possibleBlocker = entry.kind === 'read' ? firstExclusive : first
+  for (const entry of sortedEntries) {
+    const possibleBlocker = entry.kind === 'read' ? firstExclusiveEntry : first
     const isWaiting = possibleBlocker !== undefined && isBefore(possibleBlocker.sequence, entry.sequence)
     ;(isWaiting ? waiting : holding).push(entry)
   }
@@ -111,13 +115,16 @@ export function holdersAndWaiters<Entry extends QueueEntry>(
 /** Measures the time since a holder last released a shared lock or semaphore. */
 export class HolderStallTimer {
   #holderIds: readonly string[] | undefined
-  #sinceMs = 0
+  #lastReleaseSeenAtMs = 0
 
-  /** Records the current holders. Returns the time since a holder was last seen to leave, or since the first call. */
+  /**
+   * Records the current holders. Returns the milliseconds since a holder last disappeared from the list. If
+   * none has disappeared yet, the time counts from the first call of this method.
+   */
   observe(holders: readonly QueueEntry[], nowMs: number): number {
     const ids = new Set(holders.map(({ id }) => id))
-    if (this.#holderIds?.every((id) => ids.has(id)) !== true) this.#sinceMs = nowMs
+    if (this.#holderIds?.every((id) => ids.has(id)) !== true) this.#lastReleaseSeenAtMs = nowMs
     this.#holderIds = [...ids]
-    return nowMs - this.#sinceMs
+    return nowMs - this.#lastReleaseSeenAtMs
   }
 }

@@ -37,14 +37,17 @@ export interface KeyState {
   readonly reservation?: Reservation | undefined
 }
 
-/** A waiter's protection against being overtaken. See [reservation.ts](./reservation.ts). */
+/**
+ * A record by which a long-waiting caller stops newer callers from acquiring the lock or permits first. See
+ * [reservation.ts](./reservation.ts).
+ */
 export interface Reservation {
   readonly id: string
   /** How long the waiter had waited when it last wrote the reservation. */
   readonly waitedMs: number
   /**
-   * How many permits are reserved. The number is 0 or negative while the waiter temporarily lets other
-   * callers go first.
+   * The number of permits that are reserved for the waiter. A value of 0 or less reserves nothing, which lets
+   * other callers acquire first for a while.
    */
   readonly permits: number
   readonly endMs: number
@@ -52,7 +55,7 @@ export interface Reservation {
 
 /** One use of a latch, from the time it is set until it opens. The stored round expires at `endMs`. */
 export interface LatchRound {
-  /** The id of the request that began this round or ended the previous one; undefined if it is unknown. */
+  /** The id of the last request that set, opened or deleted the latch; undefined if it is unknown. */
   readonly id: string | undefined
   /** How many count-downs were undone in this round. */
   readonly undone: number
@@ -96,18 +99,25 @@ export interface ReadWriteValue {
 }
 
 /**
- * Data under a lock's name that Holdfast did not write. If the data is a hash, lock operations search it for
- * their owner's field. If it has any other type, they fail immediately.
+ * Data under a lock's name that Holdfast did not write. A re-entrant lock is stored as a hash, so lock
+ * operations treat an unrelated hash as a lock and look up their owner in it. On any other type of data, they
+ * fail immediately.
  */
 export interface UnrelatedValue {
   readonly kind: 'foreign'
   readonly hash: boolean
 }
 
-/** A wake-up to publish. `hint` says how many waiters it wakes, and `owner` addresses one waiter's own channel. */
+/**
+ * A notification that wakes waiters. `hint` says whether it wakes one waiter or all. If `owner` is set, the
+ * notification is published on that waiter's private channel.
+ */
 export interface WakeMessage {
   readonly hint: 'one' | 'all'
-  /** The message text that Redis would publish. It is omitted if the text follows from `hint`. */
+  /**
+   * The text of the pub/sub message, as Redis would publish it. If it is omitted, the default text for `hint`
+   * applies.
+   */
   readonly payload?: string
   readonly owner?: string
 }

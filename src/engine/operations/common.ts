@@ -5,13 +5,20 @@ export interface ReleaseRequest<Op extends string> {
   readonly op: Op
   readonly name: string
   readonly owner: string
-  /** The remaining minimum hold time: the lock stays taken and expires after this time. 0 frees it at once. */
+  /**
+   * How long the lock must stay taken after this release, to honour the `minHold` option. 0 frees it at once.
+   */
   readonly keepMs: number
-  /** The TTL of a tombstone that rejects late copies of the owner's acquire. 0 writes no tombstone. */
+  /**
+   * How long the store rejects delayed acquire requests from this owner, by keeping a tombstone. 0 writes no
+   * tombstone.
+   */
   readonly tombstoneMs: number
 }
 
-/** An acquire request that can be blocked by the reservation of a caller that has waited longer. */
+/**
+ * The fields of an acquire request that must yield if a caller that has waited longer has reserved the lock.
+ */
 export interface Reservable {
   /**
    * How long the caller has waited, in whole milliseconds, or -1 if the caller tries only once. If this field
@@ -20,7 +27,7 @@ export interface Reservable {
   readonly waitedMs?: number | undefined
 }
 
-/** The request could have been granted, but a caller that has waited longer has reserved the object. */
+/** The reply when the lock or permits are available, but are reserved for a caller that has waited longer. */
 export interface ReservedReply {
   readonly outcome: 'reserved'
 }
@@ -82,8 +89,9 @@ export interface WrongTypeReply {
 export interface QueuedReply {
   readonly outcome: 'queued'
   /**
-   * The estimated wait, computed as in Redisson. It is the time until the previous waiter's deadline or, for
-   * the first waiter, until the lock expires.
+   * The estimated time until this owner can acquire the lock, computed as in Redisson. For the first waiter,
+   * it is the time until the lock expires. For any other waiter, it is the time until the queue entry of the
+   * preceding waiter expires.
    */
   readonly untilMs: number
   /**

@@ -11,8 +11,8 @@ export interface FairAcquire {
   readonly owner: string
   readonly leaseMs: number
   /**
-   * How long the owner's queue entry is kept after the lock is expected to become available to it. All
-   * attempts of an owner must use the same value.
+   * How long the owner may take to acquire the lock once its turn is expected. After that, its queue entry
+   * expires. All attempts by one owner must send the same value.
    */
   readonly waitMs: number
   /** Whether to join the queue if the lock is not available at once. */
@@ -23,8 +23,8 @@ export interface FairAcquire {
    */
   readonly wasQueued: boolean
   /**
-   * The longest time between a waiter's polls. A waiter that becomes first in the queue is woken only if it
-   * must try again sooner than that.
+   * The longest interval at which waiters poll the lock. The engine notifies a new first waiter only if the
+   * lock is free, or the lock or the waiter's entry expires within this interval.
    */
   readonly pollMs: number
 }
@@ -34,7 +34,7 @@ export interface FairAbandon {
   readonly op: 'fair.abandon'
   readonly name: string
   readonly owner: string
-  /** The `waitMs` of the owner's acquire attempts. */
+  /** The same `waitMs` value that the owner sent in its `fair.acquire` requests. */
   readonly waitMs: number
   readonly tombstoneMs: number
   readonly pollMs: number

@@ -13,8 +13,8 @@ export interface LatchSet extends IdempotentOperation<'latch.set'> {
 export type LatchCountDown = IdempotentOperation<'latch.countDown'>
 
 /**
- * Undoes a count-down and rejects its late copies. The count-down is not undone if the latch has opened in the
- * meantime.
+ * A request to undo an earlier count-down, and to reject copies of that count-down that arrive later. The
+ * count stays unchanged if the latch has opened since that count-down.
  */
 export type LatchCancel = IdempotentOperation<'latch.cancel'>
 

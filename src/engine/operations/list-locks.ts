@@ -1,4 +1,4 @@
-/** The operation behind `holdfast.locks()`, which lists locks without knowing their types in advance. */
+/** The operation that `holdfast.locks()` uses to list locks without knowing their types in advance. */
 
 /** Reads the type, holders and waiters of the lock under a name, if there is one. */
 export interface DescribeLock {

@@ -38,7 +38,10 @@ export interface PermitsReleaseByIds {
   readonly all: boolean
 }
 
-/** Sets a permit to expire `leaseMs` from now, which may shorten its lease. Each `request` id is applied once. */
+/**
+ * Sets a permit to expire `leaseMs` from now, which may shorten its lease. A duplicate with the same
+ * `request` id has no effect.
+ */
 export interface PermitsUpdate {
   readonly op: 'permits.update'
   readonly name: string
@@ -61,8 +64,8 @@ export interface PermitsCount {
 }
 
 /**
- * Sets the total number of permits; `permits.try-set` does so only if it is not set yet. Each `request` id is applied
- * once.
+ * Sets the total number of permits. `permits.try-set` does so only if no total is set yet. A duplicate with
+ * the same `request` id has no effect.
  */
 export interface PermitsSet<Op extends 'permits.set' | 'permits.try-set'> {
   readonly op: Op
@@ -71,13 +74,13 @@ export interface PermitsSet<Op extends 'permits.set' | 'permits.try-set'> {
   readonly request: string
 }
 
-/** Adds to the total number of permits. Each `request` id is applied once. */
+/** Adds to the total number of permits. A duplicate with the same `request` id has no effect. */
 export interface PermitsAdd {
   readonly op: 'permits.add'
   readonly name: string
   /** The number of permits to add, which may be negative. */
   readonly permits: number
-  /** The total to start from if the semaphore has none yet. */
+  /** The initial total number of permits, used only if the semaphore is not initialised yet. */
   readonly total: number | undefined
   readonly request: string
 }

@@ -1,8 +1,8 @@
 /** The reservation, which keeps later callers from overtaking a waiter. See [the model](../model/reservation.ts). */
 
 /**
- * A group of lock or synchronizer types whose wake-up channels and reservation keys are named in the same
- * way.
+ * The category of a lock, semaphore or latch. It determines the names of the object's wake-up channel and
+ * reservation key.
  */
 export type Family = 'lock' | 'mutex' | 'read-write' | 'semaphore' | 'latch'
 
@@ -21,19 +21,24 @@ export interface ReservationSet {
   readonly name: string
   /** Identifies the in-process queue of waiters that makes the reservation. */
   readonly id: string
-  /** How long the first caller of that queue has waited, in whole milliseconds. */
+  /** How long the oldest caller in the in-process queue has waited, in whole milliseconds. */
   readonly waitedMs: number
   /**
-   * How many permits to reserve. A lock counts as one permit. A read/write lock counts as unlimited permits,
-   * and a reader needs one. To let other callers go first for a while, a waiter sends 0. It can send its
-   * permit count negated instead, which also lets waiters that need fewer permits take over the reservation.
+   * The number of permits to reserve. An exclusive lock counts as one permit. On a read/write lock, a reader
+   * reserves one permit and a writer reserves `ALL_PERMITS`.
+   *
+   * A value of 0 reserves nothing, so other callers can acquire first. A value of −n does the same, and also
+   * lets a waiter that needs fewer than n permits take over the reservation.
    */
   readonly permits: number
   /** How long the reservation lasts. 0 ends it. */
   readonly ttlMs: number
 }
 
-/** The reply to {@link ReservationSet}. `theirs` means that another waiter keeps the reservation. */
+/**
+ * The reply to {@link ReservationSet}: the caller has the reservation (`ours`), another waiter keeps it
+ * (`theirs`), or the caller's reservation is over (`ended`).
+ */
 export interface ReservationReplies {
   'reservation.set': { readonly outcome: 'ours' | 'theirs' | 'ended' }
 }

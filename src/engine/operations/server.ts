@@ -3,7 +3,7 @@
 /** Identifies the server and the data set that store a name. */
 export interface ServerIdentify {
   readonly op: 'server.identify'
-  /** A lock name. In a cluster, the node that stores this name is the one that is identified. */
+  /** A lock name. In a cluster, it selects which node to identify: the node that stores this lock. */
   readonly name: string
 }
 

@@ -50,10 +50,10 @@ const REPLY_TIMEOUT_MS = 3_000
  */
 const REPLY_GRACE_MS = 100
 /**
- * How long the result of a ping is reused. A waiter checks the connection whenever a wake-up is missing, so a
- * holder that publishes no wake-ups would otherwise cause a ping on every poll.
+ * How long the result of a ping is reused. A waiter pings the server when it finds a lock released without a
+ * notification. Without the cache, a client that never sends notifications would cause a ping on every poll.
  */
-const CHECK_CACHE_MS = 1_000
+const PING_RESULT_CACHE_MS = 1_000
 
 const NO_REPLY_MESSAGE = 'The server did not reply on the subscriber connection'
 
@@ -75,15 +75,15 @@ export class Subscriber implements SubscriberAdapter {
   readonly #channels = new Map<string, ChannelSpec>()
   #connection: SubscriberConnection | undefined
   /**
-   * The current or most recent connection. Channels are unsubscribed through it even during an outage,
-   * because a user-supplied client remembers its channels while it is disconnected.
+   * The current or most recent connection. It is kept so that channels can be unsubscribed during an outage.
+   * A user-supplied client would otherwise still have those channels when it reconnects.
    */
   #lastConnection: SubscriberConnection | undefined
   #pendingOpen: Promise<SubscriberConnection> | undefined
   #outage: { readonly cause: unknown } | undefined
   /**
-   * The channels that are subscribed again after an outage. The set is needed while the server still refuses
-   * other channels.
+   * The channels that have been resubscribed during a partial outage, in which the server still refuses other
+   * channels. The set ensures that `onResync` reports each channel only once.
    */
   readonly #restoredChannels = new Set<ChannelSpec>()
   #retryTimer: Timer | undefined
@@ -129,11 +129,11 @@ export class Subscriber implements SubscriberAdapter {
     const connection = this.#connection
     if (connection === undefined) return Promise.resolve(true)
     if (this.#pingResult === undefined) {
-      const clear = (): void => {
+      const clearPingResult = (): void => {
         this.#pingResult = undefined
       }
       this.#pingResult = this.#ping(connection).finally(() =>
-        systemClock.setTimer(clear, CHECK_CACHE_MS, false),
+        systemClock.setTimer(clearPingResult, PING_RESULT_CACHE_MS, false),
       )
     }
     return this.#pingResult
@@ -201,21 +201,21 @@ export class Subscriber implements SubscriberAdapter {
     this.#restoredChannels.clear()
     this.#outage = { cause }
     if (isNewOutage) this.#events.onDown(cause)
-    this.#restoreLater()
+    this.#scheduleResubscription()
   }
 
-  #restoreLater(): void {
+  #scheduleResubscription(): void {
     if (this.#retryTimer !== undefined) return
     const retryDelayMs = backoffMs(this.#failureCount, INITIAL_BACKOFF_MS, MAX_BACKOFF_MS)
     this.#failureCount += 1
     const restore = (): void => {
       this.#retryTimer = undefined
-      void this.#restore()
+      void this.#resubscribe()
     }
     this.#retryTimer = systemClock.setTimer(restore, retryDelayMs * (1 + Math.random() / 4), false)
   }
 
-  async #restore(): Promise<void> {
+  async #resubscribe(): Promise<void> {
     if (this.#channels.size === 0) {
       this.#markUp()
       return
@@ -230,7 +230,7 @@ export class Subscriber implements SubscriberAdapter {
       return
     }
     if (results.includes('refused')) {
-      this.#markPartlyUp(results.filter((result) => result !== 'refused'))
+      this.#recordPartialResubscription(results.filter((result) => result !== 'refused'))
       return
     }
     this.#markUp()
@@ -249,12 +249,13 @@ export class Subscriber implements SubscriberAdapter {
     )
   }
 
-  #markPartlyUp(restoredChannels: readonly ChannelSpec[]): void {
-    const newlyRestored = restoredChannels.filter((entry) => !this.#restoredChannels.has(entry))
+  #recordPartialResubscription(restoredChannels: readonly ChannelSpec[]): void {
+    const newlyRestoredChannels = restoredChannels.filter((entry) => !this.#restoredChannels.has(entry))
     this.#restoredChannels.clear()
     for (const entry of restoredChannels) this.#restoredChannels.add(entry)
-    this.#restoreLater()
-    if (newlyRestored.length > 0) this.#events.onResync(newlyRestored.map(({ channel }) => channel))
+    this.#scheduleResubscription()
+    if (newlyRestoredChannels.length > 0)
+      this.#events.onResync(newlyRestoredChannels.map(({ channel }) => channel))
   }
 
   async #ping(connection: SubscriberConnection): Promise<boolean> {

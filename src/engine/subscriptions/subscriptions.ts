@@ -47,8 +47,8 @@ export class Subscriptions {
   #pendingCheckCount = 0
   #closed = false
 
-  constructor(open: (events: SubscriberEvents) => SubscriberAdapter, clock: Clock) {
-    this.#createAdapter = open
+  constructor(createAdapter: (events: SubscriberEvents) => SubscriberAdapter, clock: Clock) {
+    this.#createAdapter = createAdapter
     this.#clock = clock
     this.#idleTimer = new IdleTimer(clock, {
       // Keep the connection open while it is being checked. Closing it would prevent the check from detecting
@@ -73,7 +73,7 @@ export class Subscriptions {
   add(name: string, listener: ChannelListener, kind: ChannelKind = 'channel'): Subscription {
     // A listener that is added after `close()` must not reopen the connection.
     if (this.#closed) return { live: Promise.resolve(false), close: () => undefined }
-    const channel = this.#channels.get(idOf(name, kind)) ?? this.#create(name, kind)
+    const channel = this.#channels.get(idOf(name, kind)) ?? this.#createChannel(name, kind)
     channel.linger?.cancel()
     channel.linger = undefined
     channel.listeners.add(listener)
@@ -84,7 +84,7 @@ export class Subscriptions {
       if (isActive) this.#remove(channel, listener)
       isActive = false
     }
-    return { live: channel.live, check: () => this.#check(name), close }
+    return { live: channel.live, check: () => this.#checkConnection(name), close }
   }
 
   /**
@@ -93,7 +93,7 @@ export class Subscriptions {
    */
   addWithShared(ownChannel: string, sharedChannel: string, listener: ChannelListener): Subscription {
     const ownSubscription = this.add(ownChannel, listener)
-    // The listener's own channel already reports `down` and `resync`.
+    // Forward only published messages. The listener already gets connection events from its private channel.
     const sharedSubscription = this.add(sharedChannel, (hint, message) => {
       if (message !== undefined) listener(hint, message)
     })
@@ -116,7 +116,7 @@ export class Subscriptions {
     await this.#adapter?.close()
   }
 
-  #create(name: string, kind: ChannelKind): Channel {
+  #createChannel(name: string, kind: ChannelKind): Channel {
     const channel: Channel = {
       name,
       kind,
@@ -157,7 +157,7 @@ export class Subscriptions {
     )
   }
 
-  async #check(name: string): Promise<boolean> {
+  async #checkConnection(name: string): Promise<boolean> {
     this.#pendingCheckCount += 1
     try {
       return (await this.#adapter?.check(name)) ?? true

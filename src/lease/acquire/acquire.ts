@@ -37,7 +37,10 @@ export interface AcquireRequest extends NestableLock {
   readonly options: ResolvedAcquireOptions
   /** Whether a nested call may re-enter a lease of this lock. */
   readonly reentrant: boolean
-  /** Paces the retries for lock types that publish no releases. */
+  /**
+   * The delays between attempts, for lock types whose waiters poll instead of receiving release
+   * notifications.
+   */
   readonly backoff?: BackoffPolicy | undefined
   /**
    * The owner ID for the first attempt. Permit semaphores set it, because their owner ID is the list of
@@ -46,20 +49,24 @@ export interface AcquireRequest extends NestableLock {
   readonly owner?: string | undefined
   /** The number of permits to acquire, for a semaphore. */
   readonly permits?: number | undefined
-  /** Replaces the default attempt-and-wait logic, even if `waitTime` is 0. Used by semaphores. */
+  /**
+   * A function that acquires or waits in place of the default logic. Semaphores set it. It is called even if
+   * `waitTime` is 0.
+   */
   readonly customWait?: ((runtime: LockRuntime, call: LockCall) => Promise<HeldLease | Busy>) | undefined
   /** Set if this call acquires one member of a multi-lock or quorum lock. */
   readonly subCall?: SubCall | undefined
   /**
-   * Set if the group's call checks whether the holder of the enclosing lease awaits it. The call for a member
-   * cannot make that check, because its async stack trace does not reach the holder.
+   * Set if this call acquires one member of a group. The group's call then checks whether the holder of the
+   * enclosing lease awaits it. A member's call cannot check this, because its async stack trace does not
+   * include the holder.
    */
   readonly parentChecksNesting?: true
-  /** The leases that enclosed the calling code when it made this call. */
+  /** The chain of leases that the calling code held in its async context when it made this call. */
   readonly callerPath: LeasePath | undefined
   /**
-   * The record of this call in the caller's async context, if the call is `acquire()` on a read lock. The
-   * lease is stored in the record, so that later calls know that the caller holds the read lock.
+   * Set if the call is `acquire()` on a read lock. It is an entry in the caller's async context that receives
+   * the granted lease. Later calls use the entry to see that the caller already holds the read lock.
    */
   readonly readStep?: PathStep | undefined
 }
@@ -183,11 +190,14 @@ function checkReentry(
   return selectLease(runtime, target, outerLease)
 }
 
-/** Picks the lease to re-enter. The two sides of a read/write lock are one lock, but have separate leases. */
+/**
+ * Picks the lease to re-enter. A read/write lock needs a choice, because the caller may be inside both a read
+ * lease and a write lease.
+ */
 function selectLease(runtime: LockRuntime, target: Target, outerLease: EnclosingLease): EnclosingLease {
-  const isOtherSide =
+  const switchesReadWriteMode =
     typeOf(target).keyspace === 'read-write' && outerLease.lease.hold.target.type !== target.type
-  return isOtherSide ? selectReadWriteLease(runtime, target, outerLease) : outerLease
+  return switchesReadWriteMode ? selectReadWriteLease(runtime, target, outerLease) : outerLease
 }
 
 /** Validates the `within` option and returns the lease to re-enter. */
@@ -208,8 +218,8 @@ function leaseFromWithin(
 }
 
 /**
- * Re-enters the innermost enclosing lease. If that lease ends meanwhile, tries the next enclosing lease, and
- * finally competes as a new owner.
+ * Re-enters the innermost enclosing lease. If that lease ends before the call has re-entered it, tries the
+ * next enclosing lease. If none is left, acquires the lock as a new owner.
  */
 async function reenter(
   runtime: LockRuntime,
@@ -221,11 +231,11 @@ async function reenter(
     if (outerLease === undefined) break
 
     const { lease, entry } = outerLease
-    const insideRun = (entry ?? runtime.scope.find(call.target)?.entry)?.reentrant === true
+    const isInsideLeaseRun = (entry ?? runtime.scope.find(call.target)?.entry)?.reentrant === true
     const isDowngrade = lease.hold.target.type === 'write' && call.target.type === 'read'
     const result = await (isDowngrade ? downgrade : enterNested)(runtime, call, lease)
     if (result instanceof HeldLease) {
-      if (insideRun) result.markInsideRun()
+      if (isInsideLeaseRun) result.markInsideRun()
       if (request.parentChecksNesting !== true && !areBothReads(call.target, lease))
         await warnIfNotAwaited(call, outerLease)
     }
@@ -248,9 +258,10 @@ function acquireAsNewOwner(
 }
 
 /**
- * Waits for a lock that is held by a lease that encloses the calling code. The option `nesting: 'within'`
- * forbids implicit re-entry, so the call waits like any other caller.
- * @throws SelfHeldError or UpgradeError if the holder awaits this call and re-entry would be refused anyway
+ * Waits for a lock although the calling code runs inside a lease of that lock. This happens with the option
+ * `nesting: 'within'`, which forbids implicit re-entry.
+ * @throws SelfHeldError or UpgradeError if the holder awaits this call, and the lock is not re-entrant or the
+ * call would upgrade a read lock
  */
 async function waitForEnclosingLease(
   runtime: LockRuntime,
@@ -271,7 +282,10 @@ function tryOrWait(runtime: LockRuntime, call: LockCall, request: AcquireRequest
   return strategy === READ_STRATEGY ? waitToRead(runtime, call) : waitInQueue(runtime, call, strategy)
 }
 
-/** Publishes the outcome and returns it. If the call was aborted meanwhile, releases the lease and throws. */
+/**
+ * Publishes the diagnostic event for the result of an acquire, and returns the result. If the call was
+ * aborted while the lock was being granted, releases the lease and throws.
+ */
 function deliverResult(runtime: LockRuntime, call: LockCall, result: HeldLease | Busy): HeldLease | Busy {
   if (result instanceof Busy) {
     publishTimeout(runtime, call)

@@ -104,7 +104,10 @@ function buildHandOffOperation(
   return typeOf(target).pass?.(target, previousHolder.owner, { owner, ...params })
 }
 
-/** The outcome to report to the previous holder when the hand-off command fails. */
+/**
+ * Returns whether a failed hand-off command still replaced the previous holder as the owner of the lock. The
+ * previous holder needs this to know whether it has released the lock.
+ */
 function failedHandOffOutcome(error: unknown, delivery: Delivery): 'replaced' | 'not-replaced' | 'unknown' {
   if (error instanceof EngineError && error.shortfall !== undefined) return 'replaced'
   return delivery.sends > 0 && maybeApplied(error) ? 'unknown' : 'not-replaced'
@@ -147,7 +150,7 @@ function interpretReply(
         grantedTtlMs: reply.grantedTtlMs,
         sentOnce,
         token: tokenOf(reply),
-        transferable: isTransferable(runtime, call, attemptReply.isHandOff),
+        transferable: mayHandOffLater(runtime, call, attemptReply.isHandOff),
       })
       if (lease === 'retry') throwIfLeaseTooShort(call, runtime.clock.now() - delivery.firstSentAtMs)
       return lease
@@ -157,8 +160,9 @@ function interpretReply(
       if (!delivery.atMostOnce) call.markUnsure()
       if ('holder' in reply) return new Busy(reply.holder === '' ? undefined : reply)
       call.recordPermitCount({ free: reply.available, total: reply.total, nextExpiryMs: reply.ttlMs })
-      // A duplicate of the command may have taken permits for this call. Release them now, because only the
-      // first caller in the local queue retries, so this call might never discover them.
+      // A duplicate of the command may have acquired permits without this call knowing. Release them now. The
+      // call cannot rely on its next attempt to find them, because only the first caller in the local queue
+      // retries.
       if (call.outcomeUnknown) undoAndReplaceOwner(runtime, call, ttlMs)
       return new Busy(undefined)
     case 'reserved':
@@ -186,11 +190,11 @@ function interpretReply(
   }
 }
 
-function isTransferable({ settings, queues }: LockRuntime, call: LockCall, isHandOff: boolean): boolean {
+function mayHandOffLater({ settings, queues }: LockRuntime, call: LockCall, isHandOff: boolean): boolean {
   // The members of a group share one owner, so that owner cannot be handed to another caller.
   if (!settings.handOff || call.parent !== undefined) return false
-  // If no other local caller is waiting, this holder must release the lock instead of handing it off.
-  // Otherwise two local callers could pass the lock back and forth and starve other processes.
+  // A caller that received the lock by hand-off may pass it on only if another local caller is already
+  // waiting. Otherwise two local callers could pass the lock back and forth and starve other processes.
   return !isHandOff || (queues.find(call.target)?.size ?? 0) > 1
 }
 
@@ -203,8 +207,9 @@ function handleReservedReply(runtime: LockRuntime, call: LockCall, { delivery, t
 }
 
 /**
- * Counts a grant that expired before its reply arrived, and fails the call after `maxLateGrants` of them.
- * Retrying would not help: the caller most likely gave `leaseTime` in seconds.
+ * Counts a grant whose lease expired before the reply arrived. Throws after `maxLateGrants` such grants,
+ * because further retries would not help. The likely cause is a `leaseTime` given in seconds instead of
+ * milliseconds.
  */
 export function throwIfLeaseTooShort(
   call: LockCall,
@@ -269,8 +274,14 @@ export function createLease(runtime: LockRuntime, call: LockCall, grant: Grant):
   // The call no longer needs to undo its attempts, because releasing the lease will remove the owner ID from
   // the engine.
   call.clearUndoState()
-  const watched = options.leaseMs === undefined
-  return makeLease(runtime, { target, hold, watched, maxHoldMs: options.maxHoldMs, atMs: nowMs })
+  const usesWatchdog = options.leaseMs === undefined
+  return makeLease(runtime, {
+    target,
+    hold,
+    watched: usesWatchdog,
+    maxHoldMs: options.maxHoldMs,
+    atMs: nowMs,
+  })
 }
 
 /** Gives the call a new owner ID, because the old ID has been or will be released. */
@@ -296,9 +307,12 @@ export function undoAttempts(
   const waitMs = queueEntryTtlMs(runtime, call)
   const tombstoneMs = sure ? 0 : TOMBSTONE_MS
   const type = typeOf(target)
-  // On engines that queue waiters for every lock, a release also removes the queue entry.
-  const leaveQueue = call.queued ? type.release(target, owner, { keepMs: 0, tombstoneMs }) : undefined
-  const operation = type.abandon?.(target, owner, { waitMs, tombstoneMs }) ?? leaveQueue
+  // Some engines, such as ZooKeeper, queue the waiters of every lock. There, a release removes the queue
+  // entry.
+  const leaveQueueOperation = call.queued
+    ? type.release(target, owner, { keepMs: 0, tombstoneMs })
+    : undefined
+  const operation = type.abandon?.(target, owner, { waitMs, tombstoneMs }) ?? leaveQueueOperation
   if (operation === undefined) {
     runtime.compensations.acquire(target, owner, leaseMs)
     return

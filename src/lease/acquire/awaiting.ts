@@ -41,8 +41,8 @@ export async function isAwaitedByHolder({
 const PUBLIC_METHOD_NAMES: ReadonlySet<string | null> = new Set(['using', 'tryUsing'])
 
 /**
- * Whether any function in the trace awaits one of the library's public methods. That function must be user
- * code. In a bundle, file names cannot distinguish user code from the library.
+ * Whether a function in the stack trace awaits one of the library's public methods. Such a function must be
+ * user code. This test works even in a bundle, where user code and the library have the same file name.
  */
 function isPublicMethodAwaited(awaitingFrames: readonly NodeJS.CallSite[]): boolean {
   const methodIndex = awaitingFrames.findIndex((site) => PUBLIC_METHOD_NAMES.has(site.getFunctionName()))
@@ -60,9 +60,9 @@ export async function awaitingFunctionNames(): Promise<ReadonlySet<string | null
 }
 
 /**
- * Returns a predicate that tests whether a stack frame belongs to user code. An async frame of user code
- * proves that the program uses native async functions, so a holder that awaits the call would be visible in
- * the trace.
+ * Returns a predicate that tests whether a stack frame belongs to user code. If the trace contains an async
+ * frame of user code, the program uses native async functions, and the trace can be trusted to show all
+ * functions that await the call.
  */
 function createUserFrameTest([innermostFrame]: readonly NodeJS.CallSite[]): (
   site: NodeJS.CallSite,
@@ -79,13 +79,13 @@ function createUserFrameTest([innermostFrame]: readonly NodeJS.CallSite[]): (
  * limit.
  */
 function captureCallSites(): readonly NodeJS.CallSite[] {
-  const stackHolder: { readonly stack?: unknown } = {}
+  const traceTarget: { readonly stack?: unknown } = {}
   const restoreFunctions = [
     overrideErrorProperty('prepareStackTrace', (_error: unknown, sites: unknown) => sites),
     overrideErrorProperty('stackTraceLimit', MAX_STACK_FRAMES),
   ]
-  Error.captureStackTrace(stackHolder, captureCallSites)
-  const { stack } = stackHolder
+  Error.captureStackTrace(traceTarget, captureCallSites)
+  const { stack } = traceTarget
   for (const restore of restoreFunctions) restore()
   // If the formatter cannot be replaced, the stack is a string.
   return Array.isArray(stack) ? (stack as readonly NodeJS.CallSite[]) : []

@@ -16,9 +16,9 @@ const WITH_JITTER = { jitter: true } as const
 const IDLE_HEAD_TIMEOUT_MS = 5_000
 
 /**
- * Returns how long the engine keeps the call's queue entry. Every attempt of the call must send the same
- * value, because the engine subtracts that value from the timeouts of later entries when the call leaves the
- * queue.
+ * Returns the TTL of the call's entry in the store's queue of waiters. All attempts of one call must send the
+ * same TTL: when the call leaves the queue, the store subtracts that TTL from the deadlines of the later
+ * entries.
  */
 export function queueEntryTtlMs(runtime: LockRuntime, call: LockCall): number {
   const { waitTimeMs } = call.options
@@ -43,9 +43,9 @@ export function busyInEngineQueue(
     const maxDelayMs = Math.min(clampPollInterval(Math.max(0, ttlMs) + entryTtlMs / 3), lastAttemptInMs)
     return new Busy(blocker, { expiresInMs: ttlMs, minDelayMs: 5, maxDelayMs, strictMax: true })
   }
-  // This waiter can become first in the queue without being notified, and its entry may then expire after
-  // `entryTtlMs`. It must therefore poll more often, unless it has a finite `waitTime`, in which case the
-  // call ends before the entry expires.
+  // This waiter may become first in the queue without being notified. Its entry would then expire after
+  // `entryTtlMs`, so poll three times in that period. With a finite `waitTime` this is unnecessary, because
+  // the entry outlives the call.
   const entryCanExpire = typeOf(call.target).engineQueue === true && call.options.waitTimeMs === Infinity
   const maxDelayMs = Math.min(clampPollInterval(entryCanExpire ? entryTtlMs / 3 : Infinity), lastAttemptInMs)
   const needsJitter = ttlMs !== -2 && maxDelayMs < lastAttemptInMs
@@ -76,7 +76,7 @@ function timeUntilLastAttemptMs({ target, remainingMs }: LockCall): number {
  * For each waiting call, the owner ID that was first in the engine's queue while the lock was free, and the
  * time at which the call first saw that owner there.
  */
-const idleHeads = new WeakMap<LockCall, { readonly head: string; readonly sinceMs: number }>()
+const idleFirstWaiterByCall = new WeakMap<LockCall, { readonly head: string; readonly sinceMs: number }>()
 
 /**
  * Asks the engine to remove the first waiter from its queue if that waiter has not acquired the free lock for
@@ -84,18 +84,18 @@ const idleHeads = new WeakMap<LockCall, { readonly head: string; readonly sinceM
  * engine keeps the waiter if it is still subscribed to its channel.
  */
 export function skipHeadIfIdle(runtime: LockRuntime, call: LockCall, { ttlMs, head }: QueuedReply): void {
-  const idleHead = idleHeads.get(call)
+  const idleFirstWaiter = idleFirstWaiterByCall.get(call)
   const nowMs = runtime.clock.now()
-  if (ttlMs !== -2 || head === call.owner) idleHeads.delete(call)
-  else if (idleHead?.head !== head) idleHeads.set(call, { head, sinceMs: nowMs })
-  else if (nowMs - idleHead.sinceMs >= IDLE_HEAD_TIMEOUT_MS) {
-    idleHeads.set(call, { head, sinceMs: nowMs })
-    sendSkip(runtime, call, head)
+  if (ttlMs !== -2 || head === call.owner) idleFirstWaiterByCall.delete(call)
+  else if (idleFirstWaiter?.head !== head) idleFirstWaiterByCall.set(call, { head, sinceMs: nowMs })
+  else if (nowMs - idleFirstWaiter.sinceMs >= IDLE_HEAD_TIMEOUT_MS) {
+    idleFirstWaiterByCall.set(call, { head, sinceMs: nowMs })
+    sendSkipWaiterCommand(runtime, call, head)
   }
 }
 
 /** Sends the skip command without waiting. If it fails, a later attempt sends it again. */
-function sendSkip({ clock, commands }: LockRuntime, { target }: LockCall, owner: string): void {
+function sendSkipWaiterCommand({ clock, commands }: LockRuntime, { target }: LockCall, owner: string): void {
   const sendOptions = { deadlineMs: clock.now() + commands.timeoutMs, keepAlive: false }
   commands
     .send({ op: 'fair.skip', name: target.name, owner }, newDelivery(), sendOptions)

@@ -21,21 +21,24 @@ const EARLIER_COMMANDS_TIMEOUT_ERROR = new EngineError(
 )
 
 /**
- * Re-enters the `outer` lease. If another nested call is inside that lease, first waits until that call has
- * released. Resolves to `closed` if the outer lease ends meanwhile.
+ * Re-enters the lock that the outer lease holds. Only one nested call may use that lease at a time, so this
+ * call first waits for any other nested call to release. Resolves to `closed` if the outer lease ends before
+ * this call has re-entered it.
  */
 export async function enterNested(
   runtime: LockRuntime,
   call: LockCall,
-  outer: HeldLease,
+  outerLease: HeldLease,
 ): Promise<HeldLease | Busy | 'closed'> {
   // A read lock is shared, so concurrent nested calls need not take turns.
   if (typeOf(call.target).isReadLock === true)
-    return outer.live ? createNestedLease(runtime, call, outer) : handleEndedOuterLease(call, outer)
+    return outerLease.live
+      ? createNestedLease(runtime, call, outerLease)
+      : handleEndedOuterLease(call, outerLease)
   const { waitTimeMs } = call.options
-  const { nestedQueue } = outer
+  const { nestedQueue } = outerLease
   if (!nestedQueue.tryEnter()) {
-    if (nestedQueue.closed) return handleEndedOuterLease(call, outer)
+    if (nestedQueue.closed) return handleEndedOuterLease(call, outerLease)
     if (waitTimeMs === 0) return new Busy(undefined)
     const hasTimeLimit = waitTimeMs !== Infinity
     runtime.waitMonitor.begin()
@@ -44,7 +47,7 @@ export async function enterNested(
       hasTimeLimit ? call.remainingMs : runtime.settings.lockWatchdogTimeout,
     )
     if (outcome === 'interrupted') throw call.reason
-    if (outcome === 'closed') return handleEndedOuterLease(call, outer)
+    if (outcome === 'closed') return handleEndedOuterLease(call, outerLease)
     if (outcome === 'timeout' && hasTimeLimit) return new Busy(undefined)
     if (outcome === 'timeout')
       throw new SelfHeldError(
@@ -52,9 +55,9 @@ export async function enterNested(
         'timed out waiting for another nested lease inside the same outer lease. Release that nested lease first',
       )
   }
-  if (outer.released) return handleEndedOuterLease(call, outer)
+  if (outerLease.released) return handleEndedOuterLease(call, outerLease)
   try {
-    return await createNestedLease(runtime, call, outer)
+    return await createNestedLease(runtime, call, outerLease)
   } catch (error) {
     nestedQueue.leave()
     throw error
@@ -62,29 +65,29 @@ export async function enterNested(
 }
 
 /**
- * Handles an outer lease that has ended: throws if it was passed as `within`, and otherwise lets the call
- * fall back to the next enclosing lease.
+ * Handles a nested call whose outer lease has ended. Throws if the caller passed that lease as `within`.
+ * Otherwise returns `closed`, which makes the call try the next enclosing lease.
  */
-function handleEndedOuterLease(call: LockCall, outer: HeldLease): 'closed' {
-  if (call.options.within !== undefined) outer.assertLive()
+function handleEndedOuterLease(call: LockCall, outerLease: HeldLease): 'closed' {
+  if (call.options.within !== undefined) outerLease.assertLive()
   return 'closed'
 }
 
 async function createNestedLease(
   runtime: LockRuntime,
   call: LockCall,
-  outer: HeldLease,
+  outerLease: HeldLease,
 ): Promise<HeldLease | 'closed'> {
-  const { hold } = outer
+  const { hold } = outerLease
   const { options, target } = call
   await incrementSerially(runtime, call, hold)
-  if (outer.released) {
+  if (outerLease.released) {
     // The outer lease ended, but other leases of this owner may still be held. Undo the increment of the hold
     // count, because no lease will use it.
     if (hold.state === 'held') void leaveHold(runtime, hold)
-    return handleEndedOuterLease(call, outer)
+    return handleEndedOuterLease(call, outerLease)
   }
-  outer.assertLive()
+  outerLease.assertLive()
   return makeLease(runtime, {
     target,
     hold,
@@ -94,7 +97,7 @@ async function createNestedLease(
       typeOf(target).isReadLock === true
         ? undefined
         : () => {
-            outer.nestedQueue.leave()
+            outerLease.nestedQueue.leave()
           },
   })
 }
@@ -176,7 +179,8 @@ function needsReply({ options, target }: LockCall, hold: Hold): boolean {
 /**
  * Lets a nested call proceed although the engine did not confirm the new hold count. This is safe because the
  * outer lease holds the lock either way.
- * @throws if the call was interrupted or needs the missing reply, or if the lock is no longer held
+ * @throws if the call was interrupted, if it needs the reply for its lease time or fencing token, or if the
+ * lock is no longer held
  */
 function continueWithoutReply(
   call: LockCall,

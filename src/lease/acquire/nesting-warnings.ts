@@ -30,7 +30,7 @@ export async function warnIfNotAwaited(call: LockCall, { lease, entry }: Enclosi
     isStatusUnknown ? '' : site,
     () => {
       const reentryDescription = `Lock '${call.displayName}' was re-entered at ${site}, in the async context of its holder at ${holderSiteOf(lease)}`
-      return `${reentryDescription}${isStatusUnknown ? AWAITS_UNSEEN_EXPLANATION : ', but the holder does not appear to await this call'}. ${NOT_AWAITED_ADVICE}`
+      return `${reentryDescription}${isStatusUnknown ? NO_ASYNC_TRACE_EXPLANATION : ', but the holder does not appear to await this call'}. ${NOT_AWAITED_ADVICE}`
     },
   )
 }
@@ -39,7 +39,7 @@ export async function warnIfNotAwaited(call: LockCall, { lease, entry }: Enclosi
  * The explanation in the `HOLDFAST_AWAITS_UNSEEN` warning. That warning is emitted only once per process,
  * because correct code can trigger it at many call sites.
  */
-const AWAITS_UNSEEN_EXPLANATION =
+const NO_ASYNC_TRACE_EXPLANATION =
   '. Holdfast cannot check whether the holder awaits this or other nested calls, because the program is bundled into ' +
   'one file, its async functions are transpiled, or Node.js runs with --no-async-stack-traces'
 
@@ -48,8 +48,9 @@ const NOT_AWAITED_ADVICE =
   "timer, bind the job with AsyncResource.bind() or set nesting: 'within'"
 
 /**
- * Warns after a delay if the call still waits for a lease that encloses it. That is a deadlock if the holder
- * awaits the call.
+ * Schedules a warning for a call that waits for a lock from inside the callback of that lock's holder. If the
+ * holder awaits the call, the two are deadlocked. The warning is emitted only if the call is still waiting
+ * after a delay.
  */
 export function scheduleSelfWaitWarning({ clock }: LockRuntime, call: LockCall): void {
   const lease = call.blockingLease?.lease

@@ -18,10 +18,10 @@ import { Outage } from '../waiting/outage.js'
 import { sleep } from '../commands/sleep.js'
 
 /**
- * When to retry after a reader has timed out because a local writer had priority. A quick retry is cheap,
- * because the next reader also waits for that writer before it sends a command.
+ * The retry delays after a reader has timed out while waiting for a writer in this process. The delays can be
+ * short, because the next reader waits for the same writer before it sends any command.
  */
-const HELD_BACK_RETRY_PLAN: RetryPlan = { expiresInMs: 0, minDelayMs: 50, maxDelayMs: 5_000 }
+const BLOCKED_READER_RETRY_PLAN: RetryPlan = { expiresInMs: 0, minDelayMs: 50, maxDelayMs: 5_000 }
 
 /** The strategy for read locks. The lock is shared, so the first local reader to get it wakes the others. */
 export const READ_STRATEGY: AcquireStrategy<HeldLease> = {
@@ -48,38 +48,40 @@ export function strategyFor(target: Target): AcquireStrategy<HeldLease> {
 }
 
 /**
- * Acquires a read lock concurrently with other readers, unless some are already queued or a writer has
- * precedence.
+ * Acquires a read lock. Readers in this process normally send their attempts concurrently. A reader joins the
+ * local queue instead if other readers are already queued, or if a local writer must go first.
  */
 export function waitToRead(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy> {
   // A caller that already holds the read lock skips the local queue. The queued readers may be waiting for a
   // writer, which in turn is waiting for this caller.
   if (holdsRead(call.callerPath, call.target)) return attemptThenQueue(runtime, call, READ_STRATEGY)
-  const mustWaitForWriter = findOrder(runtime, call.target)?.holdsBackReaders() === true
+  const mustWaitForWriter = findReadWriteOrder(runtime, call.target)?.holdsBackReaders() === true
   return mustWaitForWriter
     ? waitInQueue(runtime, call, READ_STRATEGY)
     : waitForSharedLock(runtime, call, READ_STRATEGY)
 }
 
 /**
- * Picks the lease to re-enter when `outer` holds the other side of the same read/write lock. A reader may
- * enter an enclosing write lease. A writer inside a read lease needs a write lease further out.
- * @throws UpgradeError if a writer has no such write lease
+ * Picks the lease to re-enter when the caller requests the read lock inside a write lease, or the write lock
+ * inside a read lease. An enclosing lease of the requested mode is preferred. Failing that, a reader uses the
+ * enclosing write lease.
+ * @throws UpgradeError if the caller requests the write lock and no write lease encloses it
  */
 export function selectReadWriteLease(
   runtime: LockRuntime,
   target: Target,
-  outer: EnclosingLease,
+  outerLease: EnclosingLease,
 ): EnclosingLease {
-  const sameSideLease = runtime.scope.find(target, ({ hold }) => hold.target.type === target.type)
-  if (sameSideLease !== undefined) return sameSideLease
+  const sameModeLease = runtime.scope.find(target, ({ hold }) => hold.target.type === target.type)
+  if (sameModeLease !== undefined) return sameModeLease
   if (target.type === 'write') throw new UpgradeError(target.displayName)
-  return outer
+  return outerLease
 }
 
 /**
- * Acquires the read lock inside the caller's write lock, without queueing. As in Redisson, the first such
- * read uses the writer's owner ID. Resolves to `closed` if the server no longer has the write lock.
+ * Acquires the read lock for a caller that holds the write lock, without queueing. As in Redisson, the first
+ * read lease inside a write lease reuses the writer's owner ID. Resolves to `closed` if the write lock turns
+ * out to be lost.
  */
 export async function downgrade(
   runtime: LockRuntime,
@@ -113,51 +115,51 @@ export async function downgrade(
 
 async function attemptToRead(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'retry'> {
   const { target, options } = call
-  const readWriteOrder = findOrder(runtime, target)
+  const readWriteOrder = findReadWriteOrder(runtime, target)
   const hasPrecedence = call.reader?.takePrecedence() === true
-  // Make the reader wait for a local writer, unless the caller already holds the read lock. That would
-  // deadlock, because the writer is waiting for the caller to release.
+  // Let a writer in this process go first. Do not wait if the caller already holds the read lock: the writer
+  // is waiting for that lock to be released, so the two would deadlock.
   if (!hasPrecedence && readWriteOrder?.holdsBackReaders() === true && !holdsRead(call.callerPath, target)) {
     if (options.waitTimeMs === 0) return new Busy(undefined)
     runtime.waitMonitor.begin()
     await readWriteOrder.waitForAdmission(call)
     if (call.fired) throw call.reason
-    if (call.overdue) return new Busy(call.lastBlocker, HELD_BACK_RETRY_PLAN)
+    if (call.overdue) return new Busy(call.lastBlocker, BLOCKED_READER_RETRY_PLAN)
   }
   const writeCountAtStart = readWriteOrder?.completedWrites ?? 0
   const result = await attempt(runtime, call)
   if (result === 'retry') return result
   if (result instanceof Busy) recordBusyReader(runtime, call, writeCountAtStart)
   else {
-    getOrCreateOrder(runtime, target).recordGrant('read', result.hold)
+    getOrCreateReadWriteOrder(runtime, target).recordGrant('read', result.hold)
     if (runtime.queues.has(target)) runtime.queues.getOrCreate(target).wakeAll()
   }
   return result
 }
 
 function recordBusyReader(runtime: LockRuntime, call: LockCall, writeCountAtStart: number): void {
-  findOrder(runtime, call.target)?.recordReaderRefusal(writeCountAtStart)
-  if (call.options.waitTimeMs > 0) getOrCreateOrder(runtime, call.target).addWaitingReader(call)
+  findReadWriteOrder(runtime, call.target)?.recordReaderRefusal(writeCountAtStart)
+  if (call.options.waitTimeMs > 0) getOrCreateReadWriteOrder(runtime, call.target).addWaitingReader(call)
 }
 
 async function attemptToWrite(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'retry'> {
   const { target, options } = call
-  const readersTurn = findOrder(runtime, target)?.yieldToReaders(call)
+  const waitForReadersPromise = findReadWriteOrder(runtime, target)?.yieldToReaders(call)
   // Await only if necessary: an extra `await` would let later callers in the same tick overtake this one.
-  if (readersTurn !== undefined) await readersTurn
+  if (waitForReadersPromise !== undefined) await waitForReadersPromise
   if (call.fired) throw call.reason
   const result = await attempt(runtime, call)
   if (result === 'retry') return result
-  if (!(result instanceof Busy)) getOrCreateOrder(runtime, target).recordGrant('write', result.hold)
-  else if (options.waitTimeMs > 0) getOrCreateOrder(runtime, target).addWaitingWriter(call)
+  if (!(result instanceof Busy)) getOrCreateReadWriteOrder(runtime, target).recordGrant('write', result.hold)
+  else if (options.waitTimeMs > 0) getOrCreateReadWriteOrder(runtime, target).addWaitingWriter(call)
   return result
 }
 
-function findOrder(runtime: LockRuntime, { name }: Target): ReadWriteOrder | undefined {
+function findReadWriteOrder(runtime: LockRuntime, { name }: Target): ReadWriteOrder | undefined {
   return runtime.readWriteOrders.get(name)
 }
 
-function getOrCreateOrder(runtime: LockRuntime, target: Target): ReadWriteOrder {
+function getOrCreateReadWriteOrder(runtime: LockRuntime, target: Target): ReadWriteOrder {
   const { name, displayName } = target
   const existingOrder = runtime.readWriteOrders.get(name)
   if (existingOrder !== undefined) return existingOrder
@@ -166,8 +168,8 @@ function getOrCreateOrder(runtime: LockRuntime, target: Target): ReadWriteOrder 
     maxHoldBackMs: runtime.settings.lockWatchdogTimeout,
     attemptTimeoutMs: runtime.commands.timeoutMs,
     wakeWaiters: (type) => {
-      const sideTarget = { type, name, displayName }
-      if (runtime.queues.has(sideTarget)) runtime.queues.getOrCreate(sideTarget).wakeHead()
+      const readOrWriteTarget = { type, name, displayName }
+      if (runtime.queues.has(readOrWriteTarget)) runtime.queues.getOrCreate(readOrWriteTarget).wakeHead()
     },
     onIdle: () => {
       if (runtime.readWriteOrders.get(name) === readWriteOrder) runtime.readWriteOrders.delete(name)

@@ -15,15 +15,18 @@ export interface AcquireStrategy<G extends object> {
    * had expired on arrival.
    */
   attempt(runtime: LockRuntime, call: LockCall): Promise<G | Busy | 'retry'>
-  /** Set if only one local caller sends attempts at a time. A sole caller then needs no queue. */
+  /**
+   * Set if the callers in this process send their attempts one at a time. A caller that has no competitor in
+   * this process can then skip the local queue.
+   */
   readonly exclusive?: true
   /** Returns the local queue to join. @defaultValue the lock's own queue */
   openQueue?(runtime: LockRuntime, call: LockCall): LockQueue
   /** Notifies the local queue that its first caller (the head) has acquired the lock. */
   onGranted(runtime: LockRuntime, call: LockCall, queue: LockQueue): void
   /**
-   * Called just before a waiting call leaves the queue to make its own attempt, because another local caller
-   * has acquired the shared lock.
+   * Called when another caller in this process has acquired a shared lock, such as a read lock. The waiting
+   * call is then about to leave the queue and make its own attempt.
    */
   onAdmitted?(call: LockCall): void
   /** Returns the grant that another local caller has handed off to this call, if any. */
@@ -75,7 +78,7 @@ export function waitInQueue<G extends object>(
       firstAttempt: strategy.attempt(runtime, call),
     })
   const context = createWaitContext(runtime, call, strategy)
-  return context.queue.join(call) ? waitAsHead(context) : waitBehindHead(context)
+  return context.queue.join(call) ? waitAsHead(context) : waitBehindFirstCaller(context)
 }
 
 /** The first attempt of a call that has no other local caller ahead of it. */
@@ -162,18 +165,20 @@ function joinAfterAttempt<G extends object>(
 ): Promise<G | Busy> {
   const context = createWaitContext(runtime, call, strategy)
   const { queue } = context
-  // The call is already the head of the queue if a second caller created the queue during its attempt.
+  // Another caller may have created the queue during this call's attempt. This call is then already first in
+  // it.
   if (queue.has(call)) return waitAsHead(context, outcome)
-  // This call is the head of a new queue. Record its attempt there, so that it subscribes before it retries.
-  // It retries once the subscription is confirmed, and so notices any release that it missed.
+  // If this call is first in the queue, record its attempt there. The queue then subscribes to release
+  // notifications and retries once subscribed, so a release that happened before the subscription is not
+  // missed.
   if (queue.join(call)) {
     queue.beginAttempt()
     return waitAsHead(context, outcome)
   }
-  return waitBehindHead(context)
+  return waitBehindFirstCaller(context)
 }
 
-async function waitBehindHead<G extends object>(context: WaitContext<G>): Promise<G | Busy> {
+async function waitBehindFirstCaller<G extends object>(context: WaitContext<G>): Promise<G | Busy> {
   const { runtime, call, queue } = context
   beginWait(runtime, call)
   if ((await queue.waitForTurn(call)) === 'turn') {
@@ -204,15 +209,16 @@ interface WaitContext<G extends object> {
   readonly call: LockCall
   readonly queue: LockQueue
   readonly strategy: AcquireStrategy<G>
-  /** When the attempt that was made before joining the queue began. */
+  /** The start time of the attempt that the call made before it joined the queue. */
   readonly firstAttemptAtMs: number
 }
 
 type UnsuccessfulOutcome = { readonly result: Busy | 'retry' } | { readonly error: unknown }
 
 /**
- * Runs the loop of the queue's head: attempt, subscribe, attempt again, sleep, and so on. `firstOutcome` is
- * the outcome of an attempt that the call has already made.
+ * Runs the wait loop of the first caller in the local queue. That caller tries to acquire the lock,
+ * subscribes to release notifications, and then alternates between trying and sleeping. `firstOutcome` is the
+ * outcome of an attempt that the call has already made.
  */
 async function waitAsHead<G extends object>(
   context: WaitContext<G>,
@@ -238,8 +244,8 @@ async function waitAsHead<G extends object>(
 }
 
 /**
- * Makes an attempt, unless `outcome` is given, and records the result in the queue. Backs off after a
- * failure.
+ * Makes one attempt and records its result in the local queue. If `outcome` is given, records that outcome
+ * instead of making an attempt. Waits for a backoff delay after an error.
  * @throws the attempt's error, if it is not retryable or the outage has lasted too long
  */
 async function runAttemptStep<G extends object>(
@@ -271,8 +277,9 @@ function recordBusy({ runtime, call, queue }: WaitContext<object>, result: Busy)
 }
 
 /**
- * Returns the result of a call that stops waiting: a lease if one was handed off to the call meanwhile, and
- * otherwise `Busy`. Throws if the call was aborted or its last attempt failed with an error.
+ * Returns the result of a call that stops waiting. The result is a lease if another caller in this process
+ * has already handed the lock to this call, and otherwise `Busy`. Throws if the call was aborted or its last
+ * attempt failed with an error.
  */
 function endWait<G extends object>({ call, queue, strategy }: WaitContext<G>): G | Busy {
   const handedOffGrant = strategy.handedOffGrant?.(call)

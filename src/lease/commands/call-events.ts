@@ -19,7 +19,10 @@ export function publishStart(runtime: CallRuntime, call: Call): void {
   })
 }
 
-/** Starts monitoring for long waits and publishes `wait`, once per call. `blocker` is the current holder. */
+/**
+ * Records that a call has to wait: starts the monitor that warns about long waits, and publishes the `wait`
+ * event once per call. `blocker` is the current holder of the lock.
+ */
 export function beginWait(
   runtime: CallRuntime,
   call: Call,
@@ -41,7 +44,10 @@ export function beginWait(
   events.wait.publish({ ...event, call: rootCall.handle })
 }
 
-/** Publishes the `wakeup` event when a call is about to retry, or a queue retries on behalf of its calls. */
+/**
+ * Publishes the `wakeup` event before a retry. The retry is made by one call, or by a local queue for all of
+ * its calls.
+ */
 export function publishWakeup(
   runtime: Pick<CallRuntime, 'commands'>,
   callOrQueue: Call | Pick<Call, 'displayName' | 'type'>,
@@ -95,12 +101,12 @@ export function publishFailure(runtime: CallRuntime, call: Call, error: unknown)
  * Emits a diagnostic event if the server applied an operation but refused to publish the notification that
  * wakes waiters.
  */
-export function reportIfUnannounced(displayName: string, change: string, outcome: string): void {
+export function reportIfUnannounced(displayName: string, changeDescription: string, outcome: string): void {
   if (outcome === 'unannounced')
     diagnose(
       displayName,
       outcome,
-      `The server refused to publish ${change}; waiters will detect it by polling`,
+      `The server refused to publish ${changeDescription}; waiters will detect it by polling`,
     )
 }
 

@@ -16,7 +16,7 @@ export interface CallRuntime {
   readonly closing: boolean
   /** Aborts as soon as `close` is called, while running work may still be draining. */
   readonly closingSignal: AbortSignal
-  /** Whether `close` has finished all of its steps, except perhaps closing the connections. */
+  /** Whether `close` has finished draining and releasing. The connections may still be closing. */
   readonly closed: boolean
   readonly callSites: CallSites
   readonly waitMonitor: {

@@ -4,7 +4,8 @@ export class CallSite {
   readonly #libraryFrameCount: number
 
   /**
-   * Captures the stack. `libraryFrames` is the number of frames to skip if file names cannot identify them.
+   * Captures the stack. `libraryFrames` is the expected number of library frames above the user's frame. It
+   * locates the user's frame when file names do not distinguish the library from user code.
    */
   constructor(libraryFrames: number) {
     this.#libraryFrameCount = libraryFrames
@@ -58,9 +59,12 @@ function firstUserFrame(lines: readonly string[]): string | undefined {
   return userLines.find((line) => !line.includes('(node:')) ?? userLines[0]
 }
 
-/** Captures the call site that awaits the running code. Must be called from within a public method. */
+/**
+ * Captures the location in the user's code that awaits the current operation. Call it only while one of the
+ * library's public methods is running.
+ */
 export function captureAwaitingSite(): CallSite {
-  return new CallSite(AWAITING_SITE_FRAME_COUNT)
+  return new CallSite(FRAMES_TO_AWAITING_CALLER)
 }
 
 /** Placeholder for a call site that was not captured. */
@@ -69,10 +73,11 @@ export const SITE_NOT_CAPTURED = 'an unrecorded call site'
 /** An upper bound on the library frames between the user's call and `CallSites.capture`. */
 const MAX_LIBRARY_FRAMES = 10
 /**
- * The number of stack frames between `captureAwaitingSite` and the user's code. They are that function, its
- * caller, the function that awaited the callback, a Node.js-internal frame and `tryUsing`.
+ * The number of stack frames to skip to reach the user's code that awaits a public method. The frames are the
+ * capturing function, its caller, the function that awaited the callback, a Node.js-internal frame and
+ * `tryUsing`.
  */
-const AWAITING_SITE_FRAME_COUNT = 5
+const FRAMES_TO_AWAITING_CALLER = 5
 const MAX_CAPTURE_BURST = 20
 const CAPTURE_REFILL_INTERVAL_MS = 10
 
@@ -93,8 +98,9 @@ export class CallSites {
   #refilledAtMs = -Infinity
 
   /**
-   * Records where the user's code made a call. The rate limit does not apply to a call made inside a lease of
-   * the same lock. A call for one member of a group is skipped, because the group's call has the site.
+   * Records where the user's code made a call, subject to the rate limit. A call that is made while holding
+   * the same lock is always recorded. A call for one member of a group is never recorded, because the group's
+   * call records the location.
    */
   capture(call: TracedCall): void {
     if (call.parent !== undefined) return

@@ -22,7 +22,7 @@ export interface CallOptions {
   readonly signal: AbortSignal | undefined
 }
 
-/** The clock of a call, and its relation to other calls and leases. */
+/** The context in which a call runs: its clock, its parent call, and whether it is nested in a lease. */
 export interface CallContext {
   readonly clock: Clock
   /** Whether the call re-enters a lease that is already held. */
@@ -58,8 +58,9 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
   /** Whether the call has ended, with or without success. */
   ended = false
   /**
-   * The minimum waiting time that the next attempt reports to the engine. The engine favors longer waits, so
-   * this lets the call use permits that this process has reserved for an older caller.
+   * A lower bound for the waiting time that the next attempt reports to the engine. Reserved permits go to
+   * the caller that has waited longest. Reporting the wait of an older caller in this process therefore lets
+   * this call use the permits that were reserved for that caller.
    */
   inheritedWaitMs = 0
   readonly #clock: Clock
@@ -106,10 +107,12 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
   /** The word that messages use for what the call waits for. */
   abstract get objectKind(): 'lock' | 'semaphore' | 'latch'
 
-  /** Whether an attempt may have been applied without a reply, or may still be in flight. */
+  /** Whether an attempt got no reply, so that the server may have applied it or may still do so. */
   abstract get outcomeUnknown(): boolean
 
-  /** Sets {@link Call.inheritedWaitMs}; 0 clears it. */
+  /**
+   * Sets the minimum waiting time that the next attempt reports to the engine. Pass 0 to remove the minimum.
+   */
   inheritWait(ms: number): void {
     this.inheritedWaitMs = ms
   }
@@ -163,8 +166,8 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
   }
 
   /**
-   * Whether the call cannot succeed because a store client that it needs has been closed. The argument is
-   * true if the client of the call's own `Holdfast` instance is closed.
+   * Whether the call cannot succeed because the store client that it needs has been closed. `closed` says
+   * whether the client of the call's own `Holdfast` instance is closed.
    */
   isBlockedByClosedClient(closed: boolean): boolean {
     return closed
@@ -185,10 +188,10 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
 
   /**
    * Returns true if it is time to check whether the call waits for something that this process holds. Returns
-   * true at most once, after the call has waited `afterMs`.
+   * true at most once, after the call has waited `minWaitMs`.
    */
-  takeSelfWaitCheck(afterMs: number): boolean {
-    if (this.#selfWaitChecked || this.waitedMs < afterMs) return false
+  takeSelfWaitCheck(minWaitMs: number): boolean {
+    if (this.#selfWaitChecked || this.waitedMs < minWaitMs) return false
     this.#selfWaitChecked = true
     return true
   }
@@ -271,7 +274,7 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
     )
   }
 
-  /** {@link objectKind}, capitalized for the start of a message. */
+  /** The word `Lock`, `Semaphore` or `Latch`, for the start of a message. */
   get noun(): string {
     return this.objectKind.charAt(0).toUpperCase() + this.objectKind.slice(1)
   }

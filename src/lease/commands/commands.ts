@@ -68,7 +68,7 @@ export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
       abandon(delivery)
       return Promise.reject(asError(options.interrupt.reason))
     }
-    // Send first, so that the server works during the bookkeeping that follows.
+    // Send the command before setting up its timeout, so that the setup overlaps with the round trip.
     const name = findContestedName(this, operation)
     const execution =
       name === undefined
@@ -98,7 +98,10 @@ export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
     return this.untilAnswered((delivery, options) => this.send(operation, delivery, options), lock)
   }
 
-  /** Like {@link query}, with a custom `send` function. `noun` names the kind of object in the error. */
+  /**
+   * Calls `send` repeatedly until the engine replies, for at most `commandTimeout`. `noun` is the word, such
+   * as `Lock`, that starts the error message.
+   */
   async untilAnswered<R>(
     send: (delivery: Delivery, options: CommandOptions) => Promise<R>,
     lock: string,
@@ -157,7 +160,8 @@ export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
     const silentMs = this.#silenceTracker.recordTimeout(delivery.lastSentAtMs, this.clock.now())
     if (silentMs === undefined || this.engine.connected !== true) return noAnswerError('')
     this.engine.reopen?.()
-    // Mention the silence in the message. It points to a dead connection that the client has not noticed.
+    // Report how long the server has been silent. A long silence suggests a dead connection that the client
+    // library has not detected.
     return noAnswerError(
       `: the client is connected, but silent for ${String(Math.round(silentMs / 1_000))} s`,
     )

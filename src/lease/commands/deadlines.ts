@@ -39,13 +39,13 @@ export class Deadlines {
   #timerAtMs = Infinity
   #closed = false
   /** Deadlines up to this time have already been extended once after a stall, and are not extended again. */
-  #graceGivenUntilMs = -Infinity
+  #latestExtendedDeadlineMs = -Infinity
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  /** Whether a deadline can be appended without breaking the order. */
+  /** Whether a command with this deadline can be appended while keeping the list sorted by deadline. */
   canAppend(deadlineMs: number): boolean {
     const { last } = this.#pendingCommands
     return last === undefined || last.deadlineMs <= deadlineMs
@@ -67,8 +67,8 @@ export class Deadlines {
   }
 
   /**
-   * From now on, cancels the timer whenever the list is empty, so that open-handle detectors do not report
-   * it.
+   * Prepares for shutdown: the timer is cancelled as soon as no command is pending. Otherwise test runners
+   * would report the timer as an open handle.
    */
   close(): void {
     this.#closed = true
@@ -84,11 +84,11 @@ export class Deadlines {
   // Sets the timer for the first command's deadline. The timer is not cancelled when that command completes.
   // When it fires, it is set again only if commands are still pending.
   #armTimer(
-    first: PendingCommand,
-    delayMs: number = Math.max(0, first.deadlineMs - this.#clock.now()),
+    oldestCommand: PendingCommand,
+    delayMs: number = Math.max(0, oldestCommand.deadlineMs - this.#clock.now()),
   ): void {
     this.#timer?.cancel()
-    this.#timerAtMs = first.deadlineMs
+    this.#timerAtMs = oldestCommand.deadlineMs
     this.#timer = this.#clock.setTimer(
       () => {
         this.#timer = undefined
@@ -107,9 +107,10 @@ export class Deadlines {
       first !== undefined && first.deadlineMs <= nowMs;
       first = pendingCommands.first
     ) {
-      const graceMs = first.deadlineMs <= this.#graceGivenUntilMs ? 0 : stallGraceMs(first.deadlineMs, nowMs)
+      const graceMs =
+        first.deadlineMs <= this.#latestExtendedDeadlineMs ? 0 : stallGraceMs(first.deadlineMs, nowMs)
       if (graceMs > 0) {
-        this.#graceGivenUntilMs = nowMs
+        this.#latestExtendedDeadlineMs = nowMs
         this.#armTimer(first, graceMs)
         return
       }

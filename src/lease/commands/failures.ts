@@ -31,7 +31,7 @@ export function noReplyError(): EngineError {
   return new EngineError('No answer in time', { kind: 'unavailable', outcome: 'not-applied' })
 }
 
-/** Matches messages that report a missing reply or connection without giving a cause. */
+/** Matches the error messages that say that a reply or connection is missing, but not why. */
 const MESSAGE_WITHOUT_CAUSE = /in time$|never called$/
 
 /** Adds the server address to an error, and the last known cause if the message gives none. */
@@ -81,7 +81,8 @@ export function asRefusal<E extends Error>(error: E): E {
 }
 
 /**
- * Converts an engine failure to the error that the caller sees, and marks it as a refusal if it is permanent.
+ * Converts an engine failure to the error that the caller sees. If the failure is permanent, the error is
+ * marked so that retry loops give up.
  */
 export function toUnavailableError(
   error: unknown,

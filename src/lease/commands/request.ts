@@ -29,7 +29,7 @@ export interface RequestTarget {
   /** The name as the caller gave it. */
   readonly displayName: string
   /**
-   * Describes the data that should be stored under the name, for the message of `WrongTypeError`.
+   * Describes the data that a semaphore or latch stores, for the message of a `WrongTypeError`.
    * @defaultValue a whole number
    */
   readonly expected?: string
@@ -52,7 +52,7 @@ export type Send<R> = (delivery: Delivery, options: CommandOptions) => Promise<R
 
 /** A request that is resent until it gets a reply, for as long as a duplicate is harmless. */
 export class RetriedRequest<R> {
-  /** Whether a copy of the request may have been applied without a reply. */
+  /** Whether the server may have applied the request although no reply arrived. */
   outcomeUnknown = false
   readonly #runtime: CallRuntime
   readonly #send: Send<R>
@@ -60,8 +60,8 @@ export class RetriedRequest<R> {
   #resendUntilMs = Infinity
 
   /**
-   * Creates the request without sending it. Set `idempotent` if a duplicate is harmless even after the server
-   * has forgotten the request ID; resending then has no time limit.
+   * Creates the request without sending it. Resending normally stops before the server forgets the request
+   * ID. Set `idempotent` to resend without that limit, if applying the request twice is harmless.
    */
   constructor(runtime: CallRuntime, send: Send<R>, idempotent = false) {
     this.#runtime = runtime
@@ -69,10 +69,10 @@ export class RetriedRequest<R> {
     this.#idempotent = idempotent
   }
 
-  /** Retries until the request is answered or `untilMs` is reached. @throws EngineError */
-  sendUntil(untilMs: number, keepAlive: boolean): Promise<R> {
+  /** Retries until the request is answered or `retryUntilMs` is reached. @throws EngineError */
+  sendUntil(retryUntilMs: number, keepAlive: boolean): Promise<R> {
     const { commands } = this.#runtime
-    const getDeadlineMs = (): number => Math.min(untilMs, this.#resendUntilMs)
+    const getDeadlineMs = (): number => Math.min(retryUntilMs, this.#resendUntilMs)
     return retry(commands, {
       attempt: () => this.#sendOnce(getDeadlineMs(), keepAlive),
       shouldRetry: (error, atMs) => !this.#runtime.closed && atMs < getDeadlineMs() && isRetryable(error),
@@ -80,7 +80,7 @@ export class RetriedRequest<R> {
     })
   }
 
-  async #sendOnce(untilMs: number, keepAlive: boolean): Promise<R> {
+  async #sendOnce(retryUntilMs: number, keepAlive: boolean): Promise<R> {
     const { clock, commands } = this.#runtime
     const delivery = newDelivery()
     if (clock.now() >= this.#resendUntilMs)
@@ -90,7 +90,7 @@ export class RetriedRequest<R> {
       })
     try {
       return await this.#send(delivery, {
-        deadlineMs: Math.min(untilMs, clock.now() + commands.timeoutMs),
+        deadlineMs: Math.min(retryUntilMs, clock.now() + commands.timeoutMs),
         keepAlive,
       })
     } catch (error) {

@@ -23,8 +23,8 @@ export class RetryDelays {
 export interface RetryOptions<T> {
   /** Makes one attempt. */
   readonly attempt: () => Promise<T>
-  /** Whether to retry at `atMs` after this error. */
-  readonly shouldRetry: (error: unknown, atMs: number) => boolean
+  /** Whether to retry after this error. `retryAtMs` is the time at which the retry would start. */
+  readonly shouldRetry: (error: unknown, retryAtMs: number) => boolean
   /** Whether the delays between attempts keep the process alive. */
   readonly keepAlive: boolean
   /** The error of an attempt that the caller has already made. If present, the loop starts with a delay. */
@@ -40,13 +40,13 @@ export interface RetryTimer {
 /**
  * Repeats an attempt with backoff until it succeeds. Rejects with the last error once `shouldRetry` is false.
  */
-export async function retry<T>(commands: RetryTimer, options: RetryOptions<T>): Promise<T> {
+export async function retry<T>(timer: RetryTimer, options: RetryOptions<T>): Promise<T> {
   const { attempt, shouldRetry, keepAlive } = options
   const delays = new RetryDelays()
   const backOff = async (error: unknown): Promise<void> => {
     const delayMs = delays.next()
-    if (!shouldRetry(error, commands.clock.now() + delayMs)) throw error
-    await commands.pause(delayMs, keepAlive)
+    if (!shouldRetry(error, timer.clock.now() + delayMs)) throw error
+    await timer.pause(delayMs, keepAlive)
   }
   if ('initialError' in options) await backOff(options.initialError)
   for (;;) {

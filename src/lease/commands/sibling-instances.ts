@@ -21,7 +21,7 @@ const MAX_SIBLINGS_AHEAD = 8
  * Operations that are never delayed for fairness, because the engine's queue or a local hand-off already
  * decides their order.
  */
-const ORDERED_OPERATIONS: ReadonlySet<Operation['op']> = new Set<Operation['op']>([
+const UNDELAYED_OPERATIONS: ReadonlySet<Operation['op']> = new Set<Operation['op']>([
   'fair.acquire',
   'lock.pass',
   'fenced.pass',
@@ -36,7 +36,7 @@ interface Instance {
  * The `Holdfast` instances that wait for each lock, keyed by server address and lock name. Each inner map
  * lists the least recently served instance first, and stores each instance's subscription count.
  */
-const siblingQueues = new Map<string, Map<Instance, number>>()
+const waitingInstancesByLock = new Map<string, Map<Instance, number>>()
 
 /** A `Holdfast` instance, and the name of the lock or semaphore that it waits for. */
 export interface Contender {
@@ -48,8 +48,8 @@ export interface Contender {
 const addressByInstance = new WeakMap<Instance, string>()
 
 /**
- * Returns the key into `siblingQueues`. It includes the server address, because the same name on another
- * server is a different lock.
+ * Returns the key into `waitingInstancesByLock`. It includes the server address, because the same name on
+ * another server is a different lock.
  */
 function keyOf({ name, instance }: Contender): string {
   let address = addressByInstance.get(instance)
@@ -65,15 +65,15 @@ export function registerSibling({ name, instance }: Contender, subscription: Sub
   // The memory engine needs no ordering, because it delivers a release message during the release itself.
   if (instance.engine.remote !== true) return subscription
   const key = keyOf({ name, instance })
-  const queue = siblingQueues.get(key) ?? new Map<Instance, number>()
-  siblingQueues.set(key, queue)
+  const queue = waitingInstancesByLock.get(key) ?? new Map<Instance, number>()
+  waitingInstancesByLock.set(key, queue)
   queue.set(instance, (queue.get(instance) ?? 0) + 1)
   let isOpen = true
   const unregister = (): void => {
     const remainingCount = (queue.get(instance) ?? 0) - 1
     if (remainingCount > 0) queue.set(instance, remainingCount)
     else queue.delete(instance)
-    if (queue.size === 0) siblingQueues.delete(key)
+    if (queue.size === 0) waitingInstancesByLock.delete(key)
   }
   return {
     ...subscription,
@@ -91,7 +91,7 @@ export function registerSibling({ name, instance }: Contender, subscription: Sub
  */
 export function findContestedName(instance: Instance, operation: Operation): string | undefined {
   // The common case is that no caller is waiting.
-  if (siblingQueues.size === 0 || ORDERED_OPERATIONS.has(operation.op) || !isGrant(operation))
+  if (waitingInstancesByLock.size === 0 || UNDELAYED_OPERATIONS.has(operation.op) || !isGrant(operation))
     return undefined
   return namesOf(operation).find((name) => hasSiblings({ name, instance }))
 }
@@ -111,15 +111,15 @@ export function runFairly<R>(attempt: SiblingAttempt<R>): Promise<R> {
 }
 
 async function runAfterSiblings<R>(attempt: SiblingAttempt<R>): Promise<R> {
-  const turnCount = LOOP_TURNS_PER_SIBLING * Math.min(countSiblingsAhead(attempt), MAX_SIBLINGS_AHEAD)
-  if (turnCount > 0) await afterTurns(turnCount)
+  const eventLoopTurns = LOOP_TURNS_PER_SIBLING * Math.min(countSiblingsAhead(attempt), MAX_SIBLINGS_AHEAD)
+  if (eventLoopTurns > 0) await afterTurns(eventLoopTurns)
   const result = await attempt.run()
   if (attempt.isGrant(result)) moveToBack(attempt)
   return result
 }
 
 function moveToBack({ name, instance }: Contender): void {
-  const queue = siblingQueues.get(keyOf({ name, instance }))
+  const queue = waitingInstancesByLock.get(keyOf({ name, instance }))
   const subscriptionCount = queue?.get(instance)
   if (queue === undefined || subscriptionCount === undefined) return
   queue.delete(instance)
@@ -132,12 +132,13 @@ function namesOf(operation: Operation): readonly string[] {
 }
 
 function hasSiblings({ name, instance }: Contender): boolean {
-  const queue = instance.engine.remote === true ? siblingQueues.get(keyOf({ name, instance })) : undefined
+  const queue =
+    instance.engine.remote === true ? waitingInstancesByLock.get(keyOf({ name, instance })) : undefined
   return queue !== undefined && (queue.size > 1 || !queue.has(instance))
 }
 
 function countSiblingsAhead({ name, instance }: Contender): number {
-  const queue = [...(siblingQueues.get(keyOf({ name, instance }))?.keys() ?? [])]
+  const queue = [...(waitingInstancesByLock.get(keyOf({ name, instance }))?.keys() ?? [])]
   const index = queue.indexOf(instance)
   return index < 0 ? queue.length : index
 }

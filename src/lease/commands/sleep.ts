@@ -2,7 +2,7 @@ import type { Clock, Timer } from '../../util/clock.js'
 import { Interrupt } from './interrupt.js'
 
 /** How long to sleep, and how to be woken early. */
-export interface SleepOptions<W> {
+export interface SleepOptions<WakeValue> {
   readonly clock: Clock
   /** `Infinity` means sleep until woken. */
   readonly ms: number
@@ -12,21 +12,21 @@ export interface SleepOptions<W> {
    * Receives the function that wakes the sleeper. Returns a cleanup function, called as soon as the sleep
    * ends.
    */
-  readonly wakeable?: (wake: (result: W) => void) => () => void
+  readonly wakeable?: (wake: (result: WakeValue) => void) => () => void
 }
 
 /**
  * Sleeps on behalf of a call. Resolves to the value passed to `wake`, to `timeout` when the time is up, or to
  * `interrupted` when the call is interrupted.
  */
-export function sleep<W = never>(
+export function sleep<WakeValue = never>(
   call: Interrupt,
-  { clock, ms, keepAlive = true, wakeable }: SleepOptions<W>,
-): Promise<W | 'timeout' | 'interrupted'> {
+  { clock, ms, keepAlive = true, wakeable }: SleepOptions<WakeValue>,
+): Promise<WakeValue | 'timeout' | 'interrupted'> {
   return new Promise((resolve) => {
     let timer: Timer | undefined = undefined
     let cleanUp: (() => void) | undefined = undefined
-    const settle = (result: W | 'timeout' | 'interrupted'): void => {
+    const settle = (result: WakeValue | 'timeout' | 'interrupted'): void => {
       timer?.cancel()
       call.unlisten(onInterrupt)
       cleanUp?.()
@@ -54,17 +54,17 @@ export async function sleepUnlessAborted(
 ): Promise<void> {
   if (signals.some((signal) => signal?.aborted === true)) return
   const interrupt = new Interrupt()
-  const fire = (): void => interrupt.fire(undefined)
-  for (const signal of signals) signal?.addEventListener('abort', fire)
+  const onAbort = (): void => interrupt.fire(undefined)
+  for (const signal of signals) signal?.addEventListener('abort', onAbort)
   await sleep(interrupt, options)
-  for (const signal of signals) signal?.removeEventListener('abort', fire)
+  for (const signal of signals) signal?.removeEventListener('abort', onAbort)
 }
 
 /** The sleeping calls of one queue, in the order in which they started to sleep. */
-export class Sleepers<C extends Interrupt, W> {
+export class Sleepers<C extends Interrupt, WakeValue> {
   readonly #clock: Clock
   readonly #onAwake: (() => void) | undefined
-  readonly #wakers = new Map<C, (result: W) => void>()
+  readonly #wakeFunctionByCall = new Map<C, (result: WakeValue) => void>()
 
   /** `onAwake` is called synchronously whenever a sleep ends, for any reason. */
   constructor(clock: Clock, onAwake?: () => void) {
@@ -74,23 +74,23 @@ export class Sleepers<C extends Interrupt, W> {
 
   /** The number of sleeping calls. */
   get size(): number {
-    return this.#wakers.size
+    return this.#wakeFunctionByCall.size
   }
 
   /** Whether this call is sleeping. */
   has(call: C): boolean {
-    return this.#wakers.has(call)
+    return this.#wakeFunctionByCall.has(call)
   }
 
   /** Puts a call to {@link sleep} until it is woken, for at most `ms`. */
-  sleep(call: C, ms: number): Promise<W | 'timeout' | 'interrupted'> {
-    return sleep<W>(call, {
+  sleep(call: C, ms: number): Promise<WakeValue | 'timeout' | 'interrupted'> {
+    return sleep<WakeValue>(call, {
       clock: this.#clock,
       ms,
       wakeable: (wake) => {
-        this.#wakers.set(call, wake)
+        this.#wakeFunctionByCall.set(call, wake)
         return () => {
-          this.#wakers.delete(call)
+          this.#wakeFunctionByCall.delete(call)
           this.#onAwake?.()
         }
       },
@@ -98,16 +98,16 @@ export class Sleepers<C extends Interrupt, W> {
   }
 
   /** Wakes a call if it is sleeping. */
-  wake(call: C, result: W): void {
-    this.#wakers.get(call)?.(result)
+  wake(call: C, result: WakeValue): void {
+    this.#wakeFunctionByCall.get(call)?.(result)
   }
 
   /** Wakes all sleeping calls, or only those that match `predicate`. */
-  wakeAll(result: W, predicate: (call: C) => boolean = () => true): void {
+  wakeAll(result: WakeValue, predicate: (call: C) => boolean = () => true): void {
     for (const call of this) if (predicate(call)) this.wake(call, result)
   }
 
   [Symbol.iterator](): Iterator<C> {
-    return this.#wakers.keys()
+    return this.#wakeFunctionByCall.keys()
   }
 }

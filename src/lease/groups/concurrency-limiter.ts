@@ -2,13 +2,15 @@
 const MAX_LOCKS_IN_FLIGHT = 100
 
 /**
- * Limits the commands that a large group has in flight. Each command has its own deadline, so thousands sent
- * at once would time out while they queue for a connection. After a failure the remaining tasks start at
- * once, because an outage would otherwise cost one timeout for every hundred members.
+ * Limits how many commands a large multi-lock has in flight. Without a limit, thousands of commands would
+ * queue for the connection and time out there.
+ *
+ * The limit is lifted after the first failure. Otherwise, during an outage, each batch of 100 locks would
+ * wait for its own timeout in turn.
  */
 export class ConcurrencyLimiter {
   readonly #queuedTasks: { readonly lockCount: number; readonly start: () => void }[] = []
-  #nextIndex = 0
+  #nextTaskIndex = 0
   #locksInFlight = 0
   #maxLocksInFlight = MAX_LOCKS_IN_FLIGHT
 
@@ -37,12 +39,12 @@ export class ConcurrencyLimiter {
 
   #startQueuedTasks(): void {
     for (
-      let nextTask = this.#queuedTasks[this.#nextIndex];
+      let nextTask = this.#queuedTasks[this.#nextTaskIndex];
       nextTask !== undefined;
-      nextTask = this.#queuedTasks[this.#nextIndex]
+      nextTask = this.#queuedTasks[this.#nextTaskIndex]
     ) {
       if (this.#locksInFlight > 0 && this.#locksInFlight + nextTask.lockCount > this.#maxLocksInFlight) return
-      this.#nextIndex += 1
+      this.#nextTaskIndex += 1
       this.#locksInFlight += nextTask.lockCount
       nextTask.start()
     }

@@ -11,8 +11,8 @@ import type { LockRuntime } from '../waiting/lock-runtime.js'
 const PARTIAL_RELEASE_TIMEOUT_MS = 100
 
 /**
- * Publishes the outcome of a group call and returns it. If the call was aborted meanwhile, releases the lease
- * and throws.
+ * Publishes the diagnostic event for the result of acquiring a multi-lock or quorum lock, and returns the
+ * result. If the call was aborted while the locks were being granted, releases the lease and throws.
  */
 export function deliverGroupResult<L extends GroupLease>(
   runtime: LockRuntime,

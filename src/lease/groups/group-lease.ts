@@ -50,7 +50,7 @@ export abstract class GroupLease implements MemberLease {
   readonly #maxHoldTimer: Timer | undefined
   readonly #lossReporter: LeaseLoss
   #releasePromise: Promise<ReleaseOutcome> | undefined
-  #keepUntilMs = 0
+  #minHoldUntilMs = 0
   #runningCallbackCount = 0
   /** The group that has this one as a member. */
   #parent: GroupLease | undefined
@@ -75,9 +75,9 @@ export abstract class GroupLease implements MemberLease {
     if (config.maxHoldMs !== Infinity)
       this.#maxHoldTimer = clock.setTimer(
         () => {
-          // Do not recheck the clock: the timer may fire a fraction of a millisecond early, and fires only
-          // once.
-          this.#lose('max-hold')
+          // Mark the lease as lost without checking the clock. The timer may fire a fraction of a millisecond
+          // early, and it would not fire again.
+          this.#markLost('max-hold')
         },
         config.maxHoldMs,
         false,
@@ -90,7 +90,7 @@ export abstract class GroupLease implements MemberLease {
   /** Extends the members to at least `ms` milliseconds from now, without stopping their renewal. */
   abstract ensureTtl(ms: number): Promise<void>
 
-  /** Suppresses the process warning, for a loss that is reported in another way. */
+  /** Suppresses the process warning about a lost lease. Call it if the loss is reported in another way. */
   muteLossWarning(): void {
     this.#lossReporter.mute()
   }
@@ -134,8 +134,8 @@ export abstract class GroupLease implements MemberLease {
   }
 
   /**
-   * The hold count to report in the `granted` event. It is separate from `holdCount`, because reading
-   * `holdCount` suppresses the warning about a loss that the holder never noticed.
+   * The hold count to report in the `granted` event. The event cannot use `holdCount`: reading that property
+   * counts as the holder checking its lease, which suppresses the warning about an unnoticed loss.
    */
   get grantedHoldCount(): number {
     return this.#valueReachedByQuorum((member) => member.holdCount)
@@ -159,7 +159,7 @@ export abstract class GroupLease implements MemberLease {
     this.assertLive()
     await this.#lossReporter.runThrowingCall(() => this.ensureTtl(ttlMs))
     this.assertLive()
-    // Stop every watchdog, including those of members that the extension did not reach.
+    // `extend` gives the lease a fixed expiry, so stop renewing all members, even any that were not extended.
     this.letExpire()
   }
 
@@ -181,7 +181,7 @@ export abstract class GroupLease implements MemberLease {
 
   async runCallback<T>(callback: () => T | PromiseLike<T>, config: CallbackTraits): Promise<T> {
     const groups: GroupLease[] = []
-    const leases = this.#collectLeasesToEnter(groups)
+    const leases = this.#collectSingleLockLeases(groups)
     for (const group of groups) group.#runningCallbackCount += 1
     try {
       return await HeldLease.runCallbackInAll(leases, callback, config)
@@ -206,12 +206,12 @@ export abstract class GroupLease implements MemberLease {
   }
 
   keepFor(ms: number): void {
-    this.#keepUntilMs = this.#runtime.clock.now() + ms
+    this.#minHoldUntilMs = this.#runtime.clock.now() + ms
     for (const member of this.members) member.keepFor(ms)
   }
 
   waiveMinHold(): void {
-    this.#keepUntilMs = 0
+    this.#minHoldUntilMs = 0
     for (const member of this.members) member.waiveMinHold()
   }
 
@@ -252,14 +252,15 @@ export abstract class GroupLease implements MemberLease {
   }
 
   /**
-   * Adds a member that was granted later, possibly replacing a lost one. Returns false if the lease is over.
+   * Adds the lease of a member that granted the lock after this group lease was created. The new lease
+   * replaces `lostMember`, if given. Returns false if the group lease has already been released or lost.
    */
   protected addMember(member: MemberLease, lostMember?: MemberLease): boolean {
     if (!this.live) return false
     if (lostMember !== undefined) this.members.splice(this.members.indexOf(lostMember), 1)
     this.members.push(member)
     this.#clearNameIndex()
-    member.keepFor(this.#keepUntilMs - this.#runtime.clock.now())
+    member.keepFor(this.#minHoldUntilMs - this.#runtime.clock.now())
     this.#watchMember(member)
     return true
   }
@@ -270,17 +271,17 @@ export abstract class GroupLease implements MemberLease {
   }
 
   /**
-   * Returns the single-lock leases that must enclose a callback of this group. Also appends this group and
-   * its nested groups to `groups`.
+   * Returns the single-lock leases of this group and its nested groups. A callback of the group runs in the
+   * async context of all these leases. Also appends this group and its nested groups to `groups`.
    * @throws LeaseLostError or NotHeldError if the lease has ended
    */
-  #collectLeasesToEnter(groups: GroupLease[]): readonly HeldLease[] {
+  #collectSingleLockLeases(groups: GroupLease[]): readonly HeldLease[] {
     this.assertLive()
     groups.push(this)
     return this.members.flatMap((member) => {
       // Skip members that have ended. Read `held` first, because that marks an overdue member as expired.
       if (!member.held && !member.live) return []
-      if (member instanceof GroupLease) return member.#collectLeasesToEnter(groups)
+      if (member instanceof GroupLease) return member.#collectSingleLockLeases(groups)
       return member instanceof HeldLease ? [member] : []
     })
   }
@@ -291,7 +292,7 @@ export abstract class GroupLease implements MemberLease {
       // Return early if the group lease has ended: counting the live members again for every lost member
       // would take quadratic time.
       if (!this.live) return
-      if (this.members.filter(({ live }) => live).length < this.quorum) this.#lose(reason)
+      if (this.members.filter(({ live }) => live).length < this.quorum) this.#markLost(reason)
       else this.onMemberLost?.(member)
     }
     member.watchLoss(onLoss, () => this.#lossReporter.observed)
@@ -299,7 +300,7 @@ export abstract class GroupLease implements MemberLease {
 
   #stillHeld(): boolean {
     if (this.#lossReporter.loss !== undefined) return false
-    if (this.#maxHoldRemainingMs() <= 0) this.#lose('max-hold')
+    if (this.#maxHoldRemainingMs() <= 0) this.#markLost('max-hold')
     const heldCount = this.members.filter((member) => member.held).length
     return this.live && heldCount >= this.quorum
   }
@@ -309,8 +310,8 @@ export abstract class GroupLease implements MemberLease {
   }
 
   /**
-   * Reads a number from each member, and returns the highest number that at least `quorum` members reach or
-   * exceed.
+   * Returns the highest value that at least `quorum` members reach. For example, with the remaining times 9,
+   * 5 and 2 and a quorum of 2, the result is 5.
    */
   #valueReachedByQuorum(value: (member: MemberLease) => number): number {
     return this.members.map(value).sort((a, b) => b - a)[this.quorum - 1] ?? 0
@@ -325,13 +326,14 @@ export abstract class GroupLease implements MemberLease {
     return { lock, owner, type: this.#type, engine: this.#runtime.commands.engine.name, held: this.#heldMs }
   }
 
-  #lose(reason: LossReason): void {
+  #markLost(reason: LossReason): void {
     if (!this.live) return
     this.#lossReporter.record({ reason, leaseMs: this.fixedLeaseMs })
     this.#maxHoldTimer?.cancel()
     if (reason === 'max-hold')
       for (const member of this.allMembers()) if (member instanceof HeldLease) member.hold.lose(reason)
-    // The remaining members stay locked to protect running work, but only until their TTLs run out.
+    // Stop renewing the remaining members, but do not release them. They protect work that is still running
+    // until their TTLs run out.
     this.letExpire()
     this.onLost?.()
     if (this.#publishesEvents && events.lost.hasSubscribers)

@@ -22,8 +22,8 @@ export interface MemberLease extends Lease {
   /** Stops the renewal. The lock stays taken until it is released or its TTL runs out. */
   letExpire(): void
   /**
-   * Calls `listener` once when the lease is lost, or immediately if it already is. `isObserved` returns
-   * whether the holder has checked the group lease.
+   * Calls `listener` once when the lease is lost, or immediately if it is already lost. `isObserved` must
+   * return whether the holder has checked the group's lease for loss, for example through its signal.
    */
   watchLoss(listener: (reason: LossReason) => void, isObserved: () => boolean): void
 }
@@ -33,10 +33,14 @@ export interface GroupMember {
   readonly runtime: LockRuntime
   readonly target: Target
   readonly reentrant: boolean
-  /** Distinguishes a quorum lock from others with the same name. Undefined for a lock on one server. */
+  /**
+   * Identifies a quorum lock by its servers and name, to distinguish it from locks with the same name. It is
+   * undefined for a lock on a single server.
+   */
   readonly quorumKey: string | undefined
   /**
-   * Whether this is a plain lock on one engine, which can be acquired in one command with similar members.
+   * Whether this is a plain re-entrant lock on one server. Several such locks can be acquired with one
+   * command.
    */
   readonly batchable: boolean
   /** Whether the calling code runs inside a lease of this lock and would re-enter it. */

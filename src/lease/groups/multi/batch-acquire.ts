@@ -113,8 +113,8 @@ function toBusyResult(
 }
 
 /**
- * Accepts the leases only if every grant is valid, and otherwise releases them. Expired grants have already
- * been undone.
+ * Returns the leases if all grants of the batch are still valid. If any grant expired before the reply
+ * arrived, releases the valid ones. The expired grants have already been undone.
  */
 function acceptAllOrNone(results: readonly (readonly [GroupMember, HeldLease | 'retry'])[]): BatchResult {
   const leases = new Map<GroupMember, HeldLease>()

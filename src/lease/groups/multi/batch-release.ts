@@ -87,8 +87,8 @@ function sendMultiRelease(
         outcomeOfRelease(hold, { outcome: results[i] ?? 'gone' }, { delivery, nowMs }),
       )
     },
-    // Retry each hold separately. Each retry gets a copy of `delivery`, which records that the batch may have
-    // been sent.
+    // The batch failed, so release each lock separately. Each release gets a copy of `delivery`, so that it
+    // knows whether the batch may have reached the server.
     (error: unknown) =>
       Promise.all(
         batch.map(({ hold }) =>

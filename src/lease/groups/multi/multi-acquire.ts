@@ -30,8 +30,8 @@ export async function acquireAll(
 ): Promise<HeldMultiLease | Busy> {
   const { displayName, members, options } = request
   const reenteredMember = checkCallMayStart(runtime, request, () => findMemberToReenter(request))
-  // Leave out members that are red locks: each of them tracks its own servers.
-  const locks = members.filter(({ quorumKey }) => quorumKey === undefined)
+  // Exclude red locks from the locks that this call monitors, because a red lock monitors its own servers.
+  const singleServerLocks = members.filter(({ quorumKey }) => quorumKey === undefined)
   const call = new LockCall({ type: 'lock', name: displayName, displayName }, options, {
     clock: runtime.clock,
     owner: runtime.newOwner(),
@@ -40,7 +40,7 @@ export async function acquireAll(
       options.within === undefined
         ? members.map((member) => member.blockingLease()).find(Boolean)
         : undefined,
-    group: { type: eventTypeOf(members), locks, quorum: locks.length },
+    group: { type: eventTypeOf(members), locks: singleServerLocks, quorum: singleServerLocks.length },
   })
   scheduleSelfWaitWarning(runtime, call)
   return runCall(runtime, call, async () => {
@@ -54,8 +54,8 @@ export async function acquireAll(
 }
 
 /**
- * Returns the lock type that the multi-lock's events report. With only one member, this is the member's type,
- * so that the events match the `release` event that the member publishes.
+ * Returns the lock type to report in the multi-lock's diagnostic events. A multi-lock with only one member
+ * reports that member's type, because the member publishes the `release` event with its own type.
  */
 function eventTypeOf([first, ...others]: readonly GroupMember[]): ObjectType {
   return first === undefined || others.length > 0 ? 'multiLock' : typeOf(first.target).eventType
@@ -71,8 +71,8 @@ function findMemberToReenter({
   options: { within },
 }: MultiAcquireRequest): GroupMember | undefined {
   if (within === undefined) return members.find((member) => member.wouldReenter())
-  const memberOfWithin = members.find((member) => member.findOwnLease(within) !== undefined)
-  if (memberOfWithin !== undefined) return memberOfWithin
+  const memberWithOuterLease = members.find((member) => member.findOwnLease(within) !== undefined)
+  if (memberWithOuterLease !== undefined) return memberWithOuterLease
   throw new TypeError(
     `within must be a lease of '${displayName}' or of one of its members, from the same Holdfast instance`,
   )

@@ -22,8 +22,8 @@ export interface MemberFailure {
 interface MultiLockWaiter {
   readonly call: LockCall
   /**
-   * Tracks failures of the servers that this caller needs, as seen by its own attempts or by earlier callers.
-   * The state is not shared, because callers may need different servers.
+   * Tracks failures of the servers that this caller needs, whether this caller or an earlier one saw them.
+   * Each caller has its own tracker, because different multi-locks may use different servers.
    */
   readonly outage: Outage<MemberFailure>
   readonly keys: ReadonlySet<string>
@@ -107,9 +107,9 @@ export class MultiLockQueue {
   }
 
   /**
-   * Records a server failure for a caller that timed out in the queue, if an outage caused the timeout. A
-   * caller normally passes its failure on when it leaves the queue, but the earlier callers may still be
-   * there.
+   * Determines whether a server outage caused a caller to time out in the queue, and if so records the error
+   * for that caller. The other callers pass on their errors only when they leave the queue, so this method
+   * reads the errors of those that are still queued.
    */
   #recordOutageIfTimedOut(waiter: MultiLockWaiter): void {
     const { call, outage } = waiter
@@ -126,11 +126,14 @@ export class MultiLockQueue {
   }
 }
 
-/** Passes an earlier caller's outage state to a waiter, if it concerns locks that the waiter wants. */
-function inheritOutage(source: MultiLockWaiter, { call, outage, keys }: MultiLockWaiter): void {
-  const { hasOutcome, error: failure, sinceMs = 0 } = source.outage
+/**
+ * Copies what one caller knows about server failures to a waiting caller, if both need some of the same
+ * locks.
+ */
+function inheritOutage(sourceWaiter: MultiLockWaiter, { call, outage, keys }: MultiLockWaiter): void {
+  const { hasOutcome, error: failure, sinceMs = 0 } = sourceWaiter.outage
   if (failure === undefined) {
-    if (hasOutcome && keysOverlap(source.keys, keys)) outage.recordReply()
+    if (hasOutcome && keysOverlap(sourceWaiter.keys, keys)) outage.recordReply()
   } else if (failure.members.some((member) => keys.has(keyOf(member))))
     outage.recordFailure({ ...failure, error: withLockName(failure.error, call.displayName) }, sinceMs)
 }

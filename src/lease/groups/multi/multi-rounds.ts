@@ -24,9 +24,13 @@ interface BackoffRange {
   readonly maxMs: number
 }
 
-/** How long to wait for the first member of a round, while nothing is held. */
+/**
+ * How long a multi-lock waits for the first lock of a round. The wait can be long, as no lock is held yet.
+ */
 const FIRST_MEMBER_WAIT: BackoffRange = { initialMs: 250, maxMs: 5_000 }
-/** How long to wait for each further member, while others are held. */
+/**
+ * How long a multi-lock waits for each further lock. The wait is short, because other locks are already held.
+ */
 const LATER_MEMBER_WAIT: BackoffRange = { initialMs: 25, maxMs: 2_000 }
 /** The pause between two rounds. */
 const ROUND_PAUSE: BackoffRange = { initialMs: 5, maxMs: 100 }
@@ -103,7 +107,10 @@ export class MultiLockRounds {
     return this.#members.length === 1 || options.waitTimeMs === 0 || nested || this.#runtime.scope.inside
   }
 
-  /** Records an attempt's outcome, for the call's final result and for the callers behind it. */
+  /**
+   * Records the outcome of an attempt. It determines this call's final error or timeout, and is passed on to
+   * the callers that are queued after this one.
+   */
   #recordOutcome({ error, member, blocker }: Partial<RoundFailure>): void {
     if (error === undefined) {
       this.#outage.recordReply()
@@ -117,8 +124,8 @@ export class MultiLockRounds {
 
   #toMemberFailure(error: ServerFailure, member: GroupMember | undefined): MemberFailure {
     const previousError = this.#outage.error?.error
-    // Keep an earlier ReplicationError: this attempt may merely have been cut short before the replicas
-    // answered.
+    // Prefer an earlier ReplicationError. This attempt probably had the same problem, but timed out before
+    // the server could report it.
     const keepsPreviousError = previousError instanceof ReplicationError && error instanceof UnavailableError
     return {
       error: keepsPreviousError ? previousError : error,
@@ -155,9 +162,9 @@ export class MultiLockRounds {
     if (batchResult !== undefined && (this.#call.options.waitTimeMs === 0 || this.#call.overdue))
       return batchResult
     if (batchResult?.blocker !== undefined) beginWait(this.#runtime, this.#call, batchResult.blocker)
-    // Choose the member to wait for first. There are two candidates: the member that blocked the previous
-    // round, and the first busy member of the batch. Take the later one in the acquire order. Otherwise
-    // multi-lock callers would keep taking and releasing the earlier member, and starve its other waiters.
+    // Choose which lock to wait for first: the lock that blocked the previous round, or the lock that the
+    // batch found busy. Prefer whichever comes later in the acquire order. Otherwise multi-lock callers would
+    // repeatedly acquire and release the earlier lock, and starve its other waiters.
     const firstMember = this.#members
       .filter((member) => member === blockedMember || member === batchResult?.member)
       .at(-1)
@@ -182,8 +189,8 @@ export class MultiLockRounds {
       return { member: this.#members[result.index], blocker: result.busy.blocker }
     } catch (error) {
       if (call.fired || !(error instanceof EngineError)) throw error
-      // The error may have revealed that the address belongs to a proxy in front of a cluster, where batching
-      // is not possible.
+      // Check again, because the engine may have learned from this error that the server is a proxy for a
+      // cluster. Such a proxy cannot acquire several locks with one command.
       if (!this.#canUseBatch) return undefined
       if (!isRetryable(error)) throw error
       return { member: undefined, error: toUnavailableError(error, call.displayName) }
@@ -218,7 +225,10 @@ export class MultiLockRounds {
     }
   }
 
-  /** Takes the members in order. Returns what stopped the round, or undefined if all were taken. */
+  /**
+   * Acquires the member locks one by one. Returns the failure that stopped the round, or undefined on
+   * success.
+   */
   async #acquireMembers(
     acquiredLeases: Map<GroupMember, MemberLease>,
     blockedMember: GroupMember | undefined,
@@ -228,11 +238,11 @@ export class MultiLockRounds {
     const acquireOrder = blockedMember === undefined ? [] : [blockedMember]
     for (const member of this.#members) if (member !== blockedMember) acquireOrder.push(member)
     for (const member of acquireOrder) {
-      const waitRange = acquiredLeases.size === 0 ? FIRST_MEMBER_WAIT : LATER_MEMBER_WAIT
+      const memberWaitBackoff = acquiredLeases.size === 0 ? FIRST_MEMBER_WAIT : LATER_MEMBER_WAIT
       const result = await this.#acquireMember(member, {
         owner,
         signal,
-        maxWaitMs: this.#backoffForRound(waitRange),
+        maxWaitMs: this.#backoffForRound(memberWaitBackoff),
       })
       if ('failure' in result) return result.failure
       acquiredLeases.set(member, result.lease)
@@ -254,7 +264,8 @@ export class MultiLockRounds {
     this.#lastRequestAtMs = this.#runtime.clock.now()
     // Every member gets one attempt, even if the time is already up.
     const remainingMs = options.waitTimeMs === 0 ? 0 : Math.max(1, deadlineMs - this.#lastRequestAtMs)
-    // A sole member gets the full wait, since the call holds nothing that could block others meanwhile.
+    // If the multi-lock has only one member, wait for it without a per-round limit. The call holds no other
+    // lock that could block other callers during the wait.
     const isSoleMember = this.#members.length === 1
     const waitTimeMs = isSoleMember
       ? remainingMs
@@ -265,19 +276,19 @@ export class MultiLockRounds {
       if (!this.#outage.hasOutcome) this.#outage.recordReply()
       return result instanceof Busy ? { failure: { member, blocker: result.blocker } } : { lease: result }
     } catch (error) {
-      // The short wait for this member may simply have run out, so try another round. If the call times out,
-      // the last error is reported.
+      // The error may only mean that the short per-round timeout expired, so try another round. If the whole
+      // call times out, the caller receives the last error.
       if (this.#call.fired || isSoleMember || !isTransient(error)) throw error
       return { failure: { member, error } }
     }
   }
 
-  /** Restarts every member's lease time once the last member is taken. */
+  /** Extends every member's lease to the full `leaseTime` after the last member has been acquired. */
   async #restartLeaseTimes(acquiredLeases: readonly MemberLease[]): Promise<void> {
     const { leaseMs } = this.#call.options
     if (leaseMs === undefined || acquiredLeases.length === 1) return
-    // A lease that cannot be extended either fails the `held` check that follows, or keeps its remaining
-    // time.
+    // Ignore failures. If a lease was lost, the caller's next `held` check detects that. Otherwise the lease
+    // keeps its previous expiry time.
     await Promise.allSettled(mapLimited(acquiredLeases, (lease) => lease.extend(leaseMs)))
   }
 

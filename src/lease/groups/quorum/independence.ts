@@ -4,8 +4,8 @@ import type { QuorumLockConfig, QuorumMember } from './quorum.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 
 /**
- * For each `Holdfast` runtime, the other runtimes whose servers were already compared with its server. A
- * runtime's set contains the runtime itself once an unsuitable number of members has been reported.
+ * Remembers which pairs of `Holdfast` instances were already checked for using the same server. An instance
+ * that is paired with itself marks that the advice about the number of members was already emitted.
  */
 const checkedPairs = new WeakMap<LockRuntime, WeakSet<LockRuntime>>()
 
@@ -21,7 +21,7 @@ export function checkIndependence(lock: QuorumLockConfig): void {
       const comparedRuntimes = checkedPairs.get(member.runtime) ?? new WeakSet<LockRuntime>()
       if (comparedRuntimes.has(otherMember.runtime)) return
       checkedPairs.set(member.runtime, comparedRuntimes.add(otherMember.runtime))
-      void warnIfDependent(lock, { one: member, i }, { other: otherMember, j: i + 1 + j })
+      void warnIfSameServerOrData(lock, { one: member, i }, { other: otherMember, j: i + 1 + j })
     })
   })
   const [first] = members
@@ -38,7 +38,7 @@ function memberCountMessage(count: number): string {
     : `A red lock with ${String(count)} members tolerates no more failures than one with ${String(count - 1)}. Use an odd number of members`
 }
 
-async function warnIfDependent(
+async function warnIfSameServerOrData(
   lock: QuorumLockConfig,
   { one: member, i }: { readonly one: QuorumMember; readonly i: number },
   { other: otherMember, j }: { readonly other: QuorumMember; readonly j: number },
@@ -49,13 +49,13 @@ async function warnIfDependent(
     checkedPairs.get(member.runtime)?.delete(otherMember.runtime)
     return
   }
-  const relation =
+  const overlapDescription =
     identity.runId === otherIdentity.runId
       ? 'are the same server'
       : 'have the same data (a primary and its replica)'
   if (identity.runId !== otherIdentity.runId && identity.dataId !== otherIdentity.dataId) return
   const message =
-    `Members ${String(i)} and ${String(j)} of lock '${lock.displayName}' ${relation}, so one failure can lose several votes. ` +
+    `Members ${String(i)} and ${String(j)} of lock '${lock.displayName}' ${overlapDescription}, so one failure can lose several votes. ` +
     'Outside of tests, give each member an independent server'
   diagnose(lock.displayName, 'members', message)
   warn('HOLDFAST_MEMBERS', message, lock.displayName)

@@ -49,11 +49,11 @@ export async function acquireQuorum(
   { options, parent }: QuorumAcquireRequest,
 ): Promise<HeldQuorumLease | Busy> {
   const { displayName } = lock
-  const enclosingStep = options.within === undefined ? findReenterableVote(lock) : undefined
+  const enclosingMemberLease = options.within === undefined ? findReenterableVote(lock) : undefined
   const reenteredLease = checkCallMayStart(
     runtime,
     { displayName, options },
-    () => enclosingStep?.lease ?? leaseFromWithin(lock, options),
+    () => enclosingMemberLease?.lease ?? leaseFromWithin(lock, options),
   )
   checkIndependence(lock)
   const call = new QuorumCall({ type: 'lock', name: displayName, displayName }, options, {
@@ -69,8 +69,8 @@ export async function acquireQuorum(
   return runCall(runtime, call, async () => {
     const acquireWithStrategy = options.waitTimeMs === 0 ? attemptOnce : waitInQueue
     const result = await acquireWithStrategy(runtime, call, quorumStrategy(lock, outerLease))
-    if (result instanceof HeldQuorumLease && enclosingStep !== undefined)
-      await warnIfNotAwaited(call, enclosingStep)
+    if (result instanceof HeldQuorumLease && enclosingMemberLease !== undefined)
+      await warnIfNotAwaited(call, enclosingMemberLease)
     return deliverGroupResult(runtime, call, result)
   })
 }
@@ -92,12 +92,12 @@ function leaseFromWithin(
   throw new TypeError(`within must be a lease of lock '${displayName}' from the same Holdfast instance`)
 }
 
-/** Returns an enclosing lease on any member that the calling code would re-enter. */
+/** Searches the member servers for a lease that the calling code already holds and would re-enter. */
 export function findReenterableVote({ members, nesting }: QuorumLockConfig): LiveStep | undefined {
   return findOnMembers(members, ({ runtime, target }) => findReenterableLease(runtime, { target, nesting }))
 }
 
-/** Returns an enclosing lease on any member that the calling code may not re-enter and must wait for. */
+/** Searches the member servers for a lease that encloses the calling code but may not be re-entered. */
 export function findBlockingVote({ members, nesting }: QuorumLockConfig): LiveStep | undefined {
   return findOnMembers(members, ({ runtime, target }) => findBlockingLease(runtime, { target, nesting }))
 }
@@ -113,8 +113,8 @@ function quorumStrategy(
   lock: QuorumLockConfig,
   outerLease: HeldQuorumLease | undefined,
 ): AcquireStrategy<HeldQuorumLease> {
-  // Prefix the name for fair ordering within this process. Without the prefix, the quorum lock would be
-  // confused with the lock of the same name on each member.
+  // The name is the key under which `Holdfast` instances in this process take turns. The prefix keeps it
+  // distinct from the name of the single-server lock on each member.
   const name = `red ${lock.displayName}`
   return {
     attempt: (runtime, call) =>

@@ -22,17 +22,19 @@ import type { LockRuntime } from '../../waiting/lock-runtime.js'
 
 /** How long a member that did not answer is skipped, provided that the others can form a quorum. */
 const SKIP_UNRESPONSIVE_MS = 1_000
-const skipDeadlineByRuntime = new WeakMap<LockRuntime, number>()
+const skipUntilMsByRuntime = new WeakMap<LockRuntime, number>()
 
 /** The holders that blocked a call's earlier attempts, by member index. */
 const previousBlockers = new WeakMap<LockCall, Map<number, string | undefined>>()
 
-interface BusyVote {
+interface BusyMemberReply {
   readonly index: number
   readonly holder: string | undefined
 }
 
-/** The call that makes a {@link QuorumAttempt}, and its enclosing lease. */
+/**
+ * The call that makes a {@link QuorumAttempt} and, if the call is nested, the outer lease that it re-enters.
+ */
 export interface QuorumAttemptConfig {
   readonly call: LockCall
   /** The outer lease of the same lock, if the call is nested. */
@@ -42,8 +44,9 @@ export interface QuorumAttemptConfig {
 type QuorumAttemptResult = HeldQuorumLease | Busy | 'retry'
 
 /**
- * One attempt on all members at once, with the same new owner ID on each. It is decided as soon as a majority
- * has granted the lock or can no longer do so. Later grants are added to the lease or released.
+ * One attempt to acquire a quorum lock. It requests the lock from all member servers at once, with the same
+ * new owner ID. The attempt succeeds as soon as a majority has granted the lock, and fails when a majority is
+ * no longer possible. Grants that arrive later are added to the lease, or released if the attempt failed.
  */
 export class QuorumAttempt {
   readonly #runtime: LockRuntime
@@ -54,8 +57,9 @@ export class QuorumAttempt {
   readonly #owner: string
   readonly #votes: Vote[] = []
   /**
-   * The attempts that got no reply, by member index. They are not undone while the quorum lease is held. If
-   * several members are in fact the same server, undoing one attempt would release the lock on all of them.
+   * The attempts that got no reply, by member index. They are undone only after the quorum lease has ended.
+   * All attempts use the same owner ID, so if two members are really one server, an earlier undo would
+   * release the lock that the other member granted.
    */
   readonly #unansweredAttempts = new Map<number, UnansweredAttempt>()
   /**
@@ -80,9 +84,9 @@ export class QuorumAttempt {
   }
 
   /**
-   * Requests a vote from every member.
-   * @throws EngineError with the QuorumError as its cause, or the QuorumError itself if the failure is
-   * permanent
+   * Requests the lock from every member server.
+   * @throws QuorumError if too few members are available. If the failure may be temporary, the error is
+   * wrapped in an EngineError, so that the call retries.
    */
   run(): Promise<QuorumAttemptResult> {
     const { clock } = this.#runtime
@@ -108,15 +112,16 @@ export class QuorumAttempt {
   async #requestVote(member: QuorumMember, index: number): Promise<Vote> {
     const { runtime, target } = member
     const createErrorVote = (error: unknown): Vote => ({ result: { member: index, outcome: 'error', error } })
-    const outerVote = this.#outerLease?.voteOn(member)
-    // Skip a server that recently failed to answer, or on which the outer lease does not hold the lock. The
-    // outer lease already has a majority, and reacquires the missing server itself.
-    if (outerVote === null || this.#shouldSkip(member))
+    const outerMemberLease = this.#outerLease?.voteOn(member)
+    // Skip a server that recently failed to answer. In a nested call, also skip a server on which the outer
+    // lease does not hold the lock: the outer lease has a majority without that server, and retries it in the
+    // background.
+    if (outerMemberLease === null || this.#shouldSkip(member))
       return createErrorVote(memberTimeoutError(target.displayName))
     try {
       const request: AcquireRequest = {
         target,
-        options: this.#optionsFor(member, outerVote),
+        options: this.#optionsFor(member, outerMemberLease),
         reentrant: true,
         subCall: {
           parent: this.#call,
@@ -133,14 +138,14 @@ export class QuorumAttempt {
         callerPath: runtime.scope.current,
       }
       const result = await acquire<HeldLease | Busy>(runtime, request, (outcome) => outcome)
-      skipDeadlineByRuntime.delete(runtime)
+      skipUntilMsByRuntime.delete(runtime)
       if (!(result instanceof Busy)) return { result: { member: index, outcome: 'granted' }, lease: result }
       const { holder, ttlMs = -1 } = result.blocker ?? { holder: undefined }
       return { result: { member: index, outcome: 'busy', holder }, ttlMs }
     } catch (error) {
       const { signal } = this.#abortController
       if (signal.aborted && !this.#call.fired)
-        skipDeadlineByRuntime.set(runtime, this.#runtime.clock.now() + SKIP_UNRESPONSIVE_MS)
+        skipUntilMsByRuntime.set(runtime, this.#runtime.clock.now() + SKIP_UNRESPONSIVE_MS)
       return createErrorVote(error)
     }
   }
@@ -148,18 +153,21 @@ export class QuorumAttempt {
   /** Whether to skip a member: it recently failed to answer, and the others can form a quorum. */
   #shouldSkip({ runtime }: QuorumMember): boolean {
     const nowMs = this.#runtime.clock.now()
-    const isUnresponsive = (candidate: LockRuntime): boolean =>
-      (skipDeadlineByRuntime.get(candidate) ?? 0) > nowMs
+    const isUnresponsive = (memberRuntime: LockRuntime): boolean =>
+      (skipUntilMsByRuntime.get(memberRuntime) ?? 0) > nowMs
     if (!isUnresponsive(runtime)) return false
-    return this.#lock.members.filter((other) => !isUnresponsive(other.runtime)).length >= this.#lock.quorum
+    return (
+      this.#lock.members.filter((otherMember) => !isUnresponsive(otherMember.runtime)).length >=
+      this.#lock.quorum
+    )
   }
 
-  #optionsFor(member: QuorumMember, outerVote: HeldLease | undefined): ResolvedAcquireOptions {
+  #optionsFor(member: QuorumMember, outerMemberLease: HeldLease | undefined): ResolvedAcquireOptions {
     const { options } = this.#call
     return {
       ...options,
       waitTimeMs: 0,
-      within: this.#explicitOuterLease(member, outerVote),
+      within: this.#explicitOuterLease(member, outerMemberLease),
       signal: this.#abortController.signal,
       minHoldMs: 0,
       maxHoldMs: Infinity,
@@ -167,18 +175,18 @@ export class QuorumAttempt {
   }
 
   /**
-   * Returns the lease to re-enter on one member server, if the async context does not provide it. That is the
-   * case if the caller passed `within`, or if the outer lease acquired this server after its callback
-   * started.
+   * Returns the lease that a nested call must pass as `within` to re-enter the lock on one member server.
+   * Returns undefined if the async context already contains that lease. The context lacks it if the server
+   * granted the outer lock only after the holder's callback had started.
    */
   #explicitOuterLease(
     { runtime, target }: QuorumMember,
-    outerVote: HeldLease | undefined,
+    outerMemberLease: HeldLease | undefined,
   ): HeldLease | undefined {
     const { within } = this.#call.options
     if (within !== undefined) return findMemberLease(within, runtime, target)
     const enclosingLease = findReenterableLease(runtime, { target, nesting: this.#lock.nesting })
-    return enclosingLease === undefined ? outerVote : undefined
+    return enclosingLease === undefined ? outerMemberLease : undefined
   }
 
   #countVote(
@@ -188,7 +196,8 @@ export class QuorumAttempt {
   ): void {
     const { members, quorum, displayName } = this.#lock
     this.#votes.push(vote)
-    // Discard votes that were lost since their grant, or the caller could get a lease that is already over.
+    // Count a server as failed if its lease was lost after it granted the lock. Otherwise the caller could
+    // receive a quorum lease that has already lost its majority.
     for (const [i, { lease, result }] of this.#votes.entries())
       if (this.#result === undefined && lease?.live === false) {
         void lease.release()
@@ -210,12 +219,12 @@ export class QuorumAttempt {
 
   #handleLateVote({ lease, result }: Vote): void {
     const quorumLease = this.#result instanceof HeldQuorumLease ? this.#result : undefined
-    const unanswered = this.#unansweredAttempts.get(result.member)
+    const unansweredAttempt = this.#unansweredAttempts.get(result.member)
     this.#unansweredAttempts.delete(result.member)
     if (quorumLease === undefined) {
-      unanswered?.undo()
+      unansweredAttempt?.undo()
       void lease?.release()
-    } else if (lease === undefined) quorumLease.startRecovery(result.member, unanswered)
+    } else if (lease === undefined) quorumLease.startRecovery(result.member, unansweredAttempt)
     else quorumLease.addVote(lease, result.member)
     this.#allowCloseByMember.get(result.member)?.()
   }
@@ -237,8 +246,8 @@ export class QuorumAttempt {
   }
 
   /**
-   * Makes `close()` on each member that has not answered wait for the answer. Otherwise closing would undo
-   * that member's grant at once, while the holder is still working.
+   * Keeps each member's `Holdfast` from closing until its server has answered this attempt. Closing earlier
+   * would release the lock on that server while the holder is still working.
    */
   #delayCloseForPendingVotes(): void {
     for (const [index, { runtime }] of this.#lock.members.entries())
@@ -291,9 +300,9 @@ export class QuorumAttempt {
   }
 
   /**
-   * Chooses how to continue when too many members were busy. Returns `Busy` if one holder has the lock, so
-   * the call waits. Returns `retry` if competing attempts split the votes, because they will all release
-   * their votes.
+   * Chooses how to continue when too many servers were busy. Returns `Busy` if a single caller holds the
+   * lock, so that this call waits. Returns `retry` if several competing attempts each got a minority of the
+   * servers, because those attempts are about to release them.
    */
   #chooseBusyOrRetry(): Busy | 'retry' {
     const votes = this.#votes.flatMap(({ result, ttlMs = -1 }) =>
@@ -312,11 +321,12 @@ export class QuorumAttempt {
   }
 
   /**
-   * Whether the busy members are held by an established holder rather than by competing attempts. That is
-   * assumed if they all report one owner ID, or the same IDs as in the previous attempt. The second case
-   * covers Redisson, which uses a different ID on each server.
+   * Whether a single caller holds the lock on the busy servers, as opposed to several competing attempts
+   * holding a few servers each. A single holder is assumed if all busy servers report the same owner ID. It
+   * is also assumed if the IDs have not changed since the previous attempt, because Redisson uses a different
+   * ID on each server.
    */
-  #hasStableHolder(votes: readonly BusyVote[]): boolean {
+  #hasStableHolder(votes: readonly BusyMemberReply[]): boolean {
     const blockers = previousBlockers.get(this.#call) ?? new Map<number, string | undefined>()
     const holdersAreUnchanged = votes.every(
       ({ index, holder }) => blockers.has(index) && blockers.get(index) === holder,
