@@ -29,7 +29,8 @@ import type { Hold } from './hold/hold.js'
 import { Watchdog } from './hold/watchdog.js'
 
 /**
- * How long `close` waits for callbacks to finish after the drain period has ended and aborted their leases.
+ * How long `close` waits for running callbacks to finish after it has aborted their leases at the end of the
+ * grace period.
  */
 const ABORTED_WORK_GRACE_MS = 1_000
 
@@ -58,9 +59,9 @@ export class Runtime implements LockRuntime {
   readonly #closeCallbacks = new Set<() => Promise<void>>()
   #pendingReleaseCount = 0
   /** Re-evaluates the condition that `close` is waiting for. Called when a call or a release ends. */
-  #checkCondition: (() => void) | undefined
-  readonly #entropy = new Uint32Array(1_024)
-  #entropyOffset = 0
+  #recheckCloseCondition: (() => void) | undefined
+  readonly #randomBuffer = new Uint32Array(1_024)
+  #randomBufferOffset = 0
   readonly #closeController = new AbortController()
   readonly #drain: Drain
   #closePromise: Promise<void> | undefined
@@ -113,10 +114,10 @@ export class Runtime implements LockRuntime {
 
   /** Creates a unique owner: the client id and a random number below 2^53, mixed with the current time. */
   newOwner(): string {
-    if (this.#entropyOffset === 0) randomFillSync(this.#entropy)
-    const highRandomBits = this.#entropy[this.#entropyOffset] ?? 0
-    const lowRandomBits = this.#entropy[this.#entropyOffset + 1] ?? 0
-    this.#entropyOffset = (this.#entropyOffset + 2) % this.#entropy.length
+    if (this.#randomBufferOffset === 0) randomFillSync(this.#randomBuffer)
+    const highRandomBits = this.#randomBuffer[this.#randomBufferOffset] ?? 0
+    const lowRandomBits = this.#randomBuffer[this.#randomBufferOffset + 1] ?? 0
+    this.#randomBufferOffset = (this.#randomBufferOffset + 2) % this.#randomBuffer.length
     // Mix in the time, because processes restored from the same snapshot have the same buffered random bytes.
     const clockBits = (this.clock.now() * 1e6) >>> 0
     // Format the number in two parts, because small integers convert to strings ten times as fast as large
@@ -165,8 +166,8 @@ export class Runtime implements LockRuntime {
   /** Registers a call, so that `close` can interrupt it. */
   begin(call: Call): void {
     this.#calls.add(call)
-    // With a remote engine, the presence record is sent later, so that it cannot delay the call's first
-    // command.
+    // Start publishing this process's identity. With a remote store, that write is deferred, so that it
+    // cannot delay the call's first command.
     if (!this.presence.started) this.presence.begin()
   }
 
@@ -174,7 +175,7 @@ export class Runtime implements LockRuntime {
   finish(call: Call): void {
     this.#calls.remove(call)
     call.end()
-    this.#checkCondition?.()
+    this.#recheckCloseCondition?.()
   }
 
   /** Marks the start of a release, which `close` waits for. */
@@ -183,11 +184,12 @@ export class Runtime implements LockRuntime {
   }
 
   /**
-   * Marks the end of a release. A release after `close` may have reopened a connection, so close it again.
+   * Records that a release has finished. A release that runs after `close` may reopen the connection to the
+   * store, so the connection is closed again after the last one.
    */
   endRelease(): void {
     this.#pendingReleaseCount -= 1
-    this.#checkCondition?.()
+    this.#recheckCloseCondition?.()
     if (this.closed && this.#pendingReleaseCount === 0) void this.commands.engine.close()
   }
 
@@ -233,9 +235,9 @@ export class Runtime implements LockRuntime {
     }
     this.#drain.undoAll()
     const holds = this.watchdog.holds()
-    const observedLeases = holds.flatMap(leasesOf).filter(({ observed }) => observed)
-    await Promise.all([...holds.map((hold) => this.#evictHold(hold)), this.openPermits.evict()])
-    await this.#waitForAbortedWork(observedLeases)
+    const leasesCheckedByCallbacks = holds.flatMap(leasesOf).filter(({ observed }) => observed)
+    await Promise.all([...holds.map((hold) => this.#abortAndReleaseHold(hold)), this.openPermits.evict()])
+    await this.#waitForAbortedWork(leasesCheckedByCallbacks)
     await this.#waitAtMost(this.settings.commandTimeout, this.#waitUntilIdle())
     await this.#waitAtMost(this.settings.commandTimeout, this.compensations.settled())
     await this.presence.end()
@@ -264,7 +266,7 @@ export class Runtime implements LockRuntime {
     )
   }
 
-  /** Resolves when no release is in progress and no call remains that may have something to undo. */
+  /** Resolves when all releases and all calls have finished, including calls that are undoing an acquire. */
   #waitUntilIdle(): Promise<void> {
     return this.#waitUntil(() => this.#pendingReleaseCount === 0 && this.#calls.first === undefined)
   }
@@ -272,10 +274,10 @@ export class Runtime implements LockRuntime {
   /** Resolves once the condition holds. It is checked whenever a call or a release ends. */
   #waitUntil(condition: () => boolean): Promise<void> {
     return new Promise((resolve) => {
-      this.#checkCondition = () => {
+      this.#recheckCloseCondition = () => {
         if (condition()) resolve()
       }
-      this.#checkCondition()
+      this.#recheckCloseCondition()
     })
   }
 
@@ -283,18 +285,18 @@ export class Runtime implements LockRuntime {
    * Marks the hold as lost and releases it. If a callback is still running, the lock stays taken until the
    * callback ends or the TTL expires, so that no other holder can enter meanwhile.
    */
-  async #evictHold(hold: Hold): Promise<void> {
+  async #abortAndReleaseHold(hold: Hold): Promise<void> {
     const leases = leasesOf(hold)
     const hasRunningCallback = leases.some((lease) => lease.running)
     hold.lose('closed')
     if (!hasRunningCallback) await Promise.all(leases.map((lease) => lease.release()))
   }
 
-  async #waitAtMost(ms: number, work: Promise<unknown>, clock: Clock = this.clock): Promise<void> {
-    await waitAtMost(ms, work, { clock, keepAlive: true })
+  async #waitAtMost(timeoutMs: number, work: Promise<unknown>, clock: Clock = this.clock): Promise<void> {
+    await waitAtMost(timeoutMs, work, { clock, keepAlive: true })
   }
 }
 
 function leasesOf({ leases }: Hold): readonly HeldLease[] {
-  return leases.filter((member) => member instanceof HeldLease)
+  return leases.filter((lease) => lease instanceof HeldLease)
 }

@@ -29,8 +29,14 @@ export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
 
   using<T>(callback: UnderLease<T, L>): Promise<T>
   using<T>(options: AcquireOptions, callback: UnderLease<T, L>): Promise<T>
-  async using<T>(first: AcquireOptions | UnderLease<T, L>, second?: UnderLease<T, L>): Promise<T> {
-    const { options, callback, waiveMinHoldOnError } = parseUsingArguments(first, second)
+  async using<T>(
+    optionsOrCallback: AcquireOptions | UnderLease<T, L>,
+    callbackAfterOptions?: UnderLease<T, L>,
+  ): Promise<T> {
+    const { options, callback, waiveMinHoldOnError } = parseUsingArguments(
+      optionsOrCallback,
+      callbackAfterOptions,
+    )
     const waitTimeMs = waitTimeOf(options, this.runtime.settings)
     const lease = this.leaseOrThrow(await this.acquireLease(options, false), waitTimeMs)
     return this.runAndRelease(lease, callback, waiveMinHoldOnError)
@@ -39,10 +45,13 @@ export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
   tryUsing<T>(callback: UnderLease<T, L>): Promise<TryUsingResult<T>>
   tryUsing<T>(options: AcquireOptions, callback: UnderLease<T, L>): Promise<TryUsingResult<T>>
   async tryUsing<T>(
-    first: AcquireOptions | UnderLease<T, L>,
-    second?: UnderLease<T, L>,
+    optionsOrCallback: AcquireOptions | UnderLease<T, L>,
+    callbackAfterOptions?: UnderLease<T, L>,
   ): Promise<TryUsingResult<T>> {
-    const { options, callback, waiveMinHoldOnError } = parseUsingArguments(first, second)
+    const { options, callback, waiveMinHoldOnError } = parseUsingArguments(
+      optionsOrCallback,
+      callbackAfterOptions,
+    )
     const result = await this.acquireLease(options, true)
     if (result instanceof Busy) return { acquired: false }
     return { acquired: true, value: await this.runAndRelease(result, callback, waiveMinHoldOnError) }

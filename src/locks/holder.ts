@@ -48,7 +48,7 @@ export function toHolder(
   { owner, holdCount, ttlMs }: { readonly owner: string; readonly holdCount: number; readonly ttlMs: number },
   presence: PresenceRecord | undefined,
 ): Holder {
-  const publishedHold = presence?.holding.find((held) => held.owner === owner)
+  const publishedHold = presence?.holding.find((entry) => entry.owner === owner)
   // Ignore an unknown type: a process with a later version may have written it.
   const lockType = Object.values(LOCK_TYPES).find(({ eventType }) => eventType === publishedHold?.type)
   return {

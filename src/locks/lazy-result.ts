@@ -31,9 +31,9 @@ const REMEDY_BY_LAZY_KIND = {
 } as const
 
 /**
- * Identifies the callbacks that have already caused a warning. Each callback has two entries. One is its call
- * site plus its source text, because the same text may occur at many sites. The other is its source text
- * alone, for calls whose site is unknown.
+ * The callbacks that have already caused a warning. Two keys are stored for each callback. The first combines
+ * its call site and source code, because identical code may occur at many sites. The second is the source
+ * code alone, and is used when the call site is unknown.
  */
 const reportedCallbacks = new Set<string>()
 

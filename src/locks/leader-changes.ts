@@ -51,7 +51,8 @@ export async function fetchCurrentLeader(
     const holder = await fetchHolder(runtime, target)
     if (holder === undefined) return undefined
     const tokenAfterHolderRead = await fetchHighestToken(runtime, target)
-    // An unchanged token shows that no new leader was elected meanwhile, so the token belongs to this holder.
+    // The token was the same before and after the holder was read. So no new leader was elected between the
+    // reads, and the token belongs to this holder.
     if (tokenAfterHolderRead === token) return { ...holder, token }
     token = tokenAfterHolderRead
   }
@@ -115,14 +116,14 @@ class LeaderObserver {
     const stopSignals = [this.#runtime.closingSignal, ...(signal === undefined ? [] : [signal])]
     const listenerCleanup = new AbortController()
     for (const stopSignal of stopSignals) this.#stopOnAbort(stopSignal, listenerCleanup.signal)
-    let lastYielded: CurrentLeader | 'nothing-yielded' | undefined = 'nothing-yielded'
+    let lastYieldedLeader: CurrentLeader | 'nothing-yielded' | undefined = 'nothing-yielded'
     const retryDelays = new RetryDelays()
     try {
       this.#subscription.subscribe()
       while (!this.#interrupt.fired) {
         const leader = await this.#readLeader()
-        if (leader !== 'unknown' && !isSameLeader(leader, lastYielded)) {
-          lastYielded = leader
+        if (leader !== 'unknown' && !isSameLeader(leader, lastYieldedLeader)) {
+          lastYieldedLeader = leader
           yield leader
         }
         if (leader !== undefined && leader !== 'unknown') retryDelays.restart()
@@ -159,11 +160,11 @@ class LeaderObserver {
     }
   }
 
-  async #sleep(ms: number): Promise<void> {
+  async #sleep(delayMs: number): Promise<void> {
     if (this.#wasNotified) return
     await sleep(this.#interrupt, {
       clock: this.#runtime.clock,
-      ms,
+      ms: delayMs,
       wakeable: (wake: (reason: 'notified') => void) => {
         this.#wakeFromSleep = () => {
           wake('notified')

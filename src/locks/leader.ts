@@ -109,8 +109,11 @@ export class LeaderElection extends SingleLock<Term> implements Leader {
 
   run<T>(callback: UnderTerm<T>): Promise<T>
   run<T>(options: WaitOptions, callback: UnderTerm<T>): Promise<T>
-  async run<T>(first: WaitOptions | UnderTerm<T>, second?: UnderTerm<T>): Promise<T> {
-    const { options, callback } = parseUsingArguments<UnderTerm<T>>(first, second)
+  async run<T>(
+    optionsOrCallback: WaitOptions | UnderTerm<T>,
+    callbackAfterOptions?: UnderTerm<T>,
+  ): Promise<T> {
+    const { options, callback } = parseUsingArguments<UnderTerm<T>>(optionsOrCallback, callbackAfterOptions)
     const campaignOptions = this.#resolveOptions(options)
     for (let hasBeenLeader = false; ; hasBeenLeader = true) {
       const term = await this.#campaignThroughOutages(campaignOptions, hasBeenLeader)
@@ -142,8 +145,9 @@ export class LeaderElection extends SingleLock<Term> implements Leader {
       try {
         return this.leaseOrThrow(await this.acquireLease(options, false), options.waitTime)
       } catch (error) {
-        // If `waitTime` is finite, it has elapsed by now, so give up. The exception is a process that was the
-        // leader before, which always keeps retrying.
+        // Retry indefinitely if this process has been the leader before. Otherwise retry only if the store
+        // has answered at least once and `waitTime` is unlimited, because a finite `waitTime` has elapsed by
+        // now.
         const shouldRetry = hasBeenLeader || (commands.reached && options.waitTime === Infinity)
         if (!shouldRetry || !isTransient(error)) throw error
       }

@@ -70,7 +70,7 @@ export class MultiLockImpl extends GroupLock<MultiLease, HeldMultiLease> impleme
     const remainingTimesMs = await Promise.all(
       mapLimited(this.memberLocks, ({ lock }) => lock.remainingTime()),
     )
-    return remainingTimesMs.reduce((longest, time) => Math.max(longest, time))
+    return remainingTimesMs.reduce((longestMs, remainingMs) => Math.max(longestMs, remainingMs))
   }
 
   async forceRelease(): Promise<boolean> {

@@ -106,10 +106,10 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
 
   async holder(): Promise<Holder | undefined> {
     const holders = await this.#queryAll(({ runtime, target }) => fetchHolder(runtime, target))
-    const countVotes = (candidate: Holder): number =>
-      holders.filter((other) => other?.owner === candidate.owner).length
+    const countServersHeldBy = (candidate: Holder): number =>
+      holders.filter((otherHolder) => otherHolder?.owner === candidate.owner).length
     const majorityHolders = holders.filter(
-      (holder) => holder !== undefined && countVotes(holder) >= this.#config.quorum,
+      (holder) => holder !== undefined && countServersHeldBy(holder) >= this.#config.quorum,
     )
     // A process publishes its identity on only one of the servers, so prefer the reply that includes it.
     return majorityHolders.find((holder) => holder?.process !== undefined) ?? majorityHolders[0]
@@ -148,26 +148,26 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
     const { members, quorum } = this.#config
     if (this.runtime.closed) return Promise.reject(new ClosedError(this.name))
     return new Promise((resolve, reject) => {
-      const votes: (boolean | MemberResult)[] = []
-      const recordVote = (vote: boolean | MemberResult): void => {
-        votes.push(vote)
-        if (votes.filter((entry) => entry === true).length >= quorum) resolve(true)
-        else if (votes.filter((entry) => entry === false).length > members.length - quorum) resolve(false)
-        else if (votes.length === members.length)
+      const answers: (boolean | MemberResult)[] = []
+      const recordAnswer = (answer: boolean | MemberResult): void => {
+        answers.push(answer)
+        if (answers.filter((entry) => entry === true).length >= quorum) resolve(true)
+        else if (answers.filter((entry) => entry === false).length > members.length - quorum) resolve(false)
+        else if (answers.length === members.length)
           reject(
             createQuorumError(
               this.#quorumInfo,
-              votes.filter((entry) => typeof entry === 'object'),
+              answers.filter((entry) => typeof entry === 'object'),
             ),
           )
       }
       members.forEach(({ runtime, target }, member) => {
         inspectHolders(runtime, target).then(
           (snapshot) => {
-            recordVote(predicate(snapshot))
+            recordAnswer(predicate(snapshot))
           },
           (error: unknown) => {
-            recordVote({ member, outcome: 'error', error })
+            recordAnswer({ member, outcome: 'error', error })
           },
         )
       })
@@ -184,8 +184,8 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
     const results = await Promise.allSettled(members.map(query))
     const replies = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
     if (replies.length >= quorum) return replies
-    const failures = results.flatMap((result, member): MemberResult[] =>
-      result.status === 'rejected' ? [{ member, outcome: 'error', error: result.reason }] : [],
+    const failures = results.flatMap((result, memberIndex): MemberResult[] =>
+      result.status === 'rejected' ? [{ member: memberIndex, outcome: 'error', error: result.reason }] : [],
     )
     throw createQuorumError(this.#quorumInfo, failures)
   }

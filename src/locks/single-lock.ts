@@ -176,7 +176,8 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
 /** A `SingleLock` whose leases have no fencing token: a lock, fair lock, mutex, read lock or write lock. */
 export class PlainLeaseLock extends SingleLock<Lease> {
   /**
-   * `reentry` configures re-entry. Passing a boolean is the same as passing `{ reentrant }` with that value.
+   * Creates the lock. `reentry` says whether nested calls may re-enter it, either as a boolean or as an
+   * object that also has the `nesting` mode.
    */
   constructor(runtime: LockRuntime, target: Target, reentry: Reentry | boolean) {
     const { reentrant, nesting } = typeof reentry === 'boolean' ? { reentrant: reentry } : reentry

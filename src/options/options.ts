@@ -340,7 +340,7 @@ const WAIT_OPTION_KEYS: ReadonlySet<string> = new Set<keyof WaitOptions>([
   'pollInterval',
 ])
 
-const DEFAULTS_KEYS: ReadonlySet<string> = new Set(['waitTime', 'leaseTime'])
+const ACQUIRE_DEFAULTS_KEYS: ReadonlySet<string> = new Set(['waitTime', 'leaseTime'])
 
 /**
  * Checks the settings of a `Holdfast` and fills in the defaults.
@@ -349,12 +349,13 @@ const DEFAULTS_KEYS: ReadonlySet<string> = new Set(['waitTime', 'leaseTime'])
 export function resolveHoldfastOptions(options: HoldfastOptions = {}): ResolvedHoldfastOptions {
   rejectUnknownKeys(options, HOLDFAST_OPTION_KEYS, 'Holdfast options')
   const defaults = options.defaults === undefined ? {} : options.defaults
-  rejectUnknownKeys(defaults, DEFAULTS_KEYS, 'defaults')
+  rejectUnknownKeys(defaults, ACQUIRE_DEFAULTS_KEYS, 'defaults')
   const commandTimeout =
     checkDuration(options.commandTimeout, 'commandTimeout', POSITIVE_FINITE_RANGE) ?? 3_000
   return Object.freeze({
     keyPrefix: options.keyPrefix === undefined ? '' : checkString(options.keyPrefix, 'keyPrefix'),
-    nameMapper: options.nameMapper === undefined ? keepName : checkFunction(options.nameMapper, 'nameMapper'),
+    nameMapper:
+      options.nameMapper === undefined ? identityNameMapper : checkFunction(options.nameMapper, 'nameMapper'),
     lockWatchdogTimeout:
       checkDuration(options.lockWatchdogTimeout, 'lockWatchdogTimeout', { min: 100, max: MAX_DURATION_MS }) ??
       30_000,
@@ -537,11 +538,11 @@ function resolveLazyResults(value: unknown): 'warn' | 'error' {
 
 function checkClock(value: unknown): Clock {
   const candidate = value as Partial<Clock> | null
-  const methods = [candidate?.now, candidate?.wall, candidate?.uptime, candidate?.setTimer]
-  if (methods.every((method) => typeof method === 'function')) return value as Clock
+  const clockMethods = [candidate?.now, candidate?.wall, candidate?.uptime, candidate?.setTimer]
+  if (clockMethods.every((method) => typeof method === 'function')) return value as Clock
   throw new TypeError(`clock must be a Clock, but is ${describeValue(value)}`)
 }
 
-function keepName(name: string): string {
+function identityNameMapper(name: string): string {
   return name
 }

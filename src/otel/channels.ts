@@ -19,7 +19,7 @@ export function subscribeObserver(observer: EventObserver): () => void {
   const listeners = Object.entries(observer.listeners) as readonly (readonly [string, Listener])[]
   const unsubscribeFunctions = listeners.map(([channel, listener]) => subscribeSafely(channel, listener))
   return () => {
-    for (const stop of unsubscribeFunctions) stop()
+    for (const unsubscribeFromChannel of unsubscribeFunctions) unsubscribeFromChannel()
     runSafely(() => {
       observer.end()
     })

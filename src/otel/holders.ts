@@ -29,9 +29,9 @@ export class Holders<T> {
     const holder = this.#holders.get(key)
     if (holder === undefined) return undefined
     holder.leases -= 1
-    // For a multi-lock or red lock, use the count of leases to decide whether the hold has ended. The outcome
-    // of the release is no guide: it describes the member locks, which the same owner may still hold
-    // separately.
+    // For a multi-lock or red lock, count the leases to decide whether the lock is still held. The release
+    // outcome cannot be used, because it describes the member locks, and the same owner may still hold those
+    // through other leases.
     const isGroupLock = event.type === 'multiLock' || event.type === 'redLock'
     if (isGroupLock || event.outcome === 'unknown')
       return holder.leases > 0 ? undefined : this.#removeHolder(key)
@@ -75,13 +75,13 @@ export interface HoldEnd {
   readonly reason?: string
 }
 
-const RELEASED_END: HoldEnd = { outcome: 'released' }
+const NORMAL_RELEASE: HoldEnd = { outcome: 'released' }
 
-const END_BY_RELEASE_OUTCOME: Readonly<Record<ReleaseEvent['outcome'], HoldEnd>> = {
-  released: RELEASED_END,
-  'still-held': RELEASED_END,
+const HOLD_END_BY_RELEASE_OUTCOME: Readonly<Record<ReleaseEvent['outcome'], HoldEnd>> = {
+  released: NORMAL_RELEASE,
+  'still-held': NORMAL_RELEASE,
   // Permits of a plain semaphore have no lease, so they cannot be lost.
-  gone: RELEASED_END,
+  gone: NORMAL_RELEASE,
   expired: { outcome: 'lost', reason: 'expired' },
   stolen: { outcome: 'lost', reason: 'stolen' },
   unknown: { outcome: 'unknown' },
@@ -92,5 +92,7 @@ const END_BY_RELEASE_OUTCOME: Readonly<Record<ReleaseEvent['outcome'], HoldEnd>>
  * loss, because some losses are discovered only when the lock is released.
  */
 export function endOfHold(event: LostEvent | ReleaseEvent): HoldEnd {
-  return 'reason' in event ? { outcome: 'lost', reason: event.reason } : END_BY_RELEASE_OUTCOME[event.outcome]
+  return 'reason' in event
+    ? { outcome: 'lost', reason: event.reason }
+    : HOLD_END_BY_RELEASE_OUTCOME[event.outcome]
 }

@@ -83,7 +83,10 @@ class SummedCounter {
     this.#counter = counter
   }
 
-  /** Like `Counter.add`. Attributes are compared by identity. */
+  /**
+   * Adds `value` to the pending sum for these attributes. Values are summed only if they use the same
+   * attributes object.
+   */
   add(value: number, attributes: Attributes): void {
     this.#sumsByAttributes.set(attributes, (this.#sumsByAttributes.get(attributes) ?? 0) + value)
   }

@@ -23,7 +23,10 @@ interface CachedIdentity {
 
 const identityCache = new WeakMap<CallRuntime, CachedIdentity>()
 
-/** Whether two locks are on the same server, judged by run ID or, failing that, by address. Never rejects. */
+/**
+ * Whether two locks are on the same server. It compares the IDs that the servers report for themselves, or
+ * their addresses if an ID is unavailable. Never rejects.
+ */
 async function isSameServer(location: LockLocation, otherLocation: LockLocation): Promise<boolean> {
   const [identity, otherIdentity] = await Promise.all([
     identifyServer(location),
@@ -65,28 +68,28 @@ export interface ReleasedOwner {
 }
 
 /**
- * Corrects the release outcomes of members that share one key on one server, as is common in development. The
- * first release removes the owner for all of them, so the others would report `stolen` or `expired`. Servers
- * are asked for their identity only after such an outcome. `otherOwners` lists released owners that never
- * joined the lease. Never rejects.
+ * Corrects the release outcomes of a group lock whose members are really the same key on the same server, as
+ * is common in development. The first release deletes that key, so the other members would wrongly report
+ * `stolen` or `expired`. Only then are the servers' identities compared. `otherReleasedOwners` lists owners
+ * that were released without ever being part of the group lease. Never rejects.
  */
 export function correctSameServerOutcomes(
   releases: readonly MemberRelease[],
-  otherOwners: readonly ReleasedOwner[] = [],
+  otherReleasedOwners: readonly ReleasedOwner[] = [],
 ): Promise<readonly MemberRelease[]> {
   const releasedLeases = releases.flatMap(({ outcome, lease }) =>
     outcome === 'released' && lease instanceof HeldLease ? lease : [],
   )
-  const releasedByName = groupBy<ReleasedOwner, string>(
-    [...releasedLeases, ...otherOwners],
+  const releasedOwnersByLockName = groupBy<ReleasedOwner, string>(
+    [...releasedLeases, ...otherReleasedOwners],
     ({ location }) => location.target.name,
   )
   return Promise.all(
     releases.map(async (release) => {
       const { lease, outcome } = release
       if ((outcome !== 'stolen' && outcome !== 'expired') || !(lease instanceof HeldLease)) return release
-      const sharedKeyChecks = (releasedByName.get(lease.location.target.name) ?? []).map((releasedOwner) =>
-        sharesKey(lease, releasedOwner),
+      const sharedKeyChecks = (releasedOwnersByLockName.get(lease.location.target.name) ?? []).map(
+        (releasedOwner) => sharesKeyWithReleasedOwner(lease, releasedOwner),
       )
       return (await Promise.all(sharedKeyChecks)).includes(true)
         ? { ...release, outcome: 'released' as const }
@@ -95,10 +98,10 @@ export function correctSameServerOutcomes(
   )
 }
 
-async function sharesKey(lease: HeldLease, releasedOwner: ReleasedOwner): Promise<boolean> {
+async function sharesKeyWithReleasedOwner(lease: HeldLease, releasedOwner: ReleasedOwner): Promise<boolean> {
   const [location, otherLocation] = [lease.location, releasedOwner.location]
-  // Two leases share a key only if they have the same owner ID and come from different `Holdfast` instances.
-  // Within one instance, the earlier lease really was lost and then replaced.
+  // A false loss is possible only if the same owner ID was released through a different `Holdfast` instance.
+  // If both leases come from one instance, the earlier lease really was lost and then replaced.
   if (lease.owner !== releasedOwner.owner || location.runtime === otherLocation.runtime) return false
   return isSameServer(location, otherLocation)
 }

@@ -28,25 +28,34 @@ export interface EnteredLease<L> {
   readonly entry: CallbackEntry
 }
 
-/** The part of `Scope` that a lease of type `L` needs to run a callback. */
+/**
+ * The method of `Scope` that runs a callback with a lease recorded in its async context. `L` is the lease
+ * type.
+ */
 export interface CallbackScope<L> {
   enter<T>(step: EnteredLease<L>, callback: () => T, outerSteps?: readonly EnteredLease<L>[]): T
 }
 
-/** Runs a callback inside several leases. The leases are grouped by scope, and each scope is entered once. */
+/**
+ * Runs a callback with several leases recorded in its async context. Each `Holdfast` has its own scope, so
+ * the leases are grouped by scope and each scope is entered once.
+ */
 export function enterAll<L, T>(
-  steps: readonly (EnteredLease<L> & { readonly scope: CallbackScope<L> })[],
+  enteredLeases: readonly (EnteredLease<L> & { readonly scope: CallbackScope<L> })[],
   callback: () => T,
 ): T {
   let wrappedCallback = callback
-  for (const [scope, outerSteps] of groupBy(steps, (step) => step.scope)) {
+  for (const [scope, outerSteps] of groupBy(enteredLeases, (step) => step.scope)) {
     const [innerCallback, innermost] = [wrappedCallback, outerSteps.pop()]
     if (innermost !== undefined) wrappedCallback = () => scope.enter(innermost, innerCallback, outerSteps)
   }
   return wrappedCallback()
 }
 
-/** Marks the entry's callback as ended. Code that the callback started may still find the entry. */
+/**
+ * Records that the callback has ended. The entry object lives on, because timers and promises that the
+ * callback started still have it in their async context.
+ */
 export function closeEntry(entry: CallbackEntry): void {
   entry.frame = undefined
 }

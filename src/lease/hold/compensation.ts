@@ -31,12 +31,12 @@ export class Compensations {
     this.#clock = clock
   }
 
-  /** The number of compensations in progress. */
+  /** The number of undo operations and release retries that are running in the background. */
   get size(): number {
     return this.#pendingTasks.size
   }
 
-  /** Undoes an acquire of unknown outcome. */
+  /** Releases an owner in the background, because its acquire command got no reply and may have succeeded. */
   acquire(target: Target, owner: string, leaseMs: number): void {
     diagnose(
       target.displayName,
@@ -63,40 +63,43 @@ export class Compensations {
     this.#startRetrying(() => buildReleaseOperation(hold, tombstoneMs), remainingMs + TOMBSTONE_MS)
   }
 
-  /** Runs other work in the background. Rejections are ignored, since no caller is left to receive them. */
+  /**
+   * Runs any other cleanup task in the background, and reports `message` as a diagnostic event. Errors are
+   * ignored, because no caller is left to receive them.
+   */
   background(displayName: string, message: string, work: () => Promise<unknown>): void {
     diagnose(displayName, 'compensating', message)
-    const run = work()
+    const task = work()
       .then(
         () => undefined,
         () => undefined,
       )
-      .finally(() => this.#pendingTasks.delete(run))
-    this.#pendingTasks.add(run)
+      .finally(() => this.#pendingTasks.delete(task))
+    this.#pendingTasks.add(task)
   }
 
   /**
-   * Resolves when all compensations have finished or were abandoned. From this call on, a compensation stops
-   * retrying if the client is closed.
+   * Resolves when all background tasks have finished or given up. After this call, a task stops retrying if
+   * the store's client has been closed.
    */
   async settled(): Promise<void> {
     this.#closing = true
     await Promise.all(this.#pendingTasks)
   }
 
-  /** Abandons the unfinished compensations. */
+  /** Stops retrying the undo operations and releases that have not finished. */
   close(): void {
     this.#closed = true
   }
 
-  #startRetrying(operation: () => Operation, retryForMs: number): void {
-    const run = this.#retryUntilAnswered(operation, this.#clock.now() + retryForMs).finally(() =>
+  #startRetrying(buildOperation: () => Operation, retryForMs: number): void {
+    const run = this.#retryUntilAnswered(buildOperation, this.#clock.now() + retryForMs).finally(() =>
       this.#pendingTasks.delete(run),
     )
     this.#pendingTasks.add(run)
   }
 
-  async #retryUntilAnswered(operation: () => Operation, untilMs: number): Promise<void> {
+  async #retryUntilAnswered(buildOperation: () => Operation, retryUntilMs: number): Promise<void> {
     const commands = this.#commands
     const clock = this.#clock
     let answered = false
@@ -109,10 +112,13 @@ export class Compensations {
       if (answered || this.#closed) return
       const delivery = newDelivery()
       const options = { deadlineMs: clock.now() + commands.timeoutMs, keepAlive: false }
-      await commands.send(operation(), delivery, { ...options, onLate: createLateReplyHandler(delivery) })
+      await commands.send(buildOperation(), delivery, {
+        ...options,
+        onLate: createLateReplyHandler(delivery),
+      })
     }
-    const shouldRetry = (error: unknown, atMs: number): boolean =>
-      atMs < untilMs && !(this.#closing && error instanceof EngineError && error.kind === 'closed')
+    const shouldRetry = (error: unknown, retryAtMs: number): boolean =>
+      retryAtMs < retryUntilMs && !(this.#closing && error instanceof EngineError && error.kind === 'closed')
     await retry(commands, { attempt, shouldRetry, keepAlive: false }).catch(() => undefined)
   }
 }

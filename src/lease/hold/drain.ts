@@ -13,7 +13,7 @@ export class Drain {
   #onExpired: (() => void) | undefined
   /** The undo callbacks that are currently registered. They run when the drain period ends. */
   readonly #undoCallbacks = new Set<() => void>()
-  #onAllUnregistered: (() => void) | undefined
+  #onAllUndosUnregistered: (() => void) | undefined
   #undoHasRun = false
 
   constructor(clock: Clock) {
@@ -29,13 +29,13 @@ export class Drain {
    * Sets the drain period to end `ms` milliseconds from now, unless it already ends sooner. If `ms` is
    * undefined, an existing deadline is kept; without one, the default period applies.
    */
-  endIn(ms: number | undefined): void {
-    const newDeadlineMs = this.#clock.now() + (ms ?? DEFAULT_DRAIN_MS)
-    if (newDeadlineMs >= this.#deadlineMs || (ms === undefined && this.#deadlineMs !== Infinity)) return
+  endIn(drainMs: number | undefined): void {
+    const newDeadlineMs = this.#clock.now() + (drainMs ?? DEFAULT_DRAIN_MS)
+    if (newDeadlineMs >= this.#deadlineMs || (drainMs === undefined && this.#deadlineMs !== Infinity)) return
     this.#timer?.cancel()
     this.#deadlineMs = newDeadlineMs
     // End a drain of 0 ms without a timer, so that it also ends when a test clock is not advancing.
-    if (ms === 0) this.#end()
+    if (drainMs === 0) this.#end()
     else
       this.#timer = this.#clock.setTimer(
         () => {
@@ -55,7 +55,7 @@ export class Drain {
     this.#undoCallbacks.add(undo)
     return () => {
       this.#undoCallbacks.delete(undo)
-      if (this.#undoCallbacks.size === 0) this.#onAllUnregistered?.()
+      if (this.#undoCallbacks.size === 0) this.#onAllUndosUnregistered?.()
     }
   }
 
@@ -67,14 +67,14 @@ export class Drain {
 
   /** Waits until `work` is done and no undo callback is registered, or until the drain period ends. */
   async waitFor(work: Promise<unknown>): Promise<void> {
-    const expiry = new Promise<void>((resolve) => {
+    const drainExpired = new Promise<void>((resolve) => {
       this.#onExpired = resolve
     })
-    const allUnregistered = new Promise<void>((resolve) => {
+    const allUndosUnregistered = new Promise<void>((resolve) => {
       if (this.#undoCallbacks.size === 0) resolve()
-      else this.#onAllUnregistered = resolve
+      else this.#onAllUndosUnregistered = resolve
     })
-    if (!this.expired) await Promise.race([Promise.all([work, allUnregistered]), expiry])
+    if (!this.expired) await Promise.race([Promise.all([work, allUndosUnregistered]), drainExpired])
     this.#end()
   }
 

@@ -28,9 +28,11 @@ export interface HoldRuntime extends CallRuntime {
  * Implemented by `QueuedCaller` in [hand-off.ts](../waiting/hand-off.ts).
  */
 export interface NextCaller {
-  /** Whether the caller can take over the hold unchanged, including its remaining time. */
+  /**
+   * Whether the waiting caller can reuse the current owner ID and expiry time, so that no command is needed.
+   */
   canTakeOver(hold: Hold): boolean
-  /** Hands the hold to the caller unchanged, without a command. */
+  /** Passes the lock to the waiting caller under the same owner ID, without sending a command. */
   takeOver(hold: Hold): void
   /**
    * Makes the waiting caller send a command that replaces the hold's owner ID with its own. If that fails,

@@ -4,7 +4,7 @@ import type { Loss, LossReason } from '../../errors.js'
 import { RenewalState, type Scheduled } from './schedule.js'
 import { displayOwner, typeOf, type Target } from '../targets/target.js'
 
-/** The part of a lease that its {@link Hold} needs. */
+/** The members of a lease that are used by its {@link Hold}, the state that the leases of one owner share. */
 export interface HoldLease {
   /** The monotonic time at which this lease reaches `maxHold`. */
   readonly maxHoldAtMs: number
@@ -21,7 +21,7 @@ export interface HoldLease {
 export interface TtlAcknowledgement {
   /** Monotonic time just before the command was sent. */
   readonly sentAtMs: number
-  /** The {@link wallOffset} when the command was sent. */
+  /** How far the wall clock was ahead of the monotonic clock when the command was sent. */
   readonly wallOffsetMs: number
   /** The TTL that the server was asked to set or raise. */
   readonly ttlMs: number
@@ -87,10 +87,10 @@ export class Hold implements Scheduled {
   dueAtMs = 0
   heapIndex = -1
   leases: readonly HoldLease[] = NO_LEASES
-  #count = 1
-  #countFrozen = false
+  #holdCount = 1
+  #isHoldCountFrozen = false
   #token = 0
-  #ownerShared = false
+  #isOwnerSharedWithReader = false
   readonly #clock: Clock
   readonly #engineName: string
   readonly #clockDriftFactor: number
@@ -98,8 +98,8 @@ export class Hold implements Scheduled {
   /** When the lease ends according to the TTL on the server; the deadline may be earlier. */
   #ttlEndsAtMs = 0
   /**
-   * When the hold was last shortened, or its earlier acknowledgements were invalidated. Replies to commands
-   * that were sent before this time are ignored.
+   * Replies to commands that were sent before this time are ignored. It is set whenever a command may have
+   * shortened the TTL or removed the owner, which makes older replies outdated.
    */
   #invalidatedAtMs = -Infinity
   /** When the most recently acknowledged command was sent. */
@@ -109,25 +109,25 @@ export class Hold implements Scheduled {
    * How far the wall clock may jump ahead before this process suspects that the machine slept, and stops
    * trusting the deadline.
    */
-  #toleranceMs = 0
+  #clockJumpToleranceMs = 0
   #lastCommand: Promise<unknown> | undefined = undefined
   #onEnd: ((hold: Hold) => void) | undefined
 
-  constructor(grant: HoldInit) {
-    this.target = grant.target
-    this.owner = grant.owner
-    this.sentOnce = grant.sentOnce
-    this.transferable = grant.transferable === true
-    this.#clock = grant.clock
-    this.#engineName = grant.engine
-    this.#clockDriftFactor = grant.drift
-    this.#ackValidityMs = grant.trustMs ?? Infinity
+  constructor(init: HoldInit) {
+    this.target = init.target
+    this.owner = init.owner
+    this.sentOnce = init.sentOnce
+    this.transferable = init.transferable === true
+    this.#clock = init.clock
+    this.#engineName = init.engine
+    this.#clockDriftFactor = init.drift
+    this.#ackValidityMs = init.trustMs ?? Infinity
     this.maxValidityMs = this.#ackValidityMs
-    this.#onEnd = grant.onEnd
-    this.grantedAtMs = grant.atMs ?? grant.clock.now()
-    this.#lastAckSentAtMs = grant.acknowledgement.sentAtMs
+    this.#onEnd = init.onEnd
+    this.grantedAtMs = init.atMs ?? init.clock.now()
+    this.#lastAckSentAtMs = init.acknowledgement.sentAtMs
     this.roundTripMs = this.grantedAtMs - this.#lastAckSentAtMs
-    this.#extendDeadline(grant.acknowledgement)
+    this.#extendDeadline(init.acknowledgement)
   }
 
   /** The owner, as messages and events show it. */
@@ -135,7 +135,7 @@ export class Hold implements Scheduled {
     return displayOwner(this.target, this.owner)
   }
 
-  /** Whether any of its leases needs the watchdog. */
+  /** Whether the watchdog must renew at least one of this owner's leases. */
   get watched(): boolean {
     return this.leases.some(isWatched)
   }
@@ -153,32 +153,35 @@ export class Hold implements Scheduled {
    * call returns true, because an owner ID cannot acquire again once it is released.
    */
   shareOwner(): boolean {
-    const isFirst = !this.#ownerShared
-    this.#ownerShared = true
-    return isFirst
+    const isFirstCall = !this.#isOwnerSharedWithReader
+    this.#isOwnerSharedWithReader = true
+    return isFirstCall
   }
 
   /** The hold count that the engine last acknowledged. */
   get count(): number {
-    return this.#count
+    return this.#holdCount
   }
 
   /** Records a hold count that the engine acknowledged. */
   recordCount(count: number): void {
-    this.#count = count
-  }
-
-  /** Whether nesting is counted only locally, without updating the hold count in the engine. */
-  get countFrozen(): boolean {
-    return this.#countFrozen
+    this.#holdCount = count
   }
 
   /**
-   * Stops updating the engine's hold count. Called after a nested command of unknown outcome, or when a lease
-   * joins without a command.
+   * Whether re-entries are counted only in this process, so that the hold count in the store is left
+   * unchanged.
+   */
+  get countFrozen(): boolean {
+    return this.#isHoldCountFrozen
+  }
+
+  /**
+   * Stops updating the hold count in the store, because that count no longer matches the local one. This
+   * happens if a re-entry or nested release gets no reply, or if a nested lease is added without a command.
    */
   freezeCount(): void {
-    this.#countFrozen = true
+    this.#isHoldCountFrozen = true
   }
 
   /** The highest fencing token granted to this owner, or 0 if there is none. */
@@ -221,11 +224,11 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * Moves the deadline earlier because a command sets a TTL of `ttlMs` on some of the hold's permits. `atMs`
-   * is the time at which the command is sent. Replies to earlier commands are ignored from now on.
+   * Moves the deadline earlier because a command sets a TTL of `ttlMs` on some of the hold's permits.
+   * `sentAtMs` is when the command is sent. Replies to earlier commands are ignored from now on.
    */
-  shorten(ttlMs: number, atMs: number = this.#clock.now()): void {
-    const endMs = atMs + ttlMs - this.allowance(ttlMs)
+  shorten(ttlMs: number, sentAtMs: number = this.#clock.now()): void {
+    const endMs = sentAtMs + ttlMs - this.allowance(ttlMs)
     this.#invalidatedAtMs = this.#clock.now()
     if (endMs >= this.#ttlEndsAtMs) return
     this.#ttlEndsAtMs = endMs
@@ -252,19 +255,22 @@ export class Hold implements Scheduled {
     const endMs = sentAtMs + ttlMs - this.allowance(ttlMs)
     // A deadline from before the machine slept is no longer reliable, so it is replaced even by an earlier
     // one.
-    const slept = wallOffsetMs - this.#wallOffsetMs > this.#toleranceMs
+    const slept = wallOffsetMs - this.#wallOffsetMs > this.#clockJumpToleranceMs
     if (!slept && endMs < this.#ttlEndsAtMs && this.#ackValidityMs === Infinity) return
     if (slept || endMs > this.#ttlEndsAtMs) this.#ttlEndsAtMs = endMs
-    const trustedMs = Math.min(ttlMs, this.#ackValidityMs)
-    const toleranceMs = this.allowance(trustedMs)
+    const validityMs = Math.min(ttlMs, this.#ackValidityMs)
+    const toleranceMs = this.allowance(validityMs)
     const deadlineMs =
-      ttlMs > trustedMs ? Math.min(this.#ttlEndsAtMs, sentAtMs + trustedMs - toleranceMs) : endMs
+      ttlMs > validityMs ? Math.min(this.#ttlEndsAtMs, sentAtMs + validityMs - toleranceMs) : endMs
     this.#wallOffsetMs = wallOffsetMs
-    this.#toleranceMs = toleranceMs
+    this.#clockJumpToleranceMs = toleranceMs
     this.deadlineMs = slept ? deadlineMs : Math.max(this.deadlineMs, deadlineMs)
   }
 
-  /** Why the hold was lost, with its lease time if that was fixed; undefined if it was not lost. */
+  /**
+   * The reason why the lock was lost, together with the fixed lease time if there was one. Undefined if the
+   * lock was not lost.
+   */
   get loss(): Loss | undefined {
     const { lossReason: reason } = this
     return reason === undefined ? undefined : { reason, leaseMs: this.fixedLeaseMs }
@@ -276,11 +282,12 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * Whether the watchdog must renew the hold periodically. That is true if a lease has no fixed lease time.
-   * It is also true if the fixed time is longer than one acknowledgement can be trusted.
+   * Whether the watchdog must renew the lock periodically. That is true if a lease has no fixed lease time.
+   * It is also true if a fixed lease lasts beyond the local deadline, which then needs regular confirmation
+   * from the server.
    */
   get renewable(): boolean {
-    return this.watched || this.#ttlEndsAtMs - this.deadlineMs > this.#toleranceMs
+    return this.watched || this.#ttlEndsAtMs - this.deadlineMs > this.#clockJumpToleranceMs
   }
 
   /** Returns the TTL for a renewal: at least `ttlMs`, and long enough not to shorten the lease. */
@@ -297,8 +304,8 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * Puts the hold in doubt until a command sent after this call is acknowledged. Called before an operation
-   * that may remove the owner.
+   * Treats the lock as unconfirmed until the server acknowledges a command that is sent after this call.
+   * Called before an operation that may remove the owner from the store.
    */
   invalidateAcknowledgements(): void {
     this.#invalidatedAtMs = this.#clock.now()
@@ -315,19 +322,24 @@ export class Hold implements Scheduled {
   remove(lease: HoldLease): boolean {
     const [first] = this.leases
     this.leases =
-      first === lease && this.leases.length === 1 ? NO_LEASES : this.leases.filter((other) => other !== lease)
+      first === lease && this.leases.length === 1
+        ? NO_LEASES
+        : this.leases.filter((otherLease) => otherLease !== lease)
     if (lease.maxHoldAtMs === this.maxHoldAtMs && this.maxHoldAtMs !== Infinity)
       this.maxHoldAtMs = Math.min(Infinity, ...this.leases.map((other) => other.maxHoldAtMs))
     return this.leases.length === 0
   }
 
-  /** Keeps the lock taken until `atMs` on behalf of `lease`, even after a release. Undefined cancels that. */
+  /**
+   * Makes the lock stay taken until `atMs`, even if it is released earlier. Each lease has its own such time;
+   * passing undefined removes the time of `lease`.
+   */
   keepUntil(atMs: number | undefined, lease: object): void {
     if (atMs === undefined) this.#minHoldUntilMs?.delete(lease)
     else (this.#minHoldUntilMs ??= new Map()).set(lease, atMs)
   }
 
-  /** How long the lock would stay taken if it were released now. */
+  /** How long the lock must stay taken because of `minHold`, if it is released now. */
   get keepMs(): number {
     if (this.#minHoldUntilMs === undefined) return 0
     return Math.max(0, Math.ceil(Math.max(...this.#minHoldUntilMs.values()) - this.#clock.now()))
@@ -340,7 +352,10 @@ export class Hold implements Scheduled {
     return this.isDoubtful(wallOffset(this.#clock))
   }
 
-  /** Like {@link doubtful}, for a wall-clock offset that the caller has already measured. */
+  /**
+   * Whether the machine may have slept since the last acknowledgement. It is the same as {@link doubtful},
+   * but uses a wall-clock offset that the caller has already measured.
+   */
   isDoubtful(wallOffsetMs: number): boolean {
     return this.#missedMs(wallOffsetMs) > 0
   }
@@ -352,7 +367,8 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * Milliseconds until the deadline, minus any time that the monotonic clock may have missed; 0 if not held.
+   * The milliseconds until the local deadline, or 0 if the lock is not held. Time that the machine may have
+   * spent asleep is subtracted.
    */
   get remainingMs(): number {
     if (this.state !== 'held') return 0
@@ -360,12 +376,13 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * Returns how much time the monotonic clock may have missed since the last acknowledgement. A wall-clock
-   * adjustment is indistinguishable from a suspended machine, so the whole jump counts.
+   * Returns how long the machine may have slept since the last acknowledgement. The monotonic clock can stop
+   * during sleep, so the estimate is how far the wall clock has jumped ahead. A manual change of the wall
+   * clock looks the same and also counts.
    */
   #missedMs(wallOffsetMs: number): number {
     const wallClockJumpMs = wallOffsetMs - this.#wallOffsetMs
-    return wallClockJumpMs > this.#toleranceMs ? wallClockJumpMs : 0
+    return wallClockJumpMs > this.#clockJumpToleranceMs ? wallClockJumpMs : 0
   }
 
   /**
@@ -381,7 +398,7 @@ export class Hold implements Scheduled {
     if (this.state !== 'held') return
     this.state = 'lost'
     this.lossReason = reason
-    this.#end()
+    this.#notifyEnded()
     if (events.lost.hasSubscribers) this.#publishLoss(reason)
     for (const lease of this.leases) lease.onLost(reason)
   }
@@ -396,7 +413,7 @@ export class Hold implements Scheduled {
   /** Ends the hold because its last lease is being released; from here on it is neither renewed nor lost. */
   end(): void {
     if (this.state === 'held') this.state = 'ended'
-    this.#end()
+    this.#notifyEnded()
   }
 
   /** Runs a command once the earlier commands of this owner have settled. */
@@ -404,10 +421,10 @@ export class Hold implements Scheduled {
     const previousCommand = this.#lastCommand
     const result = previousCommand === undefined ? command() : previousCommand.then(command, command)
     this.#lastCommand = result
-    const clearIfLast = (): void => {
+    const clearLastCommand = (): void => {
       if (this.#lastCommand === result) this.#lastCommand = undefined
     }
-    result.then(clearIfLast, clearIfLast)
+    result.then(clearLastCommand, clearLastCommand)
     return result
   }
 
@@ -433,7 +450,7 @@ export class Hold implements Scheduled {
     }
   }
 
-  #end(): void {
+  #notifyEnded(): void {
     this.#onEnd?.(this)
     this.#onEnd = undefined
   }
@@ -452,7 +469,10 @@ export interface HoldInit {
   /** The time of the grant. @defaultValue `clock.now()` */
   readonly atMs?: number
   readonly drift: number
-  /** How long an acknowledgement stays valid, whatever TTL the server has set. @defaultValue `Infinity` */
+  /**
+   * The longest time for which the lock counts as held after one server reply, even if its TTL is longer.
+   * @defaultValue `Infinity`
+   */
   readonly trustMs?: number | undefined
   readonly acknowledgement: TtlAcknowledgement
   /** Called once, when the hold is lost or ended. */
@@ -463,6 +483,6 @@ export interface HoldInit {
  * Returns how long before the TTL expires the holder gives up, to allow for clock drift: the fraction `drift`
  * of the TTL plus 2 ms, but at most half of the TTL.
  */
-export function driftAllowance(ttlMs: number, drift: number): number {
-  return Math.min(ttlMs * drift + 2, ttlMs / 2)
+export function driftAllowance(ttlMs: number, driftFraction: number): number {
+  return Math.min(ttlMs * driftFraction + 2, ttlMs / 2)
 }

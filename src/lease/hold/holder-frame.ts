@@ -8,19 +8,22 @@ export interface HolderFrame {
   readonly wait: <T>(work: () => T | PromiseLike<T>, end: () => void) => Promise<T>
 }
 
-/** The maximum number of frames pooled for reuse. */
+/** The maximum number of {@link HolderFrame} functions that are kept for reuse. */
 const MAX_POOL_SIZE = 1_000
 const pool: HolderFrame[] = []
 
 // Starting at a random ID avoids name clashes with another copy of the package in the same process.
 let lastFrameId = Math.floor(Math.random() * 1e6) * 1e3
 
-/** Takes a frame from the pool for one callback. Frames are pooled, because naming a function is slow. */
+/**
+ * Returns an unused {@link HolderFrame} for one callback. These functions are pooled, because giving a
+ * function a unique name is slow.
+ */
 export function takeFrame(): HolderFrame {
   return pool.pop() ?? makeFrame()
 }
 
-/** Returns a frame to the pool. The work that it awaited must have settled. */
+/** Puts a {@link HolderFrame} back into the pool. The callback that it awaited must have settled. */
 export function returnFrame(frame: HolderFrame): void {
   if (pool.length < MAX_POOL_SIZE) pool.push(frame)
 }

@@ -11,18 +11,18 @@ import type { CallSite } from '../commands/call-sites.js'
 type Origin = CallSite | string | undefined
 
 /**
- * Reports the loss of a lease through its signal and to its group lease. If the holder never checked the
- * lease, emits a process warning instead.
+ * Reports the loss of a lease: it aborts the lease's signal, and notifies any multi-lock or red lock that the
+ * lease is part of. If the holder never checked the lease, it emits a process warning instead.
  */
 export class LeaseLoss {
-  readonly #lock: string
-  #muted = false
+  readonly #lockName: string
+  #isWarningMuted = false
   #loss: Loss | undefined
-  #observed = false
+  #wasCheckedByHolder = false
   /**
    * The number of calls in progress, such as `extend`, that would report a loss to the holder by throwing.
    */
-  #throwingCallCount = 0
+  #lossReportingCallCount = 0
   #signal: LossSignal | undefined
   #released = false
   #isGroupObserved: (() => boolean) | undefined
@@ -30,7 +30,7 @@ export class LeaseLoss {
 
   /** Creates the loss reporter of one lease. `lock` is the name of the lock, which appears in messages. */
   constructor(lock: string) {
-    this.#lock = lock
+    this.#lockName = lock
   }
 
   /** How the lease was lost; undefined if it has not been. */
@@ -40,7 +40,7 @@ export class LeaseLoss {
 
   /** Suppresses the process warning, for a loss that is reported in another way. */
   mute(): void {
-    this.#muted = true
+    this.#isWarningMuted = true
   }
 
   /**
@@ -48,35 +48,38 @@ export class LeaseLoss {
    * no process warning is emitted.
    */
   observe(): void {
-    this.#observed = true
+    this.#wasCheckedByHolder = true
   }
 
-  /** Runs a call that throws if the lease is lost meanwhile, so that such a loss needs no warning. */
+  /**
+   * Runs a method, such as `extend`, that throws if the lease is lost while it runs. No process warning is
+   * emitted for such a loss, because the caller receives the error.
+   */
   async runThrowingCall(call: () => Promise<void>): Promise<void> {
-    this.#throwingCallCount += 1
+    this.#lossReportingCallCount += 1
     try {
       await call()
     } finally {
-      this.#throwingCallCount -= 1
+      this.#lossReportingCallCount -= 1
     }
   }
 
   /** Whether the holder has checked the lease, or the group lease that it belongs to. */
   get observed(): boolean {
-    return this.#isGroupObserved?.() ?? this.#observed
+    return this.#isGroupObserved?.() ?? this.#wasCheckedByHolder
   }
 
   /** The signal that aborts when the lease is lost. */
   get signal(): AbortSignal {
     this.#signal ??= new LossSignal()
-    if (this.#loss !== undefined) this.#signal.abort(new LeaseLostError(this.#lock, this.#loss))
+    if (this.#loss !== undefined) this.#signal.abort(new LeaseLostError(this.#lockName, this.#loss))
     else if (this.#released) this.#signal.end()
     return this.#signal.signal
   }
 
   /** Registers the group lease's loss listener, and calls it at once if the lease is already lost. */
   watch(listener: (reason: LossReason) => void, isGroupObserved: () => boolean): void {
-    this.#observed = true
+    this.#wasCheckedByHolder = true
     this.#isGroupObserved = isGroupObserved
     this.#groupListener = listener
     if (this.#loss !== undefined) listener(this.#loss.reason)
@@ -92,9 +95,14 @@ export class LeaseLoss {
     const loss = this.#loss
     if (loss === undefined) return
     this.#groupListener?.(loss.reason)
-    if (this.#signal !== undefined) this.#signal.abort(new LeaseLostError(this.#lock, loss))
-    else if (!this.#observed && !this.#muted && this.#throwingCallCount === 0 && loss.reason !== 'closed')
-      warnOfLoss(this.#lock, loss, origin)
+    if (this.#signal !== undefined) this.#signal.abort(new LeaseLostError(this.#lockName, loss))
+    else if (
+      !this.#wasCheckedByHolder &&
+      !this.#isWarningMuted &&
+      this.#lossReportingCallCount === 0 &&
+      loss.reason !== 'closed'
+    )
+      warnOfLoss(this.#lockName, loss, origin)
   }
 
   /** Records that the lease was released, and frees the signal's async resource. */
@@ -108,7 +116,7 @@ export class LeaseLoss {
 class LossSignal {
   readonly #controller = new AbortController()
   /** Runs listeners in the async context of the code that first read the signal, not in that of a timer. */
-  readonly #context = new AsyncResource('HoldfastLease')
+  readonly #asyncResource = new AsyncResource('HoldfastLease')
   #destroyed = false
 
   constructor() {
@@ -125,7 +133,7 @@ class LossSignal {
   /** Aborts the signal because the lease is lost. */
   abort(error: Error): void {
     if (this.signal.aborted) return
-    this.#context.runInAsyncScope(() => {
+    this.#asyncResource.runInAsyncScope(() => {
       this.#controller.abort(error)
     })
     this.end()
@@ -135,7 +143,7 @@ class LossSignal {
   end(): void {
     if (this.#destroyed) return
     this.#destroyed = true
-    this.#context.emitDestroy()
+    this.#asyncResource.emitDestroy()
   }
 }
 

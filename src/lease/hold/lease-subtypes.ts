@@ -64,7 +64,10 @@ export class HeldTerm extends HeldFencedLease implements Term {
   readonly #resignController = new AbortController()
   #termSignal: AbortSignal | undefined
 
-  /** A term keeps the process alive until it ends, because a leader may do nothing but wait for its signal. */
+  /**
+   * Creates a leader's lease. It keeps the process alive until it ends, because an idle leader may have
+   * nothing else on the event loop.
+   */
   constructor(runtime: LeaseRuntime, init: LeaseInit) {
     const onEnd = (): void => {
       runtime.processRef.unref()
@@ -92,12 +95,12 @@ export class HeldTerm extends HeldFencedLease implements Term {
   override readonly release = (): Promise<ReleaseOutcome> => this.releaseBy(endHold)
 
   /** Aborts the signal first, so that work tied to it stops before the next leader can start. */
-  override releaseBy(end: typeof endHold): Promise<ReleaseOutcome> {
+  override releaseBy(releaseOwner: typeof endHold): Promise<ReleaseOutcome> {
     if (!this.signal.aborted)
       this.#resignController.abort(
         new NotHeldError(this.lock, `The term of '${this.lock}' has ended: the leader resigned`),
       )
-    return super.releaseBy(end)
+    return super.releaseBy(releaseOwner)
   }
 
   resign(): Promise<ReleaseOutcome> {
@@ -133,8 +136,8 @@ export class HeldPermitLease extends HeldLease implements PermitLease {
 
 /** Creates a lease of the class that matches the target's type. */
 export function makeLease(runtime: LeaseRuntime, init: LeaseInit): HeldLease {
-  const type = typeOf(init.target)
-  if (type.shared !== undefined) return new HeldPermitLease(runtime, init)
+  const lockType = typeOf(init.target)
+  if (lockType.shared !== undefined) return new HeldPermitLease(runtime, init)
   if (init.target.type === 'leader') return new HeldTerm(runtime, init)
-  return type.hasTokens === true ? new HeldFencedLease(runtime, init) : new HeldLease(runtime, init)
+  return lockType.hasTokens === true ? new HeldFencedLease(runtime, init) : new HeldLease(runtime, init)
 }

@@ -127,8 +127,8 @@ export interface LeaseRuntime extends HoldRuntime {
 }
 
 /**
- * The properties of a lease's callback that decide whether nested calls re-enter the lease, and whether they
- * cause a warning.
+ * Describes a callback that runs while a lease is held. These flags decide whether calls inside the callback
+ * may re-enter the lock, and whether doing so causes a warning.
  */
 export type CallbackTraits = Pick<CallbackEntry, 'isAsync' | 'reentrant'>
 
@@ -148,9 +148,12 @@ export interface LeaseInit {
 /** The part of a quorum lease that its votes need. A vote is the lease on one of the servers. */
 export interface QuorumHold {
   readonly live: boolean
-  /** Whether a callback of `using` or `run` has not settled. */
+  /** Whether a callback of `using` or `run` is still running with the quorum lease. */
   readonly running: boolean
-  /** Returns the vote that replaced a lost one, if any. */
+  /**
+   * Returns the quorum lease's current lease on the same server as `vote`. If `vote` was lost, that may be
+   * its replacement.
+   */
   successorOf(vote: HeldLease): HeldLease | undefined
 }
 
@@ -174,7 +177,7 @@ export class HeldLease implements Lease, HoldLease {
   signalRead = false
   /** Whether the last `confirm` succeeded. If so, a later loss does not affect that transaction's writes. */
   confirmed = false
-  /** The quorum lease in which this lease is a vote. */
+  /** The lease of the quorum lock (red lock) that this single-server lease is part of, if any. */
   voteOf: QuorumHold | undefined = undefined
   readonly #runtime: LeaseRuntime
   readonly #target: Target
@@ -269,7 +272,7 @@ export class HeldLease implements Lease, HoldLease {
     this.#loss.watch(listener, isGroupObserved)
   }
 
-  /** The instance and the target that the lease belongs to. */
+  /** The `Holdfast` runtime that created this lease, and the lock that the lease is for. */
   get location(): { readonly runtime: LeaseRuntime; readonly target: Target } {
     return { runtime: this.#runtime, target: this.#target }
   }
@@ -289,7 +292,7 @@ export class HeldLease implements Lease, HoldLease {
     return this.#releasePromise !== undefined
   }
 
-  /** Whether the lease can be entered: neither released nor lost. */
+  /** Whether the lease is still active: it has been neither released nor lost. */
   get live(): boolean {
     return this.#releasePromise === undefined && this.hold.state === 'held'
   }
@@ -327,14 +330,14 @@ export class HeldLease implements Lease, HoldLease {
     return this.#loss.loss?.reason
   }
 
-  /** Whether a callback of `using` or `run` has not settled. */
+  /** Whether a callback of `using` or `run` is still running with this lease. */
   get running(): boolean {
     return this.#runningCallbackCount > 0 || this.voteOf?.running === true
   }
 
   /**
-   * Whether a callback is running that has checked the lease, and is therefore likely to stop when the lease
-   * is lost.
+   * Whether a callback is running with this lease, and its holder has read `signal`, `held` or a similar
+   * member. Such a callback is likely to stop when the lease is lost.
    */
   get observed(): boolean {
     return this.running && this.#loss.observed
@@ -363,7 +366,7 @@ export class HeldLease implements Lease, HoldLease {
 
   assertHeld(): void {
     this.#markChecked()
-    const error = this.#endedError()
+    const error = this.#errorIfEnded()
     if (error !== undefined) throw error
     if (!this.#stillHeld()) throw new LeaseLostError(this.lock, this.hold.loss ?? 'unknown')
   }
@@ -386,8 +389,8 @@ export class HeldLease implements Lease, HoldLease {
     const { target, owner } = hold
     this.confirmed = false
     hold.joinTransaction()
-    const renewal = typeOf(target).renew([{ name: target.name, owner }], 1)
-    this.confirmed = await engine.confirm(renewal, query).catch((error: unknown) => {
+    const renewOperation = typeOf(target).renew([{ name: target.name, owner }], 1)
+    this.confirmed = await engine.confirm(renewOperation, query).catch((error: unknown) => {
       throw error instanceof EngineError ? toUnavailableError(error, this.lock, typeOf(target).noun) : error
     })
     if (!this.confirmed) hold.markOwnerMissing()
@@ -432,8 +435,8 @@ export class HeldLease implements Lease, HoldLease {
   }
 
   /**
-   * Like {@link runCallback}, for all leases of a group at once. They share one frame, so the stack does not
-   * grow with their number.
+   * Like {@link runCallback}, for all member leases of a multi-lock or red lock at once. A single wrapper
+   * function awaits the callback, so the call stack does not grow with the number of leases.
    */
   static runCallbackInAll<T>(
     leases: readonly HeldLease[],
@@ -441,7 +444,7 @@ export class HeldLease implements Lease, HoldLease {
     traits: CallbackTraits,
   ): Promise<T> {
     const frame = takeFrame()
-    const steps = leases.map((lease) => {
+    const enteredLeases = leases.map((lease) => {
       lease.#runningCallbackCount += 1
       lease.#runtime.processRef.ref()
       const entry: CallbackEntry = {
@@ -454,10 +457,10 @@ export class HeldLease implements Lease, HoldLease {
     return frame.wait(
       () => {
         for (const lease of leases) lease.assertLive()
-        return enterAll(steps, callback)
+        return enterAll(enteredLeases, callback)
       },
       () => {
-        for (const { lease, entry } of steps) {
+        for (const { lease, entry } of enteredLeases) {
           lease.#runningCallbackCount -= 1
           lease.#runtime.processRef.unref()
           closeEntry(entry)
@@ -478,9 +481,12 @@ export class HeldLease implements Lease, HoldLease {
    */
   readonly release = (): Promise<ReleaseOutcome> => (this.#releasePromise ??= this.#release(endHold))
 
-  /** Releases the lease. If it is the hold's last lease, `end` releases the owner. */
-  releaseBy(end: typeof endHold): Promise<ReleaseOutcome> {
-    return (this.#releasePromise ??= this.#release(end))
+  /**
+   * Releases the lease. If the owner has no other lease, `releaseOwner` is called to free the lock in the
+   * store.
+   */
+  releaseBy(releaseOwner: typeof endHold): Promise<ReleaseOutcome> {
+    return (this.#releasePromise ??= this.#release(releaseOwner))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -498,7 +504,7 @@ export class HeldLease implements Lease, HoldLease {
    * @throws LeaseLostError if it was lost; NotHeldError if it was released
    */
   assertLive(): void {
-    const error = this.#endedError()
+    const error = this.#errorIfEnded()
     if (error !== undefined) throw error
   }
 
@@ -511,7 +517,7 @@ export class HeldLease implements Lease, HoldLease {
     this.checkedAtMs = this.#runtime.clock.now()
   }
 
-  #endedError(): Error | undefined {
+  #errorIfEnded(): Error | undefined {
     if (this.#releasePromise !== undefined) return new NotHeldError(this.lock)
     this.#stillHeld()
     const { loss } = this.hold
@@ -543,9 +549,9 @@ export class HeldLease implements Lease, HoldLease {
       else hold.acknowledge({ sentAtMs: delivery.firstSentAtMs, wallOffsetMs, ttlMs, grantedTtlMs })
       this.assertLive()
     }
-    const shouldRetry = (error: unknown, atMs: number): boolean => {
+    const shouldRetry = (error: unknown, retryAtMs: number): boolean => {
       this.assertLive()
-      return isRetryable(error) && atMs < deadlineMs
+      return isRetryable(error) && retryAtMs < deadlineMs
     }
     try {
       await retry(commands, { attempt, shouldRetry, keepAlive: true })
@@ -573,8 +579,8 @@ export class HeldLease implements Lease, HoldLease {
     const pendingOutcome = last
       ? (nextCaller?.replace(hold) ?? releaseOwner(this.#runtime, hold))
       : leaveHold(this.#runtime, hold)
-    // Update the local state after the send, so that this work overlaps with the round trip. It still happens
-    // in the same tick.
+    // Update the local state only after sending the release command, so that this work overlaps with the
+    // round trip. The update still happens in the same tick.
     if (last) hold.end()
     else this.#runtime.watchdog.watch(hold)
     this.#runtime.beginRelease()

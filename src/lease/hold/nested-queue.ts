@@ -30,7 +30,7 @@ export class NestedQueue {
     return true
   }
 
-  /** Whether the outer lease has ended, so that it can no longer be entered. */
+  /** Whether the outer lease has ended, so that nested calls can no longer re-enter it. */
   get closed(): boolean {
     return this.#closed
   }

@@ -38,7 +38,7 @@ export class OpenPermits {
     })
   }
 
-  /** The number of open grants. */
+  /** The number of permit grants that have not been released. */
   get size(): number {
     return this.#openGrants.size
   }
@@ -60,7 +60,7 @@ export class OpenPermits {
     if (this.#openGrants.size === 0) this.#onEmpty?.()
   }
 
-  /** Resolves when no grant is open. */
+  /** Resolves when all permit grants have been released. */
   whenEmpty(): Promise<void> {
     return new Promise((resolve) => {
       if (this.#openGrants.size === 0) resolve()
@@ -73,7 +73,7 @@ export class OpenPermits {
     this.#periodicCheck.close()
   }
 
-  /** Releases every grant that has no running callback. */
+  /** Releases all permits, except those that a running callback is still using. */
   async evict(): Promise<void> {
     const idleGrants = [...this.#openGrants].filter(({ running }) => !running)
     await Promise.all(idleGrants.map((grant) => grant.release()))

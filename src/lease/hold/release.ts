@@ -12,8 +12,8 @@ import type { Hold } from './hold.js'
 
 /** Lowers the hold count when a lease other than the last one is released. Never rejects. */
 export function leaveHold(runtime: HoldRuntime, hold: Hold): Promise<ReleaseOutcome> {
-  const outcomeOfLoss = lossOutcome(hold)
-  if (outcomeOfLoss !== undefined) return Promise.resolve(outcomeOfLoss)
+  const outcomeIfLost = lossOutcome(hold)
+  if (outcomeIfLost !== undefined) return Promise.resolve(outcomeIfLost)
   return hold.enqueue(() => decrementCount(runtime, hold))
 }
 
@@ -40,8 +40,8 @@ function lossOutcome(hold: Hold): ReleaseOutcome | undefined {
     case 'unknown':
       return hold.lossReason
     default:
-      // If the hold was lost to `maxHold` or `close()`, the server still stores the owner, so it needs a
-      // normal release. The same applies to a hold that was not lost.
+      // The lock was not lost, or was given up only locally because of `maxHold` or `close()`. The server
+      // still stores the owner, so a normal release is needed.
       return undefined
   }
 }
@@ -71,15 +71,15 @@ function sendRelease(runtime: HoldRuntime, hold: Hold, keepAlive: boolean): Prom
   const { commands, clock } = runtime
   const tombstoneMs = hold.sentOnce && !hold.countFrozen ? 0 : TOMBSTONE_MS
   const delivery = newDelivery()
-  const release = { runtime, hold, tombstoneMs, delivery }
+  const pendingRelease = { runtime, hold, tombstoneMs, delivery }
   const options = { deadlineMs: clock.now() + commands.timeoutMs, keepAlive }
   return commands.send(buildReleaseOperation(hold, tombstoneMs), delivery, options).then(
     (reply) => outcomeOfRelease(hold, reply, { delivery, nowMs: clock.now() }),
-    (error: unknown) => retryRelease(release, options, error),
+    (error: unknown) => retryRelease(pendingRelease, options, error),
   )
 }
 
-/** The state of a release in flight for a hold's last lease. */
+/** The state of a release command that is in flight and will free the lock. */
 export interface PendingRelease {
   readonly runtime: HoldRuntime
   readonly hold: Hold
@@ -99,7 +99,7 @@ export async function retryRelease(
     const reply = await retry(commands, {
       initialError,
       attempt: () => commands.send(buildReleaseOperation(hold, tombstoneMs), delivery, options),
-      shouldRetry: (error, atMs) => isRetryable(error) && atMs < options.deadlineMs,
+      shouldRetry: (error, retryAtMs) => isRetryable(error) && retryAtMs < options.deadlineMs,
       keepAlive: options.keepAlive,
     })
     return outcomeOfRelease(hold, reply, { delivery, nowMs: clock.now() })

@@ -11,7 +11,8 @@ export class RenewalState {
   atMs: number = Number.POSITIVE_INFINITY
   inFlight = false
   /**
-   * Whether the next renewal is sent alone, because the last one failed or was deferred as part of a batch.
+   * Whether the next renewal is sent in its own command. It is set when a batched renewal fails, or when the
+   * store asks for this lock to be renewed separately.
    */
   unbatched = false
 
@@ -63,14 +64,14 @@ export class Schedule<T extends Scheduled> {
     const { heapIndex } = item
     if (heapIndex < 0) return
     item.heapIndex = -1
-    const last = this.#items.pop()
-    if (last === undefined || last === item) return
-    this.#set(last, heapIndex)
-    this.#siftUp(last)
-    this.#siftDown(last)
+    const lastItem = this.#items.pop()
+    if (lastItem === undefined || lastItem === item) return
+    this.#placeAt(lastItem, heapIndex)
+    this.#siftUp(lastItem)
+    this.#siftDown(lastItem)
   }
 
-  #set(item: T, index: number): void {
+  #placeAt(item: T, index: number): void {
     this.#items[index] = item
     item.heapIndex = index
   }
@@ -81,8 +82,8 @@ export class Schedule<T extends Scheduled> {
       const parentIndex = (heapIndex - 1) >> 1
       const parent = this.#items[parentIndex]
       if (parent === undefined || parent.dueAtMs <= item.dueAtMs) return
-      this.#set(parent, heapIndex)
-      this.#set(item, parentIndex)
+      this.#placeAt(parent, heapIndex)
+      this.#placeAt(item, parentIndex)
     }
   }
 
@@ -94,8 +95,8 @@ export class Schedule<T extends Scheduled> {
       const child = right !== undefined && left !== undefined && right.dueAtMs < left.dueAtMs ? right : left
       if (child === undefined || child.dueAtMs >= item.dueAtMs) return
       const childIndex = child.heapIndex
-      this.#set(child, heapIndex)
-      this.#set(item, childIndex)
+      this.#placeAt(child, heapIndex)
+      this.#placeAt(item, childIndex)
     }
   }
 }

@@ -28,8 +28,8 @@ export interface PathStep extends PathLease {
    */
   readonly others: ReadonlyMap<string, readonly PathLease[]> | undefined
   /**
-   * The number of nodes in the list up to and including this one, when last counted. When it reaches `limit`,
-   * nodes whose leases have ended are removed.
+   * The length of the list from this node to its end, as last counted. When the length reaches `limit`, nodes
+   * whose leases have ended are removed.
    */
   length: number
   limit: number
@@ -41,8 +41,8 @@ export interface LiveStep extends PathLease {
 }
 
 /**
- * The outer lease that a call re-enters. It has no entry if it was passed as `within` rather than found in
- * the caller's context.
+ * The outer lease that a nested call re-enters. `entry` describes the lease's running callback. It is
+ * undefined if the lease was passed in the `within` option.
  */
 export type EnclosingLease = Pick<LiveStep, 'lease' | 'entry'>
 
@@ -60,7 +60,7 @@ const EMPTY_PATH: LeasePath = { entered: undefined, reads: undefined }
  * reaches twice its length after the last pruning, plus this number. The amortized cost per node is therefore
  * constant.
  */
-const PRUNE_SLACK = 8
+const PRUNE_LENGTH_MARGIN = 8
 
 /**
  * Tracks which leases of one `Holdfast` enclose the running code, using `AsyncLocalStorage`. Code can lose
@@ -75,7 +75,7 @@ export class Scope {
     return this.#storage.getStore()
   }
 
-  /** Whether the running code is inside any live lease. */
+  /** Whether the running code was started by the callback of a lease that is still held. */
   get inside(): boolean {
     for (const lease of leasesOn(this.current?.entered)) if (isLive(lease)) return true
     return false
@@ -85,7 +85,7 @@ export class Scope {
    * Returns the innermost live lease of the same lock that encloses the running code and matches `predicate`.
    */
   find(target: Target, predicate: (lease: HeldLease) => boolean = matchAnyLease): LiveStep | undefined {
-    return findLive(this.current?.entered, target, predicate)
+    return findLiveLease(this.current?.entered, target, predicate)
   }
 
   /**
@@ -138,10 +138,10 @@ export function settleRead(step: PathStep | undefined, lease: HeldLease | null):
  * come from `acquire()` or from an enclosing callback.
  */
 export function holdsRead(path: LeasePath | undefined, target: Target): boolean {
-  const isRead = ({ hold }: HeldLease): boolean => hold.target.type === 'read'
+  const isReadLease = ({ hold }: HeldLease): boolean => hold.target.type === 'read'
   return (
-    findLive(path?.reads, target, matchAnyLease) !== undefined ||
-    findLive(path?.entered, target, isRead) !== undefined
+    findLiveLease(path?.reads, target, matchAnyLease) !== undefined ||
+    findLiveLease(path?.entered, target, isReadLease) !== undefined
   )
 }
 
@@ -159,16 +159,18 @@ function groupByName(leases: readonly PathLease[]): ReadonlyMap<string, readonly
   return groupBy([...leases].reverse(), ({ target }) => target.name)
 }
 
-function findLive(
+function findLiveLease(
   innermostStep: PathStep | undefined,
   target: Target,
   predicate: (lease: HeldLease) => boolean,
 ): LiveStep | undefined {
-  const matches = (pathLease: PathLease): pathLease is LiveStep =>
+  const isMatchingLease = (pathLease: PathLease): pathLease is LiveStep =>
     sameLock(pathLease.target, target) && isLive(pathLease) && predicate(pathLease.lease)
   for (let step = innermostStep; step !== undefined; step = step.previous) {
     const stepLease: PathLease = step
-    const match = matches(stepLease) ? stepLease : step.others?.get(target.name)?.find(matches)
+    const match = isMatchingLease(stepLease)
+      ? stepLease
+      : step.others?.get(target.name)?.find(isMatchingLease)
     if (match !== undefined) return match
   }
   return undefined
@@ -183,8 +185,8 @@ function isLive(step: PathLease): step is LiveStep {
   return step.lease !== lease && step.lease.live
 }
 
-/** Whether the step has a live lease, or may get one later. */
-function isOpen(step: PathStep): boolean {
+/** Whether this list node has a lease that is held, or that may still be acquired or recovered. */
+function mayHaveLiveLease(step: PathStep): boolean {
   if (step.others === undefined) return mayBeLive(step)
   for (const lease of leasesOf(step)) if (mayBeLive(lease)) return true
   return false
@@ -203,21 +205,22 @@ function appendStep(
   { target, lease, entry }: PathLease,
   others?: PathStep['others'],
 ): PathStep {
-  if (previous === undefined) return { previous, others, target, lease, entry, length: 1, limit: PRUNE_SLACK }
-  if (previous.length >= previous.limit) prune(previous)
+  if (previous === undefined)
+    return { previous, others, target, lease, entry, length: 1, limit: PRUNE_LENGTH_MARGIN }
+  if (previous.length >= previous.limit) pruneEndedLeases(previous)
   return { previous, others, target, lease, entry, length: previous.length + 1, limit: previous.limit }
 }
 
 /** Removes nodes whose leases have ended, so that the list does not grow without limit in a long loop. */
-function prune(innermostStep: PathStep): void {
+function pruneEndedLeases(innermostStep: PathStep): void {
   let length = 1
   for (let step = innermostStep; step.previous !== undefined;) {
     const { previous } = step
-    if (isOpen(previous)) {
+    if (mayHaveLiveLease(previous)) {
       step = previous
       length += 1
     } else step.previous = previous.previous
   }
   innermostStep.length = length
-  innermostStep.limit = 2 * length + PRUNE_SLACK
+  innermostStep.limit = 2 * length + PRUNE_LENGTH_MARGIN
 }

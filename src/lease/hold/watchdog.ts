@@ -15,7 +15,10 @@ const MAX_BATCH_SIZE = 100
  * permit leases, whose owner ID is a list of permit IDs.
  */
 const MAX_BATCH_CHARS = 20_000
-/** Renewals that are due within this fraction of the renewal period are sent together. */
+/**
+ * When a renewal is sent, other renewals that are due soon are sent early with it. This is how early, as a
+ * fraction of the renewal period.
+ */
 const LOOKAHEAD_FRACTION = 0.1
 /**
  * The number of renewal batches that one timer tick normally sends at most. Further renewals are postponed
@@ -23,8 +26,8 @@ const LOOKAHEAD_FRACTION = 0.1
  */
 const BATCHES_PER_TICK = 10
 /**
- * Sets the pause after a timer tick that sent its maximum number of renewals. The pause is the renewal period
- * divided by this number.
+ * Spreads renewals over time. After a timer tick has sent its maximum number of renewals, the watchdog pauses
+ * for the renewal period divided by this number.
  */
 const TICKS_PER_PERIOD = 100
 /** The longest delay before a failed renewal is retried. */
@@ -67,7 +70,7 @@ export class Watchdog {
   readonly #schedule = new Schedule<Hold>()
   readonly #periodMs: number
   /** Runs the timer in the async context of the `Holdfast`, not of the request that happened to start it. */
-  readonly #context = new AsyncResource('HoldfastWatchdog')
+  readonly #asyncResource = new AsyncResource('HoldfastWatchdog')
   #closed = false
   #timer: Timer | undefined
   #timerAtMs = Infinity
@@ -79,8 +82,8 @@ export class Watchdog {
   #onEmpty: (() => void) | undefined
   readonly #onRenewed: WatchdogOptions['onRenewed']
   /**
-   * The time for which the latest renewal of all holds was scheduled. Such a renewal follows each reconnect,
-   * and this time limits its rate.
+   * When the last renewal of all locks was scheduled to run. Every reconnect triggers such a renewal, and
+   * this timestamp is used to limit how often that happens.
    */
   #renewAllAtMs = -Infinity
   /** The time of the last reconnect or wake from sleep. Late replies to commands sent earlier are ignored. */
@@ -113,15 +116,16 @@ export class Watchdog {
     if (hold.state !== 'held') return
     if (this.#schedule.size === 0 && this.#timer !== undefined && !isReusable(this.#timer))
       this.#cancelTimer()
-    // Reset the baseline: clock jumps while nothing was held do not affect this hold.
+    // No timer has been running, so take a new reading of the clocks. Otherwise a clock jump from before this
+    // lock was acquired would be detected later and affect it.
     if (this.#timer === undefined) this.#compareClocks()
     if (!hold.renewable) hold.renewal.planFor(Infinity)
     else if (hold.renewal.atMs === Infinity)
-      // Renew early if little time is left. That happens when a nested lease joins a hold without raising its
-      // TTL.
+      // Renew early if little time is left. That happens when a nested call re-enters a lock without raising
+      // its TTL.
       hold.renewal.planFor(
         Math.min(
-          nowMs + this.#periodOf(hold),
+          nowMs + this.#renewalPeriodOf(hold),
           hold.deadlineMs - Math.min(this.timeoutMs, hold.maxValidityMs) / 2,
         ),
       )
@@ -148,9 +152,9 @@ export class Watchdog {
   }
 
   /**
-   * Handles the reply to a renewal that timed out. The engine did execute the renewal, so the reply counts
-   * like a timely one, unless the connection was replaced, the machine slept or a newer reply arrived
-   * meanwhile.
+   * Handles a reply that arrives after its renewal has timed out. The store did execute the renewal, so the
+   * reply is applied normally. It is ignored if there has been a reconnect, a machine sleep or a newer reply
+   * since the renewal was sent.
    */
   handleLateReply(
     holds: readonly Hold[],
@@ -186,11 +190,11 @@ export class Watchdog {
     if (this.#closed) return
     this.#closed = true
     // Destroy the async resource, so that open-handle detectors such as Jest's do not report it.
-    this.#context.emitDestroy()
+    this.#asyncResource.emitDestroy()
   }
 
   /** The renewal period: a third of the TTL that the engine grants, which may be less than was requested. */
-  #periodOf({ maxValidityMs }: Hold): number {
+  #renewalPeriodOf({ maxValidityMs }: Hold): number {
     return Math.min(this.#periodMs, maxValidityMs / 3)
   }
 
@@ -205,14 +209,14 @@ export class Watchdog {
   #armTimer(): void {
     const { first } = this.#schedule
     if (first === undefined) return
-    const isRenewal = first.dueAtMs === first.renewal.atMs
-    const dueAtMs = isRenewal ? Math.max(first.dueAtMs, this.#pausedUntilMs) : first.dueAtMs
+    const isDueForRenewal = first.dueAtMs === first.renewal.atMs
+    const dueAtMs = isDueForRenewal ? Math.max(first.dueAtMs, this.#pausedUntilMs) : first.dueAtMs
     if (this.#timer !== undefined && this.#timerAtMs <= dueAtMs) return
-    this.#unsubscribe ??= this.#subscribe()
+    this.#unsubscribe ??= this.#subscribeToConnectionEvents()
     this.#timer?.cancel()
     const nowMs = this.#clock.now()
     this.#timerAtMs = Math.min(dueAtMs, nowMs + CLOCK_CHECK_INTERVAL_MS)
-    this.#timer = this.#context.runInAsyncScope(() =>
+    this.#timer = this.#asyncResource.runInAsyncScope(() =>
       this.#clock.setTimer(
         () => {
           this.#timer = undefined
@@ -229,16 +233,19 @@ export class Watchdog {
     this.#timer = undefined
   }
 
-  #subscribe(): () => void {
+  #subscribeToConnectionEvents(): () => void {
     const { engine } = this.#commands
-    const unsubscribers = [engine.onReconnect?.(this.#renewAll), engine.onSessionLost?.(this.#loseAll)]
+    const unsubscribers = [
+      engine.onReconnect?.(this.#renewAll),
+      engine.onSessionLost?.(this.#markAllHoldsLost),
+    ]
     return () => {
       for (const unsubscribe of unsubscribers) unsubscribe?.()
     }
   }
 
   /** Marks all holds as lost when the engine reports that its session with the server has ended. */
-  readonly #loseAll = (): void => {
+  readonly #markAllHoldsLost = (): void => {
     for (const hold of this.#schedule.entries()) hold.lose('expired')
   }
 
@@ -246,8 +253,9 @@ export class Watchdog {
     this.#compareClocks()
     const nowMs = this.#clock.now()
     const dueHolds: Hold[] = []
-    // The limit grows with the number of holds, so that all can be renewed within half a period.
-    const limit = Math.max(
+    // The limit grows with the number of held locks, so that all of them can be renewed within half a renewal
+    // period.
+    const maxRenewalsPerTick = Math.max(
       BATCHES_PER_TICK * MAX_BATCH_SIZE,
       Math.ceil((2 * this.#schedule.size) / TICKS_PER_PERIOD),
     )
@@ -256,26 +264,28 @@ export class Watchdog {
       if (hold.deadlineMs <= nowMs) hold.lose('expired')
       else if (hold.maxHoldAtMs <= nowMs) hold.lose('max-hold')
       else if (hold.dueAtMs > nowMs && dueHolds.length === 0) break
-      else if (dueHolds.length === limit) break
-      else if (hold.dueAtMs === hold.renewal.atMs && !hold.renewal.inFlight) this.#markDue(hold, dueHolds)
+      else if (dueHolds.length === maxRenewalsPerTick) break
+      else if (hold.dueAtMs === hold.renewal.atMs && !hold.renewal.inFlight)
+        this.#markRenewalInFlight(hold, dueHolds)
       else if (hold.dueAtMs > nowMs) break
       // The hold's deadline was raised after it was scheduled.
       else this.#reschedule(hold)
     }
-    if (dueHolds.length === limit) this.#pausedUntilMs = nowMs + this.#periodMs / TICKS_PER_PERIOD
+    if (dueHolds.length === maxRenewalsPerTick)
+      this.#pausedUntilMs = nowMs + this.#periodMs / TICKS_PER_PERIOD
     this.#renew(dueHolds)
     this.#armTimer()
   }
 
-  #markDue(hold: Hold, dueHolds: Hold[]): void {
+  #markRenewalInFlight(hold: Hold, dueHolds: Hold[]): void {
     hold.renewal.setInFlight(true)
     dueHolds.push(hold)
     this.#schedule.put(hold, Math.min(hold.deadlineMs, hold.maxHoldAtMs))
   }
 
   /**
-   * Renews all holds after a reconnect. A new primary may not have them, and their holders should learn that
-   * now rather than at the next renewal.
+   * Renews all held locks after a reconnect. After a failover, the new primary may not have these locks, and
+   * the holders should detect that now rather than at the next regular renewal.
    */
   readonly #renewAll = (): void => {
     const nowMs = this.#clock.now()
@@ -294,15 +304,15 @@ export class Watchdog {
     const nowMs = this.#clock.now()
     const uptimeOffsetMs = this.#clock.uptime() - nowMs
     const wallOffsetMs = this.#clock.wall() - nowMs
-    const slept = uptimeOffsetMs - this.#uptimeOffsetMs > UPTIME_TOLERANCE_MS
+    const machineSlept = uptimeOffsetMs - this.#uptimeOffsetMs > UPTIME_TOLERANCE_MS
     const wallJumpedAhead = wallOffsetMs - this.#wallOffsetMs > WALL_TOLERANCE_MS
     if (wallJumpedAhead || wallOffsetMs < this.#wallOffsetMs) this.#wallOffsetMs = wallOffsetMs
-    if (slept) {
+    if (machineSlept) {
       this.#uptimeOffsetMs = uptimeOffsetMs
       this.#lastDisruptionAtMs = nowMs
     }
-    for (const hold of slept || wallJumpedAhead ? this.#schedule.entries() : []) {
-      if (slept) hold.markDoubtful()
+    for (const hold of machineSlept || wallJumpedAhead ? this.#schedule.entries() : []) {
+      if (machineSlept) hold.markDoubtful()
       if (hold.isDoubtful(wallOffsetMs)) this.renewSoon(hold)
     }
   }
@@ -321,7 +331,8 @@ export class Watchdog {
         void this.#renewBatch([hold], { slot, ttlMs })
         continue
       }
-      // On a single server, a hold nearly always belongs to the same group as the previous one.
+      // Without a cluster, consecutive locks nearly always have the same type, slot and TTL, so try the
+      // previous lock's group before looking one up.
       if (group?.type !== type || group.slot !== slot || group.ttlMs !== ttlMs)
         group = getOrAddGroup(groups, { type, slot, ttlMs, holds: [] })
       group.holds.push(hold)
@@ -337,9 +348,9 @@ export class Watchdog {
     const [first] = batch
     if (first === undefined) return
     const delivery = newDelivery()
-    const renewal = { delivery, wallOffsetMs: wallOffset(this.#clock), ttlMs }
+    const sentRenewal = { delivery, wallOffsetMs: wallOffset(this.#clock), ttlMs }
     const onLate = (reply: RenewReply): void => {
-      this.handleLateReply(batch, reply, renewal)
+      this.handleLateReply(batch, reply, sentRenewal)
     }
     try {
       const deadlineMs = this.#clock.now() + Math.min(this.#commands.timeoutMs, Math.max(10, this.#periodMs))
@@ -347,10 +358,10 @@ export class Watchdog {
       const operation = typeOf(first.target).renew(holds, ttlMs)
       const options = { deadlineMs, keepAlive: false, onLate }
       const { results, grantedTtlMs } = await this.#commands.send(operation, delivery, options)
-      const acknowledgement = { ...renewal, grantedTtlMs, sentAtMs: delivery.firstSentAtMs }
+      const acknowledgement = { ...sentRenewal, grantedTtlMs, sentAtMs: delivery.firstSentAtMs }
       batch.forEach((hold, i) => {
         hold.renewal.setInFlight(false)
-        // A hold that ended meanwhile is neither renewed nor lost.
+        // Ignore the result if the lock was released or lost while the renewal was in flight.
         if (hold.state === 'held') this.#applyResult(hold, results[i], acknowledgement)
       })
     } catch (error) {
@@ -380,22 +391,24 @@ export class Watchdog {
     this.#reschedule(hold)
   }
 
-  #onRenewalSuccess(hold: Hold, acknowledgement: TtlAcknowledgement, slackMs: number): void {
+  #onRenewalSuccess(hold: Hold, acknowledgement: TtlAcknowledgement, remainingLeaseMs: number): void {
     const { displayName } = hold.target
     hold.acknowledge(acknowledgement)
     if (hold.state !== 'held') return
     hold.renewal.setUnbatched(false)
-    hold.renewal.planFor(hold.renewable ? acknowledgement.sentAtMs + this.#periodOf(hold) : Infinity)
-    // If the clocks jumped after this renewal was sent, the hold is still in doubt, so renew it again.
+    hold.renewal.planFor(hold.renewable ? acknowledgement.sentAtMs + this.#renewalPeriodOf(hold) : Infinity)
+    // If the clocks jumped after this renewal was sent, the remaining time is still uncertain, so renew
+    // again.
     if (hold.doubtful) hold.renewal.planFor(this.#clock.now() + 1)
     this.#reschedule(hold)
     this.#onRenewed?.(hold, this.#clock.now())
-    if (events.renewed.hasSubscribers) events.renewed.publish({ ...this.#eventFields(hold), slack: slackMs })
-    if (hold.watched && slackMs < this.timeoutMs / 2)
+    if (events.renewed.hasSubscribers)
+      events.renewed.publish({ ...this.#eventFields(hold), slack: remainingLeaseMs })
+    if (hold.watched && remainingLeaseMs < this.timeoutMs / 2)
       diagnose(
         displayName,
         'renewal-late',
-        `The lease was renewed with only ${String(Math.round(slackMs))} ms left`,
+        `The lease was renewed with only ${String(Math.round(remainingLeaseMs))} ms left`,
       )
   }
 
@@ -429,7 +442,7 @@ export interface SentRenewal extends Pick<TtlAcknowledgement, 'wallOffsetMs' | '
   readonly delivery: Delivery
 }
 
-/** Holds that one script can renew together. */
+/** Held locks that have the same type, hash slot and TTL, so that one command can renew them together. */
 interface RenewalGroup {
   readonly type: LockTypeName
   /** The hash slot in a cluster; otherwise empty. */
@@ -447,19 +460,19 @@ function getOrAddGroup(groups: Map<string, RenewalGroup>, emptyGroup: RenewalGro
 }
 
 /**
- * Splits a group into one batch per command: up to `MAX_BATCH_SIZE` owners, or fewer if they list many
- * permits.
+ * Splits held locks into batches, one for each renewal command. A batch has at most `MAX_BATCH_SIZE` locks,
+ * and fewer if their owner IDs are long.
  */
 function splitIntoBatches(group: readonly Hold[]): readonly (readonly Hold[])[] {
   const batches: Hold[][] = []
   let charCount = Infinity
   for (const hold of group) {
-    const last = batches.at(-1)
-    if (last === undefined || last.length === MAX_BATCH_SIZE || charCount > MAX_BATCH_CHARS) {
+    const lastBatch = batches.at(-1)
+    if (lastBatch === undefined || lastBatch.length === MAX_BATCH_SIZE || charCount > MAX_BATCH_CHARS) {
       batches.push([hold])
       charCount = hold.owner.length
     } else {
-      last.push(hold)
+      lastBatch.push(hold)
       charCount += hold.owner.length
     }
   }

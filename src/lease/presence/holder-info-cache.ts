@@ -7,10 +7,13 @@ import { parsePresence, type PresenceRecord } from '../targets/presence-record.j
 const MAX_ENTRIES = 500
 /** A cached presence record older than this is fetched again. */
 const RECORD_MAX_AGE_MS = 1_000
-/** Matches the client id that prefixes a lock's owner, including Redisson's. Permit ids have none. */
+/**
+ * Matches the client ID at the start of a lock's owner ID, in both Holdfast's and Redisson's format. Permit
+ * IDs contain no client ID.
+ */
 const CLIENT_ID_PREFIX = /^([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}):/
 
-interface Lookup {
+interface RecordLookup {
   readonly record: Promise<PresenceRecord | undefined>
   readonly startedAtMs: number
 }
@@ -21,7 +24,7 @@ interface Lookup {
  */
 export class HolderInfoCache {
   readonly #commands: Commands
-  readonly #lookups = new Map<string, Lookup>()
+  readonly #lookups = new Map<string, RecordLookup>()
   /** The latest presence record of each client. */
   readonly #records = new Map<string, { readonly record: PresenceRecord; readonly receivedAtMs: number }>()
   /** When each owner was first seen with a lock. */
@@ -35,7 +38,7 @@ export class HolderInfoCache {
 
   /** Starts fetching the presence record of a holder that a local caller is waiting for. */
   prefetch(owner: string | undefined): void {
-    const client = clientOf(owner)
+    const client = clientIdOf(owner)
     if (owner === undefined || client === undefined) return
     if (!this.#firstSeenAtMs.has(owner)) {
       evictOldestIfFull(this.#firstSeenAtMs)
@@ -43,25 +46,26 @@ export class HolderInfoCache {
     }
     // Fetch the holder's presence record again if the cached copy does not list this owner. That copy may
     // have been published before the owner acquired the lock.
-    const isListed = this.#records.get(client)?.record.holding.some((entry) => entry.owner === owner)
-    if (isListed !== true) void this.#cachedLookup(client)
+    const recordListsOwner = this.#records.get(client)?.record.holding.some((entry) => entry.owner === owner)
+    if (recordListsOwner !== true) void this.#cachedLookup(client)
   }
 
   /** Describes the holder as far as known: `billing@host-3, pid 412, for at least 12 s`. */
   describe(owner: string): string | undefined {
-    const cached = this.#records.get(clientOf(owner) ?? '')
-    if (cached === undefined) return undefined
-    const { record, receivedAtMs } = cached
+    const cachedRecord = this.#records.get(clientIdOf(owner) ?? '')
+    if (cachedRecord === undefined) return undefined
+    const { record, receivedAtMs } = cachedRecord
     const holdEntry = record.holding.find((entry) => entry.owner === owner)
     const nowMs = this.#commands.clock.now()
-    // Compute the duration without comparing the clocks of two machines, which may be minutes apart. The
-    // result is a lower bound, because the record's age on arrival is unknown.
+    // Compute how long the lock has been held without comparing the clocks of two machines, which may be
+    // minutes apart. The result is a lower bound, because the presence record may already have been old when
+    // it was fetched.
     const reportedHoldTimeMs =
       holdEntry === undefined ? 0 : record.at - holdEntry.since + nowMs - receivedAtMs
-    const seconds = Math.floor(
+    const heldSeconds = Math.floor(
       Math.max(reportedHoldTimeMs, nowMs - (this.#firstSeenAtMs.get(owner) ?? nowMs)) / 1_000,
     )
-    return `${formatIdentity(record.identity)}${seconds > 0 ? `, for at least ${String(seconds)} s` : ''}`
+    return `${formatIdentity(record.identity)}${heldSeconds > 0 ? `, for at least ${String(heldSeconds)} s` : ''}`
   }
 
   /**
@@ -69,7 +73,7 @@ export class HolderInfoCache {
    * rejects.
    */
   fetchRecord(owner: string): Promise<PresenceRecord | undefined> {
-    const client = clientOf(owner)
+    const client = clientIdOf(owner)
     return client === undefined ? Promise.resolve(undefined) : this.#cachedLookup(client)
   }
 
@@ -77,14 +81,14 @@ export class HolderInfoCache {
     const nowMs = this.#commands.clock.now()
     const lookup = this.#lookups.get(client)
     if (lookup !== undefined && nowMs - lookup.startedAtMs < RECORD_MAX_AGE_MS) return lookup.record
-    const record = this.#fetch(client)
+    const record = this.#fetchFromStore(client)
     evictOldestIfFull(this.#lookups)
     this.#lookups.delete(client)
     this.#lookups.set(client, { record, startedAtMs: nowMs })
     return record
   }
 
-  async #fetch(client: string): Promise<PresenceRecord | undefined> {
+  async #fetchFromStore(client: string): Promise<PresenceRecord | undefined> {
     if (this.#lookupWasRefused) return undefined
     const { clock, timeoutMs } = this.#commands
     const options = { deadlineMs: clock.now() + timeoutMs, keepAlive: false }
@@ -96,15 +100,15 @@ export class HolderInfoCache {
       this.#records.set(client, { record, receivedAtMs: clock.now() })
       return record
     } catch (error) {
-      // Presence records only improve messages, so errors are ignored. Stop after a refusal, because the
-      // server logs every refusal.
+      // Presence records only add detail to messages, so errors are ignored. Stop fetching records once the
+      // server denies access, because the server logs every denied command.
       this.#lookupWasRefused ||= error instanceof EngineError && error.kind === 'refused'
       return undefined
     }
   }
 }
 
-function clientOf(owner: string | undefined): string | undefined {
+function clientIdOf(owner: string | undefined): string | undefined {
   return owner === undefined ? undefined : CLIENT_ID_PREFIX.exec(owner)?.[1]
 }
 

@@ -54,7 +54,9 @@ export class Presence {
   constructor(options: PresenceOptions) {
     this.#options = options
     this.started = options.identity === undefined
-    this.#periodicCheck = new PeriodicCheck(options.commands.clock, CHECK_INTERVAL_MS, () => this.#check())
+    this.#periodicCheck = new PeriodicCheck(options.commands.clock, CHECK_INTERVAL_MS, () =>
+      this.#refreshRecord(),
+    )
   }
 
   /**
@@ -89,7 +91,7 @@ export class Presence {
       )
   }
 
-  #check(): boolean {
+  #refreshRecord(): boolean {
     const { calls, holds } = this.#options
     this.#publishIfDue()
     this.started = calls().length > 0 || holds().length > 0
@@ -101,9 +103,10 @@ export class Presence {
     if (identity === undefined || this.#ended) return
     const nowMs = commands.clock.now()
     const holdsAndWaits = { ...this.#listHolds(nowMs), waiting: this.#listWaits() }
-    const content = serializePresence({ identity, at: 0, ...holdsAndWaits })
-    if (content === this.#lastPublishedContent && nowMs - this.#publishedAtMs < ttlMs / 3) return
-    this.#lastPublishedContent = content
+    const contentWithoutTimestamp = serializePresence({ identity, at: 0, ...holdsAndWaits })
+    if (contentWithoutTimestamp === this.#lastPublishedContent && nowMs - this.#publishedAtMs < ttlMs / 3)
+      return
+    this.#lastPublishedContent = contentWithoutTimestamp
     this.#publishedAtMs = nowMs
     const record = serializePresence({ identity, at: Math.round(commands.clock.wall()), ...holdsAndWaits })
     void this.#send({ op: 'presence.write', client: identity.client, record, ttlMs }, commands.timeoutMs)
@@ -132,12 +135,15 @@ export class Presence {
     return [...entries.values()]
   }
 
-  /** Lists the oldest holds and counts the rest. Listing thousands would cost as much as renewing them. */
+  /**
+   * Lists the locks that have been held longest, and only counts the rest. Listing thousands of locks would
+   * cost as much as renewing them.
+   */
   #listHolds(nowMs: number): Pick<PresenceRecord, 'holding' | 'more'> {
-    const longHolds = this.#options
+    const longRunningHolds = this.#options
       .holds()
       .filter(({ grantedAtMs }) => nowMs - grantedAtMs >= CHECK_INTERVAL_MS)
-    const holding = oldestOf(longHolds, MAX_LIST_ENTRIES).flatMap((hold) => {
+    const holding = selectOldestHolds(longRunningHolds, MAX_LIST_ENTRIES).flatMap((hold) => {
       const [type, name] = [typeOf(hold.target).eventType, hold.target.name]
       const since = this.#wallClockStart(hold, hold.grantedAtMs)
       // Other processes see each permit as a separate owner.
@@ -145,7 +151,7 @@ export class Presence {
         ? hold.owner.split(',').map((owner) => ({ type, name, owner, since }))
         : { type, name, owner: hold.owner, since }
     })
-    const totalOwnerCount = longHolds.reduce(
+    const totalOwnerCount = longRunningHolds.reduce(
       (sum, hold) => sum + (holdsPermits(hold) ? hold.owner.split(',').length : 1),
       0,
     )
@@ -153,12 +159,14 @@ export class Presence {
   }
 
   /**
-   * Converts a monotonic start time to wall-clock time. The result is cached, because the clock offset
-   * jitters by a millisecond and any apparent change republishes the record.
+   * Converts the start time of a hold or call from the monotonic clock to the wall clock. The result is
+   * cached, because it can vary by a millisecond between conversions, and each change would cause the
+   * presence record to be published again.
    */
-  #wallClockStart(holdOrCall: object, atMs: number): number {
+  #wallClockStart(holdOrCall: object, monotonicStartMs: number): number {
     const { clock } = this.#options.commands
-    const since = this.#startTimes.get(holdOrCall) ?? Math.round(clock.wall() - clock.now() + atMs)
+    const since =
+      this.#startTimes.get(holdOrCall) ?? Math.round(clock.wall() - clock.now() + monotonicStartMs)
     this.#startTimes.set(holdOrCall, since)
     return since
   }
@@ -181,11 +189,11 @@ function holdsPermits({ target }: Hold): boolean {
 }
 
 /** Selects the `limit` oldest holds, oldest first. A single pass is much faster than sorting thousands. */
-function oldestOf(holds: readonly Hold[], limit: number): readonly Hold[] {
+function selectOldestHolds(holds: readonly Hold[], limit: number): readonly Hold[] {
   const oldestHolds: Hold[] = []
   for (const hold of holds) {
-    const youngest = oldestHolds[limit - 1]
-    if (youngest !== undefined && hold.grantedAtMs >= youngest.grantedAtMs) continue
+    const youngestSelectedHold = oldestHolds[limit - 1]
+    if (youngestSelectedHold !== undefined && hold.grantedAtMs >= youngestSelectedHold.grantedAtMs) continue
     const insertIndex = oldestHolds.findIndex(({ grantedAtMs }) => grantedAtMs > hold.grantedAtMs)
     oldestHolds.splice(insertIndex === -1 ? oldestHolds.length : insertIndex, 0, hold)
     if (oldestHolds.length > limit) oldestHolds.pop()

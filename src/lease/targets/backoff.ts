@@ -34,7 +34,7 @@ export interface ExponentialBackoffOptions {
 }
 
 const POSITIVE_RANGE = { min: 1, max: Number.MAX_SAFE_INTEGER }
-const EXPONENTIAL_KEYS: ReadonlySet<string> = new Set<keyof ExponentialBackoffOptions>([
+const EXPONENTIAL_OPTION_KEYS: ReadonlySet<string> = new Set<keyof ExponentialBackoffOptions>([
   'initial',
   'factor',
   'max',
@@ -42,8 +42,8 @@ const EXPONENTIAL_KEYS: ReadonlySet<string> = new Set<keyof ExponentialBackoffOp
 
 /**
  * Creates a backoff policy with growing delays and jitter, which spreads out competing waiters. Each delay is
- * the previous one times `factor`, plus a random number of milliseconds below the number of delays so far,
- * capped at `max`. The defaults match Redisson's.
+ * the previous one times `factor`, plus random jitter, and is capped at `max`. The jitter in milliseconds is
+ * less than the number of delays so far. The defaults match Redisson's.
  * @throws TypeError or RangeError if an option is unknown or invalid
  * @example
  * ```ts
@@ -51,7 +51,7 @@ const EXPONENTIAL_KEYS: ReadonlySet<string> = new Set<keyof ExponentialBackoffOp
  * ```
  */
 export function exponentialBackoff(options: ExponentialBackoffOptions = {}): BackoffPolicy {
-  rejectUnknownKeys(options, EXPONENTIAL_KEYS, 'back-off options')
+  rejectUnknownKeys(options, EXPONENTIAL_OPTION_KEYS, 'back-off options')
   const max = checkDuration(options.max, 'max', POSITIVE_RANGE) ?? 128
   const initial = checkDuration(options.initial, 'initial', POSITIVE_RANGE) ?? 1
   const factor = resolveFactor(options.factor)
@@ -77,12 +77,12 @@ export function constantBackoff(ms = 64): BackoffPolicy {
 
 function exponentialSequence(initial: number, factor: number, max: number): BackoffSequence {
   let delayCount = 0
-  let nextMs = initial
+  let nextDelayMs = initial
   return {
     next: () => {
-      const delayMs = nextMs
+      const delayMs = nextDelayMs
       delayCount += 1
-      nextMs = Math.min(max, Math.ceil(delayMs * factor) + Math.floor(Math.random() * delayCount))
+      nextDelayMs = Math.min(max, Math.ceil(delayMs * factor) + Math.floor(Math.random() * delayCount))
       return delayMs
     },
   }
@@ -102,7 +102,10 @@ export function checkPolicy(policy: unknown): BackoffPolicy {
   throw new TypeError(`backoff must be an object with a sequence() method, but is ${describeValue(policy)}`)
 }
 
-/** Reads the delays of one call from a policy and validates each. The sequence is created on first use. */
+/**
+ * Supplies the backoff delays for one acquire call, and validates each delay that the policy returns. The
+ * policy's sequence is created on first use.
+ */
 export class BackoffPauses {
   readonly #policy: BackoffPolicy
   #sequence: BackoffSequence | undefined

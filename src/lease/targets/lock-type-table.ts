@@ -3,14 +3,14 @@ import { ALL_PERMITS } from '../../engine/operations/reservation.js'
 import type { LockTypeName, LockType } from './lock-type.js'
 
 /** The queue parameters of an acquire that does not join the engine's queue. */
-const NO_QUEUE = { waitMs: 0, join: false, wasQueued: false }
+const NO_QUEUE_PARAMETERS = { waitMs: 0, join: false, wasQueued: false }
 
 /**
- * When a waiter becomes first in a fair lock's queue, the engine notifies it if the lock or a queue entry
- * will expire within this time, because the waiter might not poll soon enough. The value is the longest poll
- * interval of any Holdfast release, since different releases can share one queue.
+ * When a waiter becomes first in a fair lock's queue, the store notifies it if the lock or a queue entry will
+ * expire within this time. Without the notification, the waiter might poll too late. The value is the longest
+ * poll interval of any Holdfast version, because different versions can share one queue.
  */
-const NOTIFY_WITHIN_MS = 10_000
+const EXPIRY_NOTIFICATION_WINDOW_MS = 10_000
 
 /** The base of all lock types that are stored as a hash of owners. */
 const hashLock: LockType = {
@@ -59,10 +59,17 @@ const fair: LockType = {
   engineQueue: true,
   topic: ({ name }, owner) => ({ family: 'lock', name, ...(owner === undefined ? {} : { owner }) }),
   acquire: (target, owner, parameters) => {
-    const { leaseMs, queue = NO_QUEUE } = parameters
+    const { leaseMs, queue = NO_QUEUE_PARAMETERS } = parameters
     // A re-entering owner already holds the lock, so it skips the engine's queue.
     if (parameters.count > 1) return hashLock.acquire(target, owner, parameters)
-    return { op: 'fair.acquire', name: target.name, owner, leaseMs, ...queue, pollMs: NOTIFY_WITHIN_MS }
+    return {
+      op: 'fair.acquire',
+      name: target.name,
+      owner,
+      leaseMs,
+      ...queue,
+      pollMs: EXPIRY_NOTIFICATION_WINDOW_MS,
+    }
   },
   release: ({ name }, owner, { keepMs, tombstoneMs }) => ({
     op: 'fair.release',
@@ -76,7 +83,7 @@ const fair: LockType = {
     name,
     owner,
     ...parameters,
-    pollMs: NOTIFY_WITHIN_MS,
+    pollMs: EXPIRY_NOTIFICATION_WINDOW_MS,
   }),
   force: ({ name }, owners) => ({ op: 'fair.force', name, owners }),
 }
@@ -251,13 +258,15 @@ export const LOCK_TYPES: Readonly<Record<LockTypeName, LockType>> = {
 
 const PERMIT_ID_BYTES = 16
 
-/** Creates an owner for `count` permits: a comma-separated list of new ids. */
+/**
+ * Creates the owner ID for `count` permits. It is a comma-separated list with one new random ID per permit.
+ */
 export function newPermitIds(count: number): string {
-  const hex = randomBytes(PERMIT_ID_BYTES * count).toString('hex')
-  return (hex.match(/.{32}/g) ?? []).join(',')
+  const randomHex = randomBytes(PERMIT_ID_BYTES * count).toString('hex')
+  return (randomHex.match(/.{32}/g) ?? []).join(',')
 }
 
-/** Creates a replacement owner with the same number of permits. */
+/** Creates a new owner ID that lists as many fresh permit IDs as `owner` does. */
 function replacementPermitIds(owner: string): string {
   return newPermitIds(owner.split(',').length)
 }

@@ -16,7 +16,7 @@ import type {
 export type LockTypeName =
   'fair' | 'permits' | 'lock' | 'mutex' | 'fenced' | 'leader' | 'spin' | 'read' | 'write'
 
-/** The fields of a lock or semaphore that operations are built from. */
+/** The properties of a lock or semaphore that are needed to build a store operation for it. */
 export interface StoredObject {
   /** The name under which the engine stores the lock or semaphore. */
   readonly name: string
@@ -42,8 +42,8 @@ export interface AcquireParameters {
    */
   readonly holdsReadLock?: boolean | undefined
   /**
-   * How long the call has waited. The engine compares this with the wait of any caller that has reserved the
-   * lock. If undefined, reservations are ignored.
+   * How long the call has waited. If another waiter has reserved the lock, the store compares the two waiting
+   * times to decide which caller goes first. If undefined, reservations are ignored.
    */
   readonly waitedMs?: number | undefined
 }
@@ -60,7 +60,7 @@ export interface QueueParameters {
 
 /** The parameters for removing an owner that gave up waiting and may still be in the engine's queue. */
 export interface AbandonParameters {
-  /** The `waitMs` that the owner's attempts sent for its queue entry. */
+  /** The lifetime of the queue entry, as sent in the `waitMs` of this owner's acquire attempts. */
   readonly waitMs: number
   readonly tombstoneMs: number
 }
@@ -120,9 +120,9 @@ export interface LockType {
    * A nested call takes additional permits instead of re-entering the outer lease.
    */
   readonly shared?: {
-    /** Creates an owner for the same number of permits, to replace one that was released. */
-    newOwner(old: string): string
-    /** Abbreviates the owner for messages and events, since it may consist of a thousand ids. */
+    /** Creates a new owner ID for the same number of permits, to replace an owner ID that was released. */
+    newOwner(previousOwner: string): string
+    /** Shortens the owner ID for messages and events, because it may list a thousand permit IDs. */
     abbreviate(owner: string): string
   }
   /** Set if the engine keeps a queue of waiters for this type. */

@@ -4,9 +4,9 @@ import { isValidIdentityField, type Identity } from '../../identity.js'
 export interface PresenceEntry {
   /** The lock type, as in the `type` field of events. */
   readonly type: string
-  /** The full name, as the store has it. */
+  /** The lock's name in the store, including any prefix. */
   readonly name: string
-  /** The owner in the store, or a permit's id. Absent for a waiting call. */
+  /** The holder's owner ID or permit ID. Absent if the entry describes a waiting call. */
   readonly owner?: string
   /** When the hold or wait began, by the process's own clock: whole milliseconds since 1970. */
   readonly since: number
@@ -32,7 +32,8 @@ export interface PresenceRecord {
 type PresenceInput = Omit<PresenceRecord, 'more'> & Partial<Pick<PresenceRecord, 'more'>>
 
 /**
- * Character budget for the names and owners in each list: about twenty long names, or a hundred short ones.
+ * The maximum total length of the lock names and owner IDs in one list of a presence record. It allows about
+ * twenty long names, or a hundred short ones.
  */
 const MAX_LIST_CHARS = 8_000
 /** The maximum number of entries in each list of a presence record, and of waiters listed for one lock. */
@@ -41,7 +42,10 @@ export const MAX_LIST_ENTRIES = 100
 const MAX_RECORD_CHARS = 65_536
 const MAX_PID = 2 ** 31 - 1
 
-/** Serializes a record in the format of docs/protocol.md. `more` counts entries that the caller left out. */
+/**
+ * Serializes a presence record in the format of docs/protocol.md. `more` is the number of held or awaited
+ * locks that the caller has already omitted from the lists.
+ */
 export function serializePresence({
   identity,
   at,
@@ -78,7 +82,7 @@ function truncateList(entries: readonly PresenceEntry[]): readonly PresenceEntry
 export function parsePresence(client: string, json: string): PresenceRecord | undefined {
   const value = json.length > MAX_RECORD_CHARS ? undefined : tryParseJson(json)
   if (typeof value !== 'object' || value === null) return undefined
-  const { host, pid, name, version, since, at, holding, waiting, more } = value as Fields
+  const { host, pid, name, version, since, at, holding, waiting, more } = value as JsonObject
   if (
     !isValidIdentityField(host, 'host') ||
     !isCount(pid) ||
@@ -89,11 +93,11 @@ export function parsePresence(client: string, json: string): PresenceRecord | un
     return undefined
   if (name !== undefined && !isValidIdentityField(name, 'name')) return undefined
   if (version !== undefined && !isValidIdentityField(version, 'version')) return undefined
-  if (!areEntries(holding) || !areEntries(waiting) || !isCount(more)) return undefined
+  if (!isPresenceEntryList(holding) || !isPresenceEntryList(waiting) || !isCount(more)) return undefined
   return { identity: { client, host, pid, name, version, since }, at, holding, waiting, more }
 }
 
-type Fields = Readonly<Record<string, unknown>>
+type JsonObject = Readonly<Record<string, unknown>>
 
 function tryParseJson(json: string): unknown {
   try {
@@ -103,13 +107,13 @@ function tryParseJson(json: string): unknown {
   }
 }
 
-function areEntries(value: unknown): value is readonly PresenceEntry[] {
-  return Array.isArray(value) && value.every(isEntry)
+function isPresenceEntryList(value: unknown): value is readonly PresenceEntry[] {
+  return Array.isArray(value) && value.every(isPresenceEntry)
 }
 
-function isEntry(value: unknown): value is PresenceEntry {
+function isPresenceEntry(value: unknown): value is PresenceEntry {
   if (typeof value !== 'object' || value === null) return false
-  const { type, name, owner, since, count = 0 } = value as Fields
+  const { type, name, owner, since, count = 0 } = value as JsonObject
   if (typeof type !== 'string' || !/^[A-Za-z]{1,32}$/.test(type)) return false
   if (typeof name !== 'string' || (owner !== undefined && typeof owner !== 'string')) return false
   return isCount(since) && isCount(count)

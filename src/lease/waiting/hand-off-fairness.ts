@@ -5,7 +5,7 @@ import { afterTurns } from '../../util/defer.js'
  * How long after a grant the lock may still be passed directly between callers in this process. After this
  * time it is released, even if local callers are still waiting.
  */
-const MAX_HAND_OFF_RUN_MS = 10
+const HAND_OFF_WINDOW_MS = 10
 
 /**
  * How many consecutive local hand-offs are allowed when no other process is waiting. The limit keeps
@@ -13,18 +13,21 @@ const MAX_HAND_OFF_RUN_MS = 10
  */
 const MAX_UNCONTENDED_HAND_OFFS = 64
 
-/** Limits a run of consecutive local hand-offs, during which no other process can get the lock. */
+/**
+ * Limits how often in a row a lock is passed directly between callers in this process. Other processes cannot
+ * acquire the lock during these hand-offs.
+ */
 export class HandOffBudget {
   #remainingHandOffs: number
   readonly #deadlineMs: number
 
   /**
-   * Creates a budget of one hand-off per waiting local caller. The budget is larger if no other process is
-   * waiting.
+   * Allows one direct hand-off of the lock for each caller that is waiting in this process. More hand-offs
+   * are allowed if no other process is waiting.
    */
   constructor(waiterCount: number, grantedAtMs: number, uncontended: boolean) {
     this.#remainingHandOffs = uncontended ? Math.max(waiterCount, MAX_UNCONTENDED_HAND_OFFS) : waiterCount
-    this.#deadlineMs = grantedAtMs + MAX_HAND_OFF_RUN_MS
+    this.#deadlineMs = grantedAtMs + HAND_OFF_WINDOW_MS
   }
 
   /** Uses up one hand-off. Returns false if the count or the time limit is exhausted. */
@@ -54,14 +57,20 @@ const COOLDOWN_TIMEOUT_IN_ROUND_TRIPS = 3
  * a higher latency miss this chance and rely on reservations instead.
  */
 export class HandOffCooldown {
-  /** Whether no other process was subscribed when the last run of hand-offs ended. */
+  /**
+   * Whether no other process was waiting for the lock when this process last stopped passing it between its
+   * own callers.
+   */
   uncontended = false
   readonly #dependencies: HandOffCooldownDependencies
-  /** The shortest round trip seen. Longer round trips only indicate that the machine was busy. */
+  /**
+   * The shortest round-trip time to the server so far. The minimum is used because longer times only mean
+   * that this machine was busy.
+   */
   #minRoundTripMs = Infinity
   #timer: Timer | undefined
-  #active = false
-  /** Whether the message for this process's own release is still to come. */
+  #isCoolingDown = false
+  /** Whether this process has yet to receive the notification of its own release. */
   #expectsOwnRelease = false
   /** How many more release notifications to ignore, so that other processes can take the lock. */
   #releasesToSkip = 0
@@ -71,25 +80,29 @@ export class HandOffCooldown {
     this.#dependencies = dependencies
   }
 
-  /** Starts the cooldown at the end of a run of hand-offs. */
+  /** Starts the cooldown. Called when this process stops passing the lock between its own callers. */
   begin(roundTripMs: number): void {
     this.#minRoundTripMs = Math.min(this.#minRoundTripMs, roundTripMs)
     this.#expectsOwnRelease = true
     this.#releasesToSkip = this.#otherSubscriberCount - 1
     this.end()
-    this.#active = true
-    void this.#dependencies.countOtherSubscribers().then((count) => {
-      this.uncontended = count === 0
-      this.#otherSubscriberCount = Math.max(1, count ?? 1)
-      // Start the timeout only now that the server has replied. If the event loop was stalled, the release
-      // was sent late, and an earlier timeout could end before other processes saw it.
-      if (this.#active && this.#timer === undefined) this.#restartTimer()
+    this.#isCoolingDown = true
+    void this.#dependencies.countOtherSubscribers().then((subscriberCount) => {
+      this.uncontended = subscriberCount === 0
+      this.#otherSubscriberCount = Math.max(1, subscriberCount ?? 1)
+      // Start the cooldown's timer only after the server has replied. If the event loop was blocked, the
+      // release was sent late. A timer that started earlier could then fire before other processes had seen
+      // the release.
+      if (this.#isCoolingDown && this.#timer === undefined) this.#restartTimer()
     })
   }
 
-  /** Handles a release message. Returns true if this process should leave the lock to others. */
+  /**
+   * Handles a release notification. Returns true if this process should ignore the notification, so that
+   * another process can acquire the lock.
+   */
   skipsRelease(): boolean {
-    if (this.#active && this.#expectsOwnRelease) {
+    if (this.#isCoolingDown && this.#expectsOwnRelease) {
       this.#expectsOwnRelease = false
       return true
     }
@@ -106,24 +119,24 @@ export class HandOffCooldown {
   end(): void {
     this.#timer?.cancel()
     this.#timer = undefined
-    this.#active = false
+    this.#isCoolingDown = false
   }
 
   #restartTimer(): void {
     this.#timer?.cancel()
-    const resume = (): void => {
+    const endCooldown = (): void => {
       if (this.#timer !== timer) return
       this.end()
       this.#dependencies.onEnd()
     }
-    // Add 1 ms, because timers count from the last whole millisecond.
+    // Add 1 ms, because Node.js rounds a timer's start time down and may fire it up to 1 ms early.
     const timer = this.#dependencies.clock.setTimer(
-      resume,
+      endCooldown,
       Math.ceil(COOLDOWN_TIMEOUT_IN_ROUND_TRIPS * this.#minRoundTripMs) + 1,
       false,
     )
     this.#timer = timer
     // A round trip of 0 ms implies a test clock, which may never advance, so count event-loop turns instead.
-    if (this.#minRoundTripMs === 0) void afterTurns(COOLDOWN_TIMEOUT_IN_ROUND_TRIPS).then(resume)
+    if (this.#minRoundTripMs === 0) void afterTurns(COOLDOWN_TIMEOUT_IN_ROUND_TRIPS).then(endCooldown)
   }
 }

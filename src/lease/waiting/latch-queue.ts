@@ -34,8 +34,9 @@ export class LatchCall extends Call<ResolvedWaitOptions> {
   }
 
   override describeBlocker(): Promise<string> {
-    const state = this.count === undefined ? 'has not opened' : `still has a count of ${String(this.count)}`
-    return Promise.resolve(state)
+    const stateText =
+      this.count === undefined ? 'has not opened' : `still has a count of ${String(this.count)}`
+    return Promise.resolve(stateText)
   }
 }
 
@@ -84,7 +85,7 @@ export class LatchQueue {
       clock: runtime.clock,
       isSubscribed: () => this.#subscription.live,
       sleepers: this.#sleepers,
-      onTimer: () => this.#dispatch(),
+      onTimer: () => this.#readOrSchedulePoll(),
     })
   }
 
@@ -97,7 +98,7 @@ export class LatchQueue {
     const deadlineMs = Math.max(waiter.deadlineMs, waiter.attemptDeadline(commands.timeoutMs))
     const pendingOutcome = this.#sleepers.sleep(waiter, deadlineMs - clock.now())
     this.#pollTimer.request()
-    this.#dispatch()
+    this.#readOrSchedulePoll()
     const outcome = await pendingOutcome
     if (outcome instanceof Error) throw outcome
     if (outcome === 'open') return true
@@ -115,7 +116,7 @@ export class LatchQueue {
     this.#config.onEmpty()
   }
 
-  #dispatch(): void {
+  #readOrSchedulePoll(): void {
     this.#pollTimer.stop()
     if (this.#pendingRead !== undefined || this.#sleepers.size === 0) return
     const nowMs = this.#runtime.clock.now()
@@ -142,15 +143,16 @@ export class LatchQueue {
     this.#config.readCount(newDelivery(), sendOptions).then(
       (reply) => {
         this.#pendingRead = undefined
-        // Polling found the latch open despite a live subscription, so a message was missed.
-        if (polledWhileSubscribed && isOpen(reply) && this.#pollTimer.dueCause === undefined)
+        // A poll found the latch open although the subscription is active and no notification has arrived.
+        // The notification was probably lost, so test the connection.
+        if (polledWhileSubscribed && isLatchOpen(reply) && this.#pollTimer.dueCause === undefined)
           this.#subscription.checkConnection()
         this.#onReply(reply, waiters)
       },
       (error: unknown) => {
         this.#pendingRead = undefined
         if (!interrupt.fired) this.#onFailure(asNotApplied(toEngineError(error)), { waiters, startedAtMs })
-        else this.#dispatch()
+        else this.#readOrSchedulePoll()
       },
     )
   }
@@ -167,13 +169,13 @@ export class LatchQueue {
       if (reply.outcome === 'foreign')
         this.#sleepers.wake(waiter, createWrongTypeError(this.#config.subject, reply))
       else if (count <= 0) this.#sleepers.wake(waiter, 'open')
-      else this.#onStillClosed(waiter, count)
+      else this.#onLatchStillClosed(waiter, count)
     }
     if (this.#sleepers.size > 0 && count > 0) this.#subscription.subscribe()
-    this.#dispatch()
+    this.#readOrSchedulePoll()
   }
 
-  #onStillClosed(waiter: LatchCall, count: number): void {
+  #onLatchStillClosed(waiter: LatchCall, count: number): void {
     waiter.count = count
     if (waiter.overdue) this.#sleepers.wake(waiter, 'timeout')
     else beginWait(this.#runtime, waiter)
@@ -187,16 +189,16 @@ export class LatchQueue {
     this.#pollTimer.backOff(this.#outage)
     if (isRetryable(error)) this.#sleepers.wakeAll(error, this.#outage.shouldGiveUp)
     else for (const waiter of waiters) this.#sleepers.wake(waiter, error)
-    this.#dispatch()
+    this.#readOrSchedulePoll()
   }
 
   #onHint(hint: WakeHint): void {
     this.#pollTimer.recordHint(hint)
-    this.#dispatch()
+    this.#readOrSchedulePoll()
   }
 }
 
-function isOpen(reply: CountReply): boolean {
+function isLatchOpen(reply: CountReply): boolean {
   return reply.outcome === 'counted' ? reply.count <= 0 : reply.outcome === 'missing'
 }
 

@@ -37,7 +37,7 @@ export interface PermitCount {
   readonly nextExpiryMs: number | undefined
 }
 
-/** The state that lets a reader go ahead of waiting writers of this process. */
+/** Tracks whether a call for a read lock may go ahead of the writers that are waiting in this process. */
 class ReaderPrecedence {
   /**
    * If the caller requests the read lock while it holds the write lock, the owner ID of that write lock.
@@ -51,12 +51,18 @@ class ReaderPrecedence {
     this.writerOwner = owner
   }
 
-  /** Gives the next attempt precedence, because another reader of this process has just got the lock. */
+  /**
+   * Lets this reader's next attempt go ahead of waiting writers. Called when another reader in this process
+   * has just acquired the lock.
+   */
   grantPrecedence(): void {
     this.#hasPrecedence = true
   }
 
-  /** Returns whether the next attempt may go ahead of waiting writers, and clears the one-time precedence. */
+  /**
+   * Returns whether this reader's next attempt may go ahead of waiting writers. The permission from
+   * `grantPrecedence` is used up by this call.
+   */
   takePrecedence(): boolean {
     const hadPrecedence = this.#hasPrecedence
     this.#hasPrecedence = false
@@ -64,7 +70,10 @@ class ReaderPrecedence {
   }
 }
 
-/** A local holder whose owner ID the next caller is about to replace in a hand-off. */
+/**
+ * A holder in this process that is passing its lock to a waiting caller. That caller will send a command that
+ * replaces the holder's owner ID with its own.
+ */
 export interface PreviousHolder {
   readonly owner: string
   /**
@@ -102,7 +111,10 @@ export interface LockCallConfig extends CallContext {
   readonly owner: string
   /** The leases that enclose the calling code. */
   readonly callerPath?: LeasePath | undefined
-  /** An enclosing lease that the call may not re-enter, and therefore waits for like any other caller. */
+  /**
+   * A lease of the same lock that the calling code already holds but may not re-enter. The call waits for its
+   * release like any other caller.
+   */
   readonly blockingLease?: LiveStep | undefined
   /** The member locks, if the call is for a multi-lock or quorum lock. */
   readonly group?: LockGroup | undefined
@@ -119,7 +131,7 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
   readonly group: LockGroup | undefined
   readonly permits: number
   readonly backoff: BackoffPauses | undefined
-  /** Set only if the call is for a read lock. */
+  /** Tracks whether this call may go ahead of waiting writers. Set only if the call is for a read lock. */
   readonly reader: ReaderPrecedence | undefined
   /** The holder that blocked the last answered attempt. */
   lastBlocker: Busy['blocker'] = undefined
@@ -164,7 +176,10 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     this.permitCount = count
   }
 
-  /** Counts a grant that had expired on arrival, and returns the total so far. */
+  /**
+   * Records that the store granted the lock, but the lease had expired before the reply arrived. Returns how
+   * often that has happened to this call.
+   */
   countLateGrant(): number {
     return ++this.#lateGrantCount
   }
@@ -187,7 +202,10 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     this.#previousHolder = previousHolder
   }
 
-  /** Returns and clears the previous holder. The caller must then call its `settle`. */
+  /**
+   * Returns the local holder that is passing its lock to this call, and forgets it. The code that receives
+   * the holder must report the outcome through the holder's `settle` method.
+   */
   takePreviousHolder(): PreviousHolder | undefined {
     const previousHolder = this.#previousHolder
     this.#previousHolder = undefined
@@ -203,7 +221,10 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     return this.#queued
   }
 
-  /** Records that an attempt may have been applied unnoticed, or that a duplicate may still be in flight. */
+  /**
+   * Records that the store may have granted the lock without this call knowing, because a reply was lost or a
+   * duplicate command is still in flight.
+   */
   markUnsure(): void {
     this.#outcomeUnknown = true
   }
@@ -222,7 +243,7 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     this.#queued = false
   }
 
-  /** Switches to a new owner ID, which has nothing to undo yet. */
+  /** Switches the call to a new owner ID. No command has used that ID yet, so the undo state is cleared. */
   setOwner(owner: string): void {
     this.#owner = owner
     this.clearUndoState()
@@ -244,8 +265,8 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     return typeOf(this.target).waitsIndefinitely === true
   }
 
-  override isBlockedByClosedClient(closed: boolean): boolean {
-    if (this.group === undefined) return closed
+  override isBlockedByClosedClient(isClientClosed: boolean): boolean {
+    if (this.group === undefined) return isClientClosed
     const { locks, quorum } = this.group
     const closedLocks = locks.filter(({ runtime: { commands } }) => commands.engine.closed === true)
     return closedLocks.length > locks.length - quorum

@@ -48,36 +48,41 @@ export class LockQueue {
   readonly #outage: Outage
   readonly #dependencies: LockQueueDependencies
   readonly #subscription: WakeupSubscription
-  readonly #schedule: PollSchedule
+  readonly #pollSchedule: PollSchedule
   readonly #missedReleaseDetector = new MissedReleaseDetector()
   #head: LockCall | undefined
-  /** The callers behind the head. Created on first use. */
+  /** The waiting callers other than the first one (the head). Created on first use. */
   #followers: Set<LockCall> | undefined
   readonly #sleepingFollowers: Sleepers<LockCall, WakeReason>
   #attemptDue = true
   #attemptInFlight = false
-  /** Wakes the head, which resumes in {@link LockQueue.sleep}. Undefined while the head is awake. */
+  /** Wakes the first caller from {@link LockQueue.sleep}. Undefined while that caller is not sleeping. */
   #wakeHead: ((cause: WakeupCause) => void) | undefined
-  /** The cause of a wake-up that arrived while the head was awake. */
+  /** The cause of a notification that arrived while the first caller was not sleeping. */
   #pendingWakeup: WakeupCause | undefined
-  /** The remaining budget of the current run of local hand-offs. */
+  /** Limits how many more times the lock may be passed directly between callers in this process. */
   #handOffBudget: HandOffBudget | undefined
   /**
-   * Whether the head is about to take the lock from a local holder with a hand-off command. If so, the next
-   * grant does not reset the budget of consecutive hand-offs.
+   * Whether the first caller is about to send a command that takes the lock directly from a holder in this
+   * process. If so, the resulting grant counts as a hand-off and does not reset `#handOffBudget`.
    */
-  #ownerHandOffPending = false
-  /** Lets other processes go first after a run of hand-offs. Created on first use. */
+  #isHandOffCommandPending = false
+  /**
+   * Lets other processes acquire the lock after this process has passed it between its own callers. Created
+   * on first use.
+   */
   #cooldown: HandOffCooldown | undefined
   /**
    * Reserves the lock in the store when the first caller keeps losing it to other callers. Created on first
    * use.
    */
   #reserver: Reserver | undefined
-  /** The holder in the last reply; empty if the lock was free but reserved. */
+  /**
+   * The lock's owner according to the last reply. Empty if the lock was free but reserved for another waiter.
+   */
   #lastHolder: string | undefined
   /** Maps each explicit `pollInterval` to the number of callers that set it. */
-  #pollIntervalCounts: Map<number, number> | undefined
+  #callerCountByPollInterval: Map<number, number> | undefined
   #hasReportedMissingTtl = false
 
   constructor(target: Target, dependencies: LockQueueDependencies) {
@@ -92,10 +97,10 @@ export class LockQueue {
       topic,
       about: 'releases',
       onHint: (hint) => {
-        this.#onHint(hint)
+        this.#onNotification(hint)
       },
     })
-    this.#schedule = new PollSchedule(() => this.#subscription.live && !typeOf(target).polls)
+    this.#pollSchedule = new PollSchedule(() => this.#subscription.live && !typeOf(target).polls)
   }
 
   /** The number of callers, including the head. */
@@ -103,18 +108,18 @@ export class LockQueue {
     return this.#head === undefined ? 0 : 1 + (this.#followers?.size ?? 0)
   }
 
-  /** Whether the head should make an attempt now instead of sleeping. */
+  /** Whether the first caller should try to acquire the lock now instead of sleeping. */
   get attemptDue(): boolean {
     return this.#attemptDue
   }
 
-  /** Appends the caller. Returns true if it is the head. */
+  /** Adds the caller to the end of the queue. Returns true if it is the first caller. */
   join(call: LockCall): boolean {
     const { pollMs } = call.options
     if (pollMs !== undefined) {
-      this.#pollIntervalCounts ??= new Map()
-      this.#pollIntervalCounts.set(pollMs, (this.#pollIntervalCounts.get(pollMs) ?? 0) + 1)
-      if (this.#pollIntervalCounts.get(pollMs) === 1) this.#wakeHead?.('poll')
+      this.#callerCountByPollInterval ??= new Map()
+      this.#callerCountByPollInterval.set(pollMs, (this.#callerCountByPollInterval.get(pollMs) ?? 0) + 1)
+      if (this.#callerCountByPollInterval.get(pollMs) === 1) this.#wakeHead?.('poll')
     }
     if (this.#head === undefined) {
       this.#head = call
@@ -149,15 +154,18 @@ export class LockQueue {
     }
     this.#remove(call)
     if (wasHead) this.#reserver?.headChanged()
-    const next = this.#head
-    if (next === undefined) {
+    const newHead = this.#head
+    if (newHead === undefined) {
       this.#cooldown?.end()
       this.#subscription.unsubscribe()
       this.#dependencies.onEmpty()
-    } else this.#sleepingFollowers.wake(next, 'turn')
+    } else this.#sleepingFollowers.wake(newHead, 'turn')
   }
 
-  /** Removes and wakes all callers behind the head, so that they try concurrently. The head retries too. */
+  /**
+   * Removes all callers except the first from the queue and wakes them, so that they try concurrently. The
+   * first caller retries too.
+   */
   wakeAll(): void {
     for (const call of this.#sleepingFollowers) {
       this.#remove(call)
@@ -173,8 +181,8 @@ export class LockQueue {
   }
 
   /**
-   * Marks the start of the head's attempt. Call it before sending, so that a wake-up during the attempt is
-   * kept.
+   * Records that the first caller is starting an attempt. Call it before sending the command, so that a
+   * notification that arrives during the attempt is not lost.
    */
   beginAttempt(): void {
     this.#attemptDue = false
@@ -189,15 +197,18 @@ export class LockQueue {
     this.#outage.recordReply()
   }
 
-  /** Records a grant to the head. The next head sleeps until that lease ends instead of trying at once. */
+  /**
+   * Records that the first caller acquired the lock. The next caller then sleeps until that lease ends,
+   * because an immediate attempt would fail.
+   */
   recordGrant(leaseMs: number): void {
     this.recordReply()
     this.#lastHolder = this.#head?.owner
     this.#reserver?.setBehindReaders(false)
-    if (!this.#ownerHandOffPending) this.#handOffBudget = undefined
-    this.#ownerHandOffPending = false
+    if (!this.#isHandOffCommandPending) this.#handOffBudget = undefined
+    this.#isHandOffCommandPending = false
     this.#attemptDue = false
-    this.#schedule.recordReply(this.#dependencies.runtime.clock.now(), leaseMs)
+    this.#pollSchedule.recordReply(this.#dependencies.runtime.clock.now(), leaseMs)
   }
 
   /**
@@ -210,7 +221,7 @@ export class LockQueue {
     this.recordReply()
     this.#trackHolder(blocker)
     const expiresInMs = retryPlan?.expiresInMs ?? blocker?.ttlMs ?? -1
-    this.#schedule.recordReply(this.#dependencies.runtime.clock.now(), expiresInMs, retryPlan)
+    this.#pollSchedule.recordReply(this.#dependencies.runtime.clock.now(), expiresInMs, retryPlan)
     if (expiresInMs >= 0 || this.#hasReportedMissingTtl) return
     this.#hasReportedMissingTtl = true
     diagnose(
@@ -232,16 +243,17 @@ export class LockQueue {
     const releaseIsPublished = holder === undefined || (keyspace === 'lock' && engineQueue !== true)
     if (releaseIsPublished && this.#missedReleaseDetector.wasMissed(nowMs, holder?.holder))
       this.#subscription.checkConnection()
-    // Expect a notification when this holder releases, but only if a missing one would be meaningful. For
-    // example, a wake-up that is already pending may be that notification.
+    // Expect a notification when this holder releases, so that its absence can be detected. Do not expect one
+    // if the lock is free, the subscription is down, the lock type needs polling, or a notification may
+    // already have arrived.
     if (holder === undefined || !this.#subscription.live || this.#attemptDue || polls)
       this.#missedReleaseDetector.reset()
     else this.#missedReleaseDetector.expect(holder, nowMs)
   }
 
   /**
-   * Records that the head's grant had already expired when the reply arrived. The backoff is not reset,
-   * because an immediate retry would probably have the same result.
+   * Records that the first caller was granted the lock, but the lease had expired before the reply arrived.
+   * The backoff is not reset, because an immediate retry would probably have the same result.
    */
   recordLateGrant(): void {
     this.#outage.endOutage()
@@ -252,11 +264,11 @@ export class LockQueue {
    * Records that the head's attempt failed with an error.
    * @throws the error, if the call should not retry; see {@link Outage.handleFailure}
    */
-  recordFailure(failed: FailedAttempt): void {
+  recordFailure(failedAttempt: FailedAttempt): void {
     this.#attemptInFlight = false
     this.#attemptDue = true
     this.#reserver?.reset()
-    this.#outage.handleFailure(failed, () =>
+    this.#outage.handleFailure(failedAttempt, () =>
       this.#sleepingFollowers.wakeAll('give-up', this.#outage.shouldGiveUp),
     )
   }
@@ -269,7 +281,10 @@ export class LockQueue {
     this.#outage.throwIfFailed(call)
   }
 
-  /** Pauses the head before a retry, longer each time. Returns false if its wait has ended. */
+  /**
+   * Makes the first caller sleep before a retry, for longer after each failure. Returns false if the call has
+   * timed out or was aborted.
+   */
   async backOff(call: LockCall): Promise<boolean> {
     this.#attemptDue = true
     // The call has a new owner ID if its grant was undone. Fair locks have one channel per owner ID, so the
@@ -288,15 +303,15 @@ export class LockQueue {
     // Do not sleep if an attempt is due, or if a local holder has already handed this call a lease.
     if (this.#attemptDue || call.handedOffLease !== undefined) return true
     const { backoff, deadlineMs } = call
-    // The head polls for the whole queue, so the shortest interval applies.
+    // Only the first caller polls, on behalf of all callers, so use the shortest `pollInterval` among them.
     const pollMs =
-      this.#pollIntervalCounts &&
-      Math.min(call.options.pollMs ?? DEFAULT_MAX_POLL_MS, ...this.#pollIntervalCounts.keys())
+      this.#callerCountByPollInterval &&
+      Math.min(call.options.pollMs ?? DEFAULT_MAX_POLL_MS, ...this.#callerCountByPollInterval.keys())
     const nowMs = this.#dependencies.runtime.clock.now()
-    const nextPoll = this.#schedule.next(nowMs, { pollMs, backoff })
+    const nextPoll = this.#pollSchedule.next(nowMs, { pollMs, backoff })
     const wakeReason = await this.#pause(call, nextPoll.atMs - nowMs)
     const pollIsDue = wakeReason === 'timeout' && nextPoll.atMs < deadlineMs
-    this.#schedule.recordPoll(pollIsDue ? nextPoll.cause : undefined)
+    this.#pollSchedule.recordPoll(pollIsDue ? nextPoll.cause : undefined)
     if (wakeReason === 'interrupted') return false
     if (wakeReason === 'timeout' && !pollIsDue) return !call.overdue
     this.#publishWakeup(wakeReason === 'timeout' ? nextPoll.cause : wakeReason)
@@ -305,8 +320,9 @@ export class LockQueue {
   }
 
   /**
-   * Returns the caller that should receive the lock when a hold ends, and counts the hand-off against the
-   * budget. Returns undefined if no caller is ready or other processes should go first.
+   * Returns the waiting caller that should receive the lock directly from the releasing holder, and counts
+   * that hand-off towards the limit. Returns undefined if no caller is ready or other processes should go
+   * first.
    */
   nextHandOffRecipient({ grantedAtMs, roundTripMs }: Hold, safeToHandOff: boolean): LockCall | undefined {
     const next = safeToHandOff ? this.#idleHead : undefined
@@ -321,22 +337,25 @@ export class LockQueue {
   }
 
   /** Hands a lease to the head without sending a command. */
-  handOffLease(head: LockCall, lease: HeldLease): void {
-    head.receiveHandOff(lease)
+  handOffLease(headCall: LockCall, lease: HeldLease): void {
+    headCall.receiveHandOff(lease)
     this.#wakeHead?.('hand-off')
   }
 
-  /** Wakes the head to send the command that replaces the releasing holder's owner with its own. */
+  /**
+   * Wakes the first caller, which then sends a command that replaces the releasing holder's owner ID with its
+   * own.
+   */
   handOffByCommand(head: LockCall, previousHolder: PreviousHolder): void {
     head.setPreviousHolder(previousHolder)
-    this.#ownerHandOffPending = true
+    this.#isHandOffCommandPending = true
     this.#attemptDue = true
     this.#wakeHead?.('hand-off')
   }
 
   /**
-   * The head, if it can accept a hand-off: it is asleep, still waiting, and not acquiring a member of a
-   * group.
+   * The first caller, if it can receive the lock directly from a local holder. It must be sleeping, must not
+   * have timed out or been aborted, and must not be part of a multi-lock or red lock call.
    */
   get #idleHead(): LockCall | undefined {
     const head = this.#head
@@ -361,9 +380,16 @@ export class LockQueue {
       const retry = (): void => {
         this.wakeHead('poll')
       }
-      const subscribed = (): boolean => this.#subscription.live
+      const isSubscribed = (): boolean => this.#subscription.live
       const { name } = this.target
-      this.#reserver = new Reserver({ runtime, family: reserves.family, name, head, subscribed, retry })
+      this.#reserver = new Reserver({
+        runtime,
+        family: reserves.family,
+        name,
+        head,
+        subscribed: isSubscribed,
+        retry,
+      })
     }
     const holder = blocker?.holder ?? ''
     const previousHolder = this.#lastHolder
@@ -375,11 +401,11 @@ export class LockQueue {
     this.#reserver.setBehindReaders(blocker?.readers === true)
   }
 
-  /** Ends the run of hand-offs and lets other processes go first. */
+  /** Stops passing the lock between local callers, and gives other processes a chance to acquire it. */
   #beginCooldown(roundTripMs: number): void {
     this.#handOffBudget = undefined
-    this.#ownerHandOffPending = false
-    // An engine that orders its waiters already puts the other processes first.
+    this.#isHandOffCommandPending = false
+    // A store that grants the lock in arrival order needs no cooldown: the other processes are already ahead.
     if (this.#dependencies.runtime.commands.engine.ordered === true) return
     this.#cooldown ??= new HandOffCooldown({
       clock: this.#dependencies.runtime.clock,
@@ -392,13 +418,15 @@ export class LockQueue {
   }
 
   #remove(call: LockCall): void {
-    // `wakeAll` may already have removed the call just as its wait ended.
+    // The call may no longer be in the queue: `wakeAll` can remove it at the moment when it times out.
     if (!this.has(call)) return
     const { pollMs } = call.options
-    const remainingCount = pollMs === undefined ? 0 : (this.#pollIntervalCounts?.get(pollMs) ?? 0) - 1
-    if (pollMs !== undefined && remainingCount > 0) this.#pollIntervalCounts?.set(pollMs, remainingCount)
-    else if (pollMs !== undefined) this.#pollIntervalCounts?.delete(pollMs)
-    if (this.#pollIntervalCounts?.size === 0) this.#pollIntervalCounts = undefined
+    const callersWithSameInterval =
+      pollMs === undefined ? 0 : (this.#callerCountByPollInterval?.get(pollMs) ?? 0) - 1
+    if (pollMs !== undefined && callersWithSameInterval > 0)
+      this.#callerCountByPollInterval?.set(pollMs, callersWithSameInterval)
+    else if (pollMs !== undefined) this.#callerCountByPollInterval?.delete(pollMs)
+    if (this.#callerCountByPollInterval?.size === 0) this.#callerCountByPollInterval = undefined
     if (call !== this.#head) {
       this.#followers?.delete(call)
       return
@@ -408,17 +436,17 @@ export class LockQueue {
     this.#head = next
   }
 
-  #onHint(hint: WakeHint): void {
+  #onNotification(hint: WakeHint): void {
     this.#missedReleaseDetector.reset()
     if (hint === 'down') {
-      this.#schedule.recordSubscriptionDown()
+      this.#pollSchedule.recordSubscriptionDown()
       this.#wakeHead?.('poll')
       return
     }
     if (hint === 'resync') this.#cooldown?.end()
     else if (this.#cooldown?.skipsRelease() === true) return
     this.#attemptDue = true
-    this.#schedule.recordMessage()
+    this.#pollSchedule.recordMessage()
     const cause = hint === 'resync' ? 'resync' : 'message'
     if (this.#wakeHead === undefined) this.#pendingWakeup = cause
     else this.#wakeHead(cause)
@@ -428,11 +456,11 @@ export class LockQueue {
     if (this.#head !== undefined) publishWakeup(this.#dependencies.runtime, this.#head, cause)
   }
 
-  #pause(call: LockCall, ms: number): Promise<WakeupCause | 'timeout' | 'interrupted'> {
+  #pause(call: LockCall, durationMs: number): Promise<WakeupCause | 'timeout' | 'interrupted'> {
     const { clock } = this.#dependencies.runtime
     return sleep<WakeupCause>(call, {
       clock,
-      ms: Math.min(ms, call.remainingMs),
+      ms: Math.min(durationMs, call.remainingMs),
       wakeable: (wake) => {
         this.#wakeHead = wake
         return () => {

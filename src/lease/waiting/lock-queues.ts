@@ -13,7 +13,7 @@ type QueuesByName = Map<string, LockQueue | LockCall>
  */
 export class LockQueues {
   readonly #runtime: CallRuntime
-  readonly #byType = new Map<LockTypeName, QueuesByName>()
+  readonly #queuesByLockType = new Map<LockTypeName, QueuesByName>()
 
   constructor(runtime: CallRuntime) {
     this.#runtime = runtime
@@ -22,30 +22,31 @@ export class LockQueues {
   /** The number of local queues, plus the number of calls that are acquiring a lock without a queue. */
   get size(): number {
     let size = 0
-    for (const queues of this.#byType.values()) size += queues.size
+    for (const queues of this.#queuesByLockType.values()) size += queues.size
     return size
   }
 
   /** Whether a caller in this process is acquiring the lock. */
   has({ type, name }: Target): boolean {
-    return this.#byType.get(type)?.has(name) === true
+    return this.#queuesByLockType.get(type)?.has(name) === true
   }
 
   /** Returns the queue for a lock, if one exists. */
   find({ type, name }: Target): LockQueue | undefined {
-    const queueOrCall = this.#byType.get(type)?.get(name)
+    const queueOrCall = this.#queuesByLockType.get(type)?.get(name)
     return queueOrCall instanceof LockQueue ? queueOrCall : undefined
   }
 
   /** Records the only caller for a lock while its first attempt is in flight. */
   addSoleCaller(call: LockCall): void {
-    // If the engine queues the waiters, callers do not also queue behind each other locally.
+    // Do not register the call if the store keeps its own queue of waiters, as for a fair lock. Each such
+    // caller waits independently.
     if (typeOf(call.target).engineQueue !== true) this.#queuesOfType(call.target).set(call.target.name, call)
   }
 
   /**
-   * Unregisters a sole caller that got the lock. If a queue has formed behind that caller, returns it
-   * instead.
+   * Unregisters the only caller of a lock after it has acquired the lock. If other callers have arrived and a
+   * queue exists, nothing is removed and the queue is returned.
    */
   removeSoleCaller({ target }: LockCall): LockQueue | undefined {
     const queues = this.#queuesOfType(target)
@@ -77,10 +78,10 @@ export class LockQueues {
   }
 
   #queuesOfType({ type }: Target): QueuesByName {
-    const existingQueues = this.#byType.get(type)
+    const existingQueues = this.#queuesByLockType.get(type)
     if (existingQueues !== undefined) return existingQueues
     const newQueues: QueuesByName = new Map()
-    this.#byType.set(type, newQueues)
+    this.#queuesByLockType.set(type, newQueues)
     return newQueues
   }
 }

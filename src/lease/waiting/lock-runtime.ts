@@ -6,8 +6,8 @@ import type { ReadWriteOrder } from './read-write-order.js'
 export interface LockRuntime extends HolderInfoRuntime {
   readonly queues: LockQueues
   /**
-   * Makes `close` wait until the returned function is called. If the drain ends first, `close` runs `undo`
-   * instead.
+   * Makes `close` wait until the returned function is called. If the grace period of `close` ends first,
+   * `close` calls `undo` and stops waiting.
    */
   delayClose(undo: () => void): () => void
   /** The local order of readers and writers for each read/write lock in use, by name. */

@@ -20,12 +20,15 @@ export class MissedReleaseDetector {
     this.#expiresAtMs = ttlMs < 0 ? Infinity : nowMs + ttlMs
   }
 
-  /** Clears the expectation, after a message or when the holder is unknown. */
+  /** Stops expecting a release notification. Called when one has arrived, or when the holder is unknown. */
   reset(): void {
     this.#expiresAtMs = -Infinity
   }
 
-  /** Whether the expected holder's release was missed. `holder` is the current holder, if any. */
+  /**
+   * Whether the previous holder released the lock without a notification arriving. `holder` is the lock's
+   * current owner ID, or undefined if the lock is free.
+   */
   wasMissed(nowMs: number, holder: string | undefined): boolean {
     // Ignore a new holder from the same client, because a hand-off within one process sends no notification.
     return nowMs < this.#expiresAtMs && (holder === undefined || clientIdOf(holder) !== this.#holderClientId)

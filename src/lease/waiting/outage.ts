@@ -32,7 +32,7 @@ export class Outage<E = unknown> {
   readonly #runtime: OutageDependencies
   readonly #backoff = new RetryDelays()
   #hasReplied = false
-  #error: E | undefined = undefined
+  #lastError: E | undefined = undefined
   #failingSinceMs: number | undefined = undefined
 
   constructor(runtime: OutageDependencies) {
@@ -41,7 +41,7 @@ export class Outage<E = unknown> {
 
   /** The error of the last attempt; undefined if it was answered. */
   get error(): E | undefined {
-    return this.#error
+    return this.#lastError
   }
 
   /** When the current run of failed attempts began; undefined if the last attempt was answered. */
@@ -51,7 +51,7 @@ export class Outage<E = unknown> {
 
   /** Whether any attempt has been answered or has failed. */
   get hasOutcome(): boolean {
-    return this.#hasReplied || this.#error !== undefined
+    return this.#hasReplied || this.#lastError !== undefined
   }
 
   /** Records a reply, which ends the outage and resets the backoff. */
@@ -60,22 +60,25 @@ export class Outage<E = unknown> {
     this.#backoff.restart()
   }
 
-  /** Ends the outage without resetting the backoff, for a reply that still requires a retry. */
+  /**
+   * Ends the outage but keeps the backoff delay. Used when the server has replied but the attempt must still
+   * be repeated.
+   */
   endOutage(): void {
     this.#hasReplied = true
-    this.#error = undefined
+    this.#lastError = undefined
     this.#failingSinceMs = undefined
   }
 
   /** Records a failed attempt. The outage dates from the start of the first such attempt. */
   recordFailure(error: E, startedAtMs: number): void {
-    this.#error = error
+    this.#lastError = error
     this.#failingSinceMs ??= startedAtMs
   }
 
   /**
-   * Records a failed attempt and returns if the call should retry. Calls `onOutage` if the failure counts
-   * against the engine.
+   * Records a failed attempt, and returns normally if the call should retry. Calls `onOutage` unless the
+   * attempt failed only because the call's own `waitTime` ran out.
    * @throws the attempt's error, if it is not retryable or the outage has outlasted `unavailableAfter`
    */
   handleFailure({ call, error, startedAtMs }: FailedAttempt<E>, onOutage?: () => void): void {
@@ -93,10 +96,13 @@ export class Outage<E = unknown> {
    */
   throwIfFailed(call: Call): void {
     if (call.fired) throw call.reason
-    if (this.#error !== undefined) throw this.#error as unknown
+    if (this.#lastError !== undefined) throw this.#lastError as unknown
   }
 
-  /** Whether the call's own `waitTime` cut the attempt short, in which case the failure is not recorded. */
+  /**
+   * Whether the attempt failed only because the call's own `waitTime` ran out. Such a failure does not count
+   * as an outage of the store.
+   */
   wasCutShort(call: Call, startedAtMs: number): boolean {
     const { clock, settings } = this.#runtime
     return (

@@ -14,9 +14,10 @@ import { PollTimer, type PollCause } from './poll-timer.js'
 /** The maximum number of concurrent attempts while the number of free permits is unknown. */
 const MAX_INITIAL_ATTEMPTS = 64
 /**
- * Extra waiting time that a caller reports when it is allowed to use permits that this process has reserved
- * for an older caller. The engine admits the caller only if it reports a longer wait than the reservation.
- * The margin covers a refresh of the reservation that reaches the engine first.
+ * Milliseconds that a caller adds to its reported waiting time in order to use permits that this process has
+ * reserved for an older caller. The store lets a caller use reserved permits only if it has waited longer
+ * than the reservation's owner. The margin is needed because a refresh of the reservation may reach the store
+ * first and raise that time.
  */
 const RESERVATION_BYPASS_MARGIN_MS = 200
 
@@ -25,7 +26,9 @@ export interface PermitWaiter extends Call<ResolvedWaitOptions> {
   readonly permits: number
 }
 
-/** The state of a semaphore according to one reply, and any grant in that reply. */
+/**
+ * The permit counts that the store reported for one acquire attempt, and the permits that it granted, if any.
+ */
 export interface PermitAvailability {
   readonly free: number
   /** The time until the next permit expires; `Infinity` if none will, undefined if not reported. */
@@ -34,7 +37,7 @@ export interface PermitAvailability {
   readonly total?: number | undefined
   /** The grant, if the attempt succeeded. */
   readonly grant?: unknown
-  /** The grant's notification hook. The queue uses it to learn when the permits are released or lost. */
+  /** Lets the queue register a listener that is called when the granted permits are released or lost. */
   readonly releasable?: Releasable | undefined
 }
 
@@ -65,7 +68,7 @@ export class PermitQueue {
   readonly #pollTimer: PollTimer
   /** All callers, in arrival order. */
   readonly #callers = new Set<PermitWaiter>()
-  readonly #sleepers: Sleepers<PermitWaiter, WakeReason>
+  readonly #sleepingCallers: Sleepers<PermitWaiter, WakeReason>
   /** The callers with an attempt in flight. */
   readonly #callersInFlight = new Set<PermitWaiter>()
   /** The total permits requested by attempts in flight. */
@@ -88,8 +91,8 @@ export class PermitQueue {
    */
   #reserver: Reserver | undefined
   readonly #backfillRounds = new BackfillRounds<PermitWaiter>()
-  /** Whether a release message has arrived since the head's last reply. */
-  #releaseAnnounced = false
+  /** Whether a release notification has arrived since the first caller's last attempt was answered. */
+  #wasReleaseNotified = false
   /** How many permits exist, as far as replies have shown. */
   #totalPermits = Infinity
 
@@ -104,15 +107,15 @@ export class PermitQueue {
       topic,
       about: 'permits',
       onHint: (hint) => {
-        this.#onHint(hint)
+        this.#onNotification(hint)
       },
     })
-    this.#sleepers = new Sleepers(runtime.clock)
+    this.#sleepingCallers = new Sleepers(runtime.clock)
     this.#pollTimer = new PollTimer({
       clock: runtime.clock,
       isSubscribed: () => this.#subscription.live,
-      sleepers: this.#sleepers,
-      onTimer: () => this.#dispatch(),
+      sleepers: this.#sleepingCallers,
+      onTimer: () => this.#wakeCallersAndUpdateTimer(),
     })
   }
 
@@ -120,7 +123,7 @@ export class PermitQueue {
   join(waiter: PermitWaiter): boolean {
     this.#callers.add(waiter)
     const uncontended =
-      this.#sleepers.size === 0 &&
+      this.#sleepingCallers.size === 0 &&
       this.#callersInFlight.size < MAX_INITIAL_ATTEMPTS &&
       this.#outage.error === undefined
     // A new caller must queue if there is contention. It must also queue while permits are reserved for an
@@ -132,18 +135,18 @@ export class PermitQueue {
 
   /** Sleeps until the caller may make an attempt (`turn`), or until its wait ends. */
   waitForTurn(waiter: PermitWaiter): Promise<WakeReason | 'timeout' | 'interrupted'> {
-    const turn = this.#sleepers.sleep(waiter, waiter.remainingMs)
+    const wakeup = this.#sleepingCallers.sleep(waiter, waiter.remainingMs)
     this.#subscription.subscribe()
-    this.#dispatch()
-    return turn
+    this.#wakeCallersAndUpdateTimer()
+    return wakeup
   }
 
   /** Removes the caller, and unsubscribes if it was the last one. */
   leave(waiter: PermitWaiter): void {
-    const wasReserving = this.#reserver !== undefined && waiter === this.#reservingWaiter
+    const wasReservingWaiter = this.#reserver !== undefined && waiter === this.#reservingWaiter
     this.#callers.delete(waiter)
     this.#unansweredCallers.delete(waiter)
-    if (wasReserving) {
+    if (wasReservingWaiter) {
       this.#reserver?.headChanged()
       this.#backfillRounds.reset()
     }
@@ -151,7 +154,7 @@ export class PermitQueue {
     // next caller must poll.
     if (this.#endAttempt(waiter)) this.#pollTimer.request()
     if (this.#callers.size > 0) {
-      this.#dispatch()
+      this.#wakeCallersAndUpdateTimer()
       return
     }
     this.#pollTimer.stop()
@@ -169,11 +172,11 @@ export class PermitQueue {
       this.#reserver?.headChanged()
     }
     if (releasable !== undefined && this.#backfillRounds.recordGrant(waiter))
-      this.#retryAfterRound(waiter, releasable)
+      this.#retryHeadAfterBackfill(waiter, releasable)
     this.#endAttempt(waiter)
     if (waiter === this.#head) {
       if (grant === undefined) this.#recordHeadRefusal(waiter, free)
-      this.#releaseAnnounced = false
+      this.#wasReleaseNotified = false
     } else if (grant !== undefined) this.#pollIfHeadStarves()
     if (waiter === this.#callerPollingWhileSubscribed && grant !== undefined)
       this.#subscription.checkConnection()
@@ -184,11 +187,14 @@ export class PermitQueue {
     this.#freePermits = free - this.#permitsInFlight
     // The reply did not say when the next permit expires. Request a poll to find out, because some waiters
     // may need more permits than are free.
-    if (nextExpiryMs === undefined && this.#freePermits > 0 && this.#sleepers.size > 0)
+    if (nextExpiryMs === undefined && this.#freePermits > 0 && this.#sleepingCallers.size > 0)
       this.#pollTimer.request()
   }
 
-  /** Backs off after a grant that had expired on arrival, because an immediate retry would expire too. */
+  /**
+   * Records that the granted permits had expired before the reply arrived. The queue backs off, because an
+   * immediate retry would probably have the same result.
+   */
   recordLateGrant(waiter: PermitWaiter): void {
     this.#endAttempt(waiter)
     this.#outage.endOutage()
@@ -207,7 +213,7 @@ export class PermitQueue {
       this.#endAttempt(failedAttempt.call)
       if (maybeApplied(failedAttempt.error)) this.#unansweredCallers.add(failedAttempt.call)
       this.#pollTimer.backOff(this.#outage)
-      this.#sleepers.wakeAll('give-up', this.#outage.shouldGiveUp)
+      this.#sleepingCallers.wakeAll('give-up', this.#outage.shouldGiveUp)
     })
   }
 
@@ -238,27 +244,28 @@ export class PermitQueue {
 
   #wake(waiter: PermitWaiter): void {
     this.#beginAttempt(waiter)
-    this.#sleepers.wake(waiter, 'turn')
+    this.#sleepingCallers.wake(waiter, 'turn')
   }
 
-  #dispatch(): void {
+  #wakeCallersAndUpdateTimer(): void {
     const nowMs = this.#clock.now()
     if (this.#reserver?.reservesPermits === false) this.#backfillRounds.reset()
-    if (this.#sleepers.size > 0 && !this.#pollTimer.isBackingOff(nowMs)) {
+    if (this.#sleepingCallers.size > 0 && !this.#pollTimer.isBackingOff(nowMs)) {
       if (this.#pollTimer.dueCause !== undefined && !this.#isHeadInFlight())
         this.#wakeFirstToPoll(this.#pollTimer.dueCause)
-      // During an outage a single caller probes the engine. Callers with unanswered attempts retry once it
-      // replies.
+      // During an outage, only one caller retries. Once the store replies again, wake the callers whose last
+      // attempt got no reply.
       if (this.#outage.error === undefined)
-        for (const waiter of this.#unansweredCallers) if (this.#sleepers.has(waiter)) this.#wake(waiter)
-      this.#wakeCallersThatFit()
+        for (const waiter of this.#unansweredCallers)
+          if (this.#sleepingCallers.has(waiter)) this.#wake(waiter)
+      this.#wakeSatisfiableCallers()
     }
     this.#updateTimer(nowMs)
   }
 
   /**
-   * Whether the head has an attempt in flight. A caller behind it must not poll meanwhile, or it could take
-   * permits that were freed just after the head's attempt.
+   * Whether the first caller has an attempt in flight. Later callers must not poll until that attempt ends,
+   * or they could overtake the first caller by taking permits that were freed just after its attempt.
    */
   #isHeadInFlight(): boolean {
     const head = this.#head
@@ -267,22 +274,23 @@ export class PermitQueue {
 
   /** Wakes the first sleeping caller, whose attempt shows how many permits are free. */
   #wakeFirstToPoll(cause: PollCause): void {
-    const first = this.#firstSleeper()
-    if (first === undefined) return
-    if (cause !== 'local') publishWakeup(this.#config.runtime, first, cause)
-    this.#callerPollingWhileSubscribed = cause === 'poll' && this.#subscription.live ? first : undefined
-    this.#wake(first)
+    const firstSleeper = this.#firstSleeper()
+    if (firstSleeper === undefined) return
+    if (cause !== 'local') publishWakeup(this.#config.runtime, firstSleeper, cause)
+    this.#callerPollingWhileSubscribed =
+      cause === 'poll' && this.#subscription.live ? firstSleeper : undefined
+    this.#wake(firstSleeper)
   }
 
   /**
    * Wakes the callers for which enough permits are free, in arrival order. If permits are reserved for an
    * earlier, larger request, smaller requests go ahead only when {@link BackfillRounds} allows it.
    */
-  #wakeCallersThatFit(): void {
+  #wakeSatisfiableCallers(): void {
     let overtakenWaiter: PermitWaiter | undefined
     for (const waiter of this.#callers) {
       if (this.#freePermits < 1) return
-      if (!this.#sleepers.has(waiter)) continue
+      if (!this.#sleepingCallers.has(waiter)) continue
       if (waiter.permits <= this.#freePermits) {
         if (overtakenWaiter !== undefined) {
           this.#backfillRounds.admit(waiter)
@@ -304,13 +312,13 @@ export class PermitQueue {
    * Watches the permits of a small request that was allowed to go ahead of a larger one. Once all such small
    * requests have released their permits, the larger request retries. See {@link BackfillRounds}.
    */
-  #retryAfterRound(admittedCaller: PermitWaiter, releasable: Releasable): void {
+  #retryHeadAfterBackfill(admittedCaller: PermitWaiter, releasable: Releasable): void {
     releasable.onceEnded(() => {
       // Defer the retry until the release command has been sent, which happens later in this tick.
       defer(() => {
         if (!this.#backfillRounds.recordRelease(admittedCaller)) return
         this.#pollTimer.request()
-        this.#dispatch()
+        this.#wakeCallersAndUpdateTimer()
       })
     })
   }
@@ -323,7 +331,7 @@ export class PermitQueue {
   #recordHeadRefusal(head: PermitWaiter, free: number): void {
     const { runtime, topic } = this.#config
     const wasOvertaken =
-      this.#releaseAnnounced || (!this.#subscription.live && head.waitedMs >= STARVATION_THRESHOLD_MS)
+      this.#wasReleaseNotified || (!this.#subscription.live && head.waitedMs >= STARVATION_THRESHOLD_MS)
     const freePermitsIgnoringBackfill = this.#backfillRounds.recordHeadRefusal(free)
     if (freePermitsIgnoringBackfill !== undefined) this.#reserver?.recordProgress(freePermitsIgnoringBackfill)
     if (!wasOvertaken) return
@@ -335,16 +343,15 @@ export class PermitQueue {
       subscribed: () => this.#subscription.live,
       retry: () => {
         this.#pollTimer.request()
-        this.#dispatch()
+        this.#wakeCallersAndUpdateTimer()
       },
     })
     this.#reserver.recordOvertaken()
   }
 
   /**
-   * Makes the first caller retry if it has waited long and the queue receives no notifications. Every reply
-   * postpones the next poll, so a stream of successful smaller requests could otherwise keep that caller
-   * asleep.
+   * Makes the first caller retry if it has waited long and the queue receives no notifications. Without this,
+   * the first caller might never poll: every reply to a smaller request postpones the queue's next poll.
    */
   #pollIfHeadStarves(): void {
     if (this.#subscription.live || this.#reserver?.reservesPermits === true) return
@@ -366,21 +373,21 @@ export class PermitQueue {
   }
 
   #firstSleeper(): PermitWaiter | undefined {
-    for (const waiter of this.#callers) if (this.#sleepers.has(waiter)) return waiter
+    for (const waiter of this.#callers) if (this.#sleepingCallers.has(waiter)) return waiter
     return undefined
   }
 
-  /** Runs the poll timer only while callers sleep and no attempt is in flight. */
+  /** Starts the poll timer if callers are sleeping and no attempt is in flight. Otherwise stops the timer. */
   #updateTimer(nowMs: number): void {
-    // No timer is needed while attempts are in flight: `#dispatch` runs again when each attempt ends.
-    if (this.#sleepers.size === 0 || this.#callersInFlight.size > 0) this.#pollTimer.stop()
+    // No timer is needed while attempts are in flight, because this method runs again when each attempt ends.
+    if (this.#sleepingCallers.size === 0 || this.#callersInFlight.size > 0) this.#pollTimer.stop()
     else this.#pollTimer.start(nowMs)
   }
 
-  #onHint(hint: WakeHint): void {
+  #onNotification(hint: WakeHint): void {
     this.#callerPollingWhileSubscribed = undefined
-    this.#releaseAnnounced ||= hint === 'one' || hint === 'all'
+    this.#wasReleaseNotified ||= hint === 'one' || hint === 'all'
     this.#pollTimer.recordHint(hint)
-    this.#dispatch()
+    this.#wakeCallersAndUpdateTimer()
   }
 }

@@ -10,12 +10,12 @@ export const DEFAULT_MAX_POLL_MS = 5_000
 const UNSUBSCRIBED_INITIAL_POLL_MS = 20
 const UNSUBSCRIBED_MAX_POLL_MS = 500
 /**
- * The minimum delay before polling to see whether the holder's TTL has run out. The delay doubles each time
- * such a poll finds that the TTL is still about to run out.
+ * The minimum delay before a poll that checks whether the holder's TTL has expired. The delay doubles each
+ * time such a poll finds the lock still held with almost no TTL left.
  */
 const MIN_EXPIRY_DELAY_MS = 5
 
-/** When a waiter retries if no message wakes it. */
+/** The timing limits for a waiter's next attempt, which apply if no release notification wakes it earlier. */
 export interface RetryPlan {
   /** The time until the next expected expiry; -1 if none is known. */
   readonly expiresInMs: number
@@ -28,7 +28,7 @@ export interface RetryPlan {
   readonly maxDelayMs: number
   /** If set, `maxDelayMs` is a hard limit: a larger `pollInterval` option does not override it. */
   readonly strictMax?: true
-  /** Adds jitter, because many waiters may have the same plan. */
+  /** Set to randomise the poll delay, so that waiters with the same limits do not all poll at once. */
   readonly jitter?: true
 }
 
@@ -51,11 +51,11 @@ interface PollDelay {
   readonly startMs: number
   /** The polling or backoff interval; `Infinity` while subscribed. */
   readonly intervalMs: number
-  /** The upper limit, unless the caller sets `pollInterval`. */
+  /** The longest delay before the poll. A caller's `pollInterval` option replaces this limit. */
   readonly maxDelayMs: number
 }
 
-const DEFAULT_LIMITS: Omit<RetryPlan, 'expiresInMs'> = {
+const DEFAULT_DELAY_LIMITS: Omit<RetryPlan, 'expiresInMs'> = {
   minDelayMs: MIN_EXPIRY_DELAY_MS,
   maxDelayMs: DEFAULT_MAX_POLL_MS,
 }
@@ -67,9 +67,9 @@ const DEFAULT_LIMITS: Omit<RetryPlan, 'expiresInMs'> = {
  */
 export class PollSchedule {
   readonly #isSubscribed: () => boolean
-  #limits = DEFAULT_LIMITS
+  #delayLimits = DEFAULT_DELAY_LIMITS
   #unsubscribedPollIntervalMs = UNSUBSCRIBED_INITIAL_POLL_MS
-  #minDelayMs = MIN_EXPIRY_DELAY_MS
+  #minExpiryDelayMs = MIN_EXPIRY_DELAY_MS
   #expiryAtMs = Infinity
   /** The delay until the next poll. Cleared when the engine replies. */
   #nextPollDelay: PollDelay | undefined
@@ -87,24 +87,27 @@ export class PollSchedule {
   recordReply(
     nowMs: number,
     expiresInMs: number | undefined,
-    limits: Omit<RetryPlan, 'expiresInMs'> = DEFAULT_LIMITS,
+    limits: Omit<RetryPlan, 'expiresInMs'> = DEFAULT_DELAY_LIMITS,
   ): void {
     this.#nextPollDelay = undefined
-    this.#limits = limits
+    this.#delayLimits = limits
     if (expiresInMs === undefined) return
-    if (expiresInMs > this.#minDelayMs) this.#minDelayMs = limits.minDelayMs
+    if (expiresInMs > this.#minExpiryDelayMs) this.#minExpiryDelayMs = limits.minDelayMs
     else if (this.#lastPollCause === 'expiry') {
-      this.#minDelayMs = Math.min(this.#minDelayMs * 2, DEFAULT_MAX_POLL_MS)
-      // Clear the cause, so that one early poll doubles the minimum delay only once.
+      this.#minExpiryDelayMs = Math.min(this.#minExpiryDelayMs * 2, DEFAULT_MAX_POLL_MS)
+      // Clear the cause. Otherwise several replies after a single poll would each double the minimum delay.
       this.#lastPollCause = undefined
     }
-    this.#minDelayMs = Math.max(limits.minDelayMs, this.#minDelayMs)
-    this.#expiryAtMs = expiresInMs < 0 ? Infinity : nowMs + Math.max(expiresInMs + 1, this.#minDelayMs)
+    this.#minExpiryDelayMs = Math.max(limits.minDelayMs, this.#minExpiryDelayMs)
+    this.#expiryAtMs = expiresInMs < 0 ? Infinity : nowMs + Math.max(expiresInMs + 1, this.#minExpiryDelayMs)
   }
 
-  /** Resets the minimum delay, because a message shows that the lock's state has changed. */
+  /**
+   * Records a notification. The lock's state has changed, so the minimum delay before a poll returns to its
+   * initial value.
+   */
   recordMessage(): void {
-    this.#minDelayMs = this.#limits.minDelayMs
+    this.#minExpiryDelayMs = this.#delayLimits.minDelayMs
     this.#lastPollCause = undefined
   }
 
@@ -122,7 +125,7 @@ export class PollSchedule {
     ))
     const { pollMs } = options
     const maxIntervalMs =
-      this.#limits.strictMax === true ? Math.min(maxDelayMs, pollMs ?? Infinity) : (pollMs ?? maxDelayMs)
+      this.#delayLimits.strictMax === true ? Math.min(maxDelayMs, pollMs ?? Infinity) : (pollMs ?? maxDelayMs)
     const pollAtMs = startMs + Math.min(intervalMs, maxIntervalMs)
     return this.#expiryAtMs < pollAtMs && options.backoff === undefined
       ? { atMs: this.#expiryAtMs, cause: 'expiry' }
@@ -137,7 +140,7 @@ export class PollSchedule {
 
   #planDelay(startMs: number, backoff: BackoffPauses | undefined): PollDelay {
     if (backoff !== undefined) return { startMs, intervalMs: backoff.next(), maxDelayMs: Infinity }
-    const { maxDelayMs, minDelayMs, jitter } = this.#limits
+    const { maxDelayMs, minDelayMs, jitter } = this.#delayLimits
     // Without jitter, waiters that were woken together would keep polling together. A waiter that was last
     // woken by its own poll timer is already out of step with the others, and needs no jitter.
     const jitterFactor = jitter === true && this.#lastPollCause !== 'poll' ? 1 - Math.random() / 2 : 1
@@ -149,8 +152,8 @@ export class PollSchedule {
   }
 
   #nextPollIntervalMs(): number {
-    const ms = this.#unsubscribedPollIntervalMs
-    this.#unsubscribedPollIntervalMs = Math.min(ms * 1.5, UNSUBSCRIBED_MAX_POLL_MS)
-    return ms * (0.75 + Math.random() / 2)
+    const intervalMs = this.#unsubscribedPollIntervalMs
+    this.#unsubscribedPollIntervalMs = Math.min(intervalMs * 1.5, UNSUBSCRIBED_MAX_POLL_MS)
+    return intervalMs * (0.75 + Math.random() / 2)
   }
 }

@@ -7,8 +7,8 @@ import { DEFAULT_MAX_POLL_MS, PollSchedule, type ScheduledPoll } from './poll-sc
 import type { Outage } from './outage.js'
 
 /**
- * Why a queue polls the engine. `local` is a change in this process, for which no `wakeup` event is
- * published.
+ * Why a queue polls the store. `local` means that an event in this process, such as a new caller, triggered
+ * the poll. No `wakeup` event is published for that cause.
  */
 export type PollCause = WakeupEvent['cause'] | 'local'
 
@@ -50,12 +50,15 @@ export class PollTimer {
     return nowMs < this.#backoffUntilMs
   }
 
-  /** Makes a poll due because of a change in this process. */
+  /** Requests a poll because of an event in this process, such as the arrival of a new caller. */
   request(): void {
     this.#dueCause ??= 'local'
   }
 
-  /** Makes a poll due after a message, or switches to fast polling when the subscription goes down. */
+  /**
+   * Handles an event of the subscription. A notification requests a poll. If the subscription has gone down,
+   * the queue switches to frequent polling.
+   */
   recordHint(hint: WakeHint): void {
     if (hint === 'down') this.#schedule.recordSubscriptionDown()
     else this.#dueCause = hint === 'resync' ? 'resync' : 'message'
@@ -66,7 +69,10 @@ export class PollTimer {
     this.#dueCause = undefined
   }
 
-  /** Records the reply to a poll. For `expiresInMs`, see {@link PollSchedule.recordReply}. */
+  /**
+   * Records the reply to a poll. `expiresInMs` is the time until the next permit expires, if the reply
+   * reported it.
+   */
   recordReply(expiresInMs: number | undefined): void {
     this.#backoffUntilMs = 0
     this.#schedule.recordReply(this.#dependencies.clock.now(), expiresInMs)
@@ -82,14 +88,14 @@ export class PollTimer {
   /** Sets the timer for the end of the backoff, if any, and otherwise for the next scheduled poll. */
   start(nowMs: number): void {
     const { clock, onTimer } = this.#dependencies
-    const backingOff = this.isBackingOff(nowMs)
-    const ms = (backingOff ? this.#backoffUntilMs : this.#nextPoll(nowMs).atMs) - nowMs
-    const fire = (): void => {
-      if (!backingOff) this.#dueCause ??= this.#takeScheduledPoll(clock.now())
+    const isBackingOff = this.isBackingOff(nowMs)
+    const delayMs = (isBackingOff ? this.#backoffUntilMs : this.#nextPoll(nowMs).atMs) - nowMs
+    const onTimerFired = (): void => {
+      if (!isBackingOff) this.#dueCause ??= this.#takeScheduledPoll(clock.now())
       onTimer()
     }
     this.stop()
-    this.#timer = clock.setTimer(fire, Math.max(0, ms), true)
+    this.#timer = clock.setTimer(onTimerFired, Math.max(0, delayMs), true)
   }
 
   /** Cancels the timer. */
@@ -106,9 +112,9 @@ export class PollTimer {
   }
 
   #nextPoll(nowMs: number): ScheduledPoll {
-    let pollMs = Infinity
+    let shortestPollMs = Infinity
     for (const { options } of this.#dependencies.sleepers)
-      pollMs = Math.min(pollMs, options.pollMs ?? DEFAULT_MAX_POLL_MS)
-    return this.#schedule.next(nowMs, { pollMs })
+      shortestPollMs = Math.min(shortestPollMs, options.pollMs ?? DEFAULT_MAX_POLL_MS)
+    return this.#schedule.next(nowMs, { pollMs: shortestPollMs })
   }
 }

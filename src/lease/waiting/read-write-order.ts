@@ -5,27 +5,29 @@ import { Sleepers } from '../commands/sleep.js'
 import type { Hold } from '../hold/hold.js'
 
 /** Once a writer in this process has waited this long, new readers in this process must wait for it. */
-const HOLD_BACK_DELAY_MS = 50
+const READER_BLOCK_DELAY_MS = 50
 /**
- * The longest time that a writer waits before new readers must wait for it. That time starts at
- * `HOLD_BACK_DELAY_MS`, and doubles whenever blocking readers does not get the writer the lock.
+ * The upper limit for how long a writer waits before new readers are blocked in its favour. The delay starts
+ * at `READER_BLOCK_DELAY_MS`. It doubles each time readers were blocked but the writer still did not acquire
+ * the lock.
  */
-const MAX_HOLD_BACK_DELAY_MS = 5_000
+const MAX_READER_BLOCK_DELAY_MS = 5_000
 /**
  * How long new readers stay blocked after the last local reader has released. If the writer does not get the
  * lock in this time, another process is assumed to hold it.
  */
 const WRITER_GRACE_MS = 50
 /**
- * How long new readers stay blocked for a writer while none of the active readers releases. After this time
- * new readers are admitted again, and the writer relies on its reservation in the store.
+ * The timeout for the active readers to make progress while new readers are blocked for a waiting writer. If
+ * no active reader releases the lock within this time, new readers are admitted again. The writer then relies
+ * on its reservation in the store.
  */
 const READER_STALL_TIMEOUT_MS = 1_000
 
 /** The time limits and callbacks of a {@link ReadWriteOrder}. */
 export interface ReadWriteOrderConfig {
   readonly clock: Clock
-  /** The maximum time for which new readers are held back without a break. */
+  /** The longest continuous time for which new readers are blocked in favour of a waiting writer. */
   readonly maxHoldBackMs: number
   /** The maximum time that a writer waits for the reply to a reader's attempt. */
   readonly attemptTimeoutMs: number
@@ -55,21 +57,21 @@ export class ReadWriteOrder {
    */
   #isReadersTurn = false
   #completedWriteCount = 0
-  /** The time from which new readers are held back. */
-  #holdBackFromMs = Infinity
-  #holdBackDelayMs = HOLD_BACK_DELAY_MS
-  #holdBackTimer: Timer | undefined
+  /** The time at which new readers start being blocked in favour of a waiting writer. */
+  #blockReadersFromMs = Infinity
+  #readerBlockDelayMs = READER_BLOCK_DELAY_MS
+  #readerBlockTimer: Timer | undefined
   /**
    * The latest time until which new readers are blocked for a waiting writer, even if active readers keep
    * releasing.
    */
-  #holdBackDeadlineMs = 0
-  readonly #heldBackReaders: Sleepers<LockCall, 'resume'>
+  #readerBlockDeadlineMs = 0
+  readonly #blockedReaders: Sleepers<LockCall, 'resume'>
   readonly #yieldingWriters: Sleepers<LockCall, 'resume'>
 
   constructor(config: ReadWriteOrderConfig) {
     this.#config = config
-    this.#heldBackReaders = new Sleepers(config.clock)
+    this.#blockedReaders = new Sleepers(config.clock)
     this.#yieldingWriters = new Sleepers(config.clock)
   }
 
@@ -101,43 +103,43 @@ export class ReadWriteOrder {
   }
 
   /**
-   * Records that a reader found the lock busy, which lets waiting writers go next. `writesBefore` is the
-   * value of `completedWrites` when the reader's attempt began. If another write has ended since then, the
-   * readers keep their priority.
+   * Records that a reader found the lock busy, which lets waiting writers go next. `completedWritesAtStart`
+   * is the value of `completedWrites` when the reader's attempt began. If a local writer has released the
+   * lock since then, the result is outdated and the readers keep their priority.
    */
-  recordReaderRefusal(writesBefore: number): void {
-    if (writesBefore >= this.#completedWriteCount) this.#endReadersTurn()
+  recordReaderRefusal(completedWritesAtStart: number): void {
+    if (completedWritesAtStart >= this.#completedWriteCount) this.#endReadersTurn()
   }
 
   /** Counts a writer that found the lock busy as waiting, until its call ends. */
   addWaitingWriter(call: LockCall): void {
     if (this.#waitingWriters.has(call)) return
-    if (this.#waitingWriters.size === 0) this.#holdBackFromMs = this.#now() + this.#holdBackDelayMs
+    if (this.#waitingWriters.size === 0) this.#blockReadersFromMs = this.#now() + this.#readerBlockDelayMs
     this.#waitingWriters.add(call)
     call.onceEnded(() => {
       this.#waitingWriters.delete(call)
-      if (this.#waitingWriters.size === 0) this.#resetHoldBack()
+      if (this.#waitingWriters.size === 0) this.#resetReaderBlocking()
       this.#notifyIfIdle()
     })
   }
 
   /**
-   * Returns whether new readers must wait for a local writer. Starts holding back if a writer has waited long
-   * enough.
+   * Returns whether new readers must wait for a writer in this process. If a writer has waited long enough,
+   * this call starts blocking new readers.
    */
   holdsBackReaders(): boolean {
     if (this.#waitingWriters.size === 0 || this.#isReadersTurn) return false
-    if (this.#holdBackTimer !== undefined) return true
-    if (this.#now() < this.#holdBackFromMs) return false
-    this.#holdBackDeadlineMs = this.#now() + this.#config.maxHoldBackMs
-    this.#holdBackFor(this.#activeReaderCount === 0 ? WRITER_GRACE_MS : this.#stallTimeoutMs())
+    if (this.#readerBlockTimer !== undefined) return true
+    if (this.#now() < this.#blockReadersFromMs) return false
+    this.#readerBlockDeadlineMs = this.#now() + this.#config.maxHoldBackMs
+    this.#blockNewReadersFor(this.#activeReaderCount === 0 ? WRITER_GRACE_MS : this.#stallTimeoutMs())
     return true
   }
 
   /** Waits until readers are admitted again, or until the call times out or is interrupted. */
   async waitForAdmission(call: LockCall): Promise<void> {
     while (this.holdsBackReaders() && !call.fired && !call.overdue)
-      await this.#heldBackReaders.sleep(call, call.remainingMs)
+      await this.#blockedReaders.sleep(call, call.remainingMs)
   }
 
   /**
@@ -167,8 +169,8 @@ export class ReadWriteOrder {
   #onReadEnded(): void {
     this.#activeReaderCount -= 1
     if (this.#waitingWriters.size > 0) {
-      if (this.#holdBackTimer !== undefined)
-        this.#holdBackFor(this.#activeReaderCount === 0 ? WRITER_GRACE_MS : this.#stallTimeoutMs())
+      if (this.#readerBlockTimer !== undefined)
+        this.#blockNewReadersFor(this.#activeReaderCount === 0 ? WRITER_GRACE_MS : this.#stallTimeoutMs())
       if (this.#activeReaderCount === 0) this.#wakeAfterRelease('write')
     }
     this.#notifyIfIdle()
@@ -176,7 +178,7 @@ export class ReadWriteOrder {
 
   /** How long to wait for the next active reader to leave. */
   #stallTimeoutMs(): number {
-    const remainingMs = Math.max(0, this.#holdBackDeadlineMs - this.#now())
+    const remainingMs = Math.max(0, this.#readerBlockDeadlineMs - this.#now())
     return Math.min(READER_STALL_TIMEOUT_MS, remainingMs)
   }
 
@@ -186,7 +188,7 @@ export class ReadWriteOrder {
     this.#isReadersTurn = this.#waitingReaders.size > 0
     if (this.#isReadersTurn) {
       this.#wakeAfterRelease('read')
-      this.#heldBackReaders.wakeAll('resume')
+      this.#blockedReaders.wakeAll('resume')
     }
     this.#notifyIfIdle()
   }
@@ -199,31 +201,32 @@ export class ReadWriteOrder {
     })
   }
 
-  #holdBackFor(ms: number): void {
-    this.#holdBackTimer?.cancel()
-    this.#holdBackTimer = this.#config.clock.setTimer(
+  #blockNewReadersFor(durationMs: number): void {
+    this.#readerBlockTimer?.cancel()
+    this.#readerBlockTimer = this.#config.clock.setTimer(
       () => {
-        // Holding back did not help: another process has the lock, or local readers are slow to leave.
-        this.#holdBackDelayMs = Math.min(this.#holdBackDelayMs * 2, MAX_HOLD_BACK_DELAY_MS)
+        // Blocking new readers did not get the writer the lock. Another process holds it, or the active
+        // readers are slow to release it. Wait longer before blocking readers again.
+        this.#readerBlockDelayMs = Math.min(this.#readerBlockDelayMs * 2, MAX_READER_BLOCK_DELAY_MS)
         this.#admitReaders()
         this.#notifyIfIdle()
       },
-      ms,
+      durationMs,
       true,
     )
   }
 
-  #resetHoldBack(): void {
-    this.#holdBackDelayMs = HOLD_BACK_DELAY_MS
+  #resetReaderBlocking(): void {
+    this.#readerBlockDelayMs = READER_BLOCK_DELAY_MS
     this.#admitReaders()
-    this.#holdBackFromMs = Infinity
+    this.#blockReadersFromMs = Infinity
   }
 
   #admitReaders(): void {
-    this.#holdBackTimer?.cancel()
-    this.#holdBackTimer = undefined
-    this.#holdBackFromMs = this.#now() + this.#holdBackDelayMs
-    this.#heldBackReaders.wakeAll('resume')
+    this.#readerBlockTimer?.cancel()
+    this.#readerBlockTimer = undefined
+    this.#blockReadersFromMs = this.#now() + this.#readerBlockDelayMs
+    this.#blockedReaders.wakeAll('resume')
   }
 
   #notifyIfIdle(): void {
@@ -231,7 +234,7 @@ export class ReadWriteOrder {
     const waitingCount =
       this.#waitingReaders.size +
       this.#waitingWriters.size +
-      this.#heldBackReaders.size +
+      this.#blockedReaders.size +
       this.#yieldingWriters.size
     if (activeCount + waitingCount === 0) this.#config.onIdle()
   }

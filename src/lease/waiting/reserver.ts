@@ -4,7 +4,10 @@ import { ALL_PERMITS, SINGLE_ATTEMPT, type ReservationSet } from '../../engine/o
 import type { CallRuntime } from '../commands/call-runtime.js'
 import type { Call } from '../commands/call.js'
 
-/** A caller that has been overtaken makes a reservation once it has waited this long. */
+/**
+ * How long a caller waits before it reserves the lock or permits in the store. It does so only if other
+ * callers have acquired them ahead of it.
+ */
 export const STARVATION_THRESHOLD_MS = 1_000
 /**
  * A caller that is refused because of a reservation retries after this time, since a reservation expires
@@ -15,9 +18,10 @@ export const RESERVED_RETRY_MS = 500
 const RESERVATION_TTL_MS = 2_000
 const REFRESH_INTERVAL_MS = 250
 /**
- * How often a starving caller requests the reservation while another caller, which has waited longer, has it.
+ * How often a starving caller retries its reservation while the store keeps the reservation of another caller
+ * that has waited longer.
  */
-const TAKEOVER_INTERVAL_MS = 500
+const RESERVATION_RETRY_INTERVAL_MS = 500
 /**
  * After a caller has held or competed for a reservation this long, it sends its reservation command less
  * often, because the current holder is probably a long-running job.
@@ -29,13 +33,16 @@ const SLOW_REFRESH_INTERVAL_MS = 1_000
  * idle until that caller retries.
  */
 const MIN_RETRY_MS = 20
-/** The initial time for which a reservation may block other callers while no holder releases. */
+/**
+ * The initial stall timeout. If no holder releases within this time, a reservation is suspended so that it
+ * stops blocking other callers.
+ */
 const INITIAL_STALL_TIMEOUT_MS = 1_000
 /**
- * The longest time for which a reservation may block other callers without progress, as long as no holder has
- * been seen to release.
+ * The upper limit of the stall timeout, after which a reservation is suspended. This limit applies until some
+ * holder has been seen to release.
  */
-const MAX_STALL_WITHOUT_TURNOVER_MS = 5_000
+const MAX_STALL_WITHOUT_RELEASE_MS = 5_000
 
 /**
  * Returns the waiting time that an attempt sends to the engine. If another caller has reserved the lock, the
@@ -46,7 +53,10 @@ export function waitedMsOf({ options, parent, startedMs, inheritedWaitMs }: Call
   return Math.floor(Math.max(inheritedWaitMs, parent?.waitedMs ?? nowMs - startedMs))
 }
 
-/** The caller for which a local queue reserves: when it began to wait, and how many permits it needs. */
+/**
+ * The waiting caller on whose behalf a lock or permits are reserved. It has the time at which the caller
+ * began to wait, and the number of permits that it needs.
+ */
 export interface ReservingWaiter {
   readonly startedMs: number
   readonly permits: number
@@ -84,12 +94,12 @@ export class Reserver {
   readonly #config: ReserverConfig
   #reservationId: string | undefined
   #overtakenAtMs = -Infinity
-  #behindReaders = false
+  #isBlockedByReaders = false
   /** The last reservation command that was sent. Undefined while no reservation is requested. */
   #lastCommand: { readonly operation: ReservationSet; readonly atMs: number; answered: boolean } | undefined
   /** When the store confirmed this queue's reservation; undefined while the queue has none. */
   #reservedAtMs: number | undefined
-  /** When the first caller first requested the reservation. */
+  /** When the first reservation command was sent for the caller that is now first in the queue. */
   #firstRequestedAtMs: number | undefined
   #stallDetector: StallDetector | undefined
   #timer: Timer | undefined
@@ -107,9 +117,9 @@ export class Reserver {
   /** Records that another caller was served while the queue waited. */
   recordOvertaken(): void {
     this.#overtakenAtMs = this.#config.runtime.clock.now()
-    // If this queue has no reservation yet, request one at once. The caller that was just served may have
-    // given up its reservation.
-    this.#update(this.#reservedAtMs === undefined)
+    // If this queue has no reservation yet, request one at once. The caller that just acquired the lock may
+    // have cancelled its own reservation.
+    this.#updateReservation(this.#reservedAtMs === undefined)
   }
 
   /**
@@ -117,31 +127,34 @@ export class Reserver {
    * as overtaken, because it cannot detect whether new readers keep arriving.
    */
   setBehindReaders(behindReaders: boolean): void {
-    if (behindReaders === this.#behindReaders) return
-    this.#behindReaders = behindReaders
-    this.#update(false)
+    if (behindReaders === this.#isBlockedByReaders) return
+    this.#isBlockedByReaders = behindReaders
+    this.#updateReservation(false)
   }
 
   /** Records that a holder has released. For a semaphore, `free` is the number of free permits. */
-  recordProgress(free?: number): void {
-    this.#stallDetector?.recordProgress(this.#config.runtime.clock.now(), free)
+  recordProgress(freePermits?: number): void {
+    this.#stallDetector?.recordProgress(this.#config.runtime.clock.now(), freePermits)
   }
 
   /** Updates the reservation after the queue's first caller has changed or left. */
   headChanged(): void {
     this.#stallDetector = undefined
     this.#firstRequestedAtMs = undefined
-    this.#update(false)
+    this.#updateReservation(false)
   }
 
-  /** Ends the reservation after a failed attempt: a caller that cannot take the object must not block others. */
+  /**
+   * Cancels the reservation after an attempt has failed with an error. A caller that is unable to acquire the
+   * lock or permits must not block other callers.
+   */
   reset(): void {
     this.#overtakenAtMs = -Infinity
-    this.#behindReaders = false
+    this.#isBlockedByReaders = false
     this.headChanged()
   }
 
-  #update(requestImmediately: boolean): void {
+  #updateReservation(requestImmediately: boolean): void {
     const head = this.#config.head()
     if (head === undefined) {
       this.#cancelReservation()
@@ -150,9 +163,13 @@ export class Reserver {
     }
     const nowMs = this.#config.runtime.clock.now()
     const waitedMs = Math.floor(nowMs - head.startedMs)
-    const wasOvertaken = this.#behindReaders || this.#overtakenAtMs >= head.startedMs
+    const wasOvertaken = this.#isBlockedByReaders || this.#overtakenAtMs >= head.startedMs
     if (wasOvertaken && waitedMs >= STARVATION_THRESHOLD_MS) {
-      this.#refresh({ waitedMs, permits: this.#permitsToReserve(head, nowMs) }, nowMs, requestImmediately)
+      this.#refreshReservation(
+        { waitedMs, permits: this.#permitsToReserve(head, nowMs) },
+        nowMs,
+        requestImmediately,
+      )
       return
     }
     this.#cancelReservation()
@@ -161,9 +178,10 @@ export class Reserver {
 
   /**
    * Returns the `permits` value for the reservation command. Normally this is the number of permits that the
-   * caller needs. While the reservation is suspended to let other callers through, the value is 1 for a
-   * writer, and 0 or negative for a semaphore. A negative value lets only a smaller request replace the
-   * reservation.
+   * caller needs. Special values apply while the reservation is suspended to let other callers through:
+   * - 1, for a writer: readers may enter, but later writers may not.
+   * - 0, for a semaphore: no permits are reserved.
+   * - A negative number, for a semaphore: as for 0, but a smaller request may replace the reservation.
    */
   #permitsToReserve({ permits }: ReservingWaiter, nowMs: number): number {
     const hasReservation = this.#reservedAtMs !== undefined
@@ -181,16 +199,17 @@ export class Reserver {
     return this.#stallDetector.allowsSmallerReservations(nowMs) ? -permits : 0
   }
 
-  #refresh(
+  #refreshReservation(
     request: Pick<ReservationSet, 'waitedMs' | 'permits'>,
     nowMs: number,
     requestImmediately: boolean,
   ): void {
     const command = this.#lastCommand
     const reservedAtMs = this.#reservedAtMs
-    const intervalMs = this.#intervalMs(nowMs)
-    // Resend at once if the request has changed. In particular, the store may still have the longer waiting
-    // time of the previous first caller, which would block the new one.
+    const intervalMs = this.#resendIntervalMs(nowMs)
+    // Resend the reservation at once if its values have changed. In particular, the store may still have the
+    // longer waiting time of a caller that has left the queue, which would block the caller that is now
+    // first.
     const isOutdated =
       command === undefined ||
       request.waitedMs < command.operation.waitedMs ||
@@ -202,10 +221,10 @@ export class Reserver {
     this.#startTimer(nowMs, Math.min(nextRefreshInMs > 0 ? nextRefreshInMs : intervalMs, retryMs))
   }
 
-  #intervalMs(nowMs: number): number {
+  #resendIntervalMs(nowMs: number): number {
     this.#firstRequestedAtMs ??= nowMs
     if (nowMs - this.#firstRequestedAtMs >= SLOW_REFRESH_AFTER_MS) return SLOW_REFRESH_INTERVAL_MS
-    return this.#reservedAtMs === undefined ? TAKEOVER_INTERVAL_MS : REFRESH_INTERVAL_MS
+    return this.#reservedAtMs === undefined ? RESERVATION_RETRY_INTERVAL_MS : REFRESH_INTERVAL_MS
   }
 
   #send(request: Pick<ReservationSet, 'waitedMs' | 'permits'>, nowMs: number): void {
@@ -221,22 +240,22 @@ export class Reserver {
     }
     const command = { operation, atMs: nowMs, answered: false }
     this.#lastCommand = command
-    const settle = (hasReservation: boolean): void => {
+    const recordReservationReply = (hasReservation: boolean): void => {
       command.answered = true
       if (this.#lastCommand !== command || hasReservation === (this.#reservedAtMs !== undefined)) return
       this.#reservedAtMs = hasReservation ? runtime.clock.now() : undefined
-      // Update the reservation without resetting the stall detector. Waiters with high latency can keep
-      // replacing each other's reservation, and a reset each time would hide a stall.
-      this.#update(false)
+      // Update the reservation without resetting the stall timeout. Waiters with high latency can keep
+      // replacing each other's reservation. If each replacement reset the timeout, it would never expire.
+      this.#updateReservation(false)
     }
     const deadlineMs = nowMs + runtime.commands.timeoutMs
     runtime.commands.send(operation, newDelivery(), { deadlineMs, keepAlive: false }).then(
       ({ outcome }) => {
-        settle(outcome === 'ours')
+        recordReservationReply(outcome === 'ours')
       },
       // Treat a failure as not having the reservation. The caller's own acquire attempts report any outage.
       () => {
-        settle(false)
+        recordReservationReply(false)
       },
     )
   }
@@ -255,11 +274,11 @@ export class Reserver {
    * Sets the timer to fire in `ms`, unless it is already set to fire sooner. This avoids creating a timer for
    * every caller of a busy queue.
    */
-  #startTimer(nowMs: number, ms: number): void {
-    if (this.#timerAtMs <= nowMs + ms) return
+  #startTimer(nowMs: number, delayMs: number): void {
+    if (this.#timerAtMs <= nowMs + delayMs) return
     this.#stopTimer()
-    this.#timerAtMs = nowMs + ms
-    this.#timer = this.#config.runtime.clock.setTimer(this.#onTimer, Math.ceil(ms), false)
+    this.#timerAtMs = nowMs + delayMs
+    this.#timer = this.#config.runtime.clock.setTimer(this.#onTimer, Math.ceil(delayMs), false)
   }
 
   #stopTimer(): void {
@@ -270,11 +289,12 @@ export class Reserver {
 
   readonly #onTimer = (): void => {
     this.#stopTimer()
-    this.#update(false)
+    this.#updateReservation(false)
     if (this.#reservedAtMs === undefined) return
     const { head, subscribed, retry } = this.#config
-    // Retry if no notifications arrive. Writers and requests for several permits always retry, because only a
-    // reply shows whether the current holders are making progress.
+    // Make the first caller retry if the queue receives no notifications. A writer, or a caller that needs
+    // several permits, always retries, because only the reply shows whether the current holders are
+    // releasing.
     if (!subscribed() || head()?.permits !== 1) retry()
   }
 }
@@ -287,12 +307,12 @@ export class Reserver {
  *     holding back ──no holder has released──▶ suspended ──time is up, and overtaken again──▶ holding back
  */
 class StallDetector {
-  readonly #maxTimeoutMs: number
-  #timeoutMs = INITIAL_STALL_TIMEOUT_MS
+  readonly #maxStallTimeoutMs: number
+  #stallTimeoutMs = INITIAL_STALL_TIMEOUT_MS
   #phaseEndMs: number
   /** When the reservation was suspended. Undefined while the reservation is blocking other callers. */
-  #stalledAtMs: number | undefined
-  #holdingBackSinceMs: number
+  #suspendedAtMs: number | undefined
+  #blockingSinceMs: number
   /** When another waiter was last seen to have the reservation; undefined while this queue has it. */
   #lostReservationAtMs: number | undefined
   #maxFreePermits = 0
@@ -303,33 +323,35 @@ class StallDetector {
   #hasSeenHoldersRelease: boolean
 
   /**
-   * `repliesNameHolders` is true if the engine's replies identify the holder. Being overtaken then proves
-   * that the previous holder has released.
+   * Starts the first stall timeout. `repliesIdentifyHolder` is true if the store's replies contain the
+   * holder's owner ID. In that case the caller has already seen the holder change, which proves that holders
+   * do release.
    */
-  constructor(nowMs: number, maxTimeoutMs: number, repliesNameHolders: boolean) {
-    this.#maxTimeoutMs = Math.max(maxTimeoutMs, MAX_STALL_WITHOUT_TURNOVER_MS)
-    this.#hasSeenHoldersRelease = repliesNameHolders
-    this.#holdingBackSinceMs = nowMs
+  constructor(nowMs: number, maxTimeoutMs: number, repliesIdentifyHolder: boolean) {
+    this.#maxStallTimeoutMs = Math.max(maxTimeoutMs, MAX_STALL_WITHOUT_RELEASE_MS)
+    this.#hasSeenHoldersRelease = repliesIdentifyHolder
+    this.#blockingSinceMs = nowMs
     this.#phaseEndMs = nowMs + INITIAL_STALL_TIMEOUT_MS
   }
 
   recordProgress(nowMs: number, free: number | undefined): void {
-    if (this.#stalledAtMs !== undefined || this.#lostReservationAtMs !== undefined) return
-    // Count only a new maximum of free permits as progress, because clients that ignore reservations make the
-    // number go up and down. Zero free permits also restarts the timeout, because the reservation then blocks
-    // no caller.
+    if (this.#suspendedAtMs !== undefined || this.#lostReservationAtMs !== undefined) return
+    // The stall timeout restarts only when more permits are free than ever before, because clients that
+    // ignore reservations make the number go up and down. It also restarts when no permits are free, because
+    // the reservation then blocks no caller.
     if (free !== undefined && free > 0 && free <= this.#maxFreePermits) return
     this.#hasSeenHoldersRelease ||=
-      (free ?? 0) > 0 && nowMs - this.#holdingBackSinceMs > INITIAL_STALL_TIMEOUT_MS
+      (free ?? 0) > 0 && nowMs - this.#blockingSinceMs > INITIAL_STALL_TIMEOUT_MS
     this.#maxFreePermits = Math.max(this.#maxFreePermits, free ?? 0)
-    this.#phaseEndMs = nowMs + this.#timeoutMs
+    this.#phaseEndMs = nowMs + this.#stallTimeoutMs
   }
 
   /** Pauses the stall timeout while another waiter has the reservation. */
   excludeDisplacedTime(nowMs: number, hasReservation: boolean): void {
-    const displacedMs = this.#stalledAtMs === undefined ? nowMs - (this.#lostReservationAtMs ?? nowMs) : 0
-    this.#phaseEndMs += displacedMs
-    this.#holdingBackSinceMs += displacedMs
+    const timeWithoutReservationMs =
+      this.#suspendedAtMs === undefined ? nowMs - (this.#lostReservationAtMs ?? nowMs) : 0
+    this.#phaseEndMs += timeWithoutReservationMs
+    this.#blockingSinceMs += timeWithoutReservationMs
     this.#lostReservationAtMs = hasReservation ? undefined : nowMs
   }
 
@@ -338,25 +360,28 @@ class StallDetector {
    * suspension, so that the callers that the reservation blocked can acquire first.
    */
   allowsSmallerReservations(nowMs: number): boolean {
-    return nowMs >= (this.#stalledAtMs ?? Infinity) + INITIAL_STALL_TIMEOUT_MS
+    return nowMs >= (this.#suspendedAtMs ?? Infinity) + INITIAL_STALL_TIMEOUT_MS
   }
 
-  /** Advances the state machine to `nowMs`, and returns whether the reservation is suspended. */
+  /**
+   * Returns whether the reservation is suspended at `nowMs`. If the current timeout has elapsed, it first
+   * suspends or resumes the reservation.
+   */
   isSuspended(nowMs: number, overtakenAtMs: number): boolean {
-    if (nowMs < this.#phaseEndMs) return this.#stalledAtMs !== undefined
-    if (this.#stalledAtMs === undefined) this.#stalledAtMs = nowMs
-    else if (overtakenAtMs < this.#stalledAtMs) return true
+    if (nowMs < this.#phaseEndMs) return this.#suspendedAtMs !== undefined
+    if (this.#suspendedAtMs === undefined) this.#suspendedAtMs = nowMs
+    else if (overtakenAtMs < this.#suspendedAtMs) return true
     else {
-      this.#stalledAtMs = undefined
-      this.#holdingBackSinceMs = nowMs
+      this.#suspendedAtMs = undefined
+      this.#blockingSinceMs = nowMs
       this.#maxFreePermits = 0
-      this.#timeoutMs = Math.min(
-        2 * this.#timeoutMs,
-        this.#hasSeenHoldersRelease ? this.#maxTimeoutMs : MAX_STALL_WITHOUT_TURNOVER_MS,
+      this.#stallTimeoutMs = Math.min(
+        2 * this.#stallTimeoutMs,
+        this.#hasSeenHoldersRelease ? this.#maxStallTimeoutMs : MAX_STALL_WITHOUT_RELEASE_MS,
       )
     }
-    this.#phaseEndMs = nowMs + this.#timeoutMs
-    return this.#stalledAtMs !== undefined
+    this.#phaseEndMs = nowMs + this.#stallTimeoutMs
+    return this.#suspendedAtMs !== undefined
   }
 }
 
@@ -375,31 +400,31 @@ export interface Releasable {
  */
 export class BackfillRounds<W extends { readonly permits: number }> {
   /**
-   * The small requests that were admitted in the current round. Each stays here until it is refused or
-   * releases its permits.
+   * The callers with small requests that were allowed to go ahead of the large request. A caller is removed
+   * when its attempt fails or it releases its permits.
    */
   readonly #admittedCallers = new Map<W, 'trying' | 'holding'>()
-  #canStart = false
+  #canStartRound = false
   /**
    * Whether the reply to the large request's attempt will show a reliable number of free permits. It is
    * unreliable if a small request was acquiring or releasing permits at the same time.
    */
-  #countIsReliable = true
+  #isFreeCountReliable = true
   /**
-   * Whether any small request has been allowed to go ahead. If so, permits have been free while the
-   * reservation was in place.
+   * Whether any small request has been allowed to go ahead of the large request since the last reset. If so,
+   * at least one permit has been free during the reservation.
    */
   #anyRoundStarted = false
 
   /** Whether a new batch of small requests may go ahead of the large request. */
   get canStart(): boolean {
-    return this.#canStart && this.#admittedCallers.size === 0
+    return this.#canStartRound && this.#admittedCallers.size === 0
   }
 
   /** Records that a small request is allowed to go ahead of the large request. */
   admit(waiter: W): void {
     this.#admittedCallers.set(waiter, 'trying')
-    this.#canStart = this.#countIsReliable = false
+    this.#canStartRound = this.#isFreeCountReliable = false
     this.#anyRoundStarted = true
   }
 
@@ -424,28 +449,31 @@ export class BackfillRounds<W extends { readonly permits: number }> {
    */
   recordRelease(waiter: W): boolean {
     if (!this.#admittedCallers.delete(waiter)) return false
-    this.#countIsReliable = false
+    this.#isFreeCountReliable = false
     return this.#admittedCallers.size === 0
   }
 
-  /** Records that the large request begins an attempt. */
+  /** Records that the caller with the large request is starting an acquire attempt. */
   recordHeadAttempt(): void {
-    this.#canStart = false
-    this.#countIsReliable = ![...this.#admittedCallers.values()].includes('trying')
+    this.#canStartRound = false
+    this.#isFreeCountReliable = ![...this.#admittedCallers.values()].includes('trying')
   }
 
   /**
-   * Records that the large request did not get its permits. Returns the number of free permits plus those
-   * that the admitted small requests hold, or undefined if that number is unreliable. Adding them keeps the
-   * releases of small requests from counting as progress, which would hide a stall.
+   * Records that the large request did not get its permits. Returns the number of permits that are free or
+   * held by the small requests that went ahead, or undefined if that number is unreliable. Their permits
+   * count as free, so that releasing them is not mistaken for progress by the other holders.
    */
-  recordHeadRefusal(free: number): number | undefined {
-    if (!this.#countIsReliable) return undefined
-    this.#canStart = this.#admittedCallers.size === 0
-    const total = [...this.#admittedCallers.keys()].reduce((sum, { permits }) => sum + permits, free)
-    // Treat a total of 0 as unreliable. A small request's lease ends locally shortly before the store frees
-    // its permits, so the count may be too low.
-    return this.#anyRoundStarted && total < 1 ? undefined : total
+  recordHeadRefusal(freePermits: number): number | undefined {
+    if (!this.#isFreeCountReliable) return undefined
+    this.#canStartRound = this.#admittedCallers.size === 0
+    const freeOrBorrowedPermits = [...this.#admittedCallers.keys()].reduce(
+      (sum, { permits }) => sum + permits,
+      freePermits,
+    )
+    // Treat a total of 0 as unreliable once a small request has gone ahead. Its lease ends in this process
+    // shortly before the store frees its permits, so those permits may be missing from the total.
+    return this.#anyRoundStarted && freeOrBorrowedPermits < 1 ? undefined : freeOrBorrowedPermits
   }
 
   /**
@@ -453,8 +481,8 @@ export class BackfillRounds<W extends { readonly permits: number }> {
    * being admitted.
    */
   reset(): void {
-    if (this.#admittedCallers.size > 0) this.#countIsReliable = false
+    if (this.#admittedCallers.size > 0) this.#isFreeCountReliable = false
     this.#admittedCallers.clear()
-    this.#canStart = this.#anyRoundStarted = false
+    this.#canStartRound = this.#anyRoundStarted = false
   }
 }

@@ -7,7 +7,10 @@ export interface WakeupSubscriptionConfig {
   readonly displayName: string
   /** The topic to subscribe to; undefined if nothing is published. */
   readonly topic: Topic | undefined
-  /** What the messages are about, for the diagnostic when subscribing fails. */
+  /**
+   * What the notifications are about. The text is used in the diagnostic event that reports a failure to
+   * subscribe.
+   */
   readonly about: 'releases' | 'permits' | 'the count'
   /** Called for each message, and when the subscription goes down or becomes live. */
   readonly onHint: (hint: WakeHint) => void
@@ -67,8 +70,8 @@ export class WakeupSubscription {
 
   /** Tests the subscriber connection after a missed message, and reports a diagnostic if it was dead. */
   checkConnection(): void {
-    void this.#subscription?.check?.().then((alive) => {
-      if (!alive)
+    void this.#subscription?.check?.().then((isConnectionAlive) => {
+      if (!isConnectionAlive)
         diagnose(
           this.#config.displayName,
           'link-silent',
@@ -79,9 +82,9 @@ export class WakeupSubscription {
 
   /** Counts the other connections that subscribe to the topic. Resolves to undefined if that is unknown. */
   async countOtherSubscribers(): Promise<number | undefined> {
-    const count =
+    const subscriberCount =
       this.#topic === undefined ? undefined : await this.#config.pubSub.subscriberCount?.(this.#topic)
-    return count === undefined ? undefined : Math.max(0, count - (this.#live ? 1 : 0))
+    return subscriberCount === undefined ? undefined : Math.max(0, subscriberCount - (this.#live ? 1 : 0))
   }
 
   /** Closes the subscription. A later `subscribe` opens a new one. */

@@ -22,8 +22,8 @@ interface HoldNode {
 }
 
 /**
- * The calls that were already checked for a deadlock. One check per call is enough, because a cycle is found
- * when its last call is checked.
+ * The calls that were already checked for a deadlock. One check per call is enough, because a deadlock is
+ * found when the call that completes the cycle is checked.
  */
 const checkedCalls = new WeakSet<LockCall>()
 
@@ -55,8 +55,9 @@ function addToGraph(nodes: Map<string, HoldNode[]>, hold: Hold, call: LockCall):
 /** Returns the locks that the caller holds through enclosing callbacks. */
 export function enclosingHolds({ callerPath }: LockCall): ReadonlySet<Hold> {
   const holds = new Set<Hold>()
-  for (const step of leasesOn(callerPath?.entered))
-    if (step.lease?.live === true && typeOf(step.target).shared === undefined) holds.add(step.lease.hold)
+  for (const enclosingLease of leasesOn(callerPath?.entered))
+    if (enclosingLease.lease?.live === true && typeOf(enclosingLease.target).shared === undefined)
+      holds.add(enclosingLease.lease.hold)
   return holds
 }
 
@@ -73,8 +74,8 @@ function edgesFrom(
   // left out of the graph.
   if (group !== undefined) return []
   return (nodes.get(target.name) ?? []).flatMap(({ holder: hold, calls }) => {
-    const bothReads = typeOf(target).isReadLock === true && typeOf(hold.target).isReadLock === true
-    return sameLock(hold.target, target) && !bothReads
+    const areBothReadLocks = typeOf(target).isReadLock === true && typeOf(hold.target).isReadLock === true
+    return sameLock(hold.target, target) && !areBothReadLocks
       ? calls.map((next) => ({ call, holder: hold, next }))
       : []
   })
@@ -107,10 +108,10 @@ function warnOfCycle(cycle: readonly WaitEdge[]): void {
     call.markWarned()
   }
   const descriptions = cycle.map(({ call, holder: hold }, i) => {
-    // Each caller holds the lock that the previous call waits for.
-    const heldLock = cycle.at(i - 1)?.holder ?? hold
+    // Each call in the cycle was made while holding the lock that the previous call is waiting for.
+    const callersHold = cycle.at(i - 1)?.holder ?? hold
     return printable(
-      `'${call.displayName}' at ${String(call.site ?? SITE_NOT_CAPTURED)} while holding '${heldLock.target.displayName}'`,
+      `'${call.displayName}' at ${String(call.site ?? SITE_NOT_CAPTURED)} while holding '${callersHold.target.displayName}'`,
     )
   })
   const message =

@@ -14,23 +14,25 @@ const OPPOSITE_SIDE: Readonly<Partial<Record<Target['type'], Target['type']>>> =
 }
 const NOT_HELD_PHRASE = 'is not held right now'
 
-/** Every `Holdfast` of this process, by the id that its owners begin with. */
-const runtimes = new Map<string, WeakRef<LockRuntime>>()
-const finalizer = new FinalizationRegistry<string>((id) => runtimes.delete(id))
+/**
+ * Every `Holdfast` in this process, by client ID. Each owner ID starts with the client ID of its instance.
+ */
+const runtimesByClientId = new Map<string, WeakRef<LockRuntime>>()
+const runtimeFinalizer = new FinalizationRegistry<string>((id) => runtimesByClientId.delete(id))
 
 /** Registers a `Holdfast`, so that warnings from any instance in this process can name its call sites. */
 export function registerRuntime(runtime: LockRuntime): void {
-  runtimes.set(runtime.clientId, new WeakRef(runtime))
-  finalizer.register(runtime, runtime.clientId)
+  runtimesByClientId.set(runtime.clientId, new WeakRef(runtime))
+  runtimeFinalizer.register(runtime, runtime.clientId)
 }
 
 /** The call site at which this process acquired a lock as `owner`, if it did. */
 function callSiteOfOwner(owner: string): string | undefined {
-  const runtime = runtimes.get(owner.slice(0, owner.indexOf(':')))?.deref()
+  const runtime = runtimesByClientId.get(owner.slice(0, owner.indexOf(':')))?.deref()
   const hold = runtime?.watchdog.holds().find((candidate) => candidate.owner === owner)
   if (hold === undefined) return undefined
-  const origins = hold.leases.flatMap((lease) => (lease instanceof HeldLease ? (lease.origin ?? []) : []))
-  return String(origins[0] ?? SITE_NOT_CAPTURED)
+  const callSites = hold.leases.flatMap((lease) => (lease instanceof HeldLease ? (lease.origin ?? []) : []))
+  return String(callSites[0] ?? SITE_NOT_CAPTURED)
 }
 
 /**
@@ -74,8 +76,8 @@ async function describeLock(runtime: HolderInfoRuntime, target: Target): Promise
 }
 
 async function describeOwner({ holderInfoCache }: HolderInfoRuntime, owner: string): Promise<string> {
-  const origin = callSiteOfOwner(owner)
-  if (origin !== undefined) return `${owner}, which is this process at ${origin}`
+  const callSite = callSiteOfOwner(owner)
+  if (callSite !== undefined) return `${owner}, which is this process at ${callSite}`
   await holderInfoCache.fetchRecord(owner)
   const holderInfo = holderInfoCache.describe(owner)
   const printableOwner = printable(owner)

@@ -8,7 +8,7 @@ import type { CallSite } from '../commands/call-sites.js'
 import type { Hold } from '../hold/hold.js'
 
 /** How long `close()` may wait for unreleased leases or permits before a warning is emitted. */
-const WARN_AFTER_MS = 1_000
+const CLOSE_WARNING_DELAY_MS = 1_000
 /** The maximum number of leases and permit grants that the warning lists. */
 const MAX_LISTED_GRANTS = 3
 const CLOCK_STOPPED_ADVICE =
@@ -24,30 +24,32 @@ export function warnIfCloseBlocks(runtime: LockRuntime): () => void {
   const cancel = (): void => {
     for (const timer of timers) timer.cancel()
   }
-  const report = (message: string | undefined): void => {
+  const emitWarning = (message: string | undefined): void => {
     if (message === undefined) return
     cancel()
     warn('HOLDFAST_LEFT_OPEN', printable(message))
   }
-  const watchClock = (): void => {
+  const watchForStoppedClock = (): void => {
     const lastClockReadingMs = clock.now()
-    const check = (): void => {
-      if (clock.now() !== lastClockReadingMs) watchClock()
+    const checkClockAdvanced = (): void => {
+      if (clock.now() !== lastClockReadingMs) watchForStoppedClock()
       else
-        report(
-          `${describeLeftOpen(runtime) ?? 'close() is waiting for running work to end'}. ${CLOCK_STOPPED_ADVICE}`,
+        emitWarning(
+          `${describeUnreleasedGrants(runtime) ?? 'close() is waiting for running work to end'}. ${CLOCK_STOPPED_ADVICE}`,
         )
     }
     // A manual clock's timers do not keep the process alive, so use the system clock; otherwise the process
     // would exit without the warning.
-    timers.add(systemClock.setTimer(check, WARN_AFTER_MS, true))
+    timers.add(systemClock.setTimer(checkClockAdvanced, CLOSE_WARNING_DELAY_MS, true))
   }
-  timers.add(clock.setTimer(() => report(describeLeftOpen(runtime)), WARN_AFTER_MS, false))
-  if (clock !== systemClock) watchClock()
+  timers.add(
+    clock.setTimer(() => emitWarning(describeUnreleasedGrants(runtime)), CLOSE_WARNING_DELAY_MS, false),
+  )
+  if (clock !== systemClock) watchForStoppedClock()
   return cancel
 }
 
-function describeLeftOpen(runtime: LockRuntime): string | undefined {
+function describeUnreleasedGrants(runtime: LockRuntime): string | undefined {
   const descriptions = [...describeOpenGrants(runtime)]
   if (descriptions.length === 0) return undefined
   const moreSuffix =
@@ -82,7 +84,7 @@ export function warnOfForgottenLeases({ grantedAtMs, leases }: Hold, nowMs: numb
     if (!(lease instanceof HeldLease) || lease.origin === undefined || lease.running || lease.signalRead)
       continue
     if (nowMs - lease.checkedAtMs >= FORGOTTEN_AFTER_MS)
-      warnOfForgotten(
+      warnOfForgottenGrant(
         { subject: `The lease of '${lease.lock}'`, displayName: lease.lock, origin: lease.origin },
         SIGNAL_ADVICE,
       )
@@ -90,12 +92,13 @@ export function warnOfForgottenLeases({ grantedAtMs, leases }: Hold, nowMs: numb
 }
 
 /**
- * Warns about unleased permits held for a long time. They never expire, so only their holder can free them.
+ * Warns about permits of a plain semaphore that have been held for a long time. Such permits have no lease
+ * and never expire, so they stay taken until they are released.
  */
 export function warnOfForgottenPermits(openGrants: Iterable<UnleasedPermits>, nowMs: number): void {
   for (const { running, grantedAtMs, displayName, origin } of openGrants)
     if (!running && nowMs - grantedAtMs >= FORGOTTEN_AFTER_MS)
-      warnOfForgotten({ subject: `A permit of '${displayName}'`, displayName, origin }, '')
+      warnOfForgottenGrant({ subject: `A permit of '${displayName}'`, displayName, origin }, '')
 }
 
 const SIGNAL_ADVICE = '. If it is held on purpose, listen to lease.signal to detect a loss'
@@ -107,7 +110,7 @@ interface ForgottenGrant {
   readonly origin: CallSite | string
 }
 
-function warnOfForgotten({ subject, displayName, origin }: ForgottenGrant, advice: string): void {
+function warnOfForgottenGrant({ subject, displayName, origin }: ForgottenGrant, advice: string): void {
   const site = String(origin)
   if (reportedSites.has(site)) return
   reportedSites.add(site)

@@ -29,7 +29,7 @@ export class WaitMonitor {
    * The locks, semaphores and latches for which a warning is being prepared. This prevents a second warning
    * while the holders are being fetched.
    */
-  readonly #keysBeingDescribed = new Set<string>()
+  readonly #keysWithPendingWarning = new Set<string>()
   /**
    * Removes the listener for the closing of the store's client. The listener is added when a call first has
    * to wait.
@@ -46,7 +46,7 @@ export class WaitMonitor {
     )
     this.#runtime = runtime
     this.#calls = calls
-    this.#periodicCheck = new PeriodicCheck(runtime.clock, intervalMs, () => this.#check())
+    this.#periodicCheck = new PeriodicCheck(runtime.clock, intervalMs, () => this.#checkWaitingCalls())
   }
 
   /** Starts monitoring. Called whenever a call has to wait. */
@@ -65,13 +65,13 @@ export class WaitMonitor {
     this.#unsubscribe = undefined
   }
 
-  #check(): boolean {
+  #checkWaitingCalls(): boolean {
     this.#failCallsOnClosedClients()
     const calls = this.#calls().filter(({ parent, fired }) => parent === undefined && !fired)
     const lockCalls = calls.filter((call) => call instanceof LockCall)
     warnOfDeadlocks(lockCalls.filter(({ waitedMs }) => waitedMs >= CHECK_INTERVAL_MS))
     checkForSelfWaits(this.#runtime, lockCalls)
-    for (const group of this.#groupLongWaits(calls)) void this.#warn(group)
+    for (const group of this.#groupLongWaits(calls)) void this.#warnOfLongWait(group)
     if (calls.length > 0) return true
     this.#unsubscribe?.()
     this.#unsubscribe = undefined
@@ -87,7 +87,7 @@ export class WaitMonitor {
     if (longWait === 0) return []
     const groups = new Map<string, Call[]>()
     for (const call of calls) {
-      if (call.warned || call.waitsIndefinitely || this.#keysBeingDescribed.has(keyOf(call))) continue
+      if (call.warned || call.waitsIndefinitely || this.#keysWithPendingWarning.has(keyOf(call))) continue
       const group = groups.get(keyOf(call))
       if (group !== undefined) group.push(call)
       // Calls are ordered by age, so each group starts with its longest waiter.
@@ -96,25 +96,26 @@ export class WaitMonitor {
     return [...groups.values()].slice(0, MAX_WARNINGS_PER_CHECK)
   }
 
-  async #warn(group: readonly Call[]): Promise<void> {
+  async #warnOfLongWait(group: readonly Call[]): Promise<void> {
     const [first] = group
     if (first === undefined) return
     const { objectKind, displayName } = first
-    this.#keysBeingDescribed.add(keyOf(first))
+    this.#keysWithPendingWarning.add(keyOf(first))
     const pendingDescription =
       first instanceof LockCall ? describeHolders(this.#runtime, first) : first.describeBlocker(this.#runtime)
-    const status = await pendingDescription.catch(
+    const blockerDescription = await pendingDescription.catch(
       (error: unknown) => `could not be inspected (${String(error)})`,
     )
-    this.#keysBeingDescribed.delete(keyOf(first))
-    // The call may have ended meanwhile. A later check then reports the next waiter.
+    this.#keysWithPendingWarning.delete(keyOf(first))
+    // The call may have ended while the holders were being fetched. If so, a later check warns about the next
+    // waiting call.
     if (first.ended || first.fired) return
     for (const call of group) call.markWarned()
     const sites = [...new Set(group.map(({ site }) => String(site ?? SITE_NOT_CAPTURED)))]
     const callCountSuffix = group.length > 1 ? ` (${String(group.length)} calls in this process)` : ''
-    const seconds = String(Math.round(first.waitedMs / 1_000))
+    const waitedSeconds = String(Math.round(first.waitedMs / 1_000))
     const message =
-      `Waiting for ${objectKind} '${displayName}' for ${seconds} s at ${sites.slice(0, MAX_LISTED_SITES).join(', ')}${callCountSuffix}: it ${status}. ` +
+      `Waiting for ${objectKind} '${displayName}' for ${waitedSeconds} s at ${sites.slice(0, MAX_LISTED_SITES).join(', ')}${callCountSuffix}: it ${blockerDescription}. ` +
       lockOrderAdvice(first) +
       'If such waits are expected, raise the longWait option, or set it to 0 to turn this warning off'
     diagnose(displayName, 'long-wait', message)
@@ -123,9 +124,9 @@ export class WaitMonitor {
 
   /** Ends the calls that cannot succeed because their client was closed. */
   #failCallsOnClosedClients(): void {
-    const closed = this.#runtime.commands.engine.closed === true
+    const isClientClosed = this.#runtime.commands.engine.closed === true
     for (const call of this.#calls()) {
-      if (call.parent !== undefined || !call.isBlockedByClosedClient(closed)) continue
+      if (call.parent !== undefined || !call.isBlockedByClosedClient(isClientClosed)) continue
       const error = new EngineError('The client was closed', { kind: 'closed', outcome: 'not-applied' })
       call.fire(toUnavailableError(error, call.displayName, call.noun))
     }

@@ -15,8 +15,9 @@ const REMEDY_BY_KIND = {
 } as const
 
 /**
- * Warns once about each call that has waited `lockWatchdogTimeout` for something this process holds: a lock
- * from `acquire()`, or the permits of an outer lease. If the holder awaits that call, it is deadlocked.
+ * Warns about calls that may be waiting for their own process. Such a call has waited for
+ * `lockWatchdogTimeout`, and this process holds the lock through `acquire()` or holds the permits that the
+ * call needs. If the holder awaits the call, that is a deadlock. Each call is checked once.
  */
 export function checkForSelfWaits(runtime: LockRuntime, calls: readonly LockCall[]): void {
   const checkedKeys = new Set<string>()
@@ -25,19 +26,24 @@ export function checkForSelfWaits(runtime: LockRuntime, calls: readonly LockCall
     // Check only the first waiter for each lock, because scanning all holds is slow.
     const { objectKind, target } = call
     const key = `${objectKind} ${target.name}`
-    if (!checkedKeys.has(key)) checkCall(runtime, call)
+    if (!checkedKeys.has(key)) checkCallForSelfWait(runtime, call)
     checkedKeys.add(key)
   }
 }
 
-function checkCall(runtime: LockRuntime, call: LockCall): void {
-  const holder =
-    typeOf(call.target).shared === undefined ? findManualLease(runtime, call) : findPermitLease(runtime, call)
-  if (holder === undefined) return
-  warnOfSelfWait(call, holder)
+function checkCallForSelfWait(runtime: LockRuntime, call: LockCall): void {
+  const blockingLease =
+    typeOf(call.target).shared === undefined
+      ? findManuallyAcquiredLease(runtime, call)
+      : findPermitLease(runtime, call)
+  if (blockingLease === undefined) return
+  warnOfSelfWait(call, blockingLease)
 }
 
-/** Warns that a call waits for something this process holds, in a running callback or through `acquire()`. */
+/**
+ * Warns that a call is waiting for a lock or permits that this process already holds. The holder is either a
+ * running callback or code that called `acquire()`.
+ */
 export function warnOfSelfWait(call: Call, holder: Pick<HeldLease, 'running' | 'origin'>): void {
   call.markWarned()
   const { displayName, objectKind } = call
@@ -53,7 +59,7 @@ export function warnOfSelfWait(call: Call, holder: Pick<HeldLease, 'running' | '
  * Finds a lease from `acquire()` on any lock that the call wants. Leases with a running callback are skipped,
  * because waits inside a callback are detected through the async context.
  */
-function findManualLease(runtime: LockRuntime, { target, group }: LockCall): HeldLease | undefined {
+function findManuallyAcquiredLease(runtime: LockRuntime, { target, group }: LockCall): HeldLease | undefined {
   for (const member of group?.locks ?? [{ runtime, target }])
     for (const lease of blockingLeases(member)) if (needsManualRelease(lease)) return lease
   return undefined
@@ -70,28 +76,29 @@ function needsManualRelease(lease: HeldLease): boolean {
 function blockingLeases({ runtime, target }: LockGroup['locks'][number]): readonly HeldLease[] {
   return runtime.watchdog
     .holds()
-    .filter((hold) => sameLock(hold.target, target) && !areBothReads(hold.target, target))
+    .filter((hold) => sameLock(hold.target, target) && !areBothReadLocks(hold.target, target))
     .flatMap(({ leases }) => leases.filter((lease) => lease instanceof HeldLease))
 }
 
 /** Whether both targets are read locks, which do not block each other. */
-function areBothReads(heldTarget: Target, requestedTarget: Target): boolean {
+function areBothReadLocks(heldTarget: Target, requestedTarget: Target): boolean {
   return typeOf(requestedTarget).isReadLock === true && heldTarget.type === requestedTarget.type
 }
 
 /**
- * Finds a permit lease of this process that may be blocking the call. A lease of the same semaphore that
- * encloses the call is preferred. Otherwise a lease from `acquire()` is returned, if such leases together
+ * Finds a lease in this process whose permits may be blocking the call. It first looks for a lease whose
+ * callback made the call. Otherwise it returns a lease from `acquire()`, but only if those leases together
  * leave too few permits for the call.
  */
 function findPermitLease(
   runtime: LockRuntime,
   { target, callerPath, permitCount, permits }: LockCall,
 ): HeldLease | undefined {
-  for (const step of leasesOn(callerPath?.entered))
-    if (step.lease?.live === true && sameLock(step.target, target)) return step.lease
+  for (const enclosingLease of leasesOn(callerPath?.entered))
+    if (enclosingLease.lease?.live === true && sameLock(enclosingLease.target, target))
+      return enclosingLease.lease
   const manualLeases = blockingLeases({ runtime, target }).filter(needsManualRelease)
-  const total = permitCount?.total ?? target.total ?? Infinity
+  const totalPermits = permitCount?.total ?? target.total ?? Infinity
   const heldPermitCount = manualLeases.reduce((sum, { hold }) => sum + hold.owner.split(',').length, 0)
-  return total - heldPermitCount < permits ? manualLeases[0] : undefined
+  return totalPermits - heldPermitCount < permits ? manualLeases[0] : undefined
 }

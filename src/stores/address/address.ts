@@ -26,7 +26,7 @@ export interface MemoryAddress {
 /** A parsed address of any supported store. */
 export type Address = RedisAddress | PostgresAddress | MysqlAddress | ZooKeeperAddress | MemoryAddress
 
-const SCHEMES =
+const SUPPORTED_SCHEMES_TEXT =
   'redis://, rediss://, valkey://, valkeys://, redis+sentinel://, redis+cluster://, unix://, ' +
   'postgres://, mysql://, mariadb://, zookeeper://, zookeepers:// or memory:'
 
@@ -69,7 +69,7 @@ export function parseAddress(input: string, env: NodeJS.ProcessEnv = process.env
   if (typeof input !== 'string') throw invalidAddress(`must be a string, but is ${describeValue(input)}`)
   const text = stripQuotes(input).replace(/^jdbc:/i, '')
   const scheme = /^([^:]*):/.exec(text)?.[1]?.toLowerCase() ?? ''
-  if (scheme === 'memory') return memoryAddress(trimEnd(text).slice('memory:'.length))
+  if (scheme === 'memory') return parseMemoryAddress(trimEnd(text).slice('memory:'.length))
   if (/^((redis|valkey)(s?(\+sentinel|\+cluster)?|\+unix|\+socket)|unix)$/.test(scheme))
     return parseRedisAddress(splitAddress(text))
   if (/^(postgres|postgresql|postgis)$/.test(scheme)) return parsePostgresAddress(splitAddress(text), env)
@@ -78,7 +78,7 @@ export function parseAddress(input: string, env: NodeJS.ProcessEnv = process.env
   const [, mistake] = COMMON_MISTAKES.find(([pattern]) => pattern.test(text)) ?? []
   throw invalidAddress(
     mistake ??
-      `must begin with ${SCHEMES}. For any other connection, create a client and pass it to new Holdfast(client)`,
+      `must begin with ${SUPPORTED_SCHEMES_TEXT}. For any other connection, create a client and pass it to new Holdfast(client)`,
   )
 }
 
@@ -95,7 +95,7 @@ export function parseAddressOf<Store extends Address['store']>(
   throw invalidAddress(`is for ${address.store}, but must be for ${stores.join(' or ')}`)
 }
 
-function memoryAddress(name: string): MemoryAddress {
+function parseMemoryAddress(name: string): MemoryAddress {
   const looksLikePath = /[/\\]|^[.~]|\.(db|sqlite3?|json|lock|pid)$/i.test(name)
   const message =
     'The name after memory: looks like a path, but no file is used and other processes do not see these locks. ' +

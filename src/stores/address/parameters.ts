@@ -13,7 +13,7 @@ export interface Caveat {
   readonly effect: string
   /** How to get the intended effect with every driver. */
   readonly remedy: string
-  /** Which part of the locks' location the parameter appears to select. */
+  /** The part of the store's address that the parameter appears to set. */
   readonly selects: 'host' | 'port' | 'database' | 'schema' | 'table'
 }
 
@@ -36,24 +36,24 @@ export interface AddressWarning {
   readonly aboutSchema?: boolean
 }
 
-const IGNORED = 'is ignored'
-const readOnlyBy = (driver: string): string =>
+const IGNORED_EFFECT = 'is ignored'
+const describeSingleDriverEffect = (driver: string): string =>
   `is read only by ${driver}, so other clients may use other locks`
-const HOST = { selects: 'host', remedy: 'write the host after the //' } as const
-const PORT = { selects: 'port', remedy: 'write host:port' } as const
-const DATABASE = { selects: 'database', remedy: 'write the database after the slash' } as const
-const SCHEMA = {
+const HOST_CAVEAT = { selects: 'host', remedy: 'write the host after the //' } as const
+const PORT_CAVEAT = { selects: 'port', remedy: 'write host:port' } as const
+const DATABASE_CAVEAT = { selects: 'database', remedy: 'write the database after the slash' } as const
+const SCHEMA_CAVEAT = {
   selects: 'schema',
   remedy: "name the schema in the option table: 'schema.holdfast_locks'",
 } as const
-const MYSQL_SOCKET = {
+const MYSQL_SOCKET_CAVEAT = {
   selects: 'host',
   remedy: 'write the socket as the host: mysql://%2Ftmp%2Fmysql.sock/app',
 } as const
 
-const TABLE = {
+const TABLE_CAVEAT = {
   selects: 'table',
-  effect: IGNORED,
+  effect: IGNORED_EFFECT,
   remedy: 'use the option table, or --table in the shell',
 } as const
 
@@ -61,10 +61,14 @@ const TABLE = {
 export const REDIS_PARAMETERS: ParameterTable = {
   consumed: ['username', 'password', 'family'],
   caveats: {
-    host: { ...HOST, effect: 'is read only by ioredis, and only if the address has no host' },
-    port: { ...PORT, effect: 'is read only by ioredis, and only if the address has no port' },
-    path: { selects: 'host', effect: readOnlyBy('ioredis'), remedy: 'write unix:///path/to/redis.sock' },
-    database: { ...DATABASE, effect: IGNORED },
+    host: { ...HOST_CAVEAT, effect: 'is read only by ioredis, and only if the address has no host' },
+    port: { ...PORT_CAVEAT, effect: 'is read only by ioredis, and only if the address has no port' },
+    path: {
+      selects: 'host',
+      effect: describeSingleDriverEffect('ioredis'),
+      remedy: 'write unix:///path/to/redis.sock',
+    },
+    database: { ...DATABASE_CAVEAT, effect: IGNORED_EFFECT },
   },
 }
 
@@ -100,18 +104,18 @@ export const POSTGRES_PARAMETERS: ParameterTable = {
     ...['prepareThreshold', 'reWriteBatchedInserts', 'stringtype', 'useUnicode', 'characterEncoding'],
   ],
   caveats: {
-    dbname: { ...DATABASE, effect: readOnlyBy('postgres.js') },
-    database: { ...DATABASE, effect: readOnlyBy('postgres.js') },
+    dbname: { ...DATABASE_CAVEAT, effect: describeSingleDriverEffect('postgres.js') },
+    database: { ...DATABASE_CAVEAT, effect: describeSingleDriverEffect('postgres.js') },
     search_path: {
-      ...SCHEMA,
-      effect: readOnlyBy('postgres.js'),
-      remedy: `write options=-csearch_path%3Dschema, or ${SCHEMA.remedy}`,
+      ...SCHEMA_CAVEAT,
+      effect: describeSingleDriverEffect('postgres.js'),
+      remedy: `write options=-csearch_path%3Dschema, or ${SCHEMA_CAVEAT.remedy}`,
     },
-    role: { ...SCHEMA, effect: readOnlyBy('postgres.js') },
-    schema: { ...SCHEMA, effect: IGNORED },
-    currentSchema: { ...SCHEMA, effect: IGNORED },
-    schema_search_path: { ...SCHEMA, effect: IGNORED },
-    table: TABLE,
+    role: { ...SCHEMA_CAVEAT, effect: describeSingleDriverEffect('postgres.js') },
+    schema: { ...SCHEMA_CAVEAT, effect: IGNORED_EFFECT },
+    currentSchema: { ...SCHEMA_CAVEAT, effect: IGNORED_EFFECT },
+    schema_search_path: { ...SCHEMA_CAVEAT, effect: IGNORED_EFFECT },
+    table: TABLE_CAVEAT,
   },
 }
 
@@ -122,12 +126,12 @@ export const POSTGRES_PARAMETERS: ParameterTable = {
 export const MYSQL_PARAMETERS: ParameterTable = {
   consumed: ['user', 'password', 'database', 'host', 'port', 'socket', 'table'],
   caveats: {
-    host: { ...HOST, effect: IGNORED },
-    port: { ...PORT, effect: IGNORED },
-    database: { ...DATABASE, effect: IGNORED },
-    socket: { ...MYSQL_SOCKET, effect: IGNORED },
-    socketPath: { ...MYSQL_SOCKET, effect: readOnlyBy('mysql2') },
-    table: TABLE,
+    host: { ...HOST_CAVEAT, effect: IGNORED_EFFECT },
+    port: { ...PORT_CAVEAT, effect: IGNORED_EFFECT },
+    database: { ...DATABASE_CAVEAT, effect: IGNORED_EFFECT },
+    socket: { ...MYSQL_SOCKET_CAVEAT, effect: IGNORED_EFFECT },
+    socketPath: { ...MYSQL_SOCKET_CAVEAT, effect: describeSingleDriverEffect('mysql2') },
+    table: TABLE_CAVEAT,
   },
 }
 
@@ -141,8 +145,8 @@ export function driverParameters(
 
 /**
  * Returns a warning for each parameter that appears to select where locks are stored, but that drivers may
- * ignore. There is no warning if the parameter has the same value as the host, port or database in
- * `selected`, which the address uses anyway.
+ * ignore. `selected` has the host, port and database that the address really uses. A parameter that repeats
+ * one of those values causes no warning.
  */
 export function caveatWarnings(
   parameters: readonly Parameter[],

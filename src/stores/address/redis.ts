@@ -99,29 +99,31 @@ export function parseRedisAddress(parts: AddressParts): RedisAddress {
   checkParameterNames(kind, others)
   const commonFields = {
     store: 'redis',
-    ...loginOf(parts, others),
+    ...resolveCredentials(parts, others),
     // Redis cannot negotiate TLS, so the mode `prefer` is treated as requiring TLS.
     tls: tls?.mode === 'disable' || tls?.mode === 'allow' ? undefined : tls,
     tlsProfile: IOREDIS_PROFILES.find((name) => name === parameterValue(parts.parameters, 'tls')),
-    family: familyOf(others),
+    family: parseIpFamily(others),
     warnings: warnings.map((message) => ({ message })),
   } as const
-  if (kind === 'socket') return { ...commonFields, ...socketOf(parts, others, commonFields.tls), kind }
-  const hosts = serversOf(parts, kind === 'sentinel' ? SENTINEL_PORT : DEFAULT_PORT)
+  if (kind === 'socket')
+    return { ...commonFields, ...parseSocketFields(parts, others, commonFields.tls), kind }
+  const hosts = parseServers(parts, kind === 'sentinel' ? SENTINEL_PORT : DEFAULT_PORT)
   const scheme = commonFields.tls === undefined ? 'redis' : 'rediss'
   const origin = `${kind === 'server' ? scheme : `${scheme}+${kind}`}://${hosts.map(formatHost).join(',')}`
   const networkFields = { ...commonFields, hosts, display: origin + parts.path }
-  if (kind === 'sentinel') return { ...networkFields, kind, ...sentinelsOf(parts.path.slice(1), others) }
-  const database = databaseOf(parts.path.slice(1))
+  if (kind === 'sentinel')
+    return { ...networkFields, kind, ...parseSentinelFields(parts.path.slice(1), others) }
+  const database = parseDatabaseNumber(parts.path.slice(1))
   if (kind === 'cluster') return { ...networkFields, kind, database }
   if (hosts.length > 1)
     throw invalidAddress('has several hosts, which need redis+sentinel:// or redis+cluster://')
   const caveats = caveatWarnings(others, REDIS_PARAMETERS, { ...hosts[0], database })
-  const url = urlOf(
+  const url = buildClientUrl(
     { ...parts, scheme, parameters: driverParameters(others, REDIS_PARAMETERS) },
     commonFields,
   )
-  const tlsWithName = commonFields.tls && withServerName(commonFields.tls, parts)
+  const tlsWithServerName = commonFields.tls && withServerName(commonFields.tls, parts)
   const redirected = others.some(({ name }) => ['host', 'port', 'path'].includes(name))
   return {
     ...networkFields,
@@ -129,7 +131,7 @@ export function parseRedisAddress(parts: AddressParts): RedisAddress {
     database,
     url,
     redirected,
-    tls: tlsWithName,
+    tls: tlsWithServerName,
     warnings: [...commonFields.warnings, ...caveats],
   }
 }
@@ -165,7 +167,7 @@ function checkParameterNames(kind: RedisAddressKind, parameters: readonly Parame
 }
 
 /** Returns the credentials. As in ioredis, those before the `@` take precedence over query parameters. */
-function loginOf(parts: AddressParts, parameters: readonly Parameter[]): Credentials {
+function resolveCredentials(parts: AddressParts, parameters: readonly Parameter[]): Credentials {
   const { user, password } = credentialsOf(parts)
   return {
     username: nonEmpty(user) ?? parameterValue(parameters, 'username'),
@@ -174,22 +176,24 @@ function loginOf(parts: AddressParts, parameters: readonly Parameter[]): Credent
 }
 
 /**
- * Builds the URL to pass to the client library. If the address has its full credentials before the `@`, that
- * text is copied unchanged. The clients strip line breaks from it, which they could not do if the line breaks
- * were percent-encoded.
+ * Builds the URL to pass to the client library. If the address has its full credentials before the `@`, they
+ * are copied without re-encoding. Client libraries strip stray line breaks from credentials, but only if the
+ * line breaks are not percent-encoded.
  */
-function urlOf(parts: AddressParts, { username = '', password }: Credentials): string {
-  // Leave the credentials out of a URL that has no host. A URL with credentials needs a host, and ioredis
-  // would prefer an added host to the `host` query parameter.
+function buildClientUrl(parts: AddressParts, { username = '', password }: Credentials): string {
+  // Leave the credentials out if the URL has no host. Including them would require adding a host, and ioredis
+  // would then ignore the `host` query parameter.
   if (parts.hosts === '') return joinAddress({ ...parts, login: undefined })
   const urlCredentials = credentialsOf(parts)
-  const isComplete =
+  const urlHasAllCredentials =
     nonEmpty(urlCredentials.password) === password && (urlCredentials.user ?? '') === username
-  const login = isComplete ? parts.login : [username, password ?? ''].map(encodeURIComponent).join(':')
+  const login = urlHasAllCredentials
+    ? parts.login
+    : [username, password ?? ''].map(encodeURIComponent).join(':')
   return joinAddress({ ...parts, login })
 }
 
-function familyOf(parameters: readonly Parameter[]): number | undefined {
+function parseIpFamily(parameters: readonly Parameter[]): number | undefined {
   const family = parameterValue(parameters, 'family')?.replace(/^IPv/i, '')
   if (family === undefined) return undefined
   if (!/^[046]$/.test(family))
@@ -197,7 +201,7 @@ function familyOf(parameters: readonly Parameter[]): number | undefined {
   return Number(family)
 }
 
-function serversOf(parts: AddressParts, defaultPort: number): Host[] {
+function parseServers(parts: AddressParts, defaultPort: number): Host[] {
   return hostsOf(parts).map(({ host, port }, i) => {
     // Reject a port without a host. In `redis://:1234`, the digits are more likely a password than a port.
     if (host === '' && port !== undefined) throw invalidHost(i)
@@ -205,7 +209,7 @@ function serversOf(parts: AddressParts, defaultPort: number): Host[] {
   })
 }
 
-function socketOf(
+function parseSocketFields(
   { hosts, path }: AddressParts,
   parameters: readonly Parameter[],
   tls: Tls | undefined,
@@ -213,7 +217,7 @@ function socketOf(
   if (hosts !== '' || path.length < 2)
     throw invalidAddress('of a Unix socket must have the form unix:///path/to/redis.sock?db=0')
   if (tls !== undefined) throw invalidAddress('asks for TLS, which Redis does not offer on a Unix socket')
-  const database = databaseOf(parameterValue(parameters, 'db') ?? '')
+  const database = parseDatabaseNumber(parameterValue(parameters, 'db') ?? '')
   return {
     hosts: [],
     path: percentDecode(path),
@@ -222,21 +226,22 @@ function socketOf(
   }
 }
 
-function sentinelsOf(
+function parseSentinelFields(
   path: string,
   parameters: readonly Parameter[],
 ): { readonly name: string; readonly database: number; readonly sentinel: Credentials } {
-  const slash = path.lastIndexOf('/')
-  const [name, database] = slash < 0 ? [path, ''] : [path.slice(0, slash), path.slice(slash + 1)]
+  const lastSlashIndex = path.lastIndexOf('/')
+  const [name, database] =
+    lastSlashIndex < 0 ? [path, ''] : [path.slice(0, lastSlashIndex), path.slice(lastSlashIndex + 1)]
   if (name === '') throw invalidAddress('must name the primary after the Sentinels (…/mymaster)')
   const sentinel = {
     username: parameterValue(parameters, 'sentinelUsername'),
     password: parameterValue(parameters, 'sentinelPassword'),
   }
-  return { name: percentDecode(name), database: databaseOf(database), sentinel }
+  return { name: percentDecode(name), database: parseDatabaseNumber(database), sentinel }
 }
 
-function databaseOf(text: string): number {
+function parseDatabaseNumber(text: string): number {
   if (/^\d{0,9}$/.test(text)) return Number(text)
   throw invalidAddress(
     'must give the database as a number (…/2). A socket is written as unix:///path/to/redis.sock',

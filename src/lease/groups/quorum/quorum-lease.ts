@@ -17,7 +17,7 @@ import { sameLock } from '../../targets/target.js'
 export interface QuorumLeaseConfig {
   readonly lock: QuorumLockConfig
   readonly owner: string
-  /** The fixed lease time; undefined if the members' watchdogs renew the votes. */
+  /** The fixed lease time. Undefined if the lease on each member server is renewed by a watchdog. */
   readonly leaseMs: number | undefined
   readonly maxHoldMs: number
   /** The outer lease of the same lock, if this lease is nested. */
@@ -31,19 +31,19 @@ export interface QuorumLeaseConfig {
 export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolder {
   readonly #runtime: LockRuntime
   readonly #config: QuorumLeaseConfig
-  /** The votes by member index. A lost vote stays until it is replaced. */
-  readonly #votes: Map<number, HeldLease>
+  /** The lease on each server, by member index. A lost lease stays in the map until it is replaced. */
+  readonly #leaseByMemberIndex: Map<number, HeldLease>
   /**
    * Maps each vote (the lease on one server) to that server's member index. Lost votes stay in the map, so
    * that `successorOf` can find their replacements.
    */
-  readonly #memberIndexByVote = new WeakMap<HeldLease, number>()
-  readonly #recoveries = new Map<number, VoteRecovery>()
+  readonly #memberIndexByLease = new WeakMap<HeldLease, number>()
+  readonly #recoveryByMemberIndex = new Map<number, VoteRecovery>()
   /**
-   * The pending releases of votes that never became part of this lease. Each promise resolves to the owners
-   * that it released.
+   * The pending releases of single-server leases that were granted but never added to this quorum lease. Each
+   * promise resolves to the owners that it released.
    */
-  readonly #uncountedReleases: Promise<readonly ReleasedOwner[]>[] = []
+  readonly #unusedVoteReleases: Promise<readonly ReleasedOwner[]>[] = []
 
   constructor(runtime: LockRuntime, config: QuorumLeaseConfig, votes: ReadonlyMap<number, HeldLease>) {
     const { lock, owner, maxHoldMs } = config
@@ -51,24 +51,26 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolde
     super(runtime, { type: 'redLock', displayName, owner, quorum, maxHoldMs }, [...votes.values()])
     this.#runtime = runtime
     this.#config = config
-    this.#votes = new Map(votes)
-    for (const [index, vote] of votes) this.#registerVote(vote, index)
+    this.#leaseByMemberIndex = new Map(votes)
+    for (const [index, vote] of votes) this.#registerMemberLease(vote, index)
     this.onMemberLost = (lostVote) => {
-      for (const [index, vote] of this.#votes) if (vote === lostVote) this.startRecovery(index)
+      for (const [index, vote] of this.#leaseByMemberIndex) if (vote === lostVote) this.startRecovery(index)
     }
     this.onLost = () => {
       this.#endRecoveries()
     }
-    for (const [index, vote] of this.#votes) if (!vote.live) this.startRecovery(index)
+    for (const [index, vote] of this.#leaseByMemberIndex) if (!vote.live) this.startRecovery(index)
   }
 
   /**
-   * The time in milliseconds until fewer than a majority of votes remain; undefined while watchdogs renew
-   * them.
+   * The time in milliseconds until the lock is no longer held on a majority of the servers. Undefined while
+   * watchdogs are renewing the lock.
    */
   get majorityRemainingMs(): number | undefined {
     if (this.#config.leaseMs === undefined && !this.renewalStopped) return undefined
-    const remainingTimes = [...this.#votes.values()].map(({ remaining }) => remaining).sort((a, b) => b - a)
+    const remainingTimes = [...this.#leaseByMemberIndex.values()]
+      .map(({ remaining }) => remaining)
+      .sort((a, b) => b - a)
     return Math.floor(remainingTimes[this.quorum - 1] ?? 0)
   }
 
@@ -77,29 +79,33 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolde
    * the majority intact if another vote is lost later.
    */
   addVote(vote: HeldLease, index: number): void {
-    this.#recoveries.delete(index)
-    if (!this.addMember(vote, this.#votes.get(index))) {
+    this.#recoveryByMemberIndex.delete(index)
+    if (!this.addMember(vote, this.#leaseByMemberIndex.get(index))) {
       this.releaseUncountedVote(vote)
       return
     }
-    this.#votes.set(index, vote)
-    this.#registerVote(vote, index)
+    this.#leaseByMemberIndex.set(index, vote)
+    this.#registerMemberLease(vote, index)
     if (this.renewalStopped) vote.letExpire()
   }
 
-  /** Releases a vote that arrived too late to count, because the lease has ended. */
+  /** Releases a lease that one server granted too late, after this quorum lease had ended. */
   releaseUncountedVote(vote: HeldLease): void {
-    this.#uncountedReleases.push(vote.release().then((outcome) => (outcome === 'released' ? [vote] : [])))
+    this.#unusedVoteReleases.push(vote.release().then((outcome) => (outcome === 'released' ? [vote] : [])))
   }
 
-  /** Undoes an unanswered attempt that may have won a vote, because the lease has ended. */
+  /**
+   * Undoes an acquire attempt that a server never answered but may have granted. Called when this quorum
+   * lease has ended.
+   */
   undoUnanswered(member: QuorumMember, { owner, undo }: UnansweredAttempt): void {
-    this.#uncountedReleases.push(Promise.resolve([{ owner, location: member }]))
+    this.#unusedVoteReleases.push(Promise.resolve([{ owner, location: member }]))
     undo()
   }
 
   /**
-   * Starts recovering the vote on member `index`. If the lease has ended, only undoes the unanswered attempt.
+   * Starts reacquiring the lock on the server at `index`. If this quorum lease has already ended, it only
+   * undoes the `unanswered` acquire attempt.
    */
   startRecovery(index: number, unanswered?: UnansweredAttempt): void {
     const { lock, outer } = this.#config
@@ -115,10 +121,10 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolde
       member,
       index,
       outer,
-      lostVote: this.#votes.get(index),
+      lostVote: this.#leaseByMemberIndex.get(index),
       unanswered,
     }
-    this.#recoveries.set(index, new VoteRecovery(this.#runtime, config))
+    this.#recoveryByMemberIndex.set(index, new VoteRecovery(this.#runtime, config))
   }
 
   /**
@@ -130,21 +136,22 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolde
       (member) => member.runtime === runtime && sameLock(member.target, target),
     )
     if (index < 0) return undefined
-    const vote = this.#votes.get(index)
+    const vote = this.#leaseByMemberIndex.get(index)
     return vote?.live === true ? vote : null
   }
 
   successorOf(vote: HeldLease): HeldLease | undefined {
-    return this.#votes.get(this.#memberIndexByVote.get(vote) ?? -1)
+    return this.#leaseByMemberIndex.get(this.#memberIndexByLease.get(vote) ?? -1)
   }
 
-  /** Checks with the servers that a majority of the votes has been held without a gap. Never rejects. */
+  /** Asks the servers whether a majority of them still holds the lock for this lease. Never rejects. */
   async confirmMajority(): Promise<boolean> {
     return (await this.#runOnMajority((vote) => vote.ensureTtl(1))) === undefined
   }
 
   /**
-   * Releases all votes, and resolves as soon as a majority is released. The rest finish in the background.
+   * Releases the lock on all servers, and resolves as soon as a majority has released it. The other releases
+   * finish in the background.
    */
   protected override releaseMembers(): Promise<ReleaseOutcome> {
     this.#endRecoveries()
@@ -157,8 +164,10 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolde
           const majorityOutcome = this.#majorityOutcome(finishedReleases)
           if (majorityOutcome !== undefined) resolve(majorityOutcome)
           else if (finishedReleases.length === releases.length)
-            void Promise.all(this.#uncountedReleases)
-              .then((otherOwners) => correctSameServerOutcomes(finishedReleases, otherOwners.flat()))
+            void Promise.all(this.#unusedVoteReleases)
+              .then((ownersPerRelease) =>
+                correctSameServerOutcomes(finishedReleases, ownersPerRelease.flat()),
+              )
               .then((correctedReleases) => {
                 resolve(this.#majorityOutcome(correctedReleases) ?? worstOutcome(correctedReleases))
               })
@@ -167,16 +176,16 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolde
   }
 
   #endRecoveries(): void {
-    for (const recovery of this.#recoveries.values()) recovery.end()
-    this.#recoveries.clear()
+    for (const recovery of this.#recoveryByMemberIndex.values()) recovery.end()
+    this.#recoveryByMemberIndex.clear()
   }
 
-  #registerVote(vote: HeldLease, index: number): void {
-    this.#memberIndexByVote.set(vote, index)
+  #registerMemberLease(vote: HeldLease, index: number): void {
+    this.#memberIndexByLease.set(vote, index)
     vote.voteFor(this)
   }
 
-  /** The outcome on which a quorum of members agrees, if any. */
+  /** Returns `released` or `still-held` if a majority of the servers reports it, and otherwise undefined. */
   #majorityOutcome(finishedReleases: readonly MemberRelease[]): ReleaseOutcome | undefined {
     const countOutcomes = (...acceptedOutcomes: readonly ReleaseOutcome[]): number =>
       finishedReleases.filter(({ outcome }) => acceptedOutcomes.includes(outcome)).length
@@ -184,30 +193,30 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolde
     return countOutcomes('released', 'still-held') >= this.quorum ? 'still-held' : undefined
   }
 
-  override async ensureTtl(ms: number): Promise<void> {
-    const results = await this.#runOnMajority((vote) => vote.ensureTtl(ms))
+  override async ensureTtl(minTtlMs: number): Promise<void> {
+    const results = await this.#runOnMajority((vote) => vote.ensureTtl(minTtlMs))
     if (results !== undefined) {
       this.assertLive()
-      const size = this.#config.lock.members.length
-      throw createQuorumError({ displayName: this.lock, quorum: this.quorum, size }, results)
+      const memberCount = this.#config.lock.members.length
+      throw createQuorumError({ displayName: this.lock, quorum: this.quorum, size: memberCount }, results)
     }
   }
 
   /**
-   * Runs `action` on every vote. Resolves to undefined once a quorum succeeds, and otherwise to all the
-   * results.
+   * Runs `action` on the lease of each server. Resolves to undefined as soon as it has succeeded on a
+   * majority. Otherwise resolves to the results of all servers.
    */
   #runOnMajority(action: (vote: HeldLease) => Promise<void>): Promise<readonly MemberResult[] | undefined> {
     return new Promise((resolve) => {
       const results: MemberResult[] = []
-      const { size } = this.#votes
+      const { size } = this.#leaseByMemberIndex
       const recordResult = (result: MemberResult): void => {
         results.push(result)
         const grantedCount = results.filter(({ outcome }) => outcome === 'granted').length
         if (grantedCount >= this.quorum) resolve(undefined)
         else if (results.length === size) resolve(results)
       }
-      for (const [member, vote] of this.#votes)
+      for (const [member, vote] of this.#leaseByMemberIndex)
         action(vote).then(
           () => {
             recordResult({ member, outcome: 'granted' })
@@ -221,7 +230,7 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolde
 }
 
 function worstOutcome(finishedReleases: readonly MemberRelease[]): ReleaseOutcome {
-  for (const candidate of ['unknown', 'stolen', 'expired'] as const)
-    if (finishedReleases.some(({ outcome }) => outcome === candidate)) return candidate
+  for (const failureOutcome of ['unknown', 'stolen', 'expired'] as const)
+    if (finishedReleases.some(({ outcome }) => outcome === failureOutcome)) return failureOutcome
   return 'unknown'
 }

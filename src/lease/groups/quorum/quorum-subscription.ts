@@ -18,7 +18,7 @@ export function createQuorumPubSub(lock: QuorumLockConfig, contender: Contender)
 function subscribeOnAllMembers(lock: QuorumLockConfig, listener: (hint: WakeHint) => void): Subscription {
   const notifiedMembers = new Set<number>()
   const subscribedMembers = new Set<number>()
-  const onHint = (index: number, hint: WakeHint): void => {
+  const onMemberNotification = (index: number, hint: WakeHint): void => {
     if (hint === 'down') {
       notifiedMembers.delete(index)
       if (subscribedMembers.delete(index) && subscribedMembers.size === lock.quorum - 1) listener('down')
@@ -35,12 +35,12 @@ function subscribeOnAllMembers(lock: QuorumLockConfig, listener: (hint: WakeHint
     if (topic === undefined) return []
     return [
       runtime.commands.engine.subscribe(topic, (hint) => {
-        onHint(index, hint)
+        onMemberNotification(index, hint)
       }),
     ]
   })
-  // Count the members that never publish releases. If the remaining members are fewer than a quorum, the
-  // subscription cannot work, and its failure is not reported.
+  // Count the servers that never publish releases. If too few servers remain for a majority, the subscription
+  // can never work. That is expected, so it is marked `silent` and causes no diagnostic event.
   const nonPublishingMemberCount = subscriptions.filter((subscription) => subscription.silent).length
   return {
     live: whenMajoritySubscribed(lock, subscriptions, subscribedMembers),
@@ -63,13 +63,13 @@ function whenMajoritySubscribed(
   subscribedMembers: Set<number>,
 ): Promise<boolean> {
   return new Promise((resolve) => {
-    let failedCount = 0
+    let failedSubscriptionCount = 0
     subscriptions.forEach(({ live }, index) => {
       void live.then((isLive) => {
         if (isLive) subscribedMembers.add(index)
-        else failedCount += 1
+        else failedSubscriptionCount += 1
         if (subscribedMembers.size >= lock.quorum) resolve(true)
-        else if (failedCount > lock.members.length - lock.quorum) resolve(false)
+        else if (failedSubscriptionCount > lock.members.length - lock.quorum) resolve(false)
       })
     })
   })

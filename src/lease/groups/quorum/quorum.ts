@@ -18,18 +18,18 @@ export interface QuorumLockConfig {
   readonly key: string
 }
 
-/** One server's instance of a quorum lock. */
+/** One server of a quorum lock, and the lock on that server. */
 export interface QuorumMember {
   readonly runtime: LockRuntime
   readonly target: Target
 }
 
-/** One member's response to an attempt. */
+/** One server's response to an attempt to acquire a quorum lock. */
 export interface Vote {
   readonly result: MemberResult
   /** The member's lease, if it granted the lock. */
   readonly lease?: HeldLease
-  /** Set if the member is busy: its holder's remaining TTL, or -1 if there is none. */
+  /** Set if another owner holds the lock on this server: the remaining TTL, or -1 if the lock has no TTL. */
   readonly ttlMs?: number
 }
 
@@ -43,14 +43,14 @@ const MIN_MEMBER_TIMEOUT_MS = 50
 const MAX_MEMBER_TIMEOUT_MS = 500
 
 /**
- * Returns how long an attempt waits for a member: a small fraction of the lease, so that a hung member cannot
- * use it up.
+ * Returns how long an acquire attempt waits for one server. The default is a small fraction of the lease
+ * time, so that the lease does not run out while the attempt waits for a hung server.
  */
 export function memberTimeoutMs(lock: QuorumLockConfig, leaseMs: number | undefined): number {
   if (lock.memberTimeoutMs !== undefined) return lock.memberTimeoutMs
-  const leaseFractionMs = initialTtlMs(lock, leaseMs) / 10
+  const tenthOfTtlMs = initialTtlMs(lock, leaseMs) / 10
   const commandTimeoutMs = Math.min(...lock.members.map(({ runtime }) => runtime.settings.commandTimeout))
-  return Math.min(commandTimeoutMs, MAX_MEMBER_TIMEOUT_MS, Math.max(MIN_MEMBER_TIMEOUT_MS, leaseFractionMs))
+  return Math.min(commandTimeoutMs, MAX_MEMBER_TIMEOUT_MS, Math.max(MIN_MEMBER_TIMEOUT_MS, tenthOfTtlMs))
 }
 
 /**

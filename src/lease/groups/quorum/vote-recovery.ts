@@ -7,12 +7,15 @@ import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { RetryDelays } from '../../commands/retry.js'
 
 /**
- * How often a nested quorum lease checks whether its outer lease has reacquired the lock on a missing server.
- * The check sends no command, so it can be frequent.
+ * How often a nested quorum lease checks whether its outer lease has reacquired the lock on a server where it
+ * was lost. The check sends no command, so it can be frequent.
  */
 const OUTER_LEASE_POLL_MS = 1_000
 
-/** The part of a quorum lease that vote recovery uses. Implemented by `HeldQuorumLease`. */
+/**
+ * The part of a quorum lease that is needed to reacquire the lock on one server. Implemented by
+ * `HeldQuorumLease`.
+ */
 export interface VoteHolder {
   readonly owner: string
   readonly live: boolean
@@ -24,7 +27,7 @@ export interface VoteHolder {
   undoUnanswered(member: QuorumMember, attempt: UnansweredAttempt): void
 }
 
-/** Describes the vote that a quorum lease is missing. */
+/** Identifies a quorum lease, and the server on which it must reacquire the lock. */
 export interface VoteRecoveryConfig {
   readonly lease: VoteHolder
   readonly lock: QuorumLockConfig
@@ -32,9 +35,9 @@ export interface VoteRecoveryConfig {
   readonly index: number
   /** The outer lease of the same lock, if the lease is nested. */
   readonly outer: VoteHolder | undefined
-  /** The lost vote; undefined if the lease never had one on this member. */
+  /** The lease that was lost on this server. Undefined if the server never granted the lock. */
   readonly lostVote: HeldLease | undefined
-  /** An unanswered attempt that may have acquired the vote. */
+  /** An earlier acquire attempt that this server did not answer but may have granted. */
   readonly unanswered: UnansweredAttempt | undefined
 }
 
@@ -55,20 +58,22 @@ export interface VoteRecoveryConfig {
 export class VoteRecovery {
   readonly #runtime: LockRuntime
   readonly #config: VoteRecoveryConfig
-  /** The owner ID to request the vote for, initially the one that holds the other votes. */
+  /**
+   * The owner ID under which the lock is reacquired. It starts as the ID that was last used on this server.
+   */
   #owner: string
   /** An attempt of this owner that may have been applied or may still be in flight. */
   #unansweredAttempt: UnansweredAttempt | undefined
   /**
-   * Ends the delay of `close()` on the member's `Holdfast`. Closing is delayed while an attempt may still
-   * need to be undone.
+   * Allows `close()` on this server's `Holdfast` to continue. `close()` is kept waiting while an acquire
+   * attempt may still need to be undone.
    */
   #allowClose: (() => void) | undefined
-  #vote: HeldLease | undefined
+  #recoveredLease: HeldLease | undefined
   #timer: Timer | undefined
   /**
-   * The delays between retries. They start short, because the vote is usually blocked by another caller's
-   * failed attempt, which is undone within milliseconds.
+   * The delays between retries. They start short, because the lock on this server is usually taken only by
+   * another caller's failed attempt, which is undone within milliseconds.
    */
   readonly #backoff = new RetryDelays()
 
@@ -77,51 +82,62 @@ export class VoteRecovery {
     this.#runtime = runtime
     this.#config = config
     this.#owner = unanswered?.owner ?? lostVote?.hold.owner ?? lease.owner
-    this.#setUnanswered(unanswered)
-    this.#scheduleRetry(lostVote === undefined ? this.#backoff.next(this.#maxIntervalMs) : 0)
+    this.#setUnansweredAttempt(unanswered)
+    this.#scheduleRetry(lostVote === undefined ? this.#backoff.next(this.#maxRetryDelayMs) : 0)
   }
 
-  /** Stops retrying and releases any vote that was acquired, because the lease has ended. */
+  /**
+   * Stops retrying, and releases the lock on this server if it was reacquired. Called when the quorum lease
+   * ends.
+   */
   end(): void {
     this.#timer?.cancel()
-    if (this.#vote !== undefined) this.#config.lease.releaseUncountedVote(this.#vote)
-    this.#undoUnanswered()
+    if (this.#recoveredLease !== undefined) this.#config.lease.releaseUncountedVote(this.#recoveredLease)
+    this.#undoUnansweredAttempt()
   }
 
-  get #maxIntervalMs(): number {
+  get #maxRetryDelayMs(): number {
     const { lock, outer } = this.#config
     const renewalPeriodMs = initialTtlMs(lock, undefined) / 3
     return outer?.live === true ? Math.min(OUTER_LEASE_POLL_MS, renewalPeriodMs / 10) : renewalPeriodMs
   }
 
-  #scheduleRetry(ms: number): void {
+  #scheduleRetry(delayMs: number): void {
     const retry = (): void => {
       void this.#retry()
     }
-    this.#timer = this.#runtime.clock.setTimer(retry, ms, false)
+    this.#timer = this.#runtime.clock.setTimer(retry, delayMs, false)
   }
 
   async #retry(): Promise<void> {
     const { lease, index } = this.#config
-    if (lease.live && this.#vote?.live !== true) this.#vote = await this.#obtainVote()
-    const vote = this.#vote
-    // Nothing relies on this vote yet, so its loss needs no warning.
+    if (lease.live && this.#recoveredLease?.live !== true)
+      this.#recoveredLease = await this.#obtainMemberLease()
+    const vote = this.#recoveredLease
+    // The reacquired lease is not part of the quorum lease yet, so losing it needs no warning.
     vote?.muteLossWarning()
-    const confirmed = vote !== undefined && lease.live && (await lease.confirmMajority()) && vote.live
+    const isMajorityConfirmed =
+      vote !== undefined && lease.live && (await lease.confirmMajority()) && vote.live
     if (!lease.live) this.end()
-    else if (confirmed) lease.addVote(vote, index)
-    else this.#scheduleRetry(this.#backoff.next(this.#maxIntervalMs))
+    else if (isMajorityConfirmed) lease.addVote(vote, index)
+    else this.#scheduleRetry(this.#backoff.next(this.#maxRetryDelayMs))
   }
 
-  /** Acquires the vote if it is free, or shares the outer lease's vote. */
-  #obtainVote(): Promise<HeldLease | undefined> | HeldLease | undefined {
+  /**
+   * Acquires the lock on this server if it is free. A nested quorum lease instead shares the lease that its
+   * outer lease has on the server.
+   */
+  #obtainMemberLease(): Promise<HeldLease | undefined> | HeldLease | undefined {
     const { member, outer } = this.#config
-    const outerVote = outer?.live === true ? outer.voteOn(member) : undefined
-    // If the outer lease lacks the vote too, leave the recovery to the outer lease.
-    return outerVote === undefined ? this.#requestVote(member) : outerVote?.uncountedSibling()
+    const outerMemberLease = outer?.live === true ? outer.voteOn(member) : undefined
+    // If the outer lease does not hold the lock on this server either, wait for the outer lease to reacquire
+    // it.
+    return outerMemberLease === undefined
+      ? this.#tryAcquireOnMember(member)
+      : outerMemberLease?.uncountedSibling()
   }
 
-  async #requestVote({ runtime, target }: QuorumMember): Promise<HeldLease | undefined> {
+  async #tryAcquireOnMember({ runtime, target }: QuorumMember): Promise<HeldLease | undefined> {
     const leaseMs = this.#config.lease.majorityRemainingMs
     // Do not send a request while an earlier attempt is being undone. The undo could release the new grant,
     // and the server would then refuse this owner ID for a while.
@@ -140,15 +156,16 @@ export class VoteRecovery {
     } finally {
       // The attempt switches to a new owner ID if the old one has a tombstone on this member.
       this.#owner = call.owner
-      this.#setUnanswered(call.outcomeUnknown ? this.#toUnansweredAttempt(call) : undefined)
+      this.#setUnansweredAttempt(call.outcomeUnknown ? this.#toUnansweredAttempt(call) : undefined)
       runtime.finish(call)
     }
   }
 
   /**
-   * Records or clears the unanswered attempt, and delays the member's `close()` while there is one to undo.
+   * Records or clears the acquire attempt that got no reply. While such an attempt exists, `close()` on this
+   * server's `Holdfast` waits, so that the attempt can still be undone.
    */
-  #setUnanswered(unanswered: UnansweredAttempt | undefined): void {
+  #setUnansweredAttempt(unanswered: UnansweredAttempt | undefined): void {
     this.#unansweredAttempt = unanswered
     if (unanswered !== undefined) this.#delayClose()
     else {
@@ -159,15 +176,15 @@ export class VoteRecovery {
 
   #delayClose(): void {
     this.#allowClose ??= this.#config.member.runtime.delayClose(() => {
-      this.#undoUnanswered()
+      this.#undoUnansweredAttempt()
     })
   }
 
-  #undoUnanswered(): void {
+  #undoUnansweredAttempt(): void {
     const { lease, member } = this.#config
     const unanswered = this.#unansweredAttempt
     if (unanswered !== undefined) lease.undoUnanswered(member, unanswered)
-    this.#setUnanswered(undefined)
+    this.#setUnansweredAttempt(undefined)
   }
 
   #toUnansweredAttempt(call: LockCall): UnansweredAttempt {
