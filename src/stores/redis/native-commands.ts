@@ -23,9 +23,9 @@ export interface NativeResult {
 }
 
 /**
- * Compare-and-delete and compare-and-set through the native commands of newer servers, with the same outcome
- * as the equivalent scripts. The first use starts a COMMAND INFO probe. Callers use the scripts until it
- * completes, and on servers without these commands.
+ * Uses the compare-and-delete and compare-and-set commands of newer servers in place of the equivalent Lua
+ * scripts. The first call sends COMMAND INFO to find out whether the server has these commands. Callers use
+ * the scripts until that reply arrives, or if the commands are missing.
  */
 export class NativeCommands {
   readonly #adapter: ClientAdapter
@@ -39,14 +39,15 @@ export class NativeCommands {
   }
 
   /**
-   * Deletes the key if it has the expected value, and publishes a wake-up by sending the command `message`.
-   * Returns undefined, rather than a promise, if the server has no suitable command. The promise resolves to
-   * undefined if the command certainly had no effect; the caller then runs the script to find out why.
-   * Rejects only with `EngineError`.
+   * Deletes the key if it has the expected value, and sends `publishCommand` to wake the waiters.
+   *
+   * Returns undefined, rather than a promise, if the server has no compare-and-delete command. The promise
+   * resolves to undefined if the key was certainly not deleted. The caller then runs the Lua script to find
+   * out why. Rejects only with `EngineError`.
    */
   delete(
     expected: ExpectedValue,
-    message: CommandArgs,
+    publishCommand: CommandArgs,
     delivery: Delivery,
   ): Promise<NativeResult | undefined> | undefined {
     const deleteCommand = this.#supportedDeleteCommand()
@@ -58,7 +59,7 @@ export class NativeCommands {
       {
         command: deleteCommand.command(expected),
         key: expected.key,
-        publishCommand: message,
+        publishCommand,
         onUnsupported,
       },
       delivery,
@@ -107,9 +108,11 @@ export class NativeCommands {
     const reply = this.#adapter.command(command, key, delivery)
     // Send the publish without waiting for the command's reply, or the waiters would be woken a round trip
     // later. If the command then has no effect, the only cost is that one waiter makes a needless attempt.
-    const published = this.#adapter.command(publishCommand, key, newDelivery()).then(returnTrue, returnFalse)
+    const pendingPublish = this.#adapter
+      .command(publishCommand, key, newDelivery())
+      .then(returnTrue, returnFalse)
     try {
-      if (isApplied(await reply)) return { published: await published }
+      if (isApplied(await reply)) return { published: await pendingPublish }
     } catch (error) {
       if (!(error instanceof AdapterError) || error.outcome === 'unknown') translateError(error)
       // Stop using the command only if it can never work. An error such as WRONGTYPE concerns just this key.
@@ -148,6 +151,6 @@ function isApplied(reply: RawReply): boolean {
 }
 
 function isCommandListed(reply: RawReply, index: number): boolean {
-  const entry = Array.isArray(reply) ? (reply as readonly RawReply[])[index] : undefined
-  return Array.isArray(entry) && entry.length > 0
+  const commandInfo = Array.isArray(reply) ? (reply as readonly RawReply[])[index] : undefined
+  return Array.isArray(commandInfo) && commandInfo.length > 0
 }

@@ -46,9 +46,9 @@ export class ReplicatedGrants {
   }
 
   /**
-   * Runs an acquire script and waits for replicas to acknowledge it. If the replicas are recounted meanwhile,
-   * the script may be run again: when more acknowledgements turn out to be required, or when a failover may
-   * have happened. That is safe because the script is idempotent.
+   * Runs an acquire script and waits for replicas to acknowledge its write. An outdated replica count is
+   * refreshed in parallel. If the refresh shows that more acknowledgements are required, or that a failover
+   * may have happened, the script is run again. That is safe because the script is idempotent.
    */
   async run<A, R>(
     definition: ScriptDefinition<A, R>,
@@ -69,9 +69,9 @@ export class ReplicatedGrants {
       if (recount === undefined || !isGranted(reply)) return reply
       const mayHaveFailedOver = await recount
       const newRequirement = replication.requirementFor(key)
-      const isEnough =
+      const hasEnoughAcks =
         newRequirement === undefined || newRequirement === 'unknown' || newRequirement.acks <= acks
-      if (delivery.abandoned || (isEnough && !mayHaveFailedOver)) return reply
+      if (delivery.abandoned || (hasEnoughAcks && !mayHaveFailedOver)) return reply
       requirement =
         newRequirement === 'unknown' ? await this.#resolveRequirement(key, delivery) : newRequirement
     }
@@ -93,15 +93,15 @@ export class ReplicatedGrants {
     if (!('acks' in waitResult)) return { reply: waitResult, acks: 0 }
     const reply = definition.decode(waitResult.reply)
     if (waitResult.acks < requirement.acks && isGranted(reply))
-      this.#rejectShortfall(call, requirement, waitResult)
-    // If the server refused WAIT and the user did not require replication, report the required number of
-    // acknowledgements. Otherwise the script would be run again.
+      this.#failForMissingAcks(call, requirement, waitResult)
+    // Too few acknowledgements are tolerated only if the server refused WAIT and the user did not require
+    // replication. Report the full number in that case, so that `run` does not repeat the script.
     return { reply, acks: Math.max(waitResult.acks, requirement.acks) }
   }
 
   /**
-   * Returns how many replicas must acknowledge a grant, counting the replicas first if necessary. The count
-   * is repeated if it is invalidated before it can be used.
+   * Returns how many replicas must acknowledge a grant. Queries the server for its number of replicas first,
+   * and queries again if another call has already invalidated the result.
    */
   async #resolveRequirement(key: string, delivery: Delivery): Promise<AckRequirement | undefined> {
     const { replication } = this.#dependencies
@@ -133,20 +133,20 @@ export class ReplicatedGrants {
     return recount
   }
 
-  #rejectShortfall(
+  #failForMissingAcks(
     { keys: [key = ''] }: ScriptCall,
     { acks: wanted }: AckRequirement,
     { acks, waitError }: ReplicatedReply,
   ): void {
     const { replication } = this.#dependencies
-    const refused = waitError?.kind === 'refused'
-    if (refused && !replication.config.explicit) return
+    const isWaitRefused = waitError?.kind === 'refused'
+    if (isWaitRefused && !replication.config.explicit) return
     replication.invalidate(key)
     const reason = waitError === undefined ? '' : ` (${waitError.message})`
     throw new EngineError(
       `${String(acks)} of ${String(wanted)} replicas confirmed the write in time${reason}`,
       {
-        kind: refused ? 'refused' : 'unavailable',
+        kind: isWaitRefused ? 'refused' : 'unavailable',
         outcome: 'unknown',
         cause: waitError,
         shortfall: { acks, wanted },

@@ -24,11 +24,12 @@ interface ReplicaCount {
  */
 const REPLICA_COUNT_TTL_MS = 1_000
 /**
- * How long to assume no replicas after INFO was refused. It is long, because the server logs every refusal.
+ * If the server refuses the INFO command, we assume for this long that it has no replicas. The period is long
+ * because the server logs every refusal.
  */
-const REFUSED_COUNT_TTL_MS = 60_000
+const INFO_REFUSAL_TTL_MS = 60_000
 
-const REPLICA_MESSAGE =
+const SERVER_IS_REPLICA_MESSAGE =
   'The server is a replica (READONLY): locks cannot be acquired until the client is connected to the primary'
 
 /** Tracks how many replicas each primary has, and derives how many must acknowledge a grant. */
@@ -40,9 +41,9 @@ export class ReplicaTracker {
   readonly #replicaCounts = new Map<string, ReplicaCount>()
   readonly #pendingRefreshes = new Map<string, Promise<void>>()
   /**
-   * Set when the server has reported that it is a replica. Acquires that need replica acknowledgements then
-   * wait until the server's role has been checked again. They run on a dedicated connection, so they would
-   * not notice the client's server being a replica.
+   * True if the client's connection may lead to a replica, for example after a failover. Acquires that use
+   * WAIT run on a separate connection and would not notice this. They therefore check the server's role first
+   * while this flag is set.
    */
   #mayBeReplica = false
 
@@ -68,11 +69,11 @@ export class ReplicaTracker {
   needsNoAcks(key: string): boolean {
     const { acks } = this.config
     if (typeof acks === 'number') return acks === 0
-    const count = this.#replicaCounts.get(this.#adapter.primaryOf(key))
+    const cachedCount = this.#replicaCounts.get(this.#adapter.primaryOf(key))
     return (
-      count !== undefined &&
-      requiredAcks(acks, count.replicas) === 0 &&
-      this.#clock.now() < count.freshUntilMs
+      cachedCount !== undefined &&
+      requiredAcks(acks, cachedCount.replicas) === 0 &&
+      this.#clock.now() < cachedCount.freshUntilMs
     )
   }
 
@@ -82,8 +83,9 @@ export class ReplicaTracker {
    */
   requirementFor(key: string): AckRequirement | undefined | 'unknown' {
     const requirement = this.#requirementByCount(key)
-    // The server's role needs no check if no acknowledgements are required. The acquire then uses the
-    // client's connection, and a replica would reject it.
+    // If the server may be a replica, return 'unknown' so that the caller checks its role. An acquire that
+    // needs no acknowledgements can skip that check: it uses the client's connection, where a replica would
+    // reject it.
     return this.#mayBeReplica && requirement !== undefined ? 'unknown' : requirement
   }
 
@@ -94,16 +96,18 @@ export class ReplicaTracker {
     return count === undefined ? 'unknown' : this.#toRequirement(requiredAcks(acks, count.replicas))
   }
 
-  /** Whether the cached count may be out of date, so that it must be refreshed alongside the grant. */
+  /**
+   * Whether the cached number of replicas may be out of date and must be refreshed during the next acquire.
+   */
   isStale(key: string): boolean {
     const { acks } = this.config
-    const isFixed = typeof acks === 'number'
-    // A fixed number of `acks` needs no replica count, but the refresh is still needed because it also checks
-    // the server's role. Acquires and releases use different connections, so a release may reach a demoted
-    // primary. If that server has not received the lock yet, it replies "gone" instead of READONLY.
-    if (isFixed && (acks === 0 || this.#adapter.cluster)) return false
+    const hasFixedAckCount = typeof acks === 'number'
+    // Refresh even if `acks` is a fixed number, because the refresh also detects a primary that has been
+    // demoted to a replica. A release sent to such a server does not always fail with READONLY: if the lock
+    // has not been replicated there yet, the release just reports that the lock is gone.
+    if (hasFixedAckCount && (acks === 0 || this.#adapter.cluster)) return false
     const count = this.#replicaCounts.get(this.#adapter.primaryOf(key))
-    return count === undefined ? isFixed : this.#clock.now() >= count.freshUntilMs
+    return count === undefined ? hasFixedAckCount : this.#clock.now() >= count.freshUntilMs
   }
 
   /**
@@ -112,13 +116,13 @@ export class ReplicaTracker {
    */
   refresh(key: string): Promise<void> {
     const primary = this.#adapter.primaryOf(key)
-    const refreshing =
+    const pendingRefresh =
       this.#pendingRefreshes.get(primary) ??
       this.#readReplicaCount(key, primary).finally(() => {
         this.#pendingRefreshes.delete(primary)
       })
-    this.#pendingRefreshes.set(primary, refreshing)
-    return refreshing
+    this.#pendingRefreshes.set(primary, pendingRefresh)
+    return pendingRefresh
   }
 
   /** Discards the cached count for a key's primary, e.g. after too few replicas acknowledged a grant. */
@@ -140,7 +144,7 @@ export class ReplicaTracker {
   isOnReplica(): Promise<boolean> {
     return this.refresh('').then(
       () => false,
-      (error: unknown) => error instanceof AdapterError && error.message === REPLICA_MESSAGE,
+      (error: unknown) => error instanceof AdapterError && error.message === SERVER_IS_REPLICA_MESSAGE,
     )
   }
 
@@ -157,14 +161,14 @@ export class ReplicaTracker {
         this.invalidate(key)
         this.suspectReplica()
         this.#adapter.onReadonly()
-        throw new AdapterError(REPLICA_MESSAGE, { kind: 'unavailable', outcome: 'not-applied' })
+        throw new AdapterError(SERVER_IS_REPLICA_MESSAGE, { kind: 'unavailable', outcome: 'not-applied' })
       }
       replicas = listedReplicas(info).online
     } catch (error) {
       // Managed services may forbid INFO. Assume no replicas then, unless the user's config needs the count.
-      const needsCount = this.config.explicit && typeof this.config.acks !== 'number'
-      if (!(error instanceof AdapterError) || error.kind !== 'refused' || needsCount) throw error
-      ttlMs = REFUSED_COUNT_TTL_MS
+      const needsReplicaCount = this.config.explicit && typeof this.config.acks !== 'number'
+      if (!(error instanceof AdapterError) || error.kind !== 'refused' || needsReplicaCount) throw error
+      ttlMs = INFO_REFUSAL_TTL_MS
     }
     this.#mayBeReplica = false
     this.#replicaCounts.set(primary, { replicas, freshUntilMs: this.#clock.now() + ttlMs })

@@ -24,8 +24,9 @@ export class ScriptBatcher {
   readonly #onRefused: (error: unknown) => void
   /** The batch being filled. It is sent when it is full, another script is called, or the tick ends. */
   #batch: Batch | undefined
-  /** The number of batchable calls in this tick, and in the last tick that had any. */
+  /** The number of batchable calls in the current event loop tick. */
   #callCountThisTick = 0
+  /** The number of batchable calls in the most recent earlier tick that had any. */
   #callCountLastTick = 0
 
   /** `onRefused` is called if the server rejects a batch, whose calls are then sent individually. */
@@ -48,9 +49,9 @@ export class ScriptBatcher {
     this.#callCountThisTick += 1
     if (this.#callCountThisTick === 1) {
       process.nextTick(this.#endTick)
-      // Send the first call of a tick immediately, because it is usually the only one. The exception is when
-      // the last tick with calls had several: the server is probably still busy with those, so batching this
-      // call costs no time.
+      // Most ticks have only one call, so send the first call at once. If the previous active tick had
+      // several calls, batch the first call too: the server is probably still busy, so the delay costs
+      // nothing.
       if (this.#callCountLastTick < 2) return undefined
     }
     return new Promise((resolve, reject) => {
@@ -149,10 +150,10 @@ class BatchedCall<R> {
   readonly #pendingCall: PendingCall<R>
   readonly #isFirstSend: boolean
 
-  constructor(adapter: ClientAdapter, pending: PendingCall<R>) {
+  constructor(adapter: ClientAdapter, pendingCall: PendingCall<R>) {
     this.#adapter = adapter
-    this.#pendingCall = pending
-    this.#isFirstSend = pending.run.delivery.sends === 0
+    this.#pendingCall = pendingCall
+    this.#isFirstSend = pendingCall.run.delivery.sends === 0
   }
 
   get call(): ScriptCall {
@@ -190,10 +191,10 @@ class BatchedCall<R> {
     this.#settle(({ failed }) => failed(error))
   }
 
-  #settle(outcome: (run: ScriptRun<R>) => R): void {
+  #settle(computeResult: (run: ScriptRun<R>) => R): void {
     const { resolve, reject, run } = this.#pendingCall
     try {
-      resolve(outcome(run))
+      resolve(computeResult(run))
     } catch (error) {
       reject(error)
     }
@@ -205,8 +206,8 @@ class BatchedCall<R> {
 }
 
 /**
- * The delivery record of a whole batch. If any caller abandons its call, the whole batch counts as abandoned
- * and is not sent or resent. The remaining calls are then sent individually.
+ * Tracks whether and when a batch was sent. If any caller gives up on its call, the batch is no longer sent,
+ * and the other calls are sent individually.
  */
 class BatchDelivery implements Delivery {
   sends = 0

@@ -27,7 +27,7 @@ interface ScriptRouterOptions {
 
 /** Sends scripts over Holdfast's dedicated connections instead of the client's. */
 export interface DedicatedSender {
-  /** Whether this call can skip the dedicated connection and use the client's. */
+  /** Whether this call can run on the user's client connection instead of Holdfast's dedicated connection. */
   canUseClientConnection(call: ScriptCall): boolean
   run<A, R>(
     definition: ScriptDefinition<A, R>,
@@ -72,8 +72,8 @@ export class ScriptRouter {
   }
 
   /**
-   * Calls {@link translateError}, after recording what a CROSSSLOT or READONLY error reveals about the
-   * server.
+   * Converts a client error to a wrong-type reply, or throws an `EngineError`. Also records what a CROSSSLOT
+   * or READONLY error reveals about the server.
    */
   readonly translateError = (error: unknown): WrongTypeReply => {
     this.#observeError(error)
@@ -104,7 +104,8 @@ export class ScriptRouter {
 }
 
 /**
- * Runs the handlers' scripts on the client's connection, or through `dedicated` for the calls that need it.
+ * Sends the Lua scripts of lock operations. Most use the user's client connection. Calls that need Holdfast's
+ * own connection, such as those that wait for replicas, go through `dedicatedSender`.
  */
 export class ScriptSender implements ScriptRunner {
   readonly cluster: boolean
@@ -113,12 +114,12 @@ export class ScriptSender implements ScriptRunner {
   readonly #router: ScriptRouter
   readonly #dedicatedSender: DedicatedSender | undefined
 
-  constructor(router: ScriptRouter, dedicated?: DedicatedSender) {
+  constructor(router: ScriptRouter, dedicatedSender?: DedicatedSender) {
     this.cluster = router.adapter.cluster
     this.nativeCommands = router.nativeCommands
     this.#router = router
     this.topology = router.topology
-    this.#dedicatedSender = dedicated
+    this.#dedicatedSender = dedicatedSender
   }
 
   get publish(): string {

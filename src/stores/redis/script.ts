@@ -44,11 +44,14 @@ export interface BatchScript {
 /** A script with the encoder for its arguments `A` and the decoder for its replies `R`. */
 export interface ScriptDefinition<A, R> {
   readonly script: Script
-  /** The batch variant. Without one, each call is sent individually. */
+  /**
+   * A version of the script that handles many calls at once. If undefined, each call is sent individually.
+   */
   readonly batch?: BatchScript
   readonly encode: (args: A) => EncodedArguments
   /**
-   * Throws an `Error` that names the script and the reply if the script's header does not declare that reply.
+   * Decodes the script's reply. Throws if the reply is not one of those listed in the header comment of the
+   * Lua file.
    */
   readonly decode: (reply: RawReply) => R
 }
@@ -60,14 +63,14 @@ export function withRoutingKey<A, R>(
   key: string,
   { script, encode, decode }: ScriptDefinition<A, R>,
 ): ScriptDefinition<A, R> {
-  const routed =
+  const routedScript =
     routedScripts.get(script) ?? new LuaScript(script.name, `local KEYS = {unpack(KEYS, 2)} ${script.source}`)
-  routedScripts.set(script, routed)
+  routedScripts.set(script, routedScript)
   const encodeRouted = (values: A): EncodedArguments => {
     const { keys, args } = encode(values)
     return { keys: [key, ...keys], args }
   }
-  return { script: routed, encode: encodeRouted, decode }
+  return { script: routedScript, encode: encodeRouted, decode }
 }
 
 /** Whether the reply is a list that starts with `status` and has exactly `length` elements. */
@@ -99,10 +102,10 @@ export function stringAt(script: string, reply: readonly RawReply[], index: numb
 }
 
 /** Returns the elements from index `start` onward, or throws if any is not a number. */
-export function integersFrom(script: string, reply: RawReply, start: number): readonly number[] {
+export function integersFrom(script: string, reply: RawReply, startIndex: number): readonly number[] {
   if (!isList(reply)) throw unexpectedReply(script, reply)
   const values: number[] = []
-  for (let index = start; index < reply.length; index += 1) values.push(integerAt(script, reply, index))
+  for (let index = startIndex; index < reply.length; index += 1) values.push(integerAt(script, reply, index))
   return values
 }
 
@@ -114,7 +117,7 @@ export function stringsFrom(script: string, reply: RawReply, start: number): rea
   return values
 }
 
-/** Creates the error for a reply that the script's header does not declare. */
+/** Creates the error for a reply that is not listed in the header comment of the script's Lua file. */
 export function unexpectedReply(script: string, reply: RawReply): Error {
   return new Error(
     `The script ${script} returned a reply that its header does not declare: ${JSON.stringify(reply)}`,

@@ -17,7 +17,7 @@ interface SwitchoverOptions {
   readonly commandTimeoutMs: number
 }
 
-type Send<R> = (runner: ScriptRunner, delivery: Delivery) => Promise<R>
+type SendOperation<R> = (runner: ScriptRunner, delivery: Delivery) => Promise<R>
 
 /**
  * The outcomes with which a script reports that it did not find the owner or permit. Such a script may have
@@ -26,12 +26,12 @@ type Send<R> = (runner: ScriptRunner, delivery: Delivery) => Promise<R>
 const NOT_FOUND_OUTCOMES: ReadonlySet<unknown> = new Set(['gone', 'taken', 'lost', 'none'])
 
 /**
- * Delivers releases, undos and renewals to the new primary after a switchover, while the client is still
- * connected to the old one.
+ * Resends lock operations to the new primary after a switchover, while the user's client is still connected
+ * to the old primary.
  *
- * Grants that wait for replicas use Holdfast's dedicated connection, which follows the address to the new
- * primary. If their releases could use only the client's connection, the locks would stay held until they
- * expire.
+ * Acquires that wait for replicas use Holdfast's dedicated connection, which may already lead to the new
+ * primary. Without this fallback, those locks could not be renewed or released, and would stay held until
+ * they expire.
  */
 export class SwitchoverFallback {
   readonly #clientRunner: ScriptRunner
@@ -55,7 +55,7 @@ export class SwitchoverFallback {
    * Runs an operation on the client's connection, and repeats it on the dedicated connection if the first
    * attempt reached a former primary.
    */
-  async run<R extends object>({ op }: Operation, send: Send<R>, delivery: Delivery): Promise<R> {
+  async run<R extends object>({ op }: Operation, send: SendOperation<R>, delivery: Delivery): Promise<R> {
     let reply: R
     try {
       reply = await send(this.#clientRunner, delivery)
@@ -70,14 +70,14 @@ export class SwitchoverFallback {
     // Check whether the "not found" reply came from a replica. A replica returns READONLY only if the script
     // writes, and the script writes nothing if the lock has not been replicated yet.
     if (await this.#replicaTracker.isOnReplica()) return this.#resend(send, delivery)
-    // During a switchover, the two connections may lead to two different servers that both act as primary.
-    // Send a release to both, which is safe. Return the first reply, because the second may come from the
-    // server whose writes will be discarded.
+    // The lock was not found. During a switchover, however, the two connections may lead to different servers
+    // that both act as primary, so repeat a release on the dedicated connection. Ignore its reply, which may
+    // come from the server that is about to be demoted.
     if (isRelease(op)) await send(this.#dedicatedRunner, newDelivery()).catch(() => undefined)
     return reply
   }
 
-  #resend<R>(send: Send<R>, delivery: Delivery): Promise<R> {
+  #resend<R>(send: SendOperation<R>, delivery: Delivery): Promise<R> {
     recordNoEffect(delivery)
     return send(this.#dedicatedRunner, delivery)
   }

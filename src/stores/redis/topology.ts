@@ -16,20 +16,21 @@ export const SHARDED_PUBSUB_PROBE = ['PUBSUB', 'SHARDNUMSUB', '0'] as const
 export type Batching = 'auto' | 'on' | 'off'
 
 /**
- * What INFO reveals about a single address. `cluster`: a cluster node, or a proxy that presents itself as one, as
- * Envoy does. `proxy`: INFO closes the connection, as with twemproxy. `hidden`: INFO is refused or names no mode.
+ * The kind of server behind an address, as detected with INFO.
+ *
+ * - `cluster`: a cluster node, or a proxy such as Envoy that presents itself as one.
+ * - `proxy`: the server closes the connection on INFO, as twemproxy does.
+ * - `hidden`: INFO is refused, or its reply has no server mode.
  */
 type EndpointKind = 'standalone' | 'cluster' | 'proxy' | 'hidden'
 
 /**
- * Tracks which names may share a script call. A sharding proxy routes a script by its first key and reports
- * no error, so every other lock in the call would be acquired on the wrong shard. Names therefore share a
- * call only if the address is known to be one server, or if the servers enforce hash slots and the names have
- * the same slot.
+ * Tracks which lock names may be combined in one script call. A sharding proxy routes a script by its first
+ * key, so the other locks in the call would silently be acquired on the wrong shard. Names are therefore
+ * combined only on a single server, or within one hash slot of a cluster.
  *
- * There is no alternative probe for users who may not run INFO. A proxy passes on a backend's refusal of
- * INFO, and if it forwards HELLO or ROLE, the reply describes one backend, which looks like a standalone
- * server.
+ * Proxies are detected with INFO. If the user may not run INFO, no other command can replace it: a proxy may
+ * forward HELLO or ROLE to one of its backends, whose reply looks like that of a standalone server.
  */
 export class Topology {
   readonly #adapter: ClientAdapter
@@ -62,7 +63,9 @@ export class Topology {
     return this.#batching === 'on' || (this.#lastProbe?.endpoint ?? 'standalone') === 'standalone'
   }
 
-  /** Whether the current connection must be probed before names can share a script call. */
+  /**
+   * Whether INFO must be sent to rule out a proxy before several locks can be combined in one script call.
+   */
   get needsProbe(): boolean {
     return this.#batching === 'auto' && !this.#enforcesSlots && !this.#isProbeCurrent()
   }
@@ -125,17 +128,17 @@ export class Topology {
   }
 
   #isProbeCurrent(): boolean {
-    return this.#lastProbe !== undefined && this.#lastProbe.generation === this.#generation()
+    return this.#lastProbe !== undefined && this.#lastProbe.generation === this.#connectionGeneration()
   }
 
-  #generation(): number {
+  #connectionGeneration(): number {
     return this.#adapter.serverGeneration ?? this.#adapter.connectionGeneration
   }
 
   async #readEndpoint(): Promise<void> {
-    const generation = this.#generation()
+    const generation = this.#connectionGeneration()
     const info = await this.#queryFields(['INFO', 'server'])
-    this.#lastProbe = { endpoint: endpointOf(info), generation }
+    this.#lastProbe = { endpoint: parseEndpointKind(info), generation }
   }
 
   /**
@@ -166,7 +169,7 @@ const PARTIAL_SCAN_MESSAGE =
   'Keys cannot be listed through this address: it is a proxy or one node of a cluster, and SCAN would miss the other servers. ' +
   "Use a cluster client, or set batching: 'on' if all keys are on one server"
 
-function endpointOf(info: ReadonlyMap<string, string> | AdapterError): EndpointKind {
+function parseEndpointKind(info: ReadonlyMap<string, string> | AdapterError): EndpointKind {
   if (info instanceof AdapterError) return info instanceof HangUpError ? 'proxy' : 'hidden'
   // Valkey calls the field `server_mode`.
   const mode = info.get('redis_mode') ?? info.get('server_mode')

@@ -20,7 +20,7 @@ export function createSqlBackend(
     createTable: database.createTable,
     connections: database.connections,
     timeoutMs: commandTimeout,
-    listener: listenerDriver(driver, settings),
+    listener: selectListenDriver(driver, settings),
   })
   // If the user supplied a pool, close() does not end the engine. Work that finishes after close() can then
   // still release its locks.
@@ -31,11 +31,14 @@ export function createSqlBackend(
  * Returns the driver for the LISTEN connection. The `subscriber` option can name another pool, to bypass a pooler
  * that does not deliver notifications.
  */
-function listenerDriver(driver: SqlDriver, { subscriber }: ResolvedHoldfastOptions): SqlDriver | undefined {
+function selectListenDriver(
+  driver: SqlDriver,
+  { subscriber }: ResolvedHoldfastOptions,
+): SqlDriver | undefined {
   if (subscriber === 'off') return undefined
   if (subscriber === 'auto') return driver
-  const listener = sqlDriverOf(subscriber)
-  if (listener?.dialect === 'postgres' && driver.dialect === 'postgres') return listener
+  const subscriberDriver = sqlDriverOf(subscriber)
+  if (subscriberDriver?.dialect === 'postgres' && driver.dialect === 'postgres') return subscriberDriver
   throw new TypeError(
     "subscriber must be 'auto', 'off' or a PostgreSQL pool. A pool is allowed only if the locks are on PostgreSQL too, because MySQL and MariaDB have no notifications",
   )

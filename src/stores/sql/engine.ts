@@ -52,9 +52,9 @@ export interface SqlEngineOptions extends TableOptions {
 const ZERO_ID = '0'.repeat(64)
 
 /**
- * Stores locks in a table of PostgreSQL, MySQL or MariaDB. A lock is a row whose lease expires by the database's
- * clock. The shared model computes each new state in this process, and the database writes it only if the row's
- * version is unchanged. See docs/design/sql.md.
+ * Stores locks in a table of PostgreSQL, MySQL or MariaDB. A lock is a row whose lease expires by the
+ * database's clock. This process computes each new lock state with the code in `engine/model`, and writes it
+ * only if the row's version is unchanged. See docs/design/sql.md.
  */
 export class SqlEngine implements Engine {
   readonly name: string
@@ -147,7 +147,8 @@ export class SqlEngine implements Engine {
       'request' in operation ? this.#answeredRequests.begin(operation, this.#clock.now()) : undefined
     const reply = await this.#execute(operation, delivery)
     if (!delivery.abandoned) onAnswered?.()
-    // No driver resends a statement that may have run, so a first attempt was executed exactly once.
+    // If this was the first attempt, the operation ran exactly once, because our drivers never resend a
+    // statement.
     recordReply(delivery, isFirstAttempt)
     return reply as ReplyOf<O>
   }

@@ -50,13 +50,13 @@ export class MetadataRows {
         IDENTITY_ROW_ID,
       )
       if (identityRow !== undefined) return { runId: identityRow.doc, dataId: identityRow.doc }
-      const noExpiry = { untilMs: 0, goneMs: Number.MAX_SAFE_INTEGER }
+      const neverExpiringColumns = { untilMs: 0, goneMs: Number.MAX_SAFE_INTEGER }
       const row = {
         id: IDENTITY_ROW_ID,
         name: 'holdfast',
         version: newVersion(),
         doc: randomUUID(),
-        ...noExpiry,
+        ...neverExpiringColumns,
       }
       await this.#table.run((dialect) => dialect.insert([row]), { delivery }).catch(ignoreWriteConflict)
     }

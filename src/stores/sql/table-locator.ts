@@ -29,7 +29,10 @@ export interface TableLocation {
   readonly listed: boolean
   /** Tables of the same name in other schemas. Empty if the option `table` names a schema. */
   readonly sameNameTables: readonly string[]
-  /** Pool hooks that could have selected another schema. Empty if the option `table` names a schema. */
+  /**
+   * The hooks of the user's pool, which Holdfast does not run although they might select another schema.
+   * Empty if the `table` option includes a schema.
+   */
   readonly skippedHooks: readonly string[]
 }
 
@@ -59,7 +62,7 @@ export class TableLocator {
     this.#connections = connections
     this.#driver = driver
     this.#configuredName = table
-    if (table.schema !== undefined && driver.dialect === 'mysql') this.#location = this.#locationOf(table)
+    if (table.schema !== undefined && driver.dialect === 'mysql') this.#location = this.#buildLocation(table)
   }
 
   /** The result of the last {@link resolve}. On MySQL and MariaDB, a qualified name is known from the start. */
@@ -67,7 +70,11 @@ export class TableLocator {
     return this.#location
   }
 
-  /** Locates the table for all further statements, and warns if other programs may use another one. @throws EngineError */
+  /**
+   * Locates the lock table and stores the result for all later statements. Emits a warning if other programs
+   * may be using a different lock table.
+   * @throws EngineError
+   */
   resolve(): Promise<TableLocation> {
     this.#pendingResolve ??= this.inspect()
       .then((location) => {
@@ -82,8 +89,8 @@ export class TableLocator {
   }
 
   /**
-   * Looks up which schema contains the lock table, without storing the result or warning. If the schema that
-   * is already in use still contains the table, that schema is returned.
+   * Looks up which schema contains the lock table. Unlike {@link resolve}, this does not store the result and
+   * emits no warnings. If the schema in use still contains the table, that schema is returned.
    *
    * @throws EngineError
    */
@@ -98,7 +105,7 @@ export class TableLocator {
     const schema = candidates.find((candidate) => candidate === this.#location?.table.schema) ?? defaultSchema
     const otherSchemas = candidates.filter((candidate) => candidate !== schema)
     return {
-      ...this.#locationOf({ schema, name }),
+      ...this.#buildLocation({ schema, name }),
       database,
       listed: otherSchemas.length < candidates.length,
       sameNameTables: otherSchemas.map((otherSchema) => formatTableName({ schema: otherSchema, name })),
@@ -108,7 +115,7 @@ export class TableLocator {
 
   async #locateQualifiedTable(): Promise<TableLocation> {
     const { database } = await this.#query(POSTGRES_DATABASE)
-    return { ...this.#locationOf(this.#configuredName), database }
+    return { ...this.#buildLocation(this.#configuredName), database }
   }
 
   async #query({ text, values, parse }: Query<SchemaResolution>): Promise<SchemaResolution> {
@@ -117,7 +124,8 @@ export class TableLocator {
       try {
         return parse(await this.#connections.run({ text, values, onSend: () => (attempt.sent = true) }))
       } catch (error) {
-        // Some shared servers hide their catalogs. Locks still work there, by the unqualified name.
+        // Some shared hosting servers deny access to the system catalogs. Fall back to the table name without
+        // a schema.
         if (attempt.sent && codeOf(error) === INSUFFICIENT_PRIVILEGE)
           return { schema: undefined, candidates: [] }
         if (error instanceof EngineError) throw asNotApplied(error)
@@ -126,7 +134,7 @@ export class TableLocator {
     }
   }
 
-  #locationOf(table: TableName): TableLocation {
+  #buildLocation(table: TableName): TableLocation {
     const { quote, dialectFor } = DIALECTS[this.#driver.dialect]
     const parts = table.schema === undefined ? [table.name] : [table.schema, table.name]
     const quotedParts = parts.map((part) => quote + part.replaceAll(quote, quote + quote) + quote)

@@ -56,7 +56,7 @@ export class Table {
     return this.#locator.location?.database
   }
 
-  /** Locates the table without creating it or warning. @throws EngineError */
+  /** Finds the lock table's schema. Does not create the table or emit warnings. @throws EngineError */
   inspect(): Promise<TableLocation> {
     return this.#locator.inspect()
   }
@@ -84,7 +84,9 @@ export class Table {
     return retryRead(() => this.run(statement, options))
   }
 
-  /** Reads rows and the database's time. With `createTable: false`, a missing table has no rows. */
+  /**
+   * Reads rows and the database's time. If the table is missing and `createTable` is false, returns no rows.
+   */
   readRows(
     ids: readonly RowId[],
     options: StatementOptions = {},
@@ -97,7 +99,10 @@ export class Table {
     )
   }
 
-  /** Lists one page of the rows whose ids follow `after`. With `createTable: false`, a missing table has none. */
+  /**
+   * Lists one page of the rows whose ids follow `after`. If the table is missing and `createTable` is false,
+   * returns an empty list.
+   */
   listNames(after: RowId): Promise<readonly NamedRow[]> {
     return this.#readWithFallback(
       (dialect) => dialect.listNames(after),
@@ -178,8 +183,8 @@ export class Table {
   }
 
   /**
-   * Handles a missing lock table by locating it again, and creating it if allowed. A newly started program
-   * takes the same steps, so both end up with the same table.
+   * Handles a "table does not exist" error by looking up the table's schema again, and creating the table if
+   * allowed. A newly started program takes the same steps, so running and new programs agree on the table.
    */
   async #recoverMissingTable(): Promise<TableLocation> {
     const location = await this.#locator.resolve()
@@ -210,7 +215,7 @@ export class Table {
 class ReadCoalescer {
   readonly #readRows: (ids: readonly RowId[]) => Promise<RowsSnapshot>
   readonly #ids = new Set<RowId>()
-  #nextSnapshot: Promise<RowsSnapshot> | undefined
+  #pendingBatchRead: Promise<RowsSnapshot> | undefined
 
   constructor(readRows: (ids: readonly RowId[]) => Promise<RowsSnapshot>) {
     this.#readRows = readRows
@@ -218,8 +223,8 @@ class ReadCoalescer {
 
   async read(id: RowId): Promise<RowSnapshot> {
     this.#ids.add(id)
-    this.#nextSnapshot ??= this.#flush()
-    const { nowMs, rows } = await this.#nextSnapshot
+    this.#pendingBatchRead ??= this.#flush()
+    const { nowMs, rows } = await this.#pendingBatchRead
     return { nowMs, row: rows.get(id) }
   }
 
@@ -229,7 +234,7 @@ class ReadCoalescer {
     })
     const ids = [...this.#ids]
     this.#ids.clear()
-    this.#nextSnapshot = undefined
+    this.#pendingBatchRead = undefined
     return this.#readRows(ids)
   }
 }

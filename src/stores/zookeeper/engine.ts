@@ -162,7 +162,7 @@ export class ZooKeeperEngine implements Engine {
     return { address: this.#store.address, lastError: this.#sessions.current.lastError }
   }
 
-  /** How long a committed write guarantees that the session is alive. */
+  /** For how many milliseconds the session is guaranteed to stay alive after a write that commits. */
   get trustMs(): number {
     return this.#sessions.current.validityMs
   }
@@ -179,8 +179,8 @@ export class ZooKeeperEngine implements Engine {
 
   async execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
     const isFirstSend = delivery.sends === 0
-    // Mark a read-only operation as sent; write operations do this themselves. Otherwise a read that times
-    // out would be reported as a missing connection.
+    // Record a read-only operation as sent, so that a timeout is not misreported as a missing connection.
+    // Write operations record their own send time.
     if (this.connected && READ_ONLY_OPS.has(operation.op)) recordSend(delivery, this.#clock.now())
     const reply = await this.#execute(operation, delivery).catch((error: unknown) => {
       // The engine closes its own session to get rid of a node that it cannot delete, and then opens a new
@@ -260,8 +260,8 @@ export class ZooKeeperEngine implements Engine {
   }
 
   /**
-   * Closes the session once this engine's last queue node is gone. Closing earlier would free locks whose work is still
-   * running.
+   * Closes the session once this engine has released its last lock and has no waiters left. Closing the
+   * session earlier would free locks that callers are still using.
    */
   async close(): Promise<void> {
     this.#isClosing = true
@@ -271,9 +271,9 @@ export class ZooKeeperEngine implements Engine {
   }
 
   /**
-   * Closes the session if it is still disconnected after `trustMs`, when its locks can no longer be trusted.
-   * This stops a closing engine from reconnecting forever. The servers delete the remaining nodes when the
-   * session expires.
+   * Closes the session if it is still disconnected after `trustMs`, the time after which its locks may have
+   * been lost. This keeps a closing engine from trying to reconnect forever. The servers delete the remaining
+   * nodes when the session expires.
    */
   #closeIfStillDisconnected(): void {
     const closeIfDisconnected = (): void => {
@@ -298,11 +298,11 @@ export class ZooKeeperEngine implements Engine {
       case 'latch.delete':
       case 'latch.inspect':
         return applyToLatch(operation, delivery, this.#services.counters)
-      // On ZooKeeper, this always refers to a permit semaphore: plain semaphores are not supported.
+      // ZooKeeper does not support `semaphore()`, so this operation always deletes a `permitSemaphore()`.
       case 'semaphore.delete':
         return deleteTotal(this.#services.counters, operation, delivery)
-      // `semaphore.end` undoes a semaphore operation whose caller gave up. The only such operation on
-      // ZooKeeper is `semaphore.delete`, which needs no undo.
+      // `semaphore.end` rolls back a semaphore operation whose caller gave up. On ZooKeeper it can only
+      // follow `semaphore.delete`, which needs no rollback, so just report success.
       case 'semaphore.end':
         return { outcome: 'marked' }
       // Only semaphores use reservations. The waiters of a lock already have nodes in its queue.

@@ -1,5 +1,5 @@
-// Converts a parsed address to each library's settings. Where `ssl` is a getter, each connection rereads the
-// certificate files.
+// Converts a parsed address to each client library's settings. Some settings define `ssl` as a getter, so
+// that the certificate files are read again for each new connection.
 import type { MysqlAddress, PostgresAddress } from '../../address/sql.js'
 import { withLibpqSemantics, tlsOptions } from '../../address/tls-options.js'
 import type { Tls } from '../../address/tls.js'
@@ -29,9 +29,9 @@ function resolvePgTls({ tls, libpqCompatible, verifiedByPg }: PostgresAddress): 
 
 /** Returns the settings that postgres.js needs besides the URL. TLS modes have the same meaning as in libpq. */
 export function postgresSettings({ tls, channelBinding, sslNegotiation }: PostgresAddress): UnknownObject {
-  const mayFallBack = tls?.mode === 'prefer' || tls?.mode === 'allow'
+  const isTlsOptional = tls?.mode === 'prefer' || tls?.mode === 'allow'
   return {
-    ssl: mayFallBack ? tls.mode : (tlsOptions(withLibpqSemantics(tls)) ?? false),
+    ssl: isTlsOptional ? tls.mode : (tlsOptions(withLibpqSemantics(tls)) ?? false),
     channel_binding: channelBinding,
     sslnegotiation: sslNegotiation,
   }
@@ -67,8 +67,8 @@ function mysqlSettings({ host, port, user, password, database, parameters }: Mys
   const extraSettings = Object.fromEntries(
     parameters.map(({ name, value }) => [name, parseJsonOrKeep(value)]),
   )
-  const target = host?.startsWith('/') ? { socketPath: host } : { host, port }
-  return { ...extraSettings, ...target, user, password, database }
+  const endpointSettings = host?.startsWith('/') ? { socketPath: host } : { host, port }
+  return { ...extraSettings, ...endpointSettings, user, password, database }
 }
 
 /** Parses the value of a URL parameter as mysql2 does: as JSON if possible, otherwise as a string. */

@@ -42,7 +42,7 @@ export interface ConnectOptions {
  */
 export class BaseConnection implements SqlConnection {
   readonly #rawConnection: RawConnection
-  readonly #pendingRejecters = new Set<(error: unknown) => void>()
+  readonly #statementRejectCallbacks = new Set<(error: unknown) => void>()
   readonly #closeListeners: (() => void)[] = []
   #closed = false
   #isCancelling = false
@@ -51,20 +51,20 @@ export class BaseConnection implements SqlConnection {
    */
   #lastResult: Promise<unknown> = Promise.resolve()
 
-  constructor(raw: RawConnection) {
-    this.#rawConnection = raw
+  constructor(rawConnection: RawConnection) {
+    this.#rawConnection = rawConnection
   }
 
   run(text: string, values: readonly SqlValue[]): Promise<StatementResult> {
     if (this.#closed) return Promise.reject(new Error('The connection is closed'))
     const result = new Promise<StatementResult>((resolve, reject) => {
-      this.#pendingRejecters.add(reject)
+      this.#statementRejectCallbacks.add(reject)
       this.#rawConnection.keepAlive(true)
       this.#rawConnection
         .send(text, values)
         .finally(() => {
-          this.#pendingRejecters.delete(reject)
-          if (this.#pendingRejecters.size === 0) this.#rawConnection.keepAlive(false)
+          this.#statementRejectCallbacks.delete(reject)
+          if (this.#statementRejectCallbacks.size === 0) this.#rawConnection.keepAlive(false)
         })
         .then(resolve, reject)
     })
@@ -84,7 +84,7 @@ export class BaseConnection implements SqlConnection {
   markClosed(error: unknown = new Error('The connection was closed')): void {
     if (this.#closed) return
     this.#closed = true
-    for (const reject of this.#pendingRejecters) reject(error)
+    for (const reject of this.#statementRejectCallbacks) reject(error)
     for (const listener of this.#closeListeners) listener()
   }
 
@@ -100,7 +100,7 @@ export class BaseConnection implements SqlConnection {
     // If an earlier `destroy()` call is still sending its cancel request, let that request finish.
     if (this.#isCancelling) return
     const cancelRequest =
-      this.#pendingRejecters.size > 0 && !this.#closed ? this.#rawConnection.cancel?.() : undefined
+      this.#statementRejectCallbacks.size > 0 && !this.#closed ? this.#rawConnection.cancel?.() : undefined
     this.#isCancelling = cancelRequest !== undefined
     this.markClosed()
     if (cancelRequest === undefined) this.#rawConnection.destroy()
@@ -119,14 +119,14 @@ export class BaseConnection implements SqlConnection {
   /** Awaits the adapter's handshake, and destroys the connection if that fails, times out or is aborted. */
   async awaitHandshake(handshake: Promise<unknown>, { timeoutMs, signal }: ConnectOptions): Promise<this> {
     let abort = (): void => undefined
-    const aborted = new Promise<never>((_resolve, reject) => {
+    const abortPromise = new Promise<never>((_resolve, reject) => {
       abort = () => reject(new Error('The connection is no longer needed'))
     })
     if (signal?.aborted) abort()
     signal?.addEventListener('abort', abort)
     try {
-      await withTimeout(timeoutMs, Promise.race([handshake, aborted]), false)
-      if (this.#pendingRejecters.size === 0) this.#rawConnection.keepAlive(false)
+      await withTimeout(timeoutMs, Promise.race([handshake, abortPromise]), false)
+      if (this.#statementRejectCallbacks.size === 0) this.#rawConnection.keepAlive(false)
       return this
     } catch (error) {
       this.destroy()

@@ -73,13 +73,13 @@ export async function openSql(
     : loadDriver(MYSQL_LIBRARIES, address, load))
   const connections = new Connections(driver, { maxConnections: 1, timeoutMs, clock: systemClock })
   // Keep the event loop alive between connection attempts.
-  const keepAlive = systemClock.setTimer(() => undefined, 2 * timeoutMs, true)
+  const keepAliveTimer = systemClock.setTimer(() => undefined, 2 * timeoutMs, true)
   try {
     await connections.run({ text: 'SELECT 1', values: [] })
     return driver
   } finally {
     await connections.close()
-    keepAlive.cancel()
+    keepAliveTimer.cancel()
   }
 }
 
@@ -94,9 +94,9 @@ async function loadDriver<Address>(
     })
     if (library !== undefined) return open(library as never, address)
   }
-  const names = libraries.map(({ name }) => `'${name}'`).join(' or ')
+  const packageNameList = libraries.map(({ name }) => `'${name}'`).join(' or ')
   throw new TypeError(
-    `Holdfast.connect() needs the package ${names} for this address, but cannot find it. Install it. ` +
+    `Holdfast.connect() needs the package ${packageNameList} for this address, but cannot find it. Install it. ` +
       'In a bundled app, build with the package installed, or pass your own pool: new Holdfast(pool)',
   )
 }

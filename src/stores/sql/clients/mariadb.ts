@@ -18,12 +18,13 @@ export interface MariadbModule {
   createConnection(settings: object): Promise<MariadbConnection>
 }
 
-const UNSUPPORTED_POOL =
+const UNSUPPORTED_POOL_MESSAGE =
   'Holdfast cannot read the settings of a pool or connection from the package mariadb. Pass the address to Holdfast.connect(), or use a mysql2 pool'
 
 /** Throws a TypeError for a pool or connection of the mariadb package, whose settings cannot be read. */
 export function refuseMariadb(client: UnknownObject): void {
-  if (hasMethods(client, ['query', 'batch', 'importFile', 'escapeId'])) throw new TypeError(UNSUPPORTED_POOL)
+  if (hasMethods(client, ['query', 'batch', 'importFile', 'escapeId']))
+    throw new TypeError(UNSUPPORTED_POOL_MESSAGE)
 }
 
 /** Creates a mariadb driver for an address. `settings` is called for each connection. */

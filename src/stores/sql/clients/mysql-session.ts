@@ -27,11 +27,11 @@ const SESSION_VARIABLES = [
 export async function configureSession(connection: SqlConnection, timeoutMs: number): Promise<void> {
   const statementTimeoutMs = serverTimeoutMs(timeoutMs)
   // These are conditional SQL comments: MySQL executes only the first, and MariaDB only the second.
-  const mysqlTimeout = `/*!50708 , max_execution_time = ${String(statementTimeoutMs)} */`
-  const mariadbTimeouts = `/*M! , max_statement_time = ${String(statementTimeoutMs / 1_000)}, idle_transaction_timeout = 0,
+  const mysqlTimeoutSql = `/*!50708 , max_execution_time = ${String(statementTimeoutMs)} */`
+  const mariadbTimeoutsSql = `/*M! , max_statement_time = ${String(statementTimeoutMs / 1_000)}, idle_transaction_timeout = 0,
     idle_readonly_transaction_timeout = 0, idle_write_transaction_timeout = 0 */`
   await connection.run(
-    `SET NAMES utf8mb4, SESSION ${SESSION_VARIABLES} ${mysqlTimeout} ${mariadbTimeouts}`,
+    `SET NAMES utf8mb4, SESSION ${SESSION_VARIABLES} ${mysqlTimeoutSql} ${mariadbTimeoutsSql}`,
     [],
   )
   // Use REPEATABLE READ. READ UNCOMMITTED would show lock grants that may still be rolled back, and READ
@@ -40,17 +40,20 @@ export async function configureSession(connection: SqlConnection, timeoutMs: num
   // End any transaction that the server's `init_connect` script has begun, so that autocommit applies.
   await connection.run('ROLLBACK', [])
   // The server's `init_connect` script may have frozen the session's clock by setting `timestamp`, so reset
-  // that variable. A refusal is harmless: the script was then not allowed to set the variable either.
+  // that variable. Ignore a database error here: if we may not set the variable, the script could not set it
+  // either.
   await connection.run('SET SESSION timestamp = DEFAULT', []).catch((error: unknown) => {
     if (categoryOf(error, 'mysql') === undefined) throw error
   })
 }
 
 /**
- * Wraps `send` to reject replies that may have been sent after the server's statement timeout. A stalled process can
- * read such a late reply before its own timer fires. The reply cannot be trusted: when MariaDB interrupts a wait for a
- * semi-synchronous replica, it reports success without a warning. For the same reason, we never KILL an abandoned
- * statement.
+ * Wraps `send` so that it rejects a reply that arrives close to, or after, the server's statement timeout.
+ * Such a reply cannot be trusted: when MariaDB interrupts a wait for a semi-synchronous replica, it still
+ * reports success. The client's own timer is not enough, because a stalled process can read the reply before
+ * the timer fires.
+ *
+ * KILL interrupts that wait in the same way, so Holdfast never uses KILL on a statement.
  */
 export function rejectingLateReplies(send: RawConnection['send'], timeoutMs: number): RawConnection['send'] {
   const maxReplyDelayMs = serverTimeoutMs(timeoutMs) - SERVER_MARGIN_MS / 2

@@ -71,8 +71,8 @@ export function mysql2DriverOf(client: UnknownObject): SqlDriver | undefined {
   return mysql2Driver(loadMysql2, connectionConfig)
 }
 
-/** Creates a driver from mysql2 settings. Like a pool, it rereads them for each connection. */
-export function mysql2Driver(library: () => Promise<Mysql2Module>, settings: UnknownObject): SqlDriver {
+/** Creates a driver from mysql2 settings. The settings are read again for each new connection. */
+export function mysql2Driver(loadLibrary: () => Promise<Mysql2Module>, settings: UnknownObject): SqlDriver {
   const { socketPath, host, port, database } = settings
   return {
     name: 'mysql2',
@@ -83,7 +83,7 @@ export function mysql2Driver(library: () => Promise<Mysql2Module>, settings: Unk
       database: settingToString(database),
     }),
     connect: async (timeoutMs = CONNECT_TIMEOUT_MS, signal) =>
-      open(await library(), settings, { timeoutMs, signal }),
+      open(await loadLibrary(), settings, { timeoutMs, signal }),
   }
 }
 

@@ -1,8 +1,8 @@
 import { isPackageMissing, undefinedIfMissing, undefinedIfStub } from '../../../util/client-library.js'
 
 /**
- * A loader for each client library, which resolves to undefined if the library is not installed. See
- * `client-library.ts` for why the loaders share no code.
+ * A loader for each client library. A loader resolves to undefined if its library is not installed. The
+ * repetition in the loaders is deliberate, as `client-library.ts` explains.
  */
 export const PACKAGES = {
   pg: async (): Promise<unknown> => {

@@ -8,7 +8,7 @@ interface PgProtocolConnection {
 }
 
 const PG_TOO_OLD = 'channel_binding=require needs pg 8.14 or newer'
-const BINDING_NOT_USED =
+const NO_CHANNEL_BINDING_MESSAGE =
   'channel_binding=require, but the server does not authenticate with SCRAM-SHA-256-PLUS'
 
 /**
@@ -31,7 +31,7 @@ function enforceChannelBinding(connection: PgProtocolConnection): void {
   const refuseLogin = (): void => {
     connection.stream.destroy()
     // Report a TypeError, because the connection pool does not retry after that type of error.
-    connection.emit('error', new TypeError(BINDING_NOT_USED))
+    connection.emit('error', new TypeError(NO_CHANNEL_BINDING_MESSAGE))
   }
   connection.on('authenticationCleartextPassword', refuseLogin)
   connection.on('authenticationMD5Password', refuseLogin)

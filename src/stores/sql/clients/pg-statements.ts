@@ -29,7 +29,8 @@ export class PreparedStatements {
    */
   disableIfLost(error: unknown): boolean {
     const code: unknown = isError(error) ? Reflect.get(error, 'code') : undefined
-    if (code !== UNKNOWN_STATEMENT && code !== DUPLICATE_STATEMENT && code !== PLAN_OUTDATED) return false
+    if (code !== UNKNOWN_STATEMENT && code !== DUPLICATE_STATEMENT && code !== PLAN_OUTDATED_CODE)
+      return false
     this.#enabled = false
     return true
   }
@@ -38,4 +39,4 @@ export class PreparedStatements {
 const UNKNOWN_STATEMENT = '26000'
 const DUPLICATE_STATEMENT = '42P05'
 /** The error code for a prepared statement that can no longer run because its table was altered. */
-const PLAN_OUTDATED = '0A000'
+const PLAN_OUTDATED_CODE = '0A000'

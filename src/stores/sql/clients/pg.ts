@@ -41,7 +41,7 @@ export interface PgModule {
   readonly Client: ClientClass
 }
 
-const UNSUPPORTED_NATIVE =
+const PG_NATIVE_UNSUPPORTED_MESSAGE =
   'pg.native cannot be used for locks. Pass a pool from the JavaScript pg client, or use an address'
 const UNSUPPORTED_STREAM =
   'Holdfast opens its own connections and cannot reuse the custom stream of this pg client. Pass a pg.Pool whose option stream is a function'
@@ -76,8 +76,9 @@ export function pgDriverOf(client: UnknownObject): SqlDriver | undefined {
 }
 
 /**
- * Whether a pg client was created with a custom `stream`. The client does not keep that option, so we inspect the
- * stream: pg calls its `connect(port, host)`, and a stream with another destination must override that method.
+ * Whether a pg client was created with the `stream` option. The client does not store that option, so we
+ * check whether its socket overrides `connect()`. A custom stream must do that to reach a destination other
+ * than the configured host and port.
  */
 function hasCustomStream(client: unknown): boolean {
   const stream = fieldOf(fieldOf(client, 'connection'), 'stream')
@@ -88,7 +89,9 @@ function hasCustomStream(client: unknown): boolean {
   return streamLayers.some((layer) => layer['connect'] !== fieldOf(Socket.prototype, 'connect'))
 }
 
-/** Creates a driver from pg settings. Like a pool, it rereads them for each connection. */
+/**
+ * Creates a driver from pg settings. The settings are read again for each new connection, as `pg.Pool` does.
+ */
 export function pgDriver(Client: ClientClass, settings: UnknownObject): SqlDriver {
   const statements = new PreparedStatements()
   return {
@@ -124,8 +127,8 @@ class PgConnection extends BaseConnection {
 
   constructor(createClient: () => Client, statements: PreparedStatements) {
     const client = createClient()
-    if (!isObject(client.connection)) throw new TypeError(UNSUPPORTED_NATIVE)
-    const session = new PostgresSession(createWire(client, statements))
+    if (!isObject(client.connection)) throw new TypeError(PG_NATIVE_UNSUPPORTED_MESSAGE)
+    const session = new PostgresSession(adaptPgClient(client, statements))
     let cancelClient: Client | undefined
     super({
       send: session.send,
@@ -156,7 +159,7 @@ class PgConnection extends BaseConnection {
  * Adapts a pg client to `PostgresWire`. Uses prepared statements where possible, because the server takes longer to
  * plan our statements than to execute them.
  */
-function createWire(client: Client, statements: PreparedStatements): PostgresWire {
+function adaptPgClient(client: Client, statements: PreparedStatements): PostgresWire {
   const send = async (text: string, values: readonly SqlValue[], name?: string): Promise<StatementResult> => {
     const { rows, rowCount } = await client.query({
       ...{ name, text, values, rowMode: 'array', queryMode: 'extended' },
@@ -181,9 +184,9 @@ function createWire(client: Client, statements: PreparedStatements): PostgresWir
 }
 
 /** Bypasses pg's global type parsers, which the application may have changed. Numbers stay strings. */
-function getTypeParser(type: number): (text: string) => unknown {
-  if (type === BOOL_OID) return (text) => text === 't'
-  return type === BYTEA_OID ? parseBytea : (text) => text
+function getTypeParser(typeOid: number): (text: string) => unknown {
+  if (typeOid === BOOL_OID) return (text) => text === 't'
+  return typeOid === BYTEA_OID ? parseBytea : (text) => text
 }
 
 /** Decodes a bytea in hex format, the server's default. Any other format is returned unchanged. */

@@ -33,18 +33,18 @@ interface ReservedConnection {
 }
 
 /** The part of a postgres.js instance that Holdfast uses. */
-interface Sql {
+interface PostgresJsInstance {
   reserve(): Promise<ReservedConnection>
   end(options: { readonly timeout: number }): Promise<void>
 }
 
 /** The part of the postgres package that Holdfast uses. */
 export interface PostgresModule {
-  readonly default: (address: string | object, settings?: object) => Sql
+  readonly default: (address: string | object, settings?: object) => PostgresJsInstance
 }
 
 /** Creates a postgres.js instance with the user's settings and the given overrides. */
-type CreateInstance = (overrides: object) => Sql
+type CreateInstance = (overrides: object) => PostgresJsInstance
 
 /** The settings copied from the user's instance: only the endpoint and authentication. */
 const COPIED_SETTINGS = [
@@ -53,8 +53,8 @@ const COPIED_SETTINGS = [
 ]
 
 /**
- * Each instance gets one connection with no timeouts and no prepared statements. Its socket does not keep the process
- * alive.
+ * The settings that Holdfast forces on its postgres.js instances: a single connection, no timeouts, no
+ * prepared statements, and a socket that does not keep the process alive.
  */
 const OVERRIDES = {
   ...{ max: 1, idle_timeout: 0, max_lifetime: 0, unref_sockets: true, query_timeout: 0, queue_timeout: 0 },
@@ -79,9 +79,9 @@ export function postgresDriverOf(client: UnknownObject): SqlDriver | undefined {
   )
   const { path, host, port, database } = options
   const endpoint = {
-    host: firstSetting(path) ?? firstSetting(host),
-    port: firstSetting(port),
-    database: firstSetting(database),
+    host: firstValueAsString(path) ?? firstValueAsString(host),
+    port: firstValueAsString(port),
+    database: firstValueAsString(database),
   }
   const driver = postgresDriver(endpoint, async () => {
     const library = await loadPostgres()
@@ -98,19 +98,19 @@ export function postgresDriverOf(client: UnknownObject): SqlDriver | undefined {
 }
 
 /**
- * Creates a driver that uses one postgres.js instance for each connection. `endpoint` serves only to format the
- * address.
+ * Creates a driver that uses one postgres.js instance for each connection. `endpoint` is used only for the
+ * driver's `address` string, not for connecting.
  */
 export function postgresDriver(
   endpoint: SqlEndpoint,
-  createInstance: () => Promise<CreateInstance>,
+  loadInstanceFactory: () => Promise<CreateInstance>,
 ): SqlDriver {
   return {
     name: 'postgres',
     dialect: 'postgres',
     address: formatAddress('postgres', endpoint),
     connect: async (timeoutMs = CONNECT_TIMEOUT_MS, signal) =>
-      new PostgresJsConnection(await createInstance()).open({ timeoutMs, signal }),
+      new PostgresJsConnection(await loadInstanceFactory()).open({ timeoutMs, signal }),
   }
 }
 
@@ -121,7 +121,7 @@ async function loadPostgres(): Promise<PostgresModule> {
 }
 
 /** Returns a setting as a string. If it lists several servers, returns the first. */
-function firstSetting(value: unknown): string | undefined {
+function firstValueAsString(value: unknown): string | undefined {
   return settingToString(Array.isArray(value) ? value[0] : value)
 }
 
@@ -134,9 +134,9 @@ class PostgresJsConnection extends BaseConnection {
     const query = async (
       text: string,
       values: readonly SqlValue[],
-      simple: boolean,
+      usesSimpleProtocol: boolean,
     ): Promise<PostgresJsRows> => {
-      lastQuery = (await reservedConnection).unsafe(text, values, { simple })
+      lastQuery = (await reservedConnection).unsafe(text, values, { simple: usesSimpleProtocol })
       return lastQuery.values()
     }
     const session = new PostgresSession({

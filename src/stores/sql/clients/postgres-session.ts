@@ -25,8 +25,8 @@ interface SessionParameter {
   /** Matches the parameter values that are unsuitable for Holdfast, in the format of `current_setting()`. */
   readonly unsuitable: RegExp
   /**
-   * If true, the parameter is not set when the connection goes through a pooler. Setting it there needs a
-   * transaction around each statement, which for this parameter is useless or too costly.
+   * If true, the parameter is set only on direct connections. Behind a connection pooler, setting it would
+   * need a transaction around each statement, and this parameter is not worth that cost.
    */
   readonly directOnly?: true
 }
@@ -54,9 +54,11 @@ const PARAMETERS: readonly SessionParameter[] = [
   { name: 'transaction_timeout', value: '0', unsuitable: SUBSECOND_DURATION_PATTERN },
   { name: 'idle_in_transaction_session_timeout', value: '0', unsuitable: SUBSECOND_DURATION_PATTERN },
   { name: 'idle_session_timeout', value: '0', unsuitable: /^(?!0$)/, directOnly: true },
-  // A plan prepared while the table was small would keep using sequential scans until the next automatic ANALYZE.
+  // Disable sequential scans. Otherwise a statement prepared while the table was small would keep scanning
+  // the whole table until the next automatic ANALYZE.
   { name: 'enable_seqscan', value: 'off', unsuitable: /^on$/, directOnly: true },
-  // With `enable_seqscan` off, an unavoidable scan gets an estimated cost high enough to trigger JIT compilation.
+  // Disable JIT compilation. With `enable_seqscan` off, an unavoidable sequential scan gets such a high cost
+  // estimate that it would trigger a slow compilation.
   { name: 'jit', value: 'off', unsuitable: /^on$/, directOnly: true },
 ]
 
@@ -66,11 +68,12 @@ const READ_PARAMETERS_SQL = `SELECT pg_backend_pid(), ${PARAMETERS.map(({ name }
 const EMPTY_RESULT: StatementResult = { rows: [], count: 0 }
 
 /**
- * Runs statements independently of the server's defaults, and rejects those that raise a warning.
+ * Runs statements with the server parameters that Holdfast needs, whatever the server's defaults are. Rejects
+ * any statement that raises a warning.
  *
- * A direct connection sets its parameters once. Behind a pooler, session parameters would leak to other clients and
- * might not apply to our later statements. There, if a default is unsuitable, each statement is wrapped in a
- * transaction that uses `SET LOCAL`.
+ * On a direct connection, the parameters are set once. Behind a pooler, session parameters would leak to
+ * other clients and might not apply to our later statements. If a parameter must be overridden behind a
+ * pooler, each statement therefore runs in a transaction that uses `SET LOCAL`.
  */
 export class PostgresSession {
   readonly #wire: PostgresWire
@@ -102,7 +105,10 @@ export class PostgresSession {
       // This is a direct connection. Set every parameter, even one that already has a suitable value, so that
       // reloading the server's configuration cannot change it.
       await this.#wire.sendScript(
-        buildScript('SET', [...parameters.map(({ assignment }) => assignment), statementTimeoutAssignment]),
+        buildSetStatements('SET', [
+          ...parameters.map(({ assignment }) => assignment),
+          statementTimeoutAssignment,
+        ]),
       )
       return
     }
@@ -111,7 +117,7 @@ export class PostgresSession {
     )
     const idleTimeoutAssignment = `idle_in_transaction_session_timeout = ${String(IDLE_IN_TRANSACTION_MS)}`
     if (overrides.length > 0)
-      this.#beginSql = `BEGIN ISOLATION LEVEL READ COMMITTED; ${buildScript('SET LOCAL', [...overrides, statementTimeoutAssignment, idleTimeoutAssignment])}`
+      this.#beginSql = `BEGIN ISOLATION LEVEL READ COMMITTED; ${buildSetStatements('SET LOCAL', [...overrides, statementTimeoutAssignment, idleTimeoutAssignment])}`
   }
 
   /** Records server warnings. The adapter calls this for every notice that it receives. */
@@ -129,7 +135,7 @@ export class PostgresSession {
     this.#takeWarning()
     const result = await this.#send(text, values)
     const warning = this.#takeWarning()
-    // After a failed COMMIT, ROLLBACK warns that there is no transaction.
+    // Ignore warnings from ROLLBACK. After a failed COMMIT, it only warns that no transaction is open.
     if (warning === undefined || text === 'ROLLBACK') return result
     throw new Error(`A write may not be durable, because the database warned: ${warning.message ?? ''}`)
   }
@@ -167,6 +173,6 @@ export class PostgresSession {
   }
 }
 
-function buildScript(command: string, assignments: readonly string[]): string {
+function buildSetStatements(command: string, assignments: readonly string[]): string {
   return assignments.map((assignment) => `${command} ${assignment}`).join('; ')
 }

@@ -18,17 +18,18 @@ export interface ConfirmTarget {
 
 type RenewHandler = (renewal: RenewRequest<string>, states: SnapshotStore) => RenewReply
 
-const HANDLERS: Readonly<Record<string, unknown>> = objectHandlers
+const OPERATION_HANDLERS: Readonly<Record<string, unknown>> = objectHandlers
 const NO_TRANSACTION_MESSAGE =
   "confirm must run inside the transaction that it protects, but here no transaction is open. Call it after BEGIN, and query the transaction's connection instead of the pool"
 const ROW_INVISIBLE_MESSAGE =
   "confirm cannot see the lock's row in this transaction. At REPEATABLE READ or SERIALIZABLE, acquire the lock before BEGIN; under row-level security, give the transaction's role access to all rows of the lock table"
 
 /**
- * Locks the row of a hold in the caller's transaction, and resolves to whether the hold exists. Does not use the
- * engine's connections: they may be blocked by that transaction, or queued behind it in a pooler.
- * @throws TypeError if no transaction is open, it is on another database, or the row may be hidden from it. Errors
- * from `query` are passed on.
+ * Locks the lock's table row inside the caller's transaction, and resolves to whether the owner still holds
+ * the lock. Does not use the engine's own connections, because the caller's transaction may be blocking them.
+ * Errors from `query` are passed on.
+ * @throws TypeError if no transaction is open, if the transaction is on another database, or if it may be
+ * unable to see the row
  */
 export async function confirm(
   renewal: RenewRequest<string>,
@@ -53,5 +54,5 @@ export async function confirm(
 /** Whether the owner still holds the lock. Checks this by simulating a renewal on the row in memory. */
 function isHeld(renewal: RenewRequest<string>, name: string, { nowMs, row }: RowSnapshot): boolean {
   const states = new SnapshotStore(nowMs, new Map([[name, row === undefined ? FREE : decode(row)]]))
-  return (HANDLERS[renewal.op] as RenewHandler)(renewal, states).results[0] === 'renewed'
+  return (OPERATION_HANDLERS[renewal.op] as RenewHandler)(renewal, states).results[0] === 'renewed'
 }

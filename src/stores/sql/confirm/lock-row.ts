@@ -17,10 +17,10 @@ export interface LockedRow extends RowSnapshot {
 }
 
 /** Locks and reads a row. Resolves to undefined, without locking or waiting for the row, if no transaction is open. */
-type LockRow = (query: SqlQuery, table: string, id: RowId) => Promise<LockedRow | undefined>
+type RowLockFunction = (query: SqlQuery, table: string, id: RowId) => Promise<LockedRow | undefined>
 
 /** The function that locks a row, for each SQL dialect. */
-export const LOCK_ROW: Readonly<Record<SqlDriver['dialect'], LockRow>> = {
+export const LOCK_ROW: Readonly<Record<SqlDriver['dialect'], RowLockFunction>> = {
   postgres: lockOnPostgres,
   mysql: lockOnMysql,
 }
@@ -32,8 +32,8 @@ export const LOCK_ROW: Readonly<Record<SqlDriver['dialect'], LockRow>> = {
 const RESULT_MARKER = 'holdfast'
 
 /**
- * Locks the row on PostgreSQL. To detect an open transaction, it compares the transaction ids of two statements. They
- * match only inside one transaction, whatever pool or pooler is in between.
+ * Locks and reads the row on PostgreSQL. Returns undefined if no transaction is open. To detect that, it runs
+ * two statements and compares their transaction ids, which are equal only inside one transaction.
  */
 async function lockOnPostgres(query: SqlQuery, table: string, id: RowId): Promise<LockedRow | undefined> {
   const [firstTransactionId] = await select(query, ['txid_current()'])
@@ -60,7 +60,10 @@ async function lockOnMysql(query: SqlQuery, table: string, id: RowId): Promise<L
   )
 }
 
-/** Evaluates the expressions in one statement and returns their values, split at spaces. NULL values are omitted. */
+/**
+ * Selects the SQL expressions as one space-separated string, and splits that string into the values. NULL
+ * values are omitted.
+ */
 async function select(query: SqlQuery, expressions: readonly string[]): Promise<readonly string[]> {
   const text = `SELECT concat_ws(' ', '${RESULT_MARKER}', ${expressions.join(', ')}) AS ${RESULT_MARKER}`
   const value = singleValue(await query(text, []), RESULT_MARKER)

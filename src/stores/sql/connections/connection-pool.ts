@@ -21,9 +21,9 @@ export interface PoolOptions {
 type Ping = (connection: SqlConnection) => Promise<unknown>
 
 /**
- * Opens connections on demand, and closes them when they are idle or too old. While the last connection is
- * needed, it stays open until its replacement is ready, because a server at its connection limit might not
- * accept a new one.
+ * Opens connections on demand, and closes them when they are idle or too old. While the `stayConnectedWhile`
+ * condition is true, the pool closes its last connection only after a replacement has opened, because a
+ * server at its connection limit might refuse the replacement.
  */
 export class ConnectionPool {
   readonly #driver: SqlDriver
@@ -96,7 +96,7 @@ export class ConnectionPool {
           .then(resolve, reject)
       }
       this.#queue.add(request, { take, reject })
-      this.#dispatch()
+      this.#serveWaiters()
     })
   }
 
@@ -128,7 +128,7 @@ export class ConnectionPool {
     await Promise.all(closePromises)
   }
 
-  #dispatch(): void {
+  #serveWaiters(): void {
     for (let { next } = this.#queue; next !== undefined; next = this.#queue.next) {
       const connection = this.#takeIdle()
       if (connection === undefined) {
@@ -151,11 +151,15 @@ export class ConnectionPool {
    */
   #openForWaiters(): void {
     if (this.#backoffTimer !== undefined) return
-    const neededCount = this.#failedAttemptCount > 0 ? 1 : this.#queue.size
-    const maxAttempts = Math.min(neededCount, this.#options.maxConnections - this.#openConnections.size)
-    // Use a local counter. If the driver throws synchronously, `#connectAttempts` does not grow, and a loop
-    // on its size would never end.
-    for (let count = this.#connectAttempts.size; count < maxAttempts; count++) void this.#openConnection()
+    const neededConnectionCount = this.#failedAttemptCount > 0 ? 1 : this.#queue.size
+    const maxAttempts = Math.min(
+      neededConnectionCount,
+      this.#options.maxConnections - this.#openConnections.size,
+    )
+    // Count the attempts in a local variable. If the driver throws synchronously, `#connectAttempts` does not
+    // grow, so a loop condition based on `#connectAttempts.size` would never become false.
+    for (let attemptCount = this.#connectAttempts.size; attemptCount < maxAttempts; attemptCount++)
+      void this.#openConnection()
   }
 
   async #openConnection(): Promise<void> {
@@ -167,7 +171,7 @@ export class ConnectionPool {
       this.#onOpened(connection)
     } catch (error) {
       this.#connectAttempts.delete(attempt)
-      if (attempt.signal.aborted) this.#dispatch()
+      if (attempt.signal.aborted) this.#serveWaiters()
       else this.#onConnectFailed(error)
     }
   }
@@ -190,8 +194,8 @@ export class ConnectionPool {
     this.#lastError = undefined
     this.#failedAttemptCount = 0
     this.#scheduleExpiry(connectionLifetimeMs(this.#driver), connection)
-    for (const expired of this.#expiredConnections)
-      if (this.#idleConnections.has(expired)) this.#retire(expired)
+    for (const expiredConnection of this.#expiredConnections)
+      if (this.#idleConnections.has(expiredConnection)) this.#retire(expiredConnection)
     connection.onClosed(() => this.#onClosed(connection))
     this.#release(connection)
     if (isReconnect) for (const listener of [...this.#reconnectListeners]) listener()
@@ -207,7 +211,7 @@ export class ConnectionPool {
       const timer = this.#options.clock.setTimer(() => this.#onIdle(connection), IDLE_TIMEOUT_MS, false)
       this.#idleConnections.set(connection, timer)
     }
-    this.#dispatch()
+    this.#serveWaiters()
     if (this.#draining)
       for (const idleConnection of this.#idleConnections.keys()) this.#retire(idleConnection)
   }
@@ -222,8 +226,8 @@ export class ConnectionPool {
     else this.#retire(connection)
   }
 
-  #scheduleExpiry(ms: number, connection: SqlConnection): void {
-    const timer = this.#options.clock.setTimer(() => this.#onExpired(connection), ms, false)
+  #scheduleExpiry(delayMs: number, connection: SqlConnection): void {
+    const timer = this.#options.clock.setTimer(() => this.#onExpired(connection), delayMs, false)
     this.#openConnections.set(connection, timer)
   }
 
@@ -238,11 +242,11 @@ export class ConnectionPool {
   }
 
   #retire(connection: SqlConnection): void {
-    this.#untrack(connection)
+    this.#removeFromPool(connection)
     void connection.end()
   }
 
-  #untrack(connection: SqlConnection): void {
+  #removeFromPool(connection: SqlConnection): void {
     this.#idleConnections.get(connection)?.cancel()
     this.#idleConnections.delete(connection)
     this.#openConnections.get(connection)?.cancel()
@@ -250,10 +254,12 @@ export class ConnectionPool {
     this.#expiredConnections.delete(connection)
   }
 
-  /** Handles a connection that the pool did not retire: the server closed it, or it was destroyed after an error. */
+  /**
+   * Handles a connection that closed unexpectedly: the server closed it, or it was destroyed after an error.
+   */
   #onClosed(connection: SqlConnection): void {
     if (!this.#openConnections.has(connection)) return
-    this.#untrack(connection)
+    this.#removeFromPool(connection)
     if (this.#openConnections.size > 0 || this.#state !== 'connected') return
     this.#state = 'lost'
     // Limit the reconnect rate, because a server may close each new connection immediately. Skipping a
@@ -279,7 +285,7 @@ export class ConnectionPool {
     const pauseMs = backoffMs(this.#failedAttemptCount++, MIN_BACKOFF_MS, MAX_BACKOFF_MS)
     const retry = (): void => {
       this.#backoffTimer = undefined
-      this.#dispatch()
+      this.#serveWaiters()
     }
     this.#backoffTimer = this.#options.clock.setTimer(retry, pauseMs, false)
   }

@@ -122,8 +122,8 @@ export class Connections {
   }
 
   /**
-   * Closes all connections. Work that finishes later can still release its locks, over a connection that is closed
-   * after use.
+   * Closes all connections but stays usable, so that locks can still be released afterwards. Each later
+   * statement opens a temporary connection.
    */
   drain(): Promise<void> {
     return this.#pool.drain()

@@ -58,7 +58,10 @@ export interface SqlDriver {
 const MAX_LIFETIME_MS = 60_000
 const MIN_LIFETIME_MS = 1_000
 
-/** The pause before the next attempt to replace an expired connection, which stays in use meanwhile. */
+/**
+ * The delay before retrying after a replacement connection failed to open. The old connection stays in use
+ * until a replacement is open.
+ */
 export const REPLACE_RETRY_MS = 5_000
 
 /**

@@ -128,7 +128,8 @@ export function categoryOf(error: unknown, dialect: SqlDriver['dialect']): Error
     const isFromServer = typeof errno === 'number' && errno >= MIN_SERVER_ERRNO && errno <= MAX_SERVER_ERRNO
     return isFromServer ? (MYSQL_ERROR_CATEGORIES[errno] ?? 'refused') : undefined
   }
-  // Without a severity, the code may be that of a system error, such as EPIPE.
+  // Errors from the PostgreSQL server always have a severity. Without one, `code` may be a system error code
+  // such as EPIPE.
   if (typeof code !== 'string' || severity === undefined) return undefined
   return (
     POSTGRES_ERROR_CATEGORIES[code] ??
@@ -157,7 +158,7 @@ export function toEngineError({ error, dialect, uncommitted }: StatementFailure)
   const category = categoryOf(error, dialect)
   if (category === 'write-conflict' || category === 'no-table') return new SqlConflict(category, error)
   const isNotApplied = uncommitted || (category !== undefined && category !== 'unknown')
-  return engineError(kindOf(category, error), isNotApplied ? 'not-applied' : 'unknown', error)
+  return engineError(engineErrorKindOf(category, error), isNotApplied ? 'not-applied' : 'unknown', error)
 }
 
 /** Whether a statement had no effect because another transaction has written or locked one of its rows. */
@@ -202,7 +203,7 @@ export function isUsableAfter(error: unknown, dialect: SqlDriver['dialect']): bo
  * Classifies an error as permanent (`refused`) or temporary (`unavailable`). A TypeError is permanent,
  * because it means that the client library rejected its input.
  */
-function kindOf(category: ErrorCategory | undefined, error: unknown): EngineErrorKind {
+function engineErrorKindOf(category: ErrorCategory | undefined, error: unknown): EngineErrorKind {
   return category === 'refused' || error instanceof TypeError ? 'refused' : 'unavailable'
 }
 
@@ -222,7 +223,7 @@ export function toReadableError(error: unknown): Error {
   if (!isError(error)) return new Error('the driver gave no reason', { cause: error })
   const { message, sqlMessage, code } = error as { message: string; sqlMessage?: unknown; code?: unknown }
   // `sqlMessage` comes first, because the mariadb package puts the whole statement into `message`.
-  const candidates = [sqlMessage, message, code].filter((text) => typeof text === 'string')
-  const description = candidates.find((text) => text !== '') ?? error.name
+  const messageCandidates = [sqlMessage, message, code].filter((text) => typeof text === 'string')
+  const description = messageCandidates.find((text) => text !== '') ?? error.name
   return description === message ? error : new Error(description, { cause: error })
 }

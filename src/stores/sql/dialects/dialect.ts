@@ -34,7 +34,10 @@ export interface RowSnapshot extends Pick<RowsSnapshot, 'nowMs'> {
 export interface RowColumns {
   /** When the lease or counter expires; 0 if the row has neither. */
   readonly untilMs: number
-  /** When everything in the row has expired, including tombstones and idempotency records. */
+  /**
+   * The time after which the row can be treated as empty, because its lease and all other records in it have
+   * expired.
+   */
   readonly goneMs: number
   readonly doc: string
 }
@@ -70,8 +73,8 @@ export interface CompareAndSet extends RowVersion {
 }
 
 /**
- * The new contents of a row. If waiters have marked the row as awaited, the update also sends `notifications`
- * when it commits.
+ * The new contents of a row. If a process is waiting for the row's lock, the update also sends
+ * `notifications` when it commits.
  */
 export interface Update extends CompareAndSet, RowColumns {
   readonly notifications: readonly Notification[]
@@ -89,16 +92,18 @@ export interface Renewal extends CompareAndSet {
 }
 
 /**
- * Builds one statement that writes several rows, given in the order of their ids, and returns the ids that it wrote.
- * It never waits for a row that another transaction has locked. If it cannot write some of the rows, it either skips
- * them, or writes none and fails with a write conflict or a lock error.
+ * Builds one statement that writes several rows and returns the ids of the rows written. The rows must be
+ * sorted by id.
+ *
+ * The statement never waits for a row that another transaction has locked. If some rows cannot be written,
+ * the statement either skips those rows, or fails and writes nothing.
  */
 export type Write<R> = (rows: readonly R[]) => Query<ReadonlySet<RowId>>
 
 /** A row as returned when listing the table. */
 export interface NamedRow {
   readonly id: RowId
-  /** The escaped name. Undefined if the row holds no live lock or counter, as after a release. */
+  /** The lock's name, escaped with `escapeName`. Undefined if the lock is free or the counter has expired. */
   readonly name: string | undefined
 }
 
@@ -135,14 +140,14 @@ export interface Dialect {
    * Lists the next page of rows in id order. Rows of free locks are returned too, because filtering them out
    * could make one statement scan the whole table.
    */
-  listNames(after: RowId): Query<readonly NamedRow[]>
+  listNames(afterId: RowId): Query<readonly NamedRow[]>
   /** Lists the next page of rows that have been empty for an hour, in id order. */
-  listStale(after: RowId): Query<readonly RowVersion[]>
+  listStale(afterId: RowId): Query<readonly RowVersion[]>
   /** Deletes the rows that still have the given versions. Never waits for a row that is locked. */
   remove(rows: readonly RowVersion[]): Query<void>
 }
 
-/** The `doc` column of a row at a known version. */
+/** A cached copy of a row's JSON state (the `doc` column), with the row version that it belongs to. */
 export type CachedDoc = Pick<Row, 'version' | 'doc'>
 
 /** A function that builds a query. Building is deferred until the schema of the lock table is known. */
@@ -160,17 +165,23 @@ export interface NotificationStatements {
 
 /** How many rows are listed or removed at a time. */
 export const PAGE_SIZE = 500
-/** How long an empty row is kept before it is swept, since most locks are acquired again. */
+/** How long an empty row is kept before it is deleted. Keeping it lets the next acquire reuse the row. */
 export const EMPTY_ROW_RETENTION_MS = 3_600_000
-/** How long a row stays marked as awaited (`wait_ms`) unless a waiter refreshes the mark. */
+/** How long writes to a row keep sending notifications after a waiter has set the row's `wait_ms` column. */
 export const AWAITED_MARK_MS = 60_000
 
 /** The expiry time stored for a value that never expires. */
 export const FOREVER_MS: number = Number.MAX_SAFE_INTEGER
-/** The latest expiry of a lease. A longer lease is capped, so that it is not read back as one that never expires. */
+/**
+ * The latest expiry time that is stored for a lease. Later times are capped to this value, so that they are
+ * not mistaken for `FOREVER_MS`.
+ */
 export const MAX_EXPIRY_MS: number = FOREVER_MS - 1
 
-/** Parses the columns time, id, version, until_ms and doc. Drivers return numbers as number, string or bigint. */
+/**
+ * Parses a result whose columns are the database's time, `id`, `version`, `until_ms` and `doc`. Numbers may
+ * arrive as number, string or bigint, depending on the driver.
+ */
 export function parseSnapshot(
   { rows }: StatementResult,
   cached?: ReadonlyMap<RowId, CachedDoc>,
@@ -187,7 +198,7 @@ export function parseSnapshot(
   return { nowMs, rows: rowsById }
 }
 
-/** Parses the columns id and name. */
+/** Parses a result whose columns are `id` and `name`. */
 export function parseNames({ rows }: StatementResult): readonly NamedRow[] {
   return rows.map(([id, name]) => ({
     id: cellToString(id),

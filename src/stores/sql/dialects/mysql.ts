@@ -51,13 +51,14 @@ class MysqlDialect implements Dialect {
 ) ENGINE = InnoDB`
   }
 
-  // The index hint in this SELECT makes it fail if the table has no primary key. That check protects inserts,
-  // which always follow a read: without the key, two programs could insert the same row and both hold the
-  // lock.
+  // The SELECT uses an index hint, so it fails if the table has no primary key. That failure is intended.
+  // Without a primary key, two programs could insert the same row and both hold the lock. Every insert
+  // follows a read, so the read catches the problem first.
   readonly read: Dialect['read'] = (ids, cached = new Map()) => {
-    const versions = Array.from(cached, ([id, { version }]) => sql`(${[idBytes(id), version]})`)
-    const doc = versions.length === 0 ? 'doc' : sql`IF((id, version) IN (${versions}), NULL, doc)`
-    return { ...this.#select(ids, doc), parse: (result) => parseSnapshot(result, cached) }
+    const cachedVersionTuples = Array.from(cached, ([id, { version }]) => sql`(${[idBytes(id), version]})`)
+    const docColumnSql =
+      cachedVersionTuples.length === 0 ? 'doc' : sql`IF((id, version) IN (${cachedVersionTuples}), NULL, doc)`
+    return { ...this.#select(ids, docColumnSql), parse: (result) => parseSnapshot(result, cached) }
   }
 
   readonly readTime: Dialect['readTime'] = () => ({
@@ -84,7 +85,7 @@ class MysqlDialect implements Dialect {
       ({ id, name, version, untilMs, goneMs, doc }) =>
         sql`(${[idBytes(id), Buffer.from(name), version, untilMs, goneMs, Buffer.from(doc)]})`,
     )
-    return expectAllOrNone(
+    return toAllOrNothingQuery(
       rows,
       sql`INSERT INTO ${this.table} (id, name, version, until_ms, gone_ms, doc) VALUES ${tuples}`,
     )
@@ -94,10 +95,11 @@ class MysqlDialect implements Dialect {
     this.#updateAll(rows, {
       set: sql`until_ms = ${valueByRowId(rows, (row) => row.untilMs)}, gone_ms = ${valueByRowId(rows, (row) => row.goneMs)},
           doc = ${docExpression(rows)}`,
-      where: versionsMatch(rows),
+      where: buildVersionCondition(rows),
     })
 
-  // Only updates existing rows. A lock that has no row yet is granted by `insert`.
+  // This statement grants free locks by updating their existing rows. A lock that has no row yet is granted
+  // by `insert` instead.
   readonly take: Dialect['take'] = (rows) => {
     const reservationIds = rows.map(({ id }) => idBytes(reservationIdOf(id)))
     return this.#updateAll(rows, {
@@ -107,17 +109,17 @@ class MysqlDialect implements Dialect {
     })
   }
 
-  // `durable` is ignored, because InnoDB cannot relax durability for a single transaction.
+  // Ignores the rows' `durable` flag, because InnoDB cannot commit a single transaction asynchronously.
   readonly release: Dialect['release'] = (rows) =>
     this.#updateAll(rows, {
       set: sql`until_ms = 0, gone_ms = GREATEST(${valueByRowId(rows, (row) => row.goneMs)}, ${NOW_MS_SQL}), doc = ${docExpression(rows)}`,
-      where: sql`${versionsMatch(rows)} AND until_ms > ${NOW_MS_SQL}`,
+      where: sql`${buildVersionCondition(rows)} AND until_ms > ${NOW_MS_SQL}`,
     })
 
   readonly renew: Dialect['renew'] = (rows) =>
     this.#updateAll(rows, {
       set: sql`until_ms = GREATEST(until_ms, ${leaseEndExpression(rows)}), gone_ms = GREATEST(gone_ms, ${leaseEndExpression(rows)})`,
-      where: sql`${versionsMatch(rows)} AND until_ms > ${NOW_MS_SQL}`,
+      where: sql`${buildVersionCondition(rows)} AND until_ms > ${NOW_MS_SQL}`,
     })
 
   readonly upsert: Dialect['upsert'] = ({ id, name, version, doc }, ttlMs) => ({
@@ -129,17 +131,17 @@ class MysqlDialect implements Dialect {
     parse: () => undefined,
   })
 
-  readonly listNames: Dialect['listNames'] = (after) => ({
+  readonly listNames: Dialect['listNames'] = (afterId) => ({
     text: `SELECT LOWER(HEX(id)), IF(until_ms > ${NOW_MS_SQL}, CAST(name AS BINARY), NULL) FROM ${this.table}
         WHERE id > ? ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
-    values: [idBytes(after)],
+    values: [idBytes(afterId)],
     parse: parseNames,
   })
 
-  readonly listStale: Dialect['listStale'] = (after) => ({
+  readonly listStale: Dialect['listStale'] = (afterId) => ({
     text: `SELECT LOWER(HEX(id)), version FROM ${this.table}
         WHERE id > ? AND gone_ms < ${NOW_MS_SQL} - ${String(EMPTY_ROW_RETENTION_MS)} ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
-    values: [idBytes(after)],
+    values: [idBytes(afterId)],
     parse: ({ rows }) => rows.map(([id, version]) => ({ id: String(id), version: Number(version) })),
   })
 
@@ -156,12 +158,14 @@ class MysqlDialect implements Dialect {
   }
 
   /**
-   * Builds an all-or-nothing UPDATE. MySQL returns only a count, and another program may overwrite a row before we
-   * could read it back. So the statement first locks and counts the matching rows, and writes all of them or none.
+   * Builds an UPDATE that writes either all given rows or none. MySQL reports only how many rows were
+   * updated, so after a partial update we could not tell which ones. Reading them back is unreliable, because
+   * another program may overwrite them first. The statement therefore locks and counts the matching rows
+   * before it writes.
    */
   #updateAll(rows: readonly RowVersion[], { set, where, unless }: UpdateClauses): Query<ReadonlySet<RowId>> {
     const unlessClause = unless === undefined ? '' : sql`AND ${this.#lockAndCount(unless)} = 0`
-    return expectAllOrNone(
+    return toAllOrNothingQuery(
       rows,
       sql`UPDATE ${this.table} FORCE INDEX (PRIMARY) SET ${set}, version = ${valueByRowId(rows, (row) => row.version)}
           WHERE ${this.#lockAndCount(where)} = ${[rows.length]} ${unlessClause} AND ${where}`,
@@ -187,7 +191,9 @@ interface Fragment {
 interface UpdateClauses {
   readonly set: Fragment
   readonly where: Fragment
-  /** An optional veto: if any row in the table matches this condition, the UPDATE writes nothing. */
+  /**
+   * An optional condition that cancels the UPDATE. If any row in the table matches it, nothing is written.
+   */
   readonly unless?: Fragment
 }
 
@@ -207,13 +213,13 @@ function sql(
     values.push(...partValues)
     return text
   }
-  const texts = parts.map((part) =>
+  const renderedParts = parts.map((part) =>
     typeof part === 'string' || 'text' in part ? render(part) : part.map(render).join(', '),
   )
-  return { text: String.raw({ raw: literals }, ...texts), values }
+  return { text: String.raw({ raw: literals }, ...renderedParts), values }
 }
 
-function expectAllOrNone(rows: readonly RowVersion[], statement: Fragment): Query<ReadonlySet<RowId>> {
+function toAllOrNothingQuery(rows: readonly RowVersion[], statement: Fragment): Query<ReadonlySet<RowId>> {
   return {
     ...statement,
     parse: ({ count }) => {
@@ -246,7 +252,7 @@ function valueByRowId<R extends RowVersion>(
   }
 }
 
-function versionsMatch(rows: readonly CompareAndSet[]): Fragment {
+function buildVersionCondition(rows: readonly CompareAndSet[]): Fragment {
   return sql`id IN (${idsOf(rows)}) AND version = ${valueByRowId(rows, (row) => row.expected)}`
 }
 

@@ -39,8 +39,8 @@ export function channelOf({ family, name, owner = '' }: Topic): string {
 }
 
 /**
- * Returns a random row version. A counter would restart when a row is deleted and recreated, and a delayed write
- * could then match the new row.
+ * Returns a random row version. Versions are random because an incrementing counter would restart when a row
+ * is deleted and recreated. A delayed compare-and-set could then match the new row by accident.
  */
 export function newVersion(): number {
   return randomInt(1, VERSION_LIMIT)

@@ -39,8 +39,9 @@ const SYNC_COMMIT = `CASE WHEN current_setting('synchronous_commit') IN ('off', 
     THEN set_config('synchronous_commit', 'on', true) END,
   CASE WHEN current_setting('client_min_messages') = 'error' THEN set_config('client_min_messages', 'warning', true) END`
 /**
- * SQL that sends a row's notifications, but only if a waiter has recently set the row's `wait_ms`. Each
- * notification in `v.messages` is a channel name followed by a one-character payload.
+ * SQL that sends a row's notifications, but only while a process is waiting for the lock (`wait_ms` is in the
+ * future). Each notification in the input column `v.messages` is a channel name followed by a one-character
+ * payload.
  */
 const NOTIFY = `CASE WHEN t.wait_ms > ${NOW} THEN
   (SELECT count(pg_notify(left(m, -1), right(m, 1))) FROM unnest(string_to_array(v.messages, ' ')) AS m) END`
@@ -52,33 +53,35 @@ const NOTIFY = `CASE WHEN t.wait_ms > ${NOW} THEN
 type Columns<R> = Readonly<Record<string, readonly ['text' | 'bigint', (row: R) => string | number]>>
 
 /** Builds the text and the values of a statement for some rows. */
-type Template<R> = (rows: readonly R[]) => Pick<Query<unknown>, 'text' | 'values'>
+type StatementBuilder<R> = (rows: readonly R[]) => Pick<Query<unknown>, 'text' | 'values'>
 
 /**
- * Returns a function that builds a statement for any number of input rows. `textFor` receives the SQL of a
- * relation `v` that contains those rows, and returns the full statement.
+ * Returns a function that builds a statement for any number of input rows. `buildSql` receives a subquery
+ * named `v` that yields the input rows, and returns the full SQL.
  *
  * Each column is sent as one array, so that one prepared statement serves all batch sizes. A single row is
- * sent as plain values, which is cheaper. The LIMIT never drops a row. It only makes the planner expect one
- * row, so that the plan uses the primary key even if the table was small when the statement was prepared.
+ * sent as plain values, which is cheaper.
+ *
+ * The subquery's LIMIT never drops a row. It makes the planner expect one row and use the primary key, even
+ * if the table was small when the statement was prepared.
  */
-function buildTemplate<R>(columns: Columns<R>, textFor: (inputRows: string) => string): Template<R> {
+function buildTemplate<R>(columns: Columns<R>, buildSql: (inputRows: string) => string): StatementBuilder<R> {
   const columnSpecs = Object.values(columns)
   const alias = `v (${Object.keys(columns).join(', ')})`
   const scalarParameters = columnSpecs.map(([type], index) => `$${String(index + 1)}::${type}`).join(', ')
   const arrayParameters = columnSpecs
     .map(([type], index) => `$${String(index + 1)}::text::${type}[]`)
     .join(', ')
-  const singleRowText = textFor(`(SELECT ${scalarParameters}) AS ${alias}`)
-  const multiRowText = textFor(
+  const singleRowSql = buildSql(`(SELECT ${scalarParameters}) AS ${alias}`)
+  const multiRowSql = buildSql(
     `(SELECT * FROM unnest(${arrayParameters}) LIMIT $${String(columnSpecs.length + 1)}::bigint) AS ${alias}`,
   )
   return (rows) => {
     const [row] = rows
     if (row !== undefined && rows.length === 1)
-      return { text: singleRowText, values: columnSpecs.map(([, valueOf]) => valueOf(row)) }
+      return { text: singleRowSql, values: columnSpecs.map(([, valueOf]) => valueOf(row)) }
     return {
-      text: multiRowText,
+      text: multiRowSql,
       values: [...columnSpecs.map(([, valueOf]) => toArrayLiteral(rows.map(valueOf))), rows.length],
     }
   }
@@ -145,38 +148,40 @@ class PostgresDialect implements Dialect {
   readonly take: Dialect['take']
   readonly release: Dialect['release']
   readonly renew: Dialect['renew']
-  readonly #readTemplate: Template<RowVersion>
-  readonly #removeTemplate: Template<RowVersion>
+  readonly #readTemplate: StatementBuilder<RowVersion>
+  readonly #removeTemplate: StatementBuilder<RowVersion>
 
   constructor(table: string) {
     this.table = table
     this.insert = createWriteBuilder(
       INSERT_COLUMNS,
-      (inputRows) => `${insertText(table, inputRows)}, ${SYNC_COMMIT}`,
+      (inputRows) => `${buildInsertSql(table, inputRows)}, ${SYNC_COMMIT}`,
     )
     this.update = createWriteBuilder(
       UPDATE_COLUMNS,
-      (inputRows) => `${updateText(table, inputRows)}, ${SYNC_COMMIT}`,
+      (inputRows) => `${buildUpdateSql(table, inputRows)}, ${SYNC_COMMIT}`,
     )
     this.take = createWriteBuilder(
       GRANT_COLUMNS,
-      (inputRows) => `${takeText(table, inputRows)}, ${SYNC_COMMIT}`,
+      (inputRows) => `${buildGrantSql(table, inputRows)}, ${SYNC_COMMIT}`,
     )
     this.renew = createWriteBuilder(
       RENEWAL_COLUMNS,
-      (inputRows) => `${renewText(table, inputRows)}, ${SYNC_COMMIT}`,
+      (inputRows) => `${buildRenewSql(table, inputRows)}, ${SYNC_COMMIT}`,
     )
     const durableRelease = createWriteBuilder(
       RELEASE_COLUMNS,
-      (inputRows) => `${releaseText(table, inputRows)}, ${SYNC_COMMIT}`,
+      (inputRows) => `${buildReleaseSql(table, inputRows)}, ${SYNC_COMMIT}`,
     )
     const asyncRelease = createWriteBuilder(
       RELEASE_COLUMNS,
-      (inputRows) => `${releaseText(table, inputRows)}, ${ASYNC_COMMIT}`,
+      (inputRows) => `${buildReleaseSql(table, inputRows)}, ${ASYNC_COMMIT}`,
     )
     this.release = (rows) => (rows.some(({ durable }) => durable) ? durableRelease(rows) : asyncRelease(rows))
-    this.#readTemplate = buildTemplate<RowVersion>(KEY_COLUMNS, (inputRows) => readText(table, inputRows))
-    this.#removeTemplate = buildTemplate<RowVersion>(KEY_COLUMNS, (inputRows) => removeText(table, inputRows))
+    this.#readTemplate = buildTemplate<RowVersion>(KEY_COLUMNS, (inputRows) => buildReadSql(table, inputRows))
+    this.#removeTemplate = buildTemplate<RowVersion>(KEY_COLUMNS, (inputRows) =>
+      buildDeleteSql(table, inputRows),
+    )
   }
 
   get create(): string {
@@ -222,29 +227,29 @@ class PostgresDialect implements Dialect {
     parse: () => undefined,
   })
 
-  readonly listNames: Dialect['listNames'] = (after) => ({
+  readonly listNames: Dialect['listNames'] = (afterId) => ({
     text: `SELECT encode(id, 'hex'), CASE WHEN until_ms > ${NOW} THEN name END FROM ${this.table}
         WHERE id > ${ID_PARAMETER} ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
-    values: [after],
+    values: [afterId],
     parse: parseNames,
   })
 
-  readonly listStale: Dialect['listStale'] = (after) => ({
+  readonly listStale: Dialect['listStale'] = (afterId) => ({
     text: `SELECT encode(id, 'hex'), version FROM ${this.table}
         WHERE id > ${ID_PARAMETER} AND gone_ms < ${NOW} - ${String(EMPTY_ROW_RETENTION_MS)} AND wait_ms < ${NOW} ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
-    values: [after],
+    values: [afterId],
     parse: ({ rows }) => rows.map(([id, version]) => ({ id: String(id), version: Number(version) })),
   })
 
   readonly remove: Dialect['remove'] = (rows) => ({ ...this.#removeTemplate(rows), parse: () => undefined })
 }
 
-function readText(table: string, inputRows: string): string {
+function buildReadSql(table: string, inputRows: string): string {
   return `SELECT ${NOW}, v.id, t.version, t.until_ms, CASE WHEN t.version = v.version THEN NULL ELSE t.doc END
       FROM (SELECT 1) AS one LEFT JOIN (${inputRows} JOIN ${table} AS t ON t.id = ${ROW_ID}) ON true`
 }
 
-function removeText(table: string, inputRows: string): string {
+function buildDeleteSql(table: string, inputRows: string): string {
   return `DELETE FROM ${table} AS t USING ${inputRows}, ${lockedIf(table, `version = v.version AND wait_ms < ${NOW}`)}
       WHERE t.id = locked.id`
 }
@@ -258,16 +263,16 @@ function lockedIf(table: string, condition: string): string {
 }
 
 /**
- * Builds the INSERT statement. It returns `wait_ms` only to check that this column exists. On a table without
- * the column, a lock could otherwise be granted but never released.
+ * Builds the INSERT statement. It mentions the `wait_ms` column only so that it fails if that column is
+ * missing. Releases need the column, so such a table would otherwise grant locks that cannot be released.
  */
-function insertText(table: string, inputRows: string): string {
+function buildInsertSql(table: string, inputRows: string): string {
   return `INSERT INTO ${table} (id, name, version, until_ms, gone_ms, doc)
       SELECT ${ROW_ID}, v.name, v.version, v.until_ms, v.gone_ms, v.doc FROM ${inputRows}
       ON CONFLICT (id) DO NOTHING RETURNING encode(id, 'hex'), wait_ms`
 }
 
-function updateText(table: string, inputRows: string): string {
+function buildUpdateSql(table: string, inputRows: string): string {
   return `UPDATE ${table} AS t SET version = v.version, until_ms = v.until_ms, gone_ms = v.gone_ms, doc = v.doc
       FROM ${inputRows}, ${lockedIf(table, 'version = v.expected')}
       WHERE t.id = locked.id RETURNING v.id, ${NOTIFY}`
@@ -278,7 +283,7 @@ function updateText(table: string, inputRows: string): string {
  * row. To avoid that wait, the WHERE clause keeps a row only if it does not exist yet or can be locked at
  * once.
  */
-function takeText(table: string, inputRows: string): string {
+function buildGrantSql(table: string, inputRows: string): string {
   return `INSERT INTO ${table} AS t (id, name, version, until_ms, gone_ms, doc)
       SELECT ${ROW_ID}, v.name, v.version, ${LEASE_END}, ${LEASE_END}, v.doc FROM ${inputRows}
       WHERE CASE
@@ -290,23 +295,23 @@ function takeText(table: string, inputRows: string): string {
       RETURNING encode(id, 'hex'), wait_ms`
 }
 
-function releaseText(table: string, inputRows: string): string {
+function buildReleaseSql(table: string, inputRows: string): string {
   return `UPDATE ${table} AS t SET version = v.version, until_ms = 0, gone_ms = greatest(v.gone_ms, ${NOW}), doc = v.doc
       FROM ${inputRows}, ${lockedIf(table, `version = v.expected AND until_ms > ${NOW}`)}
       WHERE t.id = locked.id RETURNING v.id, ${NOTIFY}`
 }
 
-function renewText(table: string, inputRows: string): string {
+function buildRenewSql(table: string, inputRows: string): string {
   return `UPDATE ${table} AS t SET version = v.version,
         until_ms = greatest(t.until_ms, ${LEASE_END}), gone_ms = greatest(t.gone_ms, ${LEASE_END})
       FROM ${inputRows}, ${lockedIf(table, `version = v.expected AND until_ms > ${NOW}`)}
       WHERE t.id = locked.id RETURNING v.id`
 }
 
-function createWriteBuilder<R>(columns: Columns<R>, textFor: (inputRows: string) => string): Write<R> {
-  const build = buildTemplate(columns, textFor)
+function createWriteBuilder<R>(columns: Columns<R>, buildSql: (inputRows: string) => string): Write<R> {
+  const buildStatement = buildTemplate(columns, buildSql)
   return (rows) => {
-    const { text, values } = build(rows)
+    const { text, values } = buildStatement(rows)
     return { text, values, parse: parseIds }
   }
 }
@@ -317,8 +322,8 @@ function parseIds({ rows }: StatementResult): ReadonlySet<RowId> {
 
 /** The statements for LISTEN and NOTIFY. Channels do not depend on the table. */
 export const POSTGRES_NOTIFICATIONS: NotificationStatements = {
-  // This write commits asynchronously. Losing it in a crash is harmless, because waiters set `wait_ms` again
-  // after every reconnect.
+  // Sets the row's `wait_ms`, so that writers send notifications. The commit is asynchronous. Losing it in a
+  // crash is harmless, because waiters set `wait_ms` again after every reconnect.
   markAwaited:
     ({ id, name, version }) =>
     ({ table }) => ({
@@ -341,8 +346,9 @@ export const POSTGRES_NOTIFICATIONS: NotificationStatements = {
 }
 
 /**
- * Formats a PostgreSQL array literal. JSON quotes a string as PostgreSQL does unless it has control characters. Our
- * values have none, because names and docs are already JSON-escaped.
+ * Formats a PostgreSQL array literal by way of JSON. JSON and PostgreSQL quote strings in the same way,
+ * except for control characters. The values contain no control characters, because they are already
+ * JSON-escaped.
  */
 function toArrayLiteral(values: readonly (string | number)[]): string {
   return `{${JSON.stringify(values).slice(1, -1)}}`

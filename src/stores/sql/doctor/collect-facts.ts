@@ -26,7 +26,7 @@ const FACT_QUERIES = { postgres: POSTGRES_FACT_QUERIES, mysql: MYSQL_FACT_QUERIE
 /** Queries the database for all facts. If the first query fails, reports the database as down. Never rejects. */
 export async function collectFacts(deps: FactsDependencies, timeoutMs: number): Promise<SqlFacts> {
   const { driver, connections, clock, listener } = deps
-  const separateSubscriber = listener !== undefined && listener !== driver
+  const hasSeparateSubscriber = listener !== undefined && listener !== driver
   const { address, dialect } = driver
   const queries = FACT_QUERIES[dialect]
   const query = queryRunner(connections)
@@ -54,7 +54,7 @@ export async function collectFacts(deps: FactsDependencies, timeoutMs: number): 
       table,
       oldestTransactionMs,
       notificationReceived,
-      separateSubscriber,
+      separateSubscriber: hasSeparateSubscriber,
     }
     return { database: { address, dialect, ...serverInfo, clock: clockReading, settings, ...facts } }
   } catch (error) {

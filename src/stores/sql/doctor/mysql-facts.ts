@@ -1,7 +1,7 @@
 import { codeOf } from '../connections/errors.js'
 import { firstRow, type RunQuery, type TextRows, type FactQueries } from './query.js'
 
-const VARIABLES = [
+const SYSTEM_VARIABLES = [
   ...['read_only', 'super_read_only', 'innodb_read_only'],
   ...['innodb_flush_log_at_trx_commit', 'log_bin', 'sync_binlog'],
   ...['rpl_semi_sync_source_timeout', 'rpl_semi_sync_source_wait_no_replica'],
@@ -42,14 +42,14 @@ export const MYSQL_FACT_QUERIES: FactQueries = {
 
   settings: async (query) => {
     const rows = [
-      ...(await query(`SHOW GLOBAL VARIABLES WHERE ${variableNameIn(VARIABLES)}`)),
-      ...(await query(`SHOW GLOBAL STATUS WHERE ${variableNameIn(STATUS_VARIABLES)}`)),
+      ...(await query(`SHOW GLOBAL VARIABLES WHERE ${buildVariableNameFilter(SYSTEM_VARIABLES)}`)),
+      ...(await query(`SHOW GLOBAL STATUS WHERE ${buildVariableNameFilter(STATUS_VARIABLES)}`)),
     ]
     return new Map(rows.map(([name = '', value = '']) => [name.toLowerCase(), value]))
   },
 
   identity: async (query) => {
-    const rows = await query(`SHOW GLOBAL VARIABLES WHERE ${variableNameIn(IDENTITY_VARIABLES)}`)
+    const rows = await query(`SHOW GLOBAL VARIABLES WHERE ${buildVariableNameFilter(IDENTITY_VARIABLES)}`)
     const variables = new Map(rows.map(([name = '', value = '']) => [name, value]))
     const installationId = ['hostname', 'port', 'datadir'].map((name) => variables.get(name)).join(' ')
     return {
@@ -58,12 +58,13 @@ export const MYSQL_FACT_QUERIES: FactQueries = {
     }
   },
 
-  // Skip rows that name no source host. Group Replication adds such a row.
+  // Finds the hosts that this server replicates from. Group Replication adds a status row without a source
+  // host, which is skipped.
   replicaOf: async (query) => {
-    const sources = (await queryWithFallback(query, 'SHOW REPLICA STATUS', 'SHOW SLAVE STATUS'))
+    const sourceHosts = (await queryWithFallback(query, 'SHOW REPLICA STATUS', 'SHOW SLAVE STATUS'))
       .filter(([, host]) => host !== '' && host !== '<NULL>')
       .map(([, host = '', , port = '']) => `${host}:${port}`)
-    return sources.join(', ')
+    return sourceHosts.join(', ')
   },
 
   replicas: async (query, settings) => {
@@ -115,6 +116,6 @@ async function queryWithFallback(
   }
 }
 
-function variableNameIn(names: readonly string[]): string {
+function buildVariableNameFilter(names: readonly string[]): string {
   return `Variable_name IN (${names.map((name) => `'${name}'`).join(', ')})`
 }

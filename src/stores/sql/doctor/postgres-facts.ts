@@ -18,7 +18,10 @@ const CAN_HIDE_ROWS_SQL = `row_security_active(c.oid) AND (
   OR EXISTS (SELECT FROM unnest(ARRAY['r', 'a', 'w', 'd']) AS command WHERE NOT EXISTS (
     ${USER_POLICIES_SQL} AND p.polpermissive AND p.polcmd::text IN ('*', command) AND ${POLICY_IS_UNCONDITIONAL}
       AND (p.polqual IS NOT NULL OR command = 'a'))))`
-/** Lists the columns that an INSERT must supply. The low three bits of `tgtype` mean BEFORE INSERT FOR EACH ROW. */
+/**
+ * SQL that lists the columns for which an INSERT must supply a value. Its bit test on `pg_trigger.tgtype`
+ * detects BEFORE INSERT row triggers, which could fill in those values.
+ */
 const REQUIRED_COLUMNS_SQL = `SELECT a.attname::text FROM pg_attribute AS a JOIN pg_type AS t ON t.oid = a.atttypid
   WHERE a.attrelid = to_regclass($1::text) AND a.attnum > 0 AND NOT a.attisdropped
     AND (a.attnotnull OR t.typnotnull) AND NOT a.atthasdef AND t.typdefault IS NULL AND a.attidentity = ''
@@ -39,8 +42,8 @@ export const POSTGRES_FACT_QUERIES: FactQueries = {
   },
 
   settings: async (query) => {
-    const names = SETTINGS.map((name) => `'${name}'`).join(', ')
-    const rows = await query(`SELECT name, setting FROM pg_settings WHERE name IN (${names})
+    const quotedSettingNames = SETTINGS.map((name) => `'${name}'`).join(', ')
+    const rows = await query(`SELECT name, setting FROM pg_settings WHERE name IN (${quotedSettingNames})
       UNION ALL SELECT 'pg_is_in_recovery', pg_is_in_recovery()::text`)
     return new Map(rows.map(([name = '', value = '']) => [name, value]))
   },
@@ -56,14 +59,15 @@ export const POSTGRES_FACT_QUERIES: FactQueries = {
 
   replicaOf: () => Promise.resolve(''),
 
-  // Logical replication and base backups are excluded, because neither is a standby.
+  // Counts the standbys. Logical replication and base backups also appear in `pg_stat_replication`, so the
+  // query excludes them.
   replicas: async (query) => {
     const rows = await query(`SELECT sync_state FROM pg_stat_replication AS r
       WHERE state IS DISTINCT FROM 'backup' AND NOT EXISTS (
         SELECT 1 FROM pg_replication_slots AS s WHERE s.active_pid = r.pid AND s.slot_type = 'logical')`)
     // `sync_state` is NULL for a user who lacks the privilege to see it. Such a standby is presumed synchronous.
-    const synchronous = rows.filter(([state = '']) => ['', 'sync', 'quorum'].includes(state))
-    return { count: rows.length, synchronous: synchronous.length }
+    const synchronousStandbys = rows.filter(([state = '']) => ['', 'sync', 'quorum'].includes(state))
+    return { count: rows.length, synchronous: synchronousStandbys.length }
   },
 
   storage: async (query, { table }) => {

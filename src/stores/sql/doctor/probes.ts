@@ -23,13 +23,15 @@ export async function readClock(
   statement: string,
 ): Promise<ClockReading> {
   const readings: ClockReading[] = []
-  while (readings.length < CLOCK_READING_COUNT) readings.push(await readOnce(connections, clock, statement))
+  while (readings.length < CLOCK_READING_COUNT)
+    readings.push(await readClockOnce(connections, clock, statement))
   return readings.reduce((best, reading) => (reading.uncertaintyMs < best.uncertaintyMs ? reading : best))
 }
 
-async function readOnce(connections: Connections, clock: Clock, text: string): Promise<ClockReading> {
+async function readClockOnce(connections: Connections, clock: Clock, text: string): Promise<ClockReading> {
   let [sentAtMs, wallMs] = [0, 0]
-  // Measured from the send, so that waiting for a connection does not count as round-trip time.
+  // Start timing when the statement is sent, so that waiting for a connection does not count as round-trip
+  // time.
   const onSend = (): void => {
     sentAtMs = clock.now()
     wallMs = clock.wall()

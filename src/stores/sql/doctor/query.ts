@@ -20,11 +20,11 @@ export type RunQuery = (text: string, values?: readonly SqlValue[]) => Promise<T
 export function queryRunner(connections: Connections): RunQuery {
   return async (text, values = []) => {
     const { rows } = await connections.run({ text, values })
-    return rows.map((row) => row.map(textOf))
+    return rows.map((row) => row.map(cellToString))
   }
 }
 
-function textOf(cell: unknown): string {
+function cellToString(cell: unknown): string {
   const text = String(cell)
   return cell === null ? '' : text
 }
@@ -64,6 +64,6 @@ export interface FactQueries {
   identity(query: RunQuery): Promise<ServerIdentity>
   replicaOf(query: RunQuery): Promise<string>
   replicas(query: RunQuery, settings: InfoFields): Promise<ReplicaCounts>
-  storage(query: RunQuery, address: TableIdentifier): Promise<TableStorage>
+  storage(query: RunQuery, table: TableIdentifier): Promise<TableStorage>
   oldestTransactionMs(query: RunQuery): Promise<number>
 }

@@ -4,7 +4,10 @@ import type { Table } from '../table.js'
 import { PeriodicCheck } from '../../../util/periodic-check.js'
 
 const HEARTBEAT_PREFIX = 'holdfast_waits:'
-/** A killed process blocks the waiters queued after it for at most this long. */
+/**
+ * How long a heartbeat is valid. If a waiting process is killed, it blocks later waiters for at most this
+ * long.
+ */
 const HEARTBEAT_TTL_MS = 30_000
 const HEARTBEAT_INTERVAL_MS = HEARTBEAT_TTL_MS / 3
 
@@ -12,15 +15,16 @@ const HEARTBEAT_INTERVAL_MS = HEARTBEAT_TTL_MS / 3
 interface HeartbeatRow {
   writtenAtMs: number
   pendingWrite: Promise<void> | undefined
-  /** The number of waiters in fair queues that depend on the row. */
+  /** The number of local fair-lock waiters that need this heartbeat. */
   waiterCount: number
 }
 
 /**
- * Refreshes a heartbeat row while this process waits for a fair lock. A database cannot report who is subscribed, so
- * other waiters use this row to detect a dead process and skip its queue entries.
+ * Refreshes a heartbeat row while this process waits for a fair lock. Other waiters read this row to detect
+ * that the process has died, and then skip its queue entries.
  *
- * There is one row per client id, because a multi-lock of another `Holdfast` instance waits here under its own id.
+ * There is one heartbeat row for each client id. Several ids can occur here, because a multi-lock from
+ * another `Holdfast` instance waits on this engine with that instance's client id.
  */
 export class Heartbeat {
   readonly #clock: Clock
@@ -35,8 +39,8 @@ export class Heartbeat {
   }
 
   /**
-   * Writes the owner's heartbeat unless it is recent. Called before joining a queue, so that a new entry never appears
-   * to be dead.
+   * Writes the heartbeat row of the owner's process, unless it was written recently. Call this before joining
+   * a fair lock's queue, so that other waiters do not skip the new entry as dead.
    */
   write(owner: string): Promise<void> {
     return this.#writeIfDue(heartbeatName(owner))
@@ -44,7 +48,7 @@ export class Heartbeat {
 
   /** Refreshes the owner's heartbeat periodically until the returned function is called. */
   keepAlive(owner: string): () => void {
-    const row = this.#track(heartbeatName(owner))
+    const row = this.#getOrCreateRowState(heartbeatName(owner))
     row.waiterCount += 1
     let isActive = true
     return () => {
@@ -62,8 +66,11 @@ export class Heartbeat {
     this.#refresher.close()
   }
 
-  /** Returns a row's local state, and starts the periodic refresh, which also removes unused state. */
-  #track(name: string): HeartbeatRow {
+  /**
+   * Returns the in-memory state of a heartbeat row, creating that state if necessary. Also starts the
+   * periodic refresh.
+   */
+  #getOrCreateRowState(name: string): HeartbeatRow {
     const row = this.#rowsByName.get(name) ?? {
       writtenAtMs: -Infinity,
       pendingWrite: undefined,
@@ -75,7 +82,7 @@ export class Heartbeat {
   }
 
   async #writeIfDue(name: string): Promise<void> {
-    const row = this.#track(name)
+    const row = this.#getOrCreateRowState(name)
     const nowMs = this.#clock.now()
     if (nowMs - row.writtenAtMs < HEARTBEAT_INTERVAL_MS) return
     const columns = { id: rowIdOf(name), name, version: newVersion(), doc: '{}' }

@@ -29,7 +29,7 @@ class NoNotificationsError extends Error {
   override readonly name: string = 'NoNotificationsError'
 }
 
-/** Classifies and creates the errors of a LISTEN connection for the shared subscriber. */
+/** The functions with which the store-independent subscriber code classifies and creates LISTEN errors. */
 export const LISTEN_ERRORS: SubscriberErrors = {
   isRefusal: (error) => error instanceof NoNotificationsError,
   wrap: (error) => (isError(error) ? error : new Error(String(error))),
@@ -114,18 +114,18 @@ export class ListenConnection implements SubscriberConnection {
     })
   }
 
-  #scheduleReplacement(ms: number): void {
+  #scheduleReplacement(delayMs: number): void {
     if (!this.#closeController.signal.aborted)
-      this.#expiryTimer = systemClock.setTimer(() => void this.#replace(), ms, false)
+      this.#expiryTimer = systemClock.setTimer(() => void this.#replaceConnection(), delayMs, false)
   }
 
   /** Replaces the connection. If the new one fails, for example at the server's connection limit, the old one stays. */
-  async #replace(): Promise<void> {
+  async #replaceConnection(): Promise<void> {
     const oldConnection = this.#connection
     let newConnection: SqlConnection | undefined
     try {
       newConnection = await this.#open()
-      // The iteration also visits channels that are added meanwhile.
+      // This loop also covers channels that are subscribed while it runs, because Set iteration is live.
       for (const channel of this.#channels)
         await withTimeout(LISTEN_TIMEOUT_MS, newConnection.run(`LISTEN ${channel}`, []), false)
       this.#useConnection(newConnection)
@@ -147,8 +147,9 @@ export class ListenConnection implements SubscriberConnection {
       this.#onProbe = resolve
     })
     await this.#listen(this.#probeChannel)
-    // Send the probe over another connection. On this one, a pooler might pick the same server process, and the probe
-    // would succeed by accident.
+    // Send the test notification over a different connection. If it went over the LISTEN connection, a pooler
+    // might happen to use the same server process for both, and the test would pass although real
+    // notifications are lost.
     await this.#sendProbe(this.#probeChannel)
     return withTimeout(PROBE_TIMEOUT_MS, probeReceived, false).then(
       () => true,

@@ -12,33 +12,33 @@ export interface Listeners {
 }
 
 /**
- * Wakes the waiters in this process when the database has no notifications. A local release wakes them at
- * once, but they must poll for releases by other processes. After each wake-up, the waiters therefore also
- * receive `down`, which means that notifications are unavailable.
+ * Wakes the waiters in this process when the database has no notifications. A release in this process wakes
+ * them at once. Each wake-up is followed by the hint `down`, which reminds the waiters that they must poll to
+ * notice releases by other processes.
  */
 export class LocalListeners implements Listeners {
-  readonly #channels = new SetMap<string, (hint: WakeHint) => void>()
+  readonly #listenersByChannel = new SetMap<string, (hint: WakeHint) => void>()
 
   add(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
     const { family, name, owner } = topic
     const channels = [channelOf({ family, name }), ...(owner === undefined ? [] : [channelOf(topic)])]
-    for (const channel of channels) this.#channels.add(channel, listener)
+    for (const channel of channels) this.#listenersByChannel.add(channel, listener)
     const close = (): void => {
-      for (const channel of channels) this.#channels.delete(channel, listener)
+      for (const channel of channels) this.#listenersByChannel.delete(channel, listener)
     }
     return { live: Promise.resolve(false), silent: true, close }
   }
 
   onLocalWakeUp({ topic, wake: { hint, owner } }: WakeUp): void {
     const channel = channelOf(owner === undefined ? topic : { ...topic, owner })
-    for (const listener of this.#channels.get(channel)) {
+    for (const listener of this.#listenersByChannel.get(channel)) {
       listener(hint)
       listener('down')
     }
   }
 
   close(): Promise<void> {
-    this.#channels.clear()
+    this.#listenersByChannel.clear()
     return Promise.resolve()
   }
 }

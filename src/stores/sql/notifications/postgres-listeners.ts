@@ -26,16 +26,16 @@ export interface PostgresListenersDependencies {
 }
 
 /**
- * Receives wake-ups over one shared LISTEN connection. NOTIFY makes PostgreSQL serialise commits, so writers send it
- * only if the row is marked as awaited (`wait_ms`). This class sets that mark, and refreshes it while there are
- * waiters.
+ * Receives wake-ups over one shared LISTEN connection. NOTIFY slows down PostgreSQL's commits, so writers
+ * send it only if the row's `wait_ms` column shows that a process is waiting. This class sets that column and
+ * refreshes it while there are waiters.
  */
 export class PostgresListeners implements Listeners {
   readonly #deps: PostgresListenersDependencies
   readonly #subscriptions: Subscriptions
   /** The number of subscriptions for each name. */
   readonly #subscriptionCounts = new Map<string, number>()
-  readonly #pendingMarks = new Map<string, Promise<boolean>>()
+  readonly #pendingAwaitedWrites = new Map<string, Promise<boolean>>()
   #refreshTimer: Timer | undefined
 
   constructor(deps: PostgresListenersDependencies) {
@@ -60,15 +60,15 @@ export class PostgresListeners implements Listeners {
     let connected = true
     // After a reconnect, set the row's `wait_ms` again, so that writers keep sending notifications. The
     // earlier value may have expired during the outage.
-    const resync = async (): Promise<void> => {
-      const isMarked = await this.#markAwaited(name)
+    const markAfterReconnect = async (): Promise<void> => {
+      const isMarkedAwaited = await this.#markAwaited(name)
       if (isOpen && connected) listener('resync')
-      if (isOpen && !isMarked) listener('down')
+      if (isOpen && !isMarkedAwaited) listener('down')
     }
     const onHint = (hint: WakeHint, message?: object): void => {
       if (message !== undefined) this.#deps.onNotification(name)
       connected = hint !== 'down'
-      if (hint === 'resync') void resync()
+      if (hint === 'resync') void markAfterReconnect()
       else listener(hint)
     }
     const sharedChannel = channelOf({ family, name })
@@ -108,15 +108,18 @@ export class PostgresListeners implements Listeners {
    * calls for the same name share one statement.
    */
   #markAwaited(name: string): Promise<boolean> {
-    const pendingMark =
-      this.#pendingMarks.get(name) ??
-      this.#markWithRetries(name).finally(() => this.#pendingMarks.delete(name))
-    this.#pendingMarks.set(name, pendingMark)
-    return pendingMark
+    const pendingAwaitedWrite =
+      this.#pendingAwaitedWrites.get(name) ??
+      this.#markAwaitedWithRetries(name).finally(() => this.#pendingAwaitedWrites.delete(name))
+    this.#pendingAwaitedWrites.set(name, pendingAwaitedWrite)
+    return pendingAwaitedWrite
   }
 
-  /** Marks the row as awaited, retrying while another transaction has it locked. A new waiter polls in the meantime. */
-  async #markWithRetries(name: string): Promise<boolean> {
+  /**
+   * Sets the row's `wait_ms`, and retries while another transaction has the row locked. Until this succeeds,
+   * a new waiter relies on polling.
+   */
+  async #markAwaitedWithRetries(name: string): Promise<boolean> {
     const { table, notifications, clock } = this.#deps
     const row = { id: rowIdOf(name), name: escapeName(name), version: newVersion() }
     for (let retryCount = 0; ; retryCount++) {

@@ -12,9 +12,9 @@ const UNANSWERED_RETENTION_MS = 60_000
 const MAX_NAMES = 1_000
 
 /**
- * Tracks which idempotency records can be dropped. Semaphores and latches store a record for each request to detect
- * duplicates, and every write of the row rewrites all records. A record is no longer needed if its request was sent
- * only once and has been answered.
+ * Tracks which idempotency records can be deleted early. A semaphore or latch stores one record per request
+ * in its row to detect duplicates, and many records make each write slow. If a request was sent only once and
+ * has been answered, no duplicate can arrive, so its record is not needed.
  */
 export class AnsweredRequests {
   /** The ids of the answered requests, by object name. */
@@ -32,8 +32,8 @@ export class AnsweredRequests {
     this.#unansweredSendTimes.set(request, nowMs)
     // Limit memory use by clearing the map. This is safe, because the stored idempotency records also expire.
     if (this.#answeredIdsByName.size > MAX_NAMES) this.#answeredIdsByName.clear()
-    // An undo operation reuses the id of the request that it undoes. Treat that id as unanswered again, so
-    // that the undo's idempotency record is not pruned.
+    // When a caller gives up, a compensating operation is sent with the same request id. Treat that id as
+    // unanswered again, so that the compensation's idempotency record is kept.
     this.#answeredIdsByName.get(name)?.delete(request)
     return () => {
       if (isRetry) return
@@ -56,7 +56,9 @@ export class AnsweredRequests {
     }
   }
 
-  /** Forgets the answered requests of a name after its pruned state has been written. */
+  /**
+   * Forgets an object's answered request ids. Call this once its row has been written without their records.
+   */
   forget(name: string): void {
     this.#answeredIdsByName.delete(name)
   }

@@ -27,14 +27,14 @@ interface Batch {
   urgent: boolean
 }
 
-const MAX_ITEMS = 100
+const MAX_BATCH_ITEMS = 100
 /**
  * A batch that reaches this many items is sent early if a spare connection is available. The database can
  * then work on it while the next batch fills.
  */
 const EARLY_DISPATCH_ITEMS = 32
 /** The maximum size of a batch. An item that exceeds it is sent in a statement of its own. */
-const MAX_BYTES = 128 * 1_024
+const MAX_BATCH_BYTES = 128 * 1_024
 
 /**
  * Combines the items that arrive in one turn of the event loop, or while all connections are busy, into shared
@@ -47,9 +47,9 @@ export class Batcher {
   #freeConnectionCount: number
   #isDispatchScheduled = false
 
-  /** `connections` limits the statements in flight. */
-  constructor(connections: number) {
-    this.#freeConnectionCount = connections
+  /** `maxConnections` is the maximum number of statements in flight. */
+  constructor(maxConnections: number) {
+    this.#freeConnectionCount = maxConnections
   }
 
   /**
@@ -68,13 +68,17 @@ export class Batcher {
     })
     if (batch.jobs.length === EARLY_DISPATCH_ITEMS && this.#freeConnectionCount > 1 && !batch.urgent)
       this.#dispatch()
-    else this.#schedule()
+    else this.#scheduleDispatch()
     return result
   }
 
   #getOrCreateBatch(statement: Batch['statement'], bytes: number): Batch {
     let batch = this.#openBatches.get(statement)
-    if (batch === undefined || batch.jobs.length === MAX_ITEMS || batch.bytes + bytes > MAX_BYTES) {
+    if (
+      batch === undefined ||
+      batch.jobs.length === MAX_BATCH_ITEMS ||
+      batch.bytes + bytes > MAX_BATCH_BYTES
+    ) {
       batch = { statement, jobs: [], bytes: 0, urgent: false }
       this.#openBatches.set(statement, batch)
       this.#waitingBatches.push(batch)
@@ -83,7 +87,7 @@ export class Batcher {
     return batch
   }
 
-  #schedule(): void {
+  #scheduleDispatch(): void {
     if (this.#isDispatchScheduled || this.#freeConnectionCount === 0 || this.#waitingBatches.length === 0)
       return
     this.#isDispatchScheduled = true
@@ -121,24 +125,28 @@ export class Batcher {
       this.#handleBatchFailure({ ...batch, jobs }, error)
     }
     this.#freeConnectionCount++
-    this.#schedule()
+    this.#scheduleDispatch()
   }
 
   #handleBatchFailure(batch: Batch, error: unknown): void {
     const { jobs, statement } = batch
     const hasContention = isContended(error)
-    const kind = error instanceof EngineError && error.outcome === 'not-applied' ? error.kind : undefined
-    if (hasContention || kind !== undefined) for (const { tracker } of jobs) tracker.recordNoWrite()
-    // A refusal may be caused by one item, such as a name that the database's encoding cannot store.
-    const shouldSplit = jobs.length > 1 && (hasContention ? statement.splitsOnContention : kind === 'refused')
-    if (kind === 'abandoned') this.#waitingBatches.unshift(batch)
+    const errorKind = error instanceof EngineError && error.outcome === 'not-applied' ? error.kind : undefined
+    if (hasContention || errorKind !== undefined) for (const { tracker } of jobs) tracker.recordNoWrite()
+    // Split the batch to isolate the failing item. The database may have refused it because of a single item,
+    // such as a name that the database's encoding cannot store.
+    const shouldSplit =
+      jobs.length > 1 && (hasContention ? statement.splitsOnContention : errorKind === 'refused')
+    if (errorKind === 'abandoned') this.#waitingBatches.unshift(batch)
     else if (shouldSplit) this.#waitingBatches.unshift(...splitInHalves(batch))
     else if (hasContention) for (const { resolve } of jobs) resolve(undefined)
     else for (const { reject } of jobs) reject(error)
   }
 }
 
-/** Resolves the abandoned jobs with undefined, and returns the others. */
+/**
+ * Returns the jobs whose callers are still waiting. Jobs whose callers have given up resolve to undefined.
+ */
 function withoutAbandoned(jobs: readonly Job[]): Job[] {
   return jobs.filter(({ tracker: { abandoned }, resolve }) => {
     if (abandoned) resolve(undefined)

@@ -1,8 +1,9 @@
 /**
- * Converts between the model's state and the columns of a row. The value's expiry is a column rather than part of
- * `doc`, so that a renewal need not rewrite `doc`. Times are epoch milliseconds on the database's clock.
+ * Converts between a lock's in-memory state (`KeyState`) and the columns of its row. Most of the state is
+ * JSON in the `doc` column. The lease's expiry has its own column, so that a renewal need not rewrite the
+ * JSON. Times are epoch milliseconds on the database's clock.
  *
- * Processes of different versions share this format: see "SQL row format 1" in docs/design/sql.md.
+ * Different Holdfast versions share this format: see "SQL row format 1" in docs/design/sql.md.
  */
 import { RequestRecords } from '../../../engine/model/request-records.js'
 import { FREE, isEmpty, type FairQueue, type KeyState, type LatchRound } from '../../../engine/model/state.js'
@@ -11,8 +12,8 @@ import { FOREVER_MS, MAX_EXPIRY_MS, type RowColumns } from '../dialects/dialect.
 type Pairs<T> = readonly (readonly [string, T])[]
 
 /**
- * The JSON in the `doc` column. Keys are short because every grant writes them. A future format must start with its
- * version number, so that this code does not parse it as an object.
+ * The JSON in the `doc` column. Keys are short because every acquire writes them. Any future format must
+ * begin with a version number instead of `{`, so that this version does not misread it.
  */
 interface Doc {
   /** Reentrant lock: the hold count of each owner. */
@@ -35,13 +36,16 @@ interface Doc {
   /** Idempotency records: the result and expiry for each request id. */
   readonly n?: Pairs<readonly [string, number]>
   /**
-   * Latch: the current round, which lasts from setting the count until it reaches zero. The fields are the
-   * round's id, the number of undone count-downs, and the expiry.
+   * Latch: the current round, as `[round id, count-downs that were rolled back, expiry]`. A round starts when
+   * the count is set, and ends when the count reaches zero.
    */
   readonly o?: readonly [string | null, number, number]
   /** The expiry of each leased permit, by permit id. */
   readonly p?: Pairs<number>
-  /** A reservation: id, time waited, permits and expiry. It appears only in a reservation row. */
+  /**
+   * A waiter's claim to be served next, as `[id, time waited, permits needed, expiry]`. It is stored in a
+   * separate reservation row, never in the lock's own row.
+   */
   readonly v?: readonly [string, number, number, number]
 }
 
@@ -55,10 +59,10 @@ const UNRELATED_DATA: KeyState = { ...FREE, value: { kind: 'foreign', hash: fals
 export function encode(state: KeyState): RowColumns {
   const { value, expiresAtMs } = state
   if (isEmpty(state)) return { untilMs: 0, goneMs: 0, doc: '' }
-  const untilMs = value === undefined ? 0 : toColumnMs(expiresAtMs)
+  const untilMs = value === undefined ? 0 : toStoredExpiry(expiresAtMs)
   return {
     untilMs,
-    goneMs: Math.max(untilMs, latestAuxiliaryExpiry(state)),
+    goneMs: Math.max(untilMs, latestRecordExpiry(state)),
     doc: JSON.stringify(toDoc(state)),
   }
 }
@@ -87,15 +91,17 @@ export function decode({ untilMs, doc: text }: Omit<RowColumns, 'goneMs'>): KeyS
 }
 
 /**
- * Whether the row's lock or counter never expires. `FOREVER_MS` normally means that, but an older Holdfast
- * version (commit c80bc81) also writes it for a very long lease. If a read hold ends at `FOREVER_MS`, the row
- * has such a lease, and other readers must not shorten it.
+ * Whether the row's lock or counter never expires, which is stored as `FOREVER_MS`.
+ *
+ * An older Holdfast version (commit c80bc81) also writes `FOREVER_MS` for a very long but finite lease. Such
+ * a row is recognised by a reader whose own expiry is `FOREVER_MS`. Treating it as finite keeps other readers
+ * from shortening that lease.
  */
 function neverExpires(untilMs: number, { h: holds = [] }: Doc): boolean {
   return untilMs === FOREVER_MS && holds.every(([, endMs]) => endMs < FOREVER_MS)
 }
 
-function toColumnMs(endMs: number): number {
+function toStoredExpiry(endMs: number): number {
   return endMs === Infinity ? FOREVER_MS : Math.min(MAX_EXPIRY_MS, Math.ceil(endMs))
 }
 
@@ -103,14 +109,14 @@ function decodeReservation([id, waitedMs, permits, endMs]: NonNullable<Doc['v']>
   return { id, waitedMs, permits, endMs }
 }
 
-function latestAuxiliaryExpiry(state: KeyState): number {
+function latestRecordExpiry(state: KeyState): number {
   const { tombstones, token, holds, fair, requests, round, permits, reservation } = state
   if (token !== undefined || fair !== undefined || (permits?.size ?? 0) > 0) return FOREVER_MS
   let latestMs = Math.max(round?.endMs ?? 0, reservation?.endMs ?? 0)
   for (const endMs of tombstones.values()) latestMs = Math.max(latestMs, endMs)
   for (const endMs of holds?.values() ?? []) latestMs = Math.max(latestMs, endMs)
   for (const [, { endMs }] of requests ?? []) latestMs = Math.max(latestMs, endMs)
-  return toColumnMs(latestMs)
+  return toStoredExpiry(latestMs)
 }
 
 /** Converts a state to the object stored in `doc`. Unused fields are undefined, so JSON omits them. */

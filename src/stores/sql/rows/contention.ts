@@ -5,14 +5,14 @@ const MIN_BACKOFF_MS = 1
 const MAX_BACKOFF_MS = 100
 
 /**
- * Tracks the failed writes of one request group. A write fails for one of two reasons, which the next read
- * distinguishes:
+ * Tracks the failed attempts to write one batch of requests to a row. Reading the row again shows why an
+ * attempt failed:
  *
- * - The version has changed: a write conflict. Another writer made progress, and the group retries at once.
- * - The version is the same: another transaction has locked the row. The group retries with backoff.
+ * - If the version has changed, another writer was faster. The write is retried at once.
+ * - If the version is the same, another transaction has locked the row. The write is retried with backoff.
  */
 export class Contention {
-  #lastVersions: string | undefined
+  #versionsAtLastFailure: string | undefined
   #conflictCount = 0
   #pauseCount = 0
   #lockedSinceMs = Infinity
@@ -33,11 +33,11 @@ export class Contention {
   /** Records a failed write. Returns how long to pause before the next attempt. */
   recordFailure({ outcomes }: Decision, nowMs: number): number {
     const versions = outcomes.map(({ row }) => row?.version).join()
-    if (versions === this.#lastVersions) {
+    if (versions === this.#versionsAtLastFailure) {
       this.#lockedSinceMs = Math.min(this.#lockedSinceMs, nowMs)
       return backoffMs(this.#pauseCount++, MIN_BACKOFF_MS, MAX_BACKOFF_MS)
     }
-    this.#lastVersions = versions
+    this.#versionsAtLastFailure = versions
     this.#conflictCount++
     this.#pauseCount = 0
     this.#lockedSinceMs = Infinity

@@ -14,13 +14,13 @@ export interface RequestResult {
   readonly reply: object
   readonly wakeUps: readonly WakeUp[]
   /**
-   * Whether the reply must wait for a write. That is so if the request may have changed a row, or if
-   * `RowRequest.mustWrite` demands a write.
+   * Whether the row must be written before this request is answered. True if the request may have changed the
+   * row's state, or if `RowRequest.mustWrite` returned true.
    */
   readonly writes: boolean
 }
 
-/** One row before and after the requests. */
+/** The state of one row before and after a group of requests was applied in memory. */
 export interface RowOutcome {
   readonly key: RowKey
   /** Undefined if the row does not exist. */
@@ -83,9 +83,9 @@ export function decide(
 }
 
 /**
- * Whether a row belongs to an object that several processes use at once, such as a read lock, a fair lock or
- * a semaphore. Writes to such a row can conflict repeatedly. For an exclusive lock, a conflict only means
- * that the lock was taken or released, and one more read decides the request.
+ * Whether a row stores an object that several processes use at once: a read lock, a fair lock or a semaphore.
+ * Writes to such a row can conflict many times in a row. An exclusive lock does not have this problem,
+ * because a conflict means that the lock was just acquired or released.
  */
 export function isShared({ before, after }: RowOutcome): boolean {
   return [before, after].some(

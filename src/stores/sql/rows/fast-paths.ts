@@ -2,9 +2,9 @@
  * Fast paths that skip the initial read for three common operations: acquiring a free lock, releasing a
  * cached lock, and renewing a cached lock.
  *
- * A fast path guesses the row's state and simulates the operation in memory, with the clock at 0. The
- * simulation is valid at any real time, provided that the lease's end is the only timestamp involved. One SQL
- * statement then verifies the guess and writes the result.
+ * A fast path assumes the row's state and simulates the operation in memory. One SQL statement then verifies
+ * the assumption and writes the result. The database's time is not known without a read, so the simulation
+ * runs at time 0. This works only if the state contains no timestamp other than the lease's expiry.
  */
 import type { Clock } from '../../../util/clock.js'
 import { FREE, type KeyState } from '../../../engine/model/state.js'
@@ -50,16 +50,22 @@ export class FastPaths {
     this.#deps = deps
   }
 
-  /** Resolves the request if the statement succeeds. Returns undefined if no fast path applies. */
+  /**
+   * Tries to answer the request with a single SQL statement, and resolves the request if that works. Returns
+   * undefined if the operation has no fast path.
+   */
   try(request: RowRequest, key: RowKey): Promise<void> | undefined {
     const { cache, clock } = this.#deps
     const row = cache.get(key.id, clock.now())
     if (row === undefined) {
       const dryRunResult = dryRun(request, key, FREE)
-      return dryRunResult !== undefined && isPlainGrant(dryRunResult) ? this.#take(dryRunResult) : undefined
+      return dryRunResult !== undefined && isPlainGrant(dryRunResult)
+        ? this.#acquireFreeLock(dryRunResult)
+        : undefined
     }
     if (row.state.value === undefined || row.expiresAtMs === Infinity) return undefined
-    // The SQL statement checks that the lease has not expired, so the dry run can use any expiry after time 0.
+    // The simulation runs at time 0, so any positive expiry makes the lock count as held. The SQL statement
+    // checks the real expiry later.
     const dryRunResult = dryRun(request, key, { ...row.state, expiresAtMs: Number.MIN_VALUE })
     if (dryRunResult === undefined) return undefined
     if (dryRunResult.columns.untilMs === 0) return this.#release(dryRunResult, row)
@@ -68,7 +74,7 @@ export class FastPaths {
     return isRenewed ? this.#renew(dryRunResult, row) : undefined
   }
 
-  async #take(dryRunResult: DryRun): Promise<void> {
+  async #acquireFreeLock(dryRunResult: DryRun): Promise<void> {
     const { request, key, columns } = dryRunResult
     const version = newVersion()
     const row = {

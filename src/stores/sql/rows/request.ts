@@ -7,13 +7,13 @@ import type { SendTracker } from './send-tracker.js'
 export interface RowKey {
   readonly name: string
   readonly id: RowId
-  /** Whether this is the name's reservation row rather than the row of the object itself. */
+  /** True for the separate row that stores a waiter's reservation. False for the row of the lock itself. */
   readonly isReservation: boolean
 }
 
 /**
- * A step that runs just before a request is processed. It resolves to false if the request concerns a
- * fair-lock waiter whose process has stopped sending heartbeats.
+ * An asynchronous step that runs just before a fair-lock request, to write or check a waiter's heartbeat.
+ * Resolves to false if the check finds that the waiter's process is dead.
  */
 export type Prepare = () => Promise<boolean>
 
@@ -26,12 +26,15 @@ type Handler = (operation: ObjectOperation, states: StateStore) => object
 const HANDLERS: Readonly<Record<string, unknown>> = objectHandlers
 
 /**
- * Matches the operations that may reply without a write when they change nothing. These are reads, skipping a
- * dead waiter, and setting a reservation.
+ * Matches the operations that never need a forced write: reads, skipping a dead waiter, and setting a
+ * reservation. They write the row only if they change its state.
  */
 const WRITE_OPTIONAL_OP_PATTERN =
   /\.inspect$|^(fenced\.token|permits\.(count|rest)|fair\.skip|reservation\.set)$/
-/** The outcomes of an operation that did not succeed. Such a reply promises nothing, so it needs no write. */
+/**
+ * The outcomes that mean that an operation did not succeed. Nothing has to be durable for such a reply, so no
+ * write is forced.
+ */
 const UNSUCCESSFUL_OUTCOMES: ReadonlySet<unknown> = new Set([
   ...['busy', 'queued', 'reserved', 'lost', 'dead', 'gone', 'taken', 'none'],
   ...['foreign', 'badToken', 'uninitialised'],
@@ -94,8 +97,9 @@ export class RowRequest {
   }
 
   /**
-   * Whether the row must be written before replying, even if its state is unchanged. That state may come from an
-   * earlier attempt that committed on the primary but never reached the standby. Writing again waits for the standby.
+   * Whether the row must be written before replying, even if the operation did not change it. An earlier
+   * attempt may have committed on the primary without reaching the standby. Writing the row again makes the
+   * reply wait until the standby has it.
    */
   mustWrite(reply: object): boolean {
     const { op } = this.operation
@@ -104,8 +108,9 @@ export class RowRequest {
       'results' in reply && Array.isArray(reply.results)
         ? reply.results
         : ['outcome' in reply && reply.outcome]
-    // The first attempt of a release changes the state anyway. A retry that finds the lock already released reports
-    // success, so it must write too.
+    // A retried release may find that its first attempt has already freed the lock. It then reports success,
+    // so it must write to make sure that the release is replicated. A first attempt needs no forced write,
+    // because a successful release always changes the row.
     if (op.endsWith('.release')) return this.tracker.isRepeat && !outcomes.includes('taken')
     return !outcomes.every((outcome) => UNSUCCESSFUL_OUTCOMES.has(outcome))
   }
@@ -122,16 +127,16 @@ export class RowRequest {
 }
 
 function rowsOf(operation: ObjectOperation): readonly RowKey[] {
-  if ('holds' in operation) return operation.holds.map(({ name }) => keyOf(name))
-  if ('names' in operation) return Array.from(new Set(operation.names), keyOf)
+  if ('holds' in operation) return operation.holds.map(({ name }) => rowKeyOf(name))
+  if ('names' in operation) return Array.from(new Set(operation.names), rowKeyOf)
   const { name, op } = operation
   return [
     op === 'reservation.set'
       ? { name, id: reservationIdOf(rowIdOf(name)), isReservation: true }
-      : keyOf(name),
+      : rowKeyOf(name),
   ]
 }
 
-function keyOf(name: string): RowKey {
+function rowKeyOf(name: string): RowKey {
   return { name, id: rowIdOf(name), isReservation: false }
 }

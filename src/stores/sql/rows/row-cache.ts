@@ -4,14 +4,17 @@ import { FOREVER_MS, type CachedDoc, type RowColumns, type RowId } from '../dial
 /** A row as this process last read or wrote it. The times in `state` are those of the database's clock. */
 export interface CachedRow extends CachedDoc {
   readonly state: KeyState
-  /** The monotonic time by which the value will have expired, unless it is renewed. */
+  /** The monotonic time by which the lock or counter in the row will have expired, unless it is renewed. */
   readonly expiresAtMs: number
   /** The monotonic time at which this cache entry expires. */
   readonly cachedUntilMs: number
 }
 
 const MIN_PRUNE_SIZE = 1_000
-/** For a `doc` of at least this length, a read compares versions on the server instead of transferring `doc` again. */
+/**
+ * A row whose JSON state (`doc`) has at least this many characters counts as large. A read does not transfer
+ * a large `doc` again if the cached version is still current.
+ */
 const LARGE_DOC_LENGTH = 1_000
 /** How long a row with a large `doc` stays cached. */
 export const LARGE_DOC_TTL_MS = 10_000
@@ -36,8 +39,8 @@ export class RowCache {
   #pruneAtSize = MIN_PRUNE_SIZE
 
   get(id: RowId, nowMs: number): CachedRow | undefined {
-    const cached = this.#rows.get(id)
-    return cached !== undefined && cached.cachedUntilMs > nowMs ? cached : undefined
+    const cachedRow = this.#rows.get(id)
+    return cachedRow !== undefined && cachedRow.cachedUntilMs > nowMs ? cachedRow : undefined
   }
 
   set(id: RowId, row: CachedRow, nowMs: number): void {

@@ -5,8 +5,8 @@ import { Contention } from './contention.js'
 import type { RowRequest, RowKey } from './request.js'
 
 /**
- * The maximum number of requests in a group. Each takes time in proportion to the row's size, so this limit bounds how
- * long a group blocks the event loop.
+ * The maximum number of requests that are processed together. Processing is synchronous, so this limit bounds
+ * how long the event loop is blocked.
  */
 const MAX_GROUP_SIZE = 1_000
 
@@ -38,13 +38,16 @@ export class RequestGroup {
     this.#requests.push(request)
   }
 
-  /** Prepends the requests of a paused group, and takes over its contention state. */
+  /**
+   * Merges a group that was waiting to retry into this one. Its requests go first, and its record of failed
+   * writes is kept.
+   */
   resume(pausedGroup: RequestGroup): void {
     this.#requests = [...pausedGroup.#requests, ...this.#requests]
     this.#contention = pausedGroup.#contention
   }
 
-  /** Rejects the requests that were abandoned, and returns those that still need a reply. */
+  /** Returns the requests that still need a reply, after rejecting those whose callers have given up. */
   pending(): readonly RowRequest[] {
     for (const request of this.#requests)
       if (request.tracker.abandoned && !request.settled) request.reject(abandonedError())
@@ -60,15 +63,16 @@ export class RequestGroup {
 export type ServeGroup = (group: RequestGroup) => Promise<number | undefined>
 
 /**
- * A FIFO queue for each row. Only one group works on a row at a time, because statements on different connections would
- * overtake each other. Requests that arrive meanwhile form the next group. A request for several rows is its own group.
+ * Keeps a FIFO queue of request groups for each row. Only one group runs on a row at a time, because
+ * statements on different connections could overtake each other. Requests that arrive while a group runs are
+ * collected into the next group. A request that involves several rows always forms a group by itself.
  *
- * A group whose row is locked leaves the queue while it pauses, so that it does not block other groups that need one of
- * its rows.
+ * If another transaction has locked a group's row, the group leaves its queues until it retries. Other groups
+ * can then use its remaining rows.
  */
 export class RowQueues {
   readonly #clock: Clock
-  readonly #serve: ServeGroup
+  readonly #processGroup: ServeGroup
   readonly #queues = new Map<RowId, RequestGroup[]>()
   readonly #runningGroups = new Set<RequestGroup>()
   /**
@@ -79,7 +83,7 @@ export class RowQueues {
 
   constructor(clock: Clock, serve: ServeGroup) {
     this.#clock = clock
-    this.#serve = serve
+    this.#processGroup = serve
   }
 
   add(request: RowRequest): void {
@@ -100,10 +104,10 @@ export class RowQueues {
       if (queue === undefined) this.#queues.set(id, [group])
       else queue.push(group)
     }
-    this.#startIfFirst(group)
+    this.#startIfAtQueueHead(group)
   }
 
-  #startIfFirst(group: RequestGroup): void {
+  #startIfAtQueueHead(group: RequestGroup): void {
     if (this.#runningGroups.has(group) || group.rows.some(({ id }) => this.#queues.get(id)?.[0] !== group))
       return
     this.#runningGroups.add(group)
@@ -114,7 +118,7 @@ export class RowQueues {
       this.#pausedGroups.delete(id)
       group.resume(pausedEntry.group)
     }
-    void this.#serve(group).then((pauseMs) => {
+    void this.#processGroup(group).then((pauseMs) => {
       if (pauseMs !== undefined) this.#pause(group, pauseMs)
       this.#dequeue(group)
     })
@@ -127,7 +131,7 @@ export class RowQueues {
       queue?.shift()
       const nextGroup = queue?.[0]
       if (nextGroup === undefined) this.#queues.delete(id)
-      else this.#startIfFirst(nextGroup)
+      else this.#startIfAtQueueHead(nextGroup)
     }
   }
 

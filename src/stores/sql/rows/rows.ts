@@ -48,12 +48,15 @@ const MAX_LOCKED_MS = 1_000
  * The reply for a lease that cannot be renewed now because another transaction has locked its row. The other
  * leases in the batch then do not have to wait for that row.
  */
-const DEFERRED: RenewReply = { results: ['deferred'] }
+const DEFERRED_RENEWAL_REPLY: RenewReply = { results: ['deferred'] }
 const TABLE_LOCKED_MESSAGE = 'Another session keeps the whole lock table locked'
 const ROW_LOCKED_MESSAGE =
   'Another transaction keeps the row in the lock table locked, as one does from confirm() until its COMMIT'
 
-/** Queues, decides and writes the operations on the lock table's rows. */
+/**
+ * Executes lock operations on the rows of the lock table. Operations on the same row are queued and applied
+ * in order.
+ */
 export class Rows {
   readonly #deps: RowsDependencies
   readonly #cache = new RowCache()
@@ -68,7 +71,7 @@ export class Rows {
     const statements = new RowStatements(table, clock, connections)
     this.#deps = deps
     this.#statements = statements
-    this.#queues = new RowQueues(clock, (group) => this.#serve(group))
+    this.#queues = new RowQueues(clock, (group) => this.#processGroup(group))
     this.#fastPaths = new FastPaths({ ...deps, statements, cache: this.#cache })
     this.#lockWaits = new LockWaits(deps)
     this.#writer = new RowWriter({ ...deps, statements, waits: this.#lockWaits })
@@ -80,16 +83,18 @@ export class Rows {
    */
   presumeFree(name: string): void {
     const id = rowIdOf(name)
-    const cached = this.#cache.get(id, this.#deps.clock.now())
-    if (cached !== undefined && !isLarge(cached)) this.#cache.delete(id)
+    const cachedRow = this.#cache.get(id, this.#deps.clock.now())
+    if (cachedRow !== undefined && !isLarge(cachedRow)) this.#cache.delete(id)
   }
 
-  /** Applies an operation after those that are queued for its rows. */
+  /** Queues an operation behind the earlier operations on the same rows, and resolves to its reply. */
   apply(operation: ObjectOperation, delivery: Delivery, prepare?: Prepare): Promise<unknown> {
     return this.#submit(new RowRequest(operation, new SendTracker(delivery, this.#deps.clock), prepare))
   }
 
-  /** Renews each hold independently of the others. */
+  /**
+   * Renews several leases. Each lease becomes a separate request, so a locked row does not delay the others.
+   */
   async renew(
     operation: Extract<ObjectOperation, RenewRequest<string>>,
     delivery: Delivery,
@@ -98,7 +103,9 @@ export class Rows {
     const renewals = operation.holds.map((hold) => {
       const request = new RowRequest({ ...operation, holds: [hold] }, tracker)
       const isLocked = tracker.isBatch && request.rows.some(({ id }) => this.#lockWaits.isWaitingFor(id))
-      return isLocked ? Promise.resolve(DEFERRED) : (this.#submit(request) as Promise<RenewReply>)
+      return isLocked
+        ? Promise.resolve(DEFERRED_RENEWAL_REPLY)
+        : (this.#submit(request) as Promise<RenewReply>)
     })
     await Promise.allSettled(renewals)
     try {
@@ -114,13 +121,14 @@ export class Rows {
     return request.reply
   }
 
-  async #serve(group: RequestGroup): Promise<number | undefined> {
+  async #processGroup(group: RequestGroup): Promise<number | undefined> {
     try {
       const unpreparedRequests = group.pending().filter(({ needsPreparation }) => needsPreparation)
       if (unpreparedRequests.length > 0)
         await Promise.all(unpreparedRequests.map((request) => request.prepare()))
       if (group.isRetry && group.contention.lockedSinceMs < Infinity)
-        for (const request of group.pending()) if (request.tracker.isBatch) request.resolve(DEFERRED)
+        for (const request of group.pending())
+          if (request.tracker.isBatch) request.resolve(DEFERRED_RENEWAL_REPLY)
       await this.#tryFastPath(group)
       while (group.pending().length > 0) {
         const pauseMs = await this.#readAndWriteOnce(group)
@@ -140,14 +148,18 @@ export class Rows {
     return group.isRetry || !request.waiterAlive ? undefined : this.#fastPaths.try(request, key)
   }
 
-  /** Reads, decides and writes once. Resolves to the pause before the next attempt. */
+  /**
+   * Makes one attempt: reads the rows, applies the requests in memory, and writes the result. Resolves to the
+   * delay in ms before the next attempt.
+   */
   async #readAndWriteOnce(group: RequestGroup): Promise<number> {
     const snapshot = await this.#statements.read(
       this.#listRowsToRead(group),
       new StatementTracker(group.pending(), 'read'),
     )
-    // There is no snapshot if the read was blocked. Reads do not wait for row locks, so the whole table must
-    // be locked. There is also no snapshot if all callers gave up, but they get a different error.
+    // The snapshot is missing if the read was blocked. Reads never wait for row locks, so another session
+    // must have locked the whole table. The snapshot is also missing if all callers have given up, but those
+    // callers never see this error.
     if (snapshot === undefined) throw lockedError(TABLE_LOCKED_MESSAGE)
     // Sort renewals last: a renewal may wait for a row locked by confirm(), and must not delay read-only requests.
     const requests = [...group.pending()].sort(
@@ -155,14 +167,15 @@ export class Rows {
     )
     const decision = decide(group.rows, requests, snapshot)
     if (!decision.outcomes.some(({ isWritten }) => isWritten)) {
-      await this.#finish({ decision, rows: [] })
+      await this.#completeRequests({ decision, rows: [] })
       return 0
     }
-    // Requests before the first change do not depend on the write, so reply to them now.
+    // The requests that come before the first writing request changed nothing, so answer them without waiting
+    // for the write.
     const firstWriteIndex = decision.results.findIndex(({ writes, wakeUps }) => writes || wakeUps.length > 0)
     for (const { request, reply } of decision.results.slice(0, firstWriteIndex)) request.resolve(reply)
     const commit = await this.#write(group, decision, snapshot)
-    if (commit !== undefined) await this.#finish(commit)
+    if (commit !== undefined) await this.#completeRequests(commit)
     const isAbandoned = decision.results.some(({ request, writes }) => writes && request.tracker.abandoned)
     return commit !== undefined || isAbandoned ? 0 : this.#backOff(group, decision)
   }
@@ -206,12 +219,12 @@ export class Rows {
   }
 
   /** Caches the rows, wakes the waiters, and resolves the requests. */
-  async #finish(commit: Commit): Promise<void> {
+  async #completeRequests(commit: Commit): Promise<void> {
     const { results } = commit.decision
     this.#updateCache(commit)
     const wakeUps = results.flatMap((result) => result.wakeUps)
     wakeUps.forEach(this.#deps.onWakeUp)
-    const unsentWakeUps = wakeUps.filter((item) => !isSentWithWrite(item, commit))
+    const unsentWakeUps = wakeUps.filter((wakeUp) => !isSentWithWrite(wakeUp, commit))
     if (unsentWakeUps.length > 0)
       await Promise.all(notificationsFor(unsentWakeUps).map((message) => this.#statements.notify(message)))
     for (const { request, reply } of results) request.resolve(reply)
@@ -249,8 +262,8 @@ function lockedError(message: string): EngineError {
 }
 
 /**
- * Whether the write statement has already sent the notification for this wake-up. That is the case only if it
- * wrote the object's own row. Writing a reservation row sends no notification.
+ * Whether the statement that wrote the row has already sent this wake-up as a NOTIFY. Only a write of the
+ * lock's own row does that. A write of its reservation row does not.
  */
 function isSentWithWrite({ topic }: WakeUp, { decision }: Commit): boolean {
   return decision.outcomes.some(

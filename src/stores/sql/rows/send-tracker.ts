@@ -2,9 +2,9 @@ import type { Clock } from '../../../util/clock.js'
 import { addSends, recordSendTimes, type Delivery } from '../../../engine/delivery.js'
 
 /**
- * Records in an operation's `Delivery` when the operation was sent and whether it may have taken effect. One
- * operation can involve several statements. It counts as sent while one of its writes is in flight or may
- * have been applied.
+ * Tracks when an operation was sent and whether it may have taken effect, and stores this in the operation's
+ * `Delivery` record. One operation can need several SQL statements. It counts as sent only while one of its
+ * write statements is in flight or may have been applied.
  */
 export class SendTracker {
   /** Whether this is a retry of an operation whose earlier attempt may have taken effect. */
@@ -39,9 +39,9 @@ export class SendTracker {
   }
 
   /**
-   * Records the send time of a statement that reads the database's clock. The lease starts at that clock
-   * reading, so the holder measures its deadline from this send time. A batch of renewals may need several
-   * such statements, and keeps the earliest send time.
+   * Records that a statement that reads the database's clock is being sent. A lease starts at that clock
+   * reading, so the send time is a safe starting point for the holder's local deadline. If a batch of
+   * renewals needs several such statements, the earliest send time is kept.
    */
   recordClockRead(): void {
     const nowMs = this.#clock.now()
@@ -55,7 +55,7 @@ export class SendTracker {
     if (this.#writeCount++ === 0) addSends(this.#delivery, 1)
   }
 
-  /** Records that a write that was sent has certainly had no effect. */
+  /** Reverses {@link recordWrite} once the write is known to have had no effect. */
   recordNoWrite(): void {
     if (--this.#writeCount === 0) addSends(this.#delivery, -1)
   }

@@ -57,8 +57,8 @@ export class SnapshotStore implements StateStore {
   }
 
   /**
-   * Returns the subscriber count. The database does not track subscribers, so a waiter counts as subscribed while its
-   * process is alive.
+   * Returns how many subscribers would receive a wake-up for a fair-lock waiter. A database cannot count
+   * subscribers, so this is 1 if the waiter's process is alive, and otherwise 0.
    */
   audience(): number {
     return this.#waiterAlive ? 1 : 0

@@ -18,17 +18,17 @@ export type WriteRows = {
   readonly [Kind in 'insert' | 'update' | 'take' | 'release' | 'renew']: Parameters<Dialect[Kind]>[0][number]
 }
 
-/** A row to read, with its `doc` if that is cached. */
+/** A row to read. If the row's JSON state (`doc`) is cached, the server can omit it from the result. */
 export interface RowRead {
   readonly id: RowId
   readonly cached?: CachedDoc | undefined
 }
 
-type Writes = { readonly [Kind in keyof WriteRows]: Write<WriteRows[Kind]> }
-type SharedWrite<Row> = SharedStatement<Row, ReadonlySet<RowId>>
+type WriteStatementBuilders = { readonly [Kind in keyof WriteRows]: Write<WriteRows[Kind]> }
+type BatchedWrite<Row> = SharedStatement<Row, ReadonlySet<RowId>>
 
 /** The estimated size of a row in a statement, without its name and `doc`. */
-const ROW_BYTES = 200
+const ROW_OVERHEAD_BYTES = 200
 /** PostgreSQL's `program_limit_exceeded`, which fails a commit whose NOTIFY does not fit into the queue. */
 const NOTIFY_QUEUE_FULL_CODE = '54000'
 /** How long writes are sent without notifications after PostgreSQL reported a full NOTIFY queue. */
@@ -39,31 +39,32 @@ export class RowStatements {
   readonly #table: Table
   readonly #clock: Clock
   readonly #batcher: Batcher
-  readonly #sharedRead: SharedStatement<readonly RowRead[], RowsSnapshot>
-  readonly #sharedWrites: { readonly [Kind in keyof WriteRows]: SharedWrite<WriteRows[Kind]> }
+  readonly #batchedRead: SharedStatement<readonly RowRead[], RowsSnapshot>
+  readonly #batchedWrites: { readonly [Kind in keyof WriteRows]: BatchedWrite<WriteRows[Kind]> }
   #notifyPausedUntilMs = -Infinity
 
-  constructor(table: Table, clock: Clock, connections: number) {
+  constructor(table: Table, clock: Clock, maxConnections: number) {
     this.#table = table
     this.#clock = clock
-    this.#batcher = new Batcher(connections)
-    this.#sharedRead = {
+    this.#batcher = new Batcher(maxConnections)
+    this.#batchedRead = {
       send: (items, options) => {
         const rows = items.flat()
         const cached = rows.flatMap(({ id, cached: doc }) => (doc === undefined ? [] : [[id, doc] as const]))
         return table.readRows([...new Set(rows.map(({ id }) => id))], options, new Map(cached))
       },
-      sizeOf: (rows) => rows.length * ROW_BYTES,
+      sizeOf: (rows) => rows.length * ROW_OVERHEAD_BYTES,
       splitsOnContention: false,
     }
-    // Batches of `take`, `release` and `renew` are not split after a conflict. Their requests fall back to
-    // reading the rows, which finds the conflicting rows faster.
-    this.#sharedWrites = {
-      insert: this.#createSharedWrite('insert', true),
-      update: this.#createSharedWrite('update', true),
-      take: this.#createSharedWrite('take', false),
-      release: this.#createSharedWrite('release', false),
-      renew: this.#createSharedWrite('renew', false),
+    // The second argument says whether a batch is retried in halves after a conflict. The fast-path
+    // statements (`take`, `release` and `renew`) do not need this: their requests fall back to reading the
+    // rows, which finds the conflicting rows faster.
+    this.#batchedWrites = {
+      insert: this.#createBatchedWrite('insert', true),
+      update: this.#createBatchedWrite('update', true),
+      take: this.#createBatchedWrite('take', false),
+      release: this.#createBatchedWrite('release', false),
+      renew: this.#createBatchedWrite('renew', false),
     }
   }
 
@@ -72,22 +73,25 @@ export class RowStatements {
    * read conflicted with another transaction or its callers gave up.
    */
   read(rows: readonly RowRead[], tracker: StatementTracker): Promise<RowsSnapshot | undefined> {
-    return this.#batcher.submit(this.#sharedRead, rows, tracker)
+    return this.#batcher.submit(this.#batchedRead, rows, tracker)
   }
 
-  /** Resolves to whether the row was written. */
+  /** Writes one row as part of a batched statement. Resolves to false if the write had no effect. */
   async write<Kind extends keyof WriteRows>(
     kind: Kind,
     row: WriteRows[Kind],
     tracker: StatementTracker,
   ): Promise<boolean> {
     const wasWritten =
-      (await this.#batcher.submit(this.#sharedWrites[kind], row, tracker))?.has(row.id) === true
+      (await this.#batcher.submit(this.#batchedWrites[kind], row, tracker))?.has(row.id) === true
     if (!wasWritten) tracker.recordNoWrite()
     return wasWritten
   }
 
-  /** Sends a notification for a row that was not written. Failures are ignored, since waiters also poll. */
+  /**
+   * Sends a notification in a statement of its own, for a wake-up that no row update has carried. Failures
+   * are ignored, since waiters also poll.
+   */
   async notify(notification: Notification): Promise<void> {
     const { notifications } = this.#table
     if (notifications !== undefined)
@@ -112,17 +116,17 @@ export class RowStatements {
     throw new SqlConflict('write-conflict', error)
   }
 
-  #createSharedWrite<Kind extends keyof WriteRows>(
+  #createBatchedWrite<Kind extends keyof WriteRows>(
     kind: Kind,
     splitsOnContention: boolean,
-  ): SharedWrite<WriteRows[Kind]> {
+  ): BatchedWrite<WriteRows[Kind]> {
     return {
       send: (rows, options) =>
         this.#table
-          .run((dialect: Writes) => dialect[kind](inLockOrder(rows)), options)
+          .run((dialect: WriteStatementBuilders) => dialect[kind](inLockOrder(rows)), options)
           .catch((error: unknown) => this.rethrow(error, rows)),
       sizeOf: (row) =>
-        ROW_BYTES + ('doc' in row ? row.doc.length : 0) + ('name' in row ? row.name.length : 0),
+        ROW_OVERHEAD_BYTES + ('doc' in row ? row.doc.length : 0) + ('name' in row ? row.name.length : 0),
       splitsOnContention,
     }
   }

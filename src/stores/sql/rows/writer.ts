@@ -29,13 +29,13 @@ export interface Commit {
 }
 
 /**
- * After this many write conflicts on a shared row, the writer locks the row. Otherwise processes with lower latency
- * could win every time.
+ * After this many optimistic writes have conflicted on a row with several holders or waiters, the writer
+ * locks the row instead. Otherwise processes with lower latency could win every time.
  */
 const MAX_CONFLICTS = 3
 /**
- * Once a row has been locked for this long, the writer queues for the row lock on the server. Otherwise overlapping
- * transactions could starve the writer.
+ * If other transactions have kept a row locked for this long, the writer stops polling and blocks on the row
+ * lock. Otherwise overlapping transactions could starve the writer.
  */
 const BLOCK_ON_ROW_LOCK_AFTER_MS = 50
 
@@ -50,7 +50,10 @@ export class RowWriter {
     this.#deps = deps
   }
 
-  /** Resolves to undefined if nothing was written, because of contention or an abandoned request. */
+  /**
+   * Writes the rows that `decision` has changed. Resolves to undefined if nothing was written, because
+   * another transaction interfered or a caller gave up.
+   */
   async write(group: RequestGroup, decision: Decision, snapshot: RowsSnapshot): Promise<Commit | undefined> {
     const { clock, statements } = this.#deps
     const { conflicts, lockedSinceMs } = group.contention
@@ -71,8 +74,8 @@ export class RowWriter {
   }
 
   /**
-   * Waits on the server for the row locks and then writes. Returns undefined if waiting cannot help or is not allowed
-   * now.
+   * Blocks on the server until the rows can be locked, and then writes them. Returns undefined without
+   * blocking if the lock is free, or if `LockWaits` does not allow blocking now.
    */
   #waitAndWrite(
     group: RequestGroup,
@@ -80,8 +83,9 @@ export class RowWriter {
     snapshot: RowsSnapshot,
   ): Promise<Commit | undefined> | undefined {
     const { waits } = this.#deps
-    // Wait for the row lock only if the Holdfast lock has a holder or waiters. Rows stay locked for long only
-    // through confirm(), which only holders call.
+    // Block on the database's row lock only if the Holdfast lock in that row is held or has waiters.
+    // Otherwise the row lock will be free soon, because only a holder's confirm() transaction keeps a row
+    // locked for long.
     const heldRow = outcomes.find(({ before }) => before.value !== undefined || before.fair !== undefined)
     if (heldRow === undefined) return undefined
     const isRenewal = group.pending().some((request) => request.isRenewal)
@@ -100,10 +104,10 @@ export class RowWriter {
       new StatementTracker(group.pending(), 'read').recordSend()
       const lockedSnapshot = await run((dialect) => dialect.lock(ids, waitMs))
       // Reuse the reservation rows from the earlier read. Slightly stale reservations affect only fairness.
-      const otherRows = [...snapshot.rows].filter(([id]) => !ids.includes(id))
+      const reservationRows = [...snapshot.rows].filter(([id]) => !ids.includes(id))
       return decide(group.rows, group.pending(), {
         ...lockedSnapshot,
-        rows: new Map([...otherRows, ...lockedSnapshot.rows]),
+        rows: new Map([...reservationRows, ...lockedSnapshot.rows]),
       })
     })
   }
@@ -123,7 +127,8 @@ export class RowWriter {
       throwIfAbandoned(tracker)
       await writeAll(rows, run)
       throwIfAbandoned(tracker)
-      // Only the COMMIT can make the writes take effect.
+      // Record the operation as sent only now, just before COMMIT. Until then, none of its writes can take
+      // effect.
       tracker.recordSend()
       return { decision, rows }
     }
@@ -145,8 +150,8 @@ export class RowWriter {
     const wakeUps = statements.notifies ? results.flatMap((result) => result.wakeUps) : []
     const toRow = ({ key: { id, name, isReservation }, row, after }: RowOutcome): Commit['rows'][number] => {
       const columns = encode(answered.prune(name, after))
-      // Set `goneMs` to at least the current time. The sweeper then keeps an empty row for another hour,
-      // which helps because most locks are acquired again.
+      // The sweeper deletes a row an hour after `goneMs`. Setting `goneMs` to at least the current time keeps
+      // an empty row for that hour, so that the next acquire can reuse it.
       const newRow = {
         id,
         name: escapeName(name),

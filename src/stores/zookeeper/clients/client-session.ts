@@ -29,7 +29,7 @@ import { Watches } from './watches.js'
 const NO_PASSWORD = Buffer.alloc(16)
 const NO_DATA = Buffer.alloc(0)
 /** The maximum total path length in one `setWatches` request. The Java client uses a similar limit. */
-const MAX_WATCH_BATCH_LENGTH = 100_000
+const MAX_WATCH_BATCH_CHARS = 100_000
 const CLOSE_TIMEOUT_MS = 2_000
 /**
  * The first handshake timeout is short, because a server that is still starting may accept a connection and never
@@ -37,8 +37,9 @@ const CLOSE_TIMEOUT_MS = 2_000
  */
 const INITIAL_HANDSHAKE_TIMEOUT_MS = 2_000
 /**
- * After a reconnect, the client looks for nodes that a restore from backup has brought back. It stops doing
- * so after this many failures, because a server without `getEphemerals` drops the connection each time.
+ * How often the check for nodes restored from a backup may fail before it is disabled. The check runs after
+ * each reconnect and uses `getEphemerals`. Servers without that request drop the connection, which would
+ * cause endless reconnects.
  */
 const MAX_FAILED_RESTORE_CHECKS = 2
 
@@ -138,8 +139,8 @@ export class ClientSession implements Session {
   }
 
   multi(ops: readonly MultiOp[]): Promise<WriteResult<{ readonly results: readonly MultiOpResult[] }>> {
-    // A server accepts an empty `multi` even for an expired session, so its reply would not confirm that the session is
-    // alive.
+    // Answer an empty `multi` locally, and report no guarantee that the session is alive. A server would
+    // accept an empty `multi` even from an expired session.
     if (ops.length === 0)
       return Promise.resolve({ results: [], validity: { sentAtMs: this.#clock.now(), durationMs: 0 } })
     const reply = this.#write(this.#requests.multi(ops))
@@ -167,8 +168,8 @@ export class ClientSession implements Session {
   }
 
   /**
-   * Creates the root and its ancestors. An existing ancestor may fail with `NoAuth`, because the server checks the
-   * parent's ACL before it checks whether the node exists.
+   * Creates the root and its ancestors. Creating an ancestor that already exists can fail with `NoAuth`
+   * instead of `NodeExists`, because the server checks the parent's ACL first.
    */
   async ensureRoot(): Promise<void> {
     const requests = new NodeRequests('', this.#config.acl)
@@ -212,10 +213,10 @@ export class ClientSession implements Session {
     if (this.#state === 'up') return Promise.resolve()
     if (this.#endReason !== undefined) return Promise.reject(this.#endReason)
     return new Promise((resolve, reject) => {
-      const settle = (finish: () => void): void => {
+      const settle = (settlePromise: () => void): void => {
         stopListening()
         timer.cancel()
-        finish()
+        settlePromise()
       }
       const stopListening = this.listen({
         onUp: () => settle(resolve),
@@ -308,8 +309,9 @@ export class ClientSession implements Session {
   async #open(server: Endpoint): Promise<void> {
     // The session may have been closed during the DNS lookup.
     if (this.#endReason !== undefined) return
-    // Reset the last seen transaction id (zxid) once the session must have expired. A server that was rebuilt
-    // or restored has older zxids. It would reject our handshake forever instead of reporting the expiry.
+    // After an outage longer than the session timeout, forget the last transaction id (zxid) seen. A rebuilt
+    // or restored server has lower zxids, and would keep rejecting our handshake instead of reporting that
+    // the session has expired.
     if (this.#clock.now() - this.#downSinceMs > this.timeoutMs) this.#lastZxid = 0n
     const parameters = {
       server,
@@ -354,7 +356,7 @@ export class ClientSession implements Session {
     this.#lastError = undefined
     this.#failures.clear()
     const ignore = (): void => undefined
-    for (const batch of this.#watches.batches(MAX_WATCH_BATCH_LENGTH))
+    for (const batch of this.#watches.batches(MAX_WATCH_BATCH_CHARS))
       connection.request(setWatches(this.#lastZxid, batch)).catch(ignore)
     const syncReply = this.sync('/')
     syncReply.then(() => this.#servers.recordSuccess(), ignore)
@@ -399,7 +401,7 @@ export class ClientSession implements Session {
     for (const listener of [...this.#listeners]) listener.onEnded?.(reason)
   }
 
-  #pause(ms: number): Promise<void> {
-    return ms === 0 ? Promise.resolve() : pause(this.#clock, ms, false)
+  #pause(delayMs: number): Promise<void> {
+    return delayMs === 0 ? Promise.resolve() : pause(this.#clock, delayMs, false)
   }
 }

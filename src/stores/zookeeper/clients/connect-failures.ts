@@ -21,15 +21,15 @@ export class HandshakeDroppedError extends Error {
 
   /** Returns a more specific error if the `srvr` command reveals the cause. Never rejects. */
   async diagnose(): Promise<Error> {
-    const probe = { endpoint: this.#endpoint, tls: this.#tls, timeoutMs: DIAGNOSIS_TIMEOUT_MS }
-    const status = await readStatus(probe).catch(() => undefined)
-    const reasons = {
+    const probeOptions = { endpoint: this.#endpoint, tls: this.#tls, timeoutMs: DIAGNOSIS_TIMEOUT_MS }
+    const status = await readStatus(probeOptions).catch(() => undefined)
+    const reasonByState = {
       'no-quorum': 'it has no quorum, or is still starting',
       'read-only': 'it is in read-only mode, because it has no quorum',
       rejecting: `it may have reached maxClientCnxns or maxCnxns, or ${describeTlsMismatch(this.#tls)}`,
     }
     if (status === undefined || status.state === 'serving') return this
-    return new Error(`${HANDSHAKE_DROPPED_MESSAGE}: ${reasons[status.state]}`, { cause: this })
+    return new Error(`${HANDSHAKE_DROPPED_MESSAGE}: ${reasonByState[status.state]}`, { cause: this })
   }
 }
 
@@ -42,14 +42,14 @@ export class ConnectFailures {
   readonly #errorsByAddress = new Map<string, Error>()
 
   /**
-   * Records why connecting to an address failed. Only the errors of the last `limit` addresses are kept.
-   * `endpoint` is undefined if the DNS lookup failed.
+   * Records why connecting to an address failed. Keeps the errors of at most `maxAddresses` addresses,
+   * dropping the oldest. `endpoint` is undefined if the DNS lookup failed.
    */
-  add(endpoint: Endpoint | undefined, error: Error, limit: number): void {
+  add(endpoint: Endpoint | undefined, error: Error, maxAddresses: number): void {
     const address = endpoint === undefined ? 'DNS' : describeEndpoint(endpoint)
     this.#errorsByAddress.delete(address)
     this.#errorsByAddress.set(address, error)
-    for (const oldAddress of [...this.#errorsByAddress.keys()].slice(0, -limit))
+    for (const oldAddress of [...this.#errorsByAddress.keys()].slice(0, -maxAddresses))
       this.#errorsByAddress.delete(oldAddress)
   }
 

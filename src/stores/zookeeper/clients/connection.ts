@@ -74,7 +74,7 @@ interface PendingRequest {
 const MAX_REQUEST_BYTES = 0xfffff
 const LENGTH_PREFIX_BYTES = 4
 const PROTOCOL_VERSION = 0
-const READ_ONLY = false
+const ALLOW_READ_ONLY_SERVER = false
 const NO_SESSION = 0n
 const MAX_INT32 = 2 ** 31 - 1
 const SESSION_MOVED = -118
@@ -98,7 +98,7 @@ export class Connection {
   readonly #frameSplitter = new FrameSplitter()
   readonly #pendingRequests: PendingRequest[] = []
   /** The send times of the pings that await a reply, oldest first. */
-  readonly #unansweredPings: ClockReading[] = []
+  readonly #unansweredPingTimes: ClockReading[] = []
   #state: 'handshake' | 'open' | 'closed' = 'handshake'
   #handshakeTimedOut = false
   #timer: Timer
@@ -195,7 +195,7 @@ export class Connection {
       .int(Math.min(Math.ceil(sessionTimeoutMs), MAX_INT32))
       .long(credentials.id)
       .buffer(credentials.password)
-    this.#write(request.bool(READ_ONLY).frame())
+    this.#write(request.bool(ALLOW_READ_ONLY_SERVER).frame())
   }
 
   /** Corks the socket, so that the requests of one tick are sent in one write. */
@@ -230,7 +230,7 @@ export class Connection {
     const now = this.#now()
     const unansweredSendTimes = [
       this.#pendingRequests[0]?.validity.sentAtMs,
-      this.#unansweredPings[0]?.monotonicMs,
+      this.#unansweredPingTimes[0]?.monotonicMs,
     ]
     const serverSilenceMs =
       now.monotonicMs - Math.min(...unansweredSendTimes.map((sentAtMs) => sentAtMs ?? now.monotonicMs))
@@ -238,7 +238,7 @@ export class Connection {
       this.close(new Error(`the server sent no answer for ${Math.floor(serverSilenceMs)} ms`))
       return
     }
-    this.#unansweredPings.push(now)
+    this.#unansweredPingTimes.push(now)
     this.#write(encodeRequest(PING, XID.ping))
     this.#schedulePing()
   }
@@ -255,8 +255,8 @@ export class Connection {
   }
 
   /**
-   * Reads the handshake reply. A changed session id counts as expiry, because some servers replace an expired session
-   * with a new one.
+   * Reads the handshake reply. If the reply has a different session id than we requested, the session is
+   * treated as expired, because some servers silently replace an expired session with a new one.
    */
   #readConnectResponse(reader: JuteReader): void {
     reader.int()
@@ -289,11 +289,11 @@ export class Connection {
   }
 
   #readPing(): void {
-    const sent = this.#unansweredPings.shift()
-    if (sent === undefined) throw new Error('the server answered a ping that was not sent')
+    const pingSentAt = this.#unansweredPingTimes.shift()
+    if (pingSentAt === undefined) throw new Error('the server answered a ping that was not sent')
     this.#answeredPings = recordPing(
       this.#answeredPings,
-      { sent, answeredAtMs: this.#clock.now() },
+      { sent: pingSentAt, answeredAtMs: this.#clock.now() },
       this.#sessionTimeoutMs,
     )
   }

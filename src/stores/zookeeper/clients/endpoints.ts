@@ -51,8 +51,8 @@ export function describeEndpoint(endpoint: Endpoint): string {
 /** Opens a socket to the endpoint's IP address. TLS verifies the certificate against the host name. */
 export function dial({ host, port, ip }: Endpoint, tls: ConnectionOptions | undefined): Socket {
   const lookup: LookupFunction = (_host, _options, done) => process.nextTick(done, null, ip, isIP(ip))
-  const keepAlive = { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
-  const options = { host, port, lookup, autoSelectFamily: false, noDelay: true, ...keepAlive }
+  const keepAliveOptions = { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
+  const options = { host, port, lookup, autoSelectFamily: false, noDelay: true, ...keepAliveOptions }
   return tls === undefined ? connectPlain(options) : connectTls({ ...tls, ...options })
 }
 

@@ -37,9 +37,11 @@ export class EphemeralTracker {
   }
 
   /**
-   * Starts a check for restored nodes. Call this right after a reconnect, when no write is in flight. The
-   * returned function takes the server's list of the session's nodes, and returns those that this session had
-   * already deleted or found missing.
+   * Starts a check for nodes that reappeared after a restore from backup. Call this right after a reconnect,
+   * when no write is in flight.
+   *
+   * Returns a function that takes the session's ephemeral nodes as listed by the server, and returns the
+   * nodes that should no longer exist.
    */
   audit(): (listedPaths: readonly string[]) => readonly string[] {
     const createsWithLostReply = new Set(this.#unconfirmedCreates)

@@ -1,4 +1,7 @@
-/** The reasons why a request fails. The first four are expected outcomes within the lock recipes. */
+/**
+ * The reasons why a request fails. `NoNode`, `NodeExists`, `BadVersion` and `NotEmpty` also occur during
+ * normal locking.
+ */
 export type ZooKeeperErrorCode =
   | 'NoNode'
   | 'NodeExists'

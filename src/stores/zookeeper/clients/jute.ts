@@ -105,7 +105,7 @@ export class JuteReader {
 
   strings(): string[] {
     const values: string[] = []
-    for (let remaining = this.int(); remaining > 0; remaining--) values.push(this.string())
+    for (let remainingCount = this.int(); remainingCount > 0; remainingCount--) values.push(this.string())
     return values
   }
 
@@ -133,7 +133,10 @@ export interface Frame {
   readonly size: number
 }
 
-/** Splits a connection's bytes into frames. A byte is copied once or twice, however many chunks a frame arrives in. */
+/**
+ * Splits the bytes received on a connection into frames. Chunks are joined only when enough have arrived, so
+ * a large frame is not copied repeatedly.
+ */
 export class FrameSplitter {
   #chunks: Buffer[] = []
   #bufferedBytes = 0
@@ -142,8 +145,8 @@ export class FrameSplitter {
   /** How many bytes of an oversized frame are still to be discarded. */
   #bytesToDiscard = 0
   /**
-   * True until the first frame, a short handshake reply, has been read. A huge length in that frame means that the
-   * server speaks another protocol.
+   * True until the first frame has been read. That frame is a short handshake reply, so a huge length prefix
+   * means that the server is not speaking ZooKeeper's protocol.
    */
   #isFirstFrame = true
 
@@ -171,9 +174,9 @@ export class FrameSplitter {
   }
 
   #skip(bytes: Buffer): Buffer {
-    const count = Math.min(this.#bytesToDiscard, bytes.length)
-    this.#bytesToDiscard -= count
-    return count === 0 ? bytes : bytes.subarray(count)
+    const discardedByteCount = Math.min(this.#bytesToDiscard, bytes.length)
+    this.#bytesToDiscard -= discardedByteCount
+    return discardedByteCount === 0 ? bytes : bytes.subarray(discardedByteCount)
   }
 
   #bytesNeededFor(bytes: Buffer): number {

@@ -55,10 +55,10 @@ export function digestResponse(
       'AuthFailed',
       'The server does not offer SASL with DIGEST-MD5: check its JAAS configuration',
     )
-  const secret = createHash('md5')
+  const credentialsHash = createHash('md5')
     .update(encodeForDigest(`${user}:${realm}:${password}`))
     .digest()
-  const key = md5(Buffer.concat([secret, Buffer.from(`:${nonce}:${clientNonce}`)]))
+  const key = md5(Buffer.concat([credentialsHash, Buffer.from(`:${nonce}:${clientNonce}`)]))
   const digestFor = (prefix: string): string =>
     md5(`${key}:${nonce}:${NONCE_COUNT}:${clientNonce}:auth:${md5(`${prefix}:${DIGEST_URI}`)}`)
   const directives = [

@@ -41,8 +41,9 @@ export async function openSession(config: SessionConfig, keepAlive = true): Prom
       } catch (error) {
         if (!hasCode(error, 'ConnectionLoss', 'SessionExpired')) throw error
         if (clock.now() + RETRY_DELAY_MS >= deadlineMs) {
-          // Probe the servers for the cause only if a caller is waiting (`keepAlive`). Background attempts
-          // repeat throughout an outage, and their probes would keep the process alive.
+          // `diagnose()` contacts the servers to find the exact cause, so call it only if a caller is waiting
+          // (`keepAlive`). Background attempts repeat throughout an outage, and their diagnostic connections
+          // would keep the process alive.
           const cause =
             session.state !== 'down' ? error : keepAlive ? await session.diagnose() : session.lastError
           throw connectionLossError(`open a session within ${openTimeoutMs} ms`, 'not-applied', cause)
@@ -60,8 +61,8 @@ export async function openSession(config: SessionConfig, keepAlive = true): Prom
 }
 
 /**
- * Starts a new session to replace one that has ended. Throws instead if the old session ended with
- * `AuthFailed`. The caller may not have seen that error, because an internal request can receive it first.
+ * Starts a new session to replace one that has ended. If the old session ended because the login was
+ * rejected, throws that `AuthFailed` error instead, since the caller may not have seen it yet.
  */
 async function replaceSession(endedSession: ClientSession, config: SessionConfig): Promise<ClientSession> {
   await endedSession.whenUp(0).catch((cause: unknown) => {
@@ -71,14 +72,15 @@ async function replaceSession(endedSession: ClientSession, config: SessionConfig
 }
 
 /**
- * Ensures that the root exists. Always sends a request, because a server that requires a login rejects the first
- * request, not the handshake.
+ * Checks that the root node exists, and creates it if allowed. This also tests the login: a server that
+ * requires one accepts the handshake and rejects only the first request.
  */
 async function prepareRoot(
   session: ClientSession,
   { address, createRoot = true }: SessionConfig,
 ): Promise<void> {
-  // The server's own root always exists, and its ACL may forbid reading it.
+  // The path `/` always exists, but its ACL may forbid reading it. Send a `sync` instead, just to test the
+  // login.
   if (address.root === '') await session.sync('/zookeeper')
   else if (!(await session.hasRoot()) && createRoot) await session.ensureRoot()
 }

@@ -52,26 +52,26 @@ const CREATE_FLAGS: Readonly<Record<CreateMode, number>> = {
 
 const ALL_PERMISSIONS = 31
 const ANY_VERSION = -1
-/** The value of the error field in the operation headers of a `multi` request. */
+/** The placeholder that a client sends in the error field of each operation header in a `multi` request. */
 const NO_ERROR = -1
 const noop = (): void => undefined
 
 /** The heartbeat that keeps the session alive and detects a silent server. */
-export const PING: Request<void> = plainRequest(OP.ping, 'ping', { xid: XID.ping })
+export const PING: Request<void> = buildRequestWithoutResult(OP.ping, 'ping', { xid: XID.ping })
 
 /** The request that ends the session and deletes its ephemeral nodes. */
-export const CLOSE: Request<void> = plainRequest(OP.closeSession, 'close the session')
+export const CLOSE: Request<void> = buildRequestWithoutResult(OP.closeSession, 'close the session')
 
 /** Builds the request that authenticates with a scheme such as `digest`. */
 export function auth(scheme: string, secret: string): Request<void> {
   const write = (writer: JuteWriter): JuteWriter => writer.int(0).string(scheme).string(secret)
-  return plainRequest(OP.auth, 'log in', { xid: XID.auth, write })
+  return buildRequestWithoutResult(OP.auth, 'log in', { xid: XID.auth, write })
 }
 
 /** Builds one step of a SASL exchange. The reply is the server's next token. */
 export function sasl(token: string): Request<string> {
   const write = (writer: JuteWriter): JuteWriter => writer.string(token)
-  return { ...plainRequest(OP.sasl, 'log in', { write }), read: (reader) => reader.string() }
+  return { ...buildRequestWithoutResult(OP.sasl, 'log in', { write }), read: (reader) => reader.string() }
 }
 
 /**
@@ -84,10 +84,10 @@ export function setWatches(
 ): Request<void> {
   const write = (writer: JuteWriter): JuteWriter =>
     writer.long(sinceZxid).strings(watchedPaths.data).strings([]).strings(watchedPaths.children)
-  return plainRequest(OP.setWatches, 'set watches', { xid: XID.setWatches, write })
+  return buildRequestWithoutResult(OP.setWatches, 'set watches', { xid: XID.setWatches, write })
 }
 
-function plainRequest(
+function buildRequestWithoutResult(
   opcode: number,
   description: string,
   overrides: { readonly xid?: number; readonly write?: (writer: JuteWriter) => unknown } = {},
@@ -113,23 +113,23 @@ export class NodeRequests {
 
   create(path: string, data: Uint8Array, mode: CreateMode): Request<CreatedNode> {
     const operation: MultiOp = { op: 'create', path, data, mode }
-    return this.#writeRequest(operation, (reader) => this.#readCreated(reader))
+    return this.#buildWriteRequest(operation, (reader) => this.#readCreated(reader))
   }
 
   setData(path: string, data: Uint8Array, version?: number): Request<{ readonly stat: Stat }> {
-    return this.#writeRequest({ op: 'setData', path, data, version }, (reader) => ({
+    return this.#buildWriteRequest({ op: 'setData', path, data, version }, (reader) => ({
       stat: readStat(reader),
     }))
   }
 
   delete(path: string, version?: number): Request<object> {
-    return this.#writeRequest({ op: 'delete', path, version }, () => ({}))
+    return this.#buildWriteRequest({ op: 'delete', path, version }, () => ({}))
   }
 
   children(path: string, watch: boolean): Request<Children> {
     const read = (reader: JuteReader): Children => ({ names: reader.strings(), stat: readStat(reader) })
     return {
-      ...this.#readRequest(path, watch),
+      ...this.#buildReadRequestFields(path, watch),
       op: OP.getChildren2,
       description: `list ${this.serverPath(path)}`,
       read,
@@ -139,7 +139,7 @@ export class NodeRequests {
   getData(path: string, watch: boolean): Request<NodeData> {
     const read = (reader: JuteReader): NodeData => ({ data: reader.buffer(), stat: readStat(reader) })
     return {
-      ...this.#readRequest(path, watch),
+      ...this.#buildReadRequestFields(path, watch),
       op: OP.getData,
       description: `read ${this.serverPath(path)}`,
       read,
@@ -147,24 +147,24 @@ export class NodeRequests {
   }
 
   sync(path: string): Request<void> {
-    return plainRequest(OP.sync, `sync ${this.serverPath(path)}`, {
+    return buildRequestWithoutResult(OP.sync, `sync ${this.serverPath(path)}`, {
       write: (writer) => writer.string(this.serverPath(path)),
     })
   }
 
   /** Lists the session's ephemeral nodes below the root. Servers before 3.6 refuse, and close the connection. */
   ephemerals(): Request<readonly string[]> {
-    const listing = plainRequest(OP.getEphemerals, 'list ephemeral nodes', {
+    const baseRequest = buildRequestWithoutResult(OP.getEphemerals, 'list ephemeral nodes', {
       write: (writer) => writer.string(`${this.#root}/`),
     })
-    return { ...listing, read: (reader) => reader.strings().map((path) => path.slice(this.#root.length)) }
+    return { ...baseRequest, read: (reader) => reader.strings().map((path) => path.slice(this.#root.length)) }
   }
 
   multi(operations: readonly MultiOp[]): Request<{ readonly results: readonly MultiOpResult[] }> {
     const write = (writer: JuteWriter): void => {
       for (const operation of operations) {
-        // Inside a `multi`, servers before 3.9 answer `create2` as if it were `create`, so always send
-        // `create`.
+        // Inside a `multi`, always use the opcode `create` rather than `create2`. Servers before 3.9 omit the
+        // extra `stat` of a `create2` reply there.
         const opcode = opcodeOf(operation)
         writer
           .int(opcode === OP.create2 ? OP.create : opcode)
@@ -186,7 +186,7 @@ export class NodeRequests {
     }
   }
 
-  #writeRequest<T>(operation: MultiOp, read: (reader: JuteReader) => T): Request<T> {
+  #buildWriteRequest<T>(operation: MultiOp, read: (reader: JuteReader) => T): Request<T> {
     return {
       op: opcodeOf(operation),
       description: this.#describe(operation),
@@ -196,7 +196,7 @@ export class NodeRequests {
     }
   }
 
-  #readRequest(path: string, watch: boolean): Pick<Request<unknown>, 'isWrite' | 'write'> {
+  #buildReadRequestFields(path: string, watch: boolean): Pick<Request<unknown>, 'isWrite' | 'write'> {
     return { isWrite: false, write: (writer) => writer.string(this.serverPath(path)).bool(watch) }
   }
 
@@ -236,7 +236,8 @@ export class NodeRequests {
 
   #readResult(opcode: number, reader: JuteReader): MultiOpResult {
     if (opcode === OP.create) return { path: this.#readPath(reader) }
-    // Creating a container returns a `create2` result.
+    // The server reports a created container node with the opcode `create2`, so that result includes a
+    // `stat`.
     if (opcode === OP.create2) return { path: this.#readCreated(reader).path }
     return opcode === OP.setData ? { stat: readStat(reader) } : {}
   }

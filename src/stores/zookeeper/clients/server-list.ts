@@ -23,7 +23,9 @@ export class ServerList {
     this.#servers = shuffled(servers)
   }
 
-  /** The number of addresses in one round. A server that has not been resolved yet counts as one. */
+  /**
+   * The total number of IP addresses of all servers. A server that has not been resolved yet counts as one.
+   */
   get size(): number {
     return this.#servers.reduce((sum, server) => sum + (this.#addressCounts.get(server) ?? 1), 0)
   }
@@ -48,7 +50,10 @@ export class ServerList {
     return backoffMs(roundCount - 1, INITIAL_BACKOFF_MS, MAX_BACKOFF_MS) * (0.5 + Math.random() / 2)
   }
 
-  /** Resets the backoff, and drops the untried addresses, which may be stale by the next failure. */
+  /**
+   * Records a successful connection. Resets the backoff and discards the cached IP addresses, so that the
+   * next reconnect resolves them again.
+   */
   recordSuccess(): void {
     this.#failedServerCount = 0
     this.#untriedEndpoints = []

@@ -1,16 +1,17 @@
 import type { SessionValidity } from './session.js'
 
 /**
- * The leader expires a session when it has seen no activity for the session timeout T. It learns of activity
- * on a follower only from the follower's reply to its heartbeat, which it sends every half tick. T is at
- * least two ticks, so the leader knows of a ping at most T/4 after a follower has received it. The client
- * therefore follows three rules:
+ * The timing rules for a session with timeout T, as fractions of T.
+ *
+ * The ZooKeeper leader expires a session after T without activity. A follower reports client activity only
+ * when it answers the leader's heartbeat, which is sent every half tick. Since T is at least two ticks, the
+ * leader learns of a ping within T/4. The client therefore follows three rules:
  *
  * 1. It sends a ping every T/15, regardless of other traffic.
  * 2. It moves to the next server if a request or ping has had no reply for T/6.
- * 3. After a committed write, the session is valid until T after the last ping that was answered at
- *    least T/4 before the write was sent, since the leader knew of that ping when it accepted the
- *    write. With prompt replies this is slightly more than ⅔ T after the write. It is capped at ⅔ T.
+ * 3. When a write commits, the leader must have known of every ping answered at least T/4 before the write
+ *    was sent. The session is thus alive until T after the latest such ping. This guarantee is capped at ⅔ T
+ *    after the write, slightly less than what prompt replies give.
  */
 const PING_INTERVAL_RATIO = 1 / 15
 const REPLY_TIMEOUT_RATIO = 1 / 6
@@ -51,8 +52,8 @@ export function pingsAfterHandshake(sent: ClockReading): readonly AnsweredPing[]
 }
 
 /**
- * Adds an answered ping to the list. Of the pings that the ZooKeeper leader must already know about, only the
- * newest is kept.
+ * Adds an answered ping to the list, and drops the old pings that are no longer needed. A ping is dropped
+ * once a newer ping has certainly been reported to the ZooKeeper leader.
  */
 export function recordPing(
   pings: readonly AnsweredPing[],
@@ -79,7 +80,10 @@ export function validityOfWrite(
   }
 }
 
-/** Whether the ping was answered long enough ago that the leader must know of it. */
+/**
+ * Whether enough time has passed since the ping's reply for the server to have reported the ping to the
+ * ZooKeeper leader.
+ */
 function hasReachedLeader({ answeredAtMs }: AnsweredPing, nowMs: number, timeoutMs: number): boolean {
   return answeredAtMs <= nowMs - timeoutMs * LEADER_LAG_RATIO
 }

@@ -64,7 +64,7 @@ export interface Session {
   delete(path: string, version?: number): Promise<WriteResult<object>>
   /**
    * Applies all operations atomically. On failure, the error has the failed operation's code and `opIndex`. A
-   * `multi` that contains only a `check` still proves that the session is alive, but an empty one does not.
+   * successful reply shows that the session is alive, provided that `ops` is not empty.
    */
   multi(ops: readonly MultiOp[]): Promise<WriteResult<{ readonly results: readonly MultiOpResult[] }>>
 
@@ -115,7 +115,10 @@ export interface SessionListener {
 export interface SessionValidity {
   /** The monotonic time just before the write was sent. */
   readonly sentAtMs: number
-  /** Two thirds of the session timeout, or less (down to 0) if pings were late before the write. */
+  /**
+   * How long after `sentAtMs` the session is guaranteed to be alive. Normally two thirds of the session
+   * timeout. It can be as low as 0 if recent pings were answered late.
+   */
   readonly durationMs: number
 }
 
@@ -138,7 +141,10 @@ export interface CreatedNode {
   readonly stat: Stat
 }
 
-/** One operation of a `multi`. If `version` is given, the znode's data must have that version. */
+/**
+ * One operation of a ZooKeeper transaction (`multi`). If `version` is given, the znode's data must have that
+ * version.
+ */
 export type MultiOp =
   | { readonly op: 'check'; readonly path: string; readonly version?: number | undefined }
   | { readonly op: 'create'; readonly path: string; readonly data: Uint8Array; readonly mode: CreateMode }
@@ -169,7 +175,10 @@ export interface NodeData {
   readonly stat: Stat
 }
 
-/** A znode's metadata. Zxids are exact up to 2⁵³, which `Number.isSafeInteger` checks. */
+/**
+ * A znode's metadata. Transaction ids (zxids) are converted to numbers, so they are exact only if
+ * `Number.isSafeInteger` is true.
+ */
 export interface Stat {
   /** The zxid of the transaction that created the node. */
   readonly czxid: number

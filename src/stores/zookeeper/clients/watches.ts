@@ -5,12 +5,13 @@ import { SetMap } from '../../../util/set-map.js'
 export type WatchType = 'data' | 'children'
 
 /** Maps ZooKeeper's event types to the watches that they fire. Locks need no other event types. */
-const EVENTS: Readonly<Record<number, { readonly event: WatchEvent; readonly types: readonly WatchType[] }>> =
-  {
-    2: { event: 'deleted', types: ['data', 'children'] },
-    3: { event: 'changed', types: ['data'] },
-    4: { event: 'children', types: ['children'] },
-  }
+const WATCHES_BY_EVENT_TYPE: Readonly<
+  Record<number, { readonly event: WatchEvent; readonly types: readonly WatchType[] }>
+> = {
+  2: { event: 'deleted', types: ['data', 'children'] },
+  3: { event: 'changed', types: ['data'] },
+  4: { event: 'children', types: ['children'] },
+}
 
 /** The session's watchers, by server path. Like a watch on the server, each fires once and is then removed. */
 export class Watches {
@@ -28,7 +29,7 @@ export class Watches {
 
   /** Fires the watchers that match an event from the server. */
   dispatch(eventType: number, path: string): void {
-    const eventMapping = EVENTS[eventType]
+    const eventMapping = WATCHES_BY_EVENT_TYPE[eventType]
     if (eventMapping === undefined) return
     for (const type of eventMapping.types)
       for (const watcher of this.#watchers[type].take(path)) watcher(eventMapping.event)
@@ -50,17 +51,17 @@ export class Watches {
    */
   *batches(maxLength: number): Iterable<Readonly<Record<WatchType, readonly string[]>>> {
     let batch = { data: [] as string[], children: [] as string[] }
-    let size = 0
+    let batchCharCount = 0
     for (const type of ['data', 'children'] as const)
       for (const path of this.#watchers[type].keys()) {
-        if (size > 0 && size + path.length > maxLength) {
+        if (batchCharCount > 0 && batchCharCount + path.length > maxLength) {
           yield batch
           batch = { data: [], children: [] }
-          size = 0
+          batchCharCount = 0
         }
         batch[type].push(path)
-        size += path.length
+        batchCharCount += path.length
       }
-    if (size > 0) yield batch
+    if (batchCharCount > 0) yield batch
   }
 }

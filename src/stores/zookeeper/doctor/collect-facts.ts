@@ -7,7 +7,7 @@ import { decodeName, parseQueueNode } from '../znodes/layout.js'
 import { probeHost, messageOf, probeLock } from './probes.js'
 
 /** The maximum number of children of the root that are inspected. */
-const MAX_NAMES = 100
+const MAX_INSPECTED_CHILDREN = 100
 /** The names of the helper nodes that Holdfast and Apache Curator create under an object's znode. */
 const KNOWN_CHILDREN: ReadonlySet<string> = new Set(['latch', 'permits', 'leases', 'locks'])
 
@@ -21,8 +21,10 @@ export async function collectFacts(config: SessionConfig, timeoutMs: number): Pr
   const probeOptions = { tls: address.tls ? tls : undefined, timeoutMs }
   // Open only one connection at a time to each server, so that the probes alone cannot exhaust maxClientCnxns.
   const hosts = await Promise.all(address.servers.map((server) => probeHost(server, probeOptions)))
-  const session = await toProbeResult(collectSessionFacts(config, timeoutMs))
-  return { ensemble: { servers: hosts.flat(), session, path: address.root, user: address.user } }
+  const sessionFacts = await toProbeResult(collectSessionFacts(config, timeoutMs))
+  return {
+    ensemble: { servers: hosts.flat(), session: sessionFacts, path: address.root, user: address.user },
+  }
 }
 
 /**
@@ -38,13 +40,13 @@ async function collectSessionFacts(config: SessionConfig, timeoutMs: number): Pr
       toProbeResult(countVotingMembers(session)),
       toProbeResult(inspectRoot(session, root)),
     ])
-    const trial = await probeLock(session, root)
+    const trialLockFailure = await probeLock(session, root)
     return {
       requestedTimeoutMs: config.timeoutMs,
       negotiatedTimeoutMs: session.timeoutMs,
       members,
       path,
-      trial,
+      trial: trialLockFailure,
     }
   } finally {
     await session.close()
@@ -74,7 +76,7 @@ async function inspectChildren(
   names: readonly string[],
 ): Promise<EnsemblePath> {
   // Names that start with `~` are Holdfast's own records, not locks.
-  const sampledNames = names.filter((name) => !name.startsWith('~')).slice(0, MAX_NAMES)
+  const sampledNames = names.filter((name) => !name.startsWith('~')).slice(0, MAX_INSPECTED_CHILDREN)
   const kinds = await Promise.all(
     sampledNames.map(
       async (znodeName) => [znodeName, await classifyZnode(session, root, znodeName)] as const,
@@ -97,7 +99,7 @@ async function classifyZnode(
       KNOWN_CHILDREN.has(name) || parseQueueNode(`/${name}`) !== undefined
     return decodeName(znodeName) !== undefined && children.names.every(isKnownChild) ? 'holdfast' : 'foreign'
   } catch (error) {
-    // The node was deleted after the listing, which ZooKeeper allows only if it had no children.
+    // The node was deleted after we listed it. It therefore had no children, and held no unrelated data.
     if (hasCode(error, 'NoNode')) return 'holdfast'
     if (hasCode(error, 'NoAuth')) return 'unreadable'
     if (hasCode(error, 'TooLarge')) return 'foreign'

@@ -13,14 +13,15 @@ const NO_DATA = Buffer.alloc(0)
 type ServerFacts = EnsembleServer | UnavailableServer
 
 /**
- * Probes each IP address of a server's host name. Uses only the first address family that answers, so that `localhost`
- * is not reported as two servers with one down. Never rejects.
+ * Probes each IP address of a server's host name. If the name has both IPv4 and IPv6 addresses, only the
+ * first family that answers is reported. Otherwise `localhost` could look like two servers, one of them down.
+ * Never rejects.
  */
 export async function probeHost(
   server: Host,
   options: Omit<ProbeOptions, 'endpoint'>,
 ): Promise<readonly ServerFacts[]> {
-  let unreachableFacts: readonly ServerFacts[] | undefined
+  let unreachableServerFacts: readonly ServerFacts[] | undefined
   try {
     for (const endpoints of groupByFamily(await resolveEndpoints(server, options.timeoutMs))) {
       const formatEndpoint = endpoints.length === 1 ? formatHost : describeEndpoint
@@ -28,12 +29,12 @@ export async function probeHost(
         endpoints.map((endpoint) => probeServer(formatEndpoint(endpoint), { ...options, endpoint })),
       )
       if (facts.some((fact) => !('down' in fact))) return facts
-      unreachableFacts ??= facts
+      unreachableServerFacts ??= facts
     }
   } catch (error) {
     return [{ address: formatHost(server), down: messageOf(error) }]
   }
-  return unreachableFacts ?? [{ address: formatHost(server), down: 'the host name has no IP address' }]
+  return unreachableServerFacts ?? [{ address: formatHost(server), down: 'the host name has no IP address' }]
 }
 
 async function probeServer(address: string, probeOptions: ProbeOptions): Promise<ServerFacts> {
@@ -77,7 +78,8 @@ async function acquireAndRelease(session: Session, parent: string): Promise<void
     await session.multi([{ op: 'check', path }])
     await session.delete(path)
   } finally {
-    // Locks do not need the DELETE permission on the root: the server removes a container once its last child is gone.
+    // Ignore a failure to delete the parent. Locks work without that permission, because the server itself
+    // removes an empty container node.
     await session.delete(parent).catch(() => undefined)
   }
 }

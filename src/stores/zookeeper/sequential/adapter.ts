@@ -47,8 +47,8 @@ export interface NodeSpec {
  */
 export interface Confirmation {
   /**
-   * The monotonic time at which the write was sent. If the write guarantees the session for less than
-   * `validityMs`, this time is moved back by the difference.
+   * The monotonic time at which the write was sent. If late pings have shortened the period for which the
+   * session is guaranteed, this is an earlier time, so that adding `validityMs` still gives a safe deadline.
    */
   readonly confirmedAtMs: number
 }
@@ -62,10 +62,14 @@ export interface ConfirmOptions {
 }
 
 /**
- * One node's share of `maxEphemeralBytes`, the limit on the total path length of a session's ephemeral nodes.
+ * The bytes that one node's path uses out of `maxEphemeralBytes`, which limits the total path length of a
+ * session's ephemeral nodes.
  */
 export interface PathAllocation {
-  /** Returns the bytes to the budget. Call this once the node is known not to exist. Idempotent. */
+  /**
+   * Stops counting this node's path against the limit. Call this once the node is known not to exist.
+   * Idempotent.
+   */
   free(): void
 }
 
@@ -96,8 +100,8 @@ export interface StoredReservation extends ReservationData {
 export interface PermitQueue {
   readonly reservations: readonly QueueNode[]
   /**
-   * The nodes of waiters that use another library, such as Apache Curator. Curator's first waiter also
-   * creates a permit node before it is granted the permit.
+   * The queue nodes of waiters that use another library, such as Apache Curator. The first Curator waiter
+   * also has a permit node, although it does not hold that permit yet.
    */
   readonly otherWaiters: readonly QueueNode[]
 }
@@ -121,7 +125,8 @@ export interface ReservationStore {
   create(spec: NodeSpec, data: ReservationData): Promise<QueueNode>
   /**
    * Updates a reservation's data. Returns false if the caller must create a new node instead. That happens if
-   * the node is gone, or if the update changes whether the reservation blocks the queue.
+   * the node has been deleted, or if `permits` changes between positive and non-positive, which is encoded in
+   * the node's name.
    */
   update(node: QueueNode, data: ReservationData): Promise<boolean>
   /** Deletes a reservation unless it has been updated since it was read. */
@@ -143,7 +148,7 @@ export interface SessionAdapterListener {
  */
 export interface SessionAdapter {
   readonly state: 'up' | 'down' | 'ended'
-  /** How long a committed write guarantees that the session is alive. */
+  /** For how many milliseconds the session is guaranteed to stay alive after a write that commits. */
   readonly validityMs: number
   /** Why the session is disconnected. A successful connection clears it. */
   readonly lastError: Error | undefined
@@ -161,7 +166,10 @@ export interface SessionAdapter {
    * `spec.id`.
    */
   enqueue(spec: NodeSpec): Promise<Confirmation & { readonly node: QueueNode; readonly queue: QueueSnapshot }>
-  /** Creates a node with the same sequence number as `node`. Returns undefined if `node` no longer exists. */
+  /**
+   * Creates a node at the same queue position (sequence number) as an existing node, so that both can hold
+   * the lock together. Returns undefined if the existing node has been deleted.
+   */
   createBeside(
     spec: NodeSpec,
     node: QueueNode,
@@ -196,9 +204,12 @@ export interface SessionAdapter {
   deleteNode(node: QueueNode): Promise<boolean>
   /** Restarts a lock's sequence numbers at 0, unless its queue still has nodes. */
   resetSequence(name: string): Promise<void>
-  /** Describes a name's path and contents, for the message of a `WrongTypeError`. */
+  /**
+   * Describes the znode that stores this lock name: its path and its contents. The text is used in the
+   * message of a `WrongTypeError`.
+   */
   describe(name: string): Promise<string>
-  /** Latch counts and permit totals. */
+  /** The storage for counters: the count of each latch, and the total number of permits of each semaphore. */
   readonly counters: CounterStore
   readonly permits: PermitStore
   readonly reservations: ReservationStore
@@ -206,14 +217,20 @@ export interface SessionAdapter {
   nextZxid(): Promise<number>
   /** Lists the names of all objects that have a znode. */
   listNames(): Promise<readonly string[]>
-  /** Stores a client's presence record in an ephemeral node. */
+  /**
+   * Stores the record that describes a running Holdfast client in an ephemeral node, for other processes to
+   * read.
+   */
   publishPresence(client: string, record: string): Promise<void>
   /** Returns a client's presence record, or undefined if it is missing or unreadable. */
   readPresence(client: string): Promise<string | undefined>
   /** Lists the clients that have a presence record. */
   listClients(): Promise<readonly string[]>
   deletePresence(client: string): Promise<void>
-  /** Returns an id that is the same for all sessions on this ensemble and root. The first call creates it. */
+  /**
+   * Returns an id that identifies this ensemble and root path, and is the same for all sessions. The id is
+   * created if it does not exist yet.
+   */
   readDataId(): Promise<string>
   /** Ends the session, which deletes its ephemeral nodes. Never rejects. */
   close(): Promise<void>

@@ -1,18 +1,27 @@
 import { RequestRecords } from '../../../engine/model/request-records.js'
 import { FREE, isEmpty, type KeyState } from '../../../engine/model/state.js'
 
-/** The kind of a counter. It is also the name of the counter's znode, a child of the object's znode. */
+/**
+ * What a counter counts: a latch's remaining count, or a semaphore's permits. The value is also used as the
+ * name of the counter's znode.
+ */
 export type CounterKind = 'latch' | 'permits'
 
 /** A counter as read from ZooKeeper, with the version needed to update it. */
 export interface StoredCounter {
-  /** Undefined if the counter has no node. */
+  /** The counter's stored JSON, or undefined if the counter's znode does not exist. */
   readonly json: string | undefined
-  /** The version of the object's znode, or -1 if that is missing. A write succeeds only if it is unchanged. */
+  /**
+   * The version of the counter's parent znode, or -1 if the parent does not exist. A write of the counter
+   * succeeds only if this version is unchanged.
+   */
   readonly version: number
-  /** True if the name has children that do not belong to this kind of object. */
+  /** True if the parent znode has children that do not belong to this kind of counter. */
   readonly hasUnrelatedData: boolean
-  /** True if the name has a `locks` child, the semaphore's queue, even an empty one. */
+  /**
+   * True if the parent znode has a child named `locks`, which holds a semaphore's queue of waiters. The queue
+   * may be empty.
+   */
   readonly hasQueue: boolean
 }
 
@@ -29,14 +38,15 @@ export interface CounterStore {
   /** Reads a counter. If it exists, `onChange` is called once, when it changes or is deleted. */
   read(name: string, kind: CounterKind, onChange?: () => void): Promise<StoredCounter>
   /**
-   * Writes a counter. Returns false if nothing was written and the caller must read it again, usually after a conflict.
+   * Writes a counter with compare-and-set. Returns false if the caller must read the counter again and retry,
+   * usually because another client has changed it.
    */
   write(name: string, kind: CounterKind, write: CounterWrite): Promise<boolean>
 }
 
 /**
- * The stored format: the value, its expiry, the idempotency records and a latch's round. Times are epoch
- * milliseconds.
+ * The JSON stored in a counter's znode. `requests` holds the idempotency records, and `round` describes a
+ * latch's current countdown. Times are epoch milliseconds.
  */
 interface CounterJson {
   readonly count?: number
@@ -47,13 +57,13 @@ interface CounterJson {
 
 const UNRELATED_DATA_STATE: KeyState = { ...FREE, value: { kind: 'foreign', hash: false } }
 
-/** Converts a stored counter to the model's state. */
+/** Converts a counter as stored in ZooKeeper to its in-memory state. */
 export function decodeCounter({ json, hasUnrelatedData }: StoredCounter): KeyState {
   if (hasUnrelatedData) return UNRELATED_DATA_STATE
   if (json === undefined) return FREE
   const { count, until, requests = [], round } = JSON.parse(json) as CounterJson
   const records = requests.reduce(
-    (collected, [request, note, endMs]) => collected.with(request, { note, endMs }),
+    (recordsSoFar, [request, note, endMs]) => recordsSoFar.with(request, { note, endMs }),
     new RequestRecords(),
   )
   return {
@@ -67,7 +77,7 @@ export function decodeCounter({ json, hasUnrelatedData }: StoredCounter): KeySta
   }
 }
 
-/** Converts the model's state to JSON. Returns undefined if there is nothing to store. */
+/** Converts a counter's in-memory state to JSON. Returns undefined if there is nothing to store. */
 export function encodeCounter(state: KeyState): string | undefined {
   if (isEmpty(state)) return undefined
   const { value, expiresAtMs, requests = new RequestRecords(), round } = state

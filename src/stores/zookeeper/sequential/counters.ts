@@ -21,8 +21,8 @@ export interface CounterUpdate<R> {
 }
 
 /**
- * Updates latch counts and permit totals with optimistic concurrency: read, run the model, and write if the
- * version is unchanged.
+ * Updates the counters of latches and semaphores with optimistic concurrency. An update reads the counter,
+ * computes the new state in memory, and writes it if the version is unchanged.
  */
 export class Counters {
   readonly #clock: Clock
@@ -42,19 +42,19 @@ export class Counters {
     for (;;) {
       if (delivery.abandoned) throw abandonedError()
       const watch = this.#wakeUps.watchFor(topic, kind)
-      const previous = await session.counters.read(name, kind, watch?.onChange)
-      if (previous.json !== undefined) watch?.markActive()
-      const state = decodeCounter(previous)
+      const storedCounter = await session.counters.read(name, kind, watch?.onChange)
+      if (storedCounter.json !== undefined) watch?.markActive()
+      const state = decodeCounter(storedCounter)
       const nowMs = this.#clock.wall()
-      const transition = step(state, nowMs, previous)
+      const transition = step(state, nowMs, storedCounter)
       if (transition.state === state || transition.state === withoutExpired(state, nowMs))
         return transition.reply
       recordSend(delivery, this.#clock.now())
       const persistent = transition.state.value !== undefined
       const json = encodeCounter(transition.state)
-      if (!(await session.counters.write(name, kind, { json, persistent, previous }))) continue
+      if (!(await session.counters.write(name, kind, { json, persistent, previous: storedCounter }))) continue
       const needsCleanup =
-        !persistent || (previous.json === undefined && transition.state.expiresAtMs < Infinity)
+        !persistent || (storedCounter.json === undefined && transition.state.expiresAtMs < Infinity)
       if (needsCleanup && json !== undefined) this.#scheduleCleanup(name, kind, transition.state)
       return transition.reply
     }
@@ -62,8 +62,8 @@ export class Counters {
 
   /** Deletes the counter's node once its value and all its idempotency records have expired. */
   #scheduleCleanup(name: string, kind: CounterKind, { value, expiresAtMs, requests, round }: KeyState): void {
-    const recordEndsMs = Array.from(requests ?? [], ([, { endMs }]) => endMs)
-    const endMs = Math.max(round?.endMs ?? 0, value === undefined ? 0 : expiresAtMs, ...recordEndsMs)
+    const recordExpiryTimes = Array.from(requests ?? [], ([, { endMs }]) => endMs)
+    const endMs = Math.max(round?.endMs ?? 0, value === undefined ? 0 : expiresAtMs, ...recordExpiryTimes)
     const cleanUp = async (): Promise<void> => {
       const { counters } = this.#sessions.current
       const previous = await counters.read(name, kind)
@@ -83,7 +83,7 @@ export class Counters {
   }
 }
 
-type LatchSteps = {
+type LatchTransitions = {
   readonly [Op in LatchOperation['op']]: (
     state: KeyState,
     operation: Extract<LatchOperation, { readonly op: Op }>,
@@ -91,7 +91,7 @@ type LatchSteps = {
   ) => Transition<Replies[Op]>
 }
 
-const LATCH_STEPS: LatchSteps = {
+const LATCH_TRANSITIONS: LatchTransitions = {
   'latch.set': latch.set,
   'latch.countDown': latch.countDown,
   'latch.cancel': latch.cancel,
@@ -99,18 +99,19 @@ const LATCH_STEPS: LatchSteps = {
   'latch.inspect': latch.inspect,
 }
 
-/** Applies a latch operation by running the latch model on the stored counter. */
+/** Applies a latch operation to the latch's counter in ZooKeeper, and resolves to the reply. */
 export function applyToLatch<O extends LatchOperation>(
   operation: O,
   delivery: Delivery,
   counters: Counters,
 ): Promise<ReplyOf<O>> {
-  // `LATCH_STEPS` pairs each operation with its reply type, which the compiler cannot infer here.
-  const model = LATCH_STEPS[operation.op] as unknown as (
+  // The cast is needed because the compiler cannot match each latch operation with its reply type here.
+  const applyOperation = LATCH_TRANSITIONS[operation.op] as unknown as (
     state: KeyState,
     operation: O,
     nowMs: number,
   ) => Transition<ReplyOf<O>>
-  const step = (state: KeyState, nowMs: number): Transition<ReplyOf<O>> => model(state, operation, nowMs)
+  const step = (state: KeyState, nowMs: number): Transition<ReplyOf<O>> =>
+    applyOperation(state, operation, nowMs)
   return counters.apply({ name: operation.name, kind: 'latch', step }, delivery)
 }

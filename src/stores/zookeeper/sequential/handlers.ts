@@ -43,7 +43,7 @@ export const lockHandlers: HandlerTable<LockOperation> = {
   'lock.leave': (operation, _, { locks }) =>
     Promise.resolve({ outcome: locks.lowerCount({ ...LOCK_DEFAULTS, ...operation }) }),
   'lock.pass': async (operation, delivery, { locks }) => {
-    const result = await passLock(operation, { tokens: false, delivery, locks })
+    const result = await handOverLock(operation, { tokens: false, delivery, locks })
     return result.outcome === 'granted' ? { outcome: 'granted' } : result
   },
   'lock.release': (operation, delivery, { locks }) => release('lock', operation, { delivery, locks }),
@@ -61,7 +61,7 @@ export const fairHandlers: HandlerTable<FairOperation> = {
     const wasDeleted = await locks.release({ kind: 'lock', name, owner }, 0, delivery)
     return { outcome: wasDeleted ? 'left' : 'none' }
   },
-  // There are no dead waiters to skip: their nodes are deleted with their sessions.
+  // ZooKeeper deletes a dead waiter's node when its session expires, so there is never a waiter to skip.
   'fair.skip': () => Promise.resolve({ outcome: 'kept' }),
   'fair.release': (operation, delivery, { locks }) => release('lock', operation, { delivery, locks }),
   'fair.force': (operation, delivery, { inspector }) =>
@@ -75,7 +75,7 @@ export const fencedHandlers: HandlerTable<FencedOperation> = {
     return result.outcome === 'granted' ? checkGrantedToken(operation.name, result) : result
   },
   'fenced.pass': async (operation, delivery, { locks }) => {
-    const result = await passLock(operation, { tokens: true, delivery, locks })
+    const result = await handOverLock(operation, { tokens: true, delivery, locks })
     return result.outcome === 'granted' ? checkGrantedToken(operation.name, result) : result
   },
   'fenced.token': async ({ name }, delivery, { inspector }) =>
@@ -132,7 +132,7 @@ async function forceRelease(
   return { outcome: await inspector.force(name, { kind, owners }, delivery) }
 }
 
-async function passLock(
+async function handOverLock(
   { name, owner, nextOwner, leaseMs }: PassRequest<string>,
   { tokens, delivery, locks }: HandlerContext & { readonly tokens: boolean },
 ): Promise<GrantedResult | Extract<PassReply, { readonly outcome: 'gone' }>> {

@@ -43,14 +43,18 @@ export class QueueInspector {
       if (owner === undefined) return
       const entry = this.#entries.find({ name, kind, owner })
       holders.set(owner, entry?.count ?? 1)
-      // The reply has one TTL for all holders. It is unknown if any holder is in another process.
+      // Report the latest expiry of all holders. Only this process's expiry times are known, so a holder in
+      // another process counts as never expiring.
       expiresAtMs = Math.max(expiresAtMs, entry?.expiresAtMs ?? Infinity)
     })
     if (holders.size === 0) return { outcome: 'free' }
     return { outcome: 'held', ttlMs: remainingMs({ expiresAtMs }, this.#clock.now()), holders }
   }
 
-  /** Deletes the nodes with which these owners hold the lock, in whichever process they are. */
+  /**
+   * Force-releases the lock by deleting the queue nodes of these owners, even if they belong to other
+   * processes.
+   */
   async force(
     name: string,
     { kind, owners }: { readonly kind: QueueEntryKind; readonly owners: readonly string[] },
@@ -60,7 +64,8 @@ export class QueueInspector {
     const queue = await session.listQueue(name)
     if (isWrongType(queue, kind)) return 'foreign'
     const { holding: holderNodes } = holdersAndWaiters(queue.nodes)
-    // A read hold nested in a write hold does not count as a reader until the writer has released.
+    // While a writer holds the lock, there are no readers to force out, even if the writer also holds the
+    // read lock.
     if (holderNodes.some((node) => node.kind === 'write') && kind === 'read') return 'none'
     recordSend(delivery, this.#clock.now())
     const deletionResults = await Promise.all(
@@ -83,18 +88,18 @@ export class QueueInspector {
   }
 
   /**
-   * Checks that all future fencing tokens will exceed `minimum`, and returns the current ZooKeeper
-   * transaction id. Throws if that id is below `minimum`: tokens are transaction ids, which a client cannot
-   * raise.
+   * Checks that all future fencing tokens will exceed `minimumToken`, and returns the current ZooKeeper
+   * transaction id. Throws if that id is below `minimumToken`. Tokens are transaction ids, so a client cannot
+   * actually raise them.
    */
-  async raiseToken(name: string, minimum: number, delivery: Delivery): Promise<number> {
+  async raiseToken(name: string, minimumToken: number, delivery: Delivery): Promise<number> {
     const session = await this.#sessions.ready(delivery)
     recordSend(delivery, this.#clock.now())
     const token = await session.nextZxid()
-    if (token >= minimum) return token
+    if (token >= minimumToken) return token
     throw new EngineError(
       `the fencing tokens of '${name}' are ZooKeeper transaction ids (currently ${String(token)}), ` +
-        `which cannot be raised to ${String(minimum)}`,
+        `which cannot be raised to ${String(minimumToken)}`,
       { kind: 'refused', outcome: 'not-applied' },
     )
   }

@@ -14,9 +14,9 @@ const MAX_RETRY_DELAY_MS = 2_000
 
 /** The events that {@link LocalEntries} reports to the engine. */
 export interface LocalEntriesListener {
-  /** The node of a held entry was deleted, so the next waiter may proceed. */
+  /** Called when a holder in this process has deleted its node, so that the next waiter may proceed. */
   onReleased(entry: LocalEntry): void
-  /** The last entry has ended. */
+  /** Called when this engine's last queue entry has been removed. */
   onEmpty(): void
 }
 
@@ -73,8 +73,8 @@ export class LocalEntries {
   }
 
   /**
-   * Runs `work` on the owner's entry after its earlier operations. If an earlier operation ended the entry, `work` gets
-   * a new one.
+   * Runs `work` on the owner's queue entry once the earlier operations on that entry have finished. If one of
+   * them removed the entry, `work` receives a new entry.
    */
   async serialize<T>(
     key: EntryKey,
@@ -93,7 +93,10 @@ export class LocalEntries {
     }
   }
 
-  /** Deletes the entry's node in the background, and resets the entry so that it can create another. */
+  /**
+   * Deletes the entry's current node in the background, and resets the entry so that a new node can be
+   * created for it.
+   */
   abandonNode(entry: LocalEntry): void {
     const abandonedEntry = new LocalEntry(entry, entry.session, entry)
     abandonedEntry.takeAllocation(entry)
@@ -111,12 +114,18 @@ export class LocalEntries {
     return entry
   }
 
-  /** Extends a hold after a renewal. Does nothing if `setExpiry` was called after the renewal was sent. */
+  /**
+   * Extends the entry's lease after a renewal. Does nothing if `setExpiry` has set a new expiry since the
+   * renewal was sent.
+   */
   extend(entry: LocalEntry, expiresAtMs: number, sentAtMs: number): void {
     if (entry.expirySetAtMs < sentAtMs) this.hold(entry, expiresAtMs)
   }
 
-  /** Starts or extends a hold after the store has confirmed it. @throws EngineError if the session has ended meanwhile */
+  /**
+   * Marks the entry as holding its lock, once ZooKeeper has confirmed the node.
+   * @throws EngineError if the session ended before the confirmation was processed
+   */
   grant(entry: LocalEntry, expiresAtMs: number): void {
     // A successful reply can arrive after this process has closed the session. The node no longer exists
     // then, so the lock must not be granted.
@@ -131,13 +140,19 @@ export class LocalEntries {
     if (!wasHeld) this.#scheduleExpiry(entry)
   }
 
-  /** Overrides when the node is deleted, for `minHold` or for a permit's new lease time. */
+  /**
+   * Sets the time at which the entry's node is deleted. Used to keep a released lock for its `minHold` time,
+   * and to change a permit's lease.
+   */
   setExpiry(entry: LocalEntry, expiresAtMs: number): void {
     entry.setExpiry(expiresAtMs, this.#clock.now())
     this.#scheduleExpiry(entry)
   }
 
-  /** Removes an entry whose node does not exist or belongs to another entry. */
+  /**
+   * Stops tracking an entry without deleting its node. Call this if the node no longer exists or has been
+   * transferred to another entry.
+   */
   forget(entry: LocalEntry): void {
     entry.end()
     this.minHolds.delete(entry)
@@ -153,7 +168,10 @@ export class LocalEntries {
     for (const entry of [...this.#entries.values()]) this.forget(entry)
   }
 
-  /** Deletes the entry's node, retrying until that succeeds or the session ends. Store errors do not reject. */
+  /**
+   * Deletes the entry's node, and retries after ZooKeeper errors until the deletion succeeds or the session
+   * ends.
+   */
   discard(entry: LocalEntry): Promise<void> {
     return entry.discardOnce(() => this.#discard(entry))
   }
