@@ -55,7 +55,8 @@ export async function connectBackend(
     removeSecrets(error, url)
     if (error instanceof TypeError) throw error
     const reason = withAdvice(isError(error) ? error.message : String(error))
-    // Repeat the warnings: an ignored parameter is a likely cause, and process warnings are often hidden.
+    // Include the address warnings in the error message. An ignored parameter is a likely cause of the
+    // failure, and applications often hide process warnings.
     const message = [`Cannot connect to ${address.display}: ${reason}`, ...warnings].join('. ')
     throw new UnavailableError(message, undefined, { outcome: 'not-applied', cause: error })
   }
@@ -77,7 +78,7 @@ async function openStore(
       rejectInapplicableOptions(settings, 'database')
       const driver = await openSql(url, timeoutMs, createPackageLoader(settings.resolveFrom))
       return {
-        backend: new PreparedBackend((resolved) => createSqlBackend(driver, resolved, false)),
+        backend: new PreparedBackend((resolvedOptions) => createSqlBackend(driver, resolvedOptions, false)),
         abandon: noop,
       }
     }
@@ -86,11 +87,11 @@ async function openStore(
       return connectZooKeeper(url, settings, timeoutMs)
     case 'redis': {
       rejectInapplicableOptions(settings, 'redis')
-      const owned = await connectTo(url, timeoutMs, createPackageLoader(settings.resolveFrom))
-      const close = (): Promise<void> => owned.close()
+      const ownedClient = await connectTo(url, timeoutMs, createPackageLoader(settings.resolveFrom))
+      const close = (): Promise<void> => ownedClient.close()
       return {
         backend: new PreparedBackend((resolved) => ({
-          ...createRedisBackend(owned.client, resolved, false),
+          ...createRedisBackend(ownedClient.client, resolved, false),
           close,
         })),
         abandon: close,

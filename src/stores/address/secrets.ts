@@ -43,15 +43,19 @@ function secretsOf(address: string): string[] {
   const password = /:\/\/[^:/?]*:([^/?]*)@/.exec(address)?.[1] ?? ''
   const query = trimEnd(address).replace(/^[^?]*|["']$/g, '')
   const pairs = [...query.matchAll(/(?=[?&;]([\w.-]+)=([^&]*))/g)]
-  const values = pairs.filter(([, name = '']) => SECRET_NAME.test(name)).map(([, , value = '']) => value)
-  const decoded = [password.replaceAll('+', '%2B').replaceAll('&', '%26'), ...values].map(
+  const secretValues = pairs
+    .filter(([, name = '']) => SECRET_NAME.test(name))
+    .map(([, , value = '']) => value)
+  const decodedSecrets = [password.replaceAll('+', '%2B').replaceAll('&', '%26'), ...secretValues].map(
     (text) => new URLSearchParams(`v=${text}`).get('v') ?? '',
   )
-  return [password, ...values, ...decoded].filter((text) => text !== '').sort((a, b) => b.length - a.length)
+  return [password, ...secretValues, ...decodedSecrets]
+    .filter((text) => text !== '')
+    .sort((a, b) => b.length - a.length)
 }
 
 function redact(text: string, secret: string): string {
   if (text === secret || secret.length >= MIN_UNAMBIGUOUS_SECRET_LENGTH) return text.replaceAll(secret, '…')
-  const escaped = secret.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&')
-  return text.replace(new RegExp(`(?<=['"\`:=])${escaped}(?![\\w.])`, 'g'), '…')
+  const escapedSecret = secret.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&')
+  return text.replace(new RegExp(`(?<=['"\`:=])${escapedSecret}(?![\\w.])`, 'g'), '…')
 }

@@ -46,7 +46,10 @@ export interface PostgresAddress extends SqlAddressBase {
    * does.
    */
   readonly libpqCompatible: boolean
-  /** Whether pg checks the certificate and the host name when it reads the address itself. */
+  /**
+   * Whether the `pg` driver would verify the server's certificate and host name if it were given this address
+   * directly.
+   */
   readonly verifiedByPg: boolean
 }
 
@@ -55,7 +58,7 @@ export interface MysqlAddress extends SqlAddressBase {
   readonly store: 'mysql'
   readonly user: string | undefined
   readonly password: string | undefined
-  /** The name of a set of CAs that mysql2 ships. */
+  /** The name of a bundle of CA certificates that is built into mysql2, such as `Amazon RDS`. */
   readonly tlsProfile: string | undefined
   /** The query parameters to pass on to the driver. */
   readonly parameters: readonly Parameter[]
@@ -83,12 +86,12 @@ const REQUIREMENT_LEVELS = ['disable', 'prefer', 'require'] as const
  * @throws TypeError if the address is invalid
  */
 export function parsePostgresAddress(parts: AddressParts, env: Environment): PostgresAddress {
-  const defaults = Object.entries(TLS_VARIABLES).flatMap(([variable, name]) => {
+  const defaultTlsParameters = Object.entries(TLS_VARIABLES).flatMap(([variable, name]) => {
     const value = env[variable]?.trim().replace(/^(["'])(.*)\1$/, '$2') ?? ''
     return value === '' ? [] : { name, value, raw: '', label: `the variable ${variable}` }
   })
   const lastParameter = (key: string): Parameter | undefined =>
-    [...defaults, ...parts.parameters]
+    [...defaultTlsParameters, ...parts.parameters]
       .filter(({ name, value }) => normaliseName(name) === key && value !== '')
       .at(-1)
   const channelBinding = parseRequirementLevel(lastParameter('channelbinding'))
@@ -96,7 +99,10 @@ export function parsePostgresAddress(parts: AddressParts, env: Environment): Pos
     throw invalidAddress(
       'requires GSSAPI encryption (gssencmode), which the drivers do not support: write sslmode=verify-full',
     )
-  const { tls, others, warnings } = readTls(parts, { required: channelBinding === 'require', defaults })
+  const { tls, others, warnings } = readTls(parts, {
+    required: channelBinding === 'require',
+    defaults: defaultTlsParameters,
+  })
   const parameters = others.filter(
     ({ name }) => !['channelbinding', 'gssencmode'].includes(normaliseName(name)),
   )
@@ -139,15 +145,15 @@ function tlsAsReadByPg(
     const unverifiedModes = libpqCompatible ? ['prefer', 'require', 'verify-ca'] : ['no-verify']
     return { libpqCompatible, verifiedByPg: mode !== 'disable' && !unverifiedModes.includes(mode) }
   }
-  const hasFile = ['sslrootcert', 'sslcert', 'sslkey'].some(
+  const namesCertificateFile = ['sslrootcert', 'sslcert', 'sslkey'].some(
     (name) => parameterValue(parameters, name) !== undefined,
   )
   const ssl = parameterValue(parameters, 'ssl')
-  const isOn =
+  const isTlsEnabled =
     ssl === undefined
       ? ['prefer', 'require', 'verify-ca', 'verify-full'].includes(env['PGSSLMODE'] ?? '')
       : ['true', '1'].includes(ssl)
-  return { libpqCompatible: false, verifiedByPg: hasFile || isOn }
+  return { libpqCompatible: false, verifiedByPg: namesCertificateFile || isTlsEnabled }
 }
 
 /**
@@ -157,14 +163,19 @@ function tlsAsReadByPg(
 function driverMismatchWarnings(parts: AddressParts, env: Environment): AddressWarning[] {
   const { path, parameters } = parts
   const warnings: AddressWarning[] = []
-  const risk = 'so other clients may use other locks'
+  const consequence = 'so processes with different drivers may not share the same locks'
   if (decodeURI(path) !== percentDecode(path))
-    warnings.push({ message: `pg does not decode every %XX in the database name, ${risk}: use PGDATABASE` })
+    warnings.push({
+      message: `pg does not decode every %XX in the database name, ${consequence}: use PGDATABASE`,
+    })
   if (/search_path|role/i.test(env['PGOPTIONS'] ?? '') && parameterValue(parameters, 'options') === undefined)
-    warnings.push({ message: `PGOPTIONS is read only by pg, ${risk}: write ?options=…`, aboutSchema: true })
+    warnings.push({
+      message: `PGOPTIONS is read only by pg, ${consequence}: write ?options=…`,
+      aboutSchema: true,
+    })
   const user = parameterValue(parameters, 'user') ?? nonEmpty(credentialsOf(parts).user)
   if (user === undefined && (nonEmpty(env['PGUSERNAME']) ?? env['PGUSER']) !== env['PGUSER'])
-    warnings.push({ message: `PGUSERNAME is read only by postgres.js, ${risk}: use PGUSER` })
+    warnings.push({ message: `PGUSERNAME is read only by postgres.js, ${consequence}: use PGUSER` })
   return warnings
 }
 
@@ -191,7 +202,7 @@ export function parseMysqlAddress(parts: AddressParts): MysqlAddress {
   const { user, password } = credentialsOf(parts)
   const urlEndpoint = endpointOf(parts)
   const endpoint = { ...urlEndpoint, database: urlEndpoint.database ?? parameterValue(others, 'database') }
-  const selected = { ...endpoint, port: endpoint.port ?? DEFAULT_PORTS.mysql }
+  const endpointWithPort = { ...endpoint, port: endpoint.port ?? DEFAULT_PORTS.mysql }
   return {
     ...{ store: 'mysql', ...endpoint, display: displayOf('mysql', endpoint), tls },
     user: nonEmpty(user) ?? parameterValue(others, 'user'),
@@ -200,7 +211,7 @@ export function parseMysqlAddress(parts: AddressParts): MysqlAddress {
     parameters: driverParameters(others, MYSQL_PARAMETERS),
     warnings: [
       ...warnings.map((message) => ({ message })),
-      ...caveatWarnings(others, MYSQL_PARAMETERS, selected),
+      ...caveatWarnings(others, MYSQL_PARAMETERS, endpointWithPort),
     ],
   }
 }

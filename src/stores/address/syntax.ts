@@ -15,7 +15,7 @@ export interface Parameter {
 export interface AddressParts {
   /** The scheme, in lower case. */
   readonly scheme: string
-  /** The text before the `@`. */
+  /** The `user:password` part of the address, or undefined if the address has no `@`. */
   readonly login: string | undefined
   readonly hosts: string
   /** The path with its leading slash, or an empty string. */
@@ -41,7 +41,7 @@ const MAX_PORT = 65_535
  * Matches one white space character. The zero-width space is listed separately, because `\s` does not include
  * it.
  */
-const BLANK = /[\s\u200B]/
+const WHITE_SPACE_PATTERN = /[\s\u200B]/
 const QUOTES = ['""', "''", '``', '\u201C\u201D', '\u2018\u2019']
 /**
  * Matches the names of parameters whose values may contain an `@`. An `@` in any other parameter suggests
@@ -63,17 +63,17 @@ export function invalidAddress(problem: string): TypeError {
  * that the ZooKeeper parser can reject it.
  */
 export function stripQuotes(text: string): string {
-  const trimmedText = text.replace(/^[\s\u200B]+/, '')
-  const trimmed = trimEnd(trimmedText)
+  const withoutLeadingSpace = text.replace(/^[\s\u200B]+/, '')
+  const trimmed = trimEnd(withoutLeadingSpace)
   return QUOTES.includes(trimmed.charAt(0) + trimmed.slice(-1))
     ? trimmed.slice(1, -1).trimStart()
-    : trimmedText
+    : withoutLeadingSpace
 }
 
 /** Like `String.trimEnd`, but also removes zero-width spaces. */
 export function trimEnd(text: string): string {
   let end = text.length
-  while (BLANK.test(text.charAt(end - 1))) end--
+  while (WHITE_SPACE_PATTERN.test(text.charAt(end - 1))) end--
   return text.slice(0, end)
 }
 
@@ -108,15 +108,21 @@ export function splitAddress(text: string): AddressParts {
 }
 
 function parametersOf(query: string): Parameter[] {
-  // Error messages must not name any parameter that follows a secret one. If the secret contains an unencoded
-  // `&`, such a name is really part of the secret.
-  let afterSecret = false
+  // Error messages must not show the name of any parameter that follows a password or other secret. If the
+  // secret contains an unencoded `&`, what looks like the next parameter's name is really the rest of the
+  // secret.
+  let followsSecret = false
   const pairs = query.split('&').filter((raw) => raw !== '')
   return pairs.map((raw, i) => {
     const [name = '', value = ''] = [...new URLSearchParams(`&${raw}`)][0] ?? []
-    const isPrintable = !afterSecret && raw.includes('=') && /^[\w.[\]-]{1,40}$/.test(name)
-    afterSecret ||= SECRET_NAME.test(raw)
-    return { name, value, raw, label: isPrintable ? `the parameter ${name}` : `parameter number ${i + 1}` }
+    const isNameSafeToLog = !followsSecret && raw.includes('=') && /^[\w.[\]-]{1,40}$/.test(name)
+    followsSecret ||= SECRET_NAME.test(raw)
+    return {
+      name,
+      value,
+      raw,
+      label: isNameSafeToLog ? `the parameter ${name}` : `parameter number ${i + 1}`,
+    }
   })
 }
 

@@ -58,10 +58,10 @@ type ModeByValue = Readonly<Record<string, TlsMode | null>>
 
 const ON_VALUES: ModeByValue = { true: 'on', 1: 'on', yes: 'on', on: 'on', enable: 'on', enabled: 'on' }
 const OFF_VALUES = ['false', '0', 'no', 'off', 'disable', 'disabled', 'null']
-const offValuesAs = (mode: TlsMode | null): ModeByValue =>
+const mapOffValuesTo = (mode: TlsMode | null): ModeByValue =>
   Object.fromEntries(OFF_VALUES.map((value) => [value, mode]))
 const MODE_VALUES: ModeByValue = {
-  ...{ ...ON_VALUES, ...offValuesAs('disable'), allow: 'allow', prefer: 'prefer', preferred: 'prefer' },
+  ...{ ...ON_VALUES, ...mapOffValuesTo('disable'), allow: 'allow', prefer: 'prefer', preferred: 'prefer' },
   ...{ require: 'require', required: 'require', noverify: 'no-verify', skipverify: 'no-verify' },
   ...{ verifyca: 'verify-ca', verifyfull: 'verify-full', verifyidentity: 'verify-full' },
 }
@@ -70,7 +70,7 @@ const MODE_VALUES: ModeByValue = {
 const MODE_PARAMETERS: Readonly<Record<string, ModeByValue>> = {
   ...{ sslmode: MODE_VALUES, ssl: MODE_VALUES, tls: MODE_VALUES, usessl: MODE_VALUES, usetls: MODE_VALUES },
   ...{ secure: MODE_VALUES, encrypt: MODE_VALUES },
-  requiressl: { ...ON_VALUES, ...offValuesAs(null) },
+  requiressl: { ...ON_VALUES, ...mapOffValuesTo(null) },
   sslnegotiation: { direct: 'on', postgres: null },
 }
 
@@ -95,7 +95,7 @@ const FILE_PARAMETERS: Readonly<Record<string, TlsFile>> = {
  * TLS parameters that are accepted but do not affect the TLS mode. `sslsni` and `sslcompression` change
  * nothing, because Node.js always sends the server name and never compresses.
  */
-const NEUTRAL_PARAMETERS = ['sslpassword', 'sslsni', 'sslcompression']
+const MODE_NEUTRAL_PARAMETERS = ['sslpassword', 'sslsni', 'sslcompression']
 
 /** The values of the `tls` parameter that name a set of certificate authorities bundled with ioredis. */
 export const IOREDIS_PROFILES: readonly string[] = ['RedisCloudFixed', 'RedisCloudFlexible']
@@ -106,8 +106,8 @@ export const IOREDIS_PROFILES: readonly string[] = ['RedisCloudFixed', 'RedisClo
  */
 const TLS_IN_NAME = /(?:^|[^a-z])(?:ssl|tls)|(?:ssl|tls)(?:$|[^a-z])|SSL|TLS|Ssl|Tls/
 /**
- * Matches a `name=value` pair that follows the wrong delimiter. Examples are a second `?`, the `;` of
- * `&amp;`, and an `&` or a space in the path.
+ * Matches a query parameter that is preceded by the wrong delimiter. Examples are a second `?`, an
+ * HTML-escaped `&amp;`, and an `&` or a space in the path.
  */
 const MISPLACED_PAIR = /[?;&\s]([\w.[\]-]+)=([^?;&\s]*)/g
 
@@ -140,9 +140,11 @@ export function readTls(parts: AddressParts, context: TlsContext = {}): ParsedTl
     ({ raw, value }) => value.trim() !== '' || !raw.includes('='),
   )
   const mode = modeOf(nonEmptyParameters, context)
-  const unsupported = unknownTlsParameters.filter(({ value }) => !OFF_VALUES.includes(normaliseName(value)))
-  const [firstUnsupported] = unsupported
-  if (firstUnsupported !== undefined && !isDisabled(nonEmptyParameters) && !isEnforced(mode))
+  const unsupportedParameters = unknownTlsParameters.filter(
+    ({ value }) => !OFF_VALUES.includes(normaliseName(value)),
+  )
+  const [firstUnsupported] = unsupportedParameters
+  if (firstUnsupported !== undefined && !disablesTls(nonEmptyParameters) && !guaranteesEncryption(mode))
     throw invalidAddress(
       `has ${firstUnsupported.label}, which Holdfast does not support: write sslmode=verify-full for TLS`,
     )
@@ -150,30 +152,30 @@ export function readTls(parts: AddressParts, context: TlsContext = {}): ParsedTl
     tls:
       mode === undefined
         ? undefined
-        : { mode, files: filesOf(nonEmptyParameters), options: optionsOf(nonEmptyParameters) },
+        : { mode, files: tlsFilesOf(nonEmptyParameters), options: inlineTlsOptionsOf(nonEmptyParameters) },
     others: nonTlsParameters,
-    warnings: unsupported.map(({ label }) => `Holdfast does not support ${label}, and ignores it`),
+    warnings: unsupportedParameters.map(({ label }) => `Holdfast does not support ${label}, and ignores it`),
   }
 }
 
 function isTlsParameter(name: string): boolean {
   const key = normaliseName(name)
   return (
-    NEUTRAL_PARAMETERS.includes(key) ||
+    MODE_NEUTRAL_PARAMETERS.includes(key) ||
     [MODE_PARAMETERS, VERIFICATION_PARAMETERS, FILE_PARAMETERS].some((table) => Object.hasOwn(table, key))
   )
 }
 
 /** Whether a TLS mode guarantees an encrypted connection with every driver. */
-function isEnforced(mode: TlsMode | undefined): boolean {
+function guaranteesEncryption(mode: TlsMode | undefined): boolean {
   return mode !== undefined && TLS_MODES.indexOf(mode) >= TLS_MODES.indexOf('on')
 }
 
 /**
- * Whether `sslmode` or `useSSL` disables TLS. As in libpq and JDBC, that overrides the certificate
- * parameters.
+ * Whether the `sslmode` or `useSSL` parameter disables TLS. As in libpq and JDBC, TLS then stays off even if
+ * other parameters name certificate files.
  */
-function isDisabled(parameters: readonly Parameter[]): boolean {
+function disablesTls(parameters: readonly Parameter[]): boolean {
   const modeParameters = parameters.filter(({ name }) => ['sslmode', 'usessl'].includes(normaliseName(name)))
   return strongestMode(modesIn(modeParameters, MODE_PARAMETERS)) === 'disable'
 }
@@ -183,11 +185,12 @@ function modeOf(parameters: readonly Parameter[], context: TlsContext): TlsMode 
   const defaultModes = overridesDefaults ? [] : modesIn(context.defaults ?? [], MODE_PARAMETERS)
   const modes = [...modesIn(parameters, MODE_PARAMETERS), ...defaultModes]
   if (parameters.some(isSystemCa)) modes.push('verify-full')
-  const isOff = isDisabled(parameters) && !isEnforced(strongestMode(modes)) && context.required !== true
-  if (isOff && defaultModes.every((mode) => mode === 'disable')) return 'disable'
+  const isTlsOff =
+    disablesTls(parameters) && !guaranteesEncryption(strongestMode(modes)) && context.required !== true
+  if (isTlsOff && defaultModes.every((mode) => mode === 'disable')) return 'disable'
   const mode = strongestMode([...modes, ...modesIn(parameters, VERIFICATION_PARAMETERS)])
-  const isImplied = context.required === true || Object.keys(filesOf(parameters)).length > 0
-  return isImplied && !isEnforced(mode) ? 'require' : mode
+  const isTlsImplied = context.required === true || Object.keys(tlsFilesOf(parameters)).length > 0
+  return isTlsImplied && !guaranteesEncryption(mode) ? 'require' : mode
 }
 
 function strongestMode(modes: readonly TlsMode[]): TlsMode | undefined {
@@ -196,15 +199,15 @@ function strongestMode(modes: readonly TlsMode[]): TlsMode | undefined {
 
 function modesIn(parameters: readonly Parameter[], table: Readonly<Record<string, ModeByValue>>): TlsMode[] {
   return parameters.flatMap(({ name, value, label }) => {
-    const values = lookUp(table, normaliseName(name))
-    if (values === undefined) return []
-    const isOn = value === '' || isJson(value) || ['Amazon RDS', ...IOREDIS_PROFILES].includes(value)
-    const mode = lookUp(values, isOn ? 'true' : normaliseName(value))
+    const modeByValue = lookUp(table, normaliseName(name))
+    if (modeByValue === undefined) return []
+    const enablesTls = value === '' || isJson(value) || ['Amazon RDS', ...IOREDIS_PROFILES].includes(value)
+    const mode = lookUp(modeByValue, enablesTls ? 'true' : normaliseName(value))
     if (mode !== undefined) return mode ?? []
     const expected =
-      values === MODE_VALUES
+      modeByValue === MODE_VALUES
         ? 'true, false, disable, prefer, require, verify-ca, verify-full or no-verify'
-        : Object.keys(values).join(', ')
+        : Object.keys(modeByValue).join(', ')
     throw new TypeError(`The value of ${label} is invalid: expected ${expected}`)
   })
 }
@@ -221,7 +224,7 @@ function isSystemCa({ name, value }: Parameter): boolean {
   return lookUp(FILE_PARAMETERS, normaliseName(name)) === 'ca' && value === 'system'
 }
 
-function filesOf(parameters: readonly Parameter[]): Tls['files'] {
+function tlsFilesOf(parameters: readonly Parameter[]): Tls['files'] {
   const files: Partial<Record<TlsFile, Parameter>> = {}
   for (const parameter of parameters) {
     const file = lookUp(FILE_PARAMETERS, normaliseName(parameter.name))
@@ -230,12 +233,12 @@ function filesOf(parameters: readonly Parameter[]): Tls['files'] {
   // `sslcert` has two meanings. Prisma uses it for the CA certificate. libpq uses it for the client
   // certificate, which always comes with a key.
   const { cert, ...rest } = files
-  const isPrisma =
+  const isCertPrismaCa =
     files.pfx !== undefined || parameters.some(({ name }) => normaliseName(name) === 'sslaccept')
-  return isPrisma && cert !== undefined && files.key === undefined ? { ca: cert, ...rest } : files
+  return isCertPrismaCa && cert !== undefined && files.key === undefined ? { ca: cert, ...rest } : files
 }
 
-function optionsOf(parameters: readonly Parameter[]): Tls['options'] {
+function inlineTlsOptionsOf(parameters: readonly Parameter[]): Tls['options'] {
   let options: Tls['options'] = {}
   for (const { name, value, label } of parameters) {
     if (normaliseName(name) === 'sslpassword') options = { ...options, passphrase: value }
@@ -255,22 +258,24 @@ function parseObject(json: string, label: string): object {
 
 /**
  * Rejects an address in which a TLS or password parameter follows the wrong delimiter, such as a second `?`.
- * Correcting the delimiter would be unsafe: other parameters would then take effect too, and could select a
- * different lock table.
+ * Holdfast does not correct the delimiter itself. That would also activate other parameters that have been
+ * ignored so far, and they could select a different lock table.
  * @throws TypeError if there is such a parameter
  */
 export function rejectMisplacedParameters({ path, parameters }: AddressParts): void {
-  const texts = parameters.filter(({ value }) => !isJson(value)).map(({ raw }) => raw.trimStart())
+  const rawParameters = parameters.filter(({ value }) => !isJson(value)).map(({ raw }) => raw.trimStart())
   // Also check the path, host and database. They appear in the address's `display` string, which is logged,
   // so they must not contain a secret.
-  const targets = parameters.filter(({ name }) => name === 'host' || name === 'database')
-  const displayedTexts = [path, ...targets.map(({ value }) => value)].map((text) => text.replaceAll(',', ';'))
-  for (const text of [...displayedTexts, ...texts])
+  const hostAndDatabaseParameters = parameters.filter(({ name }) => name === 'host' || name === 'database')
+  const displayedTexts = [path, ...hostAndDatabaseParameters.map(({ value }) => value)].map((text) =>
+    text.replaceAll(',', ';'),
+  )
+  for (const text of [...displayedTexts, ...rawParameters])
     for (const [, name = '', value = ''] of text.matchAll(MISPLACED_PAIR)) {
-      const isSecurity =
+      const isSecurityParameter =
         isTlsParameter(name) || TLS_IN_NAME.test(name) || normaliseName(name) === 'channelbinding'
       if (
-        (isSecurity && !OFF_VALUES.includes(normaliseName(value))) ||
+        (isSecurityParameter && !OFF_VALUES.includes(normaliseName(value))) ||
         (displayedTexts.includes(text) && SECRET_NAME.test(name))
       )
         throw invalidAddress(

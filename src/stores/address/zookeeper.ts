@@ -76,8 +76,8 @@ function rootOf({ path, pathWasTrimmed }: AddressParts): string {
     throw invalidAddress(`has ",host:port" in its root: ${SINGLE_PATH_HINT}, or write %2C to keep the comma`)
   const root = percentDecode(path).replace(/\/$/, '')
   if (root === '') return DEFAULT_ROOT
-  const names = root.split('/').slice(1)
-  if (names.some((name) => ['', '.', '..'].includes(name)))
+  const segments = root.split('/').slice(1)
+  if (segments.some((name) => ['', '.', '..'].includes(name)))
     throw invalidAddress('must end with a path like /locks or /team/locks, with no empty, . or .. segments')
   return root
 }

@@ -27,7 +27,10 @@ const UNTYPED_HANDLERS: Readonly<Record<string, unknown>> = HANDLERS
 
 type Handler<O extends Operation> = (operation: O, store: MemoryStore) => ReplyOf<O>
 
-/** Runs the models on an in-process store, for unit tests and single-process programs. */
+/**
+ * The engine that keeps locks in the memory of this process, for unit tests and single-process programs. It
+ * runs the reference implementations in `engine/model`.
+ */
 export class MemoryEngine implements Engine {
   readonly name = 'memory'
   readonly keyPrefix = ''

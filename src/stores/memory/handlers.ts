@@ -1,4 +1,7 @@
-/** The memory store's handlers for the operations that have no model: server identity, presence and watching. */
+/**
+ * The memory store's handlers for the operations that `engine/model` does not implement: identifying the
+ * server, storing presence records and watching keys.
+ */
 import { randomUUID } from 'node:crypto'
 import { ttlOf, type KeyState } from '../../engine/model/state.js'
 import type {
@@ -15,10 +18,11 @@ import type { MemoryStore } from './store.js'
 interface Metadata {
   /** The store's unique id, which is generated on first use. */
   id: string | undefined
-  /** The presence records, by client id. */
+  /** The presence records, which describe the `Holdfast` instances that use the store, keyed by client id. */
   readonly presence: Map<string, { readonly record: string; readonly expiresAtMs: number }>
   /**
-   * The checkpoints, by watch name and then by field. They need no TTL here, because the store ends with the process.
+   * The checkpoints that record which changes each watch has handled, keyed by watch name and then by field.
+   * Unlike in Redis they need no TTL, because the store is discarded when the process exits.
    */
   readonly checkpoints: Map<string, Map<string, string>>
 }
@@ -85,7 +89,7 @@ export const watchHandlers: Handlers<WatchOperation, [MemoryStore], false> = {
   },
 }
 
-/** Returns the ids of the clients that have a presence record in the store, which may have expired. */
+/** Returns the client ids of all presence records in the store, including expired records. */
 export function clientsOn(store: MemoryStore): readonly string[] {
   return [...metadataOf(store).presence.keys()]
 }
@@ -104,7 +108,7 @@ function snapshotOf(state: KeyState, nowMs: number): KeySnapshot {
   if (value === undefined) return MISSING_KEY
   return {
     type: redisTypeOf(value),
-    fingerprint: JSON.stringify(value, mapsAsArrays),
+    fingerprint: JSON.stringify(value, replaceMapWithArray),
     exact: true,
     ttlMs: ttlOf(state, nowMs),
   }
@@ -116,6 +120,6 @@ function redisTypeOf(value: NonNullable<KeyState['value']>): string {
   return value.kind === 'mutex' || value.kind === 'count' ? 'string' : 'hash'
 }
 
-function mapsAsArrays(_key: string, value: unknown): unknown {
+function replaceMapWithArray(_key: string, value: unknown): unknown {
   return value instanceof Map ? [...value] : value
 }

@@ -12,12 +12,12 @@ import {
 } from '../../engine/model/state.js'
 import { SetMap } from '../../util/set-map.js'
 
-const WAKE_ONE: WakeMessage = { hint: 'one' }
+const WAKE_ONE_WAITER: WakeMessage = { hint: 'one' }
 const SWEEP_INTERVAL_MS = 10_000
 
 /**
- * A listener for wake-up notifications. `payload` is the message that Redis would publish, if the model
- * specifies one.
+ * A listener for wake-up notifications. `payload` is the pub/sub message that the Redis store would publish
+ * for the same event, if the operation defines one.
  */
 type WakeListener = (hint: WakeHint, payload?: string) => void
 
@@ -69,23 +69,30 @@ export class MemoryStore implements StateStore {
     return withoutExpired(this.#statesByName.get(name) ?? FREE, this.clock.now())
   }
 
-  /** Runs a model function on the state of a name, stores the new state and publishes the wake-up, if any. */
+  /**
+   * Applies a state transition (`step`) to the lock or synchronizer that `topic` names. Stores the new state,
+   * wakes the waiters if the transition requests it, and returns the transition's reply.
+   */
   apply<Reply>(topic: Topic, step: (state: KeyState, nowMs: number) => Transition<Reply>): Reply {
     const { state, reply, wake } = step(this.#statesByName.get(topic.name) ?? FREE, this.clock.now())
     this.write(topic.name, state)
-    if (wake !== false) this.#publish(topic, wake === true ? WAKE_ONE : wake)
+    if (wake !== false) this.#publish(topic, wake === true ? WAKE_ONE_WAITER : wake)
     return reply
   }
 
-  /** Replaces the state of a name. It emits keyspace notifications but wakes no waiters. */
+  /**
+   * Replaces the state of the named lock or synchronizer. Emits keyspace notifications, but wakes no waiters.
+   */
   write(name: string, state: KeyState): void {
     if (this.#keyListeners.size > 0) this.#emitChanges(name, state)
     if (isEmpty(state)) this.#statesByName.delete(name)
     else this.#statesByName.set(name, state)
-    this.#sweepLater()
+    this.#scheduleExpirySweep()
   }
 
-  /** Subscribes to the wake-ups of a topic, and returns a function that unsubscribes. */
+  /**
+   * Subscribes to the wake-up notifications of a lock or synchronizer. Returns a function that unsubscribes.
+   */
   listen(topic: Topic, listener: WakeListener): () => void {
     const key = topicKey(topic)
     this.#listeners.add(key, listener)
@@ -105,14 +112,14 @@ export class MemoryStore implements StateStore {
     return () => this.#keyListeners.delete(listener)
   }
 
-  #emitChanges(name: string, after: KeyState): void {
+  #emitChanges(name: string, newState: KeyState): void {
     const storedState = this.#statesByName.get(name) ?? FREE
     const previousState = this.read(name)
     if (storedState.value !== undefined && previousState.value === undefined)
       this.#emitKeyEvent(name, 'expired')
-    if (previousState.value !== after.value)
-      this.#emitKeyEvent(name, after.value === undefined ? 'del' : 'set')
-    else if (after.value !== undefined && previousState.expiresAtMs !== after.expiresAtMs)
+    if (previousState.value !== newState.value)
+      this.#emitKeyEvent(name, newState.value === undefined ? 'del' : 'set')
+    else if (newState.value !== undefined && previousState.expiresAtMs !== newState.expiresAtMs)
       this.#emitKeyEvent(name, 'expire')
   }
 
@@ -133,14 +140,14 @@ export class MemoryStore implements StateStore {
     }
   }
 
-  #sweepLater(): void {
+  #scheduleExpirySweep(): void {
     if (this.#sweepTimer !== undefined || this.#statesByName.size === 0) return
     this.#sweepTimer = this.clock.setTimer(
       () => {
         this.#sweepTimer = undefined
         for (const [name, state] of this.#statesByName)
           this.write(name, withoutExpired(state, this.clock.now()))
-        this.#sweepLater()
+        this.#scheduleExpirySweep()
       },
       SWEEP_INTERVAL_MS,
       false,
@@ -158,8 +165,8 @@ interface RegistryEntry {
   readonly store: MemoryStore
   /**
    * The `clock` option with which the store was created, or undefined if none was passed. The default clock
-   * is not stored here, because each copy of the package has its own, and two copies would then appear to use
-   * different clocks.
+   * is deliberately not stored. Each installed copy of Holdfast has its own default clock object, so two
+   * copies that share the store would appear to use conflicting clocks.
    */
   readonly clock: Clock | undefined
 }

@@ -55,11 +55,14 @@ export interface RedisEngineOptions {
   /** Whether to use sharded pub/sub (SPUBLISH) in a cluster. `'auto'` uses it if the servers support it. */
   readonly shardedPubSub?: 'auto' | 'on' | 'off' | undefined
   /**
-   * Whether one script call may cover several names. `'auto'` allows it if their keys are known to be on one
-   * server.
+   * Whether one script call may operate on several locks. `'auto'` allows this if their keys are known to be
+   * on the same server.
    */
   readonly batching?: Batching | undefined
-  /** The replica acknowledgements that a grant requires. If undefined, grants do not wait for replicas. */
+  /**
+   * How many replicas must acknowledge an acquire before it succeeds. If undefined, acquires do not wait for
+   * replicas.
+   */
   readonly replication?: ReplicationConfig | undefined
   /** How long to wait for the reply to an internal command, such as INFO, or on a dedicated connection. */
   readonly commandTimeoutMs?: number | undefined
@@ -97,8 +100,8 @@ const HANDLERS: Handlers<Operation, [ScriptRunner, Delivery], true> = {
 const UNTYPED_HANDLERS: Readonly<Record<string, unknown>> = HANDLERS
 const INACTIVE_SUBSCRIPTION: Subscription = { live: Promise.resolve(false), close: () => undefined }
 /**
- * The subscription that is returned when the `subscriber` option is `'off'`. It suppresses the warning about
- * polling.
+ * The inactive subscription that waiters get when the `subscriber` option is `'off'`. The user has chosen
+ * polling, so `silent` suppresses the usual warning that waiters have to poll.
  */
 const POLLING_SUBSCRIPTION: Subscription = { ...INACTIVE_SUBSCRIPTION, silent: true }
 
@@ -134,7 +137,7 @@ export class RedisEngine implements Engine {
     this.#options = options
     const { replication, clock, commandTimeoutMs = DEFAULT_COMMAND_TIMEOUT_MS } = options
     this.#commandTimeoutMs = commandTimeoutMs
-    const sharded = adapter.cluster ? SHARDED_BY_OPTION[options.shardedPubSub ?? 'auto'] : false
+    const sharded = adapter.cluster ? IS_SHARDED_BY_OPTION_VALUE[options.shardedPubSub ?? 'auto'] : false
     const topology = new Topology(adapter, options.batching ?? 'auto', commandTimeoutMs)
     const router = new ScriptRouter(adapter, { clock, topology, sharded, onReadonly: this.#onReadonly })
     this.#router = router
@@ -200,8 +203,8 @@ export class RedisEngine implements Engine {
 
   subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
     if (this.#subscriptions === undefined) return POLLING_SUBSCRIPTION
-    // The pub/sub mode (sharded or not) is normally known here. The first operation detects it, and waiters
-    // subscribe only after their first attempt.
+    // Subscribing requires knowing whether pub/sub is sharded. The first operation detects that, and a waiter
+    // subscribes only after its first acquire attempt, so this early return is rare.
     if (this.#router.sharded === undefined) return INACTIVE_SUBSCRIPTION
     const { family, name, owner } = topic
     const channel = channelOf(topic)
@@ -221,7 +224,8 @@ export class RedisEngine implements Engine {
         ),
       )
     } catch (error) {
-      // The count is optional, so errors are ignored. After a refusal the command is not sent again.
+      // Callers can do without the subscriber count, so errors are ignored. If the server refuses PUBSUB
+      // NUMSUB, the command is not sent again.
       if (error instanceof AdapterError && error.kind === 'refused') this.#canCountSubscribers = false
       return undefined
     }
@@ -335,6 +339,6 @@ function parseSubscriberCount(reply: RawReply): number | undefined {
   return Number.isNaN(count) ? undefined : count
 }
 
-const SHARDED_BY_OPTION = { auto: undefined, on: true, off: false } as const
+const IS_SHARDED_BY_OPTION_VALUE = { auto: undefined, on: true, off: false } as const
 const SUBSCRIBER_MODE_MESSAGE =
   'The client is in subscriber mode and cannot run commands: give Holdfast a client of its own (it opens its own subscriber connection)'

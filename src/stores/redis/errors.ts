@@ -21,7 +21,8 @@ export function isCrossSlot(error: unknown): boolean {
 }
 
 /**
- * Converts an adapter error for the runtime: returns a reply for WRONGTYPE, and throws for any other error.
+ * Converts an error from the client adapter into the engine's form. A WRONGTYPE error is returned as a reply,
+ * and any other error is thrown.
  *
  * @throws EngineError
  */

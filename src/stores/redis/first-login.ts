@@ -18,8 +18,8 @@ export class FirstLoginGuard {
   }
 
   /**
-   * Whether an operation must be run through {@link watch} to detect a rejected password. That is the case
-   * until the first operation succeeds, unless this operation is already running through `watch`.
+   * Whether an operation must be wrapped in {@link watch}, which detects a rejected password. Wrapping is
+   * needed only until the first operation succeeds. An operation that is already wrapped returns false.
    */
   mustWatch(delivery: Delivery): boolean {
     return !this.#loginAccepted && !this.#watchedDeliveries.has(delivery)
@@ -30,9 +30,9 @@ export class FirstLoginGuard {
     this.#watchedDeliveries.add(delivery)
     // Start the operation first: some clients reconnect only while an operation is waiting.
     const execution = execute()
-    let stop: (() => void) | undefined
-    const refused = new Promise<never>((_resolve, reject) => {
-      stop = this.#adapter.onLoginRefused?.((error) => {
+    let stopListening: (() => void) | undefined
+    const loginRefusal = new Promise<never>((_resolve, reject) => {
+      stopListening = this.#adapter.onLoginRefused?.((error) => {
         if (this.#loginAccepted) return
         const outcome = delivery.sends === 0 ? 'not-applied' : 'unknown'
         reject(new EngineError(error.message, { kind: 'refused', outcome, cause: error.cause ?? error }))
@@ -40,7 +40,7 @@ export class FirstLoginGuard {
       })
     })
     try {
-      const reply = await Promise.race([refused, execution])
+      const reply = await Promise.race([loginRefusal, execution])
       this.#loginAccepted = true
       return reply
     } catch (error) {
@@ -50,7 +50,7 @@ export class FirstLoginGuard {
       throw new EngineError(error.message, { kind: 'refused', outcome: error.outcome, cause: error.cause })
     } finally {
       this.#watchedDeliveries.delete(delivery)
-      stop?.()
+      stopListening?.()
     }
   }
 }

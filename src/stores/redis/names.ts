@@ -15,7 +15,10 @@ export function lockChannel(name: string): string {
   return prefixedName('redisson_lock__channel', name)
 }
 
-/** Returns the key that marks a lock's owner as released, so that its delayed acquires are rejected. */
+/**
+ * Returns the key of a lock owner's tombstone. The tombstone records that the owner has released the lock, so
+ * that a delayed acquire from the same owner is rejected.
+ */
 export function lockTombstoneKey(name: string, owner: string): string {
   return `${prefixedName('redisson_unlock_latch', name)}:${owner}`
 }
@@ -48,7 +51,10 @@ export function mutexChannel(name: string): string {
   return prefixedName('holdfast_mutex__channel', name)
 }
 
-/** Returns the key that marks a mutex token as released, so that its delayed acquires are rejected. */
+/**
+ * Returns the key of a mutex owner's tombstone. The tombstone records that the owner has released the mutex,
+ * so that a delayed acquire from the same owner is rejected.
+ */
 export function mutexTombstoneKey(name: string, owner: string): string {
   return `${prefixedName('holdfast_mutex_tombstone', name)}:${owner}`
 }
@@ -81,8 +87,9 @@ export function requestKey(name: string, request: string): string {
 }
 
 /**
- * Returns the key that stores the reservation of a lock or semaphore. The key has the same prefix as the
- * object's tombstones or idempotency records, so that existing ACL rules cover it.
+ * Returns the key that stores the reservation of a lock or semaphore. A reservation gives a long-waiting
+ * caller priority over newer callers. The key has the same prefix as the tombstones or idempotency records of
+ * the lock or semaphore, so that existing ACL rules cover it.
  */
 export function reservationKey(family: Topic['family'], name: string): string {
   // The names `a` and `{a}` denote different objects, but would both give the key `prefix:{a}`. Different
@@ -93,8 +100,9 @@ export function reservationKey(family: Topic['family'], name: string): string {
 }
 
 /**
- * Returns the key that stores the id of a latch's current round. It is the idempotency record key for the
- * request id `round`, which no real request uses.
+ * Returns the key that stores the id of a latch's current round, which changes each time the latch is set.
+ * The key has the format of an idempotency record key, with `round` in place of the request id. No real
+ * request has that id.
  */
 export function latchRoundKey(name: string): string {
   return requestKey(name, 'round')
@@ -109,7 +117,8 @@ export function watchCheckpointsKey(name: string): string {
 }
 
 /**
- * Returns the key of a process's presence record. `client` is the id that prefixes the process's owner ids.
+ * Returns the key of a presence record, which describes a process that uses Holdfast. `client` is the
+ * process's client id, with which all of its owner ids start.
  */
 export function presenceKey(client: string): string {
   return `holdfast_process:${client}`
@@ -142,11 +151,12 @@ export function channelOf({ family, name, owner }: Topic): string {
  * safe.
  */
 export function clusterNameProblem(name: string, family?: Topic['family']): string | undefined {
-  const open = name.indexOf('{')
-  // A latch's channel would have nested braces, and therefore a different hash tag from its key.
-  if (open !== -1 && family === 'latch') return `a latch's name must not contain '{'`
-  if (open === -1) return name.includes('}') ? `it contains '}' without '{'` : undefined
-  const close = name.indexOf('}', open + 1)
-  if (close === -1) return `its '{' is never closed`
-  return close === open + 1 ? `its hash tag '{}' is empty` : undefined
+  const openBraceIndex = name.indexOf('{')
+  // The channel name wraps a latch's name in braces. If the name has its own `{`, the channel gets a
+  // different hash tag from the latch's key, and so a different slot.
+  if (openBraceIndex !== -1 && family === 'latch') return `a latch's name must not contain '{'`
+  if (openBraceIndex === -1) return name.includes('}') ? `it contains '}' without '{'` : undefined
+  const closeBraceIndex = name.indexOf('}', openBraceIndex + 1)
+  if (closeBraceIndex === -1) return `its '{' is never closed`
+  return closeBraceIndex === openBraceIndex + 1 ? `its hash tag '{}' is empty` : undefined
 }

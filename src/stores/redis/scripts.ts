@@ -853,8 +853,9 @@ export interface FairSkipArgs {
 export type FairSkipReply = { readonly outcome: 'skipped' } | { readonly outcome: 'kept' }
 
 /**
- * Removes a dead waiter from the head of a free lock's queue, along with the dead waiters of the same client directly
- * after it, then notifies the new head. A waiter counts as dead if its channel has no subscriber.
+ * Removes the first waiter from the queue of a free lock if that waiter is dead, which means that its channel
+ * has no subscriber. Dead waiters of the same client that directly follow it are removed too. The new first
+ * waiter is then notified.
  * Source: [lua/fair/skip.lua](./lua/fair/skip.lua)
  */
 export const fairSkip: ScriptDefinition<FairSkipArgs, FairSkipReply> = {
@@ -3350,8 +3351,8 @@ end
 return 1`
 
 /**
- * Acquires or re-enters a read lock, unless a writer other than `writer` holds it. Safe to retry after a lost reply. An
- * owner counts as a reader only if both its hash field and its first hold key exist.
+ * Acquires or re-enters a read lock, unless the write lock is held by anyone but the `writer` argument. Safe to
+ * retry. An owner counts as a reader only if both its hash field and the lease key of its first hold exist.
  * Source: [lua/read/acquire.lua](./lua/read/acquire.lua)
  */
 export const readAcquire: ScriptDefinition<ReadAcquireArgs, ReadAcquireReply> = {
@@ -4030,8 +4031,9 @@ export type SemaphoreEndReply =
   | { readonly outcome: 'marked' }
 
 /**
- * Reverses a request's change to the counter at most once, and marks the request as ended so that a delayed duplicate
- * does nothing. If the request's idempotency record is missing, releases `permits` permits.
+ * Reverses an earlier request's change to the permit counter, for example by returning the permits that it
+ * acquired. The request is marked as ended, so it is reversed only once and a delayed duplicate of it does
+ * nothing. If the request has no idempotency record, the script releases `permits` permits instead.
  * Source: [lua/semaphore/end.lua](./lua/semaphore/end.lua)
  */
 export const semaphoreEnd: ScriptDefinition<SemaphoreEndArgs, SemaphoreEndReply> = {
@@ -4338,7 +4340,8 @@ export interface WatchReadCheckpointsReply {
 }
 
 /**
- * Returns a watch's checkpoints as alternating fields and values.
+ * Returns a watch's checkpoints, which record the changes that it has handled, as alternating fields and
+ * values.
  * Source: [lua/watch/read-checkpoints.lua](./lua/watch/read-checkpoints.lua)
  */
 export const watchReadCheckpoints: ScriptDefinition<WatchReadCheckpointsArgs, WatchReadCheckpointsReply> = {

@@ -39,8 +39,9 @@ export interface ScriptCall {
 export type RawReply = null | number | string | readonly RawReply[]
 
 /**
- * The delivery record and the result callbacks for one script call. Callbacks are used instead of chained
- * promises, because each extra promise would noticeably slow down every call.
+ * The callbacks that produce the result of one script call, and the `delivery` object that tracks whether the
+ * call was sent. Callbacks are used instead of chained promises, because each extra promise would noticeably
+ * slow down every call.
  */
 export interface ScriptRun<R> {
   readonly delivery: Delivery
@@ -113,7 +114,7 @@ export interface AdapterErrorDetails {
   readonly kind: AdapterErrorKind
   readonly outcome: 'not-applied' | 'unknown'
   readonly cause?: unknown
-  /** The script call that the server refused, if that is what failed. */
+  /** The script call, if the error is the server's refusal of a script. */
   readonly call?: ScriptCall | undefined
 }
 
@@ -180,8 +181,8 @@ export interface ClientAdapter {
    */
   readonly keyPrefix: string
   /**
-   * The selected database, as far as the client exposes it. It is part of keyspace notification channel
-   * names.
+   * The number of the client's selected database, as far as the client exposes it. Holdfast needs it to build
+   * the channel names of keyspace notifications.
    */
   readonly database: number
   /** The client's current state. It is read before every command, so it must be cheap and do no I/O. */
@@ -229,8 +230,8 @@ export interface ClientAdapter {
    * Runs a script with EVALSHA, falling back to EVAL on the same node after NOSCRIPT. The reply goes to
    * `run.decode`, and any failure goes to `run.failed` as an {@link AdapterError}.
    *
-   * Call it only when `readiness` is `ready`, so that nothing ends up in the client's offline queue. It has
-   * no timeout: the engine stops waiting and abandons the delivery.
+   * Call it only when `readiness` is `ready`, so that nothing ends up in the client's offline queue. The
+   * method has no timeout of its own. When the engine stops waiting, it marks `run.delivery` as abandoned.
    */
   run<R>(call: ScriptCall, run: ScriptRun<R>): Promise<R>
   /**
@@ -264,8 +265,9 @@ export interface ClientAdapter {
    */
   primaries(): readonly string[]
   /**
-   * Like {@link ClientAdapter.query}, but for exactly one of {@link ClientAdapter.primaries}. Rejects with
-   * the kind `connection` if the client is not connected to that primary.
+   * Like {@link ClientAdapter.query}, but sends the command to the primary at `address`, which must come from
+   * {@link ClientAdapter.primaries}. Rejects with an error of kind `connection` if the client is not
+   * connected to that primary.
    */
   queryAt(address: string, command: readonly string[]): Promise<RawReply>
   /**
@@ -285,11 +287,14 @@ export interface ClientAdapter {
    */
   createSubscriber(events: SubscriberEvents, sharded: boolean): SubscriberAdapter
   /**
-   * Reconnects the connection used for scripts, unless it is the user's. Called when that connection seems to
-   * be half-open.
+   * Reconnects the connection on which scripts are sent, unless that connection belongs to the user's client.
+   * The engine calls this when the connection seems to be half-open.
    */
   reopen?(): void
-  /** Declares that `Holdfast.connect()` created the client, so that {@link ClientAdapter.onReadonly} may always reconnect it. */
+  /**
+   * Records that `Holdfast.connect()` created the client. The application does not use such a client, so
+   * {@link ClientAdapter.onReadonly} may always reconnect it.
+   */
   markOwned(): void
   /**
    * Handles a READONLY reply, which means that the server has become a replica. The adapter reconnects if it

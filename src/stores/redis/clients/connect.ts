@@ -41,7 +41,7 @@ export type PackageLoader = (name: string) => Promise<unknown>
  * client is used.
  */
 const LIBRARIES: readonly {
-  readonly name: keyof typeof PACKAGES
+  readonly name: keyof typeof PACKAGE_LOADERS
   readonly open: (library: never, address: RedisAddress, handshake: Handshake) => PendingClient
 }[] = [
   { name: 'ioredis', open: openIoredis },
@@ -55,7 +55,7 @@ const LIBRARIES: readonly {
  * A loader for each library, which resolves to undefined if it is not installed. Each loader spells out its
  * package name so that bundlers can find it; see `util/client-library.ts`.
  */
-const PACKAGES = {
+const PACKAGE_LOADERS = {
   ioredis: async (): Promise<unknown> => {
     try {
       return undefinedIfStub(require('ioredis'))
@@ -164,7 +164,10 @@ type OpenClient = (handshake: Handshake) => PendingClient
 
 /** A failed attempt to connect. */
 interface FailedAttempt {
-  /** The client's last `error` event, which is usually more specific than `error`. */
+  /**
+   * The error from the client's last `error` event. It is usually more specific than the rejection, which is
+   * in the field `error`.
+   */
   readonly reported: unknown
   readonly error: unknown
   readonly blamesHandshake: boolean
@@ -176,8 +179,8 @@ async function connectWithRetry(open: OpenClient, timeoutMs: number): Promise<Ow
   for (let backoffMs = INITIAL_BACKOFF_MS; ; backoffMs = Math.min(2 * backoffMs, MAX_BACKOFF_MS)) {
     const result = await negotiateHandshake(open, deadlineMs)
     if ('client' in result) return result
-    // Prefer the previous attempt's error to this attempt's own, which may be only a timeout caused by the
-    // deadline.
+    // Choose the most informative error. An `error` event from the client is best. Next comes the previous
+    // attempt's error, because this attempt may have failed only because the deadline passed.
     reason = result.reported ?? reason ?? result.error
     if (
       reason instanceof UnsupportedAddressError ||
@@ -213,8 +216,8 @@ async function tryConnect(pending: PendingClient, deadlineMs: number): Promise<O
   const { client, errors } = pending
   try {
     const remainingMs = Math.max(Math.ceil(deadlineMs - systemClock.now()), 1)
-    const connected = errors === undefined ? client : Promise.race([client, errors.refused])
-    return { client: await withTimeout(remainingMs, connected, true), close: () => pending.close() }
+    const connectedClient = errors === undefined ? client : Promise.race([client, errors.refused])
+    return { client: await withTimeout(remainingMs, connectedClient, true), close: () => pending.close() }
   } catch (error) {
     const reported = errors?.last()
     await pending.close()
@@ -223,5 +226,7 @@ async function tryConnect(pending: PendingClient, deadlineMs: number): Promise<O
 }
 
 async function loadInstalledPackage(name: string): Promise<unknown> {
-  return PACKAGES[name as keyof typeof PACKAGES]().catch((error: unknown) => importOutsideJest(name, error))
+  return PACKAGE_LOADERS[name as keyof typeof PACKAGE_LOADERS]().catch((error: unknown) =>
+    importOutsideJest(name, error),
+  )
 }

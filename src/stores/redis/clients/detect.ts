@@ -23,7 +23,7 @@ const MOCK_HINT =
  * Detects a client's library from its shape and wraps it in the matching adapter. It does no I/O: a client
  * that is closed or in subscriber mode is reported through the adapter's `readiness`.
  *
- * @param clock - supplies the send times that are recorded in each delivery
+ * @param clock - the clock with which the adapter records when each command was sent
  * @throws TypeError if `client` is not a supported client
  */
 export function createAdapter(client: unknown, clock: Clock = systemClock): ClientAdapter {

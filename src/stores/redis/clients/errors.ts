@@ -17,7 +17,7 @@ export interface FailedCall {
 
 const SUBSCRIBER_HINT = 'the connection is in subscriber mode; give Holdfast a client of its own'
 const CLUSTER_HINT = 'the server is part of a cluster; give Holdfast a cluster client'
-const QUEUED_HINT =
+const OPEN_MULTI_HINT =
   'The command was queued in an open MULTI transaction on this connection; give Holdfast a client that is not used for transactions'
 
 /**
@@ -31,7 +31,7 @@ const REPLY_CODE = /^-?([A-Z]+) /
  * Matches the code of a command that failed inside a script, which Redis before version 7 wraps in an ERR
  * reply.
  */
-const WRAPPED_CODE = /@user_script: ?\d+: -?([A-Z]+) /
+const WRAPPED_REPLY_CODE_PATTERN = /@user_script: ?\d+: -?([A-Z]+) /
 const SCRIPT_ERROR_PATTERN = /user_script|Error running script|failure in script| script: [0-9a-f]{40}/
 /**
  * Matches the script's SHA and line number in an error message, which mean nothing to users. They precede the
@@ -65,8 +65,11 @@ const RETRYABLE_CODES: ReadonlySet<string> = new Set([
  */
 const REJECTED_BEFORE_WRITE: ReadonlySet<string> = new Set(['READONLY', 'OOM', 'MISCONF', 'NOREPLICAS'])
 
-/** The exact messages with which clients reject a command without having sent it. */
-const KIND_BY_UNSENT_MESSAGE: ReadonlyMap<string, AdapterErrorKind> = new Map([
+/**
+ * Maps error messages of the client libraries to error kinds. Each of these messages means that the client
+ * rejected the command without sending it.
+ */
+const ERROR_KIND_BY_MESSAGE: ReadonlyMap<string, AdapterErrorKind> = new Map([
   // Messages of ioredis.
   ["Stream isn't writeable and enableOfflineQueue options is false", 'connection'],
   ['Command cannot be queued during a connection handoff because enableOfflineQueue is false', 'connection'],
@@ -92,7 +95,7 @@ const KIND_BY_UNSENT_MESSAGE: ReadonlyMap<string, AdapterErrorKind> = new Map([
 export function replyCode(error: unknown): string | undefined {
   const message = messageOf(error)
   const code = REPLY_CODE.exec(message)?.[1]
-  return code === 'ERR' ? (WRAPPED_CODE.exec(message)?.[1] ?? code) : code
+  return code === 'ERR' ? (WRAPPED_REPLY_CODE_PATTERN.exec(message)?.[1] ?? code) : code
 }
 
 /** Whether ioredis gave up because it reached its limit of cluster redirections. */
@@ -104,13 +107,13 @@ export function isTooManyRedirections(error: unknown): boolean {
 export function toAdapterError(call: FailedCall): AdapterError {
   if (call.error instanceof AdapterError) return call.error
   const code = replyCode(call.error)
-  return code === undefined ? clientFailure(call.error) : serverFailure(code, call)
+  return code === undefined ? classifyClientError(call.error) : classifyServerError(code, call)
 }
 
 /**
  * Classifies the error of a failed WAIT command. The kind is `refused` only if the user may not run WAIT, or
  * if the server or proxy does not support it. Any other error reply, for example from a primary that was just
- * demoted, has the kind `unavailable`. In that case the replicas may or may not have the write.
+ * demoted, has the kind `unavailable`. It is then unknown whether the replicas received the write.
  */
 export function toWaitError(call: FailedCall): AdapterError {
   const error = toAdapterError(call)
@@ -142,7 +145,7 @@ export function isUnknownCommand(message: string): boolean {
 
 /** Creates the error for a `QUEUED` reply, which means that the user left a MULTI open on the connection. */
 export function queuedInTransactionError(): AdapterError {
-  return new AdapterError(QUEUED_HINT, { kind: 'refused', outcome: 'unknown' })
+  return new AdapterError(OPEN_MULTI_HINT, { kind: 'refused', outcome: 'unknown' })
 }
 
 /** Creates the error for a call that the caller abandoned before it was sent. */
@@ -164,10 +167,10 @@ export function subscriberClosedError(): AdapterError {
   return new AdapterError('The subscriber is closed', { kind: 'closed', outcome: 'not-applied' })
 }
 
-function clientFailure(error: unknown): AdapterError {
-  const original = messageOf(error)
-  const message = NOT_CONNECTED.test(original) ? withAdvice(original.trim()) : original
-  const kind = KIND_BY_UNSENT_MESSAGE.get(message)
+function classifyClientError(error: unknown): AdapterError {
+  const originalMessage = messageOf(error)
+  const message = NOT_CONNECTED.test(originalMessage) ? withAdvice(originalMessage.trim()) : originalMessage
+  const kind = ERROR_KIND_BY_MESSAGE.get(message)
   if (kind !== undefined) return new AdapterError(message, { kind, outcome: 'not-applied', cause: error })
   return new AdapterError(
     message === '' ? 'The client rejected the command without giving a reason' : message,
@@ -179,7 +182,7 @@ function clientFailure(error: unknown): AdapterError {
   )
 }
 
-function serverFailure(code: string, { error, sameConnection, cluster }: FailedCall): AdapterError {
+function classifyServerError(code: string, { error, sameConnection, cluster }: FailedCall): AdapterError {
   const message = messageOf(error)
   const mayHaveWritten = SCRIPT_ERROR_PATTERN.test(message) && !REJECTED_BEFORE_WRITE.has(code)
   const outcome = sameConnection && !mayHaveWritten ? 'not-applied' : 'unknown'
@@ -221,8 +224,8 @@ export function nodeErrorOf(error: unknown): unknown {
 }
 
 /**
- * Matches the text that clients put before the error of the last Sentinel they tried. That text is removed
- * from messages, because it does not explain the failure.
+ * Matches the generic prefix that clients add to the error from the last Sentinel they tried. The prefix is
+ * removed from messages, because it does not explain the failure.
  */
 const SENTINEL_PREFIX = /^All sentinels are unreachable.* Last error: |^obseve client error: (?:Error: )?/
 

@@ -11,8 +11,9 @@ export function normalise(reply: unknown): RawReply {
 }
 
 /**
- * Like {@link normalise}, for ioredis with `stringNumbers`. The reply must have been requested as Buffers, so
- * that every remaining string is an integer.
+ * Like {@link normalise}, for an ioredis client with the `stringNumbers` option, which returns integers as
+ * strings. The reply must have been requested with Buffers for text, so that every JavaScript string in it
+ * can be converted to a number.
  */
 export function normaliseStringNumbers(reply: unknown): RawReply {
   if (typeof reply === 'string') return Number(reply)

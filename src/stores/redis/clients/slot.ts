@@ -7,9 +7,9 @@ const CRC_TABLE = Uint16Array.from({ length: 256 }, (_, byte) => {
 
 /** Returns the cluster hash slot of a key. If the key has a hash tag, only the tag is hashed. */
 export function slotOf(key: string): number {
-  const open = key.indexOf('{')
-  const close = open === -1 ? -1 : key.indexOf('}', open + 1)
-  const tag = close > open + 1 ? key.slice(open + 1, close) : key
+  const openBraceIndex = key.indexOf('{')
+  const closeBraceIndex = openBraceIndex === -1 ? -1 : key.indexOf('}', openBraceIndex + 1)
+  const tag = closeBraceIndex > openBraceIndex + 1 ? key.slice(openBraceIndex + 1, closeBraceIndex) : key
   let crc = 0
   for (const byte of Buffer.from(tag))
     crc = ((crc << 8) & 0xffff) ^ (CRC_TABLE[((crc >> 8) ^ byte) & 0xff] ?? 0)

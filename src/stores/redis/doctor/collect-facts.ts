@@ -46,13 +46,13 @@ export async function collectFacts(
     (await waitUntilReady(adapter, request.timeoutMs)) ??
     (await discoverPrimaries(adapter, request.timeoutMs))
   if (downReason !== undefined) {
-    const unreachable = adapter
+    const unreachableServers = adapter
       .primaries()
       .map((address): UnavailableServer => ({ address, down: downReason }))
-    return { ...clientFacts, subscriber: undefined, primaries: unreachable }
+    return { ...clientFacts, subscriber: undefined, primaries: unreachableServers }
   }
   const sharded = await usesShardedPubSub(engine, request.timeoutMs)
-  const names = findProbeNames(adapter, request)
+  const probeNames = findProbeNames(adapter, request)
   const { objects, timeoutMs } = request
   const probeOptions = { objects, timeoutMs, clock: engine.clock, database: adapter.database, sharded }
   const [subscriber, proxiedShards, ...primaries] = await Promise.all([
@@ -60,7 +60,9 @@ export async function collectFacts(
     countProxiedShards(adapter, request),
     ...adapter
       .primaries()
-      .map((address) => collectPrimaryFacts(adapter, { ...probeOptions, address, name: names.get(address) })),
+      .map((address) =>
+        collectPrimaryFacts(adapter, { ...probeOptions, address, name: probeNames.get(address) }),
+      ),
   ])
   return { ...clientFacts, subscriber, proxiedShards, primaries }
 }
@@ -91,8 +93,8 @@ function lastErrorSuffix({ lastError }: ClientAdapter): string {
 }
 
 /**
- * Sends a PING, because some clients discover the cluster's nodes only then. Returns the error message if no
- * node is reachable.
+ * Makes a cluster client discover its primaries by sending PING, because some clients do so only on their
+ * first command. Returns the error message if no node is reachable.
  */
 async function discoverPrimaries(adapter: ClientAdapter, timeoutMs: number): Promise<string | undefined> {
   if (!adapter.cluster || adapter.primaries().some((address) => address !== '')) return undefined
@@ -131,8 +133,8 @@ function findProbeNames(adapter: ClientAdapter, { probeName }: FactsRequest): Re
   const names = new Map<string, string>()
   const [firstPrimary = ''] = primaries
   if (!adapter.cluster || primaries.size === 1) return names.set(firstPrimary, probeName(0))
-  for (let n = 0; n < MAX_NAME_ATTEMPTS && names.size < primaries.size; n += 1) {
-    const name = probeName(n)
+  for (let attempt = 0; attempt < MAX_NAME_ATTEMPTS && names.size < primaries.size; attempt += 1) {
+    const name = probeName(attempt)
     const address = adapter.primaryOf(name)
     if (primaries.has(address) && !names.has(address)) names.set(address, name)
   }
@@ -145,7 +147,7 @@ async function probeSubscriber(
   { objects, probeName, timeoutMs }: FactsRequest,
   sharded: boolean,
 ): Promise<ProbeResult<true> | undefined> {
-  const [channel] = objects.flatMap((object) => ACL_REQUIREMENTS[object].channels)
+  const [channel] = objects.flatMap((objectKind) => ACL_REQUIREMENTS[objectKind].channels)
   if (subscriber === undefined || channel === undefined) return undefined
   const kind: ChannelKind = sharded ? 'shard' : 'channel'
   const name = channel.forName(probeName(0))

@@ -9,7 +9,7 @@ import type { ServerQuery } from './query.js'
 import { requiredCommands, ACL_REQUIREMENTS, USER_NAMES_PLACEHOLDER } from './requirements.js'
 import { createsKey, probeCommand, keyCreatingProbes, verdictOf, type Verdict } from './probes.js'
 
-/** The kinds of object whose permissions are probed, and the unused name on which to probe them. */
+/** The kinds of lock or synchronizer whose permissions are probed, and an unused lock name for the probes. */
 export interface PermissionProbeOptions {
   readonly objects: readonly ObjectKind[]
   readonly name: string
@@ -18,7 +18,7 @@ export interface PermissionProbeOptions {
 
 /** The permissions and commands that the probes found to be missing. */
 export interface PermissionReport {
-  /** One entry for each kind of object that lacks a permission. */
+  /** The missing ACL permissions, with one entry for each affected kind of lock or synchronizer. */
   readonly missingPermissions: readonly MissingPermissions[]
   /** Commands that the server does not have. */
   readonly missingCommands: readonly string[]
@@ -38,33 +38,33 @@ export async function probeScripting(query: ServerQuery): Promise<ProbeResult<tr
 }
 
 /** The errors of a server that refuses writes from every user. */
-const REFUSES_WRITES = /\b(OOM|READONLY|MISCONF|NOREPLICAS)\b/
+const WRITES_REFUSED_PATTERN = /\b(OOM|READONLY|MISCONF|NOREPLICAS)\b/
 
 /** Tries a write that changes nothing. Resolves to the server's error if it currently accepts no writes. */
 export async function probeWrite(query: ServerQuery, name: string): Promise<string | undefined> {
   const probe = probeCommand('set', name)
   const reply = await query('EVAL', doctorProbe.script.source, '0', String(probe.length), ...probe)
-  const answer = 'why' in reply ? reply.why : String(reply.value)
-  return REFUSES_WRITES.test(answer) ? answer : undefined
+  const replyText = 'why' in reply ? reply.why : String(reply.value)
+  return WRITES_REFUSED_PATTERN.test(replyText) ? replyText : undefined
 }
 
-/** Probes every command, key and channel that the given kinds of object require. */
+/** Probes every command, key and channel that the given kinds of lock or synchronizer require. */
 export async function probePermissions(
   query: ServerQuery,
   options: PermissionProbeOptions,
 ): Promise<ProbeResult<PermissionReport>> {
   const verdicts = await collectVerdicts(query, options)
   if ('why' in verdicts) return verdicts
-  const missingPermissions = options.objects.map((object) =>
-    findMissingPermissions(object, options.name, verdicts.value),
+  const missingPermissions = options.objects.map((objectKind) =>
+    findMissingPermissions(objectKind, options.name, verdicts.value),
   )
   const missingCommands = requiredCommands(options.objects).filter(
     (command) => verdicts.value.get(command) === 'missing',
   )
-  return { value: { missingPermissions: missingPermissions.filter(lacksAnything), missingCommands } }
+  return { value: { missingPermissions: missingPermissions.filter(hasMissingPermissions), missingCommands } }
 }
 
-function lacksAnything({ commands, keys, channels }: MissingPermissions): boolean {
+function hasMissingPermissions({ commands, keys, channels }: MissingPermissions): boolean {
   return commands.length + keys.length + channels.length > 0
 }
 
@@ -94,10 +94,10 @@ async function collectVerdicts(
     (command) => verdicts.value.get(keyProbeId(command, options.name)) === 'allowed',
   )
   if (keyCreatingCommands.length === 0 || !canCleanUp) return verdicts
-  const creatorVerdicts = await runProbes(query, keyCreatingProbes(keyCreatingCommands, options.name))
-  return 'why' in creatorVerdicts
-    ? creatorVerdicts
-    : { value: new Map([...verdicts.value, ...creatorVerdicts.value]) }
+  const keyCreatingVerdicts = await runProbes(query, keyCreatingProbes(keyCreatingCommands, options.name))
+  return 'why' in keyCreatingVerdicts
+    ? keyCreatingVerdicts
+    : { value: new Map([...verdicts.value, ...keyCreatingVerdicts.value]) }
 }
 
 function buildProbes(options: PermissionProbeOptions): ReadonlyMap<string, readonly string[]> {

@@ -18,11 +18,14 @@ import { requiredCommands, ACL_REQUIREMENTS } from './requirements.js'
 import { collectReplicaFacts } from './replica.js'
 import { probeScripting, probePermissions, probeWrite, type PermissionReport } from './permissions.js'
 
-/** Specifies which primary to probe, and for which kinds of object. */
+/** Specifies which primary to probe, and for which kinds of lock or synchronizer. */
 export interface PrimaryProbeOptions {
   readonly address: string
   readonly objects: readonly ObjectKind[]
-  /** An unused name in this primary's slots for probing permissions, or undefined if none was found. */
+  /**
+   * An unused lock name on which to probe permissions. It hashes to one of this primary's slots. Undefined if
+   * no such name was found.
+   */
   readonly name: string | undefined
   readonly timeoutMs: number
   readonly clock: Clock
@@ -32,8 +35,8 @@ export interface PrimaryProbeOptions {
   readonly sharded: boolean
 }
 
-const SETTINGS = ['save', 'appendfsync', 'min-replicas-to-write', 'notify-keyspace-events'] as const
-/** The commands that every object needs in order to run its scripts. */
+const CONFIG_PARAMETERS = ['save', 'appendfsync', 'min-replicas-to-write', 'notify-keyspace-events'] as const
+/** The commands that every lock and synchronizer needs in order to run its scripts. */
 const SCRIPTING_COMMANDS = ['eval', 'evalsha'] as const
 
 /** Probes one primary, skipping all further queries if it does not answer the first. Never rejects. */
@@ -50,8 +53,8 @@ export async function collectPrimaryFacts(
     if (!(error instanceof AdapterError) || error.kind !== 'refused')
       return { address, down: messageOf(error) }
   }
-  const reading = await readClock(query, clock)
-  const facts = await queryFacts(query, options, reading)
+  const clockReading = await readClock(query, clock)
+  const facts = await queryFacts(query, options, clockReading)
   const replicas = 'value' in facts.info ? await collectReplicaFacts(adapter, facts.info.value, options) : []
   return { ...facts, replicas }
 }
@@ -66,19 +69,21 @@ async function queryFacts(
   const { address, objects, name, database } = options
   const [info, settings, unknownCommands, user, scripts, wait, selected, sharded, cluster] =
     await Promise.all([
-      query('INFO').then(toFields),
+      query('INFO').then(toInfoFields),
       Promise.all(
-        SETTINGS.map(async (setting) => [setting, toSetting(await query('CONFIG', 'GET', setting))] as const),
+        CONFIG_PARAMETERS.map(
+          async (setting) => [setting, toConfigValue(await query('CONFIG', 'GET', setting))] as const,
+        ),
       ),
       findUnknownCommands(query, objects),
       query('ACL', 'WHOAMI'),
       probeScripting(query),
-      query('WAIT', '0', '1').then(toSuccess),
+      query('WAIT', '0', '1').then(discardReplyValue),
       // Test SELECT explicitly. If the user may not run it, the client may have stayed in database 0 without
       // reporting an error.
-      database === 0 ? ({ value: true } as const) : query('SELECT', String(database)).then(toSuccess),
+      database === 0 ? ({ value: true } as const) : query('SELECT', String(database)).then(discardReplyValue),
       query(...SHARDED_PUBSUB_PROBE),
-      query('CLUSTER', 'INFO').then(toFields),
+      query('CLUSTER', 'INFO').then(toInfoFields),
     ])
   const permissions =
     'why' in scripts || name === undefined
@@ -124,9 +129,9 @@ function mergeMissingCommands(
   permissions: ProbeResult<PermissionReport>,
 ): PrimaryFacts['missingCommands'] {
   if ('why' in unknownCommands && 'why' in permissions) return unknownCommands
-  const missingInProbes = 'value' in permissions ? permissions.value.missingCommands : []
+  const commandsMissingInProbes = 'value' in permissions ? permissions.value.missingCommands : []
   const missingCommands = new Set(
-    ['value' in unknownCommands ? unknownCommands.value : [], missingInProbes].flat(),
+    ['value' in unknownCommands ? unknownCommands.value : [], commandsMissingInProbes].flat(),
   )
   return {
     value: new Map([...missingCommands].map((command) => [command, objectsRequiring(command, objects)])),
@@ -142,19 +147,19 @@ function objectsRequiring(command: string, objects: readonly ObjectKind[]): read
   return dependentObjects.length > 0 ? dependentObjects : objects
 }
 
-function toFields(reply: ProbeResult<RawReply>): ProbeResult<InfoFields> {
+function toInfoFields(reply: ProbeResult<RawReply>): ProbeResult<InfoFields> {
   if ('why' in reply) return reply
   const value = parseInfoFields(reply.value)
   return value.size === 0 ? { why: 'the reply contains no fields' } : { value }
 }
 
-function toSetting(reply: ProbeResult<RawReply>): ProbeResult<string> {
+function toConfigValue(reply: ProbeResult<RawReply>): ProbeResult<string> {
   if ('why' in reply) return reply
   const value = parseConfigValue(reply.value)
   return value === undefined ? { why: 'the server has no such setting' } : { value }
 }
 
-function toSuccess(reply: ProbeResult<RawReply>): ProbeResult<true> {
+function discardReplyValue(reply: ProbeResult<RawReply>): ProbeResult<true> {
   return 'why' in reply ? reply : { value: true }
 }
 

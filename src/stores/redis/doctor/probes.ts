@@ -7,8 +7,8 @@
 const KEY_CREATING_COMMANDS: ReadonlySet<string> = new Set(['incr', 'decr', 'rpush', 'sadd'])
 
 /**
- * The arguments that follow the key in each probe. For write commands they are chosen so that the write fails
- * or has no effect.
+ * For each command, the arguments to pass after the key when testing whether the ACL allows the command. For
+ * write commands they are chosen so that the write fails or has no effect.
  */
 const ARGS_AFTER_KEY: Readonly<Record<string, readonly string[]>> = {
   decrby: ['none'],

@@ -34,12 +34,12 @@ export async function countProxiedShards(
     // Make a single call before the parallel ones. If the server refuses the script, it then logs only one
     // refusal.
     await serverOf(names)
-    return sizeIfSeveral(new Set(await Promise.all(names.map((name) => serverOf([name])))))
+    return serverCountIfSeveral(new Set(await Promise.all(names.map((name) => serverOf([name])))))
   } catch {
     return undefined
   }
 }
 
-function sizeIfSeveral({ size }: ReadonlySet<string>): number | undefined {
+function serverCountIfSeveral({ size }: ReadonlySet<string>): number | undefined {
   return size > 1 ? size : undefined
 }

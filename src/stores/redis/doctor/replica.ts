@@ -39,8 +39,8 @@ async function probeReplica(
   )
   try {
     await withReplyTimeout(timeoutMs, connection.ready)
-    const reading = await readClock(query, clock)
-    return { address, clock: reading, priority: await readPriority(query) }
+    const clockReading = await readClock(query, clock)
+    return { address, clock: clockReading, priority: await readPriority(query) }
   } catch (error) {
     const failure = { why: messageOf(error) }
     return { address, clock: failure, priority: failure }

@@ -1,6 +1,6 @@
 /**
- * The commands, keys and channels that each kind of object needs in an ACL. A test compares them with the
- * scripts.
+ * The commands, keys and channels that an ACL must allow for each kind of lock or synchronizer. A test
+ * compares these lists with the Lua scripts.
  */
 import type { ObjectKind } from '../../../engine/facts.js'
 import {
@@ -30,17 +30,17 @@ export interface DerivedName {
   readonly forName: (name: string) => string
 }
 
-/** The ACL permissions that one kind of object requires. */
+/** The ACL permissions that one kind of lock or synchronizer requires. */
 export interface AclRequirements {
-  /** The commands that the object's scripts call. */
+  /** The Redis commands that the Lua scripts of this lock or synchronizer call. */
   readonly commands: readonly string[]
   readonly keys: readonly DerivedName[]
   readonly channels: readonly DerivedName[]
 }
 
 /**
- * The text that reports show in place of the ACL pattern for the application's lock names, which Holdfast
- * does not know.
+ * A placeholder in the doctor's suggested ACL rules. It stands for the key pattern of the application's lock
+ * names, which Holdfast does not know.
  */
 export const USER_NAMES_PLACEHOLDER = '<your names>'
 
@@ -69,7 +69,7 @@ const LOCK_REQUIREMENTS: AclRequirements = {
   channels: [LOCK_CHANNEL],
 }
 
-/** The ACL requirements of each kind of object, keyed by the name of its factory method. */
+/** The ACL requirements of each kind of lock or synchronizer, keyed by the name of its factory method. */
 export const ACL_REQUIREMENTS: Readonly<Record<ObjectKind, AclRequirements>> = {
   lock: LOCK_REQUIREMENTS,
   multiLock: LOCK_REQUIREMENTS,
@@ -156,9 +156,9 @@ export const ACL_REQUIREMENTS: Readonly<Record<ObjectKind, AclRequirements>> = {
   redisGuard: { commands: commandList('hdel hexists hget hlen hset'), keys: [], channels: [] },
 }
 
-/** Returns the commands that these kinds of object require, without duplicates. */
+/** Returns the commands that the given kinds of lock or synchronizer require, without duplicates. */
 export function requiredCommands(objects: readonly ObjectKind[]): readonly string[] {
-  return [...new Set(objects.flatMap((object) => ACL_REQUIREMENTS[object].commands))]
+  return [...new Set(objects.flatMap((objectKind) => ACL_REQUIREMENTS[objectKind].commands))]
 }
 
 function commandList(text: string): readonly string[] {

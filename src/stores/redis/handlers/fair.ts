@@ -72,13 +72,13 @@ export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], tru
     }
     const pendingReply = runner.send(scripts.fairRelease, args, delivery)
     if (!runner.cluster) return pendingReply
-    // The fair release script names the queue keys, which do not exist if there are no waiters. During slot
-    // migration the server rejects a script with missing keys. The fallback releases the lock as a plain
-    // lock, whose channel fair waiters also subscribe to.
-    const release = (fallback: TombstoneArgs): Promise<ReleaseReply> =>
+    // During slot migration the server rejects the fair release script if the queue keys are missing, as they
+    // are when there are no waiters. The fallback uses the release script of the non-fair lock. That script
+    // still wakes fair waiters, because they subscribe to its channel too.
+    const release = (fallbackTombstoneArgs: TombstoneArgs): Promise<ReleaseReply> =>
       runner.send(
         scripts.lockRelease,
-        { ...publishArgs(name, runner), lock: name, owner, keepMs, ...fallback },
+        { ...publishArgs(name, runner), lock: name, owner, keepMs, ...fallbackTombstoneArgs },
         delivery,
       )
     return pendingReply.catch((error: unknown) =>
@@ -105,8 +105,8 @@ export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], tru
 }
 
 /**
- * Returns a key that a script may use for temporary data. It is the tombstone key of an owner named `spare`;
- * no real owner has that name.
+ * Returns a key that a script may use for temporary data. The key has the format of a tombstone key, with
+ * `spare` as the owner id. No real owner has that id.
  */
 function scratchKey(name: string): string {
   return lockTombstoneKey(name, 'spare')

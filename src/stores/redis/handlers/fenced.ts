@@ -22,10 +22,19 @@ export const fencedHandlers: Handlers<FencedOperation, [ScriptRunner, Delivery],
   ) => {
     // A re-entry needs no tombstone or reservation key, so pass the lock's own key in their place. Those keys
     // are usually missing, and during slot migration the server rejects a script that names a missing key.
-    const tombstone = count > 1 ? name : lockTombstoneKey(name, owner)
+    const tombstoneKey = count > 1 ? name : lockTombstoneKey(name, owner)
     const reservation = count > 1 ? name : reservationKey('lock', name)
-    const token = fencingTokenKey(name)
-    const args = { lock: name, tombstone, token, reservation, owner, count, leaseMs, waitedMs }
+    const tokenKey = fencingTokenKey(name)
+    const args = {
+      lock: name,
+      tombstone: tombstoneKey,
+      token: tokenKey,
+      reservation,
+      owner,
+      count,
+      leaseMs,
+      waitedMs,
+    }
     const attempt = runner.send(scripts.fencedAcquire, args, delivery)
     const inspect = (): Promise<InspectReply> => inspectLock(name, runner)
     const reply = await (count > 1 ? attempt : withBusyFallback(attempt, runner, { owner, inspect }))

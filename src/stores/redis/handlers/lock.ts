@@ -46,7 +46,8 @@ export const lockHandlers: Handlers<LockOperation, [ScriptRunner, Delivery], tru
     return runner.send(scripts.lockPass, args, delivery)
   },
   'lock.release': ({ name, owner, keepMs, tombstoneMs }, runner, delivery) => {
-    // Avoid object spread here: it takes as long as the rest of a release.
+    // Do not use object spread to build the arguments. It would take as much time as all the other JavaScript
+    // code of a release.
     const release = ({ tombstone, tombstoneMs }: TombstoneArgs): Promise<ReleaseReply> => {
       const [channel, publish] = [lockChannel(name), runner.publish]
       const args = { lock: name, tombstone, owner, channel, publish, keepMs, tombstoneMs }
@@ -84,14 +85,17 @@ export const spinHandlers: Handlers<SpinOperation, [ScriptRunner, Delivery], tru
     runner.send(scripts.spinForce, { lock: name, owners }, delivery),
 }
 
-/** The handler that creates, refreshes or removes the reservation of any kind of object. */
+/**
+ * The handler that creates, refreshes or removes a reservation, which gives a long-waiting caller priority
+ * for a lock or semaphore.
+ */
 export const reservationHandlers: Handlers<ReservationSet, [ScriptRunner, Delivery], true> = {
   'reservation.set': async ({ family, name, ...options }, runner, delivery) => {
     const script = family === 'mutex' || family === 'semaphore' ? scripts.mutexReserve : scripts.lockReserve
-    const target = { reservation: reservationKey(family, name), channel: channelOf({ family, name }) }
+    const keyAndChannel = { reservation: reservationKey(family, name), channel: channelOf({ family, name }) }
     const reply = await runner
       .routedTo(name)
-      .send(script, { ...target, ...options, publish: runner.publish }, delivery)
+      .send(script, { ...keyAndChannel, ...options, publish: runner.publish }, delivery)
     return reply.outcome === 'foreign' ? { outcome: 'theirs' } : reply
   },
 }

@@ -82,12 +82,16 @@ function releaseNatively(
   runner: ScriptRunner,
   delivery: Delivery,
 ): Promise<NativeResult | undefined> | undefined {
-  const expected = { key: name, value: owner }
+  const expectedEntry = { key: name, value: owner }
   const message = publishCommand(name, runner)
-  if (keepMs === 0) return runner.nativeCommands.delete(expected, message, delivery)
+  if (keepMs === 0) return runner.nativeCommands.delete(expectedEntry, message, delivery)
   // Keep the mutex taken for the rest of its minimum hold time by storing the placeholder owner `<owner>:0`,
   // as mutex/release.lua does.
-  return runner.nativeCommands.set(expected, { value: `${owner}:0`, ttlMs: keepMs }, { message, delivery })
+  return runner.nativeCommands.set(
+    expectedEntry,
+    { value: `${owner}:0`, ttlMs: keepMs },
+    { message, delivery },
+  )
 }
 
 function publishCommand(name: string, runner: ScriptRunner): readonly string[] {

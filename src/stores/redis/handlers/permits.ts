@@ -42,8 +42,8 @@ export const permitsHandlers: Handlers<PermitsOperation, [ScriptRunner, Delivery
     return releaseWithFallback(tombstoneArgs, release, { objectKey: name, runner, delivery })
   },
   'permits.renew': ({ holds, ttlMs }, runner, delivery) => {
-    const leases = holds.map(({ name }) => permitLeasesKey(name))
-    const args = { leases, nowMs: runner.now(), ttlMs, owners: holds.map(ownerOf) }
+    const leasesKeys = holds.map(({ name }) => permitLeasesKey(name))
+    const args = { leases: leasesKeys, nowMs: runner.now(), ttlMs, owners: holds.map(ownerOf) }
     return runner
       .routedTo(holds[0]?.name ?? '')
       .send(scripts.permitsRenew, args, delivery)
@@ -93,8 +93,8 @@ function publishArgs(
 }
 
 /**
- * Returns an owner's tombstone key. The owner is a comma-separated list of permit ids, and the key is named
- * after the first id.
+ * Returns the key of the tombstone that marks a group of permits as released. For permits, `owner` is the
+ * comma-separated list of their ids. The key is named after the first id.
  */
 function ownerTombstoneKey(name: string, owner: string): string {
   const [firstId = ''] = owner.split(',', 1)

@@ -11,9 +11,9 @@ export interface ScriptRunner {
   readonly cluster: boolean
   /** The command with which scripts publish: PUBLISH or SPUBLISH. */
   readonly publish: string
-  /** Native commands that replace some scripts on newer servers. */
+  /** Sends the built-in Redis commands that newer servers offer as a replacement for some scripts. */
   readonly nativeCommands: NativeCommands
-  /** Decides which names may share a script call. */
+  /** Determines which locks are on the same server, so that one script call can operate on all of them. */
   readonly topology: Topology
   /**
    * Returns the client's wall clock in whole epoch milliseconds, for times that are compared between
@@ -37,8 +37,8 @@ export interface ScriptRunner {
 }
 
 /**
- * The wait time to send for a request that reservations must not block. A reservation blocks only callers
- * that have waited less than the reserver, and no waiter can have waited this long.
+ * The `waitedMs` value for an acquire that must ignore reservations. A long-waiting caller can reserve a
+ * lock, which blocks all callers that have waited less. No caller can have waited longer than this value.
  */
 export const IGNORE_RESERVATIONS: number = Number.MAX_SAFE_INTEGER
 
@@ -58,12 +58,18 @@ export function toRenewReply(reply: { readonly results: readonly number[] } | Wr
   return { results: reply.results.map((result) => RENEW_RESULTS[result] ?? 'taken') }
 }
 
-/** Returns the name of the held object. Passing it to `map` avoids creating a closure for each renewal. */
+/**
+ * Returns the name of a held lock or semaphore. It is a named function so that renewals can pass it to `map`
+ * without allocating a closure.
+ */
 export function nameOf(hold: HoldId): string {
   return hold.name
 }
 
-/** Returns a hold's owner. Passing it to `map` avoids creating a closure for each renewal. */
+/**
+ * Returns the owner of a held lock or semaphore. It is a named function so that renewals can pass it to `map`
+ * without allocating a closure.
+ */
 export function ownerOf(hold: HoldId): string {
   return hold.owner
 }

@@ -16,7 +16,10 @@ export const serverHandlers: Handlers<ServerOperation, [ScriptRunner, Delivery],
   },
 }
 
-/** The handlers for presence records. They use plain commands, since no script touches these keys. */
+/**
+ * The handlers for presence records, which describe the processes that use Holdfast. They use plain commands,
+ * since no script accesses these keys.
+ */
 export const presenceHandlers: Handlers<PresenceOperation, [ScriptRunner, Delivery], true> = {
   'presence.write': async ({ client, record, ttlMs }, runner, delivery) => {
     const key = presenceKey(client)

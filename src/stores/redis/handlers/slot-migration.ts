@@ -15,11 +15,17 @@ import type { ScriptRunner } from './script-runner.js'
 /** The arguments that tell a release script which tombstone to write. */
 export interface TombstoneArgs {
   readonly tombstone: string
-  /** The tombstone's TTL. If it is 0, no tombstone is written and `tombstone` is the object's own key. */
+  /**
+   * The tombstone's TTL in ms. If it is 0, no tombstone is written, and `tombstone` is set to the lock's own
+   * key as a placeholder.
+   */
   readonly tombstoneMs: number
 }
 
-/** The key of the object being released, and the runner and delivery of the release. */
+/**
+ * The context of a release: the key of the lock or semaphore, the runner that sends the script, and the
+ * `delivery` object that tracks whether it was sent.
+ */
 export interface ReleaseContext {
   readonly objectKey: string
   readonly runner: ScriptRunner
@@ -31,7 +37,10 @@ export function tombstoneArgsFor(name: string, owner: string, tombstoneMs: numbe
   return { tombstone: tombstoneMs === 0 ? name : lockTombstoneKey(name, owner), tombstoneMs }
 }
 
-/** Releases an owner and writes its tombstone in one script, or in two if the slot is migrating. */
+/**
+ * Releases a lock and writes the owner's tombstone. This takes one script, or two while the lock's slot is
+ * migrating.
+ */
 export function releaseWithFallback<R>(
   tombstoneArgs: TombstoneArgs,
   release: (tombstoneArgs: TombstoneArgs) => Promise<R>,
@@ -45,7 +54,8 @@ export function releaseWithFallback<R>(
 }
 
 /**
- * Retries a failed release as two single-key scripts: the tombstone, then the release.
+ * Retries a release that failed because its slot is migrating. The retry uses two single-key scripts: the
+ * first writes the tombstone, and the second releases the lock.
  *
  * @throws the original error, unless slot migration caused it
  */
@@ -83,8 +93,8 @@ export function withBusyFallback<R>(
   if (!runner.cluster) return attempt
   return attempt.catch(async (error: unknown) => {
     if (!isSlotMigrationError(error, runner)) throw error
-    // Ignore an error from the inspection: only the acquire's error says whether the acquire may have been
-    // applied.
+    // If the inspection fails, throw the acquire's error instead of the inspection's. Only the acquire's
+    // error shows whether the server may have granted the lock.
     const state = await inspect().catch(() => undefined)
     if (state?.outcome !== 'held' || state.holders.has(owner)) throw error
     const [holder = ''] = state.holders.keys()

@@ -1,7 +1,7 @@
 /**
- * Wrappers for operations on several names. Callers group names by `Engine.batchKey`, whose result may change
- * before the operation is sent. Each wrapper checks the group again, and splits it if its keys may be on
- * different servers.
+ * Wrappers for operations on several locks or keys. One script call can cover only keys on the same server,
+ * so callers group the names by `Engine.batchKey`. The topology may change before the operation is sent. Each
+ * wrapper therefore checks the names again, and sends one call per name if they may be on different servers.
  */
 import { newDelivery, recordNoEffect, recordAtMostOnce, type Delivery } from '../../../engine/delivery.js'
 import { EngineError, abandonedError } from '../../../engine/engine.js'
@@ -37,7 +37,10 @@ export function splitRenewal<O extends { readonly holds: readonly HoldId[] }>(
 
 type MultiHandlers = Handlers<MultiOperation, [ScriptRunner, Delivery], true>
 
-/** Wraps the multi lock handlers so that locks that may be on different servers are sent separately. */
+/**
+ * Wraps the handlers that acquire and release several locks at once. If the locks may be on different
+ * servers, the wrapper sends a separate script call for each lock.
+ */
 export function splitMulti({
   'multi.acquire': acquire,
   'multi.release': release,
@@ -51,8 +54,9 @@ export function splitMulti({
           const replies = operation.names.map((name) =>
             acquire({ ...operation, names: [name] }, runner, delivery),
           )
-          // If one lock was not granted, the others may still have been. `awaitAll` sets
-          // `delivery.atMostOnce` to false, which makes the caller release all the locks.
+          // If one lock was not granted, the others may still have been granted. The caller then releases all
+          // of the locks, because `awaitAll` has set `delivery.atMostOnce` to false to mark the result as
+          // uncertain.
           for (const [index, reply] of (await awaitAll(replies, delivery)).entries())
             if (reply.outcome !== 'granted') return { ...reply, index }
           return { outcome: 'granted' }

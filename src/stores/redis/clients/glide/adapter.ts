@@ -47,8 +47,8 @@ const PROBE_INTERVAL_MS = 100
 /** How long a query may go unanswered before the adapter opens a test connection to find out why. */
 const DIAGNOSE_AFTER_MS = 300
 /**
- * How long cached facts about the server stay valid. They must expire because valkey-glide does not report
- * reconnects.
+ * How long cached information about the server stays valid. A reconnect may lead to a different server, and
+ * valkey-glide does not report reconnects, so the cache has to expire.
  */
 const SERVER_GENERATION_TTL_MS = 5_000
 const UNROUTED_OPTIONS = { decoder: BYTES_DECODER } as const
@@ -170,10 +170,10 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     const send = (): Promise<RawReply> => runCommand(this, { args, key }, delivery)
     const pendingReply = this.#lastCommandByKey.get(key)?.then(send, send) ?? send()
     this.#lastCommandByKey.set(key, pendingReply)
-    const forget = (): void => {
+    const forgetLastCommand = (): void => {
       if (this.#lastCommandByKey.get(key) === pendingReply) this.#lastCommandByKey.delete(key)
     }
-    pendingReply.then(forget, forget)
+    pendingReply.then(forgetLastCommand, forgetLastCommand)
     return pendingReply
   }
 
@@ -194,8 +194,9 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     try {
       return await this.#query(command, route)
     } catch (error) {
-      // The primary may have been replaced. valkey-glide discovers a new primary only from a MOVED reply, and
-      // only a command with a key can cause that reply.
+      // The connection error may be due to a failover, so send EXISTS to make the client find the new
+      // primary. valkey-glide learns of a new primary only from a MOVED reply, which requires a command with
+      // a key.
       if (key !== undefined && this.cluster && error instanceof AdapterError && error.kind === 'connection')
         this.#call(route, ['EXISTS', key]).catch(() => undefined)
       throw error
@@ -203,7 +204,7 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
   }
 
   primaries(): readonly string[] {
-    const addresses = this.#slotMap?.addresses ?? this.#addressIfOnlyOne()
+    const addresses = this.#slotMap?.addresses ?? this.#soleConfiguredAddress()
     return addresses.length === 0 ? [''] : addresses
   }
 
@@ -264,7 +265,7 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     duplicateClient(this.#client).then(
       (client) => {
         if (this.#closed) client.close()
-        else this.#replace(client)
+        else this.#replaceClient(client)
       },
       (error: unknown) => {
         this.#errorTracker.record(error)
@@ -287,11 +288,11 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     return Promise.resolve()
   }
 
-  #replace(client: GlideClient): void {
-    const previous = this.#client
+  #replaceClient(client: GlideClient): void {
+    const previousClient = this.#client
     this.#client = client
     this.#serverGenerationEndMs = -Infinity
-    previous.close()
+    previousClient.close()
   }
 
   #primaryLocator(): PrimaryLocator {
@@ -363,7 +364,7 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     }
   }
 
-  #addressIfOnlyOne(): readonly string[] {
+  #soleConfiguredAddress(): readonly string[] {
     const addresses = addressesOf(this.#client.config ?? { addresses: [] })
     return addresses.length === 1 ? addresses.map(([host, port]) => `${host}:${String(port)}`) : []
   }
@@ -442,6 +443,6 @@ function routeByAddress(address: string): GlideRoute {
 }
 
 function shuffled<T>(list: readonly T[]): readonly T[] {
-  const ranked = list.map((item) => ({ item, rank: Math.random() }))
-  return ranked.sort((a, b) => a.rank - b.rank).map(({ item }) => item)
+  const itemsWithRandomRank = list.map((item) => ({ item, rank: Math.random() }))
+  return itemsWithRandomRank.sort((a, b) => a.rank - b.rank).map(({ item }) => item)
 }

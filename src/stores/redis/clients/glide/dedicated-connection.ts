@@ -115,9 +115,9 @@ export class GlideConnection {
 
   async #open(resolveTarget: () => Promise<GlideTarget>): Promise<void> {
     const { config, candidates } = await resolveTarget()
-    const queue = [...candidates.addresses]
+    const addressesToTry = [...candidates.addresses]
     let failure: unknown
-    for (const address of queue) {
+    for (const address of addressesToTry) {
       try {
         const connection = await this.#connectTo(config, address)
         const primary = await queryPrimary(connection, candidates)
@@ -127,9 +127,9 @@ export class GlideConnection {
         }
         if (
           candidates.discovery === 'role-and-primary' &&
-          !queue.some((known) => isSameAddress(known, primary))
+          !addressesToTry.some((queuedAddress) => isSameAddress(queuedAddress, primary))
         )
-          queue.push(primary)
+          addressesToTry.push(primary)
       } catch (error) {
         failure = error
       }
@@ -197,8 +197,8 @@ function ignoreErrorReply(error: unknown): void {
 }
 
 /**
- * Returns the address of a replica's primary. Returns undefined if the server is a primary or discovery is
- * off.
+ * Queries whether the server is a replica, and if so returns the address of its primary. Returns undefined if
+ * the server is a primary, or if `discovery` is `none`.
  */
 async function queryPrimary(
   connection: RespConnection,
@@ -227,10 +227,10 @@ function endpointOf(config: GlideConfig, [host, port]: HostPort): RespEndpoint {
  * undefined before Node.js 22.15.
  */
 function trustedCertificates(): string[] | undefined {
-  const certificates: unknown = Reflect.get(tls, 'getCACertificates')
-  if (typeof certificates !== 'function') return undefined
-  const list = certificates as (type: 'system' | 'default') => string[]
-  return [...list('default'), ...list('system')]
+  const getCACertificates: unknown = Reflect.get(tls, 'getCACertificates')
+  if (typeof getCACertificates !== 'function') return undefined
+  const listCertificates = getCACertificates as (type: 'system' | 'default') => string[]
+  return [...listCertificates('default'), ...listCertificates('system')]
 }
 
 function isSameAddress([host, port]: HostPort, otherAddress: HostPort): boolean {

@@ -16,8 +16,8 @@ const REPLY_CODES: ReadonlyMap<string, string> = new Map([
   ['PermissionDenied', 'NOPERM'],
   ['ExecAbortError', 'EXECABORT'],
 ])
-const NAMED_REPLY = /^An error was signalled by the server: - (\w+): /
-const CODED_REPLY = /^([A-Z][A-Z0-9]*): /
+const ERROR_NAME_PREFIX = /^An error was signalled by the server: - (\w+): /
+const ERROR_CODE_PREFIX = /^([A-Z][A-Z0-9]*): /
 /** Matches the error kind that valkey-glide appends to its own messages. */
 const KIND_SUFFIX = /- [A-Z]\w+$/
 const SERVER_ERROR_NAMES: ReadonlySet<string> = new Set(['RequestError', 'ExecAbortError'])
@@ -34,10 +34,12 @@ const CONNECTION_ERROR_NAMES: ReadonlySet<string> = new Set([
 export function glideErrorMessage({ name, message }: Error): string | undefined {
   if (!SERVER_ERROR_NAMES.has(name))
     return name === 'CircuitBreakerError' ? message.replace(KIND_SUFFIX, '') : undefined
-  const [start, kind] = NAMED_REPLY.exec(message) ?? []
+  const [start, kind] = ERROR_NAME_PREFIX.exec(message) ?? []
   if (start !== undefined && kind !== undefined)
     return `${REPLY_CODES.get(kind) ?? 'ERR'} ${message.slice(start.length)}`
-  return CODED_REPLY.test(message) ? message.replace(CODED_REPLY, '$1 ') : message.replace(KIND_SUFFIX, '')
+  return ERROR_CODE_PREFIX.test(message)
+    ? message.replace(ERROR_CODE_PREFIX, '$1 ')
+    : message.replace(KIND_SUFFIX, '')
 }
 
 /**

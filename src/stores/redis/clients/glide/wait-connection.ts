@@ -38,7 +38,7 @@ export class GlideWaitConnection implements WaitConnection {
     return normalise(reply)
   }
 
-  /** Closes the connection, so that its replacement looks up the primary again. */
+  /** Closes the connection after a READONLY reply. The next connection then looks up the current primary. */
   onReadonly(): void {
     this.close()
   }

@@ -52,7 +52,7 @@ const CLOSING_STATUSES: ReadonlySet<string> = new Set(['reconnecting', 'disconne
  */
 const RECONNECT_EVENTS = ['ready']
 const END_EVENTS = ['end']
-const ENDED = { status: 'end' } as const
+const ENDED_CLIENT_STATE = { status: 'end' } as const
 
 const ignore = (): void => undefined
 
@@ -99,8 +99,8 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
     if (client.status === 'ready') this.#errorTracker.markReady()
     this.#reconnectLimiter = new ReconnectLimiter(now)
     this.#prober = proberOf(client, {
-      // The ioredis ready check sends INFO, which some proxies do not support. The server can be such a proxy
-      // only if the ready check is disabled.
+      // The ready check of ioredis sends INFO, which some proxies do not support. If the check is enabled, a
+      // successful connection therefore proves that the server is not such a proxy.
       minimalHandshake: options.enableReadyCheck === false,
       openConnection: () => ioredisWaitSource(client, now).open(''),
     })
@@ -238,9 +238,9 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
     selectNode: (sender: IoredisClient) => IoredisClient,
   ): Promise<RawReply> {
     const [name = '', ...args] = command
-    const send = (untested: boolean): Promise<RawReply> =>
+    const send = (mayCloseConnection: boolean): Promise<RawReply> =>
       this.#sendQuery(() =>
-        untested
+        mayCloseConnection
           ? sendOnce(this.#requireSender(), command)
           : selectNode(this.#requireSender()).call(name, ...args),
       )
@@ -252,20 +252,20 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
       return normalise(await send())
     } catch (error) {
       const failure = toAdapterError({ error, sameConnection: false, cluster: this.cluster })
-      // The primary may have been replaced, and nothing else would refresh the slot map.
+      // A connection error may be due to a failover. Refresh the slot map, because ioredis would not.
       if (failure.kind === 'connection') this.#client.refreshSlotsCache?.()
       throw failure
     }
   }
 
   /**
-   * Returns the light command class, which bypasses automatic pipelining, or undefined to use the client's
-   * regular methods.
+   * Returns the `LightCommand` class if the next script should bypass the automatic pipelining of ioredis.
+   * Returns undefined if the client's regular methods should be used.
    *
-   * Automatic pipelining has only one pipeline in flight, so client and server take turns being idle. It is
-   * still used while the user has commands queued, because a release must not overtake the write that it
-   * protects. It is also used in a cluster, where each node gets few commands at a time and pipelining pays
-   * off.
+   * Bypassing is faster, because automatic pipelining keeps only one pipeline in flight, so the client and
+   * the server wait for each other. There are two exceptions. While the application has commands queued, a
+   * release must not overtake the writes that the lock protects. In a cluster, each node gets few commands at
+   * a time, and pipelining is faster.
    */
   #commandClassFor(sender: IoredisClient): CommandClass | undefined {
     if (this.cluster || (sender.options.enableAutoPipelining === true && sender.autoPipelineQueueSize !== 0))
@@ -318,7 +318,8 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
   }
 
   #openSender(): void {
-    if (readinessOf(this.#client) === 'closed' || (this.#sender ?? ENDED).status !== 'end') return
+    if (readinessOf(this.#client) === 'closed' || (this.#sender ?? ENDED_CLIENT_STATE).status !== 'end')
+      return
     this.#closeSender()
     const sender = duplicateWithoutPrefix(this.#client, this.cluster)
     sender.on('error', (error: unknown) => this.#errorTracker.record(error))
@@ -329,8 +330,8 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
   }
 
   /**
-   * Called when the copy of the client that has no key prefix becomes ready. The ready watcher listens only
-   * to the user's client, so it has to be notified here.
+   * Notifies the ready watcher when `#sender` becomes ready. If the user's client has a key prefix, `#sender`
+   * is a separate copy of it, and the watcher does not receive the copy's events.
    */
   readonly #onSenderReady = (): void => {
     this.#readyWatcher.check()
@@ -344,18 +345,18 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
 
   #listen(onStateChange: () => void): () => void {
     const client = this.#client
-    const diagnoseIfHidden = (): void => {
+    const diagnoseIfErrorsAreHidden = (): void => {
       if (hidesErrors(client)) diagnoseClient(client, this.#errorTracker)
     }
     const failureEvent = this.cluster ? 'node error' : 'close'
     for (const event of ['ready', 'end']) client.on(event, onStateChange)
-    client.on(failureEvent, diagnoseIfHidden)
+    client.on(failureEvent, diagnoseIfErrorsAreHidden)
     // With Sentinels the client may stay in `connecting` forever without emitting a failure event.
-    const diagnoseTimer = systemClock.setTimer(diagnoseIfHidden, DIAGNOSE_AFTER_MS, false)
+    const diagnoseTimer = systemClock.setTimer(diagnoseIfErrorsAreHidden, DIAGNOSE_AFTER_MS, false)
     return () => {
       diagnoseTimer.cancel()
       for (const event of ['ready', 'end']) client.off(event, onStateChange)
-      client.off(failureEvent, diagnoseIfHidden)
+      client.off(failureEvent, diagnoseIfErrorsAreHidden)
     }
   }
 }

@@ -51,8 +51,8 @@ export interface IoredisClient {
   /** The number of commands queued for the next automatic pipeline. */
   readonly autoPipelineQueueSize?: number | undefined
   /**
-   * Creates the function that builds and sends the named command. The returned function can be called with
-   * any object as `this`.
+   * An ioredis method that creates the function for sending the named command. Holdfast calls that function
+   * with a stub as `this`, to obtain the command object without sending it.
    */
   createBuiltinCommand(command: string): {
     readonly string: (this: object, ...args: readonly unknown[]) => unknown

@@ -24,7 +24,7 @@ export interface IoredisModule {
   readonly Cluster: new (...args: readonly unknown[]) => ConnectableIoredis
 }
 
-const NO_CLUSTER_DATABASES =
+const NO_CLUSTER_DATABASES_MESSAGE =
   'ioredis supports only database 0 in a cluster: install redis or @valkey/valkey-glide to use another database'
 
 /**
@@ -62,7 +62,7 @@ async function connectAndPing(client: ConnectableIoredis, address: RedisAddress)
  * Holdfast command except WAIT, which runs on separate connections.
  */
 const SOCKET_TIMEOUT_OPTION = { socketTimeout: 10_000 } as const
-const HANDSHAKES = {
+const OPTIONS_BY_HANDSHAKE = {
   full: {},
   minimal: { protocol: 2, enableReadyCheck: false, disableClientInfo: true },
 } as const
@@ -75,30 +75,30 @@ function createClient(
   const { hosts, username, password, database: db, family, tlsProfile: profile } = address
   const options = tlsOptions(address.tls)
   const tls = options && { ...options, ...(profile !== undefined && { profile }) }
-  const common = {
+  const commonOptions = {
     ...SOCKET_TIMEOUT_OPTION,
-    ...HANDSHAKES[handshake],
+    ...OPTIONS_BY_HANDSHAKE[handshake],
     tls,
     ...(family !== undefined && { family }),
   }
   switch (address.kind) {
     case 'server':
-      return new Redis(address.url, { ...common, username, password, lazyConnect: true })
+      return new Redis(address.url, { ...commonOptions, username, password, lazyConnect: true })
     case 'socket':
-      return new Redis({ ...common, path: address.path, db, username, password, lazyConnect: true })
+      return new Redis({ ...commonOptions, path: address.path, db, username, password, lazyConnect: true })
     case 'sentinel': {
       const { name, sentinel } = address
-      const sentinels = { sentinels: hosts, sentinelUsername: sentinel.username, sentinelTLS: tls }
+      const sentinelOptions = { sentinels: hosts, sentinelUsername: sentinel.username, sentinelTLS: tls }
       const passwords = { password, sentinelPassword: sentinel.password }
-      const security = { enableTLSForSentinelMode: tls !== undefined }
+      const sentinelTlsOption = { enableTLSForSentinelMode: tls !== undefined }
       return new Redis({
-        ...{ ...sentinels, ...passwords, ...security, ...common },
+        ...{ ...sentinelOptions, ...passwords, ...sentinelTlsOption, ...commonOptions },
         ...{ name, db, username, lazyConnect: true },
       })
     }
     case 'cluster': {
-      if (address.database > 0) throw new UnsupportedAddressError(NO_CLUSTER_DATABASES)
-      const redisOptions = { ...common, username, password }
+      if (address.database > 0) throw new UnsupportedAddressError(NO_CLUSTER_DATABASES_MESSAGE)
+      const redisOptions = { ...commonOptions, username, password }
       if (tls === undefined) return new Cluster(hosts, { lazyConnect: true, redisOptions })
       const { dnsLookup, ...verification } = createSeedVerification()
       const nodeTls = { ...verification, ...tls }
@@ -140,14 +140,14 @@ function createSeedVerification(): SeedVerification {
       })
     },
     checkServerIdentity: (host: string, certificate: PeerCertificate) => {
-      // Compare both the host name and the IP address, because Node.js passes the host name here when SNI is
-      // used.
-      const isListed = [...ipByHostName].some(
-        (seed) =>
-          seed.includes(host) &&
-          seed.some((hostOrIp) => checkServerIdentity(hostOrIp, certificate) === undefined),
+      // Accept a certificate for either the host name or the IP address of the seed node. `host` can be
+      // either of the two, because Node.js passes the host name when SNI is used.
+      const matchesSeedHost = [...ipByHostName].some(
+        (seedNameAndIp) =>
+          seedNameAndIp.includes(host) &&
+          seedNameAndIp.some((hostOrIp) => checkServerIdentity(hostOrIp, certificate) === undefined),
       )
-      return isListed ? undefined : checkServerIdentity(host, certificate)
+      return matchesSeedHost ? undefined : checkServerIdentity(host, certificate)
     },
   }
 }

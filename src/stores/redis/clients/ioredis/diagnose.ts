@@ -3,7 +3,7 @@ import type { IoredisClient, IoredisOptions } from './client.js'
 import { NO_RECONNECT_OPTIONS } from './dedicated-connection.js'
 import type { LastErrorTracker } from '../shared/last-error.js'
 
-const MIN_INTERVAL_MS = 1_000
+const MIN_DIAGNOSIS_INTERVAL_MS = 1_000
 
 const lastDiagnosisAtMs = new WeakMap<IoredisClient, number>()
 
@@ -14,26 +14,34 @@ const lastDiagnosisAtMs = new WeakMap<IoredisClient, number>()
  */
 export function diagnoseClient(client: IoredisClient, tracker: LastErrorTracker): void {
   const nowMs = systemClock.now()
-  const original = client.nodes === undefined ? client : client.nodes()[0]
-  if (original === undefined || nowMs - (lastDiagnosisAtMs.get(client) ?? -Infinity) < MIN_INTERVAL_MS) return
+  const clientToCopy = client.nodes === undefined ? client : client.nodes()[0]
+  if (
+    clientToCopy === undefined ||
+    nowMs - (lastDiagnosisAtMs.get(client) ?? -Infinity) < MIN_DIAGNOSIS_INTERVAL_MS
+  )
+    return
   lastDiagnosisAtMs.set(client, nowMs)
-  const record = (error: unknown): void => {
+  const recordError = (error: unknown): void => {
     tracker.record(error)
   }
-  tryOnce(original.duplicate({ ...NO_RECONNECT_OPTIONS, sentinelRetryStrategy: null }), record)
-  const sentinel = firstSentinelOptions(client.options)
-  if (sentinel !== undefined) tryOnce(original.duplicate({ ...NO_RECONNECT_OPTIONS, ...sentinel }), record)
+  tryConnectOnce(
+    clientToCopy.duplicate({ ...NO_RECONNECT_OPTIONS, sentinelRetryStrategy: null }),
+    recordError,
+  )
+  const sentinelOptions = firstSentinelOptions(client.options)
+  if (sentinelOptions !== undefined)
+    tryConnectOnce(clientToCopy.duplicate({ ...NO_RECONNECT_OPTIONS, ...sentinelOptions }), recordError)
 }
 
-function tryOnce(attempt: IoredisClient, record: (error: unknown) => void): void {
-  attempt.on('sentinelError', record)
-  attempt.on('error', record)
-  setImmediate(() => attempt.stream?.unref?.())
-  attempt
+function tryConnectOnce(testClient: IoredisClient, record: (error: unknown) => void): void {
+  testClient.on('sentinelError', record)
+  testClient.on('error', record)
+  setImmediate(() => testClient.stream?.unref?.())
+  testClient
     .connect()
     .catch(record)
     .finally(() => {
-      attempt.disconnect()
+      testClient.disconnect()
     })
 }
 

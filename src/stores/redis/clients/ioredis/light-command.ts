@@ -42,15 +42,15 @@ const classesByPrototype = new WeakMap<object, CommandClass>()
 export function lightCommandClass(client: IoredisClient): CommandClass | undefined {
   // `showFriendlyErrorStack` needs the stack trace that only the real `Command` captures.
   if (client.isCluster === true || client.options.showFriendlyErrorStack === true) return undefined
-  const original = buildCommand(client, 'evalsha', ['', 0])
-  if (original === undefined || !hasKnownShape(original)) return undefined
-  const prototype = Object.getPrototypeOf(original) as IoredisCommand
+  const sampleCommand = buildCommand(client, 'evalsha', ['', 0])
+  if (sampleCommand === undefined || !hasKnownShape(sampleCommand)) return undefined
+  const prototype = Object.getPrototypeOf(sampleCommand) as IoredisCommand
   let LightClass = classesByPrototype.get(prototype)
   if (LightClass === undefined) {
     LightClass = defineLightCommand(prototype)
     classesByPrototype.set(prototype, LightClass)
   }
-  return serialisesIdentically(original, new LightClass('evalsha', ['', '0'], false) as IoredisCommand)
+  return serialisesIdentically(sampleCommand, new LightClass('evalsha', ['', '0'], false) as IoredisCommand)
     ? LightClass
     : undefined
 }
@@ -63,8 +63,8 @@ function hasKnownShape(command: IoredisCommand): boolean {
 }
 
 /** Whether an ioredis command and its `LightCommand` equivalent serialise to the same bytes. */
-function serialisesIdentically(original: IoredisCommand, light: IoredisCommand): boolean {
-  return String(original.toWritable(undefined)) === String(light.toWritable(undefined))
+function serialisesIdentically(original: IoredisCommand, lightCommand: IoredisCommand): boolean {
+  return String(original.toWritable(undefined)) === String(lightCommand.toWritable(undefined))
 }
 
 /**
@@ -76,9 +76,9 @@ export function buildCommand(
   name: string,
   args: readonly unknown[],
 ): IoredisCommand | undefined {
-  const interceptor = { options: {}, sendCommand: (built: unknown) => built }
+  const stubClient = { options: {}, sendCommand: (builtCommand: unknown) => builtCommand }
   try {
-    const command = client.createBuiltinCommand(name).string.call(interceptor, ...args)
+    const command = client.createBuiltinCommand(name).string.call(stubClient, ...args)
     return isCommand(command) ? command : undefined
   } catch {
     return undefined

@@ -13,11 +13,11 @@ export function sendOnce(client: IoredisClient, [name = '', ...args]: readonly s
   const command = buildCommand(client, name, args)
   if (command === undefined) return client.call(name, ...args)
   return new Promise((resolve, reject) => {
-    const stop = onClientEvents(client, CLOSE_EVENTS, () => {
-      stop()
+    const stopListening = onClientEvents(client, CLOSE_EVENTS, () => {
+      stopListening()
       Object.assign(command, { name: 'ping', args: [] })
       reject(new Error(`The connection closed before the reply to ${name}`))
     })
-    client.sendCommand(command).finally(stop).then(resolve, reject)
+    client.sendCommand(command).finally(stopListening).then(resolve, reject)
   })
 }

@@ -20,15 +20,15 @@ interface IoredisSettings {
 export function harmfulIoredisSettings(client: IoredisClient): readonly HarmfulClientSetting[] {
   const cluster = client.isCluster === true
   const options: IoredisSettings = client.options
-  const node: IoredisSettings = cluster ? (client.options.redisOptions ?? {}) : options
+  const nodeSettings: IoredisSettings = cluster ? (client.options.redisOptions ?? {}) : options
   const harmfulSettings: HarmfulClientSetting[] = []
   if (options.enableOfflineQueue !== false)
     harmfulSettings.push(
       harmfulSetting('offline-queue', 'enableOfflineQueue: true', 'enableOfflineQueue: false'),
     )
-  if (typeof node.commandTimeout !== 'number')
+  if (typeof nodeSettings.commandTimeout !== 'number')
     harmfulSettings.push(harmfulSetting('no-timeout', 'commandTimeout: none', 'commandTimeout: 5000'))
-  if (node.maxRetriesPerRequest === null)
+  if (nodeSettings.maxRetriesPerRequest === null)
     harmfulSettings.push(
       harmfulSetting('endless-retries', 'maxRetriesPerRequest: null', 'maxRetriesPerRequest: 1'),
     )

@@ -112,12 +112,12 @@ class IoredisUserSubscriber implements SubscriberConnection {
   }
 
   subscribe(channel: string, kind: ChannelKind): Promise<unknown> {
-    this.#namesOf(kind).add(channel)
+    this.#subscribedNamesOf(kind).add(channel)
     return subscribe(this.#client, channel, kind)
   }
 
   unsubscribe(channel: string, kind: ChannelKind): Promise<unknown> {
-    this.#namesOf(kind).delete(channel)
+    this.#subscribedNamesOf(kind).delete(channel)
     return unsubscribe(this.#client, channel, kind)
   }
 
@@ -135,7 +135,7 @@ class IoredisUserSubscriber implements SubscriberConnection {
     for (const pattern of this.#patterns) this.#client.punsubscribe(pattern).catch(() => undefined)
   }
 
-  #namesOf(kind: ChannelKind): Set<string> {
+  #subscribedNamesOf(kind: ChannelKind): Set<string> {
     return kind === 'channel' ? this.#channels : this.#patterns
   }
 

@@ -10,22 +10,22 @@ const DISCONNECTED_STATUSES: ReadonlySet<string> = new Set(['close', 'reconnecti
 
 /** Creates a {@link PrimaryLocator} based on the client's slot map. */
 export function ioredisPrimaryLocator(client: IoredisClient): PrimaryLocator {
-  const slots = fallbackSlotMap(client)
+  const slotMap = fallbackSlotMap(client)
   return {
     addressOf: (key) => addressOf(client, key),
     refresh: () => {
       client.refreshSlotsCache?.()
-      slots?.refresh()
+      slotMap?.refresh()
     },
-    ...(slots !== undefined && { load: () => slots.load() }),
+    ...(slotMap !== undefined && { load: () => slotMap.load() }),
   }
 }
 
 const slotMaps = new WeakMap<IoredisClient, SlotMap>()
 
 /**
- * Returns a slot map that Holdfast fetches itself, for a cluster client that does not expose its slot map.
- * Returns undefined for all other clients.
+ * Returns Holdfast's own slot map for a cluster client that does not expose one. Returns undefined for all
+ * other clients.
  */
 function fallbackSlotMap(client: IoredisClient): SlotMap | undefined {
   if (client.nodes === undefined || Array.isArray(client.slots)) return undefined
@@ -80,8 +80,8 @@ export function seedAddressOf(client: IoredisClient): string {
   return formatNodes(client.startupNodes ?? client.nodes().map(({ options }) => options))
 }
 
-function formatNodes(list: readonly unknown[]): string {
-  return list.map(formatNode).join(', ')
+function formatNodes(nodes: readonly unknown[]): string {
+  return nodes.map(formatNode).join(', ')
 }
 
 /** Formats a node given in any form that ioredis accepts: a URL, a port, or an object with host and port. */

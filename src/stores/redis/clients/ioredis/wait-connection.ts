@@ -5,7 +5,9 @@ import type { IoredisClient } from './client.js'
 import { duplicateForAddress, NO_RECONNECT_OPTIONS, connectDedicated } from './dedicated-connection.js'
 import { ioredisPrimaryLocator } from './topology.js'
 
-/** Returns the source from which a `WaitPool` opens connections with the settings of an ioredis client. */
+/**
+ * Returns the connection factory for a `WaitPool`. Its connections use the settings of the ioredis client.
+ */
 export function ioredisWaitSource(client: IoredisClient, now: () => number): WaitConnectionSource {
   return {
     ...ioredisPrimaryLocator(client),
@@ -56,7 +58,7 @@ class IoredisWaitConnection implements WaitConnection {
     return normalise(reply)
   }
 
-  /** Closes the connection, so that its replacement looks up the primary again. */
+  /** Closes the connection after a READONLY reply. The next connection then looks up the current primary. */
   onReadonly(): void {
     this.close()
   }
@@ -74,6 +76,7 @@ function duplicateForServer(client: IoredisClient, address: string): IoredisClie
 }
 
 function duplicateForPrimary(client: IoredisClient, address: string): IoredisClient {
-  const db = client.nodes === undefined ? { db: client.condition?.select ?? client.options.db ?? 0 } : {}
-  return duplicateForAddress(client, address, { ...WAIT_OPTIONS, ...db })
+  const databaseOption =
+    client.nodes === undefined ? { db: client.condition?.select ?? client.options.db ?? 0 } : {}
+  return duplicateForAddress(client, address, { ...WAIT_OPTIONS, ...databaseOption })
 }

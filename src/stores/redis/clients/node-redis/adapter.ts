@@ -49,7 +49,7 @@ const END_EVENTS = ['end']
  * re-emit them as `error`.
  */
 const NODE_ERROR_EVENTS = ['node-error', 'client-error']
-const NO_MAPPING = { typeMapping: undefined } as const
+const NO_TYPE_MAPPING = { typeMapping: undefined } as const
 const READY_POLL_MS = 50
 
 /** Sends one command. In a cluster, `firstKey` selects the node. */
@@ -89,14 +89,16 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
     this.#singleClient = isSingle(client) ? client : undefined
     this.#isPool = isPool(client)
     this.#errorTracker = errorTrackerOf(client, NODE_ERROR_EVENTS)
-    // A pool counts as ready as soon as it is open, before any of its clients has logged in.
+    // Do not treat a ready pool as proof that the password was accepted. A pool reports that it is ready as
+    // soon as it is open, before any of its clients has logged in.
     if (!this.#isPool && this.readiness === 'ready') this.#errorTracker.markReady()
     if (this.cluster) client.on('node-error', this.#onNodeError)
     this.#send = createSendFunction(client)
     this.#reconnectLimiter = new ReconnectLimiter(now)
     this.#prober = proberOf(client, {
-      // A client that sent CLIENT SETINFO on connecting cannot be behind a proxy that rejects the command. A
-      // pool does not expose the options of its clients, so assume that it did not send the command.
+      // Some proxies close the connection on unsupported commands such as CLIENT SETINFO. A client that sent
+      // this command while connecting cannot be behind such a proxy. A pool does not expose its clients'
+      // options, so assume that it may be behind one.
       minimalHandshake: this.#isPool || client.options?.disableClientInfo === true,
       openConnection: () => nodeRedisWaitSource(client, now).open(''),
     })
@@ -226,13 +228,17 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
     this.#reconnectLimiter.markOwned()
   }
 
-  /** Reconnects only a client that Holdfast created, because reconnecting rejects all pending commands. */
+  /**
+   * Handles a READONLY reply by reconnecting, but only if Holdfast created the client. Reconnecting a
+   * user-supplied client would reject the application's pending commands.
+   */
   onReadonly(): void {
     const client = this.#singleClient
     if (client?.isOpen !== true || !this.#reconnectLimiter.owned || !this.#reconnectLimiter.tryBegin()) return
     this.#reconnecting = true
     client.destroy()
-    // The client retries by its own strategy, and reports failures as `error` events.
+    // Ignore a failure here. The client keeps trying to connect according to its `reconnectStrategy`, and
+    // reports failures as `error` events.
     client.connect().catch(() => undefined)
     this.#reconnecting = false
   }
@@ -288,9 +294,9 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
 }
 
 function createSendFunction(client: AnyNodeRedis): Send {
-  if (isCluster(client)) return (firstKey, args) => client.sendCommand(firstKey, false, args, NO_MAPPING)
+  if (isCluster(client)) return (firstKey, args) => client.sendCommand(firstKey, false, args, NO_TYPE_MAPPING)
   if (isSentinel(client)) return (_firstKey, args) => sendOnce(client, args)
-  if (isPool(client)) return (_firstKey, args) => client.sendCommand(args, NO_MAPPING)
+  if (isPool(client)) return (_firstKey, args) => client.sendCommand(args, NO_TYPE_MAPPING)
   return (_firstKey, args) => unsentCommandsOf(client).send(args)
 }
 

@@ -31,7 +31,7 @@ export function openNodeRedis(
   const { client, ping } = createClient(
     library,
     address,
-    handshake === 'full' ? {} : minimalHandshake(library),
+    handshake === 'full' ? {} : minimalHandshakeOptions(library),
   )
   const errors = watchConnectErrors(client, address)
   const connectAndPing = async (): Promise<object> => {
@@ -46,10 +46,10 @@ export function openNodeRedis(
  * Returns the options that suppress HELLO and CLIENT SETINFO. node-redis 5 sends HELLO whenever the `RESP`
  * option is set, whereas node-redis 6 sends it unless `RESP` is 2.
  */
-function minimalHandshake(library: NodeRedisModule): object {
-  const unconnected = library.createClient({})
-  void destroyQuietly(unconnected)
-  return { disableClientInfo: true, ...(defaultsToResp3(unconnected) && { RESP: 2 }) }
+function minimalHandshakeOptions(library: NodeRedisModule): object {
+  const unconnectedClient = library.createClient({})
+  void destroyQuietly(unconnectedClient)
+  return { disableClientInfo: true, ...(defaultsToResp3(unconnectedClient) && { RESP: 2 }) }
 }
 
 interface CreatedClient {
@@ -90,15 +90,15 @@ function createClient(library: NodeRedisModule, address: RedisAddress, handshake
       return { client, ping: () => client.sendCommand(false, ['PING']) }
     }
     case 'cluster': {
-      const socketTo = (node: Host): object => ({
+      const socketOptionsFor = (node: Host): object => ({
         ...(tls && { servername: serverNameOf(node.host) }),
         ...socket,
         ...node,
       })
       const client = library.createCluster({
         ...handshake,
-        rootNodes: hosts.map((host) => ({ socket: socketTo(host) })),
-        ...(tls && { nodeAddressMap: (node: string) => socketTo(hostAndPort(node)) }),
+        rootNodes: hosts.map((host) => ({ socket: socketOptionsFor(host) })),
+        ...(tls && { nodeAddressMap: (node: string) => socketOptionsFor(hostAndPort(node)) }),
         defaults: { ...options(address), database },
       })
       return { client, ping: () => client.sendCommand(undefined, false, ['PING']) }
@@ -112,9 +112,10 @@ function createClient(library: NodeRedisModule, address: RedisAddress, handshake
  */
 function serverOptions(address: Extract<RedisAddress, { kind: 'server' }>, socket: object): object {
   const { url, hosts, database } = address
-  const ipv6 = hosts.find(({ host }) => host.includes(':'))
-  const target = ipv6 === undefined ? { url, socket } : { database, socket: { ...socket, ...ipv6 } }
-  return { ...definedCredentials(address), ...target }
+  const ipv6Host = hosts.find(({ host }) => host.includes(':'))
+  const endpointOptions =
+    ipv6Host === undefined ? { url, socket } : { database, socket: { ...socket, ...ipv6Host } }
+  return { ...definedCredentials(address), ...endpointOptions }
 }
 
 function definedCredentials({ username, password }: Credentials): Credentials {

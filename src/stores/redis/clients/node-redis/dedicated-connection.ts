@@ -9,7 +9,7 @@ import { AdapterError } from '../adapter.js'
  * are disabled, because they make the client switch to a new connection silently. The new connection would
  * have no subscriptions, and WAIT on it would not cover the earlier writes.
  */
-const OVERRIDES = {
+const OPTION_OVERRIDES = {
   commandsQueueMaxLength: undefined,
   clientSideCache: undefined,
   emitInvalidate: false,
@@ -23,10 +23,10 @@ const OVERRIDES = {
 export async function duplicateClient(source: AnyNodeRedis, address = ''): Promise<NodeRedisClient> {
   const original = await clientToDuplicate(source, address === '' ? undefined : address)
   // `url` would take precedence over the socket's host and port.
-  const target = address === '' ? {} : { url: undefined }
+  const urlOverride = address === '' ? {} : { url: undefined }
   const client = original.duplicate({
-    ...OVERRIDES,
-    ...target,
+    ...OPTION_OVERRIDES,
+    ...urlOverride,
     socket: socketOptionsFor(source, original, address),
   })
   client.unref()
@@ -73,8 +73,8 @@ function socketOptionsFor(source: AnyNodeRedis, original: NodeRedisClient, addre
   const socket = { ...original.options?.socket, reconnectStrategy: false }
   if (address === '' || (isCluster(source) && source.nodeByAddress.has(address))) return socket
   const target = hostAndPort(address)
-  // The server's certificate is checked against the SNI name. If that name was taken from the original
-  // client's host, it must be replaced with the host of the target node.
+  // The server's certificate is checked against the TLS `servername` option. If that option merely repeats
+  // the original client's host name, change it to the host name of the node at `address`.
   const hasDerivedServerName =
     isCluster(source) &&
     'servername' in socket &&

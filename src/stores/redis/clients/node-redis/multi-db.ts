@@ -37,7 +37,8 @@ function hasController(client: object): boolean {
     const duplicateResult = (client as { duplicate(): object }).duplicate()
     return 'controller' in duplicateResult
   } catch {
-    // As documented, a multi-database client throws here if its failure detector cannot be shared.
+    // An error also indicates a multi-database client. According to the node-redis documentation, its
+    // `duplicate()` throws if its failure detector cannot be shared with a copy.
     return true
   }
 }

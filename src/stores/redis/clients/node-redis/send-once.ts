@@ -2,7 +2,7 @@ import { isError } from '../../../../util/errors.js'
 import { replyCode } from '../errors.js'
 import type { NodeRedisSentinel, SendOptions } from './client.js'
 
-const NO_MAPPING = { typeMapping: undefined } as const
+const NO_TYPE_MAPPING = { typeMapping: undefined } as const
 
 /**
  * Sends a command through a Sentinel client at most once. By default the client resends commands that were in
@@ -14,7 +14,7 @@ export function sendOnce(sentinel: NodeRedisSentinel, args: readonly string[]): 
   return sentinel._execute(false, async (primary) => {
     if (failure !== undefined) throw failure
     try {
-      return await primary.sendCommand(args, NO_MAPPING)
+      return await primary.sendCommand(args, NO_TYPE_MAPPING)
     } catch (error) {
       // A retry after READONLY is safe, because the replica did not execute the command.
       if (replyCode(error) !== 'READONLY') failure = asError(error)
@@ -35,7 +35,8 @@ async function sendOnceWithSignal(
   try {
     return await sentinel.sendCommand(false, args, attempt.options)
   } catch (error) {
-    // The library's abort error would wrongly imply that nothing was sent.
+    // If a resend was prevented, node-redis throws an abort error. Replace that error, because it suggests
+    // that the command was never sent.
     throw attempt.retryPrevented
       ? new Error('The connection to the primary was lost before the reply arrived')
       : error
@@ -43,10 +44,10 @@ async function sendOnceWithSignal(
 }
 
 /**
- * Provides command options that stop node-redis from sending a command a second time. The options contain an
- * imitation `AbortSignal`. node-redis calls its `addEventListener` when it queues the command, and from then
- * on the signal reports `aborted`. node-redis checks `aborted` before each attempt, so it makes no second
- * one.
+ * Provides command options that stop node-redis from sending a command a second time. node-redis checks the
+ * command's `AbortSignal` before each attempt. The options contain a fake signal that reports `aborted` once
+ * the command has been queued, so only the first attempt passes the check. The signal detects the queueing
+ * because node-redis calls its `addEventListener` at that point.
  */
 export class SingleAttempt {
   readonly options: SendOptions
@@ -67,7 +68,7 @@ export class SingleAttempt {
       addEventListener: { value: markQueued },
       removeEventListener: { value: () => undefined },
     })
-    this.options = { ...NO_MAPPING, abortSignal }
+    this.options = { ...NO_TYPE_MAPPING, abortSignal }
   }
 }
 

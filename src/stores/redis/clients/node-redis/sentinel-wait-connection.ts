@@ -4,13 +4,13 @@ import { SingleAttempt } from './send-once.js'
 import type { RawReply, Readiness, ScriptCall } from '../adapter.js'
 import { normalise } from '../replies.js'
 
-const CANNOT_DUPLICATE =
+const CANNOT_DUPLICATE_MESSAGE =
   'this node-redis Sentinel client cannot be duplicated: set `replication: { acks: 0 }`, or upgrade to node-redis 6'
 
 /**
- * A WAIT connection for Sentinel clients that do not expose the primary's client. It duplicates the whole
- * Sentinel client and reserves one connection from the copy, which keeps the process alive until it is
- * closed.
+ * A connection that runs scripts followed by WAIT, for Sentinel clients that do not expose their connection
+ * to the primary. It duplicates the whole Sentinel client and reserves one connection from the copy. The copy
+ * keeps the process alive until it is closed.
  */
 export class SentinelWaitConnection implements WaitConnection {
   readonly cluster = false
@@ -18,14 +18,14 @@ export class SentinelWaitConnection implements WaitConnection {
   readonly now: () => number
   readonly ready: Promise<unknown>
   readonly #client: NodeRedisSentinel
-  #lease: SentinelLease | undefined
+  #reservedConnection: SentinelLease | undefined
   /** The connection's CLIENT ID, used to detect a reconnect. */
   #clientId: unknown
   #closed = false
 
   constructor(source: NodeRedisSentinel, now: () => number) {
     const client = source.duplicate?.({ masterPoolSize: 1, replicaPoolSize: 0 })
-    if (client === undefined) throw new Error(CANNOT_DUPLICATE)
+    if (client === undefined) throw new Error(CANNOT_DUPLICATE_MESSAGE)
     this.now = now
     this.#client = client
     this.#client.on('error', () => undefined)
@@ -59,7 +59,7 @@ export class SentinelWaitConnection implements WaitConnection {
     return normalise(reply)
   }
 
-  /** Closes the connection, so that its replacement looks up the primary again. */
+  /** Closes the connection after a READONLY reply. The next connection then looks up the current primary. */
   onReadonly(): void {
     this.close()
   }
@@ -72,12 +72,12 @@ export class SentinelWaitConnection implements WaitConnection {
 
   async #open(): Promise<void> {
     await this.#client.connect()
-    this.#lease = await this.#client.acquire()
+    this.#reservedConnection = await this.#client.acquire()
     this.#clientId = await this.#send(['CLIENT', 'ID'])
   }
 
   #send(args: readonly string[]): Promise<unknown> {
-    if (this.#lease === undefined) throw new Error('The client is offline')
-    return this.#lease.sendCommand(false, args, new SingleAttempt().options)
+    if (this.#reservedConnection === undefined) throw new Error('The client is offline')
+    return this.#reservedConnection.sendCommand(false, args, new SingleAttempt().options)
   }
 }

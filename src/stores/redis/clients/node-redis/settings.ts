@@ -26,24 +26,24 @@ export function harmfulNodeRedisSettings(
   const settings = settingsOf(client)
   if (settings === undefined) return [...harmfulSettings, UNKNOWN_SETTINGS]
   const { disableOfflineQueue, commandOptions, socket } = settings
-  if (disableOfflineQueue !== true) harmfulSettings.push(OFFLINE_QUEUE)
+  if (disableOfflineQueue !== true) harmfulSettings.push(OFFLINE_QUEUE_SETTING)
   if (commandOptions?.timeout === undefined && socket?.socketTimeout === undefined)
-    harmfulSettings.push(NO_TIMEOUT)
-  if (socket?.reconnectStrategy === false) harmfulSettings.push(NO_RECONNECT)
+    harmfulSettings.push(NO_TIMEOUT_SETTING)
+  if (socket?.reconnectStrategy === false) harmfulSettings.push(NO_RECONNECT_SETTING)
   return harmfulSettings
 }
 
-const OFFLINE_QUEUE: HarmfulClientSetting = {
+const OFFLINE_QUEUE_SETTING: HarmfulClientSetting = {
   problem: 'offline-queue',
   setting: 'disableOfflineQueue: false',
   recommended: 'disableOfflineQueue: true',
 }
-const NO_TIMEOUT: HarmfulClientSetting = {
+const NO_TIMEOUT_SETTING: HarmfulClientSetting = {
   problem: 'no-timeout',
   setting: 'commandOptions.timeout: none',
   recommended: 'commandOptions: { timeout: 5000 }',
 }
-const NO_RECONNECT: HarmfulClientSetting = {
+const NO_RECONNECT_SETTING: HarmfulClientSetting = {
   problem: 'no-reconnect',
   setting: 'socket.reconnectStrategy: false',
   recommended: 'the default socket.reconnectStrategy',

@@ -14,7 +14,7 @@ import type {
 } from '../../../../engine/subscriptions/subscriber.js'
 import { redisSubscriber, withHangUpDetection } from '../shared/subscriber.js'
 
-const NO_MAPPING = { typeMapping: undefined } as const
+const NO_TYPE_MAPPING = { typeMapping: undefined } as const
 
 /**
  * Creates a subscriber on dedicated connections with the settings of the user's client. In a cluster it
@@ -66,7 +66,7 @@ class NodeRedisDedicatedSubscriber implements SubscriberConnection {
   }
 
   async ping(): Promise<void> {
-    await this.#client?.sendCommand(['PING'], NO_MAPPING)
+    await this.#client?.sendCommand(['PING'], NO_TYPE_MAPPING)
   }
 
   close(): void {
@@ -102,28 +102,28 @@ interface ListenerRegistration {
 }
 
 /**
- * Provides one listener for all channels and one per pattern, because node-redis does not pass the pattern to
- * listeners.
+ * Creates the pub/sub listeners to register with node-redis. All plain channels share one listener. Each
+ * pattern needs its own, because node-redis does not pass the matched pattern to the listener.
  */
 class MessageListeners {
   readonly #getHandlers: () => SubscriberConnectionHandlers | undefined
-  readonly #byPattern = new Map<string, MessageListener>()
+  readonly #listenerByPattern = new Map<string, MessageListener>()
 
-  constructor(target: () => SubscriberConnectionHandlers | undefined) {
-    this.#getHandlers = target
+  constructor(getHandlers: () => SubscriberConnectionHandlers | undefined) {
+    this.#getHandlers = getHandlers
   }
 
   registrationFor(name: string, kind: ChannelKind): ListenerRegistration {
-    return { name, kind, listener: kind === 'pattern' ? this.#forPattern(name) : this.#onMessage }
+    return { name, kind, listener: kind === 'pattern' ? this.#listenerForPattern(name) : this.#onMessage }
   }
 
-  #forPattern(pattern: string): MessageListener {
+  #listenerForPattern(pattern: string): MessageListener {
     const listener =
-      this.#byPattern.get(pattern) ??
+      this.#listenerByPattern.get(pattern) ??
       ((payload: string, channel: string): void => {
         this.#getHandlers()?.onMessage(channel, payload, pattern)
       })
-    this.#byPattern.set(pattern, listener)
+    this.#listenerByPattern.set(pattern, listener)
     return listener
   }
 
@@ -133,8 +133,9 @@ class MessageListeners {
 }
 
 /**
- * Forwards messages from a user-supplied client to the current connection's handlers. The client keeps its
- * listeners across reconnects, so all connections share one relay.
+ * Forwards pub/sub messages from a user-supplied client to the current `target` handlers. Holdfast creates
+ * new handlers after each reconnect, whereas the client keeps its listeners. The listeners therefore belong
+ * to this long-lived relay.
  */
 class MessageRelay {
   target: SubscriberConnectionHandlers | undefined
@@ -151,7 +152,7 @@ class NodeRedisUserSubscriber implements SubscriberConnection {
   readonly #client: NodeRedisClient
   readonly #relay: MessageRelay
   readonly #handlers: SubscriberConnectionHandlers
-  #stopWatching: () => void = () => undefined
+  #stopWatchingHandoffs: () => void = () => undefined
   #closed = false
 
   constructor(client: NodeRedisClient, relay: MessageRelay, handlers: SubscriberConnectionHandlers) {
@@ -173,14 +174,14 @@ class NodeRedisUserSubscriber implements SubscriberConnection {
   }
 
   ping(): Promise<unknown> {
-    return this.#client.sendCommand(['PING'], NO_MAPPING)
+    return this.#client.sendCommand(['PING'], NO_TYPE_MAPPING)
   }
 
   close(): void {
     this.#closed = true
     this.#relay.target = undefined
     for (const event of DROP_EVENTS) this.#client.off(event, this.#onPossibleDrop)
-    this.#stopWatching()
+    this.#stopWatchingHandoffs()
     if (this.#client.isReady !== true) return
     for (const { name, kind } of this.#relay.registrations.values())
       this.unsubscribe(name, kind).catch(() => undefined)
@@ -191,7 +192,7 @@ class NodeRedisUserSubscriber implements SubscriberConnection {
     if (this.#closed || this.#client.isReady !== true) throw new Error('The subscriber client is closed')
     this.#relay.target = this.#handlers
     for (const event of DROP_EVENTS) this.#client.on(event, this.#onPossibleDrop)
-    this.#stopWatching = onHandoff(this.#client, () => {
+    this.#stopWatchingHandoffs = onConnectionHandoff(this.#client, () => {
       this.#handlers.onDrop(new Error('The subscriber client switched to a new connection'))
     })
   }
@@ -245,7 +246,7 @@ const HANDOFF_CHANNEL = 'node-redis:connection:handoff'
  * resubscribes nor emits an event, but since 5.12 it publishes on a diagnostics channel. Returns a function
  * that removes the listener.
  */
-function onHandoff(client: NodeRedisClient, listener: () => void): () => void {
+function onConnectionHandoff(client: NodeRedisClient, listener: () => void): () => void {
   const { _clientId: ownId } = client
   const onPublished = (message: unknown): void => {
     const { clientId } = message as { readonly clientId?: unknown }

@@ -88,9 +88,9 @@ export function refreshTopology(cluster: NodeRedisCluster): void {
   lastRefreshAtMs.set(cluster, nowMs)
   const connectedPrimary = cluster.masters.find(({ client }) => client?.isReady === true)
   if (connectedPrimary?.client === undefined || !cluster.isOpen) return
-  const refreshing =
+  const pendingRefresh =
     cluster._slots?.rediscover?.(connectedPrimary.client) ?? triggerMovedReply(cluster, connectedPrimary)
-  refreshing.catch(ignore)
+  pendingRefresh.catch(ignore)
 }
 
 /**
@@ -99,9 +99,9 @@ export function refreshTopology(cluster: NodeRedisCluster): void {
  */
 async function triggerMovedReply(cluster: NodeRedisCluster, connectedPrimary: NodeRedisNode): Promise<void> {
   const keyOnNode = findKey(cluster, (master) => master === connectedPrimary)
-  const keyElsewhere = findKey(cluster, (master) => master !== connectedPrimary)
-  if (keyOnNode === undefined || keyElsewhere === undefined) return
-  await cluster.sendCommand(keyOnNode, false, ['PTTL', keyElsewhere], new SingleAttempt().options)
+  const keyOnOtherNode = findKey(cluster, (master) => master !== connectedPrimary)
+  if (keyOnNode === undefined || keyOnOtherNode === undefined) return
+  await cluster.sendCommand(keyOnNode, false, ['PTTL', keyOnOtherNode], new SingleAttempt().options)
 }
 
 function findKey(

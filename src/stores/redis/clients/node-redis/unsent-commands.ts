@@ -11,13 +11,14 @@ interface SendContext {
 }
 
 /**
- * Withdraws commands that were queued but not yet written when the connection dropped. Otherwise node-redis
- * would send them after reconnecting, however late.
+ * Cancels the commands that are still in the client's write queue when the connection drops. Otherwise
+ * node-redis would send them after reconnecting, however late that is.
  *
- * All commands of a connection share one abort signal, because the client's own timeout creates a signal per
- * command, which costs about as much as the command. The signal is forged to keep its listeners in a Set,
- * because `EventTarget` scans all listeners on each addition. The listeners are called newest first, because
- * node-redis 5 stops writing after several commands are removed from the front of its queue.
+ * All commands of a connection share one abort signal, because creating a signal per command, as the client's
+ * own timeout does, costs about as much as sending the command. The signal's listener methods are replaced
+ * with ones that use a Set, because `EventTarget` scans all listeners whenever one is added. Commands are
+ * cancelled newest first, because node-redis 5 stops writing after several commands are removed from the
+ * front of its queue.
  */
 class UnsentCommands {
   readonly #client: NodeRedisClient
@@ -30,20 +31,21 @@ class UnsentCommands {
     this.#context = this.#createContext()
     client.on('reconnecting', () => {
       const previousController = this.#controller
-      const withdrawals = [...this.#abortListeners].reverse()
+      const cancelCallbacks = [...this.#abortListeners].reverse()
       this.#abortListeners.clear()
       this.#context = this.#createContext()
-      for (const withdraw of withdrawals) withdraw()
+      for (const cancelCommand of cancelCallbacks) cancelCommand()
       previousController.abort()
     })
   }
 
   /**
-   * Sends a command, which is cancelled if the connection drops before it is written. node-redis 6 merges
-   * each command's options with the client's defaults, and is much faster if the two are the same. The
-   * command is therefore sent through `prepared`, a view of the client with these options as defaults. The
-   * options are passed as well, because node-redis 5 reads only those. The view is not used if the
-   * application has wrapped `sendCommand`, so that the wrapper sees Holdfast's commands too.
+   * Sends a command, which is cancelled if the connection drops before the command is written.
+   *
+   * For speed, the command goes through `prepared`, a view of the client that has the command's options as
+   * its defaults. node-redis 6 is much faster when it does not have to merge differing options. The options
+   * are also passed with the command, because node-redis 5 ignores the view's defaults. If the application
+   * has wrapped `sendCommand`, the view is not used, so that the wrapper sees Holdfast's commands too.
    */
   send(args: readonly string[]): Promise<unknown> {
     const { options, prepared } = this.#context
@@ -54,8 +56,8 @@ class UnsentCommands {
   #createContext(): SendContext {
     this.#controller = new AbortController()
     const abortSignal = Object.assign(this.#controller.signal, {
-      addEventListener: (_type: string, withdraw: () => void) => {
-        this.#abortListeners.add(withdraw)
+      addEventListener: (_type: string, cancelCommand: () => void) => {
+        this.#abortListeners.add(cancelCommand)
       },
       removeEventListener: (_type: string, withdraw: () => void) => {
         this.#abortListeners.delete(withdraw)
@@ -74,10 +76,10 @@ const instancesByClient = new WeakMap<NodeRedisClient, UnsentCommands>()
  * because each instance adds a listener to the client that is never removed.
  */
 export function unsentCommandsOf(client: NodeRedisClient): UnsentCommands {
-  let unsent = instancesByClient.get(client)
-  if (unsent === undefined) {
-    unsent = new UnsentCommands(client)
-    instancesByClient.set(client, unsent)
+  let unsentCommands = instancesByClient.get(client)
+  if (unsentCommands === undefined) {
+    unsentCommands = new UnsentCommands(client)
+    instancesByClient.set(client, unsentCommands)
   }
-  return unsent
+  return unsentCommands
 }

@@ -8,7 +8,9 @@ import { nodeRedisPrimaryLocator } from './topology.js'
 
 const NO_MAPPING_OR_TIMEOUT = { typeMapping: undefined, timeout: 0 } as const
 
-/** Returns the source from which a `WaitPool` opens connections with the settings of a node-redis client. */
+/**
+ * Returns the connection factory for a `WaitPool`. Its connections use the settings of the node-redis client.
+ */
 export function nodeRedisWaitSource(client: AnyNodeRedis, now: () => number): WaitConnectionSource {
   const open = (address: string): WaitConnection =>
     isSentinel(client) && client._execute === undefined
@@ -61,7 +63,7 @@ class NodeRedisWaitConnection implements WaitConnection {
     return normalise(reply)
   }
 
-  /** Closes the connection, so that its replacement looks up the primary again. */
+  /** Closes the connection after a READONLY reply. The next connection then looks up the current primary. */
   onReadonly(): void {
     this.close()
   }

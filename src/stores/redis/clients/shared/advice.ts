@@ -21,7 +21,7 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/certificate has expired/, "renew the server's certificate"],
   [
     /certificate/,
-    'name its CA in NODE_EXTRA_CA_CERTS, in ?sslrootcert=, or for ZooKeeper in zookeeper.tls.ca',
+    'name the CA that issued the certificate in NODE_EXTRA_CA_CERTS, in ?sslrootcert=, or for ZooKeeper in zookeeper.tls.ca',
   ],
   [
     /ECONNRESET|EPIPE|Connection is closed|closed the connection|Socket closed|unexpectedly terminated/,

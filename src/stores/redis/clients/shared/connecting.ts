@@ -18,9 +18,15 @@ export type Handshake = 'full' | 'minimal'
 export interface ConnectErrors {
   /** Returns the last emitted error, which is more specific than the library's final error or a timeout. */
   readonly last: () => unknown
-  /** Rejects when a server refuses the login or the handshake, which the client may retry forever. Never resolves. */
+  /**
+   * A promise that rejects when a server refuses the login or the handshake, and never resolves. It is needed
+   * because the client itself may keep retrying after such a refusal.
+   */
   readonly refused: Promise<never>
-  /** Whether an error may have been caused by a command that only the full handshake sends. */
+  /**
+   * Whether a connection error may mean that the server does not support a handshake command, such as HELLO
+   * or INFO. Connecting may then succeed with only AUTH and SELECT.
+   */
   readonly blamesHandshake: (error: unknown) => boolean
 }
 
@@ -30,7 +36,7 @@ export interface ConnectErrors {
  */
 const REFUSAL_PATTERN = /\b(WRONGPASS|NOAUTH|NOPERM|No such master|refused to switch database)\b/
 
-const NO_HANDSHAKE_COMMAND = /\bNOPROTO\b|(unknown|unsupported) command\W+(hello|info)\b/i
+const UNSUPPORTED_HANDSHAKE_PATTERN = /\bNOPROTO\b|(unknown|unsupported) command\W+(hello|info)\b/i
 const CONNECTION_CLOSED_PATTERN = /Connection is closed|Socket closed unexpectedly|ECONNRESET|EPIPE/
 
 /** Whether the server rejected the login or a command permanently, so that retrying is pointless. */
@@ -53,7 +59,8 @@ export function watchConnectErrors(
   // more likely means that one node has failed.
   const mayBeProxy = kind === 'server' || kind === 'socket'
   const blamesHandshake = (error: unknown): boolean =>
-    NO_HANDSHAKE_COMMAND.test(String(error)) || (mayBeProxy && CONNECTION_CLOSED_PATTERN.test(String(error)))
+    UNSUPPORTED_HANDSHAKE_PATTERN.test(String(error)) ||
+    (mayBeProxy && CONNECTION_CLOSED_PATTERN.test(String(error)))
   let lastError: unknown
   const refused = new Promise<never>((_resolve, reject) => {
     client.on('error', (error) => {

@@ -43,15 +43,15 @@ export class ConnectionGeneration<Connection extends object> {
   }
 
   /**
-   * Returns the current generation, incrementing it first if the connections have changed since the last
-   * call.
+   * Returns a counter that is incremented whenever one of `connections` has reconnected or been replaced
+   * since the previous call.
    */
   current(connections: readonly Connection[]): number {
     const lastCounts = this.#lastCounts
-    const unchanged =
+    const areConnectionsUnchanged =
       connections.length === lastCounts.size &&
       connections.every((connection) => lastCounts.get(connection) === this.#reconnectCountOf(connection))
-    if (!unchanged) {
+    if (!areConnectionsUnchanged) {
       this.#lastCounts = new Map(
         connections.map((connection) => [connection, this.#reconnectCountOf(connection)]),
       )

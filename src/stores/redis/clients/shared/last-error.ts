@@ -12,7 +12,10 @@ interface ErrorEmitter {
  * been resolved.
  */
 const MAX_ERROR_AGE_MS = 15_000
-/** Matches follow-up errors that give no cause, and so must not replace the error that preceded them. */
+/**
+ * Matches generic errors that clients emit after a more specific one. They do not say why the connection
+ * failed, so they must not replace the recorded error.
+ */
 const UNINFORMATIVE_ERROR_PATTERN = /Connection is closed\.$|^None of the sentinels are available$/
 
 /** Remembers a client's most recent connection error, so that error messages can include it. */
@@ -35,7 +38,7 @@ export class LastErrorTracker {
     const cause = connectionError.cause ?? connectionError
     this.#error = message === connectionError.message ? connectionError : new Error(message, { cause })
     this.#recordedAtMs = systemClock.now()
-    for (const listener of this.#loginListeners) this.#reportLogin(listener)
+    for (const listener of this.#loginListeners) this.#reportLoginRefusal(listener)
   }
 
   /** Records that the client has become ready, which shows that the server accepted its password. */
@@ -44,16 +47,17 @@ export class LastErrorTracker {
   }
 
   /**
-   * Implements `ClientAdapter.onLoginRefused`. If `isWaiting` is true, a refusal that was recorded earlier is
-   * reported immediately.
+   * Calls `listener` when the server rejects the password of a client that has never been ready. If the
+   * client is still connecting (`isWaiting`), a rejection that was recorded earlier is reported immediately.
+   * Returns a function that removes the listener.
    */
   onLoginRefused(listener: (error: Error) => void, isWaiting: boolean): () => void {
     this.#loginListeners.add(listener)
-    if (isWaiting) this.#reportLogin(listener)
+    if (isWaiting) this.#reportLoginRefusal(listener)
     return () => this.#loginListeners.delete(listener)
   }
 
-  #reportLogin(listener: (error: Error) => void): void {
+  #reportLoginRefusal(listener: (error: Error) => void): void {
     const { error } = this
     if (!this.#wasReady && error !== undefined && isLoginRefusal(error)) listener(error)
   }

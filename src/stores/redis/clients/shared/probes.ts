@@ -5,8 +5,8 @@ import { AdapterError, type RawReply, type ServerConnection } from '../adapter.j
 /** The timeout for connecting, and again for the reply, when a command is tried on a separate connection. */
 const TRIAL_STEP_TIMEOUT_MS = 3_000
 /**
- * Matches a timeout error from the client library. A separate connection inherits the client's timeouts,
- * which may be shorter than `TRIAL_STEP_TIMEOUT_MS`.
+ * Matches a timeout error from the client library. Such an error can occur before `TRIAL_STEP_TIMEOUT_MS` has
+ * passed, because the test connection inherits the timeouts of the user's client.
  */
 const TIMEOUT_ERROR_PATTERN = /timed? ?out/i
 
@@ -44,17 +44,17 @@ export class HangUpError extends AdapterError {
 type Verdict = 'answered' | 'dropped' | 'hangs-up'
 
 /**
- * Prevents commands such as INFO from breaking the application's connection. twemproxy closes the connection
- * on an unsupported command, which also fails or repeats the application's own commands. If the server may be
- * such a proxy, a command is first tried on a separate connection, and is never sent again if the server
- * closes two such connections in response to it.
+ * Prevents commands such as INFO from breaking the application's connection. The proxy twemproxy closes the
+ * connection when it receives an unsupported command, and the application's pending commands then fail or are
+ * resent. If the server may be such a proxy, each command is first tried on a separate connection. A command
+ * that makes the server close that connection twice is never sent again.
  */
 export class CommandProber {
   readonly #dependencies: ProberDependencies
   readonly #verdictByCommand = new Map<string, Verdict>()
   /**
-   * The generation number of the client connection on which the `answered` verdicts were recorded. They are
-   * discarded when the number changes, because a new connection may lead to a proxy.
+   * Identifies the client's connection at the time when commands were recorded as `answered`. The number
+   * changes on a reconnect. Those records are then discarded, because the new connection may lead to a proxy.
    */
   #generation: number | undefined
   readonly #pendingTrialByCommand = new Map<string, Promise<void>>()
@@ -64,25 +64,26 @@ export class CommandProber {
   }
 
   /**
-   * Calls `send` unless the command is known to close the connection. If `untested` is true, `send` must not
-   * let the client resend the command after a reconnect. `generation` identifies the client's current
-   * connection. Rejects only with {@link AdapterError}.
+   * Sends a command by calling `send`, unless the server is known to close the connection on this command.
+   * `send` receives `untested: true` if the server has not yet answered this command, and must then keep the
+   * client from resending it after a reconnect. `generation` is a number that changes whenever the client
+   * reconnects. Rejects only with {@link AdapterError}.
    */
   query(
     command: readonly string[],
     generation: number,
     send: (untested: boolean) => Promise<RawReply>,
   ): Promise<RawReply> {
-    if (generation !== this.#generation) this.#forgetAnswers(generation)
+    if (generation !== this.#generation) this.#discardStaleVerdicts(generation)
     const [name = ''] = command
     const verdict = this.#verdictByCommand.get(name)
     if (verdict === 'answered') return send(false)
     const needsTrial = verdict === 'dropped' || (verdict === undefined && this.#dependencies.minimalHandshake)
-    const sendFirst = (): Promise<RawReply> => this.#sendUntested(name, send)
-    return needsTrial ? this.#sharedTrial(name, command).then(sendFirst) : sendFirst()
+    const sendUntestedCommand = (): Promise<RawReply> => this.#sendUntested(name, send)
+    return needsTrial ? this.#runSharedTrial(name, command).then(sendUntestedCommand) : sendUntestedCommand()
   }
 
-  #forgetAnswers(generation: number): void {
+  #discardStaleVerdicts(generation: number): void {
     this.#generation = generation
     for (const [name, verdict] of this.#verdictByCommand)
       if (verdict === 'answered') this.#verdictByCommand.delete(name)
@@ -95,17 +96,19 @@ export class CommandProber {
       this.#verdictByCommand.set(name, 'answered')
       return reply
     } catch (error) {
-      const dropped =
+      const wasConnectionDropped =
         error instanceof AdapterError && error.kind === 'connection' && error.outcome === 'unknown'
-      if (dropped && !this.#verdictByCommand.has(name)) this.#verdictByCommand.set(name, 'dropped')
+      if (wasConnectionDropped && !this.#verdictByCommand.has(name))
+        this.#verdictByCommand.set(name, 'dropped')
       throw error
     }
   }
 
   /**
-   * Tries the command on a separate connection and records the verdict. Concurrent callers share one trial.
+   * Tries the command on a separate connection, and records whether the server replied or closed the
+   * connection. Concurrent calls for the same command share one attempt.
    */
-  #sharedTrial(name: string, command: readonly string[]): Promise<void> {
+  #runSharedTrial(name: string, command: readonly string[]): Promise<void> {
     const trial =
       this.#pendingTrialByCommand.get(name) ??
       this.#runTrial(command)

@@ -4,8 +4,9 @@ import { defer } from '../../../../util/defer.js'
 export type AttachListener = (onStateChange: () => void) => () => void
 
 /**
- * Notifies listeners when a client leaves the `waiting` state. It subscribes to the client's events only
- * once, and unsubscribes when no listeners are left.
+ * Notifies listeners when a client is no longer connecting or reconnecting, for example because it is ready
+ * or closed. The watcher subscribes to the client's events only once, and unsubscribes when no listeners are
+ * left.
  */
 export class ReadyWatcher {
   readonly #isSettled: () => boolean
@@ -13,7 +14,7 @@ export class ReadyWatcher {
   readonly #listeners = new Set<{ readonly listener: () => void }>()
   #detach: (() => void) | undefined
 
-  /** `isSettled` returns true once the client has left `waiting`. */
+  /** `isSettled` must return true once the client is no longer connecting or reconnecting. */
   constructor(isSettled: () => boolean, attach: AttachListener) {
     this.#isSettled = isSettled
     this.#attach = attach
@@ -32,7 +33,7 @@ export class ReadyWatcher {
     }
   }
 
-  /** Notifies all listeners if the client is no longer in the `waiting` state. */
+  /** Notifies all listeners if the client is no longer connecting or reconnecting. */
   readonly check = (): void => {
     if (!this.#isSettled()) return
     const entries = [...this.#listeners]

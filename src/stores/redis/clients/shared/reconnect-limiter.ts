@@ -8,13 +8,16 @@ const MIN_RECONNECT_INTERVAL_MS = { userSupplied: 10_000, owned: 1_000 } as cons
 export class ReconnectLimiter {
   readonly #now: () => number
   #owned = false
-  #lastAtMs = -Infinity
+  #lastReconnectAtMs = -Infinity
 
   constructor(now: () => number) {
     this.#now = now
   }
 
-  /** Whether `Holdfast.connect()` created the client, so that the application cannot reconnect it. */
+  /**
+   * Whether `Holdfast.connect()` created the client. The application has no access to such a client, so only
+   * Holdfast can reconnect it.
+   */
   get owned(): boolean {
     return this.#owned
   }
@@ -27,9 +30,9 @@ export class ReconnectLimiter {
   /** Returns whether a reconnect is allowed now, and if so records it. */
   tryBegin(): boolean {
     const nowMs = this.#now()
-    if (nowMs - this.#lastAtMs < MIN_RECONNECT_INTERVAL_MS[this.#owned ? 'owned' : 'userSupplied'])
+    if (nowMs - this.#lastReconnectAtMs < MIN_RECONNECT_INTERVAL_MS[this.#owned ? 'owned' : 'userSupplied'])
       return false
-    this.#lastAtMs = nowMs
+    this.#lastReconnectAtMs = nowMs
     return true
   }
 }

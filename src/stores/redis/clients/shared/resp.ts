@@ -7,7 +7,7 @@ export class ReplyError extends Error {
 export type RespReply = null | number | string | ReplyError | readonly RespReply[]
 
 const LINE_END = Buffer.from('\r\n')
-const EMPTY = Buffer.alloc(0)
+const EMPTY_BUFFER = Buffer.alloc(0)
 
 /** Encodes a command as a RESP array of bulk strings. */
 export function encodeCommand(args: readonly string[]): string {
@@ -31,7 +31,7 @@ export class ReplyReader {
   #bufferedBytes = 0
   /** The number of buffered bytes needed before parsing can continue. */
   #neededBytes = 0
-  #bytes: Buffer = EMPTY
+  #bytes: Buffer = EMPTY_BUFFER
   #offset = 0
   /** The stack of incomplete arrays, outermost first. */
   readonly #partialArrays: PartialArray[] = []
@@ -60,18 +60,22 @@ export class ReplyReader {
   /** Adds a value to the innermost incomplete array. Returns the top-level reply if it is now complete. */
   #addToArrays(value: RespReply): RespReply | undefined {
     let completedValue = value
-    for (let list = this.#partialArrays.at(-1); list !== undefined; list = this.#partialArrays.at(-1)) {
-      list.items.push(completedValue)
-      if (list.items.length < list.length) return undefined
+    for (
+      let partialArray = this.#partialArrays.at(-1);
+      partialArray !== undefined;
+      partialArray = this.#partialArrays.at(-1)
+    ) {
+      partialArray.items.push(completedValue)
+      if (partialArray.items.length < partialArray.length) return undefined
       this.#partialArrays.pop()
-      completedValue = list.items
+      completedValue = partialArray.items
     }
     return completedValue
   }
 
   /**
-   * Reads the next scalar or empty array, entering any arrays before it. Returns undefined if more data is
-   * needed.
+   * Reads the next value that has no nested items: a scalar or an empty array. The headers of any non-empty
+   * arrays before it are pushed onto `#partialArrays`. Returns undefined if more data is needed.
    */
   #readValue(): RespReply | undefined {
     const start = this.#offset

@@ -30,8 +30,8 @@ export interface CommandConnection extends ScriptConnection {
 }
 
 /**
- * Runs a script with EVALSHA, and resends it with EVAL if the server replies NOSCRIPT. If an earlier call of
- * the script got NOSCRIPT too late to be resent, this call uses EVAL at once. The first command is sent
+ * Runs a script with EVALSHA, and resends it with EVAL if the server replies NOSCRIPT. If the script is
+ * already known to be missing from the server's cache, EVAL is used directly. The first command is sent
  * synchronously.
  */
 export function runScript<R>(connection: ScriptConnection, call: ScriptCall, run: ScriptRun<R>): Promise<R> {
@@ -47,17 +47,17 @@ export function runScript<R>(connection: ScriptConnection, call: ScriptCall, run
     const sameConnection = code !== undefined && connection.connectionGeneration === generation
     recordAtMostOnce(delivery, isFirstSend && sameConnection)
     if (code !== 'NOSCRIPT')
-      return run.failed(withScript(call, handleFailure(connection, error, sameConnection)))
+      return run.failed(withScriptCall(call, handleFailure(connection, error, sameConnection)))
     return retryWithSource({ connection, call, delivery, generation, noScript: error }).then(
       run.decode,
       run.failed,
     )
   }
   try {
-    const sendsSource = needsSource(connection, call)
+    const usesEval = mustSendScriptSource(connection, call)
     recordSend(delivery, connection.now())
-    return (sendsSource ? connection.evaluate(call) : connection.evalsha(call)).then((reply) => {
-      if (sendsSource) markCached(connection, call)
+    return (usesEval ? connection.evaluate(call) : connection.evalsha(call)).then((reply) => {
+      if (usesEval) markCached(connection, call)
       recordAtMostOnce(delivery, isFirstSend && connection.connectionGeneration === generation)
       return handleReply(connection, reply, run)
     }, onFailure)
@@ -73,13 +73,13 @@ function failRun<R>({ failed }: ScriptRun<R>, error: AdapterError): Promise<R> {
 }
 
 function handleReply<R>(connection: ScriptConnection, reply: unknown, { decode, failed }: ScriptRun<R>): R {
-  let raw: RawReply
+  let rawReply: RawReply
   try {
-    raw = decodeReply(connection, reply)
+    rawReply = decodeReply(connection, reply)
   } catch (error) {
     return failed(error)
   }
-  return decode(raw)
+  return decode(rawReply)
 }
 
 /** Sends a plain command synchronously, and records the send in `delivery`. */
@@ -105,8 +105,9 @@ export async function runCommand(
 }
 
 /**
- * The state of a call that got NOSCRIPT. `generation` is the connection generation at the time the call was
- * first sent.
+ * The data needed to retry a script with EVAL after a NOSCRIPT reply. `generation` is the connection's
+ * reconnect counter from when the script was first sent, which shows whether the client has reconnected since
+ * then.
  */
 interface NoScriptRetry {
   readonly connection: ScriptConnection
@@ -145,7 +146,7 @@ async function retryWithSource({
     const stillSameConnection =
       replyCode(error) !== undefined && connection.connectionGeneration === generation
     recordAtMostOnce(delivery, wasSentAtMostOnce && stillSameConnection)
-    throw withScript(call, handleFailure(connection, error, stillSameConnection))
+    throw withScriptCall(call, handleFailure(connection, error, stillSameConnection))
   }
 }
 
@@ -160,8 +161,11 @@ function handleFailure(connection: ScriptConnection, error: unknown, sameConnect
   return toAdapterError({ error, sameConnection, cluster: connection.cluster })
 }
 
-/** Attaches the script to a refusal, so that the engine can name the command or the key at fault. */
-function withScript(call: ScriptCall, error: AdapterError): AdapterError {
+/**
+ * Adds the script call to an error of kind `refused`, so that the engine's error message can name the command
+ * or key that the server refused.
+ */
+function withScriptCall(call: ScriptCall, error: AdapterError): AdapterError {
   const { message, kind, outcome, cause } = error
   return kind === 'refused' ? new AdapterError(message, { kind, outcome, cause, call }) : error
 }
@@ -179,13 +183,13 @@ function notReadyError(sameConnection: boolean, cause: unknown): AdapterError {
 }
 
 /**
- * For each connection, the scripts that got a NOSCRIPT reply too late to be resent. The next call of such a
- * script uses EVAL. Otherwise a server whose replies always arrive after the caller's timeout would never
- * cache the script.
+ * For each connection, the scripts that the server is known not to have cached. A script is added if the
+ * NOSCRIPT reply arrives after the caller has stopped waiting, so that no retry with EVAL is sent. The next
+ * call of that script uses EVAL directly. Otherwise a slow server would never receive the script's source.
  */
 const uncachedScripts = new WeakMap<ScriptConnection, Set<string>>()
 
-function needsSource(connection: ScriptConnection, call: ScriptCall): boolean {
+function mustSendScriptSource(connection: ScriptConnection, call: ScriptCall): boolean {
   return uncachedScripts.get(connection)?.has(scriptCacheKey(connection, call)) === true
 }
 

@@ -39,7 +39,7 @@ export class ShardedSubscriber implements SubscriberAdapter {
   /** The node of each requested channel, or undefined if resubscribing failed and has to be retried. */
   readonly #nodeByChannel = new Map<string, ShardNode | undefined>()
   #timer: Timer | undefined
-  /** Whether the scheduled poll uses the short interval. */
+  /** Whether the next check of the slot map is scheduled with the short interval, `FAST_SLOT_POLL_MS`. */
   #isFastPoll = false
   #closed = false
 
@@ -50,7 +50,7 @@ export class ShardedSubscriber implements SubscriberAdapter {
 
   async subscribe(channel: string): Promise<void> {
     if (this.#source.load !== undefined) await this.#source.load()
-    const node = this.#assign(channel)
+    const node = this.#assignChannel(channel)
     this.#schedulePoll()
     try {
       await node.subscriber.subscribe(channel, 'shard')
@@ -59,8 +59,8 @@ export class ShardedSubscriber implements SubscriberAdapter {
       // caller must subscribe again. After a connection error, keep the channel, because the node's
       // subscriber reconnects automatically.
       const isPermanent = !(error instanceof AdapterError) || error.kind !== 'connection'
-      // The channel may have been assigned to another node in the meantime.
-      if (isPermanent && this.#nodeByChannel.get(channel) === node) this.#forget(channel)
+      // Keep the channel if it was assigned to another node while the subscription was pending.
+      if (isPermanent && this.#nodeByChannel.get(channel) === node) this.#forgetChannel(channel)
       this.#source.refresh()
       throw error
     }
@@ -68,12 +68,13 @@ export class ShardedSubscriber implements SubscriberAdapter {
 
   async unsubscribe(channel: string): Promise<void> {
     const node = this.#nodeByChannel.get(channel)
-    this.#forget(channel)
+    this.#forgetChannel(channel)
     await node?.subscriber.unsubscribe(channel, 'shard')
   }
 
   check(channel: string): Promise<boolean> {
-    // A channel without a node needs no check: the next poll resubscribes it.
+    // A channel that is not assigned to a node is reported as healthy, because the next check of the slot map
+    // resubscribes it anyway.
     return this.#nodeByChannel.get(channel)?.subscriber.check(channel) ?? Promise.resolve(true)
   }
 
@@ -85,22 +86,22 @@ export class ShardedSubscriber implements SubscriberAdapter {
   }
 
   /** Assigns the channel to the node that currently serves its slot. */
-  #assign(channel: string): ShardNode {
+  #assignChannel(channel: string): ShardNode {
     const node = this.#nodeAt(this.#source.addressOf(channel))
-    this.#forget(channel)
+    this.#forgetChannel(channel)
     this.#nodeByChannel.set(channel, node)
     node.channels.add(channel)
     return node
   }
 
-  #forget(channel: string): void {
+  #forgetChannel(channel: string): void {
     this.#nodeByChannel.get(channel)?.channels.delete(channel)
     this.#nodeByChannel.delete(channel)
   }
 
   #nodeAt(address: string): ShardNode {
-    const existing = this.#primaries.get(address)
-    if (existing !== undefined) return existing
+    const existingNode = this.#primaries.get(address)
+    if (existingNode !== undefined) return existingNode
     const channels = new Set<string>()
     const subscriber = this.#source.open(address, {
       onMessage: (channel, payload) => {
@@ -112,11 +113,11 @@ export class ShardedSubscriber implements SubscriberAdapter {
         this.#events.onDown(cause, [...channels])
         this.#schedulePoll()
       },
-      onResync: (restored) => {
-        // If `restored` is set, only those channels were resubscribed. The node still refuses the others,
-        // whose slots may have moved.
-        node.down = restored !== undefined
-        this.#events.onResync(restored?.filter((channel) => channels.has(channel)) ?? [...channels])
+      onResync: (restoredChannels) => {
+        // If `restoredChannels` is set, only those channels were resubscribed. The node still refuses the
+        // others, whose slots may have moved.
+        node.down = restoredChannels !== undefined
+        this.#events.onResync(restoredChannels?.filter((channel) => channels.has(channel)) ?? [...channels])
       },
     })
     const node: ShardNode = { address, subscriber, channels, down: false }
@@ -126,14 +127,15 @@ export class ShardedSubscriber implements SubscriberAdapter {
 
   #schedulePoll(): void {
     if (this.#closed || this.#nodeByChannel.size === 0) return
-    const isFast = this.#hasInterruptedChannel()
-    // Never postpone a scheduled poll, or frequent subscriptions could prevent it from ever running.
-    if (this.#timer !== undefined && (this.#isFastPoll || !isFast)) return
+    const needsFastPoll = this.#hasInterruptedChannel()
+    // Keep an already scheduled check of the slot map, unless a fast check has to replace a slow one. If
+    // every subscription restarted the timer, the check might never run.
+    if (this.#timer !== undefined && (this.#isFastPoll || !needsFastPoll)) return
     this.#timer?.cancel()
-    this.#isFastPoll = isFast
+    this.#isFastPoll = needsFastPoll
     this.#timer = systemClock.setTimer(
-      isFast ? this.#poll : this.#refreshThenPoll,
-      isFast ? FAST_SLOT_POLL_MS : SLOT_POLL_MS,
+      needsFastPoll ? this.#poll : this.#refreshThenPoll,
+      needsFastPoll ? FAST_SLOT_POLL_MS : SLOT_POLL_MS,
       false,
     )
   }
@@ -164,7 +166,7 @@ export class ShardedSubscriber implements SubscriberAdapter {
     if (this.#hasInterruptedChannel()) this.#source.refresh()
     for (const [channel, node] of this.#nodeByChannel) {
       const address = this.#source.addressOf(channel)
-      if (address !== '' && address !== node?.address) void this.#move(channel, node)
+      if (address !== '' && address !== node?.address) void this.#moveChannel(channel, node)
     }
     for (const [address, { channels, subscriber }] of this.#primaries) {
       if (channels.size > 0) continue
@@ -173,12 +175,13 @@ export class ShardedSubscriber implements SubscriberAdapter {
     }
   }
 
-  async #move(channel: string, oldNode: ShardNode | undefined): Promise<void> {
-    const newNode = this.#assign(channel)
+  async #moveChannel(channel: string, oldNode: ShardNode | undefined): Promise<void> {
+    const newNode = this.#assignChannel(channel)
     void oldNode?.subscriber.unsubscribe(channel, 'shard')
     try {
       await newNode.subscriber.subscribe(channel, 'shard')
-      // Messages published during the move were missed.
+      // Report a resync, because messages that were published while the channel moved to its new node are
+      // lost.
       if (this.#nodeByChannel.get(channel) === newNode) this.#events.onResync([channel])
     } catch (error) {
       if (this.#nodeByChannel.get(channel) !== newNode) return

@@ -84,8 +84,8 @@ function parseSlotRanges(reply: RawReply, { fallbackHost, mapAddress }: SlotSour
   return listOf(reply).map((entry) => {
     const [from, to, primary] = listOf(entry)
     const [name, port] = listOf(primary)
-    const hasName = typeof name === 'string' && name !== '' && name !== '?'
-    const address = `${hasName ? name : fallbackHost}:${String(port)}`
+    const hasHostName = typeof name === 'string' && name !== '' && name !== '?'
+    const address = `${hasHostName ? name : fallbackHost}:${String(port)}`
     return { from: Number(from), to: Number(to), address: mapAddress?.(address) ?? address }
   })
 }

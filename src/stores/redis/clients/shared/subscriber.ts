@@ -10,7 +10,7 @@ import { replyCode, subscriberClosedError, toAdapterError } from '../errors.js'
 import type { ChannelKind } from '../adapter.js'
 import { HangUpError } from './probes.js'
 
-const ERRORS: SubscriberErrors = {
+const REDIS_ERROR_HANDLING: SubscriberErrors = {
   isRefusal: (error) => replyCode(error) !== undefined,
   wrap: (error) => toAdapterError({ error, sameConnection: false, cluster: false }),
   closed: subscriberClosedError,
@@ -18,13 +18,13 @@ const ERRORS: SubscriberErrors = {
 
 /** Creates a {@link Subscriber} that interprets connection errors as Redis errors. */
 export function redisSubscriber(open: OpenSubscriberConnection, events: SubscriberEvents): Subscriber {
-  return new Subscriber(open, events, ERRORS)
+  return new Subscriber(open, events, REDIS_ERROR_HANDLING)
 }
 
 /**
- * If the server responds to SUBSCRIBE by closing the connection this many times in a row, SUBSCRIBE is
- * considered unsupported. After the first time, a closed connection counts only if the server had answered
- * PING on it.
+ * The number of consecutive connections that the server must close in response to SUBSCRIBE before Holdfast
+ * treats the command as unsupported. From the second connection on, Holdfast sends PING first, and counts the
+ * connection only if the server answers the PING.
  */
 const MAX_HANG_UPS = 3
 
@@ -47,8 +47,8 @@ export function withHangUpDetection(
 }
 
 /**
- * Wraps a subscriber connection, and increments the client's hang-up count if the server closes the
- * connection during its first SUBSCRIBE.
+ * Wraps a subscriber connection to detect a server that closes the connection in response to the first
+ * SUBSCRIBE. Each such event is counted for the client in `hangUpCounts`.
  */
 class HangUpDetector implements SubscriberConnection {
   readonly ready: Promise<unknown>

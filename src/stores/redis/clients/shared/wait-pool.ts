@@ -48,8 +48,8 @@ export class WaitPool {
   }
 
   /**
-   * Runs a script, then WAIT on the same connection. Follows one MOVED. Rejects only with
-   * {@link AdapterError}.
+   * Runs a script, then WAIT on the same connection. If the server replies MOVED, the call is retried once on
+   * the node that the reply names. Rejects only with {@link AdapterError}.
    */
   async run(call: ScriptCall, delivery: Delivery, requirement: AckRequirement): Promise<ReplicatedReply> {
     const request = { call, delivery, requirement }
@@ -58,8 +58,8 @@ export class WaitPool {
       return await this.#runAt(this.#source.addressOf(call.keys[0] ?? ''), request)
     } catch (error) {
       if (error instanceof AdapterError && error.kind === 'connection') this.#source.refresh()
-      // For a non-cluster client, MOVED is classified as `refused` and is not followed. Such a client could
-      // not renew or release a lock on another node.
+      // Do not follow MOVED for a non-cluster client, whose MOVED errors have the kind `refused`. Such a
+      // client could not renew or release a lock that was acquired on another node.
       const isRefused = error instanceof AdapterError && error.kind === 'refused'
       const address = isRefused ? undefined : MOVED_REPLY_PATTERN.exec(causeMessage(error))?.[1]
       if (address === undefined || delivery.abandoned) throw asAdapterError(error)
@@ -77,7 +77,8 @@ export class WaitPool {
   }
 
   #runAt(address: string, request: WaitRequest): Promise<ReplicatedReply> {
-    if (this.#closed) throw new AdapterError('The connections for WAIT have been closed', CLOSED)
+    if (this.#closed)
+      throw new AdapterError('The connections for WAIT have been closed', CLOSED_ERROR_DETAILS)
     let batcher = this.#batchers.get(address)
     if (batcher === undefined) {
       batcher = new WaitBatcher(() => this.#source.open(address))
@@ -87,7 +88,7 @@ export class WaitPool {
   }
 }
 
-const CLOSED = { kind: 'closed', outcome: 'not-applied' } as const
+const CLOSED_ERROR_DETAILS = { kind: 'closed', outcome: 'not-applied' } as const
 
 /** Queues the requests for one primary and sends them in batches, with one WAIT per batch. */
 class WaitBatcher {
@@ -152,11 +153,11 @@ class WaitBatcher {
     const pendingWait = sendWait(connection, batch)
     try {
       const results = await withTimeout(responseTimeoutMs, scriptResults, false)
-      const sentAfterWait = batch.some(
+      const wasScriptResentAfterWait = batch.some(
         ({ delivery }, index) => delivery.sends > (initialSendCounts[index] ?? 0) + 1,
       )
       const firstWaitOutcome = await withTimeout(responseTimeoutMs, pendingWait, false)
-      const outcome = sentAfterWait
+      const outcome = wasScriptResentAfterWait
         ? await withTimeout(responseTimeoutMs, sendWait(connection, batch), false)
         : firstWaitOutcome
       // With Sentinels, too few acknowledgements may mean that this server is no longer the primary and has

@@ -7,7 +7,8 @@
 local _ = KEYS[1]
 local errors = {}
 local index = 1
--- Each command is preceded by its length, the command name included.
+-- ARGV lists the commands one after another. Each starts with its number of arguments, counting the command
+-- name.
 while ARGV[index] do
   local last = index + tonumber(ARGV[index])
   local reply = redis.pcall(unpack(ARGV, index + 1, last))

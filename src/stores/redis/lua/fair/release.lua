@@ -19,8 +19,9 @@ if released == 0 and (found == 1 or taken) then
   return taken and -1 or 1
 end
 local head = dropExpiredHeads(KEYS[3], KEYS[4], tonumber(ARGV[6]))
--- If the queue is empty, notify all waiters. Some may be waiting for the same key as a plain lock, and others
--- may have lost their entries because the queue was deleted along with the lock.
+-- Notify the first waiter in the queue. If the queue is empty, notify all subscribers instead, because some
+-- waiters may not be queued: they use the same key as a non-fair lock, or their entries were deleted along
+-- with the lock.
 local published = notify(head, ARGV[2], ARGV[3])
 if found == 0 then
   return 0

@@ -1,5 +1,6 @@
--- Removes a dead waiter from the head of a free lock's queue, along with the dead waiters of the same client directly
--- after it, then notifies the new head. A waiter counts as dead if its channel has no subscriber.
+-- Removes the first waiter from the queue of a free lock if that waiter is dead, which means that its channel
+-- has no subscriber. Dead waiters of the same client that directly follow it are removed too. The new first
+-- waiter is then notified.
 -- KEYS: lock, queue, deadlines
 -- ARGV: owner:string, nowMs:integer, channel:string, publish:string
 -- RETURNS 1: skipped

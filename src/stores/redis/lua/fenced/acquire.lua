@@ -38,8 +38,9 @@ local last = lastToken(KEYS[3])
 if not last or last == 9007199254740991 then
   return -4
 end
--- A retry gets a new token, because the earlier one may be in use and no token may be issued twice. INCR is the first
--- write, so a server that is out of memory rejects the script before anything has changed.
+-- Issue a new fencing token even if this call is a retry. The token from the earlier attempt may already be
+-- in use, and no token may be issued twice. INCR is the script's first write, so a server that is out of
+-- memory rejects the script before anything has changed.
 local token = redis.call('incr', KEYS[3])
 -- The caller passes the new hold count instead of an increment, so a duplicate call does not raise the count
 -- twice.

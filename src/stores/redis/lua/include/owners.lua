@@ -1,12 +1,14 @@
--- Whether a hash field has the form of an owner: `<client UUID>:<number>` (Redisson's number may be negative), then
--- optionally `:write`, then optionally a Redisson transaction id or the suffix of a minimum hold.
+-- Whether a hash field is an owner id. An owner id has the form `<client UUID>:<number>`, where the number
+-- may be negative in Redisson. It may be followed by `:write`. It may end with a Redisson transaction id, or
+-- with the suffix that marks a lock kept for its minimum hold time.
 local function isOwner(field)
   local suffix = string.match(field, '^%x+%-%x+%-%x+%-%x+%-%x+:%-?%d+(.*)$')
   suffix = suffix and string.gsub(suffix, '^:write', '')
   return suffix and (suffix == '' or string.find(suffix, '^:%x+$'))
 end
 
--- Returns the first owner in a list of fields and values, and whether any field is neither an owner nor 'mode'.
+-- Searches the alternating fields and values of a lock's hash. Returns the first owner id, and a flag that is
+-- true if the hash is unrelated data. Any field other than an owner id or 'mode' marks it as unrelated.
 local function findOwner(fields)
   local found
   for i = 1, #fields, 2 do

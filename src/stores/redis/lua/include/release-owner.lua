@@ -5,9 +5,10 @@ local function releaseOwner(lock, owner, keepMs)
   -- or duplicate release by the owner therefore cannot extend that time.
   local suffix = ':0'
   if keepMs > 0 and redis.call('hexists', lock, owner) == 1 then
-    -- Write the new field before removing the owner, which would delete the key: during slot migration a deleted key
-    -- cannot be recreated on the same node. The HDEL changes nothing, but lets the script run on a server that is out
-    -- of memory: once one write is accepted, all later writes in the script are accepted too.
+    -- Write the placeholder field before removing the owner's field. Removing the last field would delete the
+    -- key, and during slot migration a deleted key cannot be recreated on the same node.
+    -- The HDEL of an empty field name changes nothing. It lets the script run on a server that is out of
+    -- memory, which accepts all of a script's writes once it has accepted the first.
     redis.call('hdel', lock, '')
     redis.call('hset', lock, owner .. suffix, 1)
   end

@@ -1,7 +1,10 @@
--- Whether a request must be refused because a caller that has waited longer has reserved the lock or
--- semaphore. `reservation` is '<waitedMs> <permits> <id>' or false. A reservation with negative permits is
--- suspended and blocks no request. permitsAfter is the number of permits that would remain after the grant. A
--- single attempt (waitedMs '-1') is not blocked while there are no holders.
+-- Whether an acquire must be refused because a caller that has waited longer has reserved the lock or
+-- semaphore. Only an acquire that would leave too few permits for that caller is refused.
+-- - reservation: the stored value, '<waitedMs> <permits> <id>', or false if there is none. A reservation with
+--   a negative permit count is suspended and blocks no acquire.
+-- - waitedMs: how long the acquiring caller has waited, or '-1' if it tries only once.
+-- - permitsAfter: the number of permits that would remain if the acquire were granted.
+-- - idle: true if there are no holders. A caller that tries only once is then never refused.
 local function mustYield(reservation, waitedMs, permitsAfter, idle)
   local theirWaitedMs, permits = string.match(reservation or '', '^(%d+) (%d+) ')
   if not theirWaitedMs or (waitedMs == '-1' and idle) then

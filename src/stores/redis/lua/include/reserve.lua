@@ -1,6 +1,8 @@
--- Creates, refreshes or removes a reservation, and wakes the waiters if the change may unblock some of them.
--- `current` is the stored '<waitedMs> <permits> <id>' or false, and `write` stores a new value. Returns 1 if
--- the caller has the reservation, 0 if another waiter keeps it, and 2 for a removal.
+-- Creates, refreshes or removes a reservation. A reservation lets the caller that has waited longest keep
+-- newer callers from taking the lock or permits first. The waiters are woken if the change may unblock some
+-- of them. `current` is the stored value, '<waitedMs> <permits> <id>', or false if there is none. The
+-- callback `write` stores a new value. Returns 1 if the caller now has the reservation, 0 if another waiter
+-- keeps it, and 2 if the call was a removal.
 local function reserve(current, write)
   local id, waitedMs, permits = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
   local theirWaitedMs, theirPermits, theirId = string.match(current or '', '^(%d+) (%-?%d+) (.*)$')
@@ -16,8 +18,10 @@ local function reserve(current, write)
     -- a waiter that needs fewer permits may take the reservation over.
     local borrows = permits > 0 and permits < -tonumber(theirPermits)
     local lends = math.abs(tonumber(theirPermits)) < -permits
-    -- The stored waiting time may be one refresh interval out of date. Without this margin, two waiters would keep
-    -- taking the reservation from each other. After 6 s of waiting, refreshes may be a second apart.
+    -- A caller takes over the reservation only if it has waited longer than the current reserver by a margin.
+    -- The reserver's stored waiting time may be one refresh interval out of date, so without the margin two
+    -- waiters would keep taking the reservation from each other. The margin is larger after 6 s of waiting,
+    -- because refreshes may then be a second apart.
     local marginMs = tonumber(theirWaitedMs) < 6000 and 300 or 1300
     if not borrows and (lends or waitedMs <= tonumber(theirWaitedMs) + marginMs) then
       return 0

@@ -16,8 +16,8 @@ redis.call('set', request, 'ended', 'px', ARGV[1])
 if not count or count < 1 or currentRound[1] and currentRound[1] ~= roundId then
   return 0
 end
--- Detect whether a Redisson client, which does not record rounds, has set the latch again. Otherwise the
--- count can have risen only by the number of count-downs that were undone.
+-- Do not undo the count-down if a Redisson client has set the latch again in the meantime. Redisson stores no
+-- round id, so this is detected from the count: it is then higher than the undone count-downs can explain.
 if count > tonumber(countAfter) + tonumber(currentRound[2] or '0') or not parseInteger(string.format('%.0f', count + 1)) then
   return 0
 end

@@ -12,7 +12,8 @@
 -- BATCH: 32
 local lock, owner = KEYS[1], ARGV[1]
 
--- Fast path for a free lock. It uses only strings, because converting numbers costs server time.
+-- Fast path for a free lock. It uses the arguments as strings, because converting them to numbers would cost
+-- server time.
 local found = ARGV[2] == '1' and redis.call('exists', lock, KEYS[2], KEYS[3])
 local onlyReserved = found == 1 and redis.call('hget', KEYS[3], 'waiter')
 if found == 0 or onlyReserved then

@@ -20,8 +20,8 @@ redis.call('set', request, 'set', 'px', ARGV[4])
 if available == newAvailable then
   return 1
 end
--- Subtract the old value and then add the new one, because their difference may exceed what a double represents
--- exactly. Both commands keep the TTL.
+-- Update the counter in two steps: subtract its old value, then add the new one. The difference between the
+-- two may be too large for a Lua number to represent exactly. Unlike SET, both commands keep the TTL.
 if available then
   redis.call('decrby', counter, available)
 end

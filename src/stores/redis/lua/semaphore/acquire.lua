@@ -37,8 +37,8 @@ end
 local granted = count >= permits
 local reservation = granted and value and redis.call('get', KEYS[3])
 if reservation then
-  -- The counter does not show whether permits are held. The semaphore counts as idle if the counter has its initial
-  -- value, if that value is unknown, or if the waiter with the reservation could have acquired its permits.
+  -- The counter does not show whether any permits are held. Assume that none are (idle) if the initial count is
+  -- unknown, or if the counter is at least the initial count or the count that the reserving waiter needs.
   local idle = count >= math.min(tonumber(ARGV[2]), tonumber(string.match(reservation, ' (%d+) ') or 0))
   if mustYield(reservation, ARGV[6], count - permits, idle) then
     return -5

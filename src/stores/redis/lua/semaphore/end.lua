@@ -1,5 +1,6 @@
--- Reverses a request's change to the counter at most once, and marks the request as ended so that a delayed duplicate
--- does nothing. If the request's idempotency record is missing, releases `permits` permits.
+-- Reverses an earlier request's change to the permit counter, for example by returning the permits that it
+-- acquired. The request is marked as ended, so it is reversed only once and a delayed duplicate of it does
+-- nothing. If the request has no idempotency record, the script releases `permits` permits instead.
 -- KEYS: semaphore, request
 -- ARGV: permits:integer, requestMs:integer, channel:string, publish:string
 -- RETURNS 1: released

@@ -1,4 +1,5 @@
--- Returns a watch's checkpoints as alternating fields and values.
+-- Returns a watch's checkpoints, which record the changes that it has handled, as alternating fields and
+-- values.
 -- KEYS: checkpoints
 -- ARGV:
 -- RETURNS: entries:string...

@@ -14,9 +14,9 @@ if redis.call('hget', lock, 'mode') ~= 'write' then
 end
 local removed = 0
 for i = 3, #ARGV do
-  -- Two kinds of owner are already full field names: the placeholder for a minimum hold time, and a writer
-  -- inside a Redisson transaction. For any other owner, append ':write', because the field without that
-  -- suffix is the owner's read hold.
+  -- Convert the listed owner to its hash field by appending ':write'. Without that suffix, the field would be
+  -- the owner's read hold. Two kinds of entry are complete field names already: the placeholder for a minimum
+  -- hold time (':00'), and a writer inside a Redisson transaction.
   local isFullField = string.find(ARGV[i], ':00$') or isWriter(ARGV[i])
   local field = isFullField and ARGV[i] or ARGV[i] .. ':write'
   removed = removed + redis.call('hdel', lock, field)

@@ -30,7 +30,8 @@ elseif keepMs > 0 then
   if alone then
     redis.call('pexpire', lock, ARGV[4])
   else
-    -- During slot migration this key cannot be created. Only the writer's own read holds then keep other writers out.
+    -- Create the lease key that keeps the lock taken for the minimum hold time. During slot migration this
+    -- fails, and other writers are then blocked only for as long as the owner still holds its read lock.
     redis.pcall('set', holdKey(lock, minHoldField, 1), '1', 'px', ARGV[4])
     if redis.call('pttl', lock) < keepMs then
       redis.call('pexpire', lock, ARGV[4])

@@ -1,6 +1,7 @@
 -- The maximum number of elements to pass to unpack() at once. Lua fails on much longer lists.
 local MAX_UNPACK = 5000
--- Queue deadlines are postponed only if they are more than this many ms too early.
+-- Each queue entry has a deadline at which it expires. The deadlines are postponed only if the first waiter's
+-- deadline is more than this many ms earlier than it should be.
 local LAG_TOLERANCE_MS = 100
 
 -- Adds deltaMs to the deadlines of owners[first] and all later owners. One ZUNIONSTORE is much cheaper than a command
@@ -12,13 +13,15 @@ local function shiftDeadlines(deadlines, scratch, owners, first, deltaMs)
   for i = first, #owners, MAX_UNPACK do
     redis.call('sadd', scratch, unpack(owners, i, math.min(i + MAX_UNPACK - 1, #owners)))
   end
-  -- ZUNIONSTORE gives each member of a plain set a score of 1, so the weight is the amount added.
+  -- Add deltaMs to the deadline of every owner in the `scratch` set. ZUNIONSTORE gives each member of a plain
+  -- set a score of 1, multiplies that by the weight deltaMs, and adds the result to the deadline.
   redis.call('zunionstore', deadlines, 2, deadlines, scratch, 'weights', 1, deltaMs)
   redis.call('del', scratch)
 end
 
--- Returns how many ms the queue's deadlines must be postponed, or 0. The head's deadline should be waitMs after the
--- holder's lease ends (leaseEndMs), and each later deadline is based on the one before it.
+-- Returns the number of ms by which the expiry deadlines of all queue entries must be postponed, or 0. The
+-- first waiter's entry should expire waitMs after the holder's lease ends (leaseEndMs). The deadline of each
+-- later entry builds on the previous entry's, so all of them need the same correction.
 local function deadlineLagMs(deadlines, head, waitMs, leaseEndMs)
   local deadline = redis.call('zscore', deadlines, head)
   local lagMs = deadline and leaseEndMs + waitMs - deadline or 0
@@ -33,8 +36,9 @@ local function dequeue(queue, deadlines, scratch, owner, waitMs, leaseEndMs)
   while owners[position] and owners[position] ~= owner do
     position = position + 1
   end
-  -- Postpone the deadlines if they are too early. In a queue that never empties they would otherwise fall
-  -- behind the clock, and live waiters would be dropped.
+  -- When the first waiter leaves, correct the other waiters' deadlines for the holder's current lease. In a
+  -- queue that never empties, the deadlines would otherwise end up in the past, and waiters that are still
+  -- alive would be removed as expired.
   local lagMs = position == 1 and deadlineLagMs(deadlines, owner, waitMs, leaseEndMs) or 0
   shiftDeadlines(deadlines, scratch, owners, position + 1, lagMs - waitMs)
   local found = redis.call('zrem', deadlines, owner)

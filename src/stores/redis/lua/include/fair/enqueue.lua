@@ -1,5 +1,5 @@
--- If the caller was already queued (ARGV[9]) but the queue is empty, the queue was lost. Wakes all waiters so that they
--- join it again.
+-- Wakes all waiters if the queue has been lost, so that they join it again. The queue counts as lost if it is
+-- empty although the caller had already joined it (ARGV[9] is '1').
 local function wakeIfQueueLost(head, channel, publish)
   if ARGV[9] == '1' and not head then
     notify(nil, channel, publish)

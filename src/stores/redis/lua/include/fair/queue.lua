@@ -38,8 +38,9 @@ local function msUntilDeadline(deadlines, owner, nowMs)
   return deadline - math.min(nowMs, time[1] * 1000 + math.floor(time[2] / 1000))
 end
 
--- Removes expired entries from the front of the queue, except the caller's, since the caller is alive. Returns the
--- head, the ms until its entry expires (0 for the caller or an empty queue), and whether the head changed.
+-- Removes expired entries from the front of the queue. The caller's own entry is kept, since the caller is
+-- evidently alive. Returns three values: the first remaining waiter, the ms until its entry expires (0 if it
+-- is the caller or the queue is empty), and whether the first waiter has changed.
 local function dropExpiredHeads(queue, deadlines, nowMs, caller)
   local headChanged = false
   while true do

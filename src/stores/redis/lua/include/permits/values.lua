@@ -8,8 +8,9 @@ local function fromHex(hex)
   end))
 end
 
--- Returns the earlier and the later of the client's and the server's time. Expiries are checked against the
--- earlier time and new leases start at the later time, so clock skew never takes a permit from its holder.
+-- Compares the client's time with the server's, and returns both: the earlier time, then the later one.
+-- Expiry is checked against the earlier time, and new leases start at the later time. Clock skew therefore
+-- never makes a permit expire early.
 local function clockBounds(clientMs)
   local time = redis.call('time')
   local serverMs = time[1] * 1000 + math.floor(time[2] / 1000)

@@ -1,6 +1,7 @@
--- Keeps a released read lock held for keepMs under the field minHoldField, so that a delayed renewal or duplicate
--- release cannot extend it. During slot migration the new hold key cannot be created, so the owner's own field is kept
--- instead, and the function returns false.
+-- Keeps a released read lock taken for keepMs, the rest of its minimum hold time. The owner's hash field is
+-- replaced with the placeholder minHoldField, so that a delayed renewal or duplicate release cannot extend
+-- that time. During slot migration the placeholder's lease key cannot be created. The owner's field is then
+-- kept instead, and the function returns false.
 local function keepMinimumHold(lock, owner, minHoldField, keepMs)
   -- Run HDEL first: a server that is out of memory accepts HDEL, and then accepts all later writes in the script.
   redis.call('hdel', lock, owner)

@@ -4,8 +4,9 @@ local function holdKey(lock, owner, i)
   return base .. ':' .. owner .. ':rwlock_timeout:' .. i
 end
 
--- Whether a hold key that appears to be missing may be on another node. During slot migration the importing node
--- reports a single absent key as missing, but refuses a command with two keys if one of them is absent.
+-- Whether a reader's lease key, which appears to be missing, may be on another node because its slot is
+-- migrating. The importing node treats an absent key as missing in a single-key command, but refuses a
+-- two-key command if one key is absent. An error from EXISTS with two keys therefore reveals the migration.
 local function mayBeOnOtherNode(lock, key)
   return type(redis.pcall('exists', lock, key)) ~= 'number'
 end

@@ -1,5 +1,6 @@
--- Writes the keys of a reader's first and newest holds. While the reader holds the lock, their TTLs are never
--- shortened.
+-- Stores a reader's lease. Each hold (the first acquire and every re-entry) has its own key, whose TTL is the
+-- lease. This function writes the keys of the first and the newest hold. If the reader already holds the
+-- lock, an existing TTL is never shortened.
 local function writeHolds(lock, owner, count, held, lease)
   local leaseMs = tonumber(lease)
   for _, i in ipairs(count > 1 and {1, count} or {1}) do

@@ -8,8 +8,9 @@ local function downgradeOrFree(lock)
   updateExpiry(lock, math.huge)
 end
 
--- Wakes all waiters and returns whether publishing succeeded. Both messages are needed: in Redisson, '1' wakes only the
--- threads that are already waiting, while '0' also wakes one that is about to wait.
+-- Wakes all waiters and returns whether publishing succeeded. It publishes both '1' and '0' for the sake of
+-- Redisson clients. There, '1' wakes only the threads that are already waiting, while '0' also wakes a thread
+-- that is about to wait.
 local function notifyAll(publish, channel)
   local published = redis.pcall(publish, channel, '1')
   redis.pcall(publish, channel, '0')
