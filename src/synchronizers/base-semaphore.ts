@@ -15,10 +15,10 @@ export class TooFewPermits {
 }
 
 /**
- * The base class of both semaphores. It implements `acquire`, `tryAcquire`, `using` and `tryUsing`. `H` is
- * the grant or lease that the caller receives.
+ * The base class of `Semaphore` and `PermitSemaphore`. It implements `acquire`, `tryAcquire`, `using` and
+ * `tryUsing`. `Grant` is the type of the grant or lease that the caller receives.
  */
-export abstract class BaseSemaphore<H extends RunnableLease, O extends WaitOptions> {
+export abstract class BaseSemaphore<Grant extends RunnableLease, Options extends WaitOptions> {
   abstract readonly name: string
   readonly #settings: ResolvedHoldfastOptions
 
@@ -27,39 +27,42 @@ export abstract class BaseSemaphore<H extends RunnableLease, O extends WaitOptio
   }
 
   /** Acquires the permits, or returns `TooFewPermits`. If `isTryCall` is true, `waitTime` defaults to 0. */
-  protected abstract take(request: PermitArguments<O>, isTryCall: boolean): Promise<H | TooFewPermits>
+  protected abstract take(
+    request: PermitArguments<Options>,
+    isTryCall: boolean,
+  ): Promise<Grant | TooFewPermits>
   /** Describes the shortage of permits for a timeout message. The text follows the semaphore's name. */
   protected abstract describeShortage(permits: number, shortage: TooFewPermits): string
 
-  async acquire(...args: readonly unknown[]): Promise<H> {
-    return this.#acquire(parsePermitArguments<O>(args))
+  async acquire(...args: readonly unknown[]): Promise<Grant> {
+    return this.#acquire(parsePermitArguments<Options>(args))
   }
 
-  async tryAcquire(...args: readonly unknown[]): Promise<H | null> {
-    const result = await this.take(parsePermitArguments<O>(args), true)
+  async tryAcquire(...args: readonly unknown[]): Promise<Grant | null> {
+    const result = await this.take(parsePermitArguments<Options>(args), true)
     return result instanceof TooFewPermits ? null : result
   }
 
   async using<T>(...args: readonly unknown[]): Promise<T> {
-    const request = parsePermitUsingArguments<(grant: H) => T | PromiseLike<T>, O>(args)
+    const request = parsePermitUsingArguments<(grant: Grant) => T | PromiseLike<T>, Options>(args)
     const grant = await this.#acquire(request)
-    // The `await` keeps the caller in the async stack trace of the callback.
+    // Use `return await`, so that the async stack trace inside the callback includes the caller of `using`.
     return await runWithLease(grant, grant, { callback: request.callback, settings: this.#settings })
   }
 
   async tryUsing<T>(...args: readonly unknown[]): Promise<TryUsingResult<T>> {
-    const request = parsePermitUsingArguments<(grant: H) => T | PromiseLike<T>, O>(args)
+    const request = parsePermitUsingArguments<(grant: Grant) => T | PromiseLike<T>, Options>(args)
     const grant = await this.take(request, true)
     if (grant instanceof TooFewPermits) return { acquired: false }
     const value = await runWithLease(grant, grant, { callback: request.callback, settings: this.#settings })
     return { acquired: true, value }
   }
 
-  async #acquire(request: PermitArguments<O>): Promise<H> {
+  async #acquire(request: PermitArguments<Options>): Promise<Grant> {
     const waitTimeMs = waitTimeOf(request.options, this.#settings)
     const result = await this.take(request, false)
     if (!(result instanceof TooFewPermits)) return result
-    const problem = `Semaphore '${this.name}' ${this.describeShortage(request.permits, result)}`
-    throw new WaitTimeoutError(this.name, waitTimeMs, problem)
+    const timeoutMessage = `Semaphore '${this.name}' ${this.describeShortage(request.permits, result)}`
+    throw new WaitTimeoutError(this.name, waitTimeMs, timeoutMessage)
   }
 }

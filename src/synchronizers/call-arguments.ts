@@ -2,18 +2,20 @@ import { describeValue } from '../util/errors.js'
 import { checkDuration, checkInteger, rejectUnknownKeys } from '../options/option-checks.js'
 
 /** The parsed arguments of `acquire`. */
-export interface PermitArguments<O extends object> {
+export interface PermitArguments<Options extends object> {
   readonly permits: number
-  readonly options: O | undefined
+  readonly options: Options | undefined
 }
 
 /** The parsed arguments of `using`. */
-export interface PermitUsingArguments<F, O extends object> extends PermitArguments<O> {
-  readonly callback: F
+export interface PermitUsingArguments<Callback, Options extends object> extends PermitArguments<Options> {
+  readonly callback: Callback
 }
 
 /** Parses the arguments of `acquire`: `([permits], [options])`. @throws TypeError or RangeError */
-export function parsePermitArguments<O extends object>(args: readonly unknown[]): PermitArguments<O> {
+export function parsePermitArguments<Options extends object>(
+  args: readonly unknown[],
+): PermitArguments<Options> {
   const [firstArgument, secondArgument, ...extraArguments] = args
   const startsWithOptions =
     typeof firstArgument === 'object' && firstArgument !== null && !Array.isArray(firstArgument)
@@ -23,20 +25,20 @@ export function parsePermitArguments<O extends object>(args: readonly unknown[])
     )
   return {
     permits: startsWithOptions || firstArgument === undefined ? 1 : checkInteger(firstArgument, 'permits'),
-    options: (startsWithOptions ? firstArgument : secondArgument) as O | undefined,
+    options: (startsWithOptions ? firstArgument : secondArgument) as Options | undefined,
   }
 }
 
 /** Parses the arguments of `using`: `([permits], [options], callback)`. @throws TypeError or RangeError */
-export function parsePermitUsingArguments<F, O extends object>(
+export function parsePermitUsingArguments<Callback, Options extends object>(
   args: readonly unknown[],
-): PermitUsingArguments<F, O> {
+): PermitUsingArguments<Callback, Options> {
   const callback = args.at(-1)
   if (typeof callback !== 'function')
     throw new TypeError(
       `The callback must be a function and come last, but there is ${describeValue(callback)}`,
     )
-  return { ...parsePermitArguments<O>(args.slice(0, -1)), callback: callback as F }
+  return { ...parsePermitArguments<Options>(args.slice(0, -1)), callback: callback as Callback }
 }
 
 function describeArguments(args: readonly unknown[]): string {
@@ -52,7 +54,7 @@ export interface TrySetOptions {
 const TRY_SET_KEYS: ReadonlySet<string> = new Set<keyof TrySetOptions>(['ttl'])
 
 /** Validates the options of `method` and returns the TTL, or 0 for none. @throws TypeError or RangeError */
-export function resolveTtlMs(method: string, options: TrySetOptions = {}): number {
-  rejectUnknownKeys(options, TRY_SET_KEYS, `${method} options`)
+export function resolveTtlMs(methodName: string, options: TrySetOptions = {}): number {
+  rejectUnknownKeys(options, TRY_SET_KEYS, `${methodName} options`)
   return checkDuration(options.ttl, 'ttl', { min: 1, max: Number.MAX_SAFE_INTEGER }) ?? 0
 }

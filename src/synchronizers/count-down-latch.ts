@@ -112,7 +112,7 @@ export class CountDownLatchImpl implements CountDownLatch {
         sendOptions,
       ),
     )
-    this.#reportIfUnpublished(outcome)
+    this.#reportIfPublishFailed(outcome)
     return outcome !== 'kept'
   }
 
@@ -121,7 +121,7 @@ export class CountDownLatchImpl implements CountDownLatch {
     const reply = await this.#applyChange(requestIdentity, (delivery, sendOptions) =>
       this.#runtime.commands.send({ op: 'latch.countDown', ...requestIdentity }, delivery, sendOptions),
     )
-    this.#reportIfUnpublished(reply.outcome)
+    this.#reportIfPublishFailed(reply.outcome)
     return reply.outcome === 'counted' ? reply.left : 0
   }
 
@@ -135,7 +135,7 @@ export class CountDownLatchImpl implements CountDownLatch {
   }
 
   async wait(options?: WaitOptions): Promise<void> {
-    const waiter = this.#newWaiter(options, false)
+    const waiter = this.#createWaiter(options, false)
     if (await this.#wait(waiter)) return
     const { waitTimeMs } = waiter.options
     const remainingText = waiter.count === undefined ? '' : `, with ${String(waiter.count)} to go,`
@@ -143,7 +143,7 @@ export class CountDownLatchImpl implements CountDownLatch {
   }
 
   async tryWait(options?: WaitOptions): Promise<boolean> {
-    return this.#wait(this.#newWaiter(options, true))
+    return this.#wait(this.#createWaiter(options, true))
   }
 
   async delete(): Promise<boolean> {
@@ -151,11 +151,11 @@ export class CountDownLatchImpl implements CountDownLatch {
     const { outcome } = await this.#applyChange(requestIdentity, (delivery, sendOptions) =>
       this.#runtime.commands.send({ op: 'latch.delete', ...requestIdentity }, delivery, sendOptions),
     )
-    this.#reportIfUnpublished(outcome)
+    this.#reportIfPublishFailed(outcome)
     return outcome !== 'missing'
   }
 
-  #newWaiter(options: WaitOptions | undefined, isTryCall: boolean): LatchCall {
+  #createWaiter(options: WaitOptions | undefined, isTryCall: boolean): LatchCall {
     const { settings, clock } = this.#runtime
     const waitOptions = resolveWaitOptions(options, settings, isTryCall)
     checkCallMayStart(this.#runtime, { displayName: this.name, options: waitOptions })
@@ -178,16 +178,16 @@ export class CountDownLatchImpl implements CountDownLatch {
     const { name } = this.#requestTarget
     return runtime.sharedQueue(`latch ${name}`, (onEmpty) => {
       const topic = { family: 'latch', name } as const
-      const readCount: ReadCount = (delivery, sendOptions) =>
+      const readCount: CountReader = (delivery, sendOptions) =>
         runtime.commands.send({ op: 'latch.inspect', name }, delivery, sendOptions)
       return new LatchQueue(runtime, { subject: this.#requestTarget, topic, readCount, onEmpty })
     })
   }
 
-  #applyChange<R extends { readonly outcome: string }>(
+  #applyChange<Reply extends { readonly outcome: string }>(
     requestIdentity: RequestIdentity,
-    send: Send<R>,
-  ): Promise<Exclude<R, { readonly outcome: 'foreign' | 'dead' }>> {
+    send: Send<Reply>,
+  ): Promise<Exclude<Reply, { readonly outcome: 'foreign' | 'dead' }>> {
     return requestChange(this.#runtime, this.#requestTarget, {
       send,
       undo: (delivery, sendOptions) =>
@@ -195,9 +195,9 @@ export class CountDownLatchImpl implements CountDownLatch {
     })
   }
 
-  #reportIfUnpublished(outcome: string): void {
+  #reportIfPublishFailed(outcome: string): void {
     reportIfUnannounced(this.name, 'the count', outcome)
   }
 }
 
-type ReadCount = ConstructorParameters<typeof LatchQueue>[1]['readCount']
+type CountReader = ConstructorParameters<typeof LatchQueue>[1]['readCount']

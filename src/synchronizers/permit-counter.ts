@@ -5,7 +5,10 @@ import { requestChange, newRequest, type RequestTarget } from '../lease/commands
 import { diagnose, warn } from '../diagnostics.js'
 import { addIfNew } from '../util/objects.js'
 
-/** Deletes a semaphore's counter, at most once. @throws UnavailableError, WrongTypeError, ClosedError */
+/**
+ * Deletes a semaphore's counter. The deletion is applied only once, even if the command is resent.
+ * @throws UnavailableError, WrongTypeError, ClosedError
+ */
 export function deleteCounter(
   runtime: LockRuntime,
   requestTarget: RequestTarget,
@@ -22,8 +25,11 @@ export function deleteCounter(
  * user; without this limit, changing their `permits` option would flood the log.
  */
 const MAX_WARNED_SEMAPHORES = 10
-/** If a call has waited this long while some permits are free, but too few, a warning is emitted. */
-const LONG_WAIT_MS = 10_000
+/**
+ * A warning is emitted when a call has waited this long while some permits are free, but fewer than it
+ * requested.
+ */
+const WARN_AFTER_WAIT_MS = 10_000
 
 const warnedNamesByRuntime = new WeakMap<LockRuntime, Set<string>>()
 
@@ -75,7 +81,7 @@ export function warnIfPermitsMissing(
 ): void {
   const { displayName, configuredPermits, permits, waitedMs } = call
   // Do not warn if no permit is free: other callers probably hold them all, which is normal.
-  if (configuredPermits === undefined || freePermits < 1 || waitedMs < LONG_WAIT_MS) return
+  if (configuredPermits === undefined || freePermits < 1 || waitedMs < WARN_AFTER_WAIT_MS) return
   warnOnce(
     runtime,
     displayName,
@@ -98,7 +104,7 @@ function warnOnce(runtime: LockRuntime, displayName: string, buildMessage: () =>
   const warnedSemaphores = warnedNamesByRuntime.get(runtime) ?? new Set<string>()
   warnedNamesByRuntime.set(runtime, warnedSemaphores)
   if (warnedSemaphores.size >= MAX_WARNED_SEMAPHORES || !addIfNew(warnedSemaphores, displayName)) return
-  const text = buildMessage()
-  diagnose(displayName, 'permits', text)
-  warn('HOLDFAST_PERMITS', text, displayName)
+  const message = buildMessage()
+  diagnose(displayName, 'permits', message)
+  warn('HOLDFAST_PERMITS', message, displayName)
 }

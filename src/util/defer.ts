@@ -3,12 +3,18 @@ import { scheduler } from 'node:timers/promises'
 
 const RESOLVED_PROMISE = Promise.resolve()
 
-/** Runs the callback in a microtask. Jest's fake timers replace `queueMicrotask`, but not promise jobs. */
+/**
+ * Runs the callback in a microtask. It uses a resolved promise because Jest's fake timers replace
+ * `queueMicrotask`.
+ */
 export function defer(callback: () => void): void {
   void RESOLVED_PROMISE.then(callback)
 }
 
-/** Resolves after `count` event-loop turns. Fake timers replace every `setImmediate`, but not `scheduler.yield`. */
+/**
+ * Resolves after `count` event-loop iterations. It uses `scheduler.yield` because fake timers in tests
+ * replace `setImmediate`.
+ */
 export async function afterTurns(count: number): Promise<void> {
   for (let turn = 0; turn < count; turn++) await scheduler.yield()
 }

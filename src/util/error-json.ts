@@ -10,7 +10,7 @@ import { isError, withoutSecrets } from './errors.js'
  * callback result.
  */
 const MAX_DEPTH = 16
-const MAX_VALUES = 10_000
+const MAX_COPIED_VALUES = 10_000
 
 /**
  * The fields that are copied from another library's error. Clients also attach sockets, connection options and
@@ -72,7 +72,7 @@ class JsonCopier {
 
   #copyWithinLimits(value: object, makeCopy: () => unknown): unknown {
     if (this.#ancestors.has(value)) return '[Circular]'
-    if (this.#ancestors.size >= MAX_DEPTH || this.#valueCount > MAX_VALUES) return '[Truncated]'
+    if (this.#ancestors.size >= MAX_DEPTH || this.#valueCount > MAX_COPIED_VALUES) return '[Truncated]'
     this.#ancestors.add(value)
     try {
       return makeCopy()
@@ -94,7 +94,9 @@ class JsonCopier {
     if (json !== value) return this.copy(json)
     // Replace an event emitter with its class name. It is probably a socket or a client, which may hold
     // secrets.
-    return value instanceof EventEmitter ? placeholderFor(value) : this.#copyFields(value, Object.keys(value))
+    return value instanceof EventEmitter
+      ? classNamePlaceholder(value)
+      : this.#copyFields(value, Object.keys(value))
   }
 
   #copyError(error: object, fields: readonly string[]): object {
@@ -128,7 +130,7 @@ class JsonCopier {
     if (typeof cause !== 'object' || cause === null || isError(cause)) return this.copy(cause)
     this.#valueCount += 1
     return this.#copyWithinLimits(cause, () =>
-      isPlainObject(cause) ? this.#copyExternalError(cause) : placeholderFor(cause),
+      isPlainObject(cause) ? this.#copyExternalError(cause) : classNamePlaceholder(cause),
     )
   }
 
@@ -138,9 +140,9 @@ class JsonCopier {
 }
 
 /**
- * Adds the stack trace to an error's JSON form, because error reporters such as Sentry and Vitest read
- * `toJSON()` in place of the error. The property is not enumerable, as on any error, so serialisers that
- * write HTTP responses omit it.
+ * Adds the stack trace to an error's JSON form, because error reporters such as Sentry and Vitest display the
+ * result of `toJSON()` instead of the error. The `stack` property is not enumerable, so it does not leak into
+ * serialised HTTP responses.
  */
 function withStack(json: object, stack: string): object {
   Object.setPrototypeOf(json, Error.prototype)
@@ -151,7 +153,7 @@ function hasToJson(value: object): value is { toJSON(): unknown } {
   return 'toJSON' in value && typeof value.toJSON === 'function'
 }
 
-function placeholderFor(instance: object): string {
+function classNamePlaceholder(instance: object): string {
   return `[${instance.constructor.name}]`
 }
 

@@ -17,7 +17,7 @@ export function abortReason(signal: AbortSignal): unknown {
   return reason === undefined ? new DOMException('This operation was aborted', 'AbortError') : reason
 }
 
-/** Hides the login and the value of every parameter in text that is or resembles an address. */
+/** Redacts the user name, the password and all query parameter values in a URL or URL-like string. */
 export function withoutSecrets(text: string): string {
   return text
     .replace(/^[^/]*@|\/\/.*@/s, (secret) => (secret.startsWith('//') ? '//…@' : '…@'))

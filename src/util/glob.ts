@@ -5,7 +5,7 @@
  */
 
 interface GlobToken {
-  /** Whether this token matches the given character. It is undefined for the wildcard `*`. */
+  /** Tests whether this token matches a character. For the wildcard `*`, this property is undefined. */
   readonly matches: ((character: string) => boolean) | undefined
 }
 
@@ -20,7 +20,7 @@ export function findGlobMistake(pattern: string): string | undefined {
       // Reject non-ASCII characters in a set. Redis matches single bytes, but such a character has several.
       // Also, the order of these bytes in a range depends on whether `char` is signed on the server's
       // platform.
-      if (characterSet.ranges.flat().some((end) => end > '\x7f'))
+      if (characterSet.ranges.flat().some((rangeBound) => rangeBound > '\x7f'))
         return 'it has a character outside ASCII in a set'
       index = characterSet.end
     } else if (characters[index] === '\\') {
@@ -106,7 +106,10 @@ interface CharacterSet {
   readonly ranges: readonly (readonly [from: string, to: string])[]
 }
 
-/** Parses the set at `start` as Redis does; undefined if it is unclosed. */
+/**
+ * Parses the character set, such as `[a-c]`, that begins at index `start`. Returns undefined if the closing
+ * `]` is missing.
+ */
 function parseSet(pattern: readonly string[], start: number): CharacterSet | undefined {
   const negated = pattern[start + 1] === '^'
   const ranges: (readonly [string, string])[] = []

@@ -24,7 +24,7 @@ export class ProcessRef {
     if (this.#refCount === 0) this.#cancelTimer()
   }
 
-  /** Lets the process exit from now on, whatever the count. */
+  /** Stops keeping the process alive, even if some `ref()` calls have not been undone. */
   close(): void {
     this.#enabled = false
     this.#cancelTimer()

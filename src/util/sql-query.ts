@@ -50,14 +50,14 @@ export async function isInMysqlTransaction(query: SqlQuery): Promise<boolean> {
   // Only MariaDB has `@@in_transaction`, and only MariaDB executes the `/*M!` comment in this statement.
   const stateResult = await query("SELECT concat('open' /*M! , @@in_transaction */) AS state", [])
   if (singleValue(stateResult, 'state') === 'open1') return true
-  return (await keepsSavepoint(query)) || refusesTransactionOptions(query)
+  return (await canReleaseSavepoint(query)) || rejectsSetTransaction(query)
 }
 
 /**
  * Detects an open transaction by creating a savepoint and releasing it, which succeeds only inside a
  * transaction. On MySQL the result is always false if the client uses prepared statements.
  */
-async function keepsSavepoint(query: SqlQuery): Promise<boolean> {
+async function canReleaseSavepoint(query: SqlQuery): Promise<boolean> {
   // Queue both statements together, so that a concurrent check in the same transaction cannot release the
   // savepoint in between.
   const [, releaseResult] = await Promise.allSettled([
@@ -71,7 +71,7 @@ async function keepsSavepoint(query: SqlQuery): Promise<boolean> {
  * Detects an open transaction by running `SET TRANSACTION`. The server rejects that statement inside a
  * transaction, and the transaction continues unharmed.
  */
-async function refusesTransactionOptions(query: SqlQuery): Promise<boolean> {
+async function rejectsSetTransaction(query: SqlQuery): Promise<boolean> {
   try {
     await query('SET TRANSACTION READ WRITE', [])
     return false

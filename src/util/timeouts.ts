@@ -35,8 +35,8 @@ export function waitAtMost(
 }
 
 /**
- * Returns the exponential backoff delay: `firstMs` for attempt 0, doubling with each attempt up to `maxMs`.
+ * Returns the exponential backoff delay: `initialMs` for attempt 0, doubling with each attempt up to `maxMs`.
  */
-export function backoffMs(attempt: number, firstMs: number, maxMs: number): number {
-  return Math.min(firstMs * 2 ** attempt, maxMs)
+export function backoffMs(attempt: number, initialMs: number, maxMs: number): number {
+  return Math.min(initialMs * 2 ** attempt, maxMs)
 }

@@ -90,9 +90,9 @@ export class Callbacks {
    */
   report(error: unknown, change: Change | undefined): void {
     const causeMessage = isError(error) ? error.message : String(error)
-    const problem =
+    const errorMessage =
       change === undefined ? 'cannot read its keys' : `a callback for '${printable(change.key)}' failed`
-    const message = `The watch of ${this.#displayName}: ${problem}: ${causeMessage}`
+    const message = `The watch of ${this.#displayName}: ${errorMessage}: ${causeMessage}`
     diagnose(this.#displayName, change === undefined ? 'watch-trouble' : 'watch-callback', message)
     if (this.#errorCallbacks.length === 0) this.#warnOnce(message)
     for (const callback of [...this.#errorCallbacks]) {
@@ -126,7 +126,7 @@ export class Callbacks {
   }
 
   async #invokeCallbacks(change: Change): Promise<void> {
-    const callIsolated = async (callback: WatchCallback): Promise<void> => {
+    const invokeAndCatchErrors = async (callback: WatchCallback): Promise<void> => {
       const frame = takeFrame()
       this.#runningCallbackFrames.add(frame)
       try {
@@ -141,7 +141,7 @@ export class Callbacks {
         this.report(error, change)
       }
     }
-    await Promise.all([...this.#callbacksByEvent[change.event]].map(callIsolated))
+    await Promise.all([...this.#callbacksByEvent[change.event]].map(invokeAndCatchErrors))
   }
 
   #getCallbacksFor(event: WatchEvent | 'error'): (WatchCallback | WatchErrorCallback)[] {

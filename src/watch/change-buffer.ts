@@ -1,6 +1,6 @@
 import type { Change } from './change.js'
 
-/** A change that is queued for callbacks or an iterator. */
+/** A change of a watched key that has not yet been delivered to the callbacks or to an iterator. */
 export interface PendingChange {
   readonly change: Change
   /** Called once all callbacks for the change have finished. */

@@ -42,12 +42,12 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
   }
 
   push(change: Change): void {
-    const request = this.#pendingNextCalls.shift()
-    if (request === undefined) {
+    const nextCall = this.#pendingNextCalls.shift()
+    if (nextCall === undefined) {
       this.#buffer.push({ change })
       return
     }
-    request.resolve({ done: false, value: change })
+    nextCall.resolve({ done: false, value: change })
     this.#onWaitingChange()
   }
 
@@ -57,19 +57,19 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
     this.#buffer.clear()
     const [firstRequest, ...otherRequests] = this.#pendingNextCalls.splice(0)
     if (firstRequest !== undefined) this.#settleAfterEnd(firstRequest)
-    for (const request of otherRequests) request.resolve(DONE_RESULT)
+    for (const nextCall of otherRequests) nextCall.resolve(DONE_RESULT)
   }
 
   next(): Promise<IteratorResult<Change, undefined>> {
     const bufferedChange = this.#buffer.take()
     if (bufferedChange !== undefined) return Promise.resolve({ done: false, value: bufferedChange.change })
     return new Promise((resolve, reject) => {
-      const request = { resolve, reject }
+      const nextCall = { resolve, reject }
       if (this.#endState !== undefined) {
-        this.#settleAfterEnd(request)
+        this.#settleAfterEnd(nextCall)
         return
       }
-      this.#pendingNextCalls.push(request)
+      this.#pendingNextCalls.push(nextCall)
       this.#onWaitingChange()
     })
   }
@@ -88,11 +88,11 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
    * Settles a `next()` call once the iteration has ended. If it ended with an error, only the first call
    * rejects with that error; later calls resolve with `done: true`.
    */
-  #settleAfterEnd(request: PendingNextCall): void {
+  #settleAfterEnd(nextCall: PendingNextCall): void {
     const endState = this.#endState
     this.#endState = 'done'
-    if (endState === undefined || endState === 'done') request.resolve(DONE_RESULT)
+    if (endState === undefined || endState === 'done') nextCall.resolve(DONE_RESULT)
     // An abort reason is passed on unchanged, even if it is not an Error.
-    else request.reject(endState.reason as Error)
+    else nextCall.reject(endState.reason as Error)
   }
 }

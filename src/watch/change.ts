@@ -19,11 +19,16 @@ export interface Change {
   readonly type: string | undefined
   /** The key's remaining time to live in milliseconds: `Infinity` if it has no TTL, 0 if it was removed. */
   readonly ttl: number
-  /** Whether only part of the value was compared, because it is a stream or larger than `exactUpTo`. */
+  /**
+   * Whether only a sample of the value was compared. This happens for streams, and for values larger than the
+   * `exactUpTo` option.
+   */
   readonly sampled: boolean
   /** How many earlier changes of this key were merged into this one because the buffer was full. */
   readonly merged: number
-  /** Aborts when the watch ends or loses the lock given as `under`. */
+  /**
+   * A signal that aborts when the watch ends, or when the watch loses the lock passed as its `under` option.
+   */
   readonly signal: AbortSignal
 }
 

@@ -13,7 +13,10 @@ const MIN_TTL_MS = 86_400_000
 const MAX_CHECKPOINTS_PER_COMMAND = 200
 const ABSENT_MARKER = '-'
 
-/** Identifies the lock and the watch that a set of checkpoints belongs to. */
+/**
+ * Identifies the lock and the watch that a set of checkpoints belongs to. A checkpoint is the last state of a
+ * key that the watch's callbacks have handled.
+ */
 export interface CheckpointsConfig {
   /** The stored name of the lock, including the key prefix. */
   readonly name: string
@@ -60,7 +63,7 @@ export class Checkpoints {
     const observationsByKey = new Map<string, Observation>()
     for (const [field, value] of reply.checkpoints)
       if (field.startsWith(this.#fieldPrefix))
-        observationsByKey.set(field.slice(this.#fieldPrefix.length), this.#decode(value))
+        observationsByKey.set(field.slice(this.#fieldPrefix.length), this.#decodeCheckpoint(value))
     return {
       keys: observationsByKey,
       complete: reply.checkpoints.has(this.#completionFieldName) && this.#config.pattern !== undefined,
@@ -77,13 +80,14 @@ export class Checkpoints {
   ): Promise<void> {
     const wallTimeMs = this.#runtime.clock.wall()
     const entries = Array.from(observations).flatMap(([key, { snapshot }]) =>
-      // If the stored checkpoints were complete, a key without one was created since they were written. Its
-      // checkpoint is written later, once the callbacks have handled the creation.
+      // If `baseline.complete` is true, every key that existed earlier has a checkpoint, so a key without one
+      // is new. Its checkpoint is written later, once the callbacks have handled the key's creation.
       baseline.complete || baseline.keys.has(key)
         ? []
-        : [this.#fieldPrefix + key, encode(snapshot, wallTimeMs)],
+        : [this.#fieldPrefix + key, encodeCheckpoint(snapshot, wallTimeMs)],
     )
-    // Write the completion field last, so that it is set only if all checkpoints were written.
+    // Write the field that marks the checkpoints as complete last, so that it is set only if all of them were
+    // written.
     await this.#write([...entries, this.#completionFieldName, '1'])
   }
 
@@ -93,10 +97,10 @@ export class Checkpoints {
    * @throws EngineError, WrongTypeError
    */
   async handled(key: string, snapshot: KeySnapshot, snapshotAtMs: number): Promise<void> {
-    const removedMarker = this.#config.pattern === undefined ? ABSENT_MARKER : ''
+    const removedKeyValue = this.#config.pattern === undefined ? ABSENT_MARKER : ''
     await this.#write([
       this.#fieldPrefix + key,
-      snapshot.type === undefined ? removedMarker : encode(snapshot, snapshotAtMs),
+      snapshot.type === undefined ? removedKeyValue : encodeCheckpoint(snapshot, snapshotAtMs),
     ])
   }
 
@@ -119,7 +123,7 @@ export class Checkpoints {
     }
   }
 
-  #decode(value: string): Observation {
+  #decodeCheckpoint(value: string): Observation {
     if (value === ABSENT_MARKER)
       return toObservation({ type: undefined, fingerprint: '', exact: true, ttlMs: -2 }, 0, 0)
     const [, exact, expiry, type, fingerprint] = /^([01]) (\S+) (\S+) (.*)$/s.exec(value) ?? []
@@ -136,7 +140,7 @@ export class Checkpoints {
 }
 
 /** Serialises a snapshot. The expiry is a wall-clock time, because processes share no monotonic clock. */
-function encode({ type, fingerprint, exact, ttlMs }: KeySnapshot, snapshotAtMs: number): string {
+function encodeCheckpoint({ type, fingerprint, exact, ttlMs }: KeySnapshot, snapshotAtMs: number): string {
   if (type === undefined) return ABSENT_MARKER
   const expiry = ttlMs < 0 ? ABSENT_MARKER : String(Math.ceil(snapshotAtMs + ttlMs))
   return `${exact ? '1' : '0'} ${expiry} ${type} ${fingerprint}`

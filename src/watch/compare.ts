@@ -40,7 +40,7 @@ const REMOVAL_EVENTS: Readonly<Record<string, 'delete' | 'expire'>> = {
 /** Keyspace events that leave the value unchanged. */
 const NON_WRITE_EVENTS = /^(expire|persist|new|keymiss|keyhit|xgroup.*)$/
 /** Allows for drift between the server's clock and the local clock. */
-const CLOCK_TOLERANCE_MS = 2
+const CLOCK_DRIFT_TOLERANCE_MS = 2
 
 /** Returns the summary, updated with one more keyspace event. */
 export function addNotification(summary: NotificationSummary, event: string): NotificationSummary {
@@ -76,7 +76,7 @@ export function findDifferences(
   }
   const removalEvent =
     notified.gone ??
-    (previousObservation.earliestExpiryMs <= receivedAtMs + CLOCK_TOLERANCE_MS ? 'expire' : 'delete')
+    (previousObservation.earliestExpiryMs <= receivedAtMs + CLOCK_DRIFT_TOLERANCE_MS ? 'expire' : 'delete')
   if (!keyExists) return [{ event: removalEvent, created: false, snapshot: previousSnapshot }]
   if (notified.gone !== undefined)
     return [

@@ -54,7 +54,10 @@ export class KeyspaceListener {
     await waitAtMost(timeoutMs, allSettled, { clock: this.#clock, keepAlive: false })
   }
 
-  /** Probes the subscriber connections after a missed notification. */
+  /**
+   * Checks that the subscriber connections are still alive. Call this when a key has changed without a
+   * notification.
+   */
   check(): void {
     for (const subscription of this.#subscriptions) void subscription.check?.()
   }

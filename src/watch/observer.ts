@@ -68,7 +68,7 @@ const MIN_READ_GAP_MS = 20
  * The observer checks the server's notification settings once in this many poll intervals. While
  * notifications work, it also re-reads all keys at this rate, in case a notification was lost.
  */
-const INTERVALS_PER_CHECK = 10
+const POLL_INTERVALS_PER_CHECK = 10
 const MAX_KEYS_PER_READ = 100
 const RETRY_DELAY_MS = 1_000
 
@@ -81,7 +81,7 @@ export class KeyObserver {
   readonly #runtime: LockRuntime
   readonly #config: KeyObserverConfig
   readonly #listener: KeyspaceListener
-  readonly #stopInterrupt = new Interrupt()
+  readonly #interruptOnStop = new Interrupt()
   readonly #trackedKeys = new Map<string, TrackedKey>()
   /** The keys that have a TTL, ordered by expiry. */
   readonly #expirySchedule = new Schedule<TrackedKey>()
@@ -99,7 +99,7 @@ export class KeyObserver {
   #mayHaveLostNotifications = true
   #lastReadAtMs = -Infinity
   #lastFullReadAtMs = -Infinity
-  #lastCoverageCheckAtMs = -Infinity
+  #lastSettingsCheckAtMs = -Infinity
   #fullReadDue = true
   #retryAtMs = -Infinity
   #timer: Timer | undefined
@@ -147,7 +147,7 @@ export class KeyObserver {
 
   /** Ends `run()`, interrupting any command in flight. */
   stop(): void {
-    this.#stopInterrupt.fire(new Error('the watch has ended'))
+    this.#interruptOnStop.fire(new Error('the watch has ended'))
     this.#timer?.cancel()
     this.#listener.close()
     this.#resumeFromSleep?.()
@@ -159,7 +159,7 @@ export class KeyObserver {
   }
 
   #onNotification({ key, event }: KeyEvent): void {
-    if (this.#stopInterrupt.fired) return
+    if (this.#interruptOnStop.fired) return
     this.#notificationsByKey.set(
       key,
       addNotification(this.#notificationsByKey.get(key) ?? NO_NOTIFICATIONS, event),
@@ -174,7 +174,7 @@ export class KeyObserver {
       await this.#poll(notificationsByKey)
       this.#inOutage = false
     } catch (error) {
-      if (this.#stopInterrupt.fired) return
+      if (this.#interruptOnStop.fired) return
       if (error instanceof EngineError && error.kind === 'closed') throw error
       this.#retryLater(notificationsByKey)
       if (!this.#inOutage) this.#config.onOutage(error)
@@ -197,7 +197,7 @@ export class KeyObserver {
 
   async #poll(notificationsByKey: ReadonlyMap<string, NotificationSummary>): Promise<void> {
     const { clock } = this.#runtime
-    if (clock.now() >= this.#nextCoverageCheckAtMs) await this.#checkCoverage()
+    if (clock.now() >= this.#nextSettingsCheckAtMs) await this.#checkNotificationSettings()
     this.#lastReadAtMs = clock.now()
     if (!this.#fullReadDue && clock.now() < this.#nextFullReadAtMs) {
       await this.#readKeys(
@@ -210,24 +210,24 @@ export class KeyObserver {
     this.#mayHaveLostNotifications = false
     this.#fullReadDue = false
     this.#lastFullReadAtMs = clock.now()
-    const unnotifiedChangedKey = await this.#readKeys(await this.#listKeys(), notificationsByKey)
+    const silentlyChangedKey = await this.#readKeys(await this.#listKeys(), notificationsByKey)
     if (!this.#ready) {
       this.#ready = true
       if (this.#config.pattern === undefined)
         warnAboutLiteralPatterns(this.#runtime.commands.engine.keyPrefix, this.observations())
       this.#config.onReady()
-    } else if (unnotifiedChangedKey !== undefined && !mayHaveLostNotifications)
-      this.#onMissedChange(unnotifiedChangedKey)
+    } else if (silentlyChangedKey !== undefined && !mayHaveLostNotifications)
+      this.#onMissedChange(silentlyChangedKey)
   }
 
-  get #nextCoverageCheckAtMs(): number {
-    return this.#lastCoverageCheckAtMs + this.#config.intervalMs() * INTERVALS_PER_CHECK
+  get #nextSettingsCheckAtMs(): number {
+    return this.#lastSettingsCheckAtMs + this.#config.intervalMs() * POLL_INTERVALS_PER_CHECK
   }
 
   get #nextFullReadAtMs(): number {
     return (
       this.#lastFullReadAtMs +
-      this.#config.intervalMs() * (this.mode === 'notifications' ? INTERVALS_PER_CHECK : 1)
+      this.#config.intervalMs() * (this.mode === 'notifications' ? POLL_INTERVALS_PER_CHECK : 1)
     )
   }
 
@@ -235,12 +235,12 @@ export class KeyObserver {
    * Queries which keyspace notifications the server sends, and subscribes if it sends any. The query is
    * repeated periodically, because the server's configuration can change at run time.
    */
-  async #checkCoverage(): Promise<void> {
+  async #checkNotificationSettings(): Promise<void> {
     const { notifications, displayName } = this.#config
-    const isFirstCheck = this.#lastCoverageCheckAtMs === -Infinity
+    const isFirstCheck = this.#lastSettingsCheckAtMs === -Infinity
     const coverage =
       notifications === 'off' ? 'none' : (await this.#send({ op: 'watch.notifications' })).coverage
-    this.#lastCoverageCheckAtMs = this.#runtime.clock.now()
+    this.#lastSettingsCheckAtMs = this.#runtime.clock.now()
     this.#notificationCoverage = coverage
     this.#missedNotification = false
     if (coverage === 'none') this.#listener.close()
@@ -312,7 +312,8 @@ export class KeyObserver {
   }
 
   /**
-   * Reads the keys and reports their differences. Returns the first key that changed without a notification.
+   * Reads the keys and reports how each has changed since its previous read. Returns the first key that
+   * changed without a notification, if there is one.
    */
   async #readKeys(
     keys: readonly string[],
@@ -328,11 +329,15 @@ export class KeyObserver {
         const receivedAtMs = this.#runtime.clock.now()
         snapshots.forEach((snapshot, i) => {
           const key = unreadKeys[i] ?? ''
-          const wasMissed = this.#compare(key, toObservation(snapshot, sentAtMs, receivedAtMs), {
-            notified: notificationsByKey.get(key),
-            receivedAtMs,
-          })
-          if (wasMissed) unnotifiedChangedKey ??= key
+          const changedWithoutNotification = this.#compareAndStore(
+            key,
+            toObservation(snapshot, sentAtMs, receivedAtMs),
+            {
+              notified: notificationsByKey.get(key),
+              receivedAtMs,
+            },
+          )
+          if (changedWithoutNotification) unnotifiedChangedKey ??= key
         })
         unreadKeys = unreadKeys.slice(snapshots.length)
       }
@@ -342,15 +347,15 @@ export class KeyObserver {
 
   #splitIntoBatches(keys: readonly string[]): readonly (readonly string[])[] {
     const { engine } = this.#runtime.commands
-    const openBatches = new Map<string, string[]>()
+    const unfilledBatches = new Map<string, string[]>()
     const batches: string[][] = []
     for (const key of keys) {
       const batchKey = engine.batchKey(key)
-      const batch = openBatches.get(batchKey)
+      const batch = unfilledBatches.get(batchKey)
       if (batch !== undefined && batch.length < MAX_KEYS_PER_READ) batch.push(key)
       else {
         const newBatch = [key]
-        openBatches.set(batchKey, newBatch)
+        unfilledBatches.set(batchKey, newBatch)
         batches.push(newBatch)
       }
     }
@@ -358,10 +363,10 @@ export class KeyObserver {
   }
 
   /**
-   * Stores an observation and reports its differences. Returns whether the key changed without a
-   * notification.
+   * Compares a key's new state with its previous state, reports the differences, and stores the new state.
+   * Returns true if the key changed without a notification.
    */
-  #compare(
+  #compareAndStore(
     key: string,
     observation: Observation,
     { notified, receivedAtMs }: { notified: NotificationSummary | undefined; receivedAtMs: number },
@@ -422,7 +427,7 @@ export class KeyObserver {
     return commands.send(operation, newDelivery(), {
       deadlineMs: clock.now() + commands.timeoutMs,
       keepAlive: this.#config.keepAlive(),
-      interrupt: this.#stopInterrupt,
+      interrupt: this.#interruptOnStop,
     })
   }
 
@@ -433,10 +438,10 @@ export class KeyObserver {
         this.#resumeFromSleep = undefined
         resolve()
       }
-      if (this.#stopInterrupt.fired) this.#resumeFromSleep()
+      if (this.#interruptOnStop.fired) this.#resumeFromSleep()
       else this.#scheduleNextPoll()
     })
-    return !this.#stopInterrupt.fired
+    return !this.#interruptOnStop.fired
   }
 
   /**
@@ -456,11 +461,16 @@ export class KeyObserver {
 
   #nextPollAtMs(): number {
     const earliestReadAtMs = this.#lastReadAtMs + MIN_READ_GAP_MS
-    const notifiedReadAtMs =
+    const readForNotificationAtMs =
       this.#notificationsByKey.size > 0 || this.#fullReadDue ? earliestReadAtMs : Infinity
-    const expiryReadAtMs = Math.max(this.#expirySchedule.first?.dueAtMs ?? Infinity, earliestReadAtMs)
+    const readForExpiryAtMs = Math.max(this.#expirySchedule.first?.dueAtMs ?? Infinity, earliestReadAtMs)
     return Math.max(
-      Math.min(this.#nextFullReadAtMs, this.#nextCoverageCheckAtMs, notifiedReadAtMs, expiryReadAtMs),
+      Math.min(
+        this.#nextFullReadAtMs,
+        this.#nextSettingsCheckAtMs,
+        readForNotificationAtMs,
+        readForExpiryAtMs,
+      ),
       this.#retryAtMs,
     )
   }

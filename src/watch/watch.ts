@@ -98,20 +98,20 @@ export interface WatchRequest {
 }
 
 const EVENT_NAMES: ReadonlySet<string> = new Set(['change', 'delete', 'expire', 'error'])
-const INTERVALS_PER_CHECK = 10
+const POLL_INTERVALS_PER_CHECK = 10
 const RETRY_DELAY_MS = 1_000
 const ignore = (): void => undefined
 const runDirectly = (work: () => Promise<void>): Promise<void> => work()
 
 /** Controls how a watch runs its callbacks: directly, or while holding the lock from the `under` option. */
-interface DeliveryContext {
+interface CallbackContext {
   readonly signal: AbortSignal
   run(work: () => Promise<void>): Promise<void>
   /**
    * Records in the store that a change has been handled, so that the next lock holder does not handle it
-   * again. `atMs` is the wall-clock time at which the change was detected.
+   * again. `detectedAtMs` is the wall-clock time at which the change was detected.
    */
-  handled?(key: string, difference: Difference, atMs: number): Promise<void>
+  handled?(key: string, difference: Difference, detectedAtMs: number): Promise<void>
 }
 
 /** Implements {@link Watch}: runs a `KeyObserver` and delivers its changes to callbacks and iterators. */
@@ -262,7 +262,7 @@ export class DataWatch implements Watch {
 
   /** Observes the keys until the watch ends or `context.signal` aborts. */
   async #observe(
-    context: DeliveryContext,
+    context: CallbackContext,
     baseline: Baseline | undefined,
     checkpoints?: Checkpoints,
   ): Promise<void> {
@@ -282,7 +282,7 @@ export class DataWatch implements Watch {
   }
 
   #createObserver(
-    context: DeliveryContext,
+    context: CallbackContext,
     baseline: Baseline | undefined,
     checkpoints: Checkpoints | undefined,
   ): KeyObserver {
@@ -296,7 +296,7 @@ export class DataWatch implements Watch {
       exactBytes: options.exactBytes,
       baseline,
       intervalMs: () => this.#intervalMs,
-      keepAlive: () => this.#keepsAlive(),
+      keepAlive: () => this.#shouldKeepProcessAlive(),
       onDifference: (key, difference) => {
         this.#deliver(key.slice(prefix.length), { difference, context, key })
       },
@@ -343,7 +343,7 @@ export class DataWatch implements Watch {
 
   #deliver(
     name: string,
-    { key, difference, context }: { key: string; difference: Difference; context: DeliveryContext },
+    { key, difference, context }: { key: string; difference: Difference; context: CallbackContext },
   ): void {
     const { event, created, snapshot } = difference
     const isRemoval = event !== 'change'
@@ -384,7 +384,7 @@ export class DataWatch implements Watch {
       this.#isWaitingForLock = false
     }
     try {
-      await this.#observeAsHolder(lease)
+      await this.#observeWhileHoldingLock(lease)
     } finally {
       await this.#callbacks.idle()
       await lease.release()
@@ -397,17 +397,17 @@ export class DataWatch implements Watch {
     await this.#pause(Math.max(this.#intervalMs, RETRY_DELAY_MS))
   }
 
-  async #observeAsHolder(lease: Lease): Promise<void> {
+  async #observeWhileHoldingLock(lease: Lease): Promise<void> {
     const { lockName, keys } = this.#request
     const checkpoints = new Checkpoints(this.#runtime, {
       name: lockName ?? '',
       displayName: this.#displayName,
       pattern: typeof keys === 'string' ? keys : undefined,
-      checkIntervalMs: () => this.#intervalMs * INTERVALS_PER_CHECK,
+      checkIntervalMs: () => this.#intervalMs * POLL_INTERVALS_PER_CHECK,
     })
-    const context: DeliveryContext = {
+    const context: CallbackContext = {
       signal: AbortSignal.any([lease.signal, this.#endController.signal]),
-      // `lease.run` throws if the lease is lost, which leaves the change to the next holder.
+      // `lease.run` throws if the lease is lost. The next holder of the lock then handles the change.
       run: (work) => lease.run(work),
       handled: async (key, { event, snapshot }, atMs) => {
         // If the lease is lost, do not write: another process may hold the lock and have written newer
@@ -419,7 +419,7 @@ export class DataWatch implements Watch {
     const baseline = await this.#loadBaseline(checkpoints, lease)
     if (baseline === undefined) return
     await this.#observe(context, baseline, checkpoints)
-    // Changes whose callbacks have not started are left to the next holder.
+    // Discard the changes whose callbacks have not started. The next holder of the lock handles them.
     this.#callbacks.discardPending()
     if (this.#endState === undefined)
       diagnose(this.#displayName, 'watch-trouble', `The watch of ${this.#displayName} lost its lock`)
@@ -443,10 +443,14 @@ export class DataWatch implements Watch {
 
   #pause(ms: number): Promise<void> {
     const { clock } = this.#runtime
-    return sleepUnlessAborted([this.#endController.signal], { clock, ms, keepAlive: this.#keepsAlive() })
+    return sleepUnlessAborted([this.#endController.signal], {
+      clock,
+      ms,
+      keepAlive: this.#shouldKeepProcessAlive(),
+    })
   }
 
-  #keepsAlive(): boolean {
+  #shouldKeepProcessAlive(): boolean {
     for (const iterator of this.#iterators) if (iterator.waiting) return true
     return this.#request.options.keepAlive && (this.#callbacks.size > 0 || !this.#isReady)
   }

@@ -34,7 +34,7 @@ export function closing({ harness, kind }: LockHarness): void {
       await harness.env.settled(closed)
     })
 
-    test('does not replace the error of a call that has invalid options or an aborted signal', async () => {
+    test('lets a later call with invalid options or an aborted signal reject with that error instead of ClosedError', async () => {
       const { holdfast, lock } = await make()
       await harness.env.settled(holdfast.close())
       const signal = AbortSignal.abort(new Error('gone'))
@@ -112,7 +112,7 @@ export function closing({ harness, kind }: LockHarness): void {
       await expect(work.promise).rejects.toMatchObject({ reason: 'closed' })
     })
 
-    test('uses the `drain` period of a second close() call if it is shorter, and keeps the period if that call sets none', async () => {
+    test('shortens the drain period when a second call passes a shorter `drain`, but not when that call omits `drain`', async () => {
       const { holdfast, lock } = await make()
       const lease = await lock.acquire()
       const closed = new TrackedPromise(holdfast.close({ drain: 1_000_000 }))

@@ -127,7 +127,7 @@ function tokens(harness: Harness): void {
       expect(ranked(harness, seen)).toEqual([1, 2, 2, 3, 3, 3, 3])
     })
 
-    test('is issued to a fenced lock nested in a plain lock of the same name, and is not increased by a nested plain lock', async () => {
+    test('increases when a fenced lock is nested in a plain lock of the same name, but not for a nested plain lock', async () => {
       const { name, holdfast, lock } = await make()
       const plain = holdfast.lock(name)
       const seen: number[] = []

@@ -58,7 +58,7 @@ function terms(harness: Harness): void {
     expect([await term.resign(), await inner]).toEqual(['released', 'released'])
   })
 
-  test("the signal of a leader's term has the first abort reason, even if the signal is not read until the term has ended", async () => {
+  test("a term's signal reports the first reason why the term ended, even if the signal is only read afterwards", async () => {
     const { holdfast, leader } = await make()
     const resigned = await leader.campaign()
     await resigned.resign()
@@ -167,7 +167,7 @@ function running(harness: Harness): void {
       },
     )
 
-    test('rejects when close() is called while it waits for leadership, and the error does not suggest a missing await', async () => {
+    test('rejects without a hint about a missing `await` when close() interrupts its wait for leadership', async () => {
       const { name, leader } = await make()
       const standby = await make(name)
       await leader.campaign()

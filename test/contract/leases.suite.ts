@@ -271,7 +271,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect(await mine.tryAcquire()).toBeNull()
     })
 
-    test('is ignored when the callback fails and minHoldOnError is false, but applies when the callback succeeds', async () => {
+    test('applies only after a successful callback when `minHoldOnError` is false', async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
       const options = { minHold: 40_000, minHoldOnError: false }
@@ -283,7 +283,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect((await harness.env.read(name))?.ttlMs).toBeGreaterThan(30_000)
     })
 
-    test('of the outer call still applies when a nested call with minHoldOnError: false fails', async () => {
+    test('still applies to the outer call when a nested call fails with `minHoldOnError: false`', async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
       await mine.using({ minHold: 40_000 }, async () => {

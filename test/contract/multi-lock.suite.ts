@@ -59,7 +59,7 @@ export function multiLockSuite(harness: Harness): void {
       expect(await stored(lockNames)).toEqual([undefined, undefined, undefined])
     })
 
-    test('a multi-lock needs two scripts to acquire and release members that are known to share a hash slot, and otherwise two per member', async () => {
+    test('acquiring and releasing a multi-lock takes two scripts in total if its members are known to share a hash slot, and otherwise two per member', async () => {
       if (harness.env.server === undefined) return
       const tag = harness.uniqueName()
       const { multi } = await newMultiLock([`{${tag}}:1`, `{${tag}}:2`, `{${tag}}:3`])
@@ -235,7 +235,7 @@ export function multiLockSuite(harness: Harness): void {
       })
     })
 
-    test("a call re-enters a multi-lock or one of its members when `within` is the multi-lock's lease, and rejects for an unrelated lease", async () => {
+    test('the `within` option re-enters a multi-lock or one of its members, and rejects an unrelated lease', async () => {
       const { multi, lockNames, holdfast } = await newMultiLock()
       const lease = await multi.acquire()
       expect(await multi.using({ within: lease }, (again) => again.holdCount)).toBe(2)

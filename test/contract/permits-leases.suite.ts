@@ -104,7 +104,7 @@ export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): voi
     })
 
     harness.slow(
-      'is no longer counted by queries once it has expired, even if nothing has been written since',
+      'is not counted as acquired after it expires, even before any write has removed it',
       async () => {
         const name = harness.uniqueName()
         const mine = await semaphore(name, { permits: 5 })

@@ -69,7 +69,7 @@ function acquiring(harness: Harness, semaphore: SemaphoreFactory): void {
       expect((await mine.tryAcquire(1))?.ids).toHaveLength(1)
     })
 
-    test('takes one command, even when that command also sets the total number of permits', async () => {
+    test('needs only one command, even on the first acquire, which also stores the total number of permits', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 3 })
       const before = await harness.env.operationCount()
       await mine.acquire()
@@ -86,7 +86,7 @@ function acquiring(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await harness.env.read(mine.name)).toBeUndefined()
     })
 
-    test('takes another permit when nested, instead of re-entering', async () => {
+    test('takes a second permit in a nested call, instead of re-entering', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 2 })
       const available = await mine.using(() =>
         mine.using(async (lease) => [lease.holdCount, await mine.available()]),
@@ -181,7 +181,7 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await counts(mine)).toEqual([max, max])
     })
 
-    test('is the most that one call may request, even after set() has changed the total', async () => {
+    test('limits how many permits one call may request, and set() changes that limit', async () => {
       const mine = await semaphore(harness.uniqueName(), { permits: 3 })
       const tooMany = {
         name: 'RangeError',
@@ -211,7 +211,7 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
       expect(await late.total()).toBe(2)
     })
 
-    test('is not raised by the `permits` option, so a larger request is rejected (or waits, if the total is 0)', async () => {
+    test('is not raised by a larger `permits` option: a request above the total is rejected unless the total is 0', async () => {
       const name = harness.uniqueName()
       await (await semaphore(name)).trySet(8)
       const late = await semaphore(name, { permits: 16 })
@@ -289,7 +289,7 @@ function waiting(harness: Harness, semaphore: SemaphoreFactory): void {
       expect((await harness.env.settled(both.promise)).ids).toHaveLength(2)
     })
 
-    test('in one process are served in arrival order', async () => {
+    test('are served in arrival order within one process', async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 1 })
       const lease = await mine.acquire()

@@ -90,7 +90,7 @@ export function readWriteModes(harness: Harness): void {
       },
     )
 
-    test("can be acquired and released repeatedly, and only the first read shares the writer's owner id", async () => {
+    test("can be acquired repeatedly, and only the first read lock uses the writer's owner id", async () => {
       const { name, read, write } = await make()
       const other = await make(name)
       await write.using(async (writing) => {
@@ -204,7 +204,7 @@ export function readWriteModes(harness: Harness): void {
       })
     })
 
-    test('is granted as a re-entry when the read lock is itself nested in a write lock that is still held', async () => {
+    test('re-enters the write lock if the read lock was itself acquired inside that write lock', async () => {
       const { name, read, write } = await make()
       await write.using(async (writing) => {
         await read.using(async () => {
@@ -229,7 +229,7 @@ export function readWriteModes(harness: Harness): void {
     })
 
     harness.slow(
-      'waits instead of rejecting when an unrelated caller in the process holds the read lock, and the timeout error names that reader',
+      'does not include a writer that is unrelated to the local reader: that writer waits, and its timeout error names the reader',
       async () => {
         const { read, write } = await make()
         const reading = await read.acquire()
@@ -362,7 +362,7 @@ export function readWriteModes(harness: Harness): void {
       expect(await other.read.tryAcquire()).not.toBeNull()
     })
 
-    test('blocks only writers after a write lock with a nested read lock is released early', async () => {
+    test('blocks writers but not readers when a write lock is released early while its nested read lock is held', async () => {
       const { name, read, write } = await make()
       const other = await make(name)
       await write.using({ minHold: 10_000 }, async (writing) => {
@@ -380,7 +380,7 @@ export function readWriteModes(harness: Harness): void {
       expect(await other.write.tryAcquire()).not.toBeNull()
     })
 
-    test('has no effect on a write lock once the time has passed, so releasing the nested read lock frees the key', async () => {
+    test("lets the release of a nested read lock free the key once the write lock's minHold has elapsed", async () => {
       const { name, read, write } = await make()
       const other = await make(name)
       const writing = await write.acquire({ minHold: 200 })

@@ -36,7 +36,7 @@ export function concurrentReaders(harness: Harness): void {
       expect(await harness.env.read(name)).toBeUndefined()
     })
 
-    test('in one process acquire concurrently, with at most one operation each', async () => {
+    test('acquire the lock concurrently within one process, and each sends at most one operation', async () => {
       const name = harness.uniqueName()
       const { read } = await make(name)
       await (await read.acquire()).release()
@@ -76,7 +76,7 @@ export function concurrentReaders(harness: Harness): void {
       },
     )
 
-    test('all acquire the lock after waiting in one process, even if a reader in another process acquires it first', async () => {
+    test('that wait in one process all acquire the lock, even if a reader from another process acquires it first', async () => {
       const name = harness.uniqueName()
       const [one, other] = [await make(name), await make(name)]
       const writer = await one.write.acquire()
@@ -112,7 +112,7 @@ export function concurrentReaders(harness: Harness): void {
     )
 
     test.for(['the first reader', 'a later reader'] as const)(
-      'keep waiting when %s is aborted',
+      'keep waiting when %s in the queue aborts its own call',
       async (who) => {
         const name = harness.uniqueName()
         const writer = await (await make(name)).write.acquire()
@@ -374,7 +374,7 @@ export function concurrentReaders(harness: Harness): void {
   })
 
   harness.slow(
-    'a waiting writer delays a new reader only briefly, so an active reader that depends on the new reader does not deadlock',
+    'a new reader eventually overtakes a waiting writer, which avoids a deadlock if the active reader waits for the new reader',
     async () => {
       const name = harness.uniqueName()
       // Simulates an HTTP call to the same process, a job queue or a DataLoader.

@@ -91,7 +91,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
         expect((await env().read(name))[serverIndex]).toEqual({ [OTHER_OWNER]: 1 })
       })
 
-    test('a red lock is not acquired if another owner holds two of three servers, and is released on the third', async () => {
+    test('a red lock attempt fails if another owner holds two of three servers, and releases the third server', async () => {
       const name = newName()
       await env().steal(0, name, OTHER_OWNER)
       await env().steal(1, name, OTHER_OWNER)
@@ -111,7 +111,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       })
     })
 
-    test('a red lock blocks plain locks with the same name, and is blocked only if they hold a majority of the servers', async () => {
+    test('a red lock blocks plain locks with the same name, but plain locks block it only if they hold a majority of the servers', async () => {
       const name = newName()
       const { red, members } = await setUp(name)
       const [one, two] = (await env().newProcess()).map((holdfast) => holdfast.lock(name))
@@ -184,7 +184,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, NONE)
     })
 
-    test('red lock waiters do not keep waking each other when their failed attempts acquire and release a minority of servers', async () => {
+    test('red lock waiters do not wake each other endlessly by releasing the servers that their failed attempts had locked', async () => {
       const name = newName()
       await env().steal(0, name, OTHER_OWNER)
       await env().steal(1, name, OTHER_OWNER)
@@ -234,7 +234,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, NONE)
     })
 
-    test('a held red lock is also acquired on the remaining server once another owner releases the lock there', async () => {
+    test('the holder of a red lock also locks the remaining server once another owner releases that server', async () => {
       const name = newName()
       await env().steal(0, name, OTHER_OWNER)
       const held = await newRedLock(name, { lockWatchdogTimeout: 2_000 }).then((red) => red.acquire())
@@ -352,7 +352,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, NONE)
     })
 
-    test('a red lock can be re-entered after it was lost and reacquired on every server', async () => {
+    test('a red lock can still be re-entered after each server in turn has lost the lock and had it restored', async () => {
       const name = newName()
       const { red, members } = await setUp(name, { lockWatchdogTimeout: 2_000 })
       const loseAll = async (): Promise<void> => {
@@ -380,7 +380,7 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, NONE)
     })
 
-    test('a nested call re-enters a red lock whose majority depends on a server that was acquired after the callback started', async () => {
+    test('a nested call re-enters a red lock even if its majority now consists of different servers than when the callback started', async () => {
       const name = newName()
       const { red } = await setUp(name, { lockWatchdogTimeout: 2_000 })
       await env().steal(0, name, OTHER_OWNER)

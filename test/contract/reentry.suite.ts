@@ -54,7 +54,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       expect(await lock.holdCount()).toBe(0)
     })
 
-    test('re-enters through any lock object with the same name, by any method, and from setImmediate', async () => {
+    test('re-enters through any lock object with the same name and any acquire method, even from a setImmediate callback', async () => {
       const { name, holdfast, lock } = await make()
       await lock.using(async (outer) => {
         await eventLoopTurns()
@@ -244,7 +244,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
     })
 
     test.for([0, 1, 2, 3, 4, 5, 6, 8])(
-      'do not block the next call if aborted after %d microtasks',
+      'do not block the next nested call when one of them is aborted after %d microtasks',
       async (microtasks) => {
         const { name, lock } = await make()
         await lock.using(async (outer) => {
@@ -264,7 +264,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
     )
 
     harness.slow(
-      'a second nested acquire() without waitTime rejects with SelfHeldError after lockWatchdogTimeout',
+      'a nested acquire() that waits for another nested lease rejects with SelfHeldError after lockWatchdogTimeout',
       async () => {
         const { lock } = await make({ lockWatchdogTimeout: 1_500 })
         const startMs = harness.env.now()
@@ -335,7 +335,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       )
     })
 
-    test('wait for the lock as a new owner when they were still queued as the outer lease was released', async () => {
+    test('wait for the lock as a new owner if they are still queued when the outer lease is released', async () => {
       const { lock } = await make()
       const parent = await lock.acquire()
       const [gate, late] = [new Gate(), new Gate()]
@@ -487,7 +487,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       expect(await harness.env.read(name)).toBeUndefined()
     })
 
-    test('throws SelfHeldError inside a re-entrant lock of the same name, although the re-entrant lock can be nested inside it', async () => {
+    test('throws SelfHeldError when nested in a re-entrant lock of the same name, whereas the opposite nesting succeeds', async () => {
       // A read/write lock does not share its key with a plain lock.
       if (kind === 'read' || kind === 'write') return
       const { name, holdfast, lock } = await make()

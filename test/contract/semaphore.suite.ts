@@ -183,7 +183,7 @@ function counter(harness: Harness): void {
     expect(await storedCount(harness, name)).toBe('4')
   })
 
-  test('a semaphore with the `permits` option reports all permits as available when its counter is missing, and release() does not create the counter', async () => {
+  test('a semaphore without a stored counter reports its `permits` option as available, and release() does not create the counter', async () => {
     const name = harness.uniqueName()
     const semaphore = await semaphoreOf(harness, name, { permits: 5 })
     expect(await semaphore.available()).toBe(5)

@@ -103,7 +103,7 @@ function backoff(harness: Harness): void {
   }
 
   harness.slow(
-    'each call that waits for a spin lock starts its own backoff sequence, and a call that does not wait starts no sequence',
+    'each call that waits for a spin lock restarts the backoff, and a call that does not wait never uses the backoff policy',
     async () => {
       const policy = new RecordingPolicy(() => 50)
       const { name, lease, lock } = await heldByOther(policy)
@@ -122,7 +122,7 @@ function backoff(harness: Harness): void {
     },
   )
 
-  test('spin lock callers in one process queue, and only the first one polls', async () => {
+  test('spin lock callers in one process form a queue, and only the first caller polls', async () => {
     const policy = new RecordingPolicy(() => 5)
     const { name, lease, lock } = await heldByOther(policy)
     const order: number[] = []

@@ -8,7 +8,7 @@ import { TrackedPromise } from './concurrency.js'
 
 standbySuite(() => startRedis())
 
-test('leader.run() on a user-supplied client keeps waiting during an outage only if the server has replied at least once', async ({
+test('with a user-supplied client, leader.run() waits out an outage only if the server was reachable earlier', async ({
   onTestFinished,
 }) => {
   const port = await freePort()

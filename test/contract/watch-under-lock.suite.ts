@@ -30,7 +30,7 @@ export function watchUnder(fixture: WatchFixture): void {
       expect([...first.log.errors, ...second.log.errors]).toEqual([])
     })
 
-    test("delivers changes to the lock's next holder when they were made while the lock was free", async () => {
+    test("delivers changes that were made while the lock was free to the lock's next holder", async () => {
       const [key, other, lock] = [harness.uniqueName(), harness.uniqueName(), harness.uniqueName()]
       await fixture.put(key, 'one')
       await fixture.put(other, 'one', 2_000)
@@ -55,7 +55,7 @@ export function watchUnder(fixture: WatchFixture): void {
     })
 
     if (!harness.cluster)
-      test("delivers changes of keys that match a pattern to the lock's next holder when they were made while the lock was free", async () => {
+      test('also delivers changes that were made while the lock was free when it watches a pattern', async () => {
         const [base, lock] = [harness.uniqueName(), harness.uniqueName()]
         const watch = async () =>
           fixture.watch({ pattern: `${base}:*` }, { under: (await harness.env.holdfast()).lock(lock) })

@@ -88,7 +88,7 @@ test.each(FAMILIES)(
   },
 )
 
-test('an acquire aborted before its batch is sent is left out, and the others succeed', async () => {
+test('an aborted acquire is removed from its unsent batch, and the other acquires succeed', async () => {
   await using fixture = await openFixture()
   await loadScripts(fixture)
   const holdfast = fixture.holdfast()
@@ -106,7 +106,7 @@ test('an acquire aborted before its batch is sent is left out, and the others su
   expect(await fixture.command('KEYS', '*orders:98*')).toEqual([])
 })
 
-test('an acquire aborted before its batch is sent does not affect the leases or tokens of the others', async () => {
+test('aborting one acquire before its batch is sent does not affect the leases or tokens of the other acquires', async () => {
   await using fixture = await openFixture()
   await loadScripts(fixture)
   const holdfast = fixture.holdfast()
@@ -129,7 +129,7 @@ test('an acquire aborted before its batch is sent does not affect the leases or 
   ])
 })
 
-test('the other acquires in a batch survive a reconnect and a script flush when one acquire is aborted', async () => {
+test('aborting one acquire does not fail the rest of its batch, even across a reconnect and a SCRIPT FLUSH', async () => {
   await using fixture = await openFixture()
   await loadScripts(fixture)
   const proxy = await fixture.proxy()

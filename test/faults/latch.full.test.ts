@@ -84,7 +84,7 @@ test('fault I19: waiters on a latch resume when the latch is deleted, and a nega
   expect(await fixture.command('EXISTS', NAME)).toBe(0)
 })
 
-test('fault I19: a wait() on a newly set latch keeps waiting when a delayed reply to an earlier wait() reports a count of zero', async () => {
+test('fault I19: wait() ignores a delayed zero count that was read before the latch was set again', async () => {
   await using fixture = await openFixture()
   const proxy = await fixture.proxy()
   const holdfast = fixture.holdfast({}, fixture.ioredis({ port: proxy.port }))

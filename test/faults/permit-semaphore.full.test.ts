@@ -105,7 +105,7 @@ test.each(['one step', 'two steps'])(
   },
 )
 
-test('fault 84: a small request for leased permits is served before an earlier large one if waiting in order would deadlock', async () => {
+test('fault 84: a small request for leased permits overtakes an earlier large request, which avoids a deadlock', async () => {
   await using fixture = await openFixture()
   const [one, other] = [fixture.holdfast(), fixture.holdfast()]
   const semaphore = one.permitSemaphore(NAME, { permits: 3 })
@@ -238,7 +238,7 @@ describe.each([60_000, -60_000])('a permit semaphore client whose clock is off b
 })
 
 describe.each([NAME, LEASES])('when the key %s is deleted', (key) => {
-  test('fault 90: the permit semaphore restores its counter or reports the lost permits', async () => {
+  test('fault 90: a deleted counter is restored, and deleted permits are reported as lost', async () => {
     await using fixture = await openFixture()
     const semaphore = fixture.holdfast({ lockWatchdogTimeout: 600 }).permitSemaphore(NAME, { permits: 3 })
     const lease = await semaphore.acquire(2)

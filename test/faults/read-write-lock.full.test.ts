@@ -130,7 +130,7 @@ test('fault 77: releasing a short read lease does not shorten a longer one', asy
   expect(await long.release()).toBe('released')
 })
 
-test("fault 77: a reader restores the TTL of the lock's key before it expires when another client has shortened that TTL", async () => {
+test("fault 77: when another client shortens the TTL of the lock's key, a reader restores the TTL before the key expires", async () => {
   await using fixture = await openFixture()
   const renewed = fixture.record('holdfast:renew:ok')
   const { read } = lockOf(fixture, { lockWatchdogTimeout: 900 })

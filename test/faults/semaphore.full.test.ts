@@ -112,7 +112,7 @@ test('fault 84: large and small semaphore requests from several instances are al
   for (const holdfast of holdfasts) expect(holdfast.stats()).toEqual(IDLE)
 })
 
-test('fault 84: a small semaphore request is served before an earlier large one if waiting in order would deadlock', async () => {
+test('fault 84: a small semaphore request overtakes an earlier large request, which avoids a deadlock', async () => {
   await using fixture = await openFixture()
   const semaphore = fixture.holdfast().semaphore(NAME, { permits: 3 })
   const held = await semaphore.acquire(2)

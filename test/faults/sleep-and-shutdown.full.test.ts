@@ -79,7 +79,7 @@ describe.each(FAMILIES)('%s', (family) => {
   })
 })
 
-test('after machine sleep, leases with a fixed leaseTime are also checked with the server', async () => {
+test('after the machine wakes from sleep, Holdfast asks the server whether leases with a fixed leaseTime are still held', async () => {
   await using fixture = await openFixture()
   const clock = new ManualClock()
   const holdfast = fixture.holdfast({ clock })

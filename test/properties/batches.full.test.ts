@@ -28,9 +28,9 @@ const MUTANTS: readonly (readonly [what: string, ScriptMutation])[] = [
 describe('batched Lua scripts', () => {
   const test = testWithHarness(() => RedisHarness.open())
 
-  test('match the model on random re-entrant lock histories', ({ harness }) =>
+  test('match the model on random sequences of re-entrant lock operations', ({ harness }) =>
     expectAgreement(lockHistories, (history) => harness.send(history, { batched: true }), { numRuns: 500 }))
-  test('match the model on random mutex histories', ({ harness }) =>
+  test('match the model on random sequences of mutex operations', ({ harness }) =>
     expectAgreement(mutexHistories, (history) => harness.send(history, { batched: true }), { numRuns: 400 }))
 
   test.for(MUTANTS)(

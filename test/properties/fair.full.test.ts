@@ -176,7 +176,7 @@ describe('the fair lock model', () => {
     await fc.assert(fc.asyncProperty(fc.array(turn, { minLength: 60, maxLength: 120 }), expectServedInOrder))
   })
 
-  test('is tested with random histories in which 25 to 60 % of the clock advances cross a lease expiry or a queue deadline', async () => {
+  test('is tested with random operation sequences in which 25 to 60 % of the time steps pass a lease expiry or a queue deadline', async () => {
     let [steps, crossings] = [0, 0]
     for (const history of histories) {
       const model = new FairModel()

@@ -29,7 +29,7 @@ describe('the Lua scripts match the model (replies, keys, TTLs, messages) after 
   })
 })
 
-test('the model issues strictly increasing fencing tokens in every history', async () => {
+test('the lock model issues strictly increasing fencing tokens for every random sequence of operations', async () => {
   await fc.assert(
     fc.asyncProperty(fencedHistories, async (history) => {
       const model = new Model(TOKENS)

@@ -22,7 +22,7 @@ describe('the Lua scripts match the model (replies, keys, TTLs, messages) after 
   )
 })
 
-test('in the random lock histories, 25 to 45 % of the clock advances make a key expire', async () => {
+test('the random lock operation sequences exercise expiry: a key expires in 25 to 45 % of the time steps', async () => {
   let steps = 0
   let crossings = 0
   for (const history of fc.sample(fc.oneof(lockHistories, mutexHistories), { numRuns: 500, seed: 1 })) {

@@ -6,7 +6,7 @@ import { RedisHarness } from './redis-harness.js'
 
 const test = testWithHarness(() => RedisHarness.open())
 
-test('the multi-lock Lua scripts match the model on random histories', ({ harness }) =>
+test('the multi-lock Lua scripts match the model on random sequences of operations', ({ harness }) =>
   expectAgreement(multiHistories, (history) => harness.send(history), { numRuns: 400 }))
 
 const MUTANTS: readonly (readonly [what: string, mutation: ScriptMutation])[] = [

@@ -134,7 +134,7 @@ describe('the Lua scripts of the permit semaphore', () => {
   )
 })
 
-test('in the random histories, over 25 % of the clock advances with a permit held make a permit expire', () => {
+test('the random operation sequences exercise expiry: while permits are held, one expires in over 25 % of the time steps', () => {
   let steps = 0
   let crossings = 0
   for (const history of fc.sample(permitHistories, { numRuns: 500, seed: 1 })) {

@@ -31,7 +31,7 @@ describe('the Lua scripts of the read/write lock', () => {
   )
 })
 
-test('in the random read/write lock histories, 25 to 55 % of the clock advances make a key expire', async () => {
+test('the random read/write lock operation sequences exercise expiry: a key expires in 25 to 55 % of the time steps', async () => {
   let steps = 0
   let crossings = 0
   for (const history of fc.sample(readWriteHistories, { numRuns: 500, seed: 1 })) {

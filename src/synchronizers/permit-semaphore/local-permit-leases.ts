@@ -4,8 +4,8 @@ import type { Target } from '../../lease/targets/target.js'
 import { wallOffset, type Hold } from '../../lease/hold/hold.js'
 
 /**
- * Keeps the leases of this `Holdfast` up to date when their permits are released or changed by id. A lease
- * must not appear held once one of its permits is gone.
+ * Updates the leases that this `Holdfast` holds when one of their permits is released by id, or gets a new
+ * lease time. A lease must not report that it is held once one of its permits has been released.
  */
 export class LocalPermitLeases {
   readonly #runtime: LockRuntime
@@ -29,8 +29,8 @@ export class LocalPermitLeases {
   }
 
   /**
-   * Makes the leases report that they are not held until the store confirms them again. Call it before
-   * sending the release.
+   * Sets `held` to false on the affected leases until their next successful renewal. Call this before sending
+   * the command that releases the permits.
    */
   markInDoubt(): void {
     for (const hold of this.#holds) hold.invalidateAcknowledgements()
@@ -41,32 +41,32 @@ export class LocalPermitLeases {
     for (const hold of this.#holds) this.#runtime.watchdog.renewSoon(hold)
   }
 
-  /** Marks the leases as lost: the permits are gone. */
+  /** Marks the affected leases as lost, because their permits are no longer held. */
   markLost(): void {
     for (const hold of this.#holds) {
-      // The caller released the permit itself, so skip the warning about an unnoticed loss.
+      // This process released the permit on purpose, so suppress the process warning about a lost lease.
       for (const lease of leasesOf(hold)) lease.muteLossWarning()
       hold.markOwnerMissing()
     }
   }
 
   /**
-   * Makes the leases end at most `ms` milliseconds from now. Call it before sending the command that shortens
-   * a permit's lease time.
+   * Makes the affected leases end at most `maxRemainingMs` from now. Call this before sending the command
+   * that shortens a permit's lease time.
    */
-  shorten(ms: number): void {
+  shorten(maxRemainingMs: number): void {
     const { watchdog } = this.#runtime
     for (const hold of this.#holds) {
-      hold.shorten(ms)
-      if (hold.watched && ms >= watchdog.timeoutMs) continue
+      hold.shorten(maxRemainingMs)
+      if (hold.watched && maxRemainingMs >= watchdog.timeoutMs) continue
       letExpire(hold)
       watchdog.watch(hold)
     }
   }
 
   /**
-   * Runs a command for one permit after the pending commands of the lease that owns the permit. This keeps
-   * the replies in order.
+   * Runs a command that changes one permit. If a local lease owns that permit, the command waits for the
+   * lease's pending commands, so that the replies are processed in order.
    */
   serially<T>(command: () => Promise<T>): Promise<T> {
     const [hold] = this.#holds
@@ -93,5 +93,5 @@ function letExpire(hold: Hold): void {
 }
 
 function leasesOf({ leases }: Hold): readonly HeldLease[] {
-  return leases.filter((member) => member instanceof HeldLease)
+  return leases.filter((lease) => lease instanceof HeldLease)
 }

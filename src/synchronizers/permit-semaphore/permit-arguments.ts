@@ -24,7 +24,7 @@ const PERMIT_OPTION_KEYS: ReadonlySet<string> = new Set<keyof PermitOptions>([
 export type LeasedPermitArguments = PermitArguments<AcquireOptions>
 
 /** Validates the arguments of `acquire`. @throws TypeError or RangeError */
-export function checkPermitArguments<W extends LeasedPermitArguments>(args: W): W {
+export function checkPermitArguments<Arguments extends LeasedPermitArguments>(args: Arguments): Arguments {
   const { permits, options } = args
   if (options !== undefined) rejectUnknownKeys(options, PERMIT_OPTION_KEYS, 'permit options')
   if (permits <= MAX_PERMITS_PER_CALL) return args

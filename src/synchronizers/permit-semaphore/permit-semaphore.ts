@@ -95,7 +95,8 @@ export interface PermitSemaphore {
    */
   using<T>(callback: UnderPermitLease<T>): Promise<T>
   /**
-   * Runs the callback while holding permits. `first` is the number of permits, or the options for one permit.
+   * Acquires permits, runs the callback, and releases the permits. The first argument is either the number of
+   * permits or an options object. With an options object, one permit is acquired.
    */
   using<T>(first: number | PermitOptions, callback: UnderPermitLease<T>): Promise<T>
   /** Acquires this many permits with these options, runs the callback, and releases them. */
@@ -112,8 +113,8 @@ export interface PermitSemaphore {
    */
   tryUsing<T>(callback: UnderPermitLease<T>): Promise<TryUsingResult<T>>
   /**
-   * Tries to acquire permits, and runs the callback on success. `first` is the number of permits, or the
-   * options for one permit.
+   * Tries to acquire permits, and runs the callback on success. The first argument is either the number of
+   * permits or an options object. With an options object, one permit is requested.
    */
   tryUsing<T>(first: number | PermitOptions, callback: UnderPermitLease<T>): Promise<TryUsingResult<T>>
   /** Tries to acquire this many permits with these options, and runs the callback on success. */
@@ -174,8 +175,8 @@ export interface PermitSemaphore {
    *
    * - **A lease in another instance is not notified of an earlier expiry.** It appears held until its own
    *   deadline, and its watchdog, if it has one, keeps renewing.
-   * - A lease of this `Holdfast` ends when its first permit expires. Its renewal stops, unless it has several
-   *   permits and `ms` is at least `lockWatchdogTimeout`.
+   * - A lease of this `Holdfast` ends as soon as any of its permits expires. The watchdog stops renewing
+   *   that lease, unless the lease has several permits and `ms` is at least `lockWatchdogTimeout`.
    * - If the call rejects with `outcome: 'unknown'`, the change may have been applied.
    * @throws RangeError unless `ms` is from 1 to 2^53−1
    * @throws UnavailableError, WrongTypeError, ClosedError
@@ -194,8 +195,8 @@ export interface PermitSemaphore {
    */
   remainingTime(id: string): Promise<number>
   /**
-   * Returns the number of free permits, including expired ones. It is negative if the total was lowered below
-   * the number of held permits.
+   * Returns the number of free permits. Permits whose lease has expired count as free. The number is negative
+   * if the total was lowered below the number of held permits.
    * @throws UnavailableError, WrongTypeError, ClosedError
    */
   available(): Promise<number>
@@ -328,12 +329,12 @@ export class PermitSemaphoreImpl
       ...this.#newRequest(),
       permits: totalPermits,
     })
-    return this.#reportIfUnpublished(reply).outcome !== 'exists'
+    return this.#reportIfPublishFailed(reply).outcome !== 'exists'
   }
 
   async set(permits: number): Promise<void> {
     const totalPermits = checkInteger(permits, 'permits', 0)
-    this.#reportIfUnpublished(
+    this.#reportIfPublishFailed(
       await this.#applyChange({ op: 'permits.set', ...this.#newRequest(), permits: totalPermits }),
     )
   }
@@ -348,7 +349,7 @@ export class PermitSemaphoreImpl
       permits: permitDelta,
       total,
     })
-    const { outcome } = this.#reportIfUnpublished(reply)
+    const { outcome } = this.#reportIfPublishFailed(reply)
     if (outcome === 'overflow')
       throw new RangeError(
         `permits must not bring semaphore '${this.name}' beyond ±${String(Number.MAX_SAFE_INTEGER)}, but is ${String(permits)}`,
@@ -360,7 +361,8 @@ export class PermitSemaphoreImpl
     // processes.
     await this.#countPermits()
     return (
-      this.#reportIfUnpublished(await deleteCounter(this.#runtime, this.#requestTarget)).outcome !== 'missing'
+      this.#reportIfPublishFailed(await deleteCounter(this.#runtime, this.#requestTarget)).outcome !==
+      'missing'
     )
   }
 
@@ -410,7 +412,7 @@ export class PermitSemaphoreImpl
         } as const
         return this.#runtime.commands.send(operation, delivery, sendOptions)
       })
-      const noneReleased = this.#reportIfUnpublished(reply).outcome === 'none'
+      const noneReleased = this.#reportIfPublishFailed(reply).outcome === 'none'
       // Mark the local leases as lost, unless the server refused an all-or-none release of several permits.
       // In that case some of the permits may still be held.
       if (!noneReleased || !allOrNone || ids.length === 1) localLeases.markLost()
@@ -424,9 +426,9 @@ export class PermitSemaphoreImpl
     return this.#query({ op: 'permits.count', name: this.#target.name })
   }
 
-  #query<O extends PermitQuery>(
-    operation: O,
-  ): Promise<Exclude<ReplyOf<O>, { readonly outcome: 'foreign' | 'dead' }>> {
+  #query<Query extends PermitQuery>(
+    operation: Query,
+  ): Promise<Exclude<ReplyOf<Query>, { readonly outcome: 'foreign' | 'dead' }>> {
     return queryTarget(this.#runtime, this.#requestTarget, (delivery, sendOptions) =>
       this.#runtime.commands.send(operation, delivery, sendOptions),
     )
@@ -436,9 +438,9 @@ export class PermitSemaphoreImpl
    * Sends a command that modifies the semaphore, and ensures that it is applied at most once. If no reply
    * arrives, the request is cancelled, so that a delayed copy has no effect.
    */
-  #applyChange<C extends PermitChange>(
-    operation: C,
-  ): Promise<Exclude<ReplyOf<C>, { readonly outcome: 'foreign' | 'dead' }>> {
+  #applyChange<Change extends PermitChange>(
+    operation: Change,
+  ): Promise<Exclude<ReplyOf<Change>, { readonly outcome: 'foreign' | 'dead' }>> {
     const { request } = operation
     return requestChange(this.#runtime, this.#requestTarget, {
       send: (delivery, sendOptions) => this.#runtime.commands.send(operation, delivery, sendOptions),
@@ -450,7 +452,7 @@ export class PermitSemaphoreImpl
     return { name: this.#target.name, request: this.#runtime.newOwner() }
   }
 
-  #reportIfUnpublished<R extends { readonly outcome: string }>(reply: R): R {
+  #reportIfPublishFailed<Reply extends { readonly outcome: string }>(reply: Reply): Reply {
     reportIfUnannounced(this.name, 'that permits became free', reply.outcome)
     return reply
   }

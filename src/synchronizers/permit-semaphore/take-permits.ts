@@ -17,7 +17,7 @@ import {
  * @throws the same errors as `PermitSemaphore.acquire`
  */
 export async function takePermits(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy> {
-  if (call.options.waitTimeMs === 0) return attemptOnce(runtime, call, { attempt: tryPermits })
+  if (call.options.waitTimeMs === 0) return attemptOnce(runtime, call, { attempt: tryAcquirePermits })
   const lease = await waitForPermits<HeldLease>({
     runtime,
     queue: getPermitQueue(runtime, 'permits', call.target),
@@ -31,13 +31,13 @@ async function attemptFromQueue(
   runtime: LockRuntime,
   call: LockCall,
 ): Promise<PermitAttemptResult<HeldLease>> {
-  const result = await tryPermits(runtime, call)
+  const result = await tryAcquirePermits(runtime, call)
   const permitCount = call.permitCount ?? { free: 0, nextExpiryMs: undefined }
   const grant = result instanceof Busy ? undefined : result
   return { grant, releasable: typeof grant === 'object' ? grant.hold : undefined, ...permitCount }
 }
 
-async function tryPermits(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'retry'> {
+async function tryAcquirePermits(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'retry'> {
   const result = await attempt(runtime, call)
   const { permits, permitCount, target } = call
   const totalPermits = permitCount?.total
@@ -54,7 +54,7 @@ async function tryPermits(runtime: LockRuntime, call: LockCall): Promise<HeldLea
 /**
  * Throws if a call requests more permits than the semaphore has in total, because the call would wait
  * forever. The check applies only if the `permits` option is set. A total of 0 or less means that the
- * semaphore is paused; a request for at most `permits` is then allowed to wait.
+ * semaphore is paused. A call may then wait, provided that it requests no more than the `permits` option.
  */
 function rejectIfAboveTotal(target: Target, permits: number, totalPermits: number): void {
   const { total: configuredPermits } = target

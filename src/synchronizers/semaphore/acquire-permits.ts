@@ -47,7 +47,10 @@ class PermitCall extends Call<ResolvedWaitOptions> {
    * cancelled.
    */
   request: string
-  /** The time at which the first command without a definite reply was sent, or undefined if there is none. */
+  /**
+   * When the request was first sent without a reply that showed whether the server applied it. Undefined if
+   * the outcome of every attempt is known.
+   */
   outcomeUnknownSinceMs: number | undefined = undefined
   available: number | undefined = undefined
 
@@ -102,7 +105,7 @@ export async function acquirePermits(
 }
 
 async function tryOnce(runtime: LockRuntime, call: PermitCall): Promise<HeldPermits | TooFewPermits> {
-  const { left } = await attempt(runtime, call)
+  const { left } = await attemptAcquire(runtime, call)
   return left === undefined ? new TooFewPermits(call.available) : createGrant(runtime, call)
 }
 
@@ -120,7 +123,7 @@ async function attemptFromQueue(
   runtime: LockRuntime,
   call: PermitCall,
 ): Promise<PermitAttemptResult<HeldPermits>> {
-  const { left, heldBack } = await attempt(runtime, call)
+  const { left, heldBack } = await attemptAcquire(runtime, call)
   if (heldBack === true) return { grant: undefined, free: 0, nextExpiryMs: RESERVED_RETRY_MS }
   if (left === undefined) {
     if (call.takeSelfWaitCheck(runtime.settings.lockWatchdogTimeout)) {
@@ -134,9 +137,10 @@ async function attemptFromQueue(
 }
 
 /**
- * Detects a self-deadlock: returns a grant of this `Holdfast` that keeps the call from getting its permits.
- * There are two cases. In the first, the grant's `using` callback is awaiting the call. In the second, grants
- * from `acquire()` hold so many permits that too few would be free even if all other holders released theirs.
+ * Detects a self-deadlock. Returns a grant that this `Holdfast` holds and that prevents the call from getting
+ * its permits. That happens in two cases:
+ * - The call is awaited inside the `using` callback of the grant.
+ * - This instance holds so many permits from `acquire()` that the rest are too few for the call.
  */
 async function findBlockingOwnGrant(
   { openPermits }: LockRuntime,
@@ -150,30 +154,34 @@ async function findBlockingOwnGrant(
     ({ frame }) => frame !== undefined && awaitingCallerNames.has(frame.name),
   )
   if (enclosingGrant !== undefined || call.initial < 0) return enclosingGrant
-  const manualGrants = ownGrants.filter(({ running }) => !running)
-  const remainingPermits = manualGrants.reduce((remaining, { permits }) => remaining - permits, call.initial)
-  return remainingPermits < call.permits ? manualGrants[0] : undefined
+  const grantsFromAcquire = ownGrants.filter(({ running }) => !running)
+  const permitsNotHeldHere = grantsFromAcquire.reduce(
+    (remaining, { permits }) => remaining - permits,
+    call.initial,
+  )
+  return permitsNotHeldHere < call.permits ? grantsFromAcquire[0] : undefined
 }
 
 /**
  * Makes one attempt to acquire the permits. On success, `left` is the number of permits that remain free. On
  * failure `left` is absent, and `heldBack` is true if the free permits are reserved for another waiter.
  */
-async function attempt(
+async function attemptAcquire(
   runtime: LockRuntime,
   call: PermitCall,
 ): Promise<{ readonly left?: number; readonly heldBack?: true }> {
   const delivery = newDelivery()
-  const reply = await send(runtime, call, delivery)
+  const reply = await sendAcquireCommand(runtime, call, delivery)
   call.attemptAnswered()
   if (reply.outcome === 'granted') {
     call.outcomeUnknownSinceMs = undefined
     warnIfMoreThanConfigured(runtime, call, reply.left + call.permits)
     return { left: reply.left }
   }
-  // If the request may have been sent more than once, cancel it. A delayed duplicate could still take
-  // permits. This call might not notice, because only the first waiter in the queue sends further attempts.
-  if (!delivery.atMostOnce || call.outcomeUnknown) replaceRequest(runtime, call)
+  // If the request may have been sent more than once, cancel it, because a delayed duplicate could still take
+  // permits. This call might never learn that it holds them, since it sends no further attempts unless it is
+  // first in the local queue.
+  if (!delivery.atMostOnce || call.outcomeUnknown) cancelAndReplaceRequest(runtime, call)
   switch (reply.outcome) {
     case 'busy':
       call.available = reply.available
@@ -196,7 +204,7 @@ async function attempt(
   }
 }
 
-async function send(
+async function sendAcquireCommand(
   runtime: LockRuntime,
   call: PermitCall,
   delivery: Delivery,
@@ -205,7 +213,7 @@ async function send(
   // The server remembers a request id only for a limited time. After that it could apply a resent request
   // twice, so switch to a new id.
   if (clock.now() >= (call.outcomeUnknownSinceMs ?? Infinity) + RESEND_WINDOW_MS)
-    replaceRequest(runtime, call)
+    cancelAndReplaceRequest(runtime, call)
   const { permits, initial, request } = call
   const resendDeadlineMs = (call.outcomeUnknownSinceMs ?? Infinity) + RESEND_WINDOW_MS
   const { name } = call.subject
@@ -221,7 +229,7 @@ async function send(
     if (error instanceof EngineError && error.shortfall !== undefined) {
       // The permits were taken but not replicated, so a failover could forget them. Undo the request, and use
       // a new request ID.
-      replaceRequest(runtime, call)
+      cancelAndReplaceRequest(runtime, call)
     } else if (delivery.sends > 0 && maybeApplied(error))
       call.outcomeUnknownSinceMs ??= delivery.firstSentAtMs
     call.attemptFailed(error)
@@ -229,8 +237,10 @@ async function send(
   }
 }
 
-/** Cancels the request and switches to a new id. */
-function replaceRequest(runtime: LockRuntime, call: PermitCall): void {
+/**
+ * Cancels the call's current request on the server, and gives the call a new request id for its next attempt.
+ */
+function cancelAndReplaceRequest(runtime: LockRuntime, call: PermitCall): void {
   abandonRequest(runtime, call)
   call.request = runtime.newOwner()
   call.outcomeUnknownSinceMs = undefined
@@ -249,8 +259,8 @@ function createGrant(
 }
 
 /**
- * Publishes the call's result and returns it. If the call was aborted meanwhile, releases the permits and
- * throws.
+ * Publishes a `granted` or `timeout` diagnostics event, and returns the call's result. If the call was
+ * aborted while the permits were being granted, releases them and throws.
  */
 function finishCall(
   runtime: LockRuntime,

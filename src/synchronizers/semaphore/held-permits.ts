@@ -13,12 +13,13 @@ import {
   type RequestTarget,
 } from '../../lease/commands/request.js'
 
-/**
- * The maximum time for which a release is retried in the background while it cannot be sent to the server.
- */
+/** How long a release is retried in the background while the server is unreachable. */
 const RELEASE_RETRY_WINDOW_MS = 300_000
 
-/** A handle to acquired permits. They have no lease: if this process dies, they are lost. */
+/**
+ * A handle to acquired permits. The permits do not expire: if this process dies, they are never returned to
+ * the semaphore.
+ */
 export interface SemaphoreGrant extends AsyncDisposable {
   /** The name of the semaphore, without any prefix. */
   readonly semaphore: string

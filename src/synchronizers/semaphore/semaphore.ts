@@ -41,7 +41,8 @@ export type UnderPermits<T> = (grant: SemaphoreGrant) => T | PromiseLike<T>
  * raise the total with `add`, set the option to the highest total. Without the option, oversized requests
  * wait.
  *
- * A change that rejects with `outcome: 'unknown'` is undone in the background, except `trySet` and `delete`.
+ * If a call that changes the count rejects with `outcome: 'unknown'`, Holdfast undoes the change in the
+ * background. Calls to `trySet` and `delete` are not undone.
  */
 export interface Semaphore {
   /** The name that was passed to the factory method, without any prefix. */
@@ -85,7 +86,8 @@ export interface Semaphore {
    */
   using<T>(callback: UnderPermits<T>): Promise<T>
   /**
-   * Runs the callback while holding permits. `first` is the number of permits, or the options for one permit.
+   * Acquires permits, runs the callback, and releases the permits. The first argument is either the number of
+   * permits or an options object. With an options object, one permit is acquired.
    */
   using<T>(first: number | WaitOptions, callback: UnderPermits<T>): Promise<T>
   /** Acquires this many permits with these options, runs the callback, and releases them. */
@@ -101,8 +103,8 @@ export interface Semaphore {
    */
   tryUsing<T>(callback: UnderPermits<T>): Promise<TryUsingResult<T>>
   /**
-   * Tries to acquire permits, and runs the callback on success. `first` is the number of permits, or the
-   * options for one permit.
+   * Tries to acquire permits, and runs the callback on success. The first argument is either the number of
+   * permits or an options object. With an options object, one permit is requested.
    */
   tryUsing<T>(first: number | WaitOptions, callback: UnderPermits<T>): Promise<TryUsingResult<T>>
   /** Tries to acquire this many permits with these options, and runs the callback on success. */
@@ -112,7 +114,7 @@ export interface Semaphore {
    * permits from `acquire`, use the grant's `release()` instead.
    *
    * If the semaphore has no count yet, this call sets the count to the number released. However, if the
-   * semaphore was created with the `permits` option, a missing count stays missing.
+   * semaphore was created with the `permits` option, the call does not create a missing count.
    * @throws RangeError if the count would exceed 2^53−1
    * @throws UnavailableError, WrongTypeError, ClosedError
    * @example
@@ -179,7 +181,7 @@ export interface Semaphore {
   delete(): Promise<boolean>
 }
 
-const SEMAPHORE_KEYS: ReadonlySet<string> = new Set<keyof SemaphoreOptions>(['permits'])
+const SEMAPHORE_OPTION_KEYS: ReadonlySet<string> = new Set<keyof SemaphoreOptions>(['permits'])
 
 /** Implements `Semaphore`. Creating one does no I/O and registers nothing. */
 export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> implements Semaphore {
@@ -193,7 +195,7 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
     options: SemaphoreOptions,
   ) {
     super(runtime.settings)
-    rejectUnknownKeys(options, SEMAPHORE_KEYS, 'semaphore options')
+    rejectUnknownKeys(options, SEMAPHORE_OPTION_KEYS, 'semaphore options')
     this.#runtime = runtime
     this.#requestTarget = { noun: 'Semaphore', ...target }
     this.#initialPermits =
@@ -249,7 +251,7 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
         sendOptions,
       ),
     )
-    this.#reportIfUnpublished(outcome)
+    this.#reportIfPublishFailed(outcome)
     return outcome !== 'kept'
   }
 
@@ -261,7 +263,7 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
 
   async delete(): Promise<boolean> {
     const { outcome } = await deleteCounter(this.#runtime, this.#requestTarget)
-    this.#reportIfUnpublished(outcome)
+    this.#reportIfPublishFailed(outcome)
     return outcome !== 'missing'
   }
 
@@ -301,7 +303,7 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
         sendOptions,
       ),
     )
-    this.#reportIfUnpublished(outcome)
+    this.#reportIfPublishFailed(outcome)
     if (outcome === 'overflow')
       throw new RangeError(
         `Semaphore '${this.name}' cannot add ${String(permits)} permits: the count would exceed ±(2^53−1)`,
@@ -309,15 +311,15 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
     return outcome !== 'missing'
   }
 
-  #applyChange<R extends { readonly outcome: string }>(
+  #applyChange<Reply extends { readonly outcome: string }>(
     { request }: RequestIdentity,
-    send: Send<R>,
-  ): Promise<Exclude<R, { readonly outcome: 'foreign' | 'dead' }>> {
+    send: Send<Reply>,
+  ): Promise<Exclude<Reply, { readonly outcome: 'foreign' | 'dead' }>> {
     const undo = buildReleaseCommand(this.#runtime, { subject: this.#requestTarget, request, permits: 0 })
     return requestChange(this.#runtime, this.#requestTarget, { send, undo })
   }
 
-  #reportIfUnpublished(outcome: string): void {
+  #reportIfPublishFailed(outcome: string): void {
     reportIfUnannounced(this.name, 'the permits', outcome)
   }
 }

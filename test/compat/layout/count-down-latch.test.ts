@@ -24,7 +24,7 @@ const untilSubscribed = (name = 'n') =>
   }, 'the waiter has subscribed')
 
 describe('the Redis layout of a count-down latch', () => {
-  test('stores the count and publishes 1 when the count is set, and deletes the key and publishes 0 when the count reaches zero', async () => {
+  test('publishes 1 when the count is stored, and 0 when the count reaches zero and its key is deleted', async () => {
     const latch = await ours()
     expect(await act(() => latch.countDown())).toEqual({ reply: 0, keys: {}, messages: [] })
     expect(await act(() => latch.trySetCount(2))).toEqual({
@@ -111,7 +111,7 @@ describe('a count-down latch shared with Redisson', () => {
     await waiting
   })
 
-  test("shows Holdfast's count to Redisson and publishes 0 at zero", async () => {
+  test('lets Redisson read the count that Holdfast set, and publishes the message 0 when the count reaches zero', async () => {
     const latch = await ours()
     await latch.trySetCount(2)
     expect(await peer().trySetCount(5)).toBe(false)

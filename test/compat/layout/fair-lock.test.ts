@@ -55,7 +55,7 @@ describe('the Redis layout of a fair lock', () => {
     },
   )
 
-  test('queues a Holdfast waiter behind a Redisson waiter with a later deadline, which moves earlier when the Redisson waiter acquires the lock', async () => {
+  test('queues a Holdfast waiter behind a Redisson waiter, and brings its queue deadline forward once the Redisson waiter has acquired the lock', async () => {
     const holder = await (await ours()).acquire({ leaseTime: LONG_MS })
     await peer(A).tryWaiting({ waitMs: 100_000 })
     const waiting = (await ours()).acquire()
@@ -107,7 +107,7 @@ describe('a fair lock with Redisson waiters', () => {
 })
 
 describe('a fair lock queue left behind by Redisson', () => {
-  test('blocks Holdfast, without busy polling, until an unresponsive first waiter reaches its deadline', async () => {
+  test('makes Holdfast wait, without busy polling, until the queue entry of an unresponsive first waiter expires', async () => {
     await seed([A], { [A]: Date.now() + 60_000 })
     const lock = await ours()
     expect(await lock.tryAcquire()).toBeNull()
@@ -125,7 +125,7 @@ describe('a fair lock queue left behind by Redisson', () => {
     expect(await peer(A).queue()).toEqual([])
   })
 
-  test('is cleared of expired waiters on the first attempt', async () => {
+  test('has its expired waiters removed by the first attempt to acquire the lock', async () => {
     await seed([A, B], { [A]: Date.now() - 1, [B]: Date.now() - 1 })
     const { reply, keys } = await act(async () => (await ours()).tryAcquire({ leaseTime: 20_000 }))
     expect(Object.keys(keys)).toEqual(['n'])

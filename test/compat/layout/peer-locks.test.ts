@@ -12,7 +12,7 @@ const act = <R>(action: () => Promise<R>) => fixture.recorder.act(action)
 const RW_CHANNEL = 'redisson_rwlock:{n}'
 
 describe('the simulated Redisson client', () => {
-  test('rejects re-entry into a non-reentrant lock, and returns the TTL to another owner', async () => {
+  test("rejects re-entry into a non-reentrant lock, and answers another owner's attempt with the lock's remaining TTL", async () => {
     const [mine, theirs] = [A, B].map((owner) => new PeerNonReentrantLock(fixture.raw, 'n', owner))
     expect((await act(async () => mine?.tryAcquire(20_000))).reply).toBeUndefined()
     await expect(mine?.tryAcquire(20_000)).rejects.toThrow(/NON_REENTRANT_REACQUIRE/)
@@ -57,7 +57,7 @@ describe('the simulated Redisson fair lock', () => {
   /** Resets the TTL, because the server's clock keeps running while the client's is frozen. */
   const freeze = () => fixture.raw.command('PEXPIRE', 'n', 30_000)
 
-  test('queues waiters with cumulative deadlines, and grants a free lock only to the first', async () => {
+  test("bases each waiter's deadline on the previous waiter's deadline, and grants a free lock only to the first waiter", async () => {
     expect(await fair(A).tryWaiting({ now: NOW })).toBeUndefined()
     await freeze()
     const first = Number(await fair(B).tryWaiting({ now: NOW + 10 }))
@@ -198,7 +198,7 @@ describe('the simulated Redisson read/write lock', () => {
     })
   })
 
-  test('renews the per-hold expiry keys of the calling owner only', async () => {
+  test("renews only the expiry keys that belong to the calling owner's read locks", async () => {
     await rw(A).read(10_000)
     await act(() => rw(B).read(20_000))
     const { reply, keys } = await act(() => rw(A).renewRead(60_000))

@@ -103,7 +103,7 @@ describe('the simulated Redisson permit semaphore', () => {
     })
   })
 
-  test('frees an expired permit when that permit is released, but returns false', async () => {
+  test('returns false when an expired permit is released, but makes that permit available again', async () => {
     const permits = new PeerPermits(fixture.raw, 'n')
     await permits.trySet(1)
     const [id = ''] = ODD
@@ -153,7 +153,7 @@ describe('the simulated Redisson count-down latch', () => {
     expect(await latch.count()).toBe(0)
   })
 
-  test('publishes 1 on delete, and keeps a count of 0 until the next count-down', async () => {
+  test('publishes the message 1 when it is deleted, and keeps a stored count of 0 until the next count-down', async () => {
     const latch = new PeerLatch(fixture.raw, 'n')
     await latch.trySetCount(2)
     expect(await act(() => latch.delete())).toEqual({

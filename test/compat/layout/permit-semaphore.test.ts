@@ -90,7 +90,7 @@ describe('a permit semaphore with permits acquired by Redisson', () => {
     expect((await act(() => Promise.resolve())).keys).toEqual({ n: text(4, 'none') })
   })
 
-  test('reclaims an expired permit when an acquire needs one, and publishes the number of permits that were available before the grant', async () => {
+  test('reclaims an expired permit during an acquire, and publishes how many permits were free before the grant', async () => {
     const semaphore = await ours()
     await semaphore.trySet(2)
     await peer().tryAcquire({ ids: [permitId(), permitId()], leaseMs: 1, now: Date.now() - 1_000 })
@@ -112,7 +112,7 @@ describe('a permit semaphore with permits acquired by Redisson', () => {
     })
   })
 
-  test('grants a waiter a permit when that permit expires, without needing a message', async () => {
+  test('gives an expired permit to a waiter, even though no release message is published', async () => {
     const semaphore = await ours()
     await semaphore.trySet(1)
     await peer().tryAcquire({ leaseMs: 500 })

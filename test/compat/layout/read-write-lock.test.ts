@@ -24,7 +24,7 @@ const untilSubscribed = () =>
   }, 'the waiter has subscribed')
 
 describe('the Redis layout of a read/write lock', () => {
-  test('a write lock writes the mode and the owner; the final release publishes 1 and 0', async () => {
+  test('a write lock stores the mode and the owner, and its final release publishes the messages 1 and 0', async () => {
     const { write } = await ours()
     const { reply: lease, keys } = await act(() => write.acquire({ leaseTime: 20_000 }))
     expect(keys).toEqual({ n: hash({ mode: 'write', [`${lease.owner}:write`]: 1 }, 20_000) })
@@ -38,7 +38,7 @@ describe('the Redis layout of a read/write lock', () => {
     })
   })
 
-  test('a read lock stores the mode, the owner and a per-hold expiry key, and its release publishes the message 0', async () => {
+  test("a read lock stores the mode, the owner and a key that tracks the reader's expiry, and its release publishes the message 0", async () => {
     const { read } = await ours()
     const { reply: lease, keys } = await act(() => read.acquire({ leaseTime: 20_000 }))
     expect(keys).toEqual({
@@ -83,7 +83,7 @@ describe('the Redis layout of a read/write lock', () => {
     })
   })
 
-  test('a downgrade from write to read sets the mode to read and publishes 1 and 0', async () => {
+  test('a downgrade from a write lock to a read lock stores the mode `read` and publishes the messages 1 and 0', async () => {
     const lock = await ours()
     const writing = await lock.write.acquire({ leaseTime: LONG_MS })
     const reading = await writing.run(() => lock.read.acquire({ leaseTime: LONG_MS }))
@@ -98,7 +98,7 @@ describe('the Redis layout of a read/write lock', () => {
 })
 
 describe('a read/write lock shared with Redisson', () => {
-  test("lets either client's writer exclude the other's readers and writers", async () => {
+  test("makes a Holdfast writer block Redisson's readers and writers, and vice versa", async () => {
     const lock = await ours()
     await peer(A).write(LONG_MS)
     expect([await lock.read.tryAcquire(), await lock.write.tryAcquire()]).toEqual([null, null])
@@ -164,7 +164,7 @@ describe('a read/write lock shared with Redisson', () => {
     expect(Number(await fixture.raw.command('PTTL', 'n'))).toBeGreaterThan(10_000)
   })
 
-  test("restores a long Holdfast lease after Redisson's renewal has shortened the TTL", async () => {
+  test("restores the TTL of a long Holdfast lease after Redisson's renewal has shortened it", async () => {
     const lock = (await openHoldfast(fixture, { lockWatchdogTimeout: 1_800 })).readWriteLock('n')
     const lease = await lock.read.acquire({ leaseTime: LONG_MS })
     await peer(A).read(1_800)

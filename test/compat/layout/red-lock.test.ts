@@ -43,7 +43,7 @@ test('a red lock waiter subscribes on every server and wakes when Redisson relea
   expect(wakeups.map(({ cause }) => cause)).toContain('message')
 })
 
-test('a red lock waiter stops its rapid retries when each of the three servers is locked by a different owner', async () => {
+test('a red lock waiter stops retrying rapidly when three different owners each hold one of the three servers', async () => {
   await using servers = await openServers(3)
   const red = await servers.redLock(NAME)
   for (const [index, owner] of OWNERS.entries()) await servers.at(index).command('HSET', NAME, owner, 1)

@@ -86,7 +86,7 @@ describe('the Redis layout of a semaphore', () => {
     expect((await act(() => semaphore.add(2))).keys).toEqual({ n: text(2, 20_000) })
   })
 
-  test('stores a negative count, but publishes 0 instead of that count', async () => {
+  test('publishes 0 when the stored count becomes negative', async () => {
     const semaphore = await ours()
     await semaphore.trySet(1)
     expect(await act(() => semaphore.add(-4))).toEqual({
@@ -160,7 +160,7 @@ describe('a semaphore shared with Redisson', () => {
     }
   })
 
-  test('grants a waiter three permits after three single releases', async () => {
+  test('grants a request for three permits after they are released one at a time', async () => {
     const semaphore = await ours()
     await peer().trySet(0)
     const waiting = semaphore.acquire(3, { pollInterval: LONG_MS })

@@ -130,7 +130,9 @@ export function hideAddedFields(file: string): void {
   if (!file.startsWith('contract/')) return
   // This file has every contract test.
   if (file === 'contract/memory')
-    test('every test named in the COMPARE_WHOLE list exists in the released test suite', ({ task }) => {
+    test('the released test suite contains every test that this file lists as comparing whole stats or event objects', ({
+      task,
+    }) => {
       const names = task.suite?.tasks.flatMap(testNames)
       expect(names).toEqual(expect.arrayContaining(Object.values(COMPARE_WHOLE).flat()))
     })

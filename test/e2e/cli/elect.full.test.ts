@@ -75,7 +75,7 @@ test('a leader that loses its term campaigns again and restarts its command', as
   ])
 })
 
-test('a standby of `holdfast elect` keeps waiting during a server outage, whereas `holdfast run` exits with 69', async () => {
+test('`holdfast elect` keeps waiting for leadership during a server outage, whereas `holdfast run` exits with 69', async () => {
   await using store = await startRedis()
   await store.send('HSET', 'outage', `${randomUUID()}:1`, '1')
   const standby = startHoldfast(store.url, 'elect', '-v', 'outage', '--', 'echo', 'leads')
@@ -90,7 +90,7 @@ test('a standby of `holdfast elect` keeps waiting during a server outage, wherea
   expect(await restarted.send('EXISTS', 'outage')).toBe(0)
 }, 120_000)
 
-test('a standby of `holdfast elect` exits with 69 if the ACL denies access to the election', async () => {
+test('`holdfast elect` exits with 69 instead of waiting if the ACL denies access to the election', async () => {
   await server.send('ACL', 'SETUSER', 'other', 'on', '>pw', '~other:*', '&*', '+@all')
   const standby = startHoldfast(server.url.replace('//', '//other:pw@'), 'elect', 'forbidden', '--', 'true')
   expect(await standby.ended).toMatchObject({ code: 69 })

@@ -156,7 +156,7 @@ describe('a holdfast process started by the command of another holdfast process'
     ['readWriteLock', 'run app:d -x', 'run app:d -s'],
     ['permitSemaphore', 'run app:e --permits 1', 'run app:e --permits 1'],
   ] as const)(
-    'detects that its parent holds the lock even if the ACL allows only %s commands (parent: %s, child: %s)',
+    'detects that its parent holds the lock even if the ACL allows only the commands that a %s needs (parent: %s, child: %s)',
     async ([object, outer, inner]) => {
       await server.send('ACL', 'SETUSER', object, 'on', '>secret', ...rulesFor(object))
       const url = server.url.replace('//', `//${object}:secret@`)
@@ -204,7 +204,7 @@ test("`holdfast run -nv` reports the holder's --holder name, host and pid when t
   await holder.ended
 })
 
-test('run -nv lists up to three distinct holders of a full semaphore', async () => {
+test('`holdfast run -nv` lists up to three distinct holders when a semaphore has no free permit', async () => {
   // One letter per permit. The holder `-` publishes no identity.
   const semaphores = { 'all[1]*': 'aab', unknown: 'a-', many: 'dcba' }
   await Promise.all(
@@ -233,7 +233,7 @@ test('run -nv lists up to three distinct holders of a full semaphore', async () 
   ])
 })
 
-test('`holdfast run -nv` omits the holders from its report of a full semaphore if the SCAN for them times out', async () => {
+test('`holdfast run -nv` reports a full semaphore without naming its holders if looking them up times out', async () => {
   const holder = await Holdfast.connect(server.url)
   onTestFinished(() => holder.close({ drain: 0 }))
   await holder.permitSemaphore('crowded', { permits: 1 }).acquire()
@@ -244,7 +244,7 @@ test('`holdfast run -nv` omits the holders from its report of a full semaphore i
   expect(await busy.ended).toMatchObject({ code: 75, err: "holdfast: 'crowded' is busy\n" })
 })
 
-test('the holder lookup for a busy lock uses no SCAN and can be interrupted by SIGTERM', async () => {
+test('looking up the holder of a busy lock sends no SCAN command and can be interrupted by SIGTERM', async () => {
   await server.send('HSET', 'slow', `${randomUUID()}:1`, '1')
   using proxy = await startProxy({ port: server.port })
   const lookup = proxy.holdRequests(/^(SCAN|GET) /i)
@@ -261,7 +261,7 @@ test('--max-hold ends even a command that ignores TERM, and releases the lock', 
   expect(await server.send('EXISTS', 'long')).toBe(0)
 })
 
-test('holdfast run suggests the command that changes the total when --permits differs from the stored total', async () => {
+test('holdfast run explains how to change the number of permits when --permits differs from the stored total', async () => {
   await run('seats', '--permits', '1', '--', 'true')
   const { err } = await run('seats', '--permits', '3', '--', 'true')
   expect(err).toMatch(/^holdfast: .* in --permits.*"holdfast semaphore set <name> 3".*\n$/)

@@ -48,7 +48,7 @@ test('`holdfast ls` shows an election as type "leader" on a terminal, and as typ
   expect(out).toMatch(/^scheduler\tlock\tbilling@host-3, pid \d+\t\d[^\t]+\t\d+ s\t0\n$/)
 })
 
-test('`holdfast show` prints the election term only for a current leader, and fits into 80 columns', async () => {
+test('`holdfast show` prints a term number only while the election has a leader, and its output fits into 80 columns', async () => {
   const screen = await screenOf('holdfast show scheduler; holdfast show former')
   expect(screen).toMatch(/^scheduler \(leader\), term 1, TTL \d+ s unless renewed/m)
   expect(screen).toMatch(/^former \(lock\), TTL/m)
@@ -56,7 +56,7 @@ test('`holdfast show` prints the election term only for a current leader, and fi
   expect(screen.split('\r\n').filter((line) => line.length > 80)).toEqual([])
 })
 
-test('`holdfast show` omits the election term from its first line when piped, so that the output format stays compatible', async () => {
+test("when piped, `holdfast show` keeps its established first line and omits the leader's term number", async () => {
   const { out } = await holdfast(server.url, 'show', 'scheduler')
   expect(out).toMatch(/^scheduler \(lock\), free in \d+ s if nobody renews it\nholds\t/)
 })

@@ -50,7 +50,7 @@ function check(value: unknown, shape: string, seen: Set<string>): void {
   }
 }
 
-test('with --json, every command prints its documented shape, and every documented field occurs', async () => {
+test('with --json, the output of every command matches its documented format, and every documented field appears in some output', async () => {
   await using server = await startRedis()
   await using holder = await Holdfast.connect(server.url, { identity: { name: 'billing', version: '1.2' } })
   await using waiter = await Holdfast.connect(server.url)

@@ -14,7 +14,7 @@ function withOptions(options: string, ...argv: readonly string[]): RunningProces
   return startInNewSession('env', [`NODE_OPTIONS=${options}`, process.execPath, PROGRAM, ...argv], server.url)
 }
 
-test('holdfast passes NODE_OPTIONS to the command but not to the guardian process, and exits even if a preloaded module starts a timer', async () => {
+test('holdfast passes NODE_OPTIONS to the command but not to its own supervisor process, and exits even if a preloaded module starts a timer', async () => {
   const options = importOption(`console.log(process.argv[1].split('/').at(-1)); setInterval(() => {}, 1_000)`)
   const running = withOptions(options, 'run', 'timer', '-c', 'echo "$NODE_OPTIONS"; exit 3')
   await running.waitForOutput(options)
@@ -49,7 +49,7 @@ test('holdfast does not exit before the command when a preloaded module installs
   expect(await server.send('EXISTS', 'handler')).toBe(0)
 })
 
-test('holdfast frees the --inspect port for the command', async () => {
+test('holdfast closes its own --inspect port, so that the command can use it', async () => {
   const script = `read -r port; exec "${process.execPath}" --inspect=127.0.0.1:$port -p 'inspector.url()'`
   const running = withOptions('--inspect=127.0.0.1:0', 'run', 'inspect', '-c', script)
   await running.waitForOutput('For help')

@@ -114,7 +114,7 @@ test('`holdfast wait` and `holdfast show` exit with 69 for a key that holds unre
   expect(await type('wait', 'nothing')).toMatchObject({ code: 0 })
 })
 
-test('findLock() reports the type of a mutex that is acquired just after the first scan for locks', async () => {
+test('findLock() identifies a mutex that is acquired while the lookup is in progress', async () => {
   const inspector = await Built.connect(server.url)
   const locks = inspector.locks.bind(inspector)
   let taken = 0

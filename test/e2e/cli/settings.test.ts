@@ -104,14 +104,14 @@ describe('HOLDFAST_PREFIX', () => {
     expect(prefixWarning(prefix, true)).toContain(leftover)
   })
 
-  test('ordinary prefixes and visible characters in --prefix cause no warning', () => {
+  test('causes no warning for an ordinary prefix, and --prefix allows a trailing space but warns about a carriage return', () => {
     for (const prefix of ['', 'app:', '{app}#1:', "joe's app:", 'größe/'])
       expect(prefixWarning(prefix, true)).toBeUndefined()
     expect(prefixWarning('app ', false)).toBeUndefined()
     expect(prefixWarning('app:\r', false)).toContain('--prefix contains')
   })
 
-  test('is used unchanged, with a warning, if it contains a carriage return, so that existing key names stay the same', async () => {
+  test('keeps a carriage return in the prefix and warns about it, so that existing key names do not change', async () => {
     const { code, err } = await withEnv({ HOLDFAST_PREFIX: 'app:\r' }, 'latch', 'set', 'parts', '1')
     expect(code).toBe(0)
     expect(err).toContain("HOLDFAST_PREFIX contains a carriage return (Windows line ending): 'app:\\u{d}'")

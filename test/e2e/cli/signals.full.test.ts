@@ -160,7 +160,7 @@ describe.for([
     expect(err).not.toMatch(/debugger|inspector/i)
   })
 
-  test('handles a signal without its own row in the documented signal table as the "any other" row says', async () => {
+  test('applies the documented default behaviour to a signal that the documentation does not list by name', async () => {
     expect(allRows.at(-1)).toEqual(['any other', 'default', 'default', 'default', 'default', 'ignored'])
     const command = start(asPid1, server.url, [
       'run',
@@ -228,7 +228,7 @@ test.for([['timeout', '600'], ['setsid']])(
   },
 )
 
-test('SIGHUP is also sent to the rest of the process group after the command has died from that signal', async () => {
+test("when SIGHUP kills the command, the remaining processes in the command's process group also receive SIGHUP", async () => {
   const running = startHoldfast(server.url, 'run', 'hangup', '-c', '(echo in; exec sleep 600) & wait')
   await running.waitForOutput('in')
   running.kill('SIGHUP')
@@ -249,7 +249,7 @@ test.for([
   ['its own', ['--mount-proc']],
   ["the host's", []],
 ] as const)(
-  'when holdfast is PID 1 with %s /proc, it holds the lock until a background process exits, and ignores the remaining zombie',
+  'when holdfast is PID 1 with %s /proc, it releases the lock once the last background process has exited, even if that process remains a zombie',
   async ([name, flags]) => {
     const command = [process.execPath, PROGRAM, 'run', name, '-c', '(sleep 0.5; echo last) &']
     const { code, out } = await startInNewSession('unshare', [...UNSHARE, ...flags, ...command], server.url)

@@ -88,7 +88,7 @@ test('each test with a fault number in its title is listed in the fault catalogu
   expect(found.filter((entry) => !listed.includes(entry))).toEqual([])
 })
 
-test('each row of the fault catalogue describes the fault, and either the defects that its tests detect or why it has no test', () => {
+test('each row of the fault catalogue describes the fault, and either lists the bugs that its tests detect or explains why it has no test', () => {
   expect(rows.filter(({ fault, defects }) => fault === '' || defects === '')).toEqual([])
 })
 

@@ -76,7 +76,7 @@ test.each<[string, Kind]>([
   ['a read/write lock', (holdfast) => holdfast.readWriteLock('orders:42').write],
   ['a fair lock', (holdfast) => holdfast.fairLock('orders:42')],
 ])(
-  'a waiter wakes when a message is published on the channel that docs/stuck.md names after the words "%s"',
+  'publishing on the channel documented in docs/stuck.md wakes a waiter (documented after: %s)',
   (marker, of) =>
     expectManualRelease(of, async (admin) => {
       const [, channel = ''] = /^\s`([^`]+)`/.exec(page.split(marker).at(-1) ?? '') ?? []

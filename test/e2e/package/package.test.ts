@@ -84,7 +84,7 @@ describe('the packed package', () => {
     expect(required).toEqual(imported)
   })
 
-  it('is loaded once by a program that imports and requires it', () => {
+  it('is loaded only once when a program uses both `import` and `require`', () => {
     const text = `import { createRequire } from 'node:module'
       import { Holdfast } from 'holdfast'
       const required = createRequire(import.meta.url)('holdfast')

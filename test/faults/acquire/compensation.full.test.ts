@@ -79,7 +79,7 @@ describe.each(CASES)('$family, $library', ({ family, library }) => {
     expect(proxy.count(sends('acquire'))).toBe(1)
   })
 
-  test('an acquire aborted before its NOSCRIPT reply is not resent with EVAL', async () => {
+  test('an acquire is not resent with EVAL if it was aborted before the server replied NOSCRIPT', async () => {
     await using fixture = await openFixture()
     await loadScripts(fixture)
     const [proxy, holdfast] = await behindProxy(fixture, library)
@@ -100,7 +100,7 @@ describe.each(CASES)('$family, $library', ({ family, library }) => {
     expect(await fixture.holdfast()[family](NAME).tryAcquire()).not.toBeNull()
   })
 
-  test("the lock stays free if the release that undoes an acquire reaches the server before that acquire's EVAL", async () => {
+  test("the lock stays free if a timed-out acquire's EVAL reaches the server after the release that was sent to undo it", async () => {
     await using fixture = await openFixture()
     const [proxy, holdfast] = await behindProxy(fixture, library)
     const gate = proxy.holdRequests((request) => request.name === 'EVAL' && sends('acquire')(request))

@@ -174,7 +174,7 @@ test.each(FAILURES)(
   },
 )
 
-test('fault 40: acquire() reports the previous server error if waitTime interrupts the last attempt', async () => {
+test('fault 40: when waitTime ends during a retry, the error from acquire() includes the server error from the previous attempt', async () => {
   await using fixture = await openFixture()
   const proxy = await fixture.proxy()
   const holdfast = fixture.holdfast({ subscriber: 'off' }, fixture.ioredis({ port: proxy.port }))

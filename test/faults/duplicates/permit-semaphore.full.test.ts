@@ -151,7 +151,7 @@ describe.each(LIBRARIES)('permit semaphore with %s', (library) => {
     expect(await other.total()).toBe(2)
   })
 
-  test('a late duplicate of a change to the permit total has no effect if the original was refused or changed nothing', async () => {
+  test('a late duplicate of a command that left the permit total unchanged does not change the total either', async () => {
     await using fixture = await openFixture()
     const { proxy, semaphore, other } = await setUp(fixture, library)
     await semaphore.set(3)

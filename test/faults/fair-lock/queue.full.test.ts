@@ -96,7 +96,7 @@ test('fault 68: a fair lock waiter rejoins the queue if its entry is deleted', a
   expect((await waiting)?.owner).toBe(owner)
 })
 
-test('fault 68: after FLUSHALL has deleted the queue, a fair lock release still wakes the waiters, so they need not poll', async () => {
+test('fault 68: releasing a fair lock still wakes the waiters after FLUSHALL has deleted the queue', async () => {
   await using fixture = await openFixture()
   const locks = fairLocks(fixture, 5)
   const lease = await locks[0]?.acquire()

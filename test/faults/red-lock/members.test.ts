@@ -177,7 +177,7 @@ test('fault 99: a red lock does not wait for hung servers once a majority has re
   expect(await red.tryAcquire()).toBeNull()
 })
 
-test('fault 99: if a server needed for the majority hangs, a red lock attempt fails after memberTimeout and the waiter retries', async () => {
+test('fault 99: a red lock attempt is retried after memberTimeout if a hung server prevents a majority', async () => {
   await using servers = await openServers(5)
   const red = await servers.redLock(NAME, {}, { memberTimeout: 200 })
   await servers.at(0).server.kill()

@@ -98,7 +98,7 @@ function slowRed(delays: readonly Delay[], clockDrift: number) {
   }
 }
 
-test('fault 104: `lease.remaining` is always shorter than the time for which a majority of servers keeps the red lock, whatever the network delays', async () => {
+test('fault 104: `lease.remaining` reaches zero before the red lock expires on a majority of servers, regardless of network delays', async () => {
   const drifts = fc.constantFrom(0, 0.01, 0.1)
   const leases = fc.integer({ min: 100, max: 1_500 })
   let granted = 0

@@ -26,7 +26,7 @@ test('fault 19: the types of tryAcquire() and tryUsing() require a check that th
 })
 
 test.each(FAMILIES)(
-  'fault 19: leaving an `await using` scope after a failed acquire does not release the %s of the actual holder',
+  'fault 19: `await using` with a failed acquire does not release the %s that another owner holds',
   async (family) => {
     await using fixture = await openFixture()
     const lock = fixture.holdfast()[family](NAME)
@@ -125,7 +125,7 @@ test("fault 27: using() keeps the callback's error or value when the release tim
   expect(await fixture.command('EXISTS', NAME, 'another')).toBe(0)
 })
 
-test("fault 27: after the lease is lost, using() rejects with the callback's error, or else with LeaseLostError", async () => {
+test('fault 27: after the lease is lost, using() rejects with LeaseLostError unless the callback threw its own error', async () => {
   await using fixture = await openFixture()
   const lock = fixture.holdfast({ lockWatchdogTimeout: 150 }).lock(NAME)
   const error = new Error('the work failed')

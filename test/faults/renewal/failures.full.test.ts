@@ -162,7 +162,7 @@ const REPLACEMENTS: readonly Replacement[] = [
 ]
 
 test.concurrent.each(REPLACEMENTS)(
-  'fault 7: when the renewal of a $family finds $what on the server, renewal stops and the lease is reported as lost once',
+  'fault 7: the lease of a $family is reported as lost once, and no longer renewed, when a renewal finds $what',
   async ({ what, family, write }) => {
     await using fixture = await openFixture()
     const name = `${family}: ${what}`

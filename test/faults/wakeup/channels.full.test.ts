@@ -77,7 +77,7 @@ test('fault 50: using 100,000 names leaks no memory, subscriptions or permanent 
 
 describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
   test.each(['lock', 'mutex'] as const)(
-    'fault 53: a client with a key prefix and a client that spells out the prefixed name use the same %s and wake each other',
+    'fault 53: a client that uses `keyPrefix` shares a %s with a client that puts the prefix in the name, and they wake each other',
     async (family) => {
       await using fixture = await openFixture()
       const client = await open(variant, fixture.port, { keyPrefix: 'p:' })

@@ -183,7 +183,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
   })
 })
 
-test('fault 46: a waiter does not miss a release that happens when the command connection is back but the subscriber is not yet', async () => {
+test('fault 46: a waiter notices a release that happens after the command connection reconnects but before the subscriber does', async () => {
   await using fixture = await openFixture()
   const holder = await fixture.holdfast(LONG_LEASE).lock(NAME).acquire()
   const proxy = await fixture.proxy()

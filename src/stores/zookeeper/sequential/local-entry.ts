@@ -5,7 +5,7 @@ import type { QueueEntryKind } from '../../../engine/model/sequence-queue.js'
 import type { NodeSpec, SessionAdapter, PathAllocation, QueueNode } from './adapter.js'
 import { SerialQueue } from '../../../util/defer.js'
 
-const TOPIC_FAMILIES: Readonly<Record<QueueEntryKind, Topic['family']>> = {
+const TOPIC_FAMILY_BY_NODE_KIND: Readonly<Record<QueueEntryKind, Topic['family']>> = {
   lock: 'lock',
   read: 'read-write',
   write: 'read-write',
@@ -13,12 +13,15 @@ const TOPIC_FAMILIES: Readonly<Record<QueueEntryKind, Topic['family']>> = {
   reservation: 'semaphore',
 }
 
-/** Identifies a local entry by the object's name, the kind of node and the owner. */
+/** Identifies a queue entry by the name of its lock or semaphore, the kind of node, and the owner. */
 export type EntryKey = Omit<NodeSpec, 'id'>
 
 type EntryState = 'new' | 'unknown' | 'waiting' | 'held' | 'ended'
 
-/** The node that a new entry takes over from another entry. `state` defaults to `new`. */
+/**
+ * Describes an existing queue node that is transferred to a new entry. `state` is the initial state of the
+ * new entry, and defaults to `new`.
+ */
 interface InheritedNode {
   readonly id: string
   readonly node: QueueNode | undefined
@@ -26,16 +29,17 @@ interface InheritedNode {
 }
 
 /**
- * Records when the request that created a queue node proved the session alive, on the monotonic clock
- * (`confirmedAtMs`) and on the wall clock (`wallMs`).
+ * The time at which the successful creation of a queue node showed that the session was alive.
+ * `confirmedAtMs` is on the monotonic clock, and `wallMs` is on the wall clock.
  */
-interface CreateConfirmation {
+interface NodeCreationConfirmation {
   readonly confirmedAtMs: number
   readonly wallMs: number
 }
 
 /**
- * This process's record of one owner's node in one queue, whether the owner waits or holds.
+ * Tracks one node that this process has in a ZooKeeper queue. The node's owner is either waiting for the lock
+ * or holding it. The entry moves through these states:
  *
  *     new ──created──▶ waiting ──first, and confirmed──▶ held ──released or expired──▶ ended
  *      ▲ └──reply lost──▶ unknown ──node found──▶ waiting
@@ -50,10 +54,11 @@ export class LocalEntry implements NodeSpec {
   /** The owner's hold count. */
   count = 1
   /**
-   * When the node's create request proved the session alive. Undefined if the reply to that request was lost.
+   * The time at which the successful creation of this entry's node showed that the session was alive.
+   * Undefined if the reply to the create request was lost.
    */
-  creation: CreateConfirmation | undefined
-  /** When a write last confirmed the hold. */
+  creation: NodeCreationConfirmation | undefined
+  /** The time of the last successful ZooKeeper write that showed that the lock was still held. */
   confirmedAtMs = 0
   /** When the hold expires; `Infinity` while the owner waits. */
   expiresAtMs: number = Infinity
@@ -66,7 +71,7 @@ export class LocalEntry implements NodeSpec {
   /** How long this reader had waited when it overtook waiting writers, or 0 if it did not. */
   overtookAfterMs = 0
   #expiryTimer: Timer | undefined
-  #allocation: PathAllocation | undefined
+  #pathAllocation: PathAllocation | undefined
   #pendingDiscard: Promise<void> | undefined
   #state: EntryState
   #id: string
@@ -74,22 +79,25 @@ export class LocalEntry implements NodeSpec {
   #activeWatch: { readonly id: string; readonly owner: string; readonly stop: () => void } | undefined
   readonly #operationQueue = new SerialQueue()
 
-  /** Pass `from` to take over the node of another entry. */
-  constructor({ name, kind, owner }: EntryKey, session: SessionAdapter, from?: InheritedNode) {
+  /** Creates an entry. Pass `inheritedNode` if the entry takes over the queue node of another entry. */
+  constructor({ name, kind, owner }: EntryKey, session: SessionAdapter, inheritedNode?: InheritedNode) {
     this.name = name
     this.kind = kind
     this.owner = owner
     this.session = session
-    this.#state = from?.state ?? 'new'
-    this.#id = from?.id ?? this.#newId()
-    this.#node = from?.node
+    this.#state = inheritedNode?.state ?? 'new'
+    this.#id = inheritedNode?.id ?? this.#newId()
+    this.#node = inheritedNode?.node
   }
 
   get state(): EntryState {
     return this.#state
   }
 
-  /** The id in the node's name, by which the node is found after a lost reply. */
+  /**
+   * The id that is part of the node's name. If the reply to the create request is lost, the node is found by
+   * this id.
+   */
   get id(): string {
     return this.#id
   }
@@ -105,7 +113,7 @@ export class LocalEntry implements NodeSpec {
 
   /** The category of notifications that wake this entry's waiters, such as `lock` or `semaphore`. */
   get family(): Topic['family'] {
-    return TOPIC_FAMILIES[this.kind]
+    return TOPIC_FAMILY_BY_NODE_KIND[this.kind]
   }
 
   /**
@@ -123,19 +131,20 @@ export class LocalEntry implements NodeSpec {
    * @throws EngineError if the limit would be exceeded
    */
   allocate(): void {
-    if (this.#state !== 'ended') this.#allocation ??= this.session.allocate(this)
+    if (this.#state !== 'ended') this.#pathAllocation ??= this.session.allocate(this)
   }
 
   /**
-   * Takes over the share of `maxEphemeralBytes` that `source` holds. Used when a node moves to this entry.
+   * Moves the bytes that `sourceEntry` counts against the `maxEphemeralBytes` limit to this entry. Call this
+   * when the queue node is transferred to this entry.
    */
-  takeAllocation(source: LocalEntry): void {
-    this.#allocation = source.#detachAllocation()
+  takeAllocation(sourceEntry: LocalEntry): void {
+    this.#pathAllocation = sourceEntry.#detachPathAllocation()
   }
 
-  #detachAllocation(): PathAllocation | undefined {
-    const allocation = this.#allocation
-    this.#allocation = undefined
+  #detachPathAllocation(): PathAllocation | undefined {
+    const allocation = this.#pathAllocation
+    this.#pathAllocation = undefined
     return allocation
   }
 
@@ -148,7 +157,7 @@ export class LocalEntry implements NodeSpec {
    * Stores the newly created node and marks the entry as waiting. `sentAtMs` is when the create request was
    * sent.
    */
-  markEnqueued(node: QueueNode, confirmation: CreateConfirmation, sentAtMs: number): void {
+  markEnqueued(node: QueueNode, confirmation: NodeCreationConfirmation, sentAtMs: number): void {
     this.creation = confirmation
     this.enqueuedAtMs ||= sentAtMs
     this.markWaiting(node)
@@ -159,12 +168,15 @@ export class LocalEntry implements NodeSpec {
     this.#state = 'waiting'
   }
 
-  /** Records that the node may or may not exist, because no reply to its create has arrived. */
+  /** Records that the node may or may not exist, because the create request has received no reply. */
   markUnknown(): void {
     this.#state = 'unknown'
   }
 
-  /** Starts or extends the hold. An existing hold is never shortened. */
+  /**
+   * Marks the lock as held until `expiresAtMs`. If it is already held with a later expiry, that expiry is
+   * kept.
+   */
   markHeld(expiresAtMs: number): void {
     this.expiresAtMs = this.#state === 'held' ? Math.max(this.expiresAtMs, expiresAtMs) : expiresAtMs
     this.#state = 'held'
@@ -179,8 +191,8 @@ export class LocalEntry implements NodeSpec {
     this.count = count
   }
 
-  setOvertookAfter(ms: number): void {
-    this.overtookAfterMs = ms
+  setOvertookAfter(waitedMs: number): void {
+    this.overtookAfterMs = waitedMs
   }
 
   /** Overrides the expiry, even with an earlier one. The caller must call `scheduleExpiry` again. */
@@ -203,12 +215,18 @@ export class LocalEntry implements NodeSpec {
     this.#expiryTimer = clock.setTimer(checkExpiry, this.expiresAtMs - clock.now(), false)
   }
 
-  /** Runs `discard` on the first call. Later calls share its promise. */
+  /**
+   * Starts deleting the entry's node by calling `discard`. If the deletion has already started, returns the
+   * existing promise instead.
+   */
   discardOnce(discard: () => Promise<void>): Promise<void> {
     return (this.#pendingDiscard ??= discard())
   }
 
-  /** Forgets the node and returns to `new`. The next node gets a fresh id. */
+  /**
+   * Drops the reference to the queue node and resets the state to `new`. The next node that this entry
+   * creates gets a new id.
+   */
   reset(): void {
     this.unwatch()
     this.#state = 'new'
@@ -217,7 +235,10 @@ export class LocalEntry implements NodeSpec {
     this.creation = undefined
   }
 
-  /** Returns the owner of `node` if this entry has a watch on it that has not fired. */
+  /**
+   * Returns the cached owner of `node`, which was read when this entry set a watch on that node. Returns
+   * undefined if there is no such watch, or if the watch has fired.
+   */
   watchedOwner(node: QueueNode): string | undefined {
     return this.#activeWatch?.id === node.id ? this.#activeWatch.owner : undefined
   }
@@ -235,7 +256,7 @@ export class LocalEntry implements NodeSpec {
       onChange()
     })
     if (result === undefined) return undefined
-    // The watch may have fired before this continuation runs.
+    // Do not record the watch as active if it has already fired during the `await` above.
     if (!watch.changed) this.#activeWatch = { id: node.id, ...result }
     return result.owner
   }
@@ -245,11 +266,11 @@ export class LocalEntry implements NodeSpec {
     this.#activeWatch = undefined
   }
 
-  /** Ends the entry locally, without deleting its node. */
+  /** Marks this entry as ended. The node on the ZooKeeper server is not deleted. */
   end(): void {
     this.#state = 'ended'
     this.#expiryTimer?.cancel()
-    this.#allocation?.free()
+    this.#pathAllocation?.free()
     this.unwatch()
   }
 

@@ -19,7 +19,7 @@ import { MIN_OVERTAKE_WAIT_MS, StalledReaders, type OvertakeDecision } from './s
 
 /** The parameters of an attempt to acquire a lock. */
 export interface LockRequest extends EntryKey {
-  /** The hold count after this acquisition. Above 1, the owner re-enters. */
+  /** The hold count after this acquisition. A value above 1 means that the owner is re-entering the lock. */
   readonly count: number
   readonly leaseMs: number
   /** Whether to stay in the queue if the lock is busy. */
@@ -38,8 +38,11 @@ export type AcquireResult =
   | { readonly outcome: 'lost' }
   | { readonly outcome: 'foreign' }
 
-/** A lock request, and the `Delivery` that tracks when it was sent and whether its caller gave up. */
-interface Attempt {
+/**
+ * One attempt to acquire a lock. `delivery` records when the request was sent, and whether the caller has
+ * given up.
+ */
+interface AcquireAttempt {
   readonly request: LockRequest
   readonly delivery: Delivery
 }
@@ -55,14 +58,15 @@ interface BlockedWaiter {
 }
 
 /**
- * Granting a lock needs a recent write that proves that the session is alive. The write that created the
- * waiter's node is recent enough if its age is below this fraction of both the lease and `validityMs`.
+ * Before a lock is granted, a recent successful write must show that the ZooKeeper session is alive. The
+ * creation of the waiter's node can serve as that write if it is recent enough. Its maximum age is this
+ * fraction of the lease time, or of the guaranteed session lifetime (`validityMs`) if that is shorter.
  */
 const MAX_CONFIRMATION_AGE_RATIO = 1 / 20
 const WRONG_TYPE_REPLY = { outcome: 'foreign' } as const
-const NO_OVERTAKE = { recheckAfterMs: Infinity } as const
-const LOST_REPLY = { outcome: 'lost' } as const
-const BUSY_UNKNOWN_HOLDER = { outcome: 'busy', ttlMs: UNKNOWN_TTL_MS, holder: '' } as const
+const NO_OVERTAKE_DECISION = { recheckAfterMs: Infinity } as const
+const LOCK_LOST_REPLY = { outcome: 'lost' } as const
+const BUSY_WITH_UNKNOWN_HOLDER_REPLY = { outcome: 'busy', ttlMs: UNKNOWN_TTL_MS, holder: '' } as const
 
 /**
  * ZooKeeper's lock recipe: create an ephemeral sequential node, then watch its predecessor until no earlier
@@ -90,7 +94,7 @@ export class QueueLocks {
     if (count > 1) {
       const heldEntry = this.#findHeld(session, request)
       return heldEntry === undefined
-        ? LOST_REPLY
+        ? LOCK_LOST_REPLY
         : heldEntry.serialize(() => this.#reenter(heldEntry, request, delivery))
     }
     return this.#entries.serialize(request, session, async (entry) => {
@@ -103,26 +107,33 @@ export class QueueLocks {
   }
 
   /**
-   * Grants the read lock to a caller that holds the write lock as `writer`. The read node shares the write
-   * node's sequence number.
+   * Grants the read lock to a caller that already holds the write lock under the owner id `writerOwner`. The
+   * read node gets the same sequence number as the write node, so it does not wait in the queue.
    */
-  async joinWriter(request: LockRequest, writer: string, delivery: Delivery): Promise<AcquireResult> {
+  async joinWriter(request: LockRequest, writerOwner: string, delivery: Delivery): Promise<AcquireResult> {
     const session = await this.#sessions.ready(delivery)
-    const writerNode = this.#findHeld(session, { name: request.name, kind: 'write', owner: writer })?.node
-    if (writerNode === undefined) return BUSY_UNKNOWN_HOLDER
+    const writerNode = this.#findHeld(session, {
+      name: request.name,
+      kind: 'write',
+      owner: writerOwner,
+    })?.node
+    if (writerNode === undefined) return BUSY_WITH_UNKNOWN_HOLDER_REPLY
     return this.#entries.serialize(request, session, async (entry) => {
       try {
         if (entry.state === 'unknown') await this.#entries.recoverNode(entry)
-        const result = await this.#createBeside(entry, { beside: writerNode, request, delivery })
+        const result = await this.#grantAtSharedPosition(entry, { beside: writerNode, request, delivery })
         if (result === undefined) this.#entries.forget(entry)
-        return result ?? BUSY_UNKNOWN_HOLDER
+        return result ?? BUSY_WITH_UNKNOWN_HOLDER_REPLY
       } catch (error) {
         throw this.#handleFailure(entry, error)
       }
     })
   }
 
-  /** Lowers the hold count. It is kept only in this process, so nothing is sent. */
+  /**
+   * Lowers the hold count of a re-entered lock. The count is stored only in this process, so no request is
+   * sent.
+   */
   lowerCount({ count, ...key }: EntryKey & { readonly count: number }): 'kept' | 'gone' {
     const entry = this.#findHeld(this.#sessions.current, key)
     if (entry === undefined) return 'gone'
@@ -130,44 +141,47 @@ export class QueueLocks {
     return 'kept'
   }
 
-  /** Hands a held node to another owner in this process by rewriting its data. */
+  /**
+   * Passes a held lock directly to another owner in this process, by writing the new owner's id into the
+   * holder's queue node.
+   */
   async pass(
-    from: EntryKey,
-    to: Omit<LockRequest, 'count' | 'waits'>,
+    currentHolder: EntryKey,
+    nextHolder: Omit<LockRequest, 'count' | 'waits'>,
     delivery: Delivery,
   ): Promise<AcquireResult> {
     const session = await this.#sessions.ready(delivery)
-    const previousEntry = this.#findHeld(session, from)
-    if (previousEntry === undefined) return LOST_REPLY
+    const previousEntry = this.#findHeld(session, currentHolder)
+    if (previousEntry === undefined) return LOCK_LOST_REPLY
     return previousEntry.serialize(async () => {
       const { node } = previousEntry
       const sentAtMs = recordSend(delivery, this.#clock.now())
       const confirmation =
-        node && (await session.confirmNode(node, { owner: to.owner, issueToken: to.tokens }))
+        node && (await session.confirmNode(node, { owner: nextHolder.owner, issueToken: nextHolder.tokens }))
       // The new owner's own queue node, if it has one, is no longer needed.
-      const waitingEntry = this.#entries.find(to)
-      if (confirmation === undefined || node === undefined) return LOST_REPLY
+      const waitingEntry = this.#entries.find(nextHolder)
+      if (confirmation === undefined || node === undefined) return LOCK_LOST_REPLY
       if (waitingEntry !== undefined) void this.#entries.discard(waitingEntry)
-      const entry = this.#entries.transfer(previousEntry, to)
-      return this.#grant(entry, { ...to, ...confirmation, sentAtMs }, delivery)
+      const entry = this.#entries.transfer(previousEntry, nextHolder)
+      return this.#grant(entry, { ...nextHolder, ...confirmation, sentAtMs }, delivery)
     })
   }
 
   /**
-   * Deletes the owner's node, or keeps it for `keepMs` if that is positive. Returns false if the owner had no
-   * node.
+   * Releases the lock by deleting the owner's queue node. If `minHoldMs` is positive, the node is kept for
+   * that long first. Returns false if the owner had no node.
    */
-  async release(key: EntryKey, keepMs: number, delivery: Delivery): Promise<boolean> {
+  async release(key: EntryKey, minHoldMs: number, delivery: Delivery): Promise<boolean> {
     const entry = this.#entries.find(key)
     if (entry === undefined || entry.session.state === 'ended') return false
-    if (entry.state === 'held' && this.#startMinHold(entry, keepMs)) return true
+    if (entry.state === 'held' && this.#startMinHold(entry, minHoldMs)) return true
     return entry.serialize(async () => {
       if (entry.state === 'ended') return false
       recordSend(delivery, this.#clock.now())
       try {
         return await this.#entries.deleteNode(entry)
       } catch (error) {
-        // Keep retrying in the background, even if the caller gives up.
+        // Keep retrying the deletion in the background, even if the caller gives up.
         void this.#entries.discard(entry)
         throw error
       }
@@ -195,7 +209,10 @@ export class QueueLocks {
     return { results }
   }
 
-  /** Runs the recipe from the entry's current state until the lock is granted or the caller has to wait. */
+  /**
+   * Continues the acquisition from the entry's current state: creates a queue node if there is none, and
+   * checks its position. Returns once the lock is granted or the caller has to wait.
+   */
   async #acquireOrWait(entry: LocalEntry, request: LockRequest, delivery: Delivery): Promise<AcquireResult> {
     const { session } = entry
     if (entry.state === 'unknown') await this.#entries.recoverNode(entry)
@@ -233,10 +250,10 @@ export class QueueLocks {
           return this.#grant(entry, { ...request, ...confirmation, sentAtMs }, delivery)
       } else {
         const decision =
-          entry.kind === 'read' ? await this.#decideOvertake(entry, request, queue) : NO_OVERTAKE
+          entry.kind === 'read' ? await this.#decideOvertake(entry, request, queue) : NO_OVERTAKE_DECISION
         const result = await ('beside' in decision
           ? this.#moveToHolderPosition(entry, { ...decision, request, delivery })
-          : this.#waitFor(entry, {
+          : this.#waitForPredecessor(entry, {
               ...decision,
               predecessor: position.behind,
               queue,
@@ -244,7 +261,8 @@ export class QueueLocks {
               delivery,
             }))
         if (result !== undefined) return result
-        // The predecessor or the reader to join was deleted meanwhile, so no writer was overtaken.
+        // The node that we tried to watch or join no longer exists. This attempt overtook no writer, so
+        // retry.
         entry.setOvertookAfter(0)
       }
       queue = undefined
@@ -252,9 +270,9 @@ export class QueueLocks {
   }
 
   /**
-   * Handles a node that was created after ZooKeeper's sequence counter overflowed. Deletes the node, and
-   * resets the counter if the queue is empty. If the queue is not empty, the caller waits outside it until it
-   * is.
+   * Handles a node that was created after ZooKeeper's sequence counter overflowed, so that its queue position
+   * is meaningless. Deletes the node, and resets the counter if the queue is empty. Otherwise the caller
+   * waits, without a node of its own, until the queue is empty.
    */
   async #discardOverflowedNode(
     entry: LocalEntry,
@@ -265,17 +283,18 @@ export class QueueLocks {
     entry.reset()
     await entry.session.resetSequence(entry.name)
     const otherNodes = queue.nodes.filter(({ id }) => id !== node.id)
-    // Watch a node from before the overflow if there is one. Newer nodes are deleted at once, so callers that
-    // watched them would wake each other endlessly.
+    // Prefer to watch a node that was created before the overflow. Nodes created after the overflow are
+    // deleted immediately, so callers that watched those nodes would wake each other endlessly.
     const predecessor =
       firstEntry(otherNodes.filter(({ sequence }) => !isExhausted(sequence))) ?? otherNodes[0]
     return predecessor === undefined ? 'gone' : { behind: predecessor }
   }
 
   /**
-   * Returns the write that created the node as proof that the session is alive, if that write is recent
-   * enough. This saves a second write. The age is also checked on the wall clock, because the monotonic clock
-   * stops while the machine sleeps.
+   * A grant needs a recent write that shows that the session is alive. If the entry's node was created
+   * recently enough, returns the time of its creation, which saves a second write. Otherwise returns
+   * undefined. The age is also measured on the wall clock, because the monotonic clock stops while the
+   * machine sleeps.
    */
   #recentConfirmation(
     { creation, session }: LocalEntry,
@@ -314,52 +333,54 @@ export class QueueLocks {
     { reads }: LockRequest,
     queue: QueueSnapshot,
   ): Promise<OvertakeDecision> {
-    const reader = this.#entries.findActiveReader(entry.name, queue.nodes)
-    if (reader?.node === undefined) return this.#stalledReaders.check(entry, queue)
-    const { node: beside, overtookAfterMs } = reader
+    const activeReader = this.#entries.findActiveReader(entry.name, queue.nodes)
+    if (activeReader?.node === undefined) return this.#stalledReaders.check(entry, queue)
+    const { node: beside, overtookAfterMs } = activeReader
     const waitedMs = this.#clock.now() - entry.enqueuedAtMs
-    // Before overtaking, wait twice as long as the active reader waited before it overtook. Without this
-    // growing delay, readers could keep overtaking and writers would starve.
-    const isTooEarly = reads !== true && waitedMs < Math.max(MIN_OVERTAKE_WAIT_MS, 2 * overtookAfterMs)
-    const sharesWithWriter = queue.nodes.some(
+    // The active reader may itself have overtaken a writer, after waiting `overtookAfterMs`. This reader must
+    // wait twice as long. Without this growing delay, readers could keep overtaking and writers would starve.
+    const isTooEarlyToOvertake =
+      reads !== true && waitedMs < Math.max(MIN_OVERTAKE_WAIT_MS, 2 * overtookAfterMs)
+    const readerHoldsWriteLock = queue.nodes.some(
       ({ kind, sequence }) => kind === 'write' && sequence === beside.sequence,
     )
-    if (isTooEarly || sharesWithWriter) return { recheckAfterMs: MIN_OVERTAKE_WAIT_MS }
+    if (isTooEarlyToOvertake || readerHoldsWriteLock) return { recheckAfterMs: MIN_OVERTAKE_WAIT_MS }
     entry.setOvertookAfter(reads === true ? overtookAfterMs : waitedMs)
     return { beside }
   }
 
   /**
-   * Replaces the entry's node with one that shares a holder's sequence number. Returns undefined if that
-   * holder is gone.
+   * Lets a waiter share the lock with a current holder, whose node is `beside`. The waiter's node is replaced
+   * by a node with the holder's sequence number. Returns undefined if the holder's node no longer exists.
    */
   async #moveToHolderPosition(
     entry: LocalEntry,
-    { beside, ...attempt }: Attempt & { readonly beside: QueueNode },
+    { beside, ...attempt }: AcquireAttempt & { readonly beside: QueueNode },
   ): Promise<AcquireResult | undefined> {
     this.#entries.abandonNode(entry)
-    return this.#createBeside(entry, { beside, ...attempt })
+    return this.#grantAtSharedPosition(entry, { beside, ...attempt })
   }
 
   /**
-   * Watches the predecessor, or leaves the queue if the caller does not wait. Returns undefined if the
-   * predecessor is gone.
+   * Sets a watch on the node ahead of this entry in the queue. If the caller does not want to wait, leaves
+   * the queue instead. Returns undefined if the node ahead no longer exists.
    */
-  async #waitFor(
+  async #waitForPredecessor(
     entry: LocalEntry,
-    { predecessor, queue, recheckAfterMs, ...attempt }: Attempt & BlockedWaiter,
+    { predecessor, queue, recheckAfterMs, ...attempt }: AcquireAttempt & BlockedWaiter,
   ): Promise<AcquireResult | undefined> {
     const { request } = attempt
     const firstNode = firstEntry(queue.nodes.filter(({ sequence }) => !isExhausted(sequence))) ?? predecessor
     const [holder, owner] = await Promise.all([
       firstNode.id === predecessor.id ? undefined : entry.session.readOwner(firstNode),
       entry.watchedOwner(predecessor) ??
-        (request.waits ? this.#watch(entry, predecessor) : entry.session.readOwner(predecessor)),
+        (request.waits ? this.#watchPredecessor(entry, predecessor) : entry.session.readOwner(predecessor)),
     ])
     if (owner === undefined) return undefined
-    // The holder may be this same owner in another session, if one call reaches the lock through several
-    // instances. Share the holder's position instead of waiting forever. Read nodes are excluded, because
-    // other readers may hold the lock too.
+    // One call can acquire the same lock through several Holdfast instances, each with its own session. The
+    // holder then has the same owner id as this waiter, and waiting would deadlock. Join the holder at its
+    // queue position instead. This does not apply to a read node, because other readers may hold the lock
+    // too.
     if (owner === entry.owner && firstNode.id === predecessor.id && predecessor.kind !== 'read')
       return this.#moveToHolderPosition(entry, { ...attempt, beside: predecessor })
     const heldEntry = this.#entries.find({ name: entry.name, kind: firstNode.kind, owner: holder ?? owner })
@@ -374,7 +395,7 @@ export class QueueLocks {
     return { outcome: 'queued', untilMs: Infinity, head: owner, headMs: recheckAfterMs, ...holderInfo }
   }
 
-  #watch(entry: LocalEntry, node: QueueNode): Promise<string | undefined> {
+  #watchPredecessor(entry: LocalEntry, node: QueueNode): Promise<string | undefined> {
     const { family, name, owner } = entry
     return entry.watch(node, () => {
       this.#wakeUps.notify({ family, name, owner })
@@ -382,12 +403,12 @@ export class QueueLocks {
   }
 
   /**
-   * Grants the lock with a node that shares the sequence number of `beside`. Returns undefined if `beside` is
-   * gone.
+   * Grants the lock by creating a node with the same sequence number as the holder's node `beside`. Returns
+   * undefined if the holder's node no longer exists.
    */
-  async #createBeside(
+  async #grantAtSharedPosition(
     entry: LocalEntry,
-    { beside, request, delivery }: Attempt & { readonly beside: QueueNode },
+    { beside, request, delivery }: AcquireAttempt & { readonly beside: QueueNode },
   ): Promise<AcquireResult | undefined> {
     const { node, session } = entry
     entry.allocate()
@@ -410,7 +431,7 @@ export class QueueLocks {
    */
   async #reenter(entry: LocalEntry, request: LockRequest, delivery: Delivery): Promise<AcquireResult> {
     const { node, session, confirmedAtMs } = entry
-    if (node === undefined || entry.state !== 'held') return LOST_REPLY
+    if (node === undefined || entry.state !== 'held') return LOCK_LOST_REPLY
     const sentAtMs = recordSend(delivery, this.#clock.now())
     const confirmation = request.tokens
       ? await session.confirmNode(node, { issueToken: true })
@@ -418,7 +439,7 @@ export class QueueLocks {
     if (confirmation !== undefined)
       return this.#grant(entry, { ...request, ...confirmation, sentAtMs }, delivery)
     this.#entries.forget(entry)
-    return LOST_REPLY
+    return LOCK_LOST_REPLY
   }
 
   #grant(
@@ -431,8 +452,8 @@ export class QueueLocks {
     },
     delivery: Delivery,
   ): AcquireResult {
-    // Keep the node for at least as long as the holder trusts its lease. The holder measures the lease from
-    // `confirmedAtMs`.
+    // The node must not be deleted while the holder still considers its lease valid. The holder counts the
+    // lease time from `confirmedAtMs`.
     this.#entries.grant(entry, Math.max(grant.sentAtMs, grant.confirmedAtMs) + grant.leaseMs)
     recordConfirmingSend(delivery, grant.confirmedAtMs)
     entry.setConfirmedAt(grant.confirmedAtMs)
@@ -446,11 +467,12 @@ export class QueueLocks {
   }
 
   /**
-   * Keeps a released node for the rest of its `minHold`, and returns whether it did. If a writer has a nested read
-   * hold, the remaining time is applied to the read node instead.
+   * Keeps the node of a released lock until its `minHold` time has passed. Returns true if the node is kept.
+   * If a writer still holds a nested read lock, the read node is kept for that time instead, and the result
+   * is false.
    */
-  #startMinHold(entry: LocalEntry, keepMs: number): boolean {
-    const untilMs = Math.max(entry.minHoldUntilMs, this.#clock.now() + keepMs)
+  #startMinHold(entry: LocalEntry, minHoldMs: number): boolean {
+    const untilMs = Math.max(entry.minHoldUntilMs, this.#clock.now() + minHoldMs)
     if (untilMs <= this.#clock.now()) return false
     const { name, owner } = entry
     const nestedReader =

@@ -12,7 +12,7 @@ const WARNING_CODE = 'HOLDFAST_MIN_HOLD'
 const activeMinHoldTrackers = new Set<MinHolds>()
 
 /** Emits a warning synchronously. `process.emitWarning` waits for the next tick, which never comes during `exit`. */
-function warnNow(code: string, message: string, lock?: string): void {
+function warnSynchronously(code: string, message: string, lock?: string): void {
   process.emit(
     'warning',
     Object.assign(new Error(withPrintableName(message, lock)), { name: 'HoldfastWarning', code }),
@@ -20,7 +20,7 @@ function warnNow(code: string, message: string, lock?: string): void {
 }
 
 function onExit(): void {
-  for (const minHolds of [...activeMinHoldTrackers]) minHolds.warnOfExit(warnNow)
+  for (const minHolds of [...activeMinHoldTrackers]) minHolds.warnOfExit(warnSynchronously)
 }
 
 /**
@@ -42,41 +42,43 @@ export class MinHolds {
   }
 
   delete(entry: LocalEntry): void {
-    if (this.#pendingEntries.delete(entry) && this.#pendingEntries.size === 0) this.#clear()
+    if (this.#pendingEntries.delete(entry) && this.#pendingEntries.size === 0) this.#stopTracking()
   }
 
   /** Warns that a pending `minHold` cannot be honoured if the process exits now. */
-  warnOfExit(emit: typeof warn = warn): void {
-    this.#warn(
-      emit,
-      'If the process exits before that, the lock ends with its ZooKeeper session instead, which may be earlier or later. ' +
+  warnOfExit(emitWarning: typeof warn = warn): void {
+    this.#warnAboutPendingEntries(
+      emitWarning,
+      'If the process exits before minHold ends, the lock is freed when its ZooKeeper session ends, which may be earlier or later. ' +
         'Keep the process running until minHold is over',
     )
   }
 
   /** Warns that a pending `minHold` was cut short because the session ended. */
   warnOfLoss(): void {
-    this.#warn(warn, 'The ZooKeeper session has ended, so the lock is free already')
+    this.#warnAboutPendingEntries(warn, 'The ZooKeeper session has ended, so the lock is free already')
   }
 
-  /** Emits one warning for all pending entries, and stops tracking them. */
-  #warn(emit: typeof warn, consequence: string): void {
+  /**
+   * Emits a single warning about all locks whose `minHold` has not ended yet, and stops tracking those locks.
+   */
+  #warnAboutPendingEntries(emitWarning: typeof warn, consequence: string): void {
     const nowMs = this.#clock.now()
     const [firstPending, ...otherPending] = [...this.#pendingEntries].filter(
       ({ expiresAtMs }) => expiresAtMs > nowMs,
     )
-    this.#clear()
+    this.#stopTracking()
     if (firstPending === undefined) return
-    const countSuffix = otherPending.length === 0 ? '' : ` (and ${String(otherPending.length)} more)`
+    const otherLocksText = otherPending.length === 0 ? '' : ` (and ${String(otherPending.length)} more)`
     const remainingMs = String(Math.ceil(firstPending.expiresAtMs - nowMs))
-    emit(
+    emitWarning(
       WARNING_CODE,
-      `Lock '${firstPending.name}'${countSuffix} has ${remainingMs} ms of its minHold left. ${consequence}`,
+      `Lock '${firstPending.name}'${otherLocksText} has ${remainingMs} ms of its minHold left. ${consequence}`,
       firstPending.name,
     )
   }
 
-  #clear(): void {
+  #stopTracking(): void {
     this.#pendingEntries.clear()
     if (activeMinHoldTrackers.delete(this) && activeMinHoldTrackers.size === 0) process.off('exit', onExit)
   }

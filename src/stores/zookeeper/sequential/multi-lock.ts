@@ -11,14 +11,14 @@ import type { LockServices } from './handlers.js'
 import type { AcquireResult } from './locks.js'
 
 /**
- * The operations of the multi-lock. All locks are requested concurrently, and released again unless all are
- * granted.
+ * The operations of the multi-lock. All member locks are requested concurrently. If any request fails, the
+ * locks that were granted are released again.
  */
 export const multiHandlers: Handlers<MultiOperation, [Delivery, LockServices], true> = {
   'multi.acquire': acquireAll,
   'multi.release': async ({ names, owner }, delivery, { locks }) => {
     const releases = names.map((name) => locks.release({ kind: 'lock', name, owner }, 0, delivery))
-    return { results: (await Promise.all(releases)).map((deleted) => (deleted ? 'released' : 'gone')) }
+    return { results: (await Promise.all(releases)).map((wasDeleted) => (wasDeleted ? 'released' : 'gone')) }
   },
 }
 
@@ -27,7 +27,7 @@ async function acquireAll(
   delivery: Delivery,
   { locks }: LockServices,
 ): Promise<MultiAcquireReply> {
-  // Never wait in one queue while holding another lock, which could deadlock.
+  // Request each lock without waiting. Waiting for one lock while holding another could deadlock.
   const request = { kind: 'lock', owner, leaseMs, count: 1, tokens: false, waits: false } as const
   const attempts = names.map((name) => ({ name, delivery: newDelivery() }))
   setAbandonListener(delivery, () => {

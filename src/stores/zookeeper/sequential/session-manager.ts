@@ -9,7 +9,7 @@ const RETRY_DELAY_MS = 500
 /** What a {@link SessionManager} needs to open further sessions. */
 export interface SessionManagerDependencies {
   readonly store: StoreAdapter
-  /** The first session, which is open already. */
+  /** The initial session, which the caller has already opened. */
   readonly first: SessionAdapter
   readonly clock: Clock
 }
@@ -36,8 +36,8 @@ export class SessionManager {
    * The error with which the servers last refused a new session. While it is set, the manager tries to open a
    * session only when an operation needs one.
    */
-  #refusalError: EngineError | undefined
-  #refusalCount = 0
+  #lastSessionRefusal: EngineError | undefined
+  #sessionRefusalCount = 0
   #isOpening = false
   #closed = false
 
@@ -46,7 +46,7 @@ export class SessionManager {
     this.#clock = clock
     this.#listener = listener
     this.#currentSession = first
-    this.#listen(first)
+    this.#listenToSession(first)
   }
 
   /** The most recently opened session, which may be disconnected or ended. */
@@ -63,14 +63,15 @@ export class SessionManager {
    * abandoned, the manager is closed, or the servers refuse a new session.
    */
   async ready(delivery: Delivery): Promise<SessionAdapter> {
-    const refusalCountAtStart = this.#refusalCount
+    const refusalCountAtStart = this.#sessionRefusalCount
     while (this.#currentSession.state !== 'up') {
-      if (this.#closed) throw closedError()
+      if (this.#closed) throw createClosedError()
       if (delivery.abandoned) throw abandonedError()
-      if (this.#refusalError !== undefined) {
-        // A refusal from before this call may be out of date, so try again first.
-        if (this.#refusalCount > refusalCountAtStart) throw this.#refusalError
-        void this.#openNext()
+      if (this.#lastSessionRefusal !== undefined) {
+        // Throw only if the servers refused a session during this call. An older refusal may be out of date,
+        // so try to open a session again first.
+        if (this.#sessionRefusalCount > refusalCountAtStart) throw this.#lastSessionRefusal
+        void this.#openNextSession()
       }
       await this.#waitForStateChange(delivery)
     }
@@ -102,7 +103,7 @@ export class SessionManager {
     for (const wake of [...this.#waiters]) wake()
   }
 
-  #listen(session: SessionAdapter): void {
+  #listenToSession(session: SessionAdapter): void {
     session.listen({
       onDown: () => {
         this.#listener.onDown()
@@ -113,13 +114,13 @@ export class SessionManager {
       },
       onEnded: () => {
         this.#listener.onEnded()
-        void this.#openNext()
+        void this.#openNextSession()
       },
     })
   }
 
-  /** Opens the next session, retrying until it succeeds, is refused, or the manager is closed. */
-  async #openNext(): Promise<void> {
+  /** Opens a new session. Retries until a session opens, the servers refuse it, or the manager is closed. */
+  async #openNextSession(): Promise<void> {
     if (this.#isOpening) return
     this.#isOpening = true
     while (!this.#closed && this.#currentSession.state === 'ended') {
@@ -127,8 +128,8 @@ export class SessionManager {
         await this.#useSession(await this.#store.open(false))
       } catch (error) {
         if (error instanceof EngineError && error.kind === 'refused') {
-          this.#refusalError = error
-          this.#refusalCount += 1
+          this.#lastSessionRefusal = error
+          this.#sessionRefusalCount += 1
           break
         }
         await pause(this.#clock, RETRY_DELAY_MS, false)
@@ -141,12 +142,12 @@ export class SessionManager {
   async #useSession(session: SessionAdapter): Promise<void> {
     if (this.#closed) return session.close()
     this.#currentSession = session
-    this.#refusalError = undefined
-    this.#listen(session)
+    this.#lastSessionRefusal = undefined
+    this.#listenToSession(session)
     if (session.state === 'up') this.#listener.onUp()
   }
 }
 
-function closedError(): EngineError {
+function createClosedError(): EngineError {
   return new EngineError('The ZooKeeper session was closed', { kind: 'closed', outcome: 'not-applied' })
 }

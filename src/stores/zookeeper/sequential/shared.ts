@@ -25,15 +25,18 @@ export function remainingMs({ expiresAtMs }: Pick<LocalEntry, 'expiresAtMs'>, no
 }
 
 /**
- * Whether the name is in use by something other than this kind of lock. The first node determines a queue's
- * type.
+ * Whether the lock's znode is used by an incompatible lock type, or contains unrelated data. The first node
+ * in the queue determines whether the lock is a plain lock or a read/write lock.
  */
 export function isWrongType({ nodes, hasUnrelatedData }: QueueSnapshot, kind: QueueEntryKind): boolean {
   const firstNode = firstEntry(nodes)
   return hasUnrelatedData || (firstNode !== undefined && (firstNode.kind === 'lock') !== (kind === 'lock'))
 }
 
-/** The timing of a renewal, and the nodes that it found missing. */
+/**
+ * The result of a renewal: when it was sent, when it showed that the session was alive, and which nodes no
+ * longer exist.
+ */
 interface RenewalConfirmation {
   readonly sentAtMs: number
   readonly confirmedAtMs: number
@@ -41,9 +44,10 @@ interface RenewalConfirmation {
 }
 
 /**
- * Verifies in one transaction that the nodes still exist, in order to renew their leases.
+ * Renews leases by verifying, in one transaction, that their queue nodes still exist.
  *
- * @throws EngineError if the session is then guaranteed to live for less than half of `session.validityMs`
+ * @throws EngineError if the reply guarantees that the session stays alive for less than half of the usual
+ * time (`session.validityMs`)
  */
 export async function confirmRenewal(
   session: SessionAdapter,
@@ -52,9 +56,9 @@ export async function confirmRenewal(
 ): Promise<RenewalConfirmation> {
   const sentAtMs = recordSend(delivery, clock.now())
   const { confirmedAtMs, missing } = await session.confirmNodes(nodes)
-  // Fail if the write guarantees the session for only a short time. This can happen when the wall clock jumps
-  // forward, which looks like a system sleep. The error is retryable, because a later write on a live session
-  // gives the full guarantee again.
+  // A successful write normally guarantees that the session stays alive for `validityMs`. Fail if this write
+  // guarantees less than half of that. This can happen when the wall clock jumps forward, which looks like a
+  // system sleep. The error is retryable, because the next write gives the full guarantee again.
   if (missing.size < nodes.length && sentAtMs - confirmedAtMs > session.validityMs / 2)
     throw new EngineError('ZooKeeper has not confirmed the session recently enough to renew the lease', {
       kind: 'unavailable',

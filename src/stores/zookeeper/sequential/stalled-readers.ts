@@ -12,15 +12,16 @@ import type { QueueSnapshot, QueueNode } from './adapter.js'
 export const MIN_OVERTAKE_WAIT_MS = 5_000
 
 /**
- * Whether a queued reader overtakes the waiting writers. It either shares the lock with the active reader
- * `beside`, or checks again after `recheckAfterMs`.
+ * The decision whether a queued reader may overtake the waiting writers. If it may, `beside` is the node of
+ * the active reader with which it shares the lock. If not, it checks again after `recheckAfterMs`.
  */
 export type OvertakeDecision = { readonly beside: QueueNode } | { readonly recheckAfterMs: number }
 
 /**
- * Decides when a reader overtakes waiting writers to join a reader in another process. The active reader may be waiting
- * for the queued reader, while the writer waits for both. To break the deadlock, overtaking is allowed once no active
- * reader has released for some time.
+ * Decides when a queued reader may overtake waiting writers and share the lock with a reader in another
+ * process. This breaks a possible deadlock: the active reader waits for the queued reader, which waits for
+ * the writer, which waits for the active reader. Overtaking is allowed once the active readers have held the
+ * lock for some time without any release.
  */
 export class StalledReaders {
   readonly #clock: Clock
@@ -34,9 +35,14 @@ export class StalledReaders {
   async check(entry: LocalEntry, { nodes }: QueueSnapshot): Promise<OvertakeDecision> {
     const { holding: holderNodes, waiting: waiterNodes } = holdersAndWaiters(nodes)
     const [beside] = holderNodes
-    const writer = firstEntry(waiterNodes)
-    const onlyReaders = holderNodes.every(({ kind }) => kind === 'read')
-    if (beside === undefined || writer === undefined || !onlyReaders || nodes.some(hasExhaustedSequence)) {
+    const firstWaitingWriter = firstEntry(waiterNodes)
+    const allHoldersAreReaders = holderNodes.every(({ kind }) => kind === 'read')
+    if (
+      beside === undefined ||
+      firstWaitingWriter === undefined ||
+      !allHoldersAreReaders ||
+      nodes.some(hasExhaustedSequence)
+    ) {
       this.#stallTimers.delete(entry)
       return { recheckAfterMs: Infinity }
     }
@@ -46,7 +52,7 @@ export class StalledReaders {
     const requiredWaitMs =
       stalledMs < MIN_OVERTAKE_WAIT_MS
         ? MIN_OVERTAKE_WAIT_MS
-        : await computeRequiredStallMs(entry, holderNodes, writer)
+        : await computeRequiredStallMs(entry, holderNodes, firstWaitingWriter)
     if (stalledMs < requiredWaitMs) return { recheckAfterMs: requiredWaitMs - stalledMs }
     entry.setOvertookAfter(stalledMs)
     return { beside }
@@ -70,7 +76,7 @@ async function computeRequiredStallMs(
   const [writerQueuedAtMs, ...readersCreatedAtMs] = await Promise.all(
     [writer, ...readers].map((node) => session.readCreationTime(node)),
   )
-  // If one of these nodes has been deleted meanwhile, the queue is making progress, so do not overtake.
+  // If the writer or a reader has left the queue since it was listed, there is no deadlock. Do not overtake.
   if (writerQueuedAtMs === undefined || readersCreatedAtMs.includes(undefined)) return Infinity
   return Math.max(
     MIN_OVERTAKE_WAIT_MS,

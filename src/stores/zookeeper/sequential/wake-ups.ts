@@ -1,28 +1,32 @@
 import type { WakeHint, Subscription, Topic } from '../../../engine/engine.js'
 import { SetMap } from '../../../util/set-map.js'
 
-type Listener = (hint: WakeHint) => void
+type WakeUpListener = (hint: WakeHint) => void
 
 interface SharedWatch {
   readonly onChange: () => void
-  /** Call this once the server has set the watch. */
+  /**
+   * Records that the ZooKeeper watch is active, so that no duplicate is set. Call it after the server has
+   * replied to the request that sets the watch.
+   */
   readonly markActive: () => void
 }
 
 /** Delivers wake-up notifications from watches and session changes to the waiters in this process. */
 export class WakeUps {
   readonly #isConnected: () => boolean
-  readonly #listeners = new SetMap<string, Listener>()
+  readonly #listeners = new SetMap<string, WakeUpListener>()
   readonly #activeWatchKeys = new Set<string>()
 
   constructor(isConnected: () => boolean) {
     this.#isConnected = isConnected
   }
 
-  add(topic: Topic, listener: Listener): Subscription {
-    const key = keyOf(topic)
+  add(topic: Topic, listener: WakeUpListener): Subscription {
+    const key = toListenerKey(topic)
     this.#listeners.add(key, listener)
-    // A listener that subscribes while disconnected receives `resync` after the reconnect.
+    // While disconnected, `live` never resolves. The listener instead gets a `resync` notification after the
+    // reconnect.
     const live = this.#isConnected() ? Promise.resolve(true) : new Promise<boolean>(() => undefined)
     const close = (): void => {
       this.#listeners.delete(key, listener)
@@ -31,12 +35,12 @@ export class WakeUps {
   }
 
   /**
-   * Returns the callbacks for a watch on `target` that wakes the topic's waiters. Returns undefined if no
-   * watch is needed, because there are no waiters or an earlier watch has not fired yet.
+   * Returns the callbacks for a new ZooKeeper watch that wakes the waiters of `topic`. `watchTarget` names
+   * the watched znode. Returns undefined if there are no waiters, or if such a watch is already active.
    */
-  watchFor(topic: Topic, target: string): SharedWatch | undefined {
-    const key = `${target} ${topic.name}`
-    if (!this.#listeners.has(keyOf(topic)) || this.#activeWatchKeys.has(key)) return undefined
+  watchFor(topic: Topic, watchTarget: string): SharedWatch | undefined {
+    const key = `${watchTarget} ${topic.name}`
+    if (!this.#listeners.has(toListenerKey(topic)) || this.#activeWatchKeys.has(key)) return undefined
     let hasFired = false
     return {
       onChange: () => {
@@ -44,7 +48,7 @@ export class WakeUps {
         this.#activeWatchKeys.delete(key)
         this.notify(topic)
       },
-      // The watch may have fired before the caller saw the reply.
+      // A watch fires only once. If it fired before `markActive` was called, it is no longer active.
       markActive: () => {
         if (!hasFired) this.#activeWatchKeys.add(key)
       },
@@ -52,12 +56,12 @@ export class WakeUps {
   }
 
   /**
-   * Wakes the listeners of this topic. Also wakes the listeners that subscribed to the same name for any
-   * owner.
+   * Wakes the listeners of this topic, and the listeners that subscribed to the same name without specifying
+   * an owner.
    */
   notify(topic: Topic): void {
-    const sharedKey = keyOf({ family: topic.family, name: topic.name })
-    for (const key of new Set([keyOf(topic), sharedKey]))
+    const anyOwnerKey = toListenerKey({ family: topic.family, name: topic.name })
+    for (const key of new Set([toListenerKey(topic), anyOwnerKey]))
       for (const listener of this.#listeners.get(key)) listener('one')
   }
 
@@ -67,6 +71,6 @@ export class WakeUps {
   }
 }
 
-function keyOf({ family, name, owner = '' }: Topic): string {
+function toListenerKey({ family, name, owner = '' }: Topic): string {
   return `${family} ${owner} ${name}`
 }

@@ -13,20 +13,24 @@ const CONFLICT_CODES: ReadonlySet<ZooKeeperErrorCode> = new Set<ZooKeeperErrorCo
   'NodeExists',
   'BadVersion',
 ])
-/** The other children that may exist next to a counter's node. */
-const ALLOWED_SIBLINGS: Readonly<Record<CounterKind, readonly string[]>> = {
+/**
+ * For each kind of counter, the names of the sibling nodes that may exist next to it. Any other sibling
+ * counts as unrelated data.
+ */
+const ALLOWED_SIBLING_NODES: Readonly<Record<CounterKind, readonly string[]>> = {
   latch: [],
   permits: ['leases', 'locks'],
 }
 
 /**
- * Stores a counter as a child of the name's znode. Writes compare and increment the version of the parent,
- * because the child is recreated by each write and its own version restarts.
+ * Stores the counter of a latch or semaphore in a child node of its znode. Each write deletes and recreates
+ * the child, which resets the child's version. Concurrent writes are therefore detected through the version
+ * of the parent znode, which each write checks and increments.
  */
 export class CounterZnodes implements CounterStore {
   readonly #session: Session
   readonly #createParent: (path: string) => Promise<void>
-  readonly #budget: EphemeralBudget
+  readonly #ephemeralBudget: EphemeralBudget
   /**
    * The ephemeral counter nodes that this session may own, by path. Each write stores a new object here, so
    * that `#freeAllocation` can detect a newer write.
@@ -34,22 +38,24 @@ export class CounterZnodes implements CounterStore {
   readonly #ephemeralNodes = new Map<string, { readonly allocation: PathAllocation }>()
 
   constructor(session: Session, createParent: (path: string) => Promise<void>, budget: EphemeralBudget) {
-    this.#budget = budget
+    this.#ephemeralBudget = budget
     this.#session = session
     this.#createParent = createParent
   }
 
   async read(name: string, kind: CounterKind, onChange?: () => void): Promise<StoredCounter> {
     const path = `/${encodeName(name)}`
-    const entry = this.#ephemeralNodes.get(`${path}/${kind}`)
-    // Read the parent's version first. A write between the two reads then fails the version check.
+    const trackedNode = this.#ephemeralNodes.get(`${path}/${kind}`)
+    // Read the parent's version before the counter. If another client writes between the two reads, our next
+    // write then fails its version check.
     const [parent, counter] = await Promise.all([
       ignoreCodes('NoNode', this.#session.children(path)),
       ignoreCodes('NoNode', this.#session.getData(`${path}/${kind}`, onChange)),
     ])
-    if (counter?.stat.ephemeralOwner !== this.#session.id) this.#freeAllocation(`${path}/${kind}`, entry)
+    if (counter?.stat.ephemeralOwner !== this.#session.id)
+      this.#freeAllocation(`${path}/${kind}`, trackedNode)
     const hasUnrelatedData =
-      parent?.names.some((child) => child !== kind && !ALLOWED_SIBLINGS[kind].includes(child)) ?? false
+      parent?.names.some((child) => child !== kind && !ALLOWED_SIBLING_NODES[kind].includes(child)) ?? false
     const hasQueue = parent?.names.includes('locks') ?? false
     return {
       json: counter?.data.toString(),
@@ -75,13 +81,15 @@ export class CounterZnodes implements CounterStore {
     const ops: MultiOp[] = [{ op: 'setData', path: parentPath, data: NO_DATA, version: previous.version }]
     if (previous.json !== undefined) ops.push({ op: 'delete', path })
     if (json !== undefined) ops.push({ op: 'create', path, data: Buffer.from(json), mode })
-    const entry = this.#ephemeralNodes.get(path)
+    const trackedNode = this.#ephemeralNodes.get(path)
     const isEphemeral = json !== undefined && !persistent
     if (isEphemeral)
-      this.#ephemeralNodes.set(path, { allocation: entry?.allocation ?? this.#budget.allocate(path) })
+      this.#ephemeralNodes.set(path, {
+        allocation: trackedNode?.allocation ?? this.#ephemeralBudget.allocate(path),
+      })
     try {
       await this.#session.multi(ops)
-      if (!isEphemeral) this.#freeAllocation(path, entry)
+      if (!isEphemeral) this.#freeAllocation(path, trackedNode)
       return true
     } catch (error) {
       if (error instanceof ZooKeeperError && CONFLICT_CODES.has(error.code)) return false
@@ -93,9 +101,9 @@ export class CounterZnodes implements CounterStore {
    * Stops counting a node against `maxEphemeralBytes`, because this session no longer owns it. Does nothing
    * if a newer write may have recreated the node.
    */
-  #freeAllocation(path: string, entry: { readonly allocation: PathAllocation } | undefined): void {
-    if (entry === undefined || this.#ephemeralNodes.get(path) !== entry) return
-    entry.allocation.free()
+  #freeAllocation(path: string, trackedNode: { readonly allocation: PathAllocation } | undefined): void {
+    if (trackedNode === undefined || this.#ephemeralNodes.get(path) !== trackedNode) return
+    trackedNode.allocation.free()
     this.#ephemeralNodes.delete(path)
   }
 }

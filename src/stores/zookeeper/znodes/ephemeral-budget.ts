@@ -2,17 +2,17 @@ import { EngineError } from '../../../engine/engine.js'
 import type { PathAllocation } from '../sequential/adapter.js'
 
 /**
- * The default budget, just below the default `jute.maxbuffer` of 1 MiB. The difference leaves room for the presence
- * node.
+ * The default limit on the total size of a session's ephemeral paths. It is just below ZooKeeper's default
+ * `jute.maxbuffer` of 1 MiB, which leaves room for the node that describes this process.
  */
 const DEFAULT_LIMIT_BYTES = 1_000_000
-/** A transaction stores a length prefix before each path. */
+/** The size of the length prefix that ZooKeeper's transaction log stores before each path. */
 const LENGTH_PREFIX_BYTES = 4
 
 /**
- * Limits the size of a session's ephemeral paths. ZooKeeper ends a session with one transaction that lists them all. A server
- * writes an oversized transaction to its log but cannot read it back, so it neither restarts nor rejoins the quorum
- * (ZOOKEEPER-4306).
+ * Limits the total size of the paths of a session's ephemeral nodes. When a session ends, ZooKeeper writes
+ * one transaction that lists all these paths. If that transaction is too large, the server cannot read it
+ * back from its log, and can no longer restart or rejoin the quorum (ZOOKEEPER-4306).
  */
 export class EphemeralBudget {
   readonly #root: string

@@ -44,8 +44,9 @@ export async function withEngineErrors<T>(work: Promise<T>): Promise<T> {
 }
 
 /**
- * Rethrows the failure of a listing that followed a successful create. The outcome becomes `unknown`, so that
- * the caller searches for the new node instead of forgetting it.
+ * Rethrows an error with the outcome `unknown`. Use it when a node was created, but the following
+ * `getChildren` request failed. That outcome makes the caller search for the new node instead of leaving it
+ * behind.
  */
 export function rethrowAsUnknownOutcome(error: unknown): never {
   if (!(error instanceof ZooKeeperError)) throw error

@@ -7,7 +7,7 @@ import type { NodeSpec, QueueSnapshot, QueueNode } from '../sequential/adapter.j
 import type { Children } from '../clients/session.js'
 
 /** The text before the sequence number, by which Curator recognises the kind of a node. */
-const MARKERS: Readonly<Record<QueueEntryKind, string>> = {
+const NODE_NAME_MARKER_BY_KIND: Readonly<Record<QueueEntryKind, string>> = {
   lock: 'lock-',
   read: '__READ__',
   write: '__WRIT__',
@@ -20,45 +20,46 @@ const KIND_BY_MARKER: Readonly<Record<string, QueueEntryKind>> = {
   __WRIT__: 'write',
   'lease-': 'permit',
 }
-/** The child znodes that identify an object other than a lock. */
-const OBJECT_BY_CHILD: ReadonlyMap<string, string> = new Map([
+/** Maps the name of a child znode to the kind of synchronizer that creates it, for use in error messages. */
+const DESCRIPTION_BY_CHILD_NAME: ReadonlyMap<string, string> = new Map([
   ['latch', 'a latch'],
   ['permits', 'a semaphore'],
   ['leases', 'a semaphore'],
   ['locks', 'a semaphore'],
 ])
-const CURATOR_NODE =
+const CURATOR_NODE_PATTERN =
   /^(?:_c_([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})-)?(lock-|__READ__|__WRIT__|lease-)(-?\d{9,10})$/
 /**
- * The lock nodes of go-zookeeper (`_c_<hex>-lock-`) and kazoo (`<hex>__lock__`, `<hex>__rlock__`). kazoo's readers count as
- * exclusive, since its locks do not recognise Curator's read and write nodes.
+ * Matches the lock nodes of the client libraries go-zookeeper (`_c_<hex>-lock-`) and kazoo (`<hex>__lock__`,
+ * `<hex>__rlock__`). A kazoo read lock is treated as an exclusive lock, because kazoo does not recognise
+ * Curator's read and write nodes.
  */
-const OTHER_CLIENT_NODE = /(?:-lock-|__r?lock__)(-?\d{9,10})$/
-const OWNER_PREFIX = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}:\d+(?= |$)/
+const OTHER_CLIENT_NODE_PATTERN = /(?:-lock-|__r?lock__)(-?\d{9,10})$/
+const OWNER_ID_PATTERN = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}:\d+(?= |$)/
 
 /**
  * Returns the path of a new queue node without its sequence number. As in Curator's protected mode, the UUID
  * identifies the node if the reply to the create is lost.
  */
 export function nodePathPrefix(parentPath: string, { id, kind }: NodeSpec): string {
-  return `${parentPath}/_c_${id}-${MARKERS[kind]}`
+  return `${parentPath}/_c_${id}-${NODE_NAME_MARKER_BY_KIND[kind]}`
 }
 
 /** Returns the path for a new node that shares the sequence number of an existing one. */
 export function pathBeside({ path, sequence }: QueueNode, spec: NodeSpec): string {
   const parentPath = path.slice(0, path.lastIndexOf('/'))
   // Pad the number as the server does (`%010d`).
-  const digits = `${sequence < 0 ? '-' : ''}${String(Math.abs(sequence)).padStart(sequence < 0 ? 9 : 10, '0')}`
-  return nodePathPrefix(parentPath, spec) + digits
+  const paddedSequence = `${sequence < 0 ? '-' : ''}${String(Math.abs(sequence)).padStart(sequence < 0 ? 9 : 10, '0')}`
+  return nodePathPrefix(parentPath, spec) + paddedSequence
 }
 
 /** Parses the last segment of a path. Returns undefined if it is not the name of a queue node. */
 export function parseQueueNode(path: string): QueueNode | undefined {
   const name = path.slice(path.lastIndexOf('/') + 1)
-  const [, uuid, marker = '', digits] = CURATOR_NODE.exec(name) ?? []
+  const [, uuid, marker = '', digits] = CURATOR_NODE_PATTERN.exec(name) ?? []
   const kind = KIND_BY_MARKER[marker]
   if (kind !== undefined) return { id: uuid ?? name, kind, sequence: Number(digits), path }
-  const sequenceDigits = OTHER_CLIENT_NODE.exec(name)?.[1]
+  const sequenceDigits = OTHER_CLIENT_NODE_PATTERN.exec(name)?.[1]
   return sequenceDigits === undefined
     ? undefined
     : { id: name, kind: 'lock', sequence: Number(sequenceDigits), path }
@@ -71,15 +72,16 @@ export function parseQueueNode(path: string): QueueNode | undefined {
 export function describeChildren(names: readonly string[]): string {
   const unrelatedChild = names.find((name) => parseQueueNode(name) === undefined)
   if (unrelatedChild !== undefined)
-    return `${OBJECT_BY_CHILD.get(unrelatedChild) ?? 'unrelated data'} (child node '${unrelatedChild}')`
+    return `${DESCRIPTION_BY_CHILD_NAME.get(unrelatedChild) ?? 'unrelated data'} (child node '${unrelatedChild}')`
   const firstNode = firstEntry(names.flatMap((name) => parseQueueNode(name) ?? []))
-  if (firstNode === undefined) return 'nodes that have been deleted since'
+  if (firstNode === undefined)
+    return 'no child nodes now; the conflicting nodes were deleted after the attempt'
   return `${firstNode.kind === 'lock' ? 'a lock' : 'a read/write lock'} (child node '${firstNode.path}')`
 }
 
 /**
- * Parses the children of a lock's znode. The zxid of the last write to that znode is the highest fencing
- * token.
+ * Converts the children of a lock's znode to a snapshot of its queue. The snapshot includes the highest
+ * fencing token issued so far, which is the transaction id (zxid) of the last write to the lock's znode.
  */
 export function parseQueue(path: string, { names, stat }: Children): QueueSnapshot {
   const nodes = names.flatMap((name) => parseQueueNode(`${path}/${name}`) ?? [])
@@ -96,11 +98,11 @@ export function encodeOwner(owner: string, processLabel: string): Buffer {
 }
 
 /**
- * Reads the owner id from a queue node's data. Other clients store arbitrary data, so their owner is the
- * node's name.
+ * Reads the owner id from a queue node's data. If another client library created the node, the data has no
+ * owner id, and the node's name is returned instead.
  */
 export function decodeOwner(data: Buffer, { path }: QueueNode): string {
-  return OWNER_PREFIX.exec(data.toString())?.[0] ?? path.slice(path.lastIndexOf('/') + 1)
+  return OWNER_ID_PATTERN.exec(data.toString())?.[0] ?? path.slice(path.lastIndexOf('/') + 1)
 }
 
 /** These characters are not encoded, so that other clients find a lock under its plain name. */

@@ -2,40 +2,45 @@ import type { QueueSnapshot } from '../sequential/adapter.js'
 import type { Session } from '../clients/session.js'
 import { parseQueue } from './layout.js'
 
-interface Listing {
+interface InFlightListing {
   readonly snapshot: Promise<QueueSnapshot>
   /**
-   * The next request, shared by all callers that arrive while one is in flight. They cannot use the request in flight,
-   * because it may predate their writes.
+   * The `getChildren` request that is sent after the current one. All callers that arrive during the current
+   * request share it. They cannot share the current request, because its result may not include their latest
+   * writes.
    */
   next: Promise<QueueSnapshot> | undefined
 }
 
 /**
- * Lets concurrent callers share `getChildren` requests, because the reply grows with the length of the queue.
+ * Lets concurrent callers share one `getChildren` request for a queue. This saves bandwidth, because each
+ * reply lists the whole queue.
  */
 export class SharedListings {
   readonly #session: Session
-  readonly #inFlight = new Map<string, Listing>()
+  readonly #inFlightByPath = new Map<string, InFlightListing>()
 
   constructor(session: Session) {
     this.#session = session
   }
 
-  /** Lists a queue with a request that is sent no earlier than this call. */
+  /**
+   * Lists the nodes of a queue. The request is always sent after this call starts, so the result includes the
+   * caller's earlier writes.
+   */
   list(path: string): Promise<QueueSnapshot> {
-    const listing = this.#inFlight.get(path)
-    if (listing === undefined) return this.#start(path)
-    const start = (): Promise<QueueSnapshot> => this.#start(path)
-    return (listing.next ??= listing.snapshot.then(start, start))
+    const listing = this.#inFlightByPath.get(path)
+    if (listing === undefined) return this.#sendRequest(path)
+    const sendRequest = (): Promise<QueueSnapshot> => this.#sendRequest(path)
+    return (listing.next ??= listing.snapshot.then(sendRequest, sendRequest))
   }
 
-  #start(path: string): Promise<QueueSnapshot> {
+  #sendRequest(path: string): Promise<QueueSnapshot> {
     const snapshot = this.#session.children(path).then((children) => parseQueue(path, children))
-    const listing: Listing = { snapshot, next: undefined }
-    this.#inFlight.set(path, listing)
+    const listing: InFlightListing = { snapshot, next: undefined }
+    this.#inFlightByPath.set(path, listing)
     const onSettled = (): void => {
-      if (listing.next === undefined) this.#inFlight.delete(path)
+      if (listing.next === undefined) this.#inFlightByPath.delete(path)
     }
     snapshot.then(onSettled, onSettled)
     return snapshot

@@ -13,8 +13,8 @@ export interface PermitZnodesDependencies {
 }
 
 /**
- * Stores each permit as a node below `leases`, as Curator's semaphore does. A permit's id is its node's UUID
- * without dashes.
+ * Stores each permit as a child of the semaphore's `leases` znode, as Apache Curator does. A permit's id is
+ * the UUID in its node's name, without the dashes.
  */
 export class PermitZnodes implements PermitStore {
   readonly #dependencies: PermitZnodesDependencies
@@ -46,7 +46,8 @@ export class PermitZnodes implements PermitStore {
       mode: 'ephemeral-sequential',
     }))
     for (;;) {
-      // The listing is pipelined after the creates, so it shows every older permit.
+      // Send `getChildren` directly after the create requests. The server runs them in order, so the result
+      // includes every older permit.
       const createReply = session.multi(ops)
       const listing = session.children(path)
       listing.catch(() => undefined)
@@ -69,7 +70,7 @@ export class PermitZnodes implements PermitStore {
 
 /** Returns the path of a new permit node without its sequence number. */
 export function permitPathPrefix(name: string, id: string): string {
-  return nodePathPrefix(leasesPath(name), { name, kind: 'permit', id: uuidOf(id), owner: id })
+  return nodePathPrefix(leasesPath(name), { name, kind: 'permit', id: permitIdToUuid(id), owner: id })
 }
 
 function leasesPath(name: string): string {
@@ -83,6 +84,6 @@ function parsePermits(path: string, names: readonly string[]): readonly QueueNod
   })
 }
 
-function uuidOf(id: string): string {
+function permitIdToUuid(id: string): string {
   return id.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12})$/, '$1-$2-$3-$4-$5')
 }

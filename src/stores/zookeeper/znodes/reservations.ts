@@ -11,21 +11,22 @@ import { ignoreCodes } from './errors.js'
 import { nodePathPrefix, encodeName, parseQueueNode } from './layout.js'
 
 /**
- * Curator sorts nodes by the text after `lock-`. This suffix sorts after every sequence number, so its node
- * blocks no waiter.
+ * The suffix that replaces the sequence number in the name of a reservation node that must not block anyone.
+ * Curator sorts nodes by the text after `lock-`, so this suffix puts the node at the end of the queue.
  */
-const LAST_SUFFIX = 'last'
+const SORTS_LAST_SUFFIX = 'last'
 const LAST_SEQUENCE_NUMBER = 2 ** 31 - 1
-const RESERVATION_NAME = /^_c_([\da-f-]{36})-reserved-lock-(-?\d+|last)$/
+const RESERVATION_NAME_PATTERN = /^_c_([\da-f-]{36})-reserved-lock-(-?\d+|last)$/
 /**
- * Matches a reservation node's data: id, waitedMs, permits and ttlMs. `permits` is negative while the reservation is
- * suspended.
+ * Matches the data of a reservation node: id, waitedMs, permits and ttlMs. A negative `permits` means that
+ * the reservation is suspended, and blocks no other waiter.
  */
-const RESERVATION_DATA = /^(\S+) (\d+) (-?\d+) (\d+)$/
+const RESERVATION_DATA_PATTERN = /^(\S+) (\d+) (-?\d+) (\d+)$/
 
 /**
- * Stores reservations as nodes below `locks`, the mutex that Curator's semaphore takes for each permit. A
- * node's data is `id waitedMs permits ttlMs`. Holdfast versions without reservations ignore these nodes.
+ * Stores reservations, which set permits aside for a long-waiting caller, as children of the semaphore's
+ * `locks` znode. Apache Curator clients queue under that znode to acquire a permit. A node's data is `id
+ * waitedMs permits ttlMs`. Older Holdfast versions ignore these nodes.
  */
 export class ReservationZnodes implements ReservationStore {
   readonly #session: Session
@@ -57,22 +58,22 @@ export class ReservationZnodes implements ReservationStore {
     const nodeData = await ignoreCodes('NoNode', this.#session.getData(node.path))
     if (nodeData === undefined) return undefined
     // A node whose data does not parse counts as expired, and reserves nothing.
-    const [, id = '', ...numbers] = RESERVATION_DATA.exec(nodeData.data.toString()) ?? []
+    const [, id = '', ...numbers] = RESERVATION_DATA_PATTERN.exec(nodeData.data.toString()) ?? []
     const [waitedMs = 0, permits = 0, ttlMs = 0] = numbers.map(Number)
     return { node, version: nodeData.stat.version, id, waitedMs, permits, ttlMs }
   }
 
   async create(spec: NodeSpec, data: ReservationData): Promise<QueueNode> {
-    const isBlocking = data.permits > 0
-    const path = reservationPathPrefix(spec) + (isBlocking ? '' : LAST_SUFFIX)
+    const blocksOtherWaiters = data.permits > 0
+    const path = reservationPathPrefix(spec) + (blocksOtherWaiters ? '' : SORTS_LAST_SUFFIX)
     for (;;) {
       const createReply = this.#session.create(
         path,
         encodeReservation(data),
-        isBlocking ? 'ephemeral-sequential' : 'ephemeral',
+        blocksOtherWaiters ? 'ephemeral-sequential' : 'ephemeral',
       )
-      const created = await ignoreCodes('NoNode', createReply)
-      const node = created && parseQueueChild(created.path)
+      const createResult = await ignoreCodes('NoNode', createReply)
+      const node = createResult && parseQueueChild(createResult.path)
       if (node !== undefined) return node
       await this.#createParent(`/${encodeName(spec.name)}`)
       await this.#createParent(queuePath(spec.name))
@@ -80,7 +81,7 @@ export class ReservationZnodes implements ReservationStore {
   }
 
   async update({ path }: QueueNode, data: ReservationData): Promise<boolean> {
-    if (path.endsWith(LAST_SUFFIX) !== data.permits <= 0) return false
+    if (path.endsWith(SORTS_LAST_SUFFIX) !== data.permits <= 0) return false
     return (await ignoreCodes('NoNode', this.#session.setData(path, encodeReservation(data)))) !== undefined
   }
 
@@ -99,12 +100,12 @@ function queuePath(name: string): string {
 }
 
 function parseQueueChild(path: string): QueueNode | undefined {
-  const [, id, suffix] = RESERVATION_NAME.exec(path.slice(path.lastIndexOf('/') + 1)) ?? []
+  const [, id, suffix] = RESERVATION_NAME_PATTERN.exec(path.slice(path.lastIndexOf('/') + 1)) ?? []
   if (id === undefined) return parseQueueNode(path)
   return {
     id,
     kind: 'reservation',
-    sequence: suffix === LAST_SUFFIX ? LAST_SEQUENCE_NUMBER : Number(suffix),
+    sequence: suffix === SORTS_LAST_SUFFIX ? LAST_SEQUENCE_NUMBER : Number(suffix),
     path,
   }
 }

@@ -30,7 +30,7 @@ import {
 } from './layout.js'
 
 const NO_DATA = Buffer.alloc(0)
-const GUARANTEED_TIMEOUT_FRACTION = 2 / 3
+const GUARANTEED_FRACTION_OF_SESSION_TIMEOUT = 2 / 3
 /**
  * The paths of Holdfast's internal nodes. They cannot collide with a lock, because `encodeName` escapes `~`.
  */
@@ -40,10 +40,10 @@ const ZXID_PROBE_PREFIX = '/~writes-'
 /** A placeholder with the length of the suffix that the server appends to a sequential node. */
 const SEQUENCE_PLACEHOLDER = '0000000000'
 /**
- * The errors that are treated as "no presence record found". `NoAuth` occurs when another user created the
- * record with `acl: 'creator'`.
+ * The error codes that are ignored when reading a presence record, the node that describes a Holdfast
+ * process. `NoAuth` occurs when another user created the record with `acl: 'creator'`.
  */
-const UNREADABLE_CODES = ['NoNode', 'NoAuth'] as const
+const UNREADABLE_PRESENCE_CODES = ['NoNode', 'NoAuth'] as const
 
 /** The root path on the server, and the option `zookeeper.maxEphemeralBytes`. */
 export interface ZnodeSessionOptions {
@@ -65,7 +65,7 @@ export class ZnodeSession implements SessionAdapter {
   /** The host and pid, stored in each queue node for operators. */
   readonly #processLabel: string
   readonly #root: string
-  readonly #budget: EphemeralBudget
+  readonly #ephemeralBudget: EphemeralBudget
 
   constructor(
     session: Session,
@@ -73,12 +73,12 @@ export class ZnodeSession implements SessionAdapter {
     { root = '', maxEphemeralBytes }: ZnodeSessionOptions = {},
   ) {
     this.#root = root
-    this.#budget = new EphemeralBudget(root, maxEphemeralBytes)
+    this.#ephemeralBudget = new EphemeralBudget(root, maxEphemeralBytes)
     this.#session = session
     this.#listings = new SharedListings(session)
     this.#processLabel = processLabel
     const createParent = (path: string): Promise<void> => this.#createParent(path)
-    this.counters = new CounterZnodes(session, createParent, this.#budget)
+    this.counters = new CounterZnodes(session, createParent, this.#ephemeralBudget)
     const toConfirmation = (validity: SessionValidity): Confirmation => this.#toConfirmation(validity)
     this.permits = new PermitZnodes({
       session,
@@ -87,7 +87,7 @@ export class ZnodeSession implements SessionAdapter {
       toConfirmation,
     })
     this.reservations = new ReservationZnodes(session, createParent)
-    this.validityMs = session.timeoutMs * GUARANTEED_TIMEOUT_FRACTION
+    this.validityMs = session.timeoutMs * GUARANTEED_FRACTION_OF_SESSION_TIMEOUT
   }
 
   get state(): SessionAdapter['state'] {
@@ -103,7 +103,7 @@ export class ZnodeSession implements SessionAdapter {
   }
 
   allocate(spec: NodeSpec): PathAllocation {
-    return this.#budget.allocate(pathPrefixOf(spec) + SEQUENCE_PLACEHOLDER)
+    return this.#ephemeralBudget.allocate(pathPrefixOf(spec) + SEQUENCE_PLACEHOLDER)
   }
 
   async enqueue(
@@ -111,7 +111,7 @@ export class ZnodeSession implements SessionAdapter {
   ): Promise<Confirmation & { readonly node: QueueNode; readonly queue: QueueSnapshot }> {
     const path = lockPath(spec.name)
     const data = encodeOwner(spec.owner, this.#processLabel)
-    const [created, queue] = await this.#withParent(path, () => {
+    const [created, queue] = await this.#retryIfParentMissing(path, () => {
       // Pipeline both requests. The server executes them in order, so the listing shows every predecessor.
       const createReply = this.#session.create(nodePathPrefix(path, spec), data, 'ephemeral-sequential')
       const listing = this.#listings.list(path)
@@ -128,24 +128,24 @@ export class ZnodeSession implements SessionAdapter {
 
   async createBeside(
     spec: NodeSpec,
-    beside: QueueNode,
+    siblingNode: QueueNode,
   ): Promise<(Confirmation & { readonly node: QueueNode }) | undefined> {
-    const path = pathBeside(beside, spec)
+    const path = pathBeside(siblingNode, spec)
     const node = parseQueueNode(path)
     const data = encodeOwner(spec.owner, this.#processLabel)
     const result = await ignoreCodes(
       'NoNode',
       this.#session.multi([
-        { op: 'check', path: beside.path },
+        { op: 'check', path: siblingNode.path },
         { op: 'create', path, data, mode: 'ephemeral' },
       ]),
     )
     return result && node && { node, ...this.#toConfirmation(result.validity) }
   }
 
-  async listQueue(name: string, fresh = false): Promise<QueueSnapshot> {
+  async listQueue(name: string, syncWithLeader = false): Promise<QueueSnapshot> {
     const path = lockPath(name)
-    const syncReply = fresh ? this.#session.sync(path) : undefined
+    const syncReply = syncWithLeader ? this.#session.sync(path) : undefined
     syncReply?.catch(() => undefined)
     const queue = await ignoreCodes('NoNode', this.#listings.list(path))
     if (syncReply !== undefined) await withEngineErrors(syncReply)
@@ -202,7 +202,8 @@ export class ZnodeSession implements SessionAdapter {
         )
         return { ...this.#toConfirmation(validity), missing }
       } catch (error) {
-        // A missing node fails the whole transaction. The error gives its index, so retry without it.
+        // A missing node fails the whole transaction. The error contains the index of that node, so retry
+        // without the node.
         const missingIndex =
           error instanceof ZooKeeperError && error.code === 'NoNode' ? error.opIndex : undefined
         const node = remainingNodes[missingIndex ?? -1]
@@ -235,9 +236,9 @@ export class ZnodeSession implements SessionAdapter {
   }
 
   async nextZxid(): Promise<number> {
-    const allocation = this.#budget.allocate(ZXID_PROBE_PREFIX + SEQUENCE_PLACEHOLDER)
+    const allocation = this.#ephemeralBudget.allocate(ZXID_PROBE_PREFIX + SEQUENCE_PLACEHOLDER)
     try {
-      const result = await this.#withParent('/', () =>
+      const result = await this.#retryIfParentMissing('/', () =>
         this.#session.create(ZXID_PROBE_PREFIX, NO_DATA, 'ephemeral-sequential'),
       )
       await ignoreCodes('NoNode', this.#session.delete(result.path))
@@ -252,27 +253,27 @@ export class ZnodeSession implements SessionAdapter {
     return children?.names.flatMap((znodeName) => decodeName(znodeName) ?? []) ?? []
   }
 
-  async publishPresence(client: string, record: string): Promise<void> {
-    const path = `${PRESENCE_PATH}/${client}`
-    const data = Buffer.from(record)
+  async publishPresence(clientId: string, presenceRecord: string): Promise<void> {
+    const path = `${PRESENCE_PATH}/${clientId}`
+    const data = Buffer.from(presenceRecord)
     if ((await ignoreCodes('NoNode', this.#session.setData(path, data))) !== undefined) return
-    await this.#withParent(PRESENCE_PATH, () => this.#session.create(path, data, 'ephemeral'))
+    await this.#retryIfParentMissing(PRESENCE_PATH, () => this.#session.create(path, data, 'ephemeral'))
   }
 
-  async readPresence(client: string): Promise<string | undefined> {
+  async readPresence(clientId: string): Promise<string | undefined> {
     const nodeData = await ignoreCodes(
-      UNREADABLE_CODES,
-      this.#session.getData(`${PRESENCE_PATH}/${encodeName(client)}`),
+      UNREADABLE_PRESENCE_CODES,
+      this.#session.getData(`${PRESENCE_PATH}/${encodeName(clientId)}`),
     )
     return nodeData?.data.toString()
   }
 
   async listClients(): Promise<readonly string[]> {
-    return (await ignoreCodes(UNREADABLE_CODES, this.#session.children(PRESENCE_PATH)))?.names ?? []
+    return (await ignoreCodes(UNREADABLE_PRESENCE_CODES, this.#session.children(PRESENCE_PATH)))?.names ?? []
   }
 
-  async deletePresence(client: string): Promise<void> {
-    await ignoreCodes('NoNode', this.#session.delete(`${PRESENCE_PATH}/${client}`))
+  async deletePresence(clientId: string): Promise<void> {
+    await ignoreCodes('NoNode', this.#session.delete(`${PRESENCE_PATH}/${clientId}`))
   }
 
   async readDataId(): Promise<string> {
@@ -290,17 +291,18 @@ export class ZnodeSession implements SessionAdapter {
   }
 
   /**
-   * Converts the time for which a write guarantees the session to a `Confirmation`. The engine assumes that
-   * every write guarantees `validityMs`. If this write guarantees less, its time is moved back by the
-   * difference.
+   * Computes the time at which a write confirmed that the session was alive. The engine assumes that the
+   * session stays alive for `validityMs` after that time. If this write guarantees a shorter lifetime
+   * (`durationMs`), the returned time is moved back by the difference.
    */
   #toConfirmation({ sentAtMs, durationMs }: SessionValidity): Confirmation {
     return { confirmedAtMs: sentAtMs - Math.max(0, this.validityMs - durationMs) }
   }
 
   /**
-   * Returns the operations that issue a fencing token, by rewriting the lock's znode with its current data. The zxid of
-   * that write is the token. The write fires no waiter's watch.
+   * Builds the transaction operations that issue a fencing token. They rewrite the lock's znode with its
+   * current data, and the transaction id (zxid) of that write becomes the token. The write does not wake any
+   * waiter.
    */
   async #buildTokenOps(path: string): Promise<readonly MultiOp[]> {
     const nodeData = await ignoreCodes('NoNode', this.#session.getData(path))
@@ -308,7 +310,7 @@ export class ZnodeSession implements SessionAdapter {
   }
 
   /** Runs `work`, and retries it after creating the parent at `path` if that is missing. */
-  async #withParent<T>(path: string, work: () => Promise<T>): Promise<T> {
+  async #retryIfParentMissing<T>(path: string, work: () => Promise<T>): Promise<T> {
     for (;;) {
       const result = await ignoreCodes('NoNode', work())
       if (result !== undefined) return result

@@ -133,7 +133,7 @@ test.each(NODE_REDIS)(
 )
 
 test.each(IOREDIS)(
-  'Holdfast replaces the connection that it opened itself when that connection silently dies (%s client with `keyPrefix`)',
+  'Holdfast replaces its own extra connection if that connection silently dies (%s client with `keyPrefix`)',
   async (_name, Redis) => {
     await using fixture = await startFixture()
     const locks = holdfast(fixture, ioredis(Redis, fixture, { keyPrefix: 'app:' }), { commandTimeout: 500 })

@@ -64,7 +64,7 @@ describe('the valkey-glide 2 cluster adapter', () => {
     }
   })
 
-  it('reports `not-applied` if it cannot load the slot map', async () => {
+  it('fails a call with the outcome `not-applied` if it cannot load the slot map', async () => {
     const unreachable = await GlideClusterClient.createClient({
       addresses: [{ host: '127.0.0.1', port: 1 }],
       lazyConnect: true,

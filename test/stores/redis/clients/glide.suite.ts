@@ -49,7 +49,7 @@ export function describeGlide(variant: Variant): void {
       }, 'waiting')
     }
 
-    it('has the readiness `waiting` after a connection failure, until the server replies again', async () => {
+    it('reports that it is not ready (`waiting`) after a connection failure, until the server replies again', async () => {
       await disconnect()
       let called = 0
       for (let i = 0; i < 3; i += 1)
@@ -110,7 +110,7 @@ export function describeGlide(variant: Variant): void {
       expect(error).toMatchObject({ kind: 'closed', outcome: 'not-applied' })
     })
 
-    it('reports `not-applied` for a command above `inflightRequestsLimit`', async () => {
+    it('reports the outcome `not-applied` for a command that exceeds `inflightRequestsLimit`', async () => {
       const limited = await GlideClient.createClient({
         addresses: [{ host: '127.0.0.1', port: proxy.port }],
         inflightRequestsLimit: 1,
@@ -131,7 +131,7 @@ export function describeGlide(variant: Variant): void {
       limited.close()
     })
 
-    it('preserves the order of commands on one key, which the library does not', async () => {
+    it('sends commands for the same key in order, although valkey-glide itself may reorder them', async () => {
       const numbers = Array.from({ length: 200 }, (_, n) => String(n))
       const lengths = numbers.map((n) => adapter.command(['RPUSH', 'list', n], 'list', delivery()))
       const otherKey = adapter.command(['SET', 'other', '1'], 'other', delivery())

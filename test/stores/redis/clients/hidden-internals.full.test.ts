@@ -40,7 +40,7 @@ describe('a node-redis Sentinel client with its internals hidden', () => {
   afterAll(() => group[Symbol.asyncDispose]())
 
   it.each(['node-redis 5', 'node-redis 6'] as const)(
-    '%s does not resend a script whose reply was lost, and either waits for replicas or explains why it cannot',
+    '%s does not resend a script after a lost reply, and either supports waiting for replicas or explains why it cannot',
     async (name) => {
       const ports = group.sentinels.map((sentinel) => group.portOf(sentinel))
       const client = await CLIENTS[name].open({ kind: 'sentinel', ports, name: PRIMARY_NAME })

@@ -123,7 +123,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       expect(await run(adapter, INCR)).toBe(1)
     })
 
-    it('has the readiness `waiting` during a forced reconnect, although ioredis still reports the status `ready`', async () => {
+    it('reports that it is not ready during a forced reconnect, although ioredis still reports the status `ready`', async () => {
       const { client, adapter } = make({})
       await ready(adapter)
       client.disconnect(true)
@@ -211,7 +211,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       await server.send('REPLICAOF', 'NO', 'ONE')
     })
 
-    it('uses a lightweight command class unless the client needs full ioredis `Command` objects', () => {
+    it('replaces the ioredis `Command` class with a cheaper one, unless the client has options or overrides that need the original', () => {
       const commandsOf = (client: object) => lightCommandClass(client as IoredisClient)
       const { client } = make({ lazyConnect: true })
       expect(commandsOf(client)).toBeDefined()

@@ -157,7 +157,7 @@ export function describeMessages(variant: Variant): void {
       },
     )
 
-    it('comes with an adapter whose `query()` rejects when the ACL denies the command or the client is closed', async () => {
+    it('belongs to a client adapter that rejects `query()` if the ACL denies the command or the client is closed', async () => {
       await server.send('ACL', 'SETUSER', 'plain', 'on', '>pw', '~*', '&*', '+@all', '-config')
       await start({ username: 'plain', password: 'pw' })
       const adapter = createAdapter(client.raw)
@@ -191,7 +191,7 @@ export function describeMessages(variant: Variant): void {
       await log.until('a: 0')
     })
 
-    it('ends in the last requested state after overlapping subscribe and unsubscribe calls', async () => {
+    it('applies the last of several overlapping subscribe and unsubscribe calls for a channel', async () => {
       await subscriber.subscribe('first')
       void subscriber.unsubscribe('first')
       await subscriber.subscribe('first')
@@ -475,7 +475,7 @@ export function describeMessages(variant: Variant): void {
           )
         })
 
-        it('delivers only its own channels and opens no connection', async () => {
+        it('delivers only messages from the channels that Holdfast subscribed to, and opens no extra connection', async () => {
           await userClient.subscribe('theirs')
           await subscriber.subscribe('a')
           await subscriber.subscribe('b')

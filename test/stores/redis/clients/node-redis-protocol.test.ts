@@ -30,7 +30,7 @@ describe.each(VERSIONS)('a subscribed node-redis %s client', (_, createClient) =
   afterAll(() => server.stop())
 
   it.each(SETTINGS)(
-    'has the readiness `ready` only if it can still run commands (client options %j)',
+    'is reported as ready only if it can still run commands (client options %j)',
     async (settings) => {
       const client = createClient({ ...settings, url: server.url })
       client.on('error', () => undefined)

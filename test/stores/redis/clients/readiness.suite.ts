@@ -49,7 +49,7 @@ export function describeReadiness(variant: Variant): void {
       expect(adapter).toMatchObject({ library: variant.library, cluster: false, keyPrefix: '' })
     })
 
-    it('sends no command and adds no listener when it is created or its readiness is read', () => {
+    it('sends no command and adds no listener when it is created or asked for its connection state', () => {
       const before = proxy.requests.length
       const listening = listeners()
       expect(createAdapter(client.raw).readiness).toBe('ready')
@@ -59,7 +59,7 @@ export function describeReadiness(variant: Variant): void {
     })
 
     if (variant.emitsConnectionEvents) {
-      it('has the readiness `waiting` while disconnected, and `ready` after reconnecting', async () => {
+      it('reports its state as `waiting` while the client is disconnected, and as `ready` after it reconnects', async () => {
         proxy.refuse()
         proxy.cutAll()
         await eventually(() => adapter.readiness === 'waiting', 'waiting')
@@ -152,7 +152,7 @@ export function describeReadiness(variant: Variant): void {
         await eventually(() => adapter.readiness === 'ready', 'ready')
       })
 
-      it('reports a connection in subscriber mode (fault 54)', async () => {
+      it('detects that the client is in subscriber mode, and refuses to run scripts on it (fault 54)', async () => {
         const messages = await open(variant, proxy.port, { resp: 2 })
         const subscribedAdapter = createAdapter(messages.raw)
         await messages.subscribe('channel')
@@ -172,7 +172,7 @@ export function describeReadiness(variant: Variant): void {
       if (variant.runsCommandsWhileSubscribed) expect(await run(adapter, INCR, [variant.name])).toBe(1)
     })
 
-    it('reports the readiness of a client that has never connected', async () => {
+    it('reports the connection state of a client that has never connected', async () => {
       const fresh = await variant.idle(proxy.port)
       const freshAdapter = createAdapter(fresh.raw)
       expect(proxy.accepted).toBe(1)

@@ -50,7 +50,7 @@ export function describeRefusals(variant: Variant): void {
       }
     }
 
-    it('classifies WRONGTYPE as `wrong-type`, sent at most once', async () => {
+    it('classifies WRONGTYPE as `wrong-type`, and reports that the script was sent at most once', async () => {
       await server.send('SET', 'key', 'text')
       const sent = delivery()
       const error = await failure(

@@ -68,7 +68,7 @@ export function describeScripts(variant: Variant): void {
       expect(times).toEqual([...times].sort((a, b) => a - b))
     })
 
-    it('sets `atMostOnce` to false when one `Delivery` record is used for two calls', async () => {
+    it('reports that a script may have run more than once when two calls share one `Delivery` record', async () => {
       const used = delivery()
       await adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(used))
       await adapter.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(used))
@@ -175,7 +175,7 @@ export function describeScripts(variant: Variant): void {
       expect(proxy.requests.length).toBe(before)
     })
 
-    it('does not send EVAL after NOSCRIPT if the call was abandoned meanwhile', async () => {
+    it('does not fall back to EVAL if the caller abandoned the call before the NOSCRIPT reply arrived', async () => {
       const gate = proxy.holdReplies('EVALSHA')
       const abandoned = delivery()
       const result = failure(
@@ -190,7 +190,7 @@ export function describeScripts(variant: Variant): void {
       expect(await server.send('GET', 'key')).toBeNull()
     })
 
-    it('sends EVAL instead of EVALSHA for the next call when an abandoned call has received NOSCRIPT', async () => {
+    it('sends the next call with EVAL directly if the previous call was abandoned and then received NOSCRIPT', async () => {
       const gate = proxy.holdReplies('EVALSHA')
       const abandoned = delivery()
       const result = failure(
@@ -228,7 +228,7 @@ export function describeScripts(variant: Variant): void {
       expect(proxy.count('EVAL')).toBe(0)
     })
 
-    it('sets `atMostOnce` to false if the connection breaks during a call', async () => {
+    it('reports that a script may have run more than once if the connection breaks during the call', async () => {
       await run(adapter, INCR)
       proxy.dropReply('EVALSHA')
       const cut = delivery()
@@ -246,7 +246,7 @@ export function describeScripts(variant: Variant): void {
       expect(next.atMostOnce).toBe(true)
     })
 
-    it('sets `atMostOnce` to false for a call that is sent just as the connection breaks, unless the client library never resends commands', async () => {
+    it('assumes that a call sent just as the connection breaks may run twice, unless the client library never resends commands', async () => {
       await run(adapter, INCR)
       proxy.cutAll()
       const late = delivery()
@@ -269,7 +269,7 @@ export function describeScripts(variant: Variant): void {
     })
 
     if (variant.resends) {
-      it('does not treat NOSCRIPT as proof that a resent script never ran', async () => {
+      it('assumes that a resent script may have run twice, even if the resend was answered with NOSCRIPT', async () => {
         await run(adapter, INCR)
         proxy.refuse()
         proxy.dropReply('EVALSHA')

@@ -27,12 +27,13 @@ import type { Reservations } from './reservations.js'
 import type { SessionAdapter, QueueNode } from '../adapter.js'
 import type { SessionManager } from '../session-manager.js'
 
-const GONE_REPLY = { outcome: 'gone' } as const
+const PERMIT_GONE_REPLY = { outcome: 'gone' } as const
 
 /**
- * The permit semaphore. A caller that sees enough free permits creates a node for each, and lists the permits
- * again. If concurrent callers have exceeded the total, the lowest sequence numbers win, and the others
- * delete their nodes.
+ * Implements the permit semaphore on ZooKeeper. If enough permits are free, a caller creates one node per
+ * permit, and then lists the permit nodes again. Concurrent callers may together have created more nodes than
+ * the total allows. In that case the callers with the lowest sequence numbers keep their permits, and the
+ * others delete their nodes.
  */
 export class Permits {
   readonly #clock: Clock
@@ -59,7 +60,7 @@ export class Permits {
     const { name, owner } = operation
     const session = await this.#sessions.ready(delivery)
     const keys = owner.split(',').map((id) => ({ name, kind: 'permit', owner: id }) as const)
-    return this.#serializeAll(keys, session, async (entries) => {
+    return this.#runAfterPendingOperations(keys, session, async (entries) => {
       try {
         const reply = await this.#tryAcquire(entries, operation, delivery)
         if (reply.outcome !== 'granted') for (const entry of entries) this.#entries.forget(entry)
@@ -75,7 +76,7 @@ export class Permits {
    * gone.
    */
   async release(name: string, owner: string, delivery: Delivery): Promise<boolean> {
-    const entries = this.#entriesOf(name, owner)
+    const entries = this.#findPermitEntries(name, owner)
     if (entries.length === 0) return false
     recordSend(delivery, this.#clock.now())
     const deletions = await Promise.allSettled(
@@ -94,7 +95,7 @@ export class Permits {
   async renew({ holds, ttlMs }: RenewRequest<string>, delivery: Delivery): Promise<RenewReply> {
     const session = await this.#sessions.ready(delivery)
     const permitsPerHold = holds.map(({ name, owner }) => ({
-      entries: this.#entriesOf(name, owner).filter((entry) => entry.session === session),
+      entries: this.#findPermitEntries(name, owner).filter((entry) => entry.session === session),
       count: owner.split(',').length,
     }))
     const nodes = permitsPerHold.flatMap(({ entries }) => entries.flatMap(({ node }) => node ?? []))
@@ -127,7 +128,7 @@ export class Permits {
       ? (await session.permits.deleteAll(existingNodes)) && existingNodes.length
       : (await Promise.all(existingNodes.map((permit) => session.deleteNode(permit)))).filter(Boolean).length
     if (releasedCount === false || releasedCount === 0) return { outcome: 'none' }
-    for (const id of ids) for (const entry of this.#entriesOf(name, id)) this.#entries.forget(entry)
+    for (const id of ids) for (const entry of this.#findPermitEntries(name, id)) this.#entries.forget(entry)
     this.#wakeUps.notify({ family: 'semaphore', name })
     return { outcome: 'released', number: releasedCount }
   }
@@ -137,7 +138,7 @@ export class Permits {
    * expiry.
    */
   async update({ name, id, leaseMs }: PermitsUpdate, delivery: Delivery): Promise<PermitsUpdateReply> {
-    const [entry] = this.#entriesOf(name, id)
+    const [entry] = this.#findPermitEntries(name, id)
     if (entry !== undefined) {
       this.#entries.setExpiry(entry, this.#clock.now() + leaseMs)
       return { outcome: 'updated' }
@@ -152,9 +153,10 @@ export class Permits {
 
   async remainingTime(name: string, id: string, delivery: Delivery): Promise<PermitsTtlReply> {
     const session = await this.#sessions.ready(delivery)
-    const exists = (await session.permits.list(name)).some((permit) => permit.id === id)
-    const [entry] = this.#entriesOf(name, id)
-    if (!exists) return (await this.#isWrongType(name, delivery)) ? { outcome: 'foreign' } : GONE_REPLY
+    const permitExists = (await session.permits.list(name)).some((permit) => permit.id === id)
+    const [entry] = this.#findPermitEntries(name, id)
+    if (!permitExists)
+      return (await this.#isWrongType(name, delivery)) ? { outcome: 'foreign' } : PERMIT_GONE_REPLY
     return { outcome: 'held', ttlMs: entry === undefined ? Infinity : remainingMs(entry, this.#clock.now()) }
   }
 
@@ -166,23 +168,23 @@ export class Permits {
     ])
     if (total === 'foreign') return { outcome: 'foreign' }
     if (total === undefined) return { outcome: 'uninitialised', acquired: nodeCount }
-    // Curator's first waiter creates its permit node before it gets the permit, so that node must not count as
-    // acquired.
+    // In Apache Curator's semaphore, the first waiter creates its permit node while it is still waiting. Do
+    // not count that node as an acquired permit.
     const hasCuratorWaiter =
       hasQueue && nodeCount > total && (await session.reservations.list(name)).otherWaiters.length > 0
     const acquired = hasCuratorWaiter ? nodeCount - 1 : nodeCount
     return { outcome: 'counted', available: total - acquired, acquired }
   }
 
-  /** Runs `work` after the earlier operations of all these entries. */
-  #serializeAll<T>(
+  /** Runs `work` once the pending operations on all the given queue entries have finished. */
+  #runAfterPendingOperations<T>(
     [firstKey, ...otherKeys]: readonly EntryKey[],
     session: SessionAdapter,
     work: (entries: readonly LocalEntry[]) => Promise<T>,
   ): Promise<T> {
     if (firstKey === undefined) return work([])
     return this.#entries.serialize(firstKey, session, (entry) =>
-      this.#serializeAll(otherKeys, session, (otherEntries) => work([entry, ...otherEntries])),
+      this.#runAfterPendingOperations(otherKeys, session, (otherEntries) => work([entry, ...otherEntries])),
     )
   }
 
@@ -193,8 +195,8 @@ export class Permits {
   #handleFailure(entries: readonly LocalEntry[], error: unknown): unknown {
     if (!(error instanceof EngineError)) return error
     const { message, kind, outcome, cause } = error
-    const mayExist = entries.some(({ node, state }) => node !== undefined || state === 'unknown')
-    if (outcome !== 'unknown' && !mayExist) {
+    const nodesMayExist = entries.some(({ node, state }) => node !== undefined || state === 'unknown')
+    if (outcome !== 'unknown' && !nodesMayExist) {
       for (const entry of entries) this.#entries.forget(entry)
       return error
     }
@@ -231,7 +233,8 @@ export class Permits {
         ? await this.#reservations.admit(session, operation, availability)
         : undefined
     if (admission === 'reserved') return RESERVED
-    // A caller that has already given up assumes that nothing was sent, and would not clean up these nodes.
+    // Do not create nodes if the caller has already given up. It assumes that nothing was sent, so it would
+    // never delete them.
     throwIfAbandoned(delivery)
     for (const entry of entries) entry.allocate()
     const sentAtMs = recordSend(delivery, this.#clock.now())
@@ -257,7 +260,7 @@ export class Permits {
     return (await readTotal(this.#counters, { name, initial: undefined }, delivery)).total === 'foreign'
   }
 
-  #entriesOf(name: string, owner: string): readonly LocalEntry[] {
+  #findPermitEntries(name: string, owner: string): readonly LocalEntry[] {
     return owner.split(',').flatMap((id) => this.#entries.find({ name, kind: 'permit', owner: id }) ?? [])
   }
 }
@@ -266,13 +269,17 @@ function throwIfAbandoned({ abandoned }: Delivery): void {
   if (abandoned) throw abandonedError()
 }
 
-/** Whether the caller's own permit nodes and all older ones together stay within `total`. */
+/**
+ * Whether the caller may keep its new permits. It may if the number of its own permit nodes plus all older
+ * permit nodes is at most `total`.
+ */
 export function fitsInTotal(
   allNodes: readonly QueueNode[],
   ownNodes: readonly QueueNode[],
   total: number,
 ): boolean {
-  // After a sequence overflow the order is unknown, so any other permit may be older.
+  // After ZooKeeper's sequence counter has overflowed, the order of the nodes is unknown. Assume that all
+  // other permits are older.
   if (ownNodes.some(({ sequence }) => isExhausted(sequence))) return allNodes.length <= total
   const newestNode = ownNodes.reduce((newest, candidate) =>
     isBefore(newest.sequence, candidate.sequence) ? candidate : newest,

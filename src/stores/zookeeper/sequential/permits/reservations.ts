@@ -11,7 +11,7 @@ import type { QueueDependencies } from '../shared.js'
 import type { SessionAdapter, PermitQueue, StoredReservation } from '../adapter.js'
 import type { SessionManager } from '../session-manager.js'
 
-type SetReply = ReservationReplies['reservation.set']
+type SetReservationReply = ReservationReplies['reservation.set']
 
 const kind = 'reservation'
 /**
@@ -27,12 +27,12 @@ const INITIAL_STALL_TIMEOUT_MS = 5_000
 export type Admission = 'reserved' | { readonly onGrant: () => void }
 
 /**
- * Stores a semaphore's reservation (see `engine/model/reservation.ts`) as a node in the queue that Curator clients join
- * to acquire a permit. The reservation therefore blocks Curator waiters that arrive later, and waits for those that
- * arrived earlier.
+ * Manages semaphore reservations on ZooKeeper. A reservation sets free permits aside for a waiter that has
+ * waited a long time (see `engine/model/reservation.ts`). It is stored as a node in the queue that Apache
+ * Curator clients join to acquire a permit. It therefore blocks the Curator clients that arrive later.
  *
- * Nodes have no TTL. The owner deletes a reservation that it stops refreshing. If the owner is dead, a caller that the
- * reservation blocks deletes it.
+ * Nodes have no TTL, so the owner deletes its reservation when it stops refreshing it. If the owner has died,
+ * a caller that is blocked by the reservation deletes it.
  */
 export class Reservations {
   readonly #clock: Clock
@@ -40,7 +40,7 @@ export class Reservations {
   readonly #entries: LocalEntries
   readonly #wakeUps: WakeUps
   /** The paths of other processes' reservations that are being checked for expiry. */
-  readonly #expiringPaths = new Set<string>()
+  readonly #pathsWithExpiryCheck = new Set<string>()
   readonly #stallTimers = new WeakMap<
     LocalEntry,
     { readonly stall: HolderStallTimer; readonly limitMs: number }
@@ -54,7 +54,7 @@ export class Reservations {
   }
 
   /** Creates or refreshes a reservation, or ends it if `ttlMs` is 0. */
-  async set(operation: ReservationSet, delivery: Delivery): Promise<SetReply> {
+  async set(operation: ReservationSet, delivery: Delivery): Promise<SetReservationReply> {
     const key = { name: operation.name, kind, owner: operation.id } as const
     if (operation.ttlMs === 0) {
       const entry = this.#entries.find(key)
@@ -65,7 +65,7 @@ export class Reservations {
     return this.#entries.serialize(key, session, async (entry) => {
       recordSend(delivery, this.#clock.now())
       try {
-        return await this.#set(entry, operation)
+        return await this.#storeReservation(entry, operation)
       } catch (error) {
         void this.#entries.discard(entry)
         throw error
@@ -86,15 +86,15 @@ export class Reservations {
     const activeReservation = await this.#readActiveReservation(session, name, queue)
     if (isHeldBack(toKeyState(activeReservation), request, availability)) return 'reserved'
     const onGrant = (): void => {
-      // If this grant served the request that made the reservation, delete the reservation's node, so that
-      // the next local waiter cannot use it to jump ahead of other clients. We recognise that request by its
-      // waiting time and its number of permits.
-      const isReserverServed =
+      // If this grant went to the waiter that made the reservation, delete the reservation's node. Otherwise
+      // the next waiter in this process could reuse the node to get ahead of other clients. The waiter is
+      // recognised by its waiting time and its number of permits.
+      const fulfilsReservation =
         activeReservation !== undefined &&
         (request.waitedMs ?? 0) >= activeReservation.waitedMs &&
         request.owner.split(',').length >= activeReservation.permits
       const entry =
-        isReserverServed &&
+        fulfilsReservation &&
         queue.otherWaiters.length > 0 &&
         this.#entries.find({ name, kind, owner: activeReservation.id })
       if (entry) void this.#entries.discard(entry)
@@ -102,7 +102,7 @@ export class Reservations {
     return { onGrant }
   }
 
-  async #set(entry: LocalEntry, operation: ReservationSet): Promise<SetReply> {
+  async #storeReservation(entry: LocalEntry, operation: ReservationSet): Promise<SetReservationReply> {
     const { session, name } = entry
     const queue = await session.reservations.list(name)
     const activeReservation = await this.#readActiveReservation(session, name, queue)
@@ -148,7 +148,10 @@ export class Reservations {
     return isStalled
   }
 
-  /** Reads the reservation in force. If several were created concurrently, the first one counts. */
+  /**
+   * Reads the reservation that currently applies. If several were created concurrently, only the first one in
+   * the queue applies.
+   */
   async #readActiveReservation(
     session: SessionAdapter,
     name: string,
@@ -159,7 +162,7 @@ export class Reservations {
       activeReservation !== undefined &&
       this.#entries.find({ name, kind, owner: activeReservation.id }) === undefined
     )
-      this.#expireLater(session, activeReservation)
+      this.#scheduleExpiryCheck(session, activeReservation)
     return activeReservation
   }
 
@@ -167,19 +170,21 @@ export class Reservations {
    * Deletes a reservation unless it is refreshed within its TTL. A local timer avoids comparing the clocks of
    * different hosts.
    */
-  #expireLater(session: SessionAdapter, reservation: StoredReservation): void {
+  #scheduleExpiryCheck(session: SessionAdapter, reservation: StoredReservation): void {
     const { path } = reservation.node
-    if (this.#expiringPaths.has(path)) return
-    this.#expiringPaths.add(path)
-    const expire = (): void => {
-      this.#expiringPaths.delete(path)
+    if (this.#pathsWithExpiryCheck.has(path)) return
+    this.#pathsWithExpiryCheck.add(path)
+    const deleteIfNotRefreshed = (): void => {
+      this.#pathsWithExpiryCheck.delete(path)
       // Ignore a failure. The next caller that this reservation blocks schedules the deletion again.
       session.reservations.deleteIfUnchanged(reservation).catch(() => undefined)
     }
-    this.#clock.setTimer(expire, reservation.ttlMs, false)
+    this.#clock.setTimer(deleteIfNotRefreshed, reservation.ttlMs, false)
   }
 }
 
-function toKeyState(stored: StoredReservation | undefined): KeyState {
-  return stored === undefined ? FREE : { ...FREE, reservation: { ...stored, endMs: Infinity } }
+function toKeyState(storedReservation: StoredReservation | undefined): KeyState {
+  return storedReservation === undefined
+    ? FREE
+    : { ...FREE, reservation: { ...storedReservation, endMs: Infinity } }
 }

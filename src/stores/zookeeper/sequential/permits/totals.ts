@@ -23,13 +23,16 @@ import type { CounterUpdate, Counters } from '../counters.js'
 
 const kind = 'permits'
 /** How long an idempotency record is kept, so that a retried change is not applied twice. */
-const RECORD_TTL_MS = 60_000
+const IDEMPOTENCY_RECORD_TTL_MS = 60_000
 
 /** The result of reading a semaphore's total. */
 export interface TotalSnapshot {
   /** The total number of permits: undefined if it is not set, or `foreign` if the name holds another type. */
   readonly total: number | undefined | 'foreign'
-  /** If false, there are no reservations and no waiters of other clients, so the queue need not be listed. */
+  /**
+   * Whether the semaphore has a queue znode, which contains reservations and the waiters of other client
+   * libraries. If it has none, callers skip the request that lists the queue.
+   */
   readonly hasQueue: boolean
 }
 
@@ -48,7 +51,10 @@ export function readTotal(
   return counters.apply({ name, kind, step }, delivery)
 }
 
-/** Sets the total. `permits.try-set` does so only if it is not set yet. */
+/**
+ * Sets a semaphore's total number of permits. The operation `permits.try-set` leaves an existing total
+ * unchanged.
+ */
 export function setTotal(
   counters: Counters,
   operation: PermitsSet<'permits.set' | 'permits.try-set'>,
@@ -60,7 +66,10 @@ export function setTotal(
   return changeTotal(counters, { ...operation, next, refusal: 'exists' }, delivery)
 }
 
-/** Adds to the total, which may also reduce it. Replies `overflow` if the result is out of range. */
+/**
+ * Adds a positive or negative number to a semaphore's total. The outcome is `overflow` if the new total would
+ * be out of range.
+ */
 export function addToTotal(
   counters: Counters,
   operation: PermitsAdd,
@@ -83,23 +92,27 @@ export function deleteTotal(
   return counters.apply({ name: operation.name, kind, step }, delivery)
 }
 
-type ChangeReply<Refusal extends string> = WrongTypeReply | { readonly outcome: 'set' | Refusal }
+type TotalChangeReply<RefusalOutcome extends string> =
+  WrongTypeReply | { readonly outcome: 'set' | RefusalOutcome }
 
-interface TotalChange<Refusal extends string> {
+interface TotalChange<RefusalOutcome extends string> {
   readonly name: string
   readonly request: string
-  /** Computes the new total. Returning undefined keeps the old one, and replies with `refusal`. */
+  /**
+   * Computes the new total from the current one. If it returns undefined, the total stays unchanged and the
+   * outcome of the operation is the value of `refusal`.
+   */
   readonly next: (count: number | undefined) => number | undefined
-  readonly refusal: Refusal
+  readonly refusal: RefusalOutcome
 }
 
 /** Applies a change at most once per request id. A retry gets its outcome from the idempotency record. */
-function changeTotal<Refusal extends string>(
+function changeTotal<RefusalOutcome extends string>(
   counters: Counters,
-  { name, request, next, refusal }: TotalChange<Refusal>,
+  { name, request, next, refusal }: TotalChange<RefusalOutcome>,
   delivery: Delivery,
-): Promise<ChangeReply<Refusal>> {
-  const step = (state: KeyState, nowMs: number): Transition<ChangeReply<Refusal>> => {
+): Promise<TotalChangeReply<RefusalOutcome>> {
+  const step = (state: KeyState, nowMs: number): Transition<TotalChangeReply<RefusalOutcome>> => {
     if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
     const recordedOutcome = recordedResult(state, { request })
     if (recordedOutcome !== undefined)
@@ -108,7 +121,7 @@ function changeTotal<Refusal extends string>(
     const outcome = total === undefined ? refusal : 'set'
     const stateWithRecord = withRecord(
       state,
-      { request, requestMs: RECORD_TTL_MS },
+      { request, requestMs: IDEMPOTENCY_RECORD_TTL_MS },
       { result: outcome, nowMs },
     )
     return withoutWake(total === undefined ? stateWithRecord : withCounter(stateWithRecord, total), {
