@@ -8,7 +8,7 @@ import { HELP, parseArguments, type RunOptions } from './runner/arguments.js'
 import { renderFigures } from './report/figures-page.js'
 import { runJob } from './runner/jobs.js'
 import { MUTANTS, type Mutant } from './mutants/mutants.js'
-import { renderReport, type Unfinished } from './report/report-page.js'
+import { renderReport, type UnfinishedDeployment } from './report/report-page.js'
 import { speaksRedis } from './topologies/topology.js'
 import { renderKnownLimits, type LimitResult } from '../test/faults/limits/report-section.js'
 import { KNOWN_LIMITS } from '../test/faults/limits/known-limits.js'
@@ -62,7 +62,7 @@ function writeReport(
   { mutants, limit }: { readonly mutants: readonly MutantResult[]; readonly limit: readonly LimitResult[] },
 ): void {
   const results = [...outcomes.values()].flatMap((outcome) => outcome.result ?? [])
-  const unfinished = [...outcomes].flatMap(([deployment, { failure }]): Unfinished[] =>
+  const unfinished = [...outcomes].flatMap(([deployment, { failure }]): UnfinishedDeployment[] =>
     failure === undefined ? [] : [{ ...deployment, reason: failure }],
   )
   if (figures !== undefined) writeFileSync(figures, renderFigures(results))

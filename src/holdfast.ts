@@ -58,7 +58,7 @@ import {
   type WatchKeys,
   type WatchOptions,
 } from './watch/watch-options.js'
-import { DataWatch, type Watch } from './watch/watch.js'
+import { WatchImpl, type Watch } from './watch/watch.js'
 
 /** Options of {@link Holdfast.close}. */
 export interface CloseOptions {
@@ -438,7 +438,7 @@ export class Holdfast implements AsyncDisposable {
     const { under } = watchOptions
     const lockName = under === undefined ? undefined : this.#createTarget('lock', under.name).name
     if (this.#runtime.closing) throw new ClosedError()
-    return new DataWatch(this.#runtime, { keys: watchedKeys, options: watchOptions, lockName })
+    return new WatchImpl(this.#runtime, { keys: watchedKeys, options: watchOptions, lockName })
   }
 
   /**

@@ -8,7 +8,7 @@
  */
 import { isExcused } from './excuses.js'
 import type { Finding } from './findings.js'
-import { believedSpan, type Hold, type History } from '../history/history.js'
+import { believedHeldSpan, type Hold, type History } from '../history/history.js'
 
 /**
  * Reports violations that the canary reveals. The canary is a marker that a holder sets while it is in the
@@ -23,9 +23,9 @@ function checkEntry(history: History, hold: Hold): Finding[] {
   if (entered?.found == null || entered.found === hold.call) return []
   // A process that was paused after acquiring the lock may enter the critical section after its lease has
   // expired. No lock can prevent that, so it is not a violation.
-  if (believedSpan(hold).to <= entered.to || isExcused(history, hold, entered)) return []
+  if (believedHeldSpan(hold).to <= entered.to || isExcused(history, hold, entered)) return []
   const canaryOwner = history.holdsOf(hold.lock).find((candidate) => {
-    const { from, to } = believedSpan(candidate)
+    const { from, to } = believedHeldSpan(candidate)
     return candidate.call === entered.found && from < entered.from && to > entered.to
   })
   // A holder that was killed or lost its lease may have left its marker (the canary) behind. Finding such a
@@ -39,7 +39,7 @@ function checkEntry(history: History, hold: Hold): Finding[] {
 
 function checkExit(history: History, hold: Hold): Finding[] {
   const { left } = hold
-  if (left === undefined || left.intact || believedSpan(hold).to <= left.to) return []
+  if (left === undefined || left.intact || believedHeldSpan(hold).to <= left.to) return []
   if (isExcused(history, hold, { from: hold.grantedAt, to: left.to })) return []
   if (
     history
@@ -63,7 +63,7 @@ function isLateIntruder(
   const { entered } = otherHold
   if (entered === undefined || holderEntered === undefined || holderLeft === undefined) return false
   if (entered.from >= holderLeft.to || entered.to <= holderEntered.from) return false
-  return believedSpan(otherHold).to <= entered.to || isExcused(history, otherHold, entered)
+  return believedHeldSpan(otherHold).to <= entered.to || isExcused(history, otherHold, entered)
 }
 
 /** Counts of writes to the protected resource, by outcome. */
@@ -117,7 +117,7 @@ export function checkUpdates(history: History): Finding[] {
 
 function isWriteInTime(history: History, hold: Hold): boolean {
   const { grantedAt: from, wroteAt: to } = hold
-  return to !== undefined && to <= believedSpan(hold).to && !isExcused(history, hold, { from, to })
+  return to !== undefined && to <= believedHeldSpan(hold).to && !isExcused(history, hold, { from, to })
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Checks the grant order of fair locks against the queues in the server snapshots. */
 import type { Finding } from './findings.js'
-import { NOTIFICATIONS_LOST } from '../workloads/hand-overs.js'
+import { LOST_NOTIFICATIONS_FAULT_NAME } from '../workloads/hand-overs.js'
 import { mergeSpans, intersects } from '../history/intervals.js'
 import type { Hold, Snapshot, History } from '../history/history.js'
 
@@ -100,7 +100,7 @@ function checkOvertaking(history: History, { first, second, snapshot }: OrderedH
   // position in the queue and must not be overtaken.
   const outages = history
     .disruptions(first.process)
-    .filter((span) => !('fault' in span && span.fault === NOTIFICATIONS_LOST))
+    .filter((span) => !('fault' in span && span.fault === LOST_NOTIFICATIONS_FAULT_NAME))
   // A busy machine stalls repeatedly, so merge adjacent spans to get the real length of each outage.
   const evictionRiskSpans = mergeSpans(outages).map(({ from, to }) => ({
     from,

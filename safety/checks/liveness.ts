@@ -1,8 +1,14 @@
 /** Liveness checks: locks are granted again after faults, and calls settle in time. */
 import type { Finding } from './findings.js'
 import { intersection, lengthInside, lengthOutside, intersects, type Span } from '../history/intervals.js'
-import { blockedByRestoredEntries } from './restored-queue-entries.js'
-import { believedSpan, type Attempt, type FaultSpan, type Hold, type History } from '../history/history.js'
+import { spansBlockedByRestoredEntries } from './restored-queue-entries.js'
+import {
+  believedHeldSpan,
+  type Attempt,
+  type FaultSpan,
+  type Hold,
+  type History,
+} from '../history/history.js'
 
 /** After a fault, a lock must be granted again within the longest TTL plus this slack. */
 const REGRANT_SLACK_MS = 1_000
@@ -72,7 +78,7 @@ function spansBlockedByOtherMembers(history: History, lock: string, spanAfterFau
     .filter((wait) => lengthInside(wait, [spanAfterFault]) > MAX_MEMBER_WAIT_MS)
   const otherMembers = multiLocks.flatMap(({ members = [] }) => members.filter(({ name }) => name !== lock))
   const heldSpans = otherMembers.flatMap(({ name }) =>
-    history.holdsOf(name).map((hold) => intersection(believedSpan(hold), spanAfterFault)),
+    history.holdsOf(name).map((hold) => intersection(believedHeldSpan(hold), spanAfterFault)),
   )
   return heldSpans.filter((span) => !singleLockWaitSpans.some((wait) => intersects(wait, span)))
 }
@@ -86,13 +92,13 @@ function measureRegrant(
   const spanUntilRegrant = { from: fault.to, to: at ?? history.end }
   const heldSpans = [...holds, ...parts]
     .filter(({ grantedAt }) => grantedAt < spanUntilRegrant.to)
-    .map(believedSpan)
+    .map(believedHeldSpan)
     .filter(({ to }) => to > spanUntilRegrant.from)
   const idleMs = lengthOutside(spanUntilRegrant, heldSpans)
   const excusedSpans = [
     ...history.faults,
     ...history.stalls('world'),
-    ...blockedByRestoredEntries(history, lock),
+    ...spansBlockedByRestoredEntries(history, lock),
     ...spansBlockedByOtherMembers(history, lock, spanUntilRegrant),
   ].filter((span) => intersects(span, spanUntilRegrant))
   const unexplainedMs = lengthOutside(spanUntilRegrant, [...heldSpans, ...excusedSpans])
@@ -146,7 +152,7 @@ function waitCountedAgainstLimitMs(history: History, { process, waitMs, lock }: 
   const stalls = history.stalls(process)
   const faults = waitMs === Infinity ? history.faultsOn(process) : []
   const heldSpans =
-    waitMs === Infinity && mayBeOvertaken(history, lock) ? history.holdsOf(lock).map(believedSpan) : []
+    waitMs === Infinity && mayBeOvertaken(history, lock) ? history.holdsOf(lock).map(believedHeldSpan) : []
   return span.to - span.from - lengthInside(span, [...stalls, ...faults, ...heldSpans])
 }
 

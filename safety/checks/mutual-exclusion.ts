@@ -6,7 +6,7 @@ import { excusesOf, isExcused, removalsOf, type Excuse } from './excuses.js'
 import type { Finding } from './findings.js'
 import { intersection, type Span } from '../history/intervals.js'
 import type { Overlap } from './overlaps.js'
-import { believedSpan, type Attempt, type Hold, type Snapshot, type History } from '../history/history.js'
+import { believedHeldSpan, type Attempt, type Hold, type Snapshot, type History } from '../history/history.js'
 import { isShared } from '../workloads/lock-specs.js'
 
 /** Returns the spans in which two callers held one lock, or more permits were held than exist. */
@@ -16,14 +16,17 @@ export function leaseOverlaps(history: History): Overlap[] {
     const holds = history.holdsOf(lock)
     let activeHolds: Hold[] = []
     return holds.flatMap((hold, i) => {
-      activeHolds = [...activeHolds.filter((otherHold) => believedSpan(otherHold).to > hold.grantedAt), hold]
+      activeHolds = [
+        ...activeHolds.filter((otherHold) => believedHeldSpan(otherHold).to > hold.grantedAt),
+        hold,
+      ]
       const spanUntilNextGrant = { from: hold.grantedAt, to: holds[i + 1]?.grantedAt ?? Infinity }
       if (permits !== undefined)
         return findExcessSpans(history, { holds: activeHolds, permits }, spanUntilNextGrant)
       return activeHolds
         .filter((otherHold) => mustExcludeEachOther(history, otherHold, hold))
         .flatMap((otherHold) =>
-          findExcessSpans(history, { holds: [otherHold, hold], permits: 1 }, believedSpan(hold)),
+          findExcessSpans(history, { holds: [otherHold, hold], permits: 1 }, believedHeldSpan(hold)),
         )
     })
   })
@@ -54,13 +57,13 @@ interface CompetingHolds {
 function findExcessSpans(history: History, { holds, permits }: CompetingHolds, span: Span): Overlap[] {
   if (totalPermits(holds) <= permits) return []
   const boundaryTimes = holds
-    .flatMap((hold) => [believedSpan(hold), ...excusesOf(history, hold)])
+    .flatMap((hold) => [believedHeldSpan(hold), ...excusesOf(history, hold)])
     .map((activeSpan) => intersection(activeSpan, span))
     .flatMap(({ from, to }) => (from < to ? [from, to] : []))
   const sortedBoundaries = [...new Set(boundaryTimes)].sort((a, b) => a - b)
   return sortedBoundaries.flatMap((from, i) => {
     const to = sortedBoundaries[i + 1] ?? from
-    const activeHolds = holds.filter((hold) => believedSpan(hold).to > from)
+    const activeHolds = holds.filter((hold) => believedHeldSpan(hold).to > from)
     const excessPermits = totalPermits(activeHolds) - permits
     if (to === from || excessPermits <= 0) return []
     const cause = findExplainingDataLoss(history, activeHolds, { at: from, over: excessPermits })
@@ -114,7 +117,7 @@ export function checkServerState(history: History): Finding[] {
 }
 
 function checkHoldAgainstSnapshots(history: History, hold: Hold, snapshots: readonly Snapshot[]): Finding[] {
-  const { from, to } = believedSpan(hold)
+  const { from, to } = believedHeldSpan(hold)
   for (let index = firstSnapshotIndexAfter(snapshots, from); index < snapshots.length; index++) {
     const snapshot = snapshots[index]
     if (snapshot === undefined || snapshot.to >= to) break

@@ -3,10 +3,10 @@
  * or the equivalent on a semaphore or latch. The report takes all its overlap figures from this list.
  */
 import { unleasedPermitExcesses } from '../workloads/unleased-permits.js'
-import { cached } from '../history/cached.js'
-import { earlySharedLatches, sharedExcesses } from '../workloads/shared-objects.js'
+import { cachePerHistory } from '../history/cached.js'
+import { sharedLatchesOpenedEarly, sharedSemaphoreExcesses } from '../workloads/shared-objects.js'
 import type { Span } from '../history/intervals.js'
-import { earlyLatches } from '../workloads/latches.js'
+import { latchesOpenedEarly } from '../workloads/latches.js'
 import { leaseOverlaps } from './mutual-exclusion.js'
 import type { Cause } from './causes.js'
 
@@ -38,15 +38,15 @@ export interface ReportedOverlap extends Overlap {
 }
 
 /** Returns all overlaps in time order. Adjacent overlaps with the same key and cause are merged. */
-export const overlapsOf = cached((history): readonly ReportedOverlap[] => {
+export const overlapsOf = cachePerHistory((history): readonly ReportedOverlap[] => {
   const assignToRow = (row: string, overlaps: readonly Overlap[]): ReportedOverlap[] =>
     overlaps.map((overlap) => ({ ...overlap, row }))
   return mergeOverlaps([
     ...leaseOverlaps(history).map((overlap) => ({ ...overlap, row: overlap.key })),
-    ...assignToRow(ROW_NAMES.latches, earlyLatches(history)),
+    ...assignToRow(ROW_NAMES.latches, latchesOpenedEarly(history)),
     ...assignToRow(ROW_NAMES.semaphores, unleasedPermitExcesses(history)),
-    ...assignToRow(ROW_NAMES.sharedLatches, earlySharedLatches(history)),
-    ...assignToRow(ROW_NAMES.sharedSemaphores, sharedExcesses(history)),
+    ...assignToRow(ROW_NAMES.sharedLatches, sharedLatchesOpenedEarly(history)),
+    ...assignToRow(ROW_NAMES.sharedSemaphores, sharedSemaphoreExcesses(history)),
   ])
 })
 

@@ -34,7 +34,7 @@ export function wasRestored(history: History, { lock, owner, from, to }: QueueEn
  * Returns the periods in which a fair lock's queue was blocked by a stale entry. Such an entry reappears when
  * a failover loses the write that removed it.
  */
-export function blockedByRestoredEntries(history: History, lock: string): Span[] {
+export function spansBlockedByRestoredEntries(history: History, lock: string): Span[] {
   return queuesAfterRollbacks(history, lock).flatMap(({ rollback, owners, snapshots }) => {
     const blockedSnapshots = snapshots.filter(
       ({ queue: [head] }) => head !== undefined && owners.includes(head),

@@ -11,7 +11,7 @@ import { starvationBoundedLocks } from '../workloads/lock-specs.js'
  * The name of the fault that slows one worker's network while the other workers compete at full speed. Unlike
  * other faults, it does not excuse starvation.
  */
-export const DISTANT_WORKER = 'one worker distant, the others busy'
+export const HIGH_LATENCY_FAULT_NAME = 'one worker distant, the others busy'
 
 /**
  * How long a waiter may be overtaken. The library reserves the lock for the waiter after one second. Another
@@ -102,7 +102,7 @@ function checkWaiter(history: History, waiter: Attempt, attempts: readonly Attem
 
 function outageSpansOf(faults: readonly FaultSpan[], recoveryMs: number): Span[] {
   return faults
-    .filter(({ fault }) => fault !== DISTANT_WORKER)
+    .filter(({ fault }) => fault !== HIGH_LATENCY_FAULT_NAME)
     .map(({ from, to }) => ({ from, to: to + recoveryMs }))
 }
 

@@ -9,7 +9,7 @@ import { redisAdmins } from '../topologies/admin/redis.js'
 import { LATCH_PREFIX } from '../workloads/latches.js'
 import { REMOVAL_FAULT_NAMES } from '../checks/causes.js'
 import { longFaultDurationMs, faultDurationMs, type Fault, type FaultContext } from './fault.js'
-import { DISTANT_WORKER } from '../checks/starvation.js'
+import { HIGH_LATENCY_FAULT_NAME } from '../checks/starvation.js'
 
 const stopWorker: Fault = {
   name: 'worker stopped (STOP, CONT)',
@@ -147,7 +147,7 @@ const slowRequests: Fault = {
 const COMPETITION_DURATION_MS = 6_000
 
 const highLatencyWorker: Fault = {
-  name: DISTANT_WORKER,
+  name: HIGH_LATENCY_FAULT_NAME,
   // Only one worker is slowed, but all workers compete at full speed, which can overload a database. The
   // fault therefore affects all workers.
   on: 'all',

@@ -1,7 +1,12 @@
 /** Faults that remove data from running Redis servers. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { redisAdmins } from '../topologies/admin/redis.js'
-import { evictSome, flushAll, memberContext, type RemovalContext } from './key-removal.js'
+import {
+  evictRandomKeys,
+  flushAll,
+  removalContextForRedLockServer,
+  type RemovalContext,
+} from './key-removal.js'
 import { REMOVAL_FAULT_NAMES } from '../checks/causes.js'
 import type { Fault, FaultContext } from './fault.js'
 
@@ -18,7 +23,7 @@ const evict: Fault = {
   on: 'all',
   inject: async (context) => {
     for (let round = 0; round < 3; round++) {
-      for (const { port, removal } of await chooseLossTargets(context)) await evictSome(port, removal)
+      for (const { port, removal } of await chooseLossTargets(context)) await evictRandomKeys(port, removal)
       await sleep(context.random.between(50, 400))
     }
   },
@@ -38,7 +43,7 @@ async function chooseLossTargets(context: FaultContext): Promise<readonly LossTa
   const primaries = redisAdmins(await topology.primaries())
   if (topology.name === 'masters') {
     const { port } = random.pick(primaries)
-    return [{ port, removal: memberContext(context, port) }]
+    return [{ port, removal: removalContextForRedLockServer(context, port) }]
   }
   const routing = await topology.routing()
   const targets: LossTarget[] = []

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { DatabaseServer } from '../../test/support/databases/server.js'
 import type { Reply } from '../../test/support/proxy.js'
-import { NOTIFICATIONS_LOST } from '../workloads/hand-overs.js'
+import { LOST_NOTIFICATIONS_FAULT_NAME } from '../workloads/hand-overs.js'
 import { now } from '../history/journal.js'
 import { longFaultDurationMs, faultDurationMs, type Fault, type FaultContext } from './fault.js'
 import type { ConnectionType } from '../topologies/topology.js'
@@ -94,7 +94,7 @@ function dropRepliesFault(name: string, statementPattern: RegExp): Fault {
 
 /** Drops PostgreSQL notifications silently, leaving the connections open. */
 const lostNotifications: Fault = {
-  name: NOTIFICATIONS_LOST,
+  name: LOST_NOTIFICATIONS_FAULT_NAME,
   on: 'all',
   inject: async (context) => {
     for (const { network } of context.workers) network.loseReplies(isNotification)

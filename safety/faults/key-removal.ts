@@ -28,7 +28,7 @@ export interface RemovalContext extends Pick<FaultContext, 'specs' | 'members' |
  * first of these servers also stores other locks, latches and semaphores. The others get an empty list of
  * hash slots, so that their data loss does not count as affecting those keys.
  */
-export function memberContext(context: FaultContext, port: number): RemovalContext {
+export function removalContextForRedLockServer(context: FaultContext, port: number): RemovalContext {
   return { ...context, slots: port === context.members[0] ? undefined : [] }
 }
 
@@ -109,7 +109,7 @@ export async function flushAndKill(server: RedisServer, removalContext: RemovalC
 }
 
 /** Makes the server evict about half of its keys at random. */
-export async function evictSome(port: number, removalContext: RemovalContext): Promise<void> {
+export async function evictRandomKeys(port: number, removalContext: RemovalContext): Promise<void> {
   const { specs, record, slots } = removalContext
   await using connection = await RespConnection.open(port)
   const sha = String(await connection.send('SCRIPT', 'LOAD', SNAPSHOT_SCRIPT))

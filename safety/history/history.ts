@@ -580,7 +580,7 @@ function createHold(
  * Returns the span in which the worker believed that it held the lock: from the grant to the release call, loss
  * signal or local deadline, whichever came first.
  */
-export function believedSpan(hold: Hold): Span {
+export function believedHeldSpan(hold: Hold): Span {
   const { grantedAt, ownership, lost, releaseAt } = hold
   return { from: grantedAt, to: Math.min(ownership.until, lost?.at ?? Infinity, releaseAt ?? Infinity) }
 }

@@ -11,9 +11,9 @@ import { COMMAND_FAULTS, lateRequests, REDIS_NETWORK_FAULTS, WORKER_FAULTS } fro
 import type { Check } from '../checks/findings.js'
 import { TempFolder } from '../runner/temp-folder.js'
 import type { WorkloadProfile } from '../worker/protocol.js'
-import { SHORT_HOLDS, LONG_HOLDS, SINGLE_ATTEMPTS, RENEWED_HOLDS, MIXED } from './profiles.js'
+import { SHORT_HOLDS, LONG_HOLDS, SINGLE_ATTEMPTS, RENEWED_HOLDS, MIXED_PROFILE } from './profiles.js'
 import { DATABASE_MUTANTS } from './databases.js'
-import { DEPLOYMENT_MUTANTS } from './redis-topologies.js'
+import { MULTI_SERVER_REDIS_MUTANTS } from './redis-topologies.js'
 import { ZOOKEEPER_MUTANTS } from './zookeeper.js'
 import type { Fault } from '../faults/fault.js'
 import type { TopologyName } from '../topologies/topology.js'
@@ -78,7 +78,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.lostAcquireReplies, FAULTS.stopWorker],
-    profile: MIXED,
+    profile: MIXED_PROFILE,
     detectedBy: ['overlap', 'server', 'theft'],
   },
   {
@@ -134,7 +134,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [],
-    profile: MIXED,
+    profile: MIXED_PROFILE,
     detectedBy: ['overlap', 'server'],
   },
   {
@@ -171,7 +171,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.lostAcquireReplies, FAULTS.stopWorker],
-    profile: MIXED,
+    profile: MIXED_PROFILE,
     detectedBy: ['overlap', 'server', 'theft'],
   },
   {
@@ -213,7 +213,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.cutConnections],
-    profile: MIXED,
+    profile: MIXED_PROFILE,
     detectedBy: ['overlap', 'server'],
   },
   {
@@ -334,7 +334,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.lostAcquireReplies, FAULTS.stopWorker],
-    profile: MIXED,
+    profile: MIXED_PROFILE,
     detectedBy: ['overlap', 'server', 'theft'],
   },
   {
@@ -349,7 +349,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.cutConnections],
-    profile: MIXED,
+    profile: MIXED_PROFILE,
     detectedBy: ['order'],
   },
   {
@@ -364,7 +364,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.cutConnections],
-    profile: MIXED,
+    profile: MIXED_PROFILE,
     detectedBy: ['token'],
   },
   {
@@ -379,7 +379,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.stopWorker, FAULTS.killWorker],
-    profile: MIXED,
+    profile: MIXED_PROFILE,
     detectedBy: ['token'],
   },
   {
@@ -424,7 +424,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.cutConnections],
-    profile: MIXED,
+    profile: MIXED_PROFILE,
     detectedBy: ['overlap'],
   },
   {
@@ -439,7 +439,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.cutConnections],
-    profile: MIXED,
+    profile: MIXED_PROFILE,
     detectedBy: ['overlap'],
   },
   {
@@ -469,7 +469,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.cutConnections],
-    profile: MIXED,
+    profile: MIXED_PROFILE,
     detectedBy: ['overlap'],
   },
   {
@@ -484,7 +484,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.killWorker],
-    profile: MIXED,
+    profile: MIXED_PROFILE,
     detectedBy: ['regrant'],
   },
   {
@@ -499,7 +499,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [FAULTS.cutConnections],
-    profile: MIXED,
+    profile: MIXED_PROFILE,
     detectedBy: ['overlap', 'server'],
   },
   {
@@ -508,7 +508,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'mutex',
     edits: [{ file: `${LUA_FOLDER}/latch/count-down.lua`, from: `\nif record then`, to: `\nif false then` }],
     faults: [FAULTS.lostLatchReplies],
-    profile: MIXED,
+    profile: MIXED_PROFILE,
     detectedBy: ['latch'],
   },
   {
@@ -517,7 +517,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'mutex',
     edits: [{ file: `${LUA_FOLDER}/semaphore/acquire.lua`, from: `\nif record then`, to: `\nif false then` }],
     faults: [FAULTS.lostPermitReplies],
-    profile: MIXED,
+    profile: MIXED_PROFILE,
     detectedBy: ['bare'],
   },
   {
@@ -535,7 +535,7 @@ export const MUTANTS: readonly Mutant[] = [
     profile: SHORT_HOLDS,
     detectedBy: ['starvation'],
   },
-  ...DEPLOYMENT_MUTANTS,
+  ...MULTI_SERVER_REDIS_MUTANTS,
   ...DATABASE_MUTANTS,
   ...ZOOKEEPER_MUTANTS,
 ]

@@ -4,7 +4,7 @@
  */
 import type { WorkloadProfile } from '../worker/protocol.js'
 
-export const MIXED: WorkloadProfile = {
+export const MIXED_PROFILE: WorkloadProfile = {
   longHoldRate: 0.15,
   singleAttemptRate: 0.2,
   fixedLeaseRate: 0.4,

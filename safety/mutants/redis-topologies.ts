@@ -4,17 +4,17 @@
 import { MASTERS_FAULTS } from '../faults/masters.js'
 import { REPLICAS_FAULTS } from '../faults/replicas.js'
 import { SENTINEL_FAULTS } from '../faults/sentinel.js'
-import { LONG_HOLDS, RENEWED_HOLDS, MIXED } from './profiles.js'
+import { LONG_HOLDS, RENEWED_HOLDS, MIXED_PROFILE } from './profiles.js'
 import type { Mutant } from './mutants.js'
-import { REPLICAS } from '../topologies/topology.js'
+import { REPLICA_COUNT } from '../topologies/topology.js'
 
-export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
+export const MULTI_SERVER_REDIS_MUTANTS: readonly Mutant[] = [
   {
     name: 'no-wait',
     description: 'grants wait for no replica',
     kind: 'lock',
     topology: 'replicas',
-    acks: REPLICAS,
+    acks: REPLICA_COUNT,
     edits: [
       {
         file: 'stores/redis/replication.ts',
@@ -32,7 +32,7 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
       'a renewal keeps the key only until the next one, so a failover that loses that one ends a confirmed grant',
     kind: 'lock',
     topology: 'replicas',
-    acks: REPLICAS,
+    acks: REPLICA_COUNT,
     // This lease is long enough that every holder renews while the replicas are cut off, and still considers
     // the lock held well after the failover.
     watchdogMs: 4_000,
@@ -55,7 +55,7 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
     description: 'grants wait for one replica, whatever `acks` requires',
     kind: 'lock',
     topology: 'sentinel',
-    acks: REPLICAS,
+    acks: REPLICA_COUNT,
     edits: [
       {
         file: 'stores/redis/replication.ts',
@@ -97,7 +97,7 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [REPLICAS_FAULTS.fullSync],
-    profile: MIXED,
+    profile: MIXED_PROFILE,
     detectedBy: ['regrant'],
   },
   {
@@ -135,7 +135,7 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
       },
     ],
     faults: [MASTERS_FAULTS.stopTwo],
-    profile: MIXED,
+    profile: MIXED_PROFILE,
     detectedBy: ['overlap'],
   },
 ]

@@ -8,7 +8,7 @@ import type { Entry } from '../history/events.js'
 import { measureRegrants } from '../checks/liveness.js'
 import { measures, lossSignalTimes, totals, type Measures } from './measures.js'
 import { overlapsOf } from '../checks/overlaps.js'
-import { overlapCounts } from './report-page.js'
+import { formatOverlapCounts } from './report-page.js'
 import type { History } from '../history/history.js'
 
 const MAX_SHOWN_FINDINGS = 3
@@ -93,7 +93,7 @@ export function printTotals(history: History): void {
 
 /** Prints the overlap counts, and each cause of data loss that occurred with its remedy. */
 export function printCauses(history: History): void {
-  console.log(`overlaps: ${overlapCounts(overlapsOf(history))}`)
+  console.log(`overlaps: ${formatOverlapCounts(overlapsOf(history))}`)
   for (const { why, overlaps, ms: length } of summariseCauses(history)) {
     const { description, remedy } = CAUSES[why]
     console.log(`expected  ${description}: ${String(overlaps)} overlaps, ${formatMs(length)} in all`)

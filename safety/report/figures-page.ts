@@ -3,7 +3,7 @@ import { titleOf } from '../runner/deployments.js'
 import { handOverTimes } from '../workloads/hand-overs.js'
 import { measuresByFaultAndLock, faultOf, lossSignalTimes, totals, type Measures } from './measures.js'
 import { overlapsOf } from '../checks/overlaps.js'
-import { formatNumber, formatMs, table, type DeploymentResult } from './report-page.js'
+import { formatNumber, formatMs, renderTable, type DeploymentResult } from './report-page.js'
 
 const COLUMN_LEGEND = `- **sections**: critical sections that began between this fault and the next.
 - **overlap**: unexplained time with two holders, or with too many permits in use.
@@ -36,7 +36,7 @@ function renderTotalsTable(results: readonly DeploymentResult[]): string {
     ...['deployment', 'sections', 'nested', 'faults', 'not granted', 'writes', 'late', 'refused by a fence'],
     ...['hand-over time, ms: p50, p99, max', 'loss signals, ms: p50, p99, max'],
   ]
-  return table(headings, results.map(renderTotalsRow))
+  return renderTable(headings, results.map(renderTotalsRow))
 }
 
 function renderTotalsRow(result: DeploymentResult): readonly string[] {

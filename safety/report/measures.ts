@@ -2,7 +2,7 @@
  * Computes a run's figures for each fault. A fault's period lasts from its start to the start of the next
  * fault.
  */
-import { cached } from '../history/cached.js'
+import { cachePerHistory } from '../history/cached.js'
 import { lostUpdates, countWrites } from '../checks/canary.js'
 import type { Finding } from '../checks/findings.js'
 import { percentile, type Span } from '../history/intervals.js'
@@ -70,7 +70,7 @@ export function measures(history: History): Measures[] {
 }
 
 /** Returns one row for each combination of fault and lock. */
-export const measuresByFaultAndLock = cached((history): readonly Measures[] => {
+export const measuresByFaultAndLock = cachePerHistory((history): readonly Measures[] => {
   const periods = periodsOf(history)
   const analysis = analyseHistory(history)
   return [...new Set(periods.map(({ fault }) => fault))].sort().flatMap((fault) => {

@@ -26,13 +26,13 @@ export interface ReportInputs {
     readonly detected: boolean
   }[]
   /** The deployments that crashed, were cut short or had not finished when the page was written. */
-  readonly unfinished?: readonly Unfinished[] | undefined
+  readonly unfinished?: readonly UnfinishedDeployment[] | undefined
   /** The previous contents of the report file. */
   readonly before?: string | undefined
 }
 
 /** A deployment whose test crashed, was interrupted or is still running. */
-export interface Unfinished extends Deployment {
+export interface UnfinishedDeployment extends Deployment {
   /** A short description of why the deployment did not finish. */
   readonly reason: string
 }
@@ -67,7 +67,7 @@ export function renderReport(results: readonly DeploymentResult[], inputs: Repor
     '# Safety report',
     INTRODUCTION,
     `\`${inputs.command}\` wrote this page on ${inputs.date}, with ${new Intl.ListFormat('en-GB').format([...servers, `Node ${process.versions.node}`])}.`,
-    `**Overlaps: ${overlapCounts(results.flatMap(({ history }) => overlapsOf(history)))}.** ${OVERLAP_DEFINITION}`,
+    `**Overlaps: ${formatOverlapCounts(results.flatMap(({ history }) => overlapsOf(history)))}.** ${OVERLAP_DEFINITION}`,
     renderUnfinished(inputs),
     renderChecks(results, inputs),
     '## Results by fault',
@@ -150,7 +150,7 @@ function renderFaultMatrix(results: readonly DeploymentResult[]): string {
   const columns = [...resultsByColumn.values()].map(renderColumnCells)
   const faults = [...new Set(columns.flatMap((cells) => [...cells.keys()]))].sort()
   const rows = faults.map((fault) => [fault, ...columns.map((cells) => cells.get(fault) ?? '')])
-  return table(['fault', ...resultsByColumn.keys()], rows)
+  return renderTable(['fault', ...resultsByColumn.keys()], rows)
 }
 
 /** Returns the cell texts of one table column, keyed by fault name. */
@@ -205,7 +205,7 @@ function renderCauses(results: readonly DeploymentResult[]): string {
  * Formats the number and total duration of mutual-exclusion violations (overlaps). Violations caused by an
  * injected fault are counted separately from unexplained ones.
  */
-export function overlapCounts(overlaps: readonly Overlap[]): string {
+export function formatOverlapCounts(overlaps: readonly Overlap[]): string {
   const formatSubset = (subset: readonly Overlap[], label: string): string =>
     `${String(subset.length)} ${label}${subset.length === 0 ? '' : ` (${formatMs(totalMs(subset))} in all)`}`
   const unexplained = overlaps.filter(({ cause }) => cause === undefined)
@@ -244,7 +244,7 @@ function pluralise(count: number, noun: string): string {
 }
 
 /** Renders a Markdown table whose first column is left-aligned and whose other columns are right-aligned. */
-export function table(headings: readonly string[], rows: readonly (readonly string[])[]): string {
+export function renderTable(headings: readonly string[], rows: readonly (readonly string[])[]): string {
   const separatorRow = headings.map((_, column) => (column === 0 ? '---' : '--:'))
   return [headings, separatorRow, ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n')
 }

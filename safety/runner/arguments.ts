@@ -2,7 +2,7 @@
 import { parseArgs } from 'node:util'
 import { MUTANTS } from '../mutants/mutants.js'
 import { ACKS, type Acks } from './deployments.js'
-import { CLIENTS, OWN_CLIENT, SQL_CLIENTS, type ClientName } from '../worker/protocol.js'
+import { CLIENTS, BUILT_IN_ZOOKEEPER_CLIENT, SQL_CLIENTS, type ClientName } from '../worker/protocol.js'
 import { TOPOLOGIES, type TopologyName } from '../topologies/topology.js'
 import { LOCK_KINDS, type LockKind } from '../workloads/lock-specs.js'
 
@@ -37,7 +37,7 @@ const SHORT_TOPOLOGIES: readonly TopologyName[] = ['single', 'replicas']
 const DEFAULT_ACKS: readonly Acks[] = ['all', 'any']
 const SHORT_ACKS: readonly Acks[] = ['any']
 const SHORT_SEED = 'holdfast'
-const ALL_CLIENTS = [...CLIENTS, ...SQL_CLIENTS, OWN_CLIENT] as const
+const ALL_CLIENTS = [...CLIENTS, ...SQL_CLIENTS, BUILT_IN_ZOOKEEPER_CLIENT] as const
 
 export const HELP = `usage: npm run test:safety -- [options]
 

@@ -1,6 +1,6 @@
 /** A deployment is a topology plus, if it has Redis replicas, the `acks` setting that its workers use. */
 import type { Replication } from '../worker/protocol.js'
-import { REPLICAS, type TopologyName } from '../topologies/topology.js'
+import { REPLICA_COUNT, type TopologyName } from '../topologies/topology.js'
 
 /**
  * How many replicas must acknowledge a grant. With `any`, workers leave the `replication` option at its
@@ -9,7 +9,7 @@ import { REPLICAS, type TopologyName } from '../topologies/topology.js'
 export type Acks = 'all' | 'any' | number
 
 /** The values that `--acks` accepts. */
-export const ACKS = ['all', 'any', REPLICAS] as const
+export const ACKS = ['all', 'any', REPLICA_COUNT] as const
 
 /** A topology and its `acks` setting. `acks` is undefined for topologies without Redis replicas. */
 export interface Deployment {

@@ -9,9 +9,9 @@ import { SENTINEL_FAULTS } from '../faults/sentinel.js'
 import { SINGLE_FAULTS } from '../faults/single.js'
 import { STANDBY_FAULTS } from '../faults/standby.js'
 import { ZOOKEEPER_FAULTS } from '../faults/zookeeper.js'
-import { CLIENTS, OWN_CLIENT, type ClientName, type Replication } from '../worker/protocol.js'
+import { CLIENTS, BUILT_IN_ZOOKEEPER_CLIENT, type ClientName, type Replication } from '../worker/protocol.js'
 import type { Fault } from '../faults/fault.js'
-import { REPLICAS, type DatabaseName, type TopologyName, type RecordEvent } from './topology.js'
+import { REPLICA_COUNT, type DatabaseName, type TopologyName, type RecordEvent } from './topology.js'
 import { ClusterTopology } from './cluster.js'
 import { DatabaseTopology } from './database.js'
 import { MastersTopology } from './masters.js'
@@ -173,7 +173,7 @@ export const TOPOLOGY_PLANS: Readonly<Record<TopologyName, TopologyPlan>> = {
   replicas: {
     description: 'a primary and two replicas; workers follow promotions',
     open: (replication) => ReplicasTopology.open(replication),
-    replicas: REPLICAS,
+    replicas: REPLICA_COUNT,
     own: REPLICAS_FAULTS,
     shared: { ...WORKER_FAULTS, ...REDIS_NETWORK_FAULTS, ...DATA_LOSS_FAULTS, ...COMMAND_FAULTS },
     clients: CLIENTS,
@@ -184,7 +184,7 @@ export const TOPOLOGY_PLANS: Readonly<Record<TopologyName, TopologyPlan>> = {
     description:
       'three Sentinels, a primary and two replicas with `min-replicas-to-write 1` and `min-replicas-max-lag 2`',
     open: (replication, record) => SentinelTopology.open(replication, record),
-    replicas: REPLICAS,
+    replicas: REPLICA_COUNT,
     own: SENTINEL_FAULTS,
     shared: { ...WORKER_FAULTS, ...REDIS_NETWORK_FAULTS, ...DATA_LOSS_FAULTS, ...SENTINEL_COMMAND_FAULTS },
     clients: CLIENTS_WITH_ADDRESS_MAP,
@@ -232,7 +232,7 @@ export const TOPOLOGY_PLANS: Readonly<Record<TopologyName, TopologyPlan>> = {
     own: ZOOKEEPER_FAULTS,
     shared: { ...WORKER_FAULTS, ...NETWORK_FAULTS, force: COMMAND_FAULTS.force },
     short: SHORT_RUN_ZOOKEEPER_FAULTS,
-    clients: [OWN_CLIENT],
+    clients: [BUILT_IN_ZOOKEEPER_CLIENT],
     tuning: ZOOKEEPER_TUNING,
     excludedKinds: ['mutex', 'spin', 'red'],
     bare: false,

@@ -21,7 +21,7 @@ export const TOPOLOGIES = [
 ] as const
 
 /** The number of replicas in the `replicas` and `sentinel` topologies. */
-export const REPLICAS = 2
+export const REPLICA_COUNT = 2
 
 export type TopologyName = (typeof TOPOLOGIES)[number]
 
@@ -109,7 +109,7 @@ export function proxyAddressMap(targets: readonly number[], ports: readonly numb
 /** Whether a grant needs an acknowledgement from every replica, connected or not. */
 export function requiresAllReplicas(replication: Replication | undefined): boolean {
   const acks = replication?.acks
-  return typeof acks === 'number' && acks >= REPLICAS
+  return typeof acks === 'number' && acks >= REPLICA_COUNT
 }
 
 /** Records a coordinator event in the history at time `t`, which defaults to now. */

@@ -187,7 +187,7 @@ function exclusiveMemberMode(holdfast: Holdfast, member: LockSpec): Omit<AccessM
 }
 
 /** Returns the member leases of a multi-lock's lease, or an empty list for any other lease. */
-export function membersIn(lease: Lease): readonly Lease[] {
+export function memberLeasesOf(lease: Lease): readonly Lease[] {
   return isMultiLease(lease) ? lease.leases : []
 }
 
@@ -196,7 +196,7 @@ function isMultiLease(lease: Lease): lease is MultiLease {
 }
 
 /** Returns the permit IDs, or undefined if the lease is not from a semaphore. */
-export function idsOf(lease: Lease): readonly string[] | undefined {
+export function permitIdsOf(lease: Lease): readonly string[] | undefined {
   return isPermitLease(lease) ? lease.ids : undefined
 }
 

@@ -16,7 +16,7 @@ import { Journal, now } from '../history/journal.js'
 import { openInstances } from './instances.js'
 import { LATCH_PREFIX, latchRound } from '../workloads/latches.js'
 import type { WorkerCommand, WorkerMessage, WorkerConfig } from './protocol.js'
-import { briefPlan, drawPlan } from './plan.js'
+import { shortHoldPlan, randomPlan } from './plan.js'
 import { Random } from '../random.js'
 import { ResourceStore } from './resource-store.js'
 import { starvationBoundedLocks, withMembers, type LockSpec } from '../workloads/lock-specs.js'
@@ -78,7 +78,7 @@ async function runCaller(caller: CallerContext, modes: readonly AccessMode[]): P
     // Pause while `competeAtFullSpeed()` runs on this lock. The starvation check needs many grants, and this
     // caller's long critical sections would reduce their number.
     await competeLoopsByLock.get(mode.name)
-    await runOperation(caller, mode, drawPlan(random, mode, config.profile, config.watchdogMs))
+    await runOperation(caller, mode, randomPlan(random, mode, config.profile, config.watchdogMs))
   }
 }
 
@@ -92,7 +92,7 @@ async function competeAtFullSpeed(
 ): Promise<void> {
   const mode = accessModesOf(holdfast, spec, others).at(large ? -1 : 0)
   for (const endAt = now() + ms; mode !== undefined && now() < endAt;)
-    await runOperation(caller, mode, briefPlan('acquire', Math.ceil(endAt - now()), COMPETING_HOLD_MS))
+    await runOperation(caller, mode, shortHoldPlan('acquire', Math.ceil(endAt - now()), COMPETING_HOLD_MS))
 }
 
 /** Runs latch rounds until the worker is told to finish. */
@@ -139,7 +139,7 @@ async function runFinalRound(
     const modes = accessModesOf(holdfast, spec, otherInstances)
     const mode = modes.find(({ exclusive }) => exclusive) ?? modes[0]
     if (mode !== undefined)
-      await runOperation(caller, mode, { ...briefPlan('acquire', FINAL_WAIT_MS, 0), final: true })
+      await runOperation(caller, mode, { ...shortHoldPlan('acquire', FINAL_WAIT_MS, 0), final: true })
   }
 }
 

@@ -3,11 +3,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { AcquireOptions, GuardedValue, Lease } from '../../src/index.js'
 import type { CallEvent } from '../history/events.js'
 import { now } from '../history/journal.js'
-import { briefPlan, type Plan } from './plan.js'
+import { shortHoldPlan, type Plan } from './plan.js'
 import type { Random } from '../random.js'
 import type { ResourceStore } from './resource-store.js'
-import { codeOf, tokenOf, ResourceAccess } from './resource-access.js'
-import { idsOf, membersIn, type AccessMode } from './access-modes.js'
+import { errorCodeOf, tokenOf, ResourceAccess } from './resource-access.js'
+import { permitIdsOf, memberLeasesOf, type AccessMode } from './access-modes.js'
 
 /** The dependencies that all callers of a worker share. */
 export interface CallerContext {
@@ -215,7 +215,7 @@ class Operation {
 
   #recordSectionStart(lease: Lease): void {
     const { call, mode, plan, enclosing } = this.#options
-    const members = membersIn(lease).map((member, i) => ({
+    const members = memberLeasesOf(lease).map((member, i) => ({
       call: `${call}/${String(i + 1)}`,
       name: member.lock,
       lease: member,
@@ -243,7 +243,7 @@ class Operation {
     const { owner, remaining } = lease
     this.#caller.record(
       call,
-      { is: 'granted', owner, until: at + remaining, ttlMs, token: tokenOf(lease), ids: idsOf(lease) },
+      { is: 'granted', owner, until: at + remaining, ttlMs, token: tokenOf(lease), ids: permitIdsOf(lease) },
       at,
     )
   }
@@ -277,7 +277,7 @@ class Operation {
     if (plan.extendMs !== undefined) await this.#extend(lease, plan.extendMs)
     for (let nestedIndex = 0; nestedIndex < plan.nested; nestedIndex++) {
       const { mode: nestedMode, waitMs } = this.#caller.random.pick(mode.inner)
-      const nestedPlan = briefPlan(
+      const nestedPlan = shortHoldPlan(
         isInUsingCallback ? 'using' : 'acquire',
         waitMs,
         this.#caller.random.between(0, 30),
@@ -330,7 +330,7 @@ class Operation {
 }
 
 function errorName(error: unknown): string {
-  return codeOf(error) ?? (error instanceof Error ? error.name : String(error))
+  return errorCodeOf(error) ?? (error instanceof Error ? error.name : String(error))
 }
 
 function abortReasonOf({ reason }: AbortSignal): string {

@@ -26,7 +26,7 @@ export interface Plan {
 /** The longest lease time that a worker may request for a lock. */
 export const LONGEST_TTL_MS = 5_000
 
-export function drawPlan(
+export function randomPlan(
   random: Random,
   mode: AccessMode,
   profile: WorkloadProfile,
@@ -71,7 +71,7 @@ function singleAttemptPlan(random: Random): Plan {
 }
 
 /** Returns a plan for a short hold with default options, as used by nested calls and the final round. */
-export function briefPlan(how: Plan['how'], waitMs: number | undefined, holdMs: number): Plan {
+export function shortHoldPlan(how: Plan['how'], waitMs: number | undefined, holdMs: number): Plan {
   return {
     ...{ how, waitMs, holdMs, nested: 0 },
     abortMs: undefined,

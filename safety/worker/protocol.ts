@@ -7,9 +7,10 @@ export const CLIENTS = ['ioredis', 'node-redis', 'valkey-glide'] as const
 export const SQL_CLIENTS = ['pg', 'postgres.js', 'mysql2'] as const
 
 /** The client name that selects Holdfast's built-in ZooKeeper client. */
-export const OWN_CLIENT = 'own'
+export const BUILT_IN_ZOOKEEPER_CLIENT = 'own'
 
-export type ClientName = (typeof CLIENTS)[number] | (typeof SQL_CLIENTS)[number] | typeof OWN_CLIENT
+export type ClientName =
+  (typeof CLIENTS)[number] | (typeof SQL_CLIENTS)[number] | typeof BUILT_IN_ZOOKEEPER_CLIENT
 
 /** The default request timeout of valkey-glide. The other clients rely on Holdfast's `commandTimeout`. */
 export const GLIDE_TIMEOUT_MS = 250

@@ -77,7 +77,7 @@ export class ResourceAccess {
   }
 
   #recordIfStale(error: unknown): void {
-    if (codeOf(error) === 'HOLDFAST_STALE_TOKEN') this.#dependencies.record({ is: 'stale' })
+    if (errorCodeOf(error) === 'HOLDFAST_STALE_TOKEN') this.#dependencies.record({ is: 'stale' })
   }
 }
 
@@ -96,7 +96,7 @@ function isHeld(lease: Lease): boolean {
 }
 
 /** Returns an error's code. `instanceof` would not work, because a mutant is a separate copy of the library. */
-export function codeOf(error: unknown): string | undefined {
+export function errorCodeOf(error: unknown): string | undefined {
   if (typeof error !== 'object' || error === null || !('code' in error)) return undefined
   return typeof error.code === 'string' ? error.code : undefined
 }

@@ -32,7 +32,7 @@ const POLL_INTERVAL_MS = 20_000
 const MAX_HOLD_MS = 8
 const MAX_WAKEUP_DELAY_MS = 2_000
 /** The name of the fault that drops release notifications for good, so that waiters find out only by polling. */
-export const NOTIFICATIONS_LOST = 'notifications lost'
+export const LOST_NOTIFICATIONS_FAULT_NAME = 'notifications lost'
 /** Subscriptions are restored within this time after a fault. */
 const RECOVERY_MS = 2_000
 
@@ -111,7 +111,10 @@ async function waitForGrant(
 function unexplainedDelayMs(history: History, { process, releasedAt, grantedAt, t }: HandOver): number {
   const isNotificationLost = history
     .faultsOn(process)
-    .some(({ fault, from, to }) => fault === NOTIFICATIONS_LOST && from <= releasedAt && releasedAt <= to)
+    .some(
+      ({ fault, from, to }) =>
+        fault === LOST_NOTIFICATIONS_FAULT_NAME && from <= releasedAt && releasedAt <= to,
+    )
   if (isNotificationLost) return 0
   const span = { from: releasedAt, to: grantedAt ?? t }
   const disruptions = history.disruptions(process).map(({ from, to }) => ({ from, to: to + RECOVERY_MS }))

@@ -61,7 +61,7 @@ async function waitUntilOpen(
 }
 
 /** The latches that opened before their last count-down was sent. */
-export function earlyLatches(history: History): Overlap[] {
+export function latchesOpenedEarly(history: History): Overlap[] {
   return history.latches.flatMap(({ latch: key, from, lastAt, openedAt: at }) => {
     if (at === null || at >= lastAt) return []
     return [{ key, from: at, to: lastAt, calls: [], cause: lossesOf(history, key, { from, to: at }).at(-1) }]
@@ -70,7 +70,7 @@ export function earlyLatches(history: History): Overlap[] {
 
 /** Reports latches that opened early or never, unless their server had lost data by then. */
 export function checkLatches(history: History): Finding[] {
-  const earlyFindings = earlyLatches(history)
+  const earlyFindings = latchesOpenedEarly(history)
     .filter(({ cause }) => cause === undefined)
     .map(({ key, from, to }) => ({
       at: from,

@@ -138,7 +138,7 @@ async function countDownUntilOpen(
 }
 
 /** Returns the spans in which a shared semaphore had more permits in use than its limit. */
-export function sharedExcesses(history: History): (Overlap & { readonly out: number })[] {
+export function sharedSemaphoreExcesses(history: History): (Overlap & { readonly out: number })[] {
   return [...history.uses].flatMap(([key, uses]) => {
     const firstUsedAt = Math.min(...uses.map(({ invokedAt }) => invokedAt))
     const permitChanges = uses
@@ -179,7 +179,7 @@ function permitsInUse(history: History, semaphore: string, loss: Span): number {
 
 /** Reports each time that a shared semaphore exceeded its permit limit, unless data loss explains it. */
 export function checkSharedSemaphores(history: History): Finding[] {
-  return sharedExcesses(history)
+  return sharedSemaphoreExcesses(history)
     .filter(({ cause }) => cause === undefined)
     .map(({ key, from: at, out }) => {
       const message = `${String(out)} of ${String(TOTAL_PERMITS)} ${key} were in use at once`
@@ -192,7 +192,7 @@ export function checkSharedSemaphores(history: History): Finding[] {
  * starts when the waiter passed. It ends at the count-down that should have opened the latch, or at the last
  * count-down if too few were ever sent.
  */
-export function earlySharedLatches(history: History): (Overlap & { readonly counted: number })[] {
+export function sharedLatchesOpenedEarly(history: History): (Overlap & { readonly counted: number })[] {
   return history.opened.flatMap(({ latch: key, from, at }) => {
     const countDownTimes = history.counted.get(key) ?? []
     const sentCountDowns = countDownTimes.filter((sentAt) => sentAt <= at).length
@@ -213,7 +213,7 @@ export function earlySharedLatches(history: History): (Overlap & { readonly coun
 
 /** Reports shared latches that opened too early, unless data loss explains it. */
 export function checkSharedLatches(history: History): Finding[] {
-  return earlySharedLatches(history)
+  return sharedLatchesOpenedEarly(history)
     .filter(({ cause }) => cause === undefined)
     .map(({ key, from: at, counted }) => {
       const message = `${key} opened after ${String(counted)} of ${String(SHARED_LATCH_COUNT)} count-downs`

@@ -265,7 +265,7 @@ export interface SqlFacts {
  * The result of inspecting the ZooKeeper node under which locks are stored. If its children could not be
  * listed, the value gives the reason. Otherwise it lists the children that are inaccessible or are not locks.
  */
-export type EnsemblePath =
+export type RootNodeFacts =
   | 'missing'
   | 'unreadable'
   | 'too-large'
@@ -277,7 +277,7 @@ export type EnsemblePath =
     }
 
 /** Why the doctor could not acquire its test lock in ZooKeeper. */
-export interface TrialFailure {
+export interface TestLockFailure {
   readonly kind: 'acl' | 'quota' | 'other'
   /**
    * The parent node of the doctor's test lock: the configured root node, or its closest existing ancestor.
@@ -294,9 +294,9 @@ export interface EnsembleSession {
   readonly negotiatedTimeoutMs: number
   /** The number of voting servers in the ensemble. */
   readonly members: ProbeResult<number>
-  readonly path: ProbeResult<EnsemblePath>
+  readonly path: ProbeResult<RootNodeFacts>
   /** Why the doctor could not acquire its test lock, or undefined if it could. */
-  readonly trial: TrialFailure | undefined
+  readonly trial: TestLockFailure | undefined
 }
 
 /** The facts about one server of a ZooKeeper ensemble. */

@@ -1,7 +1,7 @@
 import { StaleTokenError } from '../errors.js'
 import { describeValue } from '../util/errors.js'
 import { rejectUnknownKeys } from '../options/option-checks.js'
-import { hasErrorCode, isInMysqlTransaction, singleValue, type SqlQuery } from '../util/sql-query.js'
+import { hasErrorCode, isInMysqlTransaction, extractSingleValue, type SqlQuery } from '../util/sql-query.js'
 import { checkResource, checkToken } from './token-floor.js'
 
 /** Options for {@link SqlGuard}. */
@@ -177,7 +177,7 @@ async function lockTable(query: SqlQuery, table: string): Promise<void> {
 
 /** Extracts the token from a one-row result. Drivers return a BIGINT as a number, a string or a bigint. */
 function parseHighestToken(result: unknown): number {
-  const value = singleValue(result, 'token')
+  const value = extractSingleValue(result, 'token')
   const highestToken = typeof value === 'string' || typeof value === 'bigint' ? Number(value) : value
   if (typeof highestToken === 'number' && Number.isSafeInteger(highestToken)) return highestToken
   const resultDescription = value === undefined ? 'no token' : `the token ${describeValue(value)}`

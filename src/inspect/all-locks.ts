@@ -4,7 +4,7 @@ import { ClosedError, UnavailableError } from '../errors.js'
 import { globEscape, globLiteral, findGlobMistake } from '../util/glob.js'
 import type { Identity } from '../identity.js'
 import { MAX_LIST_ENTRIES, type PresenceRecord } from '../lease/targets/presence-record.js'
-import { toEngineError, isRefusal, toUnavailableError } from '../lease/commands/failures.js'
+import { toEngineError, isPermanentFailure, toUnavailableError } from '../lease/commands/failures.js'
 import { LOCK_TYPES } from '../lease/targets/lock-type-table.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { describeValue } from '../util/errors.js'
@@ -129,7 +129,7 @@ async function inspectLock(
 }
 
 function isForbidden(error: unknown): boolean {
-  return error instanceof UnavailableError && isRefusal(error)
+  return error instanceof UnavailableError && isPermanentFailure(error)
 }
 
 /**

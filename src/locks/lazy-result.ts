@@ -3,7 +3,7 @@
  * such a value would run only after the lock has been released.
  */
 import { warn } from '../diagnostics.js'
-import { captureAwaitingSite, SITE_NOT_CAPTURED } from '../lease/commands/call-sites.js'
+import { captureAwaitingCallSite, SITE_NOT_CAPTURED } from '../lease/commands/call-sites.js'
 
 /** The lock, callback and call site that produced a result. */
 export interface ResultOrigin {
@@ -56,7 +56,7 @@ export function checkLazyResult(
       ? `${singleLineSource.slice(0, MAX_QUOTED_LENGTH)}…`
       : singleLineSource)
   if (lazyResults === 'error') throw new TypeError(message)
-  const callSite = String(site ?? captureAwaitingSite())
+  const callSite = String(site ?? captureAwaitingCallSite())
   // Under load, Holdfast does not record every call site. If the site is unknown, warn only once for this
   // source text. A later call with a recorded site produces a warning that includes the location.
   if (reportedCallbacks.has(callSite === SITE_NOT_CAPTURED ? sourceCode : `${callSite} ${sourceCode}`)) return

@@ -4,7 +4,7 @@ import { fetchHighestToken } from '../lease/acquire/holders.js'
 import { Interrupt } from '../lease/commands/interrupt.js'
 import { RetryDelays } from '../lease/commands/retry.js'
 import { sleep } from '../lease/commands/sleep.js'
-import { isRefusal } from '../lease/commands/failures.js'
+import { isPermanentFailure } from '../lease/commands/failures.js'
 import { typeOf, type Target } from '../lease/targets/target.js'
 import { WakeupSubscription } from '../lease/waiting/wakeup-subscription.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
@@ -155,7 +155,7 @@ class LeaderObserver {
     try {
       return await fetchCurrentLeader(this.#runtime, this.#target)
     } catch (error) {
-      if (error instanceof UnavailableError && !isRefusal(error)) return 'unknown'
+      if (error instanceof UnavailableError && !isPermanentFailure(error)) return 'unknown'
       throw error
     }
   }

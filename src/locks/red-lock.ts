@@ -6,8 +6,8 @@ import { forceRelease, inspectHolders, type Holders } from '../lease/acquire/hol
 import type { GroupMember } from '../lease/groups/member.js'
 import {
   acquireQuorum,
-  findReenterableVote,
-  findBlockingVote,
+  findReenterableMemberLease,
+  findBlockingMemberLease,
 } from '../lease/groups/quorum/quorum-acquire.js'
 import type { HeldQuorumLease } from '../lease/groups/quorum/quorum-lease.js'
 import { createQuorumError, type QuorumLockConfig, type QuorumMember } from '../lease/groups/quorum/quorum.js'
@@ -82,8 +82,8 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
       reentrant: true,
       quorumKey: key,
       batchable: false,
-      wouldReenter: () => findReenterableVote(config) !== undefined,
-      blockingLease: () => findBlockingVote(config),
+      wouldReenter: () => findReenterableMemberLease(config) !== undefined,
+      blockingLease: () => findBlockingMemberLease(config),
       findOwnLease: (lease) =>
         members.some(({ runtime, target }) => findMemberLease(lease, runtime, target) !== undefined)
           ? lease

@@ -1,5 +1,5 @@
 import { WaitTimeoutError } from '../errors.js'
-import { publishGranted, publishTimeout, reportIfUnannounced } from '../lease/commands/call-events.js'
+import { publishGranted, publishTimeout, reportIfPublishRefused } from '../lease/commands/call-events.js'
 import { checkCallMayStart, runCall } from '../lease/commands/run-call.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { checkInteger } from '../options/option-checks.js'
@@ -196,7 +196,7 @@ export class CountDownLatchImpl implements CountDownLatch {
   }
 
   #reportIfPublishFailed(outcome: string): void {
-    reportIfUnannounced(this.name, 'the count', outcome)
+    reportIfPublishRefused(this.name, 'the count', outcome)
   }
 }
 

@@ -1,5 +1,5 @@
 import { uptime } from 'node:os'
-import { afterTurns } from './defer.js'
+import { afterEventLoopTurns } from './defer.js'
 
 /** A pending timer. */
 export interface Timer {
@@ -50,7 +50,7 @@ function timersAreFake(): boolean {
  * runner discards all fake timers when it restores the real ones. Conversely, a real timer does not advance
  * with the fake clock that a test installs later.
  */
-export function isReusable(timer: Timer): boolean {
+export function canTimerStillFire(timer: Timer): boolean {
   return !(timer instanceof SystemTimer) || (timer.clear === clearTimeout && !timersAreFake())
 }
 
@@ -231,5 +231,5 @@ function checkTimeStep(ms: number): void {
 
 /** Waits for two event-loop turns, which lets promise chains of any length settle. */
 function settlePromises(): Promise<void> {
-  return afterTurns(2)
+  return afterEventLoopTurns(2)
 }

@@ -15,7 +15,7 @@ export function defer(callback: () => void): void {
  * Resolves after `count` event-loop iterations. It uses `scheduler.yield` because fake timers in tests
  * replace `setImmediate`.
  */
-export async function afterTurns(count: number): Promise<void> {
+export async function afterEventLoopTurns(count: number): Promise<void> {
   for (let turn = 0; turn < count; turn++) await scheduler.yield()
 }
 

@@ -1,5 +1,5 @@
 import { AsyncResource } from 'node:async_hooks'
-import { isReusable, type Clock, type Timer } from './clock.js'
+import { canTimerStillFire, type Clock, type Timer } from './clock.js'
 
 /**
  * Runs a periodic check for as long as there is something to monitor. It uses one timer while active and none
@@ -27,7 +27,7 @@ export class PeriodicCheck {
 
   /** Starts the periodic check, unless it is already running. */
   start(): void {
-    if (this.#closed || (this.#timer !== undefined && isReusable(this.#timer))) return
+    if (this.#closed || (this.#timer !== undefined && canTimerStillFire(this.#timer))) return
     const nowMs = this.#clock.now()
     // When an existing timer is replaced, keep its due time. Otherwise frequent calls to `start()` could
     // postpone the check indefinitely.

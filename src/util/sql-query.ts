@@ -27,7 +27,7 @@ const TRANSACTION_IN_PROGRESS_CODE = '1568'
  * may be an array, text may arrive as bytes, and the rows may be paired with metadata.
  * @throws TypeError if the result has no list of rows
  */
-export function singleValue(result: unknown, column: string): unknown {
+export function extractSingleValue(result: unknown, column: string): unknown {
   let value: unknown = Array.isArray(result) ? result : fieldOf(result, 'rows')
   if (!Array.isArray(value))
     throw new TypeError(`The query must return the rows, or { rows }, but returned ${describeValue(result)}`)
@@ -49,7 +49,7 @@ export function singleValue(result: unknown, column: string): unknown {
 export async function isInMysqlTransaction(query: SqlQuery): Promise<boolean> {
   // Only MariaDB has `@@in_transaction`, and only MariaDB executes the `/*M!` comment in this statement.
   const stateResult = await query("SELECT concat('open' /*M! , @@in_transaction */) AS state", [])
-  if (singleValue(stateResult, 'state') === 'open1') return true
+  if (extractSingleValue(stateResult, 'state') === 'open1') return true
   return (await canReleaseSavepoint(query)) || rejectsSetTransaction(query)
 }
 

@@ -115,7 +115,7 @@ interface CallbackContext {
 }
 
 /** Implements {@link Watch}: runs a `KeyObserver` and delivers its changes to callbacks and iterators. */
-export class DataWatch implements Watch {
+export class WatchImpl implements Watch {
   readonly ready: Promise<void>
   readonly #runtime: LockRuntime
   readonly #request: WatchRequest

@@ -1,5 +1,5 @@
 /** Checks the existence, permissions and children of the locks' parent node. */
-import type { ProbeResult, EnsemblePath, TrialFailure } from '../../engine/facts.js'
+import type { ProbeResult, RootNodeFacts, TestLockFailure } from '../../engine/facts.js'
 import type { FindingFactory, Finding } from '../finding.js'
 
 const MAX_LISTED_NAMES = 5
@@ -8,7 +8,7 @@ const MAX_NAME_LENGTH = 60
 /** Checks that the lock path exists, can be listed, and contains only locks that this user can access. */
 export function checkPath(
   path: string,
-  pathProbe: ProbeResult<EnsemblePath>,
+  pathProbe: ProbeResult<RootNodeFacts>,
   finding: FindingFactory,
 ): readonly Finding[] {
   if ('why' in pathProbe)
@@ -32,7 +32,10 @@ export function checkPath(
 /**
  * Creates the error finding for when the doctor tried to create a test lock, and ZooKeeper refused or failed.
  */
-export function trialFailureFinding({ kind, parent, why }: TrialFailure, finding: FindingFactory): Finding {
+export function trialFailureFinding(
+  { kind, parent, why }: TestLockFailure,
+  finding: FindingFactory,
+): Finding {
   if (kind === 'acl') return missingPermissionFinding(parent, 'CREATE', finding)
   if (kind === 'quota')
     return finding('error', 'path-quota', {

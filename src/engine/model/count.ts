@@ -63,7 +63,7 @@ export function withRecord(
  * Returns the amount that a request added to the counter, given the result in its idempotency record. Returns
  * undefined if the result is a keyword such as `ended`.
  */
-export function amountOf(result: string | undefined): number | undefined {
+export function parseRecordedAmount(result: string | undefined): number | undefined {
   return result !== undefined && /^-?\d+$/.test(result) ? Number(result) : undefined
 }
 

@@ -20,8 +20,8 @@ import type {
   FairAcquireReply,
   FairSkip,
   FairSkipReply,
-  ForceRequest,
-  ForceReply,
+  ForceReleaseRequest,
+  ForceReleaseReply,
   ReleaseRequest,
   ReleaseReply,
 } from '../operations.js'
@@ -118,9 +118,9 @@ export function release(
 /** Force-releases the lock from the given owners, and wakes the head of the queue. */
 export function force(
   storedState: KeyState,
-  operation: ForceRequest<string>,
+  operation: ForceReleaseRequest<string>,
   clocks: FairClocks,
-): Transition<ForceReply> {
+): Transition<ForceReleaseReply> {
   const transition = lock.force(storedState, operation, clocks.nowMs)
   return transition.wake !== false ? wakeHead(transition, clocks) : transition
 }

@@ -14,8 +14,8 @@ import type {
   FencedRaise,
   FencedToken,
   FencedTokenReply,
-  PassRequest,
-  PassReply,
+  HandOffRequest,
+  HandOffReply,
 } from '../operations.js'
 import * as lock from './lock.js'
 import { withoutExpired, withoutWake, type KeyState, type Transition } from './state.js'
@@ -52,10 +52,10 @@ export function acquire(
 /** Hands the lock to the next owner with a new token. */
 export function pass(
   storedState: KeyState,
-  operation: PassRequest<string>,
+  operation: HandOffRequest<string>,
   nowMs: number,
 ): Transition<WithoutTokenKeyName<FencedPassReply>> {
-  return withToken<RefusalReply<PassReply>>(storedState, lock.pass(storedState, operation, nowMs), nowMs)
+  return withToken<RefusalReply<HandOffReply>>(storedState, lock.pass(storedState, operation, nowMs), nowMs)
 }
 
 /**

@@ -15,21 +15,21 @@
  */
 import type {
   AcquireReply,
-  ForceRequest,
-  ForceReply,
+  ForceReleaseRequest,
+  ForceReleaseReply,
   WrongTypeReply,
   InspectRequest,
   InspectReply,
-  LeaveRequest,
+  LowerHoldCountRequest,
   LeaveReply,
   LockAcquire,
-  PassRequest,
-  PassReply,
+  HandOffRequest,
+  HandOffReply,
   ReleaseRequest,
   ReleaseReply,
   RenewResult,
 } from '../operations.js'
-import { FREE_LOCK, isHeldBack, RESERVED } from './reservation.js'
+import { FREE_LOCK_AVAILABILITY, isBlockedByReservation, RESERVED } from './reservation.js'
 import {
   withoutExpired,
   withTombstone,
@@ -66,7 +66,7 @@ export function acquire(
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const [holder] = counts.keys()
   if (holder !== undefined) return withoutWake(state, { outcome: 'busy', ttlMs: ttlOf(state, nowMs), holder })
-  if (isHeldBack(state, operation, FREE_LOCK)) return withoutWake(state, RESERVED)
+  if (isBlockedByReservation(state, operation, FREE_LOCK_AVAILABILITY)) return withoutWake(state, RESERVED)
   const acquiredState = { ...withHoldCount(state, owner, 1), expiresAtMs: nowMs + leaseMs }
   return { state: acquiredState, reply: { outcome: 'granted' }, wake: false }
 }
@@ -74,9 +74,9 @@ export function acquire(
 /** Hands the lock from its holder to the next owner. A duplicate of a completed hand-off is granted again. */
 export function pass(
   storedState: KeyState,
-  operation: PassRequest<string>,
+  operation: HandOffRequest<string>,
   nowMs: number,
-): Transition<PassReply> {
+): Transition<HandOffReply> {
   const state = withoutExpired(storedState, nowMs)
   const { owner, nextOwner, leaseMs } = operation
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
@@ -84,7 +84,7 @@ export function pass(
   if (counts.has(nextOwner)) return withoutWake(withMinTtl(state, leaseMs, nowMs), { outcome: 'granted' })
   if (state.tombstones.has(nextOwner)) return withoutWake(state, { outcome: 'dead' })
   if (!counts.has(owner)) return withoutWake(state, notHeldReply(state))
-  if (isHeldBack(state, operation, FREE_LOCK)) return withoutWake(state, RESERVED)
+  if (isBlockedByReservation(state, operation, FREE_LOCK_AVAILABILITY)) return withoutWake(state, RESERVED)
   const handedOffState = {
     ...withHoldCount(withoutOwners(state, [owner]), nextOwner, 1),
     expiresAtMs: nowMs + leaseMs,
@@ -95,7 +95,7 @@ export function pass(
 /** Lowers the owner's hold count without changing the TTL. */
 export function leave(
   storedState: KeyState,
-  operation: LeaveRequest<string>,
+  operation: LowerHoldCountRequest<string>,
   nowMs: number,
 ): Transition<LeaveReply> {
   const state = withoutExpired(storedState, nowMs)
@@ -166,9 +166,9 @@ export function inspect(
 /** Force-releases the lock if one of the given owners holds it. */
 export function force(
   storedState: KeyState,
-  operation: ForceRequest<string>,
+  operation: ForceReleaseRequest<string>,
   nowMs: number,
-): Transition<ForceReply> {
+): Transition<ForceReleaseReply> {
   const state = withoutExpired(storedState, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const counts = countsOf(state)

@@ -9,8 +9,8 @@
  */
 import type {
   AcquireReply,
-  ForceRequest,
-  ForceReply,
+  ForceReleaseRequest,
+  ForceReleaseReply,
   WrongTypeReply,
   InspectRequest,
   InspectReply,
@@ -19,7 +19,7 @@ import type {
   ReleaseReply,
   RenewResult,
 } from '../operations.js'
-import { FREE_LOCK, isHeldBack, RESERVED } from './reservation.js'
+import { FREE_LOCK_AVAILABILITY, isBlockedByReservation, RESERVED } from './reservation.js'
 import {
   withoutExpired,
   withTombstone,
@@ -47,7 +47,7 @@ export function acquire(
   if (holder === owner) return withoutWake(withMinTtl(state, leaseMs, nowMs), { outcome: 'granted' })
   if (state.tombstones.has(owner)) return withoutWake(state, { outcome: 'dead' })
   if (holder !== undefined) return withoutWake(state, { outcome: 'busy', ttlMs: ttlOf(state, nowMs), holder })
-  if (isHeldBack(state, operation, FREE_LOCK)) return withoutWake(state, RESERVED)
+  if (isBlockedByReservation(state, operation, FREE_LOCK_AVAILABILITY)) return withoutWake(state, RESERVED)
   return withoutWake(
     { ...state, value: { kind: 'mutex', owner }, expiresAtMs: nowMs + leaseMs },
     { outcome: 'granted' },
@@ -110,9 +110,9 @@ export function inspect(
 /** Force-releases the mutex if one of the given owners holds it. */
 export function force(
   storedState: KeyState,
-  operation: ForceRequest<string>,
+  operation: ForceReleaseRequest<string>,
   nowMs: number,
-): Transition<ForceReply> {
+): Transition<ForceReleaseReply> {
   const state = withoutExpired(storedState, nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const holder = ownerOf(state)

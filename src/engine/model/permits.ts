@@ -38,7 +38,7 @@ import {
   recordedResult,
   type RecordedRequest,
 } from './count.js'
-import { isHeldBack, RESERVED } from './reservation.js'
+import { isBlockedByReservation, RESERVED } from './reservation.js'
 import {
   withoutExpired,
   withTombstone,
@@ -109,7 +109,10 @@ export function acquire(
     reclaimableIds.size > 0 || initialisedState !== state ? availableCountOf(reclaimedState) : 0
   const wake = availableCountToPublish > 0 && createWakeMessage(availableCountToPublish)
   const spare = availableCountOf(reclaimedState) - ids.length
-  if (spare >= 0 && isHeldBack(state, operation, { spare, idle: permitsOf(reclaimedState).size === 0 }))
+  if (
+    spare >= 0 &&
+    isBlockedByReservation(state, operation, { spare, idle: permitsOf(reclaimedState).size === 0 })
+  )
     return { state: reclaimedState, reply: RESERVED, wake }
   return { ...grantIfAvailable(reclaimedState, newExpiries, clocks), wake }
 }

@@ -16,12 +16,12 @@
  */
 import type {
   AcquireReply,
-  ForceRequest,
-  ForceReply,
+  ForceReleaseRequest,
+  ForceReleaseReply,
   WrongTypeReply,
   InspectRequest,
   InspectReply,
-  LeaveRequest,
+  LowerHoldCountRequest,
   LeaveReply,
   ReadAcquire,
   ReleaseRequest,
@@ -29,7 +29,7 @@ import type {
   RenewResult,
   WriteAcquire,
 } from '../operations.js'
-import { FREE_LOCK, isHeldBack, RESERVED } from './reservation.js'
+import { FREE_LOCK_AVAILABILITY, isBlockedByReservation, RESERVED } from './reservation.js'
 import {
   withoutExpired,
   withTombstone,
@@ -95,7 +95,7 @@ export function readAcquire(
   // Check whether a waiter's reservation blocks this reader. `spare: 1` says that the lock would still have
   // room for other readers. The holder of the write lock may always read, so no reservation blocks it.
   const isNewReader = !isHeld && value?.mode !== 'write'
-  if (isNewReader && isHeldBack(state, operation, { spare: 1, idle: value === undefined }))
+  if (isNewReader && isBlockedByReservation(state, operation, { spare: 1, idle: value === undefined }))
     return withoutWake(state, RESERVED)
   return { state: withReadHold(state, operation, nowMs), reply: { outcome: 'granted' }, wake: false }
 }
@@ -103,7 +103,7 @@ export function readAcquire(
 /** Lowers a reader's hold count without changing the TTL of the hash. */
 export function readLeave(
   storedState: KeyState,
-  operation: LeaveRequest<string>,
+  operation: LowerHoldCountRequest<string>,
   nowMs: number,
 ): Transition<LeaveReply> {
   const state = withoutExpired(storedState, nowMs)
@@ -185,9 +185,9 @@ export function readInspect(
 /** Force-releases the given readers, if the lock is in read mode. */
 export function readForce(
   storedState: KeyState,
-  operation: ForceRequest<string>,
+  operation: ForceReleaseRequest<string>,
   nowMs: number,
-): Transition<ForceReply> {
+): Transition<ForceReleaseReply> {
   const state = withoutExpired(storedState, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const evictedFields = operation.owners.filter((owner) => countsOf(state).has(owner))
@@ -217,7 +217,7 @@ export function writeAcquire(
   if (state.tombstones.has(writer)) return withoutWake(state, { outcome: 'dead' })
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   if (value !== undefined) return withoutWake(state, busyReply(state, value, nowMs))
-  if (isHeldBack(state, operation, FREE_LOCK)) return withoutWake(state, RESERVED)
+  if (isBlockedByReservation(state, operation, FREE_LOCK_AVAILABILITY)) return withoutWake(state, RESERVED)
   const acquiredState = { ...state, value: writeLockValue(writer), expiresAtMs: nowMs + leaseMs }
   return { state: acquiredState, reply: { outcome: 'granted' }, wake: false }
 }
@@ -225,7 +225,7 @@ export function writeAcquire(
 /** Lowers the writer's hold count without changing the TTL. */
 export function writeLeave(
   storedState: KeyState,
-  operation: LeaveRequest<string>,
+  operation: LowerHoldCountRequest<string>,
   nowMs: number,
 ): Transition<LeaveReply> {
   const state = withoutExpired(storedState, nowMs)
@@ -301,9 +301,9 @@ export function writeInspect(
 /** Force-releases the given writer, if the lock is in write mode. The writer's own reads remain. */
 export function writeForce(
   storedState: KeyState,
-  operation: ForceRequest<string>,
+  operation: ForceReleaseRequest<string>,
   nowMs: number,
-): Transition<ForceReply> {
+): Transition<ForceReleaseReply> {
   const state = withoutExpired(storedState, nowMs)
   if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const fields = operation.owners.map((owner) =>

@@ -51,7 +51,7 @@ export interface Availability {
  * The availability of an exclusive lock that is free. It has no holder now, and granting it leaves nothing
  * for other callers.
  */
-export const FREE_LOCK: Availability = { spare: 0, idle: true }
+export const FREE_LOCK_AVAILABILITY: Availability = { spare: 0, idle: true }
 
 /**
  * Whether another waiter's reservation blocks a request that could otherwise be granted.
@@ -59,7 +59,7 @@ export const FREE_LOCK: Availability = { spare: 0, idle: true }
  * A caller that tries only once is never blocked while the lock has no holder. Without this exception, a
  * reservation left by a crashed waiter could make that caller skip its work although the lock is free.
  */
-export function isHeldBack(
+export function isBlockedByReservation(
   { reservation }: KeyState,
   { waitedMs }: Reservable,
   { spare, idle }: Availability,

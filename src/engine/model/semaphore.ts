@@ -28,7 +28,7 @@ import type {
 } from '../operations.js'
 import * as counts from './count.js'
 import {
-  amountOf,
+  parseRecordedAmount,
   countOf,
   withCounter,
   ALREADY_ENDED,
@@ -39,7 +39,7 @@ import {
   withRecord,
   recordedResult,
 } from './count.js'
-import { isHeldBack, RESERVED } from './reservation.js'
+import { isBlockedByReservation, RESERVED } from './reservation.js'
 import {
   withoutExpired,
   withoutValue,
@@ -61,7 +61,7 @@ export function acquire(
   const count = countOf(state)
   const result = recordedResult(state, operation)
   if (result !== undefined)
-    return amountOf(result) === undefined
+    return parseRecordedAmount(result) === undefined
       ? withoutWake(state, ALREADY_ENDED)
       : withoutWake(withRecord(state, operation, { result, nowMs }), { outcome: 'granted', left: count ?? 0 })
   if (count === undefined && initial < 0) return withoutWake(state, { outcome: 'uninitialised' })
@@ -77,7 +77,7 @@ export function acquire(
     }
   if (
     count !== undefined &&
-    isHeldBack(state, operation, { spare: remainingCount, idle: isIdle(state, count, initial) })
+    isBlockedByReservation(state, operation, { spare: remainingCount, idle: isIdle(state, count, initial) })
   )
     return withoutWake(state, RESERVED)
   const acquiredState = withRecord(withCounter(state, remainingCount), operation, {
@@ -113,7 +113,7 @@ export function end(
   const result = recordedResult(state, operation)
   if (result === 'ended') return withoutWake(state, { outcome: 'released' })
   if (result === 'gone') return withoutWake(state, { outcome: 'gone' })
-  const appliedAmount = result === undefined ? undefined : amountOf(result)
+  const appliedAmount = result === undefined ? undefined : parseRecordedAmount(result)
   const permitsToReturn = appliedAmount === undefined ? operation.permits : 0 - appliedAmount
   const endedState = withRecord(state, operation, { result: 'ended', nowMs })
   if (permitsToReturn === 0) return withoutWake(endedState, { outcome: 'marked' })
@@ -136,7 +136,10 @@ export function add(
   const result = recordedResult(state, operation)
   if (result === 'missing' || result === 'overflow') return withoutWake(state, { outcome: result })
   if (result !== undefined)
-    return withoutWake(state, amountOf(result) === undefined ? ALREADY_ENDED : { outcome: 'added' })
+    return withoutWake(
+      state,
+      parseRecordedAmount(result) === undefined ? ALREADY_ENDED : { outcome: 'added' },
+    )
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const count = countOf(state)
   if (count === undefined && initial < 0)
@@ -157,7 +160,7 @@ export function drain(
   const state = withoutExpired(storedState, nowMs)
   const result = recordedResult(state, operation)
   if (result !== undefined) {
-    const appliedAmount = amountOf(result)
+    const appliedAmount = parseRecordedAmount(result)
     return withoutWake(
       state,
       appliedAmount === undefined ? ALREADY_ENDED : { outcome: 'drained', permits: 0 - appliedAmount },

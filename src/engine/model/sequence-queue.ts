@@ -17,7 +17,7 @@ export interface QueueEntry {
   readonly kind: QueueEntryKind
   /**
    * The sequence number, a signed 32-bit integer. It gives the order of arrival, unless the store's counter
-   * has overflowed (see {@link isExhausted}).
+   * has overflowed (see {@link isSequenceOverflowed}).
    */
   readonly sequence: number
 }
@@ -43,7 +43,7 @@ const IS_BLOCKED_BY: Readonly<Record<QueueEntryKind, (earlierKind: QueueEntryKin
  * ZooKeeper's counter stays at 2^31 − 1: later nodes repeat that number, or get a negative one if their creation
  * overlaps with another.
  */
-export function isExhausted(sequence: number): boolean {
+export function isSequenceOverflowed(sequence: number): boolean {
   return sequence < 0 || sequence === 2 ** 31 - 1
 }
 

@@ -2,7 +2,7 @@
  * The model of the spin lock. Its state and rules are those of the re-entrant lock, except that it never wakes a
  * waiter.
  */
-import type { ForceRequest, ForceReply, ReleaseRequest, ReleaseReply } from '../operations.js'
+import type { ForceReleaseRequest, ForceReleaseReply, ReleaseRequest, ReleaseReply } from '../operations.js'
 import * as lock from './lock.js'
 import type { KeyState, Transition } from './state.js'
 
@@ -18,8 +18,8 @@ export function release(
 /** Force-releases the lock from the given owners, without a wake-up. */
 export function force(
   storedState: KeyState,
-  operation: ForceRequest<string>,
+  operation: ForceReleaseRequest<string>,
   nowMs: number,
-): Transition<ForceReply> {
+): Transition<ForceReleaseReply> {
   return { ...lock.force(storedState, operation, nowMs), wake: false }
 }

@@ -33,7 +33,7 @@ export interface ReservedReply {
 }
 
 /** Hands a lock directly from its holder to another owner, with a new lease. */
-export interface PassRequest<Op extends string> extends Reservable {
+export interface HandOffRequest<Op extends string> extends Reservable {
   readonly op: Op
   readonly name: string
   /** The owner that holds the object now. */
@@ -66,7 +66,7 @@ export interface InspectRequest<Op extends string> {
  * A request to force-release a lock. It applies only if one of `owners` holds the lock, so that a delayed
  * copy of the request cannot evict a newer holder.
  */
-export interface ForceRequest<Op extends string> {
+export interface ForceReleaseRequest<Op extends string> {
   readonly op: Op
   readonly name: string
   readonly owners: readonly string[]
@@ -134,7 +134,7 @@ export type AcquireReply =
   | WrongTypeReply
 
 /** The reply to a hand-off. */
-export type PassReply =
+export type HandOffReply =
   /** The next owner holds the lock. */
   | GrantedReply
   /** Neither the old nor the next owner holds the lock, and it is free. */
@@ -185,7 +185,7 @@ export type InspectReply =
   | WrongTypeReply
 
 /** The reply to a forced release. `none` means that none of the given owners held the lock. */
-export type ForceReply =
+export type ForceReleaseReply =
   | { readonly outcome: 'freed' }
   | { readonly outcome: 'unannounced' }
   | { readonly outcome: 'none' }

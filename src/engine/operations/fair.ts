@@ -2,7 +2,13 @@
  * The operations of the fair lock: a re-entrant lock with a queue of waiters. Re-entry, `leave`, `renew` and `inspect`
  * use the `lock.*` operations. Queue deadlines are wall-clock times, and the engine supplies the current time.
  */
-import type { AcquireReply, ForceRequest, ForceReply, ReleaseRequest, ReleaseReply } from './common.js'
+import type {
+  AcquireReply,
+  ForceReleaseRequest,
+  ForceReleaseReply,
+  ReleaseRequest,
+  ReleaseReply,
+} from './common.js'
 
 /** Acquires a fair lock for a new owner, or enqueues the owner. Safe to repeat. */
 export interface FairAcquire {
@@ -76,7 +82,7 @@ export type FairSkipReply =
 
 /** The operations that the fair lock does not share with the re-entrant lock. */
 export type FairOperation =
-  FairAcquire | FairAbandon | FairSkip | ReleaseRequest<'fair.release'> | ForceRequest<'fair.force'>
+  FairAcquire | FairAbandon | FairSkip | ReleaseRequest<'fair.release'> | ForceReleaseRequest<'fair.force'>
 
 /** The reply to each {@link FairOperation}. */
 export interface FairReplies {
@@ -84,5 +90,5 @@ export interface FairReplies {
   'fair.abandon': FairAbandonReply
   'fair.skip': FairSkipReply
   'fair.release': ReleaseReply
-  'fair.force': ForceReply
+  'fair.force': ForceReleaseReply
 }

@@ -2,7 +2,7 @@
  * The operations of the fenced lock: a re-entrant lock that issues a higher fencing token with every grant. It uses
  * the `lock.*` operations for everything that involves no token.
  */
-import type { AcquireReply, GrantedReply, PassRequest, PassReply, Reservable } from './common.js'
+import type { AcquireReply, GrantedReply, HandOffRequest, HandOffReply, Reservable } from './common.js'
 
 /** Acquires a fenced lock. `count` is the resulting hold count: 1 for a new owner, more for a re-entry. */
 export interface FencedAcquire extends Reservable {
@@ -49,13 +49,13 @@ export interface FencedGrantedReply extends GrantedReply {
 export type FencedAcquireReply = Exclude<AcquireReply, GrantedReply> | FencedGrantedReply | BadTokenReply
 
 /** The reply to `fenced.pass`. The next owner gets a new token. */
-export type FencedPassReply = Exclude<PassReply, GrantedReply> | FencedGrantedReply | BadTokenReply
+export type FencedPassReply = Exclude<HandOffReply, GrantedReply> | FencedGrantedReply | BadTokenReply
 
 /** The highest token issued so far, or 0 if there is none. */
 export type FencedTokenReply = { readonly outcome: 'known'; readonly token: number } | BadTokenReply
 
 /** The operations that the fenced lock does not share with the re-entrant lock. */
-export type FencedOperation = FencedAcquire | PassRequest<'fenced.pass'> | FencedToken | FencedRaise
+export type FencedOperation = FencedAcquire | HandOffRequest<'fenced.pass'> | FencedToken | FencedRaise
 
 /** The reply to each {@link FencedOperation}. */
 export interface FencedReplies {

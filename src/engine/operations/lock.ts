@@ -1,13 +1,13 @@
 /** The operations of the re-entrant lock, on which the fair, fenced and spin locks build. */
 import type {
   AcquireReply,
-  ForceRequest,
-  ForceReply,
+  ForceReleaseRequest,
+  ForceReleaseReply,
   InspectRequest,
   InspectReply,
   LeaveReply,
-  PassRequest,
-  PassReply,
+  HandOffRequest,
+  HandOffReply,
   ReleaseRequest,
   ReleaseReply,
   RenewRequest,
@@ -25,7 +25,7 @@ export interface LockAcquire extends Reservable {
 }
 
 /** Lowers an owner's hold count to `count` (at least 1). */
-export interface LeaveRequest<Op extends string> {
+export interface LowerHoldCountRequest<Op extends string> {
   readonly op: Op
   readonly name: string
   readonly owner: string
@@ -35,20 +35,20 @@ export interface LeaveRequest<Op extends string> {
 /** The operations of the re-entrant lock. */
 export type LockOperation =
   | LockAcquire
-  | LeaveRequest<'lock.leave'>
-  | PassRequest<'lock.pass'>
+  | LowerHoldCountRequest<'lock.leave'>
+  | HandOffRequest<'lock.pass'>
   | ReleaseRequest<'lock.release'>
   | RenewRequest<'lock.renew'>
   | InspectRequest<'lock.inspect'>
-  | ForceRequest<'lock.force'>
+  | ForceReleaseRequest<'lock.force'>
 
 /** The reply to each {@link LockOperation}. */
 export interface LockReplies {
   'lock.acquire': AcquireReply
   'lock.leave': LeaveReply
-  'lock.pass': PassReply
+  'lock.pass': HandOffReply
   'lock.release': ReleaseReply
   'lock.renew': RenewReply
   'lock.inspect': InspectReply
-  'lock.force': ForceReply
+  'lock.force': ForceReleaseReply
 }

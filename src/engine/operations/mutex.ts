@@ -1,8 +1,8 @@
 /** The operations of the mutex: a lock without re-entry, stored as a string that names its owner. */
 import type {
   AcquireReply,
-  ForceRequest,
-  ForceReply,
+  ForceReleaseRequest,
+  ForceReleaseReply,
   InspectRequest,
   InspectReply,
   ReleaseRequest,
@@ -26,7 +26,7 @@ export type MutexOperation =
   | ReleaseRequest<'mutex.release'>
   | RenewRequest<'mutex.renew'>
   | InspectRequest<'mutex.inspect'>
-  | ForceRequest<'mutex.force'>
+  | ForceReleaseRequest<'mutex.force'>
 
 /** The reply to each {@link MutexOperation}. */
 export interface MutexReplies {
@@ -34,5 +34,5 @@ export interface MutexReplies {
   'mutex.release': ReleaseReply
   'mutex.renew': RenewReply
   'mutex.inspect': InspectReply
-  'mutex.force': ForceReply
+  'mutex.force': ForceReleaseReply
 }

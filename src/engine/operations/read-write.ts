@@ -4,8 +4,8 @@
  */
 import type {
   AcquireReply,
-  ForceRequest,
-  ForceReply,
+  ForceReleaseRequest,
+  ForceReleaseReply,
   InspectRequest,
   InspectReply,
   LeaveReply,
@@ -15,7 +15,7 @@ import type {
   RenewReply,
   Reservable,
 } from './common.js'
-import type { LeaveRequest } from './lock.js'
+import type { LowerHoldCountRequest } from './lock.js'
 
 /** Acquires the lock for reading. `count` is the resulting hold count: 1 for a new owner, more for a re-entry. */
 export interface ReadAcquire extends Reservable {
@@ -48,17 +48,17 @@ export interface WriteAcquire extends Reservable {
 /** Any operation on a read/write lock. Owners are given without the `:write` suffix that a writer has in Redis. */
 export type ReadWriteOperation =
   | ReadAcquire
-  | LeaveRequest<'read.leave'>
+  | LowerHoldCountRequest<'read.leave'>
   | ReleaseRequest<'read.release'>
   | RenewRequest<'read.renew'>
   | InspectRequest<'read.inspect'>
-  | ForceRequest<'read.force'>
+  | ForceReleaseRequest<'read.force'>
   | WriteAcquire
-  | LeaveRequest<'write.leave'>
+  | LowerHoldCountRequest<'write.leave'>
   | ReleaseRequest<'write.release'>
   | RenewRequest<'write.renew'>
   | InspectRequest<'write.inspect'>
-  | ForceRequest<'write.force'>
+  | ForceReleaseRequest<'write.force'>
 
 /** The reply to each {@link ReadWriteOperation}. */
 export interface ReadWriteReplies {
@@ -68,11 +68,11 @@ export interface ReadWriteReplies {
   'read.renew': RenewReply
   /** A reader whose lease has expired is still listed, with a hold count of 0, until a release cleans it up. */
   'read.inspect': InspectReply
-  'read.force': ForceReply
+  'read.force': ForceReleaseReply
   'write.acquire': AcquireReply
   'write.leave': LeaveReply
   'write.release': ReleaseReply
   'write.renew': RenewReply
   'write.inspect': InspectReply
-  'write.force': ForceReply
+  'write.force': ForceReleaseReply
 }

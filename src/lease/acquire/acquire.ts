@@ -12,7 +12,7 @@ import { enterNested } from './enter-nested.js'
 import { findReenterableLease, findBlockingLease, areBothReads, type NestableLock } from './nesting.js'
 import { selectReadWriteLease, strategyFor, downgrade, READ_STRATEGY, waitToRead } from './read-write.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
-import { settleRead, type EnclosingLease, type LeasePath, type PathStep } from '../hold/scope.js'
+import { recordReadLockResult, type EnclosingLease, type LeasePath, type PathStep } from '../hold/scope.js'
 import { typeOf, sameLock, type Target } from '../targets/target.js'
 import { attemptOnce, EXCLUSIVE_STRATEGY, awaitFirstAttempt, waitInQueue } from './wait.js'
 import { checkCallMayStart } from '../commands/run-call.js'
@@ -94,13 +94,13 @@ export function acquire<R>(
   return pendingResult.then(
     (result) => {
       finishCall(runtime, call, request)
-      settleRead(request.readStep, result instanceof Busy ? null : result)
+      recordReadLockResult(request.readStep, result instanceof Busy ? null : result)
       return convertResult(deliverResult(runtime, call, result))
     },
     (error: unknown) => {
       const failure = call.toCallerError(error)
       finishCall(runtime, call, request)
-      settleRead(request.readStep, null)
+      recordReadLockResult(request.readStep, null)
       throw publishFailure(runtime, call, failure)
     },
   )
@@ -131,7 +131,7 @@ function createCall(runtime: LockRuntime, request: AcquireRequest): LockCall {
     publishStart(runtime, call)
     return call
   } catch (error) {
-    settleRead(request.readStep, null)
+    recordReadLockResult(request.readStep, null)
     // Remove the library's frames from the stack trace. Node.js keeps only ten frames by default, so they
     // would hide the caller.
     if (error instanceof SelfHeldError || error instanceof UpgradeError)

@@ -7,7 +7,7 @@ import { Busy, type LockCall, type PreviousHolder } from '../waiting/lock-call.j
 import { toEngineError, maybeApplied } from '../commands/failures.js'
 import { makeLease } from '../hold/lease-subtypes.js'
 import type { HeldLease } from '../hold/lease.js'
-import { busyInEngineQueue, skipHeadIfIdle, queueEntryTtlMs } from './engine-queue.js'
+import { planRetryInEngineQueue, skipHeadIfIdle, queueEntryTtlMs } from './engine-queue.js'
 import { invalidTokenError, wrongLockTypeError } from './holders.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { DEFAULT_MAX_POLL_MS } from '../waiting/poll-schedule.js'
@@ -15,7 +15,7 @@ import { RESERVED_RETRY_MS, waitedMsOf } from '../waiting/reserver.js'
 import { typeOf } from '../targets/target.js'
 import type { AcquireOperation, PassOperation } from '../targets/lock-type.js'
 import { Hold, type TtlAcknowledgement } from '../hold/hold.js'
-import { holdsRead } from '../hold/scope.js'
+import { holdsReadLease } from '../hold/scope.js'
 
 /** If this many grants expire before their replies arrive, the lease time is considered too short. */
 const MAX_LATE_GRANTS = 3
@@ -79,7 +79,7 @@ function buildAcquireOperation(
     type.engineQueue === true
       ? { waitMs: queueEntryTtlMs(runtime, call), join: options.waitTimeMs > 0, wasQueued: call.queued }
       : undefined
-  const holdsReadLock = reader !== undefined && holdsRead(call.callerPath, target)
+  const holdsReadLock = reader !== undefined && holdsReadLease(call.callerPath, target)
   return type.acquire(target, owner, {
     count: 1,
     leaseMs,
@@ -171,7 +171,7 @@ function interpretReply(
       if (!delivery.atMostOnce) call.markUnsure()
       call.markQueued()
       if (typeOf(call.target).engineQueue === true) skipHeadIfIdle(runtime, call, reply)
-      return busyInEngineQueue(reply, call, queueEntryTtlMs(runtime, call))
+      return planRetryInEngineQueue(reply, call, queueEntryTtlMs(runtime, call))
     case 'gone':
     case 'taken':
       // The previous holder had already lost the lock, so this call now competes like any other.

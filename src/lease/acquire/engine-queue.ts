@@ -30,7 +30,7 @@ export function queueEntryTtlMs(runtime: LockRuntime, call: LockCall): number {
  * ends; other waiters retry when the head's entry may have expired. All waiters also poll, in case a message
  * is lost.
  */
-export function busyInEngineQueue(
+export function planRetryInEngineQueue(
   { ttlMs, holder, head, headMs }: QueuedReply,
   call: LockCall,
   entryTtlMs: number,

@@ -5,7 +5,7 @@ import { ReadWriteOrder } from '../waiting/read-write-order.js'
 import type { HeldLease } from '../hold/lease.js'
 import type { RetryPlan } from '../waiting/poll-schedule.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
-import { holdsRead, type EnclosingLease } from '../hold/scope.js'
+import { holdsReadLease, type EnclosingLease } from '../hold/scope.js'
 import { typeOf, type Target } from '../targets/target.js'
 import {
   EXCLUSIVE_STRATEGY,
@@ -54,7 +54,7 @@ export function strategyFor(target: Target): AcquireStrategy<HeldLease> {
 export function waitToRead(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy> {
   // A caller that already holds the read lock skips the local queue. The queued readers may be waiting for a
   // writer, which in turn is waiting for this caller.
-  if (holdsRead(call.callerPath, call.target)) return attemptThenQueue(runtime, call, READ_STRATEGY)
+  if (holdsReadLease(call.callerPath, call.target)) return attemptThenQueue(runtime, call, READ_STRATEGY)
   const mustWaitForWriter = findReadWriteOrder(runtime, call.target)?.holdsBackReaders() === true
   return mustWaitForWriter
     ? waitInQueue(runtime, call, READ_STRATEGY)
@@ -119,7 +119,11 @@ async function attemptToRead(runtime: LockRuntime, call: LockCall): Promise<Held
   const hasPrecedence = call.reader?.takePrecedence() === true
   // Let a writer in this process go first. Do not wait if the caller already holds the read lock: the writer
   // is waiting for that lock to be released, so the two would deadlock.
-  if (!hasPrecedence && readWriteOrder?.holdsBackReaders() === true && !holdsRead(call.callerPath, target)) {
+  if (
+    !hasPrecedence &&
+    readWriteOrder?.holdsBackReaders() === true &&
+    !holdsReadLease(call.callerPath, target)
+  ) {
     if (options.waitTimeMs === 0) return new Busy(undefined)
     runtime.waitMonitor.begin()
     await readWriteOrder.waitForAdmission(call)

@@ -101,7 +101,11 @@ export function publishFailure(runtime: CallRuntime, call: Call, error: unknown)
  * Emits a diagnostic event if the server applied an operation but refused to publish the notification that
  * wakes waiters.
  */
-export function reportIfUnannounced(displayName: string, changeDescription: string, outcome: string): void {
+export function reportIfPublishRefused(
+  displayName: string,
+  changeDescription: string,
+  outcome: string,
+): void {
   if (outcome === 'unannounced')
     diagnose(
       displayName,

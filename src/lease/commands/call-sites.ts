@@ -63,7 +63,7 @@ function firstUserFrame(lines: readonly string[]): string | undefined {
  * Captures the location in the user's code that awaits the current operation. Call it only while one of the
  * library's public methods is running.
  */
-export function captureAwaitingSite(): CallSite {
+export function captureAwaitingCallSite(): CallSite {
   return new CallSite(FRAMES_TO_AWAITING_CALLER)
 }
 

@@ -1,4 +1,4 @@
-import { isReusable, type Clock, type Timer } from '../../util/clock.js'
+import { canTimerStillFire, type Clock, type Timer } from '../../util/clock.js'
 import { LinkedList, type ListNode } from './linked-list.js'
 
 /** A command that waits for its reply. */
@@ -53,7 +53,7 @@ export class Deadlines {
 
   /** Appends a command. */
   add(command: PendingCommand): void {
-    if (this.#timer !== undefined && !isReusable(this.#timer)) this.#cancelTimerIfEmpty()
+    if (this.#timer !== undefined && !canTimerStillFire(this.#timer)) this.#cancelTimerIfEmpty()
     this.#pendingCommands.add(command)
     if (command.keepAlive) this.#adjustKeepAliveCount(1)
     if (this.#timer === undefined || command.deadlineMs < this.#timerAtMs) this.#armTimer(command)

@@ -55,7 +55,7 @@ export function withEndpoint(error: Error, { endpoint }: Engine): Error {
 const permanentErrors = new WeakSet()
 
 /** Whether the error is a permanent refusal, which a retry cannot overcome. */
-export function isRefusal(error: UnavailableError): boolean {
+export function isPermanentFailure(error: UnavailableError): boolean {
   return permanentErrors.has(error)
 }
 
@@ -75,7 +75,7 @@ export function isTransient(error: unknown): error is ServerFailure {
 }
 
 /** Marks the error as not worth retrying, and returns it. */
-export function asRefusal<E extends Error>(error: E): E {
+export function markAsPermanent<E extends Error>(error: E): E {
   permanentErrors.add(error)
   return error
 }
@@ -90,7 +90,7 @@ export function toUnavailableError(
   noun = 'Lock',
 ): UnavailableError | ReplicationError {
   const publicError = toPublicError(error, lock, noun)
-  return isRetryable(error) ? publicError : asRefusal(publicError)
+  return isRetryable(error) ? publicError : markAsPermanent(publicError)
 }
 
 function toPublicError(error: unknown, lock: string, noun: string): UnavailableError | ReplicationError {

@@ -7,7 +7,7 @@
 import type { Engine, Subscription } from '../../engine/engine.js'
 import { isGrant } from '../../engine/grants.js'
 import type { Operation } from '../../engine/operations.js'
-import { afterTurns } from '../../util/defer.js'
+import { afterEventLoopTurns } from '../../util/defer.js'
 
 /**
  * How many event-loop turns an attempt is delayed for each instance ahead of it. That gives the other
@@ -112,7 +112,7 @@ export function runFairly<R>(attempt: SiblingAttempt<R>): Promise<R> {
 
 async function runAfterSiblings<R>(attempt: SiblingAttempt<R>): Promise<R> {
   const eventLoopTurns = LOOP_TURNS_PER_SIBLING * Math.min(countSiblingsAhead(attempt), MAX_SIBLINGS_AHEAD)
-  if (eventLoopTurns > 0) await afterTurns(eventLoopTurns)
+  if (eventLoopTurns > 0) await afterEventLoopTurns(eventLoopTurns)
   const result = await attempt.run()
   if (attempt.isGrant(result)) moveToBack(attempt)
   return result

@@ -4,7 +4,7 @@ import { events, type LockEvent, type LostEvent, type ReleaseOutcome } from '../
 import { LeaseLostError, NotHeldError, type LossReason } from '../../errors.js'
 import type { SqlQuery } from '../../util/sql-query.js'
 import { groupBy } from '../../util/objects.js'
-import { LeaseLoss } from '../hold/lease-loss.js'
+import { LeaseLossReporter } from '../hold/lease-loss.js'
 import { checkExtendMs, HeldLease, type CallbackTraits } from '../hold/lease.js'
 import type { MemberLease } from './member.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
@@ -48,7 +48,7 @@ export abstract class GroupLease implements MemberLease {
   readonly #publishesEvents: boolean
   readonly #maxHoldAtMs: number
   readonly #maxHoldTimer: Timer | undefined
-  readonly #lossReporter: LeaseLoss
+  readonly #lossReporter: LeaseLossReporter
   #releasePromise: Promise<ReleaseOutcome> | undefined
   #minHoldUntilMs = 0
   #runningCallbackCount = 0
@@ -64,7 +64,7 @@ export abstract class GroupLease implements MemberLease {
     const { clock } = runtime
     this.lock = config.displayName
     this.owner = config.owner
-    this.#lossReporter = new LeaseLoss(config.displayName)
+    this.#lossReporter = new LeaseLossReporter(config.displayName)
     this.quorum = config.quorum
     this.members = [...members]
     this.#runtime = runtime

@@ -40,7 +40,7 @@ export interface CallbackScope<L> {
  * Runs a callback with several leases recorded in its async context. Each `Holdfast` has its own scope, so
  * the leases are grouped by scope and each scope is entered once.
  */
-export function enterAll<L, T>(
+export function runInsideLeases<L, T>(
   enteredLeases: readonly (EnteredLease<L> & { readonly scope: CallbackScope<L> })[],
   callback: () => T,
 ): T {
@@ -56,6 +56,6 @@ export function enterAll<L, T>(
  * Records that the callback has ended. The entry object lives on, because timers and promises that the
  * callback started still have it in their async context.
  */
-export function closeEntry(entry: CallbackEntry): void {
+export function markCallbackEnded(entry: CallbackEntry): void {
   entry.frame = undefined
 }

@@ -14,7 +14,7 @@ type Origin = CallSite | string | undefined
  * Reports the loss of a lease: it aborts the lease's signal, and notifies any multi-lock or red lock that the
  * lease is part of. If the holder never checked the lease, it emits a process warning instead.
  */
-export class LeaseLoss {
+export class LeaseLossReporter {
   readonly #lockName: string
   #isWarningMuted = false
   #loss: Loss | undefined

@@ -10,10 +10,15 @@ import { retry } from '../commands/retry.js'
 import { toUnavailableError, isRetryable } from '../commands/failures.js'
 import { returnFrame, takeFrame } from './holder-frame.js'
 import type { HoldRuntime } from './hold-runtime.js'
-import { LeaseLoss } from './lease-loss.js'
+import { LeaseLossReporter } from './lease-loss.js'
 import { endHold, leaveHold } from './release.js'
 import { SITE_NOT_CAPTURED, type CallSite } from '../commands/call-sites.js'
-import { closeEntry, enterAll, type CallbackEntry, type CallbackScope } from './callback-entry.js'
+import {
+  markCallbackEnded,
+  runInsideLeases,
+  type CallbackEntry,
+  type CallbackScope,
+} from './callback-entry.js'
 import { typeOf, type Target } from '../targets/target.js'
 import { wallOffset, type Hold, type HoldLease } from './hold.js'
 import { NestedQueue } from './nested-queue.js'
@@ -184,7 +189,7 @@ export class HeldLease implements Lease, HoldLease {
   readonly #grantedAtMs: number
   #onEnd: (() => void) | undefined
   /** Reports the loss of this lease. Created on first use. */
-  #lossReporter: LeaseLoss | undefined
+  #lossReporter: LeaseLossReporter | undefined
   #nestedQueue: NestedQueue | undefined
   #runningCallbackCount = 0
   #acquiredInsideRun = false
@@ -428,7 +433,7 @@ export class HeldLease implements Lease, HoldLease {
       () => {
         this.#runningCallbackCount -= 1
         this.#runtime.processRef.unref()
-        closeEntry(entry)
+        markCallbackEnded(entry)
         returnFrame(frame)
       },
     )
@@ -457,13 +462,13 @@ export class HeldLease implements Lease, HoldLease {
     return frame.wait(
       () => {
         for (const lease of leases) lease.assertLive()
-        return enterAll(enteredLeases, callback)
+        return runInsideLeases(enteredLeases, callback)
       },
       () => {
         for (const { lease, entry } of enteredLeases) {
           lease.#runningCallbackCount -= 1
           lease.#runtime.processRef.unref()
-          closeEntry(entry)
+          markCallbackEnded(entry)
         }
         returnFrame(frame)
       },
@@ -508,8 +513,8 @@ export class HeldLease implements Lease, HoldLease {
     if (error !== undefined) throw error
   }
 
-  get #loss(): LeaseLoss {
-    return (this.#lossReporter ??= new LeaseLoss(this.lock))
+  get #loss(): LeaseLossReporter {
+    return (this.#lossReporter ??= new LeaseLossReporter(this.lock))
   }
 
   #markChecked(): void {

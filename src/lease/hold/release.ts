@@ -1,7 +1,7 @@
 import type { ReleaseOutcome } from '../../diagnostics.js'
 import { newDelivery, type Delivery } from '../../engine/engine.js'
 import type { LeaveReply, ReleaseReply } from '../../engine/operations.js'
-import { reportIfUnannounced } from '../commands/call-events.js'
+import { reportIfPublishRefused } from '../commands/call-events.js'
 import type { CommandOptions } from '../commands/commands.js'
 import { retry } from '../commands/retry.js'
 import { isRetryable } from '../commands/failures.js'
@@ -115,7 +115,7 @@ export function outcomeOfRelease(
   reply: ReleaseReply,
   { delivery, nowMs }: { readonly delivery: Delivery; readonly nowMs: number },
 ): ReleaseOutcome {
-  reportIfUnannounced(hold.target.displayName, 'the release', reply.outcome)
+  reportIfPublishRefused(hold.target.displayName, 'the release', reply.outcome)
   if (reply.outcome === 'released' || reply.outcome === 'unannounced') return 'released'
   const wasSentBeforeDeadline = delivery.firstSentAtMs < hold.deadlineMs
   // The owner was not found, but the release was sent more than once, so an earlier copy may have removed it.

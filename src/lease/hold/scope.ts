@@ -5,7 +5,7 @@ import type { HeldLease } from './lease.js'
 import { sameLock, type Target } from '../targets/target.js'
 
 /** A lease that the running code has inherited through its async context. */
-export interface PathLease {
+export interface InheritedLease {
   readonly target: Target
   /**
    * The callback of `using` or `lease.run` that runs inside the lease. Undefined for a read lock that was
@@ -20,13 +20,13 @@ export interface PathLease {
  * One node in the linked list of inherited leases. A group of leases takes a single node, regardless of its
  * size.
  */
-export interface PathStep extends PathLease {
+export interface PathStep extends InheritedLease {
   previous: PathStep | undefined
   /**
    * If this node represents a group lease: the group's other member leases, keyed by lock name, innermost
    * first.
    */
-  readonly others: ReadonlyMap<string, readonly PathLease[]> | undefined
+  readonly others: ReadonlyMap<string, readonly InheritedLease[]> | undefined
   /**
    * The length of the list from this node to its end, as last counted. When the length reaches `limit`, nodes
    * whose leases have ended are removed.
@@ -36,7 +36,7 @@ export interface PathStep extends PathLease {
 }
 
 /** An inherited lease that is still held and can be re-entered. */
-export interface LiveStep extends PathLease {
+export interface LiveStep extends InheritedLease {
   lease: HeldLease
 }
 
@@ -77,7 +77,7 @@ export class Scope {
 
   /** Whether the running code was started by the callback of a lease that is still held. */
   get inside(): boolean {
-    for (const lease of leasesOn(this.current?.entered)) if (isLive(lease)) return true
+    for (const lease of inheritedLeases(this.current?.entered)) if (isLive(lease)) return true
     return false
   }
 
@@ -129,7 +129,7 @@ export class Scope {
  * Stores the result of acquiring a read lock in the record that {@link Scope.trackRead} created. `lease` is
  * null if the acquire failed.
  */
-export function settleRead(step: PathStep | undefined, lease: HeldLease | null): void {
+export function recordReadLockResult(step: PathStep | undefined, lease: HeldLease | null): void {
   if (step !== undefined) step.lease = lease
 }
 
@@ -137,7 +137,7 @@ export function settleRead(step: PathStep | undefined, lease: HeldLease | null):
  * Whether the inherited leases in `path` include a read lease of this lock that is still held. The lease may
  * come from `acquire()` or from an enclosing callback.
  */
-export function holdsRead(path: LeasePath | undefined, target: Target): boolean {
+export function holdsReadLease(path: LeasePath | undefined, target: Target): boolean {
   const isReadLease = ({ hold }: HeldLease): boolean => hold.target.type === 'read'
   return (
     findLiveLease(path?.reads, target, matchAnyLease) !== undefined ||
@@ -146,16 +146,18 @@ export function holdsRead(path: LeasePath | undefined, target: Target): boolean 
 }
 
 /** Yields all leases in a linked list of steps, innermost first. */
-export function* leasesOn(innermostStep: PathStep | undefined): Generator<PathLease, void, undefined> {
+export function* inheritedLeases(
+  innermostStep: PathStep | undefined,
+): Generator<InheritedLease, void, undefined> {
   for (let step = innermostStep; step !== undefined; step = step.previous) yield* leasesOf(step)
 }
 
-function* leasesOf(step: PathStep): Generator<PathLease, void, undefined> {
+function* leasesOf(step: PathStep): Generator<InheritedLease, void, undefined> {
   yield step
   for (const sameNameLeases of step.others?.values() ?? []) yield* sameNameLeases
 }
 
-function groupByName(leases: readonly PathLease[]): ReadonlyMap<string, readonly PathLease[]> {
+function groupByName(leases: readonly InheritedLease[]): ReadonlyMap<string, readonly InheritedLease[]> {
   return groupBy([...leases].reverse(), ({ target }) => target.name)
 }
 
@@ -164,10 +166,10 @@ function findLiveLease(
   target: Target,
   predicate: (lease: HeldLease) => boolean,
 ): LiveStep | undefined {
-  const isMatchingLease = (pathLease: PathLease): pathLease is LiveStep =>
+  const isMatchingLease = (pathLease: InheritedLease): pathLease is LiveStep =>
     sameLock(pathLease.target, target) && isLive(pathLease) && predicate(pathLease.lease)
   for (let step = innermostStep; step !== undefined; step = step.previous) {
-    const stepLease: PathLease = step
+    const stepLease: InheritedLease = step
     const match = isMatchingLease(stepLease)
       ? stepLease
       : step.others?.get(target.name)?.find(isMatchingLease)
@@ -176,7 +178,7 @@ function findLiveLease(
   return undefined
 }
 
-function isLive(step: PathLease): step is LiveStep {
+function isLive(step: InheritedLease): step is LiveStep {
   const { lease } = step
   if (lease === undefined || lease === null) return false
   if (lease.live) return true
@@ -192,7 +194,7 @@ function mayHaveLiveLease(step: PathStep): boolean {
   return false
 }
 
-function mayBeLive(pathLease: PathLease): boolean {
+function mayBeLive(pathLease: InheritedLease): boolean {
   return pathLease.lease === undefined || isLive(pathLease) || pathLease.lease?.voteOf?.live === true
 }
 
@@ -202,7 +204,7 @@ function matchAnyLease(): boolean {
 
 function appendStep(
   previous: PathStep | undefined,
-  { target, lease, entry }: PathLease,
+  { target, lease, entry }: InheritedLease,
   others?: PathStep['others'],
 ): PathStep {
   if (previous === undefined)

@@ -1,5 +1,5 @@
 import { AsyncResource } from 'node:async_hooks'
-import { isReusable, type Clock, type Timer } from '../../util/clock.js'
+import { canTimerStillFire, type Clock, type Timer } from '../../util/clock.js'
 import { diagnose, events, serialisable, type LockEvent } from '../../diagnostics.js'
 import { newDelivery, type Delivery } from '../../engine/engine.js'
 import type { RenewReply } from '../../engine/operations.js'
@@ -114,7 +114,7 @@ export class Watchdog {
   /** Adds a hold, or reschedules it after a change. */
   watch(hold: Hold, nowMs: number = this.#clock.now()): void {
     if (hold.state !== 'held') return
-    if (this.#schedule.size === 0 && this.#timer !== undefined && !isReusable(this.#timer))
+    if (this.#schedule.size === 0 && this.#timer !== undefined && !canTimerStillFire(this.#timer))
       this.#cancelTimer()
     // No timer has been running, so take a new reading of the clocks. Otherwise a clock jump from before this
     // lock was acquired would be detected later and affect it.

@@ -106,7 +106,7 @@ export function checkPolicy(policy: unknown): BackoffPolicy {
  * Supplies the backoff delays for one acquire call, and validates each delay that the policy returns. The
  * policy's sequence is created on first use.
  */
-export class BackoffPauses {
+export class BackoffDelays {
   readonly #policy: BackoffPolicy
   #sequence: BackoffSequence | undefined
 

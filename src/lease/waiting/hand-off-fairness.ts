@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../util/clock.js'
-import { afterTurns } from '../../util/defer.js'
+import { afterEventLoopTurns } from '../../util/defer.js'
 
 /**
  * How long after a grant the lock may still be passed directly between callers in this process. After this
@@ -137,6 +137,7 @@ export class HandOffCooldown {
     )
     this.#timer = timer
     // A round trip of 0 ms implies a test clock, which may never advance, so count event-loop turns instead.
-    if (this.#minRoundTripMs === 0) void afterTurns(COOLDOWN_TIMEOUT_IN_ROUND_TRIPS).then(endCooldown)
+    if (this.#minRoundTripMs === 0)
+      void afterEventLoopTurns(COOLDOWN_TIMEOUT_IN_ROUND_TRIPS).then(endCooldown)
   }
 }

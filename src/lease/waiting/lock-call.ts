@@ -1,6 +1,6 @@
 import type { ObjectType } from '../../diagnostics.js'
 import type { ResolvedAcquireOptions } from '../../options/options.js'
-import { BackoffPauses, type BackoffPolicy } from '../targets/backoff.js'
+import { BackoffDelays, type BackoffPolicy } from '../targets/backoff.js'
 import { Call, type CallContext } from '../commands/call.js'
 import { typeOf, type Target } from '../targets/target.js'
 import type { HeldLease, LeaseRuntime } from '../hold/lease.js'
@@ -130,7 +130,7 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
   readonly blockingLease: LiveStep | undefined
   readonly group: LockGroup | undefined
   readonly permits: number
-  readonly backoff: BackoffPauses | undefined
+  readonly backoff: BackoffDelays | undefined
   /** Tracks whether this call may go ahead of waiting writers. Set only if the call is for a read lock. */
   readonly reader: ReaderPrecedence | undefined
   /** The holder that blocked the last answered attempt. */
@@ -152,7 +152,7 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     this.blockingLease = config.blockingLease
     this.group = config.group
     this.permits = config.permits ?? 1
-    this.backoff = config.backoff && new BackoffPauses(config.backoff)
+    this.backoff = config.backoff && new BackoffDelays(config.backoff)
     this.reader = typeOf(target).isReadLock === true ? new ReaderPrecedence() : undefined
     this.#callerPath = config.callerPath
     this.#owner = config.owner

@@ -8,7 +8,7 @@ import { Sleepers } from '../commands/sleep.js'
 import { maybeApplied } from '../commands/failures.js'
 import { WakeupSubscription } from './wakeup-subscription.js'
 import { Outage, type FailedAttempt, type WakeReason } from './outage.js'
-import { Reserver, BackfillRounds, STARVATION_THRESHOLD_MS, type Releasable } from './reserver.js'
+import { Reserver, BackfillRounds, STARVATION_THRESHOLD_MS, type ObservableGrant } from './reserver.js'
 import { PollTimer, type PollCause } from './poll-timer.js'
 
 /** The maximum number of concurrent attempts while the number of free permits is unknown. */
@@ -38,7 +38,7 @@ export interface PermitAvailability {
   /** The grant, if the attempt succeeded. */
   readonly grant?: unknown
   /** Lets the queue register a listener that is called when the granted permits are released or lost. */
-  readonly releasable?: Releasable | undefined
+  readonly releasable?: ObservableGrant | undefined
 }
 
 /** The semaphore that a {@link PermitQueue} waits for. */
@@ -312,7 +312,7 @@ export class PermitQueue {
    * Watches the permits of a small request that was allowed to go ahead of a larger one. Once all such small
    * requests have released their permits, the larger request retries. See {@link BackfillRounds}.
    */
-  #retryHeadAfterBackfill(admittedCaller: PermitWaiter, releasable: Releasable): void {
+  #retryHeadAfterBackfill(admittedCaller: PermitWaiter, releasable: ObservableGrant): void {
     releasable.onceEnded(() => {
       // Defer the retry until the release command has been sent, which happens later in this tick.
       defer(() => {

@@ -1,5 +1,5 @@
 import type { WakeupEvent } from '../../diagnostics.js'
-import type { BackoffPauses } from '../targets/backoff.js'
+import type { BackoffDelays } from '../targets/backoff.js'
 
 /** The default maximum time between polls, so that a lost message costs seconds and not a whole lease. */
 export const DEFAULT_MAX_POLL_MS = 5_000
@@ -37,7 +37,7 @@ export interface PollOptions {
   /** The `pollInterval` option. */
   readonly pollMs: number | undefined
   /** The waiter's backoff, for lock types that publish no releases. */
-  readonly backoff?: BackoffPauses | undefined
+  readonly backoff?: BackoffDelays | undefined
 }
 
 /** The time and the cause of the next poll. */
@@ -138,7 +138,7 @@ export class PollSchedule {
     if (cause === 'expiry') this.#expiryAtMs = Infinity
   }
 
-  #planDelay(startMs: number, backoff: BackoffPauses | undefined): PollDelay {
+  #planDelay(startMs: number, backoff: BackoffDelays | undefined): PollDelay {
     if (backoff !== undefined) return { startMs, intervalMs: backoff.next(), maxDelayMs: Infinity }
     const { maxDelayMs, minDelayMs, jitter } = this.#delayLimits
     // Without jitter, waiters that were woken together would keep polling together. A waiter that was last

@@ -386,7 +386,7 @@ class StallDetector {
 }
 
 /** A grant that can notify a queue when it is released or lost. */
-export interface Releasable {
+export interface ObservableGrant {
   /** Calls back when the release begins, or the grant is lost. */
   onceEnded(listener: () => void): void
 }

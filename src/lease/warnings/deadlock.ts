@@ -1,7 +1,7 @@
 import { diagnose, warn } from '../../diagnostics.js'
 import { printable } from '../../identity.js'
 import type { LockCall } from '../waiting/lock-call.js'
-import { leasesOn } from '../hold/scope.js'
+import { inheritedLeases } from '../hold/scope.js'
 import { SITE_NOT_CAPTURED } from '../commands/call-sites.js'
 import { typeOf, sameLock } from '../targets/target.js'
 import type { Hold } from '../hold/hold.js'
@@ -55,7 +55,7 @@ function addToGraph(nodes: Map<string, HoldNode[]>, hold: Hold, call: LockCall):
 /** Returns the locks that the caller holds through enclosing callbacks. */
 export function enclosingHolds({ callerPath }: LockCall): ReadonlySet<Hold> {
   const holds = new Set<Hold>()
-  for (const enclosingLease of leasesOn(callerPath?.entered))
+  for (const enclosingLease of inheritedLeases(callerPath?.entered))
     if (enclosingLease.lease?.live === true && typeOf(enclosingLease.target).shared === undefined)
       holds.add(enclosingLease.lease.hold)
   return holds

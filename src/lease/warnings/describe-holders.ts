@@ -93,11 +93,11 @@ async function describePermits(runtime: LockRuntime, { target, permits }: LockCa
   const reply = await runtime.commands.query({ op: 'permits.count', name }, displayName)
   if (reply.outcome !== 'counted') return 'is not initialised'
   const countsText = `${String(reply.available)} permits available and ${String(reply.acquired)} acquired`
-  return `has ${countsText} (holdfast.locks() lists the holders), and ${describeRequest(permits)}${describeLocalPermits(runtime, name)}`
+  return `has ${countsText} (holdfast.locks() lists the holders), and ${describePermitsNeeded(permits)}${describeLocalPermits(runtime, name)}`
 }
 
 /** Describes how many permits a call is waiting for, for use in a warning. */
-export function describeRequest(permits: number): string {
+export function describePermitsNeeded(permits: number): string {
   return `the call needs ${String(permits)}`
 }
 

@@ -2,7 +2,7 @@ import { diagnose, warn } from '../../diagnostics.js'
 import type { Call } from '../commands/call.js'
 import type { LockCall, LockGroup } from '../waiting/lock-call.js'
 import { HeldLease } from '../hold/lease.js'
-import { leasesOn } from '../hold/scope.js'
+import { inheritedLeases } from '../hold/scope.js'
 import { SITE_NOT_CAPTURED } from '../commands/call-sites.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { typeOf, sameLock, type Target } from '../targets/target.js'
@@ -94,7 +94,7 @@ function findPermitLease(
   runtime: LockRuntime,
   { target, callerPath, permitCount, permits }: LockCall,
 ): HeldLease | undefined {
-  for (const enclosingLease of leasesOn(callerPath?.entered))
+  for (const enclosingLease of inheritedLeases(callerPath?.entered))
     if (enclosingLease.lease?.live === true && sameLock(enclosingLease.target, target))
       return enclosingLease.lease
   const manualLeases = blockingLeases({ runtime, target }).filter(needsManualRelease)

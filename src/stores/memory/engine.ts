@@ -11,7 +11,7 @@ import type {
 } from '../../engine/engine.js'
 import type { Handlers, Operation, ReplyOf } from '../../engine/operations.js'
 import type { MemoryStore } from './store.js'
-import { clientsOn, presenceHandlers, serverHandlers, watchHandlers } from './handlers.js'
+import { presenceClientIds, presenceHandlers, serverHandlers, watchHandlers } from './handlers.js'
 
 const HANDLERS: Handlers<Operation, [MemoryStore], false> = {
   ...objectHandlers,
@@ -85,7 +85,7 @@ export class MemoryEngine implements Engine {
   }
 
   async *scanClients(): AsyncGenerator<readonly string[], void, undefined> {
-    yield await Promise.resolve(clientsOn(this.#store))
+    yield await Promise.resolve(presenceClientIds(this.#store))
   }
 
   batchKey(): string {

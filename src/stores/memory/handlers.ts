@@ -90,7 +90,7 @@ export const watchHandlers: Handlers<WatchOperation, [MemoryStore], false> = {
 }
 
 /** Returns the client ids of all presence records in the store, including expired records. */
-export function clientsOn(store: MemoryStore): readonly string[] {
+export function presenceClientIds(store: MemoryStore): readonly string[] {
   return [...metadataOf(store).presence.keys()]
 }
 

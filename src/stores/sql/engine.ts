@@ -31,7 +31,7 @@ import { SnapshotStore } from './rows/snapshot-store.js'
 import { unescapeName, rowIdOf } from './dialects/names.js'
 import { PostgresListeners } from './notifications/postgres-listeners.js'
 import { MetadataRows } from './metadata-rows.js'
-import type { Prepare } from './rows/request.js'
+import type { PrepareStep } from './rows/request.js'
 import { Rows } from './rows/rows.js'
 import type { RowSnapshot } from './dialects/dialect.js'
 import { Heartbeat } from './notifications/heartbeat.js'
@@ -266,7 +266,7 @@ export class SqlEngine implements Engine {
    * joins the queue, the step writes this process's heartbeat. Before a waiter is skipped, the step checks
    * whether the heartbeat of that waiter's process has expired.
    */
-  #createPrepareStep(operation: ObjectOperation): Prepare | undefined {
+  #createPrepareStep(operation: ObjectOperation): PrepareStep | undefined {
     if (operation.op === 'fair.skip') return () => this.#heartbeat.isAlive(operation.owner)
     if (operation.op !== 'fair.acquire' || !operation.join) return undefined
     return () => this.#heartbeat.write(operation.owner).then(() => true)

@@ -8,7 +8,7 @@ import type { Dialect, Query } from './dialects/dialect.js'
 import {
   locateOnMysql,
   locateOnPostgres,
-  POSTGRES_DATABASE,
+  CURRENT_DATABASE_QUERY,
   TEMPORARY_SCHEMA,
   type SchemaResolution,
 } from './dialects/locate.js'
@@ -114,7 +114,7 @@ export class TableLocator {
   }
 
   async #locateQualifiedTable(): Promise<TableLocation> {
-    const { database } = await this.#query(POSTGRES_DATABASE)
+    const { database } = await this.#query(CURRENT_DATABASE_QUERY)
     return { ...this.#buildLocation(this.#configuredName), database }
   }
 

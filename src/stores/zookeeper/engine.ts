@@ -19,7 +19,7 @@ import {
   readWriteHandlers,
   type LockServices,
 } from './sequential/handlers.js'
-import { WakeUps } from './sequential/wake-ups.js'
+import { WakeUpDispatcher } from './sequential/wake-ups.js'
 import { QueueLocks } from './sequential/locks.js'
 import { QueueInspector } from './sequential/inspector.js'
 import { multiHandlers } from './sequential/multi-lock.js'
@@ -95,7 +95,7 @@ export class ZooKeeperEngine implements Engine {
   readonly #listTimeoutMs: number
   readonly #sessions: SessionManager
   readonly #entries: LocalEntries
-  readonly #wakeUps: WakeUps
+  readonly #wakeUps: WakeUpDispatcher
   readonly #reservations: Reservations
   readonly #services: LockServices & { readonly permits: Permits; readonly counters: Counters }
   readonly #sessionLostListeners = new Set<() => void>()
@@ -111,7 +111,7 @@ export class ZooKeeperEngine implements Engine {
     this.#store = store
     this.#clock = clock
     this.#listTimeoutMs = listTimeoutMs
-    this.#wakeUps = new WakeUps(() => this.connected)
+    this.#wakeUps = new WakeUpDispatcher(() => this.connected)
     this.#entries = new LocalEntries(clock, {
       // Local waiters may have no node and no watch yet, so wake them directly.
       onReleased: (entry) => {

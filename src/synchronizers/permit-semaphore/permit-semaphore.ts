@@ -1,4 +1,4 @@
-import { reportIfUnannounced } from '../../lease/commands/call-events.js'
+import { reportIfPublishRefused } from '../../lease/commands/call-events.js'
 import type { Delivery } from '../../engine/engine.js'
 import type { Operation, PermitsCountReply, ReplyOf } from '../../engine/operations.js'
 import { NotHeldError } from '../../errors.js'
@@ -453,7 +453,7 @@ export class PermitSemaphoreImpl
   }
 
   #reportIfPublishFailed<Reply extends { readonly outcome: string }>(reply: Reply): Reply {
-    reportIfUnannounced(this.name, 'that permits became free', reply.outcome)
+    reportIfPublishRefused(this.name, 'that permits became free', reply.outcome)
     return reply
   }
 }

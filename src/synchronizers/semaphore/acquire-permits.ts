@@ -9,7 +9,7 @@ import { toEngineError, maybeApplied } from '../../lease/commands/failures.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import { RESERVED_RETRY_MS, waitedMsOf } from '../../lease/waiting/reserver.js'
 import { warnOfSelfWait } from '../../lease/warnings/self-wait.js'
-import { describeRequest } from '../../lease/warnings/describe-holders.js'
+import { describePermitsNeeded } from '../../lease/warnings/describe-holders.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
 import { warnIfMoreThanConfigured, warnIfPermitsMissing } from '../permit-counter.js'
 import {
@@ -78,7 +78,7 @@ class PermitCall extends Call<ResolvedWaitOptions> {
   override async describeBlocker({ commands }: LockRuntime): Promise<string> {
     const reply = await commands.query({ op: 'semaphore.inspect', name: this.subject.name }, this.displayName)
     return reply.outcome === 'counted'
-      ? `has ${String(reply.count)} permits available, and ${describeRequest(this.permits)}`
+      ? `has ${String(reply.count)} permits available, and ${describePermitsNeeded(this.permits)}`
       : 'is not initialised'
   }
 }

@@ -1,5 +1,5 @@
 import { events, type GiveBackOutcome } from '../../diagnostics.js'
-import { reportIfUnannounced } from '../../lease/commands/call-events.js'
+import { reportIfPublishRefused } from '../../lease/commands/call-events.js'
 import type { SemaphoreEndReply } from '../../engine/operations.js'
 import type { UnleasedPermits } from '../../lease/hold/open-permits.js'
 import { returnFrame, takeFrame, type HolderFrame } from '../../lease/hold/holder-frame.js'
@@ -199,6 +199,6 @@ export function buildReleaseCommand(
 }
 
 function toReleaseOutcome(displayName: string, { outcome }: SemaphoreEndReply): GiveBackOutcome {
-  reportIfUnannounced(displayName, 'the release', outcome)
+  reportIfPublishRefused(displayName, 'the release', outcome)
   return outcome === 'gone' || outcome === 'foreign' ? 'gone' : 'released'
 }

@@ -1,4 +1,4 @@
-import { reportIfUnannounced } from '../../lease/commands/call-events.js'
+import { reportIfPublishRefused } from '../../lease/commands/call-events.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import type { TryUsingResult } from '../../locks/lock.js'
 import { checkInteger, rejectUnknownKeys } from '../../options/option-checks.js'
@@ -320,6 +320,6 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
   }
 
   #reportIfPublishFailed(outcome: string): void {
-    reportIfUnannounced(this.name, 'the permits', outcome)
+    reportIfPublishRefused(this.name, 'the permits', outcome)
   }
 }

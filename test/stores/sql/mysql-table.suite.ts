@@ -4,7 +4,7 @@ import { createConnection, createPool as createPromisePool } from 'mysql2/promis
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
 import { openSql } from '../../../src/stores/sql/clients/connect.js'
-import { PACKAGES } from '../../../src/stores/sql/clients/packages.js'
+import { PACKAGE_LOADERS } from '../../../src/stores/sql/clients/packages.js'
 import { PreparedBackend } from '../../../src/engine/backend.js'
 import { createSqlBackend } from '../../../src/stores/sql/backend.js'
 import { collectWarnings } from './warnings.js'
@@ -20,7 +20,7 @@ export function mysqlTableSuite(url: () => string): void {
         await user.query(`CREATE DATABASE ${user.escapeId(database)}`)
         const address = url().replace(/[^/]*$/, encodeURIComponent(database))
         const driver = await openSql(address, 10_000, async (name) =>
-          name === library ? PACKAGES[name]() : undefined,
+          name === library ? PACKAGE_LOADERS[name]() : undefined,
         )
         const holdfast = new Holdfast(
           new PreparedBackend((settings) => createSqlBackend(driver, settings, false)),

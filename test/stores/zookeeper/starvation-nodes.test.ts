@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { newDelivery } from '../../../src/engine/engine.js'
-import { LocalEntry } from '../../../src/stores/zookeeper/sequential/local-entry.js'
-import { StalledReaders } from '../../../src/stores/zookeeper/sequential/stalled-readers.js'
+import { LocalQueueEntry } from '../../../src/stores/zookeeper/sequential/local-entry.js'
+import { ReaderOvertakePolicy } from '../../../src/stores/zookeeper/sequential/stalled-readers.js'
 import type { ReservationSet } from '../../../src/engine/operations.js'
 import { ZnodeSession } from '../../../src/stores/zookeeper/znodes/session.js'
 import { ManualClock, type Holdfast } from '../../../src/index.js'
@@ -123,7 +123,10 @@ describe.concurrent('a reader behind a waiting writer', () => {
       await enter('read'),
     ]
     const clock = new ManualClock()
-    const [readers, localEntry] = [new StalledReaders(clock), new LocalEntry(entrant('read'), znodes)]
+    const [readers, localEntry] = [
+      new ReaderOvertakePolicy(clock),
+      new LocalQueueEntry(entrant('read'), znodes),
+    ]
     const checkAfter = async (ms: number) => {
       await clock.advance(ms)
       return readers.check(localEntry, await znodes.listQueue(name))

@@ -1,6 +1,6 @@
 /** Tests the wake-up check on synthetic histories. */
 import { expect, test } from 'vitest'
-import { handOverTimes, NOTIFICATIONS_LOST } from '../../../safety/workloads/hand-overs.js'
+import { handOverTimes, LOST_NOTIFICATIONS_FAULT_NAME } from '../../../safety/workloads/hand-overs.js'
 import { Scenario } from './scenario.js'
 
 const lock = 'handed on by 1.1: lock'
@@ -32,8 +32,10 @@ test('the wake-up check tolerates a late wake-up when a fault or a stall recentl
 })
 
 test('the wake-up check tolerates a late wake-up only if notifications were dropped at the release', () => {
-  expect(handed(null).fault(500, 1_500, null, NOTIFICATIONS_LOST).failedChecks).toEqual([])
-  expect(handed(null).fault(1_100, 1_500, null, NOTIFICATIONS_LOST).failedChecks).toEqual(['wakeup'])
+  expect(handed(null).fault(500, 1_500, null, LOST_NOTIFICATIONS_FAULT_NAME).failedChecks).toEqual([])
+  expect(handed(null).fault(1_100, 1_500, null, LOST_NOTIFICATIONS_FAULT_NAME).failedChecks).toEqual([
+    'wakeup',
+  ])
 })
 
 test('the wake-up check tolerates a late wake-up when the server lost data', () => {

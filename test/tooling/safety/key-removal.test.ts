@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import type { CoordinatorEvent } from '../../../safety/history/events.js'
 import { now } from '../../../safety/history/journal.js'
-import { evictSome, flushAll } from '../../../safety/faults/key-removal.js'
+import { evictRandomKeys, flushAll } from '../../../safety/faults/key-removal.js'
 import type { LockSpec } from '../../../safety/workloads/lock-specs.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 
@@ -74,7 +74,7 @@ test('flushing one server of a red lock records which of the other servers still
 })
 
 test('evictSome() records exactly the locks that were evicted', async () => {
-  await evictSome(server.port, context)
+  await evictRandomKeys(server.port, context)
   const left = await held()
   const forced = LOCKS.filter(({ name }) => (recorded.get(name) ?? []).length > 0).map(({ name }) => name)
   expect([...left, ...forced].sort()).toEqual(LOCKS.map(({ name }) => name).sort())
@@ -85,7 +85,7 @@ test('evictSome() records exactly the locks that were evicted', async () => {
 
 test('evictSome() never lowers a fencing counter, and keeps semaphores consistent', async () => {
   for (let times = 0; times < 5; times++) {
-    await evictSome(server.port, context)
+    await evictRandomKeys(server.port, context)
     expect(Number(await server.send('GET', COUNTER)) % 1_000).toBe(7)
     const number = await server.send('GET', 'permits')
     const out = Number(await server.send('ZCARD', '{permits}:timeout'))

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import type { CallEvent } from '../../../safety/history/events.js'
-import { checkStarvation, DISTANT_WORKER } from '../../../safety/checks/starvation.js'
+import { checkStarvation, HIGH_LATENCY_FAULT_NAME } from '../../../safety/checks/starvation.js'
 import type { LockSpec } from '../../../safety/workloads/lock-specs.js'
 import { mayRemain } from '../../../safety/checks/leftovers.js'
 import { B, Scenario, LOCK } from './scenario.js'
@@ -79,7 +79,7 @@ describe('the starvation check', () => {
     expect(starved(overtaken().fault(1_500, 2_000, '1.1'))).toEqual([])
     expect(starved(overtaken({ until: 7_000 }).fault(1_500, 2_000, '1.1'))).toEqual([WAITER])
     expect(starved(overtaken().fault(0, 6_000, '3.1'))).toEqual([WAITER])
-    expect(starved(overtaken().fault(0, 6_000, '1.1', DISTANT_WORKER))).toEqual([WAITER])
+    expect(starved(overtaken().fault(0, 6_000, '1.1', HIGH_LATENCY_FAULT_NAME))).toEqual([WAITER])
   })
 
   test('extends the grace period by the time for which the waiter was stalled', () => {

@@ -2,7 +2,7 @@ import { afterAll, afterEach, describe, expect, test, vi } from 'vitest'
 import type { Operation } from '../../../src/engine/operations.js'
 import { FREE } from '../../../src/engine/model/state.js'
 import type { Change, WatchKeys, WatchOptions } from '../../../src/index.js'
-import { DataWatch } from '../../../src/watch/watch.js'
+import { WatchImpl } from '../../../src/watch/watch.js'
 import { resolveWatchKeys, resolveWatchOptions } from '../../../src/watch/watch-options.js'
 import { Gate } from '../../contract/concurrency.js'
 import { runtimeFixture, unavailable, type RuntimeFixture } from '../../support/intercepting-engine.js'
@@ -13,7 +13,7 @@ async function startWatch(keys: WatchKeys, options: WatchOptions = {}) {
   const changes: string[] = []
   const onAny = ({ event, key, created }: Change): void =>
     void changes.push(`${created ? 'create' : event} ${key}`)
-  const watch = new DataWatch(runtime, {
+  const watch = new WatchImpl(runtime, {
     keys: resolveWatchKeys(keys),
     options: resolveWatchOptions({ onChange: onAny, onDelete: onAny, onExpire: onAny, ...options }),
     lockName: undefined,

@@ -49,7 +49,7 @@ export async function acquireQuorum(
   { options, parent }: QuorumAcquireRequest,
 ): Promise<HeldQuorumLease | Busy> {
   const { displayName } = lock
-  const enclosingMemberLease = options.within === undefined ? findReenterableVote(lock) : undefined
+  const enclosingMemberLease = options.within === undefined ? findReenterableMemberLease(lock) : undefined
   const reenteredLease = checkCallMayStart(
     runtime,
     { displayName, options },
@@ -61,7 +61,7 @@ export async function acquireQuorum(
     owner: runtime.newOwner(),
     nested: reenteredLease !== undefined,
     parent,
-    blockingLease: reenteredLease === undefined ? findBlockingVote(lock) : undefined,
+    blockingLease: reenteredLease === undefined ? findBlockingMemberLease(lock) : undefined,
     group: { type: 'redLock', locks: lock.members, quorum: lock.quorum },
   })
   scheduleSelfWaitWarning(runtime, call)
@@ -93,12 +93,12 @@ function leaseFromWithin(
 }
 
 /** Searches the member servers for a lease that the calling code already holds and would re-enter. */
-export function findReenterableVote({ members, nesting }: QuorumLockConfig): LiveStep | undefined {
+export function findReenterableMemberLease({ members, nesting }: QuorumLockConfig): LiveStep | undefined {
   return findOnMembers(members, ({ runtime, target }) => findReenterableLease(runtime, { target, nesting }))
 }
 
 /** Searches the member servers for a lease that encloses the calling code but may not be re-entered. */
-export function findBlockingVote({ members, nesting }: QuorumLockConfig): LiveStep | undefined {
+export function findBlockingMemberLease({ members, nesting }: QuorumLockConfig): LiveStep | undefined {
   return findOnMembers(members, ({ runtime, target }) => findBlockingLease(runtime, { target, nesting }))
 }
 

@@ -4,7 +4,7 @@ import type { Timer } from '../../../util/clock.js'
 import type { ResolvedAcquireOptions } from '../../../options/options.js'
 import { acquire, type AcquireRequest } from '../../acquire/acquire.js'
 import { Busy, type LockCall } from '../../waiting/lock-call.js'
-import { isTransient, asRefusal } from '../../commands/failures.js'
+import { isTransient, markAsPermanent } from '../../commands/failures.js'
 import { releasePartialGrants } from '../group-call.js'
 import type { HeldLease } from '../../hold/lease.js'
 import { findReenterableLease } from '../../acquire/nesting.js'
@@ -291,7 +291,7 @@ export class QuorumAttempt {
     if (permanentErrors.length > members.length - quorum)
       return permanentErrors.some((error) => error instanceof ClosedError) && this.#runtime.closing
         ? new ClosedError(displayName)
-        : asRefusal(quorumFailure)
+        : markAsPermanent(quorumFailure)
     return new EngineError(quorumFailure.message, {
       kind: 'unavailable',
       outcome: 'unknown',

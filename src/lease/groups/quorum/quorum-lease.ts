@@ -9,7 +9,7 @@ import {
   type QuorumMember,
   type UnansweredAttempt,
 } from './quorum.js'
-import { VoteRecovery, type VoteHolder } from './vote-recovery.js'
+import { VoteRecovery, type RecoverableQuorumLease } from './vote-recovery.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { sameLock } from '../../targets/target.js'
 
@@ -28,7 +28,7 @@ export interface QuorumLeaseConfig {
  * The lease of a quorum lock (red lock). It consists of one lease per server, called a vote. It is held while
  * a majority of the servers' votes are held.
  */
-export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolder {
+export class HeldQuorumLease extends GroupLease implements QuorumHold, RecoverableQuorumLease {
   readonly #runtime: LockRuntime
   readonly #config: QuorumLeaseConfig
   /** The lease on each server, by member index. A lost lease stays in the map until it is replaced. */

@@ -16,7 +16,7 @@ const OUTER_LEASE_POLL_MS = 1_000
  * The part of a quorum lease that is needed to reacquire the lock on one server. Implemented by
  * `HeldQuorumLease`.
  */
-export interface VoteHolder {
+export interface RecoverableQuorumLease {
   readonly owner: string
   readonly live: boolean
   readonly majorityRemainingMs: number | undefined
@@ -29,12 +29,12 @@ export interface VoteHolder {
 
 /** Identifies a quorum lease, and the server on which it must reacquire the lock. */
 export interface VoteRecoveryConfig {
-  readonly lease: VoteHolder
+  readonly lease: RecoverableQuorumLease
   readonly lock: QuorumLockConfig
   readonly member: QuorumMember
   readonly index: number
   /** The outer lease of the same lock, if the lease is nested. */
-  readonly outer: VoteHolder | undefined
+  readonly outer: RecoverableQuorumLease | undefined
   /** The lease that was lost on this server. Undefined if the server never granted the lock. */
   readonly lostVote: HeldLease | undefined
   /** An earlier acquire attempt that this server did not answer but may have granted. */

@@ -22,10 +22,12 @@ export function normaliseStringNumbers(reply: unknown): RawReply {
 }
 
 /** Like {@link normalise}, for valkey-glide, which returns a map as a list of `{ key, value }` records. */
-export function normaliseRecords(reply: unknown): RawReply {
+export function normaliseGlideReply(reply: unknown): RawReply {
   if (!Array.isArray(reply)) return normalise(reply)
   const list: readonly unknown[] = reply
-  return (list.every(isRecord) ? list.flatMap(({ key, value }) => [key, value]) : list).map(normaliseRecords)
+  return (list.every(isRecord) ? list.flatMap(({ key, value }) => [key, value]) : list).map(
+    normaliseGlideReply,
+  )
 }
 
 function isRecord(item: unknown): item is { readonly key: unknown; readonly value: unknown } {

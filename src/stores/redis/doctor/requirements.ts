@@ -25,7 +25,7 @@ import {
  * A key or channel whose name is derived from a lock's name. It consists of the ACL pattern that covers such
  * names, and the function that builds the name.
  */
-export interface DerivedName {
+export interface DerivedKeyOrChannel {
   readonly pattern: string
   readonly forName: (name: string) => string
 }
@@ -34,8 +34,8 @@ export interface DerivedName {
 export interface AclRequirements {
   /** The Redis commands that the Lua scripts of this lock or synchronizer call. */
   readonly commands: readonly string[]
-  readonly keys: readonly DerivedName[]
-  readonly channels: readonly DerivedName[]
+  readonly keys: readonly DerivedKeyOrChannel[]
+  readonly channels: readonly DerivedKeyOrChannel[]
 }
 
 /**
@@ -47,20 +47,20 @@ export const USER_NAMES_PLACEHOLDER = '<your names>'
 /** A well-formed owner id that no real client has. */
 const PROBE_OWNER = '00000000-0000-0000-0000-000000000000:0'
 
-const TOMBSTONE_KEY: DerivedName = {
+const TOMBSTONE_KEY: DerivedKeyOrChannel = {
   pattern: 'redisson_unlock_latch:*',
   forName: (name) => lockTombstoneKey(name, PROBE_OWNER),
 }
-const REQUEST_RECORD_KEY: DerivedName = {
+const REQUEST_RECORD_KEY: DerivedKeyOrChannel = {
   pattern: 'holdfast_request:*',
   forName: (name) => requestKey(name, PROBE_OWNER),
 }
-const LOCK_CHANNEL: DerivedName = { pattern: 'redisson_lock__channel:*', forName: lockChannel }
-const FAIR_CHANNEL: DerivedName = {
+const LOCK_CHANNEL: DerivedKeyOrChannel = { pattern: 'redisson_lock__channel:*', forName: lockChannel }
+const FAIR_CHANNEL: DerivedKeyOrChannel = {
   pattern: 'redisson_lock__channel:*',
   forName: (name) => `${lockChannel(name)}:${PROBE_OWNER}`,
 }
-const SEMAPHORE_CHANNEL: DerivedName = { pattern: 'redisson_sc:*', forName: semaphoreChannel }
+const SEMAPHORE_CHANNEL: DerivedKeyOrChannel = { pattern: 'redisson_sc:*', forName: semaphoreChannel }
 
 const LOCK_COMMANDS = commandList('del exists hdel hexists hget hgetall hscan hset pexpire pttl set')
 const LOCK_REQUIREMENTS: AclRequirements = {

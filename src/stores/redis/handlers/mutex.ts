@@ -1,6 +1,6 @@
 import { newDelivery, type Delivery } from '../../../engine/engine.js'
 import type {
-  ForceReply,
+  ForceReleaseReply,
   WrongTypeReply,
   Handlers,
   InspectReply,
@@ -49,7 +49,7 @@ export const mutexHandlers: Handlers<MutexOperation, [ScriptRunner, Delivery], t
     const [owner] = owners
     if (owner === undefined) return Promise.resolve({ outcome: 'none' })
     const args = { mutex: name, owner, channel: mutexChannel(name), publish: runner.publish }
-    const forceByScript = (): Promise<ForceReply> => runner.send(scripts.mutexForce, args, delivery)
+    const forceByScript = (): Promise<ForceReleaseReply> => runner.send(scripts.mutexForce, args, delivery)
     const nativeResult = runner.nativeCommands.delete(
       { key: name, value: owner },
       publishCommand(name, runner),

@@ -18,7 +18,7 @@ export interface RawConnection {
 export const CLOSE_TIMEOUT_MS = 1_000
 
 /** The margin that is added to the client's timeout to get the server's statement timeout. */
-export const SERVER_MARGIN_MS = 1_000
+export const SERVER_TIMEOUT_MARGIN_MS = 1_000
 
 /** The largest time limit that every server accepts. */
 const MAX_SERVER_TIMEOUT_MS = 2 ** 31 - 1
@@ -27,7 +27,7 @@ const MAX_SERVER_TIMEOUT_MS = 2 ** 31 - 1
  * Returns the statement timeout to set on the server. It is slightly longer than the client's `timeoutMs`.
  */
 export function serverTimeoutMs(timeoutMs: number): number {
-  return Math.min(Math.ceil(timeoutMs) + SERVER_MARGIN_MS, MAX_SERVER_TIMEOUT_MS)
+  return Math.min(Math.ceil(timeoutMs) + SERVER_TIMEOUT_MARGIN_MS, MAX_SERVER_TIMEOUT_MS)
 }
 
 /** The arguments of `SqlDriver.connect`. */

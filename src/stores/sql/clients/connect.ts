@@ -6,18 +6,18 @@ import { systemClock } from '../../../util/clock.js'
 import { Connections } from '../connections/connections.js'
 import { mariadbDriver, type MariadbModule } from './mariadb.js'
 import { mysql2Driver, type Mysql2Module } from './mysql2.js'
-import { PACKAGES } from './packages.js'
-import { requiringChannelBinding } from './pg-channel-binding.js'
+import { PACKAGE_LOADERS } from './packages.js'
+import { withRequiredChannelBinding } from './pg-channel-binding.js'
 import { pgDriver, type PgModule } from './pg.js'
 import type { SqlDriver } from '../connections/driver.js'
 import { postgresDriver, type PostgresModule } from './postgres-js.js'
 import { mariadbSettings, mysql2Settings, pgSettings, postgresSettings } from './address-settings.js'
 
 /** Loads a client library. Resolves to undefined if it is not installed. */
-export type LoadPackage = (name: keyof typeof PACKAGES) => Promise<unknown>
+export type LoadPackage = (name: keyof typeof PACKAGE_LOADERS) => Promise<unknown>
 
 interface Library<Address> {
-  readonly name: keyof typeof PACKAGES
+  readonly name: keyof typeof PACKAGE_LOADERS
   readonly open: (library: never, address: Address) => SqlDriver
 }
 
@@ -27,7 +27,7 @@ const POSTGRES_LIBRARIES: readonly Library<PostgresAddress>[] = [
     name: 'pg',
     open: ({ Client }: PgModule, address) =>
       pgDriver(
-        address.channelBinding === 'require' ? requiringChannelBinding(Client) : Client,
+        address.channelBinding === 'require' ? withRequiredChannelBinding(Client) : Client,
         pgSettings(address),
       ),
   },
@@ -101,6 +101,6 @@ async function loadDriver<Address>(
   )
 }
 
-async function loadInstalled(name: keyof typeof PACKAGES): Promise<unknown> {
-  return PACKAGES[name]().catch((error: unknown) => importOutsideJest(name, error))
+async function loadInstalled(name: keyof typeof PACKAGE_LOADERS): Promise<unknown> {
+  return PACKAGE_LOADERS[name]().catch((error: unknown) => importOutsideJest(name, error))
 }

@@ -1,4 +1,4 @@
-import { refuseMariadb } from './mariadb.js'
+import { assertNotMariadbClient } from './mariadb.js'
 import { mysql2DriverOf } from './mysql2.js'
 import { pgDriverOf } from './pg.js'
 import type { SqlDriver } from '../connections/driver.js'
@@ -14,7 +14,7 @@ import { fieldOf } from '../../../util/sql-query.js'
  */
 export function sqlDriverOf(client: unknown): SqlDriver | undefined {
   if (!isObject(client)) return undefined
-  refuseMariadb(client)
+  assertNotMariadbClient(client)
   const driver = pgDriverOf(client) ?? mysql2DriverOf(client) ?? postgresDriverOf(client)
   return driver && { ...driver, skippedHooks: () => listPoolHooks(client, driver.name) }
 }

@@ -1,6 +1,6 @@
 import { connect, type Socket } from 'node:net'
 import type { MysqlAddress } from '../../address/sql.js'
-import { configureSession, rejectingLateReplies } from './mysql-session.js'
+import { configureSession, withLateReplyRejection } from './mysql-session.js'
 import { BaseConnection, type ConnectOptions } from './base-connection.js'
 import type { StatementResult, SqlConnection, SqlDriver } from '../connections/driver.js'
 import { CONNECT_TIMEOUT_MS, type UnknownObject, formatAddress } from './client-settings.js'
@@ -22,7 +22,7 @@ const UNSUPPORTED_POOL_MESSAGE =
   'Holdfast cannot read the settings of a pool or connection from the package mariadb. Pass the address to Holdfast.connect(), or use a mysql2 pool'
 
 /** Throws a TypeError for a pool or connection of the mariadb package, whose settings cannot be read. */
-export function refuseMariadb(client: UnknownObject): void {
+export function assertNotMariadbClient(client: UnknownObject): void {
   if (hasMethods(client, ['query', 'batch', 'importFile', 'escapeId']))
     throw new TypeError(UNSUPPORTED_POOL_MESSAGE)
 }
@@ -77,7 +77,7 @@ async function open(
 ): Promise<SqlConnection> {
   const { timeoutMs } = options
   const connection = new BaseConnection({
-    send: rejectingLateReplies(
+    send: withLateReplyRejection(
       async (sql, values) => toResult(await (await pendingClient).query({ sql }, values)),
       timeoutMs,
     ),

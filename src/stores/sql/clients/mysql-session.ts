@@ -1,7 +1,7 @@
 import { systemClock } from '../../../util/clock.js'
 import { categoryOf } from '../connections/errors.js'
 import type { SqlConnection } from '../connections/driver.js'
-import { SERVER_MARGIN_MS, serverTimeoutMs, type RawConnection } from './base-connection.js'
+import { SERVER_TIMEOUT_MARGIN_MS, serverTimeoutMs, type RawConnection } from './base-connection.js'
 
 /**
  * Session variables that override the server's global variables and whatever `init_connect` has set. A read-only
@@ -55,8 +55,11 @@ export async function configureSession(connection: SqlConnection, timeoutMs: num
  *
  * KILL interrupts that wait in the same way, so Holdfast never uses KILL on a statement.
  */
-export function rejectingLateReplies(send: RawConnection['send'], timeoutMs: number): RawConnection['send'] {
-  const maxReplyDelayMs = serverTimeoutMs(timeoutMs) - SERVER_MARGIN_MS / 2
+export function withLateReplyRejection(
+  send: RawConnection['send'],
+  timeoutMs: number,
+): RawConnection['send'] {
+  const maxReplyDelayMs = serverTimeoutMs(timeoutMs) - SERVER_TIMEOUT_MARGIN_MS / 2
   return async (text, values) => {
     const sentAtMs = systemClock.now()
     const result = await send(text, values)

@@ -1,6 +1,6 @@
-import { configureSession, rejectingLateReplies } from './mysql-session.js'
+import { configureSession, withLateReplyRejection } from './mysql-session.js'
 import { BaseConnection, type ConnectOptions } from './base-connection.js'
-import { PACKAGES } from './packages.js'
+import { PACKAGE_LOADERS } from './packages.js'
 import type { StatementResult, SqlConnection, SqlDriver, SqlValue } from '../connections/driver.js'
 import {
   isObject,
@@ -88,7 +88,7 @@ export function mysql2Driver(loadLibrary: () => Promise<Mysql2Module>, settings:
 }
 
 async function loadMysql2(): Promise<Mysql2Module> {
-  const library = await PACKAGES.mysql2()
+  const library = await PACKAGE_LOADERS.mysql2()
   if (library === undefined) throw new TypeError(PACKAGE_MISSING)
   return library as Mysql2Module
 }
@@ -103,7 +103,7 @@ function open(
   const copiedSettings: UnknownObject = Object.fromEntries(settingNames.map((name) => [name, settings[name]]))
   const client = library.createConnection({ ...copiedSettings, trace: false })
   const connection = new BaseConnection({
-    send: rejectingLateReplies((text, values) => send(client, text, values), timeoutMs),
+    send: withLateReplyRejection((text, values) => send(client, text, values), timeoutMs),
     quit: () => new Promise<void>((resolve) => client.end(resolve)),
     destroy: () => client.stream.destroy(),
     keepAlive: (enabled) => (enabled ? client.stream.ref() : client.stream.unref()),

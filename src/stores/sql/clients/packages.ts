@@ -4,7 +4,7 @@ import { isPackageMissing, undefinedIfMissing, undefinedIfStub } from '../../../
  * A loader for each client library. A loader resolves to undefined if its library is not installed. The
  * repetition in the loaders is deliberate, as `client-library.ts` explains.
  */
-export const PACKAGES = {
+export const PACKAGE_LOADERS = {
   pg: async (): Promise<unknown> => {
     try {
       return undefinedIfStub(require('pg'))

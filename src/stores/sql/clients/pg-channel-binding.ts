@@ -15,7 +15,7 @@ const NO_CHANNEL_BINDING_MESSAGE =
  * Returns a client class that enforces `channel_binding=require`. pg's `enableChannelBinding` only prefers channel
  * binding, so an impostor server could ask for the password, or accept the login without one.
  */
-export function requiringChannelBinding(Client: PgModule['Client']): PgModule['Client'] {
+export function withRequiredChannelBinding(Client: PgModule['Client']): PgModule['Client'] {
   return class extends Client {
     constructor(settings: object) {
       super(settings)

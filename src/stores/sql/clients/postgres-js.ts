@@ -1,5 +1,5 @@
 import { CLOSE_TIMEOUT_MS, BaseConnection, type ConnectOptions } from './base-connection.js'
-import { PACKAGES } from './packages.js'
+import { PACKAGE_LOADERS } from './packages.js'
 import type { StatementResult, SqlDriver, SqlValue } from '../connections/driver.js'
 import { PostgresSession } from './postgres-session.js'
 import {
@@ -115,7 +115,7 @@ export function postgresDriver(
 }
 
 async function loadPostgres(): Promise<PostgresModule> {
-  const library = await PACKAGES.postgres()
+  const library = await PACKAGE_LOADERS.postgres()
   if (library === undefined) throw new TypeError(PACKAGE_MISSING)
   return library as PostgresModule
 }

@@ -1,4 +1,4 @@
-import { IDLE_IN_TRANSACTION_MS, type StatementResult, type SqlValue } from '../connections/driver.js'
+import { IDLE_TRANSACTION_TIMEOUT_MS, type StatementResult, type SqlValue } from '../connections/driver.js'
 import { serverTimeoutMs } from './base-connection.js'
 
 /** The operations that a session needs from a pg or postgres.js connection. */
@@ -115,7 +115,7 @@ export class PostgresSession {
     const overrides = parameters.flatMap(({ assignment, isUnsuitable, directOnly }) =>
       isUnsuitable && !directOnly ? assignment : [],
     )
-    const idleTimeoutAssignment = `idle_in_transaction_session_timeout = ${String(IDLE_IN_TRANSACTION_MS)}`
+    const idleTimeoutAssignment = `idle_in_transaction_session_timeout = ${String(IDLE_TRANSACTION_TIMEOUT_MS)}`
     if (overrides.length > 0)
       this.#beginSql = `BEGIN ISOLATION LEVEL READ COMMITTED; ${buildSetStatements('SET LOCAL', [...overrides, statementTimeoutAssignment, idleTimeoutAssignment])}`
   }

@@ -8,7 +8,7 @@ import { decode } from '../rows/codec.js'
 import { SnapshotStore } from '../rows/snapshot-store.js'
 import type { RowSnapshot } from '../dialects/dialect.js'
 import type { Table } from '../table.js'
-import { LOCK_ROW } from './lock-row.js'
+import { LOCK_ROW_BY_DIALECT } from './lock-row.js'
 
 /** The lock table, and the kind of database that stores it. */
 export interface ConfirmTarget {
@@ -40,7 +40,7 @@ export async function confirm(
   if (hold === undefined) return false
   // Acquiring the lock has already located the table, so this call sends no query.
   const { table: name } = await table.dialect()
-  const lockedRow = await LOCK_ROW[dialect](query, name, rowIdOf(hold.name))
+  const lockedRow = await LOCK_ROW_BY_DIALECT[dialect](query, name, rowIdOf(hold.name))
   if (lockedRow === undefined) throw new TypeError(NO_TRANSACTION_MESSAGE)
   const { database } = table
   if (database !== undefined && lockedRow.database !== database)

@@ -4,7 +4,7 @@
  * single text value.
  */
 import { describeValue } from '../../../util/errors.js'
-import { isInMysqlTransaction, singleValue, type SqlQuery } from '../../../util/sql-query.js'
+import { isInMysqlTransaction, extractSingleValue, type SqlQuery } from '../../../util/sql-query.js'
 import type { SqlDriver } from '../connections/driver.js'
 import type { RowId, RowSnapshot } from '../dialects/dialect.js'
 
@@ -20,7 +20,7 @@ export interface LockedRow extends RowSnapshot {
 type RowLockFunction = (query: SqlQuery, table: string, id: RowId) => Promise<LockedRow | undefined>
 
 /** The function that locks a row, for each SQL dialect. */
-export const LOCK_ROW: Readonly<Record<SqlDriver['dialect'], RowLockFunction>> = {
+export const LOCK_ROW_BY_DIALECT: Readonly<Record<SqlDriver['dialect'], RowLockFunction>> = {
   postgres: lockOnPostgres,
   mysql: lockOnMysql,
 }
@@ -66,7 +66,7 @@ async function lockOnMysql(query: SqlQuery, table: string, id: RowId): Promise<L
  */
 async function select(query: SqlQuery, expressions: readonly string[]): Promise<readonly string[]> {
   const text = `SELECT concat_ws(' ', '${RESULT_MARKER}', ${expressions.join(', ')}) AS ${RESULT_MARKER}`
-  const value = singleValue(await query(text, []), RESULT_MARKER)
+  const value = extractSingleValue(await query(text, []), RESULT_MARKER)
   if (typeof value === 'string' && value.startsWith(`${RESULT_MARKER} `)) return value.split(' ').slice(1)
   const resultDescription = value === undefined ? 'no row' : describeValue(value)
   throw new TypeError(

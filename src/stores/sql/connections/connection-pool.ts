@@ -1,8 +1,13 @@
 import type { Clock, Timer } from '../../../util/clock.js'
 import { EngineError } from '../../../engine/engine.js'
-import { connectionLifetimeMs, REPLACE_RETRY_MS, type SqlConnection, type SqlDriver } from './driver.js'
+import {
+  connectionLifetimeMs,
+  REPLACEMENT_RETRY_DELAY_MS,
+  type SqlConnection,
+  type SqlDriver,
+} from './driver.js'
 import { ConnectionQueue, type ConnectionRequest } from './connection-queue.js'
-import { loginRefusal, toReadableError } from './errors.js'
+import { toPermanentConnectError, toReadableError } from './errors.js'
 import { backoffMs } from '../../../util/timeouts.js'
 
 const IDLE_TIMEOUT_MS = 10_000
@@ -237,7 +242,7 @@ export class ConnectionPool {
       return
     }
     this.#expiredConnections.add(connection)
-    this.#scheduleExpiry(REPLACE_RETRY_MS, connection)
+    this.#scheduleExpiry(REPLACEMENT_RETRY_DELAY_MS, connection)
     if (this.#expiredConnections.size === this.#openConnections.size) this.#openReplacement()
   }
 
@@ -275,7 +280,7 @@ export class ConnectionPool {
     this.#lastError = toReadableError(error)
     if (this.#openConnections.size === 0) {
       this.#state = 'lost'
-      const refusal = loginRefusal(error, this.#driver.dialect)
+      const refusal = toPermanentConnectError(error, this.#driver.dialect)
       if (refusal !== undefined) {
         this.#queue.rejectAll(refusal)
         return

@@ -1,6 +1,6 @@
 import { abandonedError, type Delivery } from '../../../engine/engine.js'
 import {
-  IDLE_IN_TRANSACTION_MS,
+  IDLE_TRANSACTION_TIMEOUT_MS,
   type StatementResult,
   type SqlConnection,
   type SqlDriver,
@@ -31,7 +31,7 @@ export type RunInTransaction = (text: string, values: readonly SqlValue[]) => Pr
  * The statement that makes PostgreSQL abort our transaction if it stays idle. It uses SET LOCAL, because a
  * pooler would pass a session-level setting on to other clients. On MySQL, `wait_timeout` does this job.
  */
-const SET_IDLE_TIMEOUT = `SET LOCAL idle_in_transaction_session_timeout = ${String(IDLE_IN_TRANSACTION_MS)}`
+const SET_IDLE_TIMEOUT = `SET LOCAL idle_in_transaction_session_timeout = ${String(IDLE_TRANSACTION_TIMEOUT_MS)}`
 
 interface OutgoingStatement {
   readonly text: string

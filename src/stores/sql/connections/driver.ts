@@ -4,7 +4,7 @@
  * PostgreSQL ends our transaction after it has been idle this long, so that a dead connection does not keep rows
  * locked.
  */
-export const IDLE_IN_TRANSACTION_MS = 5_000
+export const IDLE_TRANSACTION_TIMEOUT_MS = 5_000
 
 /** A statement parameter. A Buffer is sent as bytes, without character set conversion. */
 export type SqlValue = string | number | Buffer | null
@@ -62,7 +62,7 @@ const MIN_LIFETIME_MS = 1_000
  * The delay before retrying after a replacement connection failed to open. The old connection stays in use
  * until a replacement is open.
  */
-export const REPLACE_RETRY_MS = 5_000
+export const REPLACEMENT_RETRY_DELAY_MS = 5_000
 
 /**
  * Returns how long a connection is used before it is replaced. The lifetime is limited because of failovers:

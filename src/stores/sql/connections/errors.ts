@@ -173,7 +173,10 @@ export function isContended(error: unknown): boolean {
  * Returns an `EngineError` if a connection attempt failed permanently, for example because of a wrong
  * password. Returns undefined if a retry may succeed.
  */
-export function loginRefusal(error: unknown, dialect: SqlDriver['dialect']): EngineError | undefined {
+export function toPermanentConnectError(
+  error: unknown,
+  dialect: SqlDriver['dialect'],
+): EngineError | undefined {
   // Some poolers report an unknown user or tenant with the code XX000 (internal_error).
   if (fieldOf(error, 'code') === 'XX000') return engineError('refused', 'not-applied', error)
   const failure = toEngineError({ error, dialect, uncommitted: true })

@@ -168,7 +168,7 @@ export const PAGE_SIZE = 500
 /** How long an empty row is kept before it is deleted. Keeping it lets the next acquire reuse the row. */
 export const EMPTY_ROW_RETENTION_MS = 3_600_000
 /** How long writes to a row keep sending notifications after a waiter has set the row's `wait_ms` column. */
-export const AWAITED_MARK_MS = 60_000
+export const WAITER_FLAG_TTL_MS = 60_000
 
 /** The expiry time stored for a value that never expires. */
 export const FOREVER_MS: number = Number.MAX_SAFE_INTEGER

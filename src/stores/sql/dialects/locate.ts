@@ -43,7 +43,7 @@ export function locateOnPostgres(name: string): Query<SchemaResolution> {
 }
 
 /** Reads the name of the current PostgreSQL database. A schema-qualified table name needs no other lookup. */
-export const POSTGRES_DATABASE: Query<SchemaResolution> = {
+export const CURRENT_DATABASE_QUERY: Query<SchemaResolution> = {
   text: 'SELECT current_database()::text',
   values: [],
   parse: ({ rows }) => ({ schema: undefined, candidates: [], database: parseName(rows[0]?.[0]) }),

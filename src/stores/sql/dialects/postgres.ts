@@ -1,6 +1,6 @@
 import type { StatementResult } from '../connections/driver.js'
 import {
-  AWAITED_MARK_MS,
+  WAITER_FLAG_TTL_MS,
   EMPTY_ROW_RETENTION_MS,
   MAX_EXPIRY_MS,
   parseSnapshot,
@@ -327,10 +327,10 @@ export const POSTGRES_NOTIFICATIONS: NotificationStatements = {
   markAwaited:
     ({ id, name, version }) =>
     ({ table }) => ({
-      text: `WITH seen AS (SELECT wait_ms > ${NOW} + ${String(AWAITED_MARK_MS / 2)} AS fresh FROM ${table} WHERE id = ${ID_PARAMETER}),
+      text: `WITH seen AS (SELECT wait_ms > ${NOW} + ${String(WAITER_FLAG_TTL_MS / 2)} AS fresh FROM ${table} WHERE id = ${ID_PARAMETER}),
           marked AS (
             INSERT INTO ${table} (id, name, version, until_ms, gone_ms, wait_ms, doc)
-            SELECT ${ID_PARAMETER}, $2::text, $3::bigint, 0, 0, ${NOW} + ${String(AWAITED_MARK_MS)}, ''
+            SELECT ${ID_PARAMETER}, $2::text, $3::bigint, 0, 0, ${NOW} + ${String(WAITER_FLAG_TTL_MS)}, ''
             WHERE CASE (SELECT fresh FROM seen) WHEN true THEN false
               WHEN false THEN EXISTS (SELECT 1 FROM ${table} WHERE id = ${ID_PARAMETER} FOR UPDATE SKIP LOCKED) ELSE true END
             ON CONFLICT (id) DO UPDATE SET wait_ms = excluded.wait_ms RETURNING ${ASYNC_COMMIT})

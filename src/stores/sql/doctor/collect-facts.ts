@@ -6,7 +6,7 @@ import type { SqlDriver } from '../connections/driver.js'
 import type { Connections } from '../connections/connections.js'
 import type { Table } from '../table.js'
 import { probeAccess } from './table-access.js'
-import { toProbeResult, queryRunner, errorMessageOf, type RunQuery } from './query.js'
+import { toProbeResult, createQueryRunner, errorMessageOf, type RunQuery } from './query.js'
 import { readClock, probeNotifications } from './probes.js'
 import { MYSQL_FACT_QUERIES } from './mysql-facts.js'
 import { POSTGRES_FACT_QUERIES } from './postgres-facts.js'
@@ -29,7 +29,7 @@ export async function collectFacts(deps: FactsDependencies, timeoutMs: number): 
   const hasSeparateSubscriber = listener !== undefined && listener !== driver
   const { address, dialect } = driver
   const queries = FACT_QUERIES[dialect]
-  const query = queryRunner(connections)
+  const query = createQueryRunner(connections)
   try {
     const serverInfo = await queries.serverInfo(query)
     const clockReading = await toProbeResult(readClock(connections, clock, queries.time))

@@ -17,7 +17,7 @@ export type TextRows = readonly (readonly string[])[]
 export type RunQuery = (text: string, values?: readonly SqlValue[]) => Promise<TextRows>
 
 /** Returns a query function that uses the engine's connections, which apply a timeout to each statement. */
-export function queryRunner(connections: Connections): RunQuery {
+export function createQueryRunner(connections: Connections): RunQuery {
   return async (text, values = []) => {
     const { rows } = await connections.run({ text, values })
     return rows.map((row) => row.map(cellToString))

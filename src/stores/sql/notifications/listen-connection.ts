@@ -9,7 +9,7 @@ import type {
 import { withTimeout } from '../../../util/timeouts.js'
 import {
   connectionLifetimeMs,
-  REPLACE_RETRY_MS,
+  REPLACEMENT_RETRY_DELAY_MS,
   type SqlConnection,
   type SqlDriver,
 } from '../connections/driver.js'
@@ -133,7 +133,7 @@ export class ListenConnection implements SubscriberConnection {
       systemClock.setTimer(() => void oldConnection?.end(), PROBE_TIMEOUT_MS, false)
     } catch {
       newConnection?.destroy()
-      this.#scheduleReplacement(REPLACE_RETRY_MS)
+      this.#scheduleReplacement(REPLACEMENT_RETRY_DELAY_MS)
     }
   }
 

@@ -4,7 +4,7 @@ import type { WakeHint, Subscription, Topic } from '../../../engine/engine.js'
 import { Subscriber } from '../../../engine/subscriptions/subscriber.js'
 import { Subscriptions } from '../../../engine/subscriptions/subscriptions.js'
 import type { SqlDriver } from '../connections/driver.js'
-import { AWAITED_MARK_MS, type NotificationStatements } from '../dialects/dialect.js'
+import { WAITER_FLAG_TTL_MS, type NotificationStatements } from '../dialects/dialect.js'
 import type { Listeners } from './listeners.js'
 import { channelOf, newVersion, rowIdOf, escapeName } from '../dialects/names.js'
 import { LISTEN_ERRORS, ListenConnection } from './listen-connection.js'
@@ -137,7 +137,7 @@ export class PostgresListeners implements Listeners {
         for (const name of this.#subscriptionCounts.keys()) void this.#markAwaited(name)
         if (this.#subscriptionCounts.size > 0) this.#scheduleRefresh()
       },
-      AWAITED_MARK_MS / 3,
+      WAITER_FLAG_TTL_MS / 3,
       false,
     )
   }

@@ -1,11 +1,11 @@
-import { afterTurns } from '../../../util/defer.js'
+import { afterEventLoopTurns } from '../../../util/defer.js'
 import { EngineError, abandonedError } from '../../../engine/engine.js'
 import { isContended } from '../connections/errors.js'
 import type { StatementOptions } from '../table.js'
 import type { StatementTracker } from './send-tracker.js'
 
 /** A statement that serves several items at once. */
-export interface SharedStatement<Item, Result> {
+export interface BatchedStatement<Item, Result> {
   send(items: readonly Item[], options: StatementOptions): Promise<Result>
   /** The approximate size of an item in bytes. */
   sizeOf(item: Item): number
@@ -21,7 +21,7 @@ interface Job {
 }
 
 interface Batch {
-  readonly statement: SharedStatement<unknown, unknown>
+  readonly statement: BatchedStatement<unknown, unknown>
   readonly jobs: Job[]
   bytes: number
   urgent: boolean
@@ -57,7 +57,7 @@ export class Batcher {
    * the caller gave up, or if the statement conflicted with another transaction.
    */
   submit<Item, Result>(
-    statement: SharedStatement<Item, Result>,
+    statement: BatchedStatement<Item, Result>,
     item: Item,
     tracker: StatementTracker,
   ): Promise<Result | undefined> {
@@ -91,7 +91,7 @@ export class Batcher {
     if (this.#isDispatchScheduled || this.#freeConnectionCount === 0 || this.#waitingBatches.length === 0)
       return
     this.#isDispatchScheduled = true
-    void afterTurns(1).then(() => {
+    void afterEventLoopTurns(1).then(() => {
       this.#isDispatchScheduled = false
       this.#dispatch()
     })

@@ -42,13 +42,13 @@ export interface Decision {
  * The maximum number of readers, permits and waiters for one name. They are all stored in one row, so each
  * write gets slower as their number grows.
  */
-export const MAX_ENTRIES = 10_000
+export const MAX_ENTRIES_PER_ROW = 10_000
 
 /**
  * Applies the requests to a snapshot in memory. A request that throws is rejected without effect, and the others
  * continue.
  */
-export function decide(
+export function applyRequestsInMemory(
   keys: readonly RowKey[],
   requests: readonly RowRequest[],
   { nowMs, rows }: RowsSnapshot,
@@ -133,9 +133,9 @@ function needsWrite(
 
 function checkEntryLimit({ before, after }: StateChange): void {
   const entryCount = countEntries(after)
-  if (entryCount <= MAX_ENTRIES || entryCount <= countEntries(before)) return
+  if (entryCount <= MAX_ENTRIES_PER_ROW || entryCount <= countEntries(before)) return
   throw new EngineError(
-    `On a database, one name can have at most ${String(MAX_ENTRIES)} readers, permits in use or fair waiters. Spread them over several names`,
+    `On a database, one name can have at most ${String(MAX_ENTRIES_PER_ROW)} readers, permits in use or fair waiters. Spread them over several names`,
     { kind: 'refused', outcome: 'not-applied' },
   )
 }

@@ -2,7 +2,7 @@ import type { Clock } from '../../../util/clock.js'
 import type { RowId } from '../dialects/dialect.js'
 
 /** Describes a pending write that needs to block on the server until a row lock is free. */
-export interface WaitCandidate {
+export interface RowLockWaitRequest {
   readonly id: RowId
   readonly isRenewal: boolean
   /**
@@ -63,7 +63,7 @@ export class LockWaits {
    * `wait` must resolve to undefined if it fails.
    */
   tryWait<T>(
-    candidate: WaitCandidate,
+    candidate: RowLockWaitRequest,
     wait: () => Promise<T | undefined>,
   ): Promise<T | undefined> | undefined {
     const nowMs = this.#clock.now()

@@ -15,7 +15,7 @@ export interface RowKey {
  * An asynchronous step that runs just before a fair-lock request, to write or check a waiter's heartbeat.
  * Resolves to false if the check finds that the waiter's process is dead.
  */
-export type Prepare = () => Promise<boolean>
+export type PrepareStep = () => Promise<boolean>
 
 type Handler = (operation: ObjectOperation, states: StateStore) => object
 
@@ -46,13 +46,13 @@ export class RowRequest {
   readonly rows: readonly RowKey[]
   readonly tracker: SendTracker
   readonly reply: Promise<unknown>
-  #prepare: Prepare | undefined
+  #prepare: PrepareStep | undefined
   #waiterAlive = true
   #settled = false
   #resolve: (reply: unknown) => void = () => undefined
   #reject: (error: unknown) => void = () => undefined
 
-  constructor(operation: ObjectOperation, tracker: SendTracker, prepare?: Prepare) {
+  constructor(operation: ObjectOperation, tracker: SendTracker, prepare?: PrepareStep) {
     this.operation = operation
     this.rows = rowsOf(operation)
     this.tracker = tracker
@@ -71,7 +71,7 @@ export class RowRequest {
     return 'holds' in this.operation
   }
 
-  /** False if the {@link Prepare} step found that the fair-lock waiter's process is dead. */
+  /** False if the {@link PrepareStep} step found that the fair-lock waiter's process is dead. */
   get waiterAlive(): boolean {
     return this.#waiterAlive
   }
@@ -80,7 +80,7 @@ export class RowRequest {
     return this.#prepare !== undefined
   }
 
-  /** Runs the request's {@link Prepare} step, at most once. If the step fails, the request is rejected. */
+  /** Runs the request's {@link PrepareStep} step, at most once. If the step fails, the request is rejected. */
   async prepare(): Promise<void> {
     const prepare = this.#prepare
     this.#prepare = undefined

@@ -20,7 +20,7 @@ const LARGE_DOC_LENGTH = 1_000
 export const LARGE_DOC_TTL_MS = 10_000
 
 /** Whether a row's `doc` is large enough that reads should use the cached copy. */
-export function isLarge({ doc }: Pick<RowColumns, 'doc'>): boolean {
+export function hasLargeDoc({ doc }: Pick<RowColumns, 'doc'>): boolean {
   return doc.length >= LARGE_DOC_LENGTH
 }
 

@@ -60,7 +60,7 @@ export class RequestGroup {
  * Processes a group. If its rows are locked and requests remain, resolves to the delay in ms before a retry. Never
  * rejects.
  */
-export type ServeGroup = (group: RequestGroup) => Promise<number | undefined>
+export type ProcessRequestGroup = (group: RequestGroup) => Promise<number | undefined>
 
 /**
  * Keeps a FIFO queue of request groups for each row. Only one group runs on a row at a time, because
@@ -72,7 +72,7 @@ export type ServeGroup = (group: RequestGroup) => Promise<number | undefined>
  */
 export class RowQueues {
   readonly #clock: Clock
-  readonly #processGroup: ServeGroup
+  readonly #processGroup: ProcessRequestGroup
   readonly #queues = new Map<RowId, RequestGroup[]>()
   readonly #runningGroups = new Set<RequestGroup>()
   /**
@@ -81,7 +81,7 @@ export class RowQueues {
    */
   readonly #pausedGroups = new Map<RowId, { readonly group: RequestGroup; readonly timer: Timer }>()
 
-  constructor(clock: Clock, serve: ServeGroup) {
+  constructor(clock: Clock, serve: ProcessRequestGroup) {
     this.#clock = clock
     this.#processGroup = serve
   }

@@ -19,16 +19,16 @@ import { reservationIdOf, rowIdOf } from '../dialects/names.js'
 import type { Table } from '../table.js'
 import type { AnsweredRequests } from './answered-requests.js'
 import { encode } from './codec.js'
-import { decide, type Decision } from './decision.js'
-import { isLarge, RowCache, LARGE_DOC_TTL_MS, cacheExpiryMs } from './row-cache.js'
+import { applyRequestsInMemory, type Decision } from './decision.js'
+import { hasLargeDoc, RowCache, LARGE_DOC_TTL_MS, cacheExpiryMs } from './row-cache.js'
 import { LockWaits } from './lock-waits.js'
 import { notificationsFor, type WakeUp } from './snapshot-store.js'
-import { RowRequest, type Prepare } from './request.js'
+import { RowRequest, type PrepareStep } from './request.js'
 import { RowQueues, type RequestGroup } from './row-queues.js'
 import { StatementTracker, SendTracker } from './send-tracker.js'
 import { FastPaths } from './fast-paths.js'
 import { RowStatements, type RowRead } from './statements.js'
-import { RowWriter, type Commit } from './writer.js'
+import { RowWriter, type CommittedWrite } from './writer.js'
 
 /** The dependencies of {@link Rows}. */
 export interface RowsDependencies {
@@ -84,11 +84,11 @@ export class Rows {
   presumeFree(name: string): void {
     const id = rowIdOf(name)
     const cachedRow = this.#cache.get(id, this.#deps.clock.now())
-    if (cachedRow !== undefined && !isLarge(cachedRow)) this.#cache.delete(id)
+    if (cachedRow !== undefined && !hasLargeDoc(cachedRow)) this.#cache.delete(id)
   }
 
   /** Queues an operation behind the earlier operations on the same rows, and resolves to its reply. */
-  apply(operation: ObjectOperation, delivery: Delivery, prepare?: Prepare): Promise<unknown> {
+  apply(operation: ObjectOperation, delivery: Delivery, prepare?: PrepareStep): Promise<unknown> {
     return this.#submit(new RowRequest(operation, new SendTracker(delivery, this.#deps.clock), prepare))
   }
 
@@ -165,7 +165,7 @@ export class Rows {
     const requests = [...group.pending()].sort(
       (left, right) => Number(left.isRenewal) - Number(right.isRenewal),
     )
-    const decision = decide(group.rows, requests, snapshot)
+    const decision = applyRequestsInMemory(group.rows, requests, snapshot)
     if (!decision.outcomes.some(({ isWritten }) => isWritten)) {
       await this.#completeRequests({ decision, rows: [] })
       return 0
@@ -184,12 +184,16 @@ export class Rows {
     const nowMs = this.#deps.clock.now()
     return rows.flatMap(({ id, isReservation }) => {
       const cached = this.#cache.get(id, nowMs)
-      const row = { id, cached: cached !== undefined && isLarge(cached) ? cached : undefined }
+      const row = { id, cached: cached !== undefined && hasLargeDoc(cached) ? cached : undefined }
       return isReservation ? [row] : [row, { id: reservationIdOf(id) }]
     })
   }
 
-  async #write(group: RequestGroup, decision: Decision, snapshot: RowsSnapshot): Promise<Commit | undefined> {
+  async #write(
+    group: RequestGroup,
+    decision: Decision,
+    snapshot: RowsSnapshot,
+  ): Promise<CommittedWrite | undefined> {
     try {
       return await this.#writer.write(group, decision, snapshot)
     } catch (error) {
@@ -219,7 +223,7 @@ export class Rows {
   }
 
   /** Caches the rows, wakes the waiters, and resolves the requests. */
-  async #completeRequests(commit: Commit): Promise<void> {
+  async #completeRequests(commit: CommittedWrite): Promise<void> {
     const { results } = commit.decision
     this.#updateCache(commit)
     const wakeUps = results.flatMap((result) => result.wakeUps)
@@ -230,7 +234,7 @@ export class Rows {
     for (const { request, reply } of results) request.resolve(reply)
   }
 
-  #updateCache({ decision, rows }: Commit): void {
+  #updateCache({ decision, rows }: CommittedWrite): void {
     const { clock, answered } = this.#deps
     const nowMs = clock.now()
     const toLocalMs = (databaseMs: number): number => nowMs + (databaseMs - decision.nowMs)
@@ -245,7 +249,7 @@ export class Rows {
       }
       const { version, doc, untilMs } = row
       const expiresAtMs = untilMs === FOREVER_MS ? Infinity : toLocalMs(untilMs)
-      const cachedUntilMs = isLarge(row)
+      const cachedUntilMs = hasLargeDoc(row)
         ? nowMs + LARGE_DOC_TTL_MS
         : toLocalMs(cacheExpiryMs(writtenRow ?? encode(state)))
       this.#cache.set(key.id, { version, doc, state, expiresAtMs, cachedUntilMs }, nowMs)
@@ -265,7 +269,7 @@ function lockedError(message: string): EngineError {
  * Whether the statement that wrote the row has already sent this wake-up as a NOTIFY. Only a write of the
  * lock's own row does that. A write of its reservation row does not.
  */
-function isSentWithWrite({ topic }: WakeUp, { decision }: Commit): boolean {
+function isSentWithWrite({ topic }: WakeUp, { decision }: CommittedWrite): boolean {
   return decision.outcomes.some(
     ({ key, isWritten }) => isWritten && !key.isReservation && key.name === topic.name,
   )

@@ -10,7 +10,7 @@ import type {
   Write,
 } from '../dialects/dialect.js'
 import type { Table } from '../table.js'
-import { Batcher, type SharedStatement } from './batcher.js'
+import { Batcher, type BatchedStatement } from './batcher.js'
 import type { StatementTracker } from './send-tracker.js'
 
 /** The row type that each kind of write statement takes. */
@@ -25,7 +25,7 @@ export interface RowRead {
 }
 
 type WriteStatementBuilders = { readonly [Kind in keyof WriteRows]: Write<WriteRows[Kind]> }
-type BatchedWrite<Row> = SharedStatement<Row, ReadonlySet<RowId>>
+type BatchedWrite<Row> = BatchedStatement<Row, ReadonlySet<RowId>>
 
 /** The estimated size of a row in a statement, without its name and `doc`. */
 const ROW_OVERHEAD_BYTES = 200
@@ -39,7 +39,7 @@ export class RowStatements {
   readonly #table: Table
   readonly #clock: Clock
   readonly #batcher: Batcher
-  readonly #batchedRead: SharedStatement<readonly RowRead[], RowsSnapshot>
+  readonly #batchedRead: BatchedStatement<readonly RowRead[], RowsSnapshot>
   readonly #batchedWrites: { readonly [Kind in keyof WriteRows]: BatchedWrite<WriteRows[Kind]> }
   #notifyPausedUntilMs = -Infinity
 
@@ -123,7 +123,7 @@ export class RowStatements {
     return {
       send: (rows, options) =>
         this.#table
-          .run((dialect: WriteStatementBuilders) => dialect[kind](inLockOrder(rows)), options)
+          .run((dialect: WriteStatementBuilders) => dialect[kind](sortInLockOrder(rows)), options)
           .catch((error: unknown) => this.rethrow(error, rows)),
       sizeOf: (row) =>
         ROW_OVERHEAD_BYTES + ('doc' in row ? row.doc.length : 0) + ('name' in row ? row.name.length : 0),
@@ -133,6 +133,6 @@ export class RowStatements {
 }
 
 /** Sorts rows by id. All statements lock in this order, so that they do not deadlock with each other. */
-export function inLockOrder<Row extends Pick<RowVersion, 'id'>>(rows: readonly Row[]): readonly Row[] {
+export function sortInLockOrder<Row extends Pick<RowVersion, 'id'>>(rows: readonly Row[]): readonly Row[] {
   return [...rows].sort((left, right) => (left.id < right.id ? -1 : 1))
 }

@@ -6,12 +6,12 @@ import { newVersion, escapeName } from '../dialects/names.js'
 import type { RunStatement, Table } from '../table.js'
 import type { AnsweredRequests } from './answered-requests.js'
 import { encode } from './codec.js'
-import { decide, isShared, type Decision, type RowOutcome } from './decision.js'
+import { applyRequestsInMemory, isShared, type Decision, type RowOutcome } from './decision.js'
 import type { LockWaits } from './lock-waits.js'
 import { notificationsFor } from './snapshot-store.js'
 import type { RequestGroup } from './row-queues.js'
 import { StatementTracker } from './send-tracker.js'
-import { inLockOrder, type RowStatements } from './statements.js'
+import { sortInLockOrder, type RowStatements } from './statements.js'
 
 /** The dependencies of {@link RowWriter}. */
 export interface WriterDependencies {
@@ -23,7 +23,7 @@ export interface WriterDependencies {
 }
 
 /** The result of a successful write: the replies that were computed, and the rows that were stored. */
-export interface Commit {
+export interface CommittedWrite {
   readonly decision: Decision
   readonly rows: readonly (NewRow | (NewRow & Update))[]
 }
@@ -54,7 +54,11 @@ export class RowWriter {
    * Writes the rows that `decision` has changed. Resolves to undefined if nothing was written, because
    * another transaction interfered or a caller gave up.
    */
-  async write(group: RequestGroup, decision: Decision, snapshot: RowsSnapshot): Promise<Commit | undefined> {
+  async write(
+    group: RequestGroup,
+    decision: Decision,
+    snapshot: RowsSnapshot,
+  ): Promise<CommittedWrite | undefined> {
     const { clock, statements } = this.#deps
     const { conflicts, lockedSinceMs } = group.contention
     const isLocked = clock.now() - lockedSinceMs >= BLOCK_ON_ROW_LOCK_AFTER_MS
@@ -81,7 +85,7 @@ export class RowWriter {
     group: RequestGroup,
     { outcomes }: Decision,
     snapshot: RowsSnapshot,
-  ): Promise<Commit | undefined> | undefined {
+  ): Promise<CommittedWrite | undefined> | undefined {
     const { waits } = this.#deps
     // Block on the database's row lock only if the Holdfast lock in that row is held or has waiters.
     // Otherwise the row lock will be free soon, because only a holder's confirm() transaction keeps a row
@@ -98,14 +102,18 @@ export class RowWriter {
    * Locks the rows in a transaction, recomputes the requests' results, and writes them. No other writer can
    * change the rows in between.
    */
-  #lockAndWrite(group: RequestGroup, snapshot: RowsSnapshot, waitMs: number): Promise<Commit | undefined> {
-    const ids = inLockOrder(group.rows).map(({ id }) => id)
+  #lockAndWrite(
+    group: RequestGroup,
+    snapshot: RowsSnapshot,
+    waitMs: number,
+  ): Promise<CommittedWrite | undefined> {
+    const ids = sortInLockOrder(group.rows).map(({ id }) => id)
     return this.#transaction(group, async (run) => {
       new StatementTracker(group.pending(), 'read').recordSend()
       const lockedSnapshot = await run((dialect) => dialect.lock(ids, waitMs))
       // Reuse the reservation rows from the earlier read. Slightly stale reservations affect only fairness.
       const reservationRows = [...snapshot.rows].filter(([id]) => !ids.includes(id))
-      return decide(group.rows, group.pending(), {
+      return applyRequestsInMemory(group.rows, group.pending(), {
         ...lockedSnapshot,
         rows: new Map([...reservationRows, ...lockedSnapshot.rows]),
       })
@@ -115,12 +123,12 @@ export class RowWriter {
   async #transaction(
     group: RequestGroup,
     makeDecision: (run: RunStatement) => Promise<Decision>,
-  ): Promise<Commit | undefined> {
+  ): Promise<CommittedWrite | undefined> {
     const { table, statements } = this.#deps
     const groupTracker = new StatementTracker(group.pending(), 'read')
     let tracker = groupTracker
-    let rows: Commit['rows'] = []
-    const work = async (run: RunStatement): Promise<Commit> => {
+    let rows: CommittedWrite['rows'] = []
+    const work = async (run: RunStatement): Promise<CommittedWrite> => {
       const decision = await makeDecision(run)
       tracker = trackWritingRequests(decision)
       rows = this.#buildRowsToWrite(decision)
@@ -145,10 +153,14 @@ export class RowWriter {
     }
   }
 
-  #buildRowsToWrite({ nowMs, results, outcomes }: Decision): Commit['rows'] {
+  #buildRowsToWrite({ nowMs, results, outcomes }: Decision): CommittedWrite['rows'] {
     const { answered, statements } = this.#deps
     const wakeUps = statements.notifies ? results.flatMap((result) => result.wakeUps) : []
-    const toRow = ({ key: { id, name, isReservation }, row, after }: RowOutcome): Commit['rows'][number] => {
+    const toRow = ({
+      key: { id, name, isReservation },
+      row,
+      after,
+    }: RowOutcome): CommittedWrite['rows'][number] => {
       const columns = encode(answered.prune(name, after))
       // The sweeper deletes a row an hour after `goneMs`. Setting `goneMs` to at least the current time keeps
       // an empty row for that hour, so that the next acquire can reuse it.
@@ -165,7 +177,7 @@ export class RowWriter {
         : notificationsFor(wakeUps.filter(({ topic }) => topic.name === name))
       return { ...newRow, expected: row.version, notifications }
     }
-    return inLockOrder(outcomes.filter(({ isWritten }) => isWritten).map(toRow))
+    return sortInLockOrder(outcomes.filter(({ isWritten }) => isWritten).map(toRow))
   }
 }
 
@@ -180,7 +192,7 @@ function throwIfAbandoned({ abandoned }: StatementTracker): void {
   if (abandoned) throw abandonedError()
 }
 
-async function writeAll(rows: Commit['rows'], run: RunStatement): Promise<void> {
+async function writeAll(rows: CommittedWrite['rows'], run: RunStatement): Promise<void> {
   const updates = rows.filter((row) => 'expected' in row)
   const inserts = rows.filter((row) => !('expected' in row))
   const allUpdated =

@@ -2,11 +2,11 @@ import type { Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
 import type { Clock, Timer } from '../../../util/clock.js'
 import { HandshakeDroppedError } from './connect-failures.js'
-import { dial, isReset, type Endpoint } from './endpoints.js'
+import { dial, isConnectionReset, type Endpoint } from './endpoints.js'
 import { serverError, ZooKeeperError } from './errors.js'
 import { FrameSplitter, JuteReader, JuteWriter, MAX_FRAME_BYTES, type Frame } from './jute.js'
 import {
-  pingsAfterHandshake,
+  initialAnsweredPings,
   recordPing,
   pingIntervalMs,
   validityOfWrite,
@@ -176,7 +176,9 @@ export class Connection {
     socket.unref()
     socket.once(tls === undefined ? 'connect' : 'secureConnect', () => this.#sendConnectRequest())
     socket.on('data', (chunk: Buffer) => this.#onData(chunk))
-    socket.on('error', (error: Error) => (isReset(error) ? this.#onClosedByServer(error) : this.close(error)))
+    socket.on('error', (error: Error) =>
+      isConnectionReset(error) ? this.#onClosedByServer(error) : this.close(error),
+    )
     socket.on('close', () => this.#onClosedByServer())
     return socket
   }
@@ -189,7 +191,7 @@ export class Connection {
 
   #sendConnectRequest(): void {
     const { credentials, sessionTimeoutMs } = this.#parameters
-    this.#answeredPings = pingsAfterHandshake(this.#now())
+    this.#answeredPings = initialAnsweredPings(this.#now())
     const request = new JuteWriter().int(PROTOCOL_VERSION).long(this.#lastZxid)
     request
       .int(Math.min(Math.ceil(sessionTimeoutMs), MAX_INT32))

@@ -57,6 +57,6 @@ export function dial({ host, port, ip }: Endpoint, tls: ConnectionOptions | unde
 }
 
 /** Whether a socket error means that the peer closed the connection. */
-export function isReset(error: Error): boolean {
+export function isConnectionReset(error: Error): boolean {
   return 'code' in error && (error.code === 'ECONNRESET' || error.code === 'EPIPE')
 }

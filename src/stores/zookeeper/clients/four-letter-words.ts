@@ -1,7 +1,7 @@
 /** ZooKeeper's four-letter commands, which need no session and work without a quorum. */
 import type { ConnectionOptions } from 'node:tls'
 import { withTimeout } from '../../../util/timeouts.js'
-import { dial, isReset, type Endpoint } from './endpoints.js'
+import { dial, isConnectionReset, type Endpoint } from './endpoints.js'
 
 /** The limit on a reply's length, far above what `srvr` and `conf` return. */
 const MAX_REPLY_LENGTH = 64 * 2 ** 10
@@ -53,7 +53,9 @@ export async function sendCommand(
       if (text.length > MAX_REPLY_LENGTH) reject(new Error('the reply is too long to be from ZooKeeper'))
     })
     // Some servers reset the connection right after their reply.
-    socket.on('error', (error: Error) => (text === '' && !isReset(error) ? reject(error) : resolve(text)))
+    socket.on('error', (error: Error) =>
+      text === '' && !isConnectionReset(error) ? reject(error) : resolve(text),
+    )
     socket.once('close', () => resolve(text))
   })
   try {

@@ -47,7 +47,7 @@ export interface AnsweredPing {
  * Returns the initial list of answered pings for a new connection. The handshake is its first entry: like a
  * ping, it resets the session's timeout, and it reaches the ZooKeeper leader without delay.
  */
-export function pingsAfterHandshake(sent: ClockReading): readonly AnsweredPing[] {
+export function initialAnsweredPings(sent: ClockReading): readonly AnsweredPing[] {
   return [{ sent, answeredAtMs: -Infinity }]
 }
 

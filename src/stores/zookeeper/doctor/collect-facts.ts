@@ -1,5 +1,5 @@
 /** Collects the facts about an ensemble that the doctor evaluates. */
-import type { ProbeResult, ZooKeeperFacts, EnsemblePath, EnsembleSession } from '../../../engine/facts.js'
+import type { ProbeResult, ZooKeeperFacts, RootNodeFacts, EnsembleSession } from '../../../engine/facts.js'
 import { hasCode } from '../clients/errors.js'
 import { openSession, validateSessionConfig } from '../clients/open-session.js'
 import type { Session, SessionConfig } from '../clients/session.js'
@@ -59,7 +59,7 @@ async function countVotingMembers(session: Session): Promise<number> {
   return data.toString().match(/^server\.\d+=(?!.*:observer)/gm)?.length ?? 1
 }
 
-async function inspectRoot(session: Session, root: string): Promise<EnsemblePath> {
+async function inspectRoot(session: Session, root: string): Promise<RootNodeFacts> {
   try {
     return await inspectChildren(session, root, (await session.children(root)).names)
   } catch (error) {
@@ -74,7 +74,7 @@ async function inspectChildren(
   session: Session,
   root: string,
   names: readonly string[],
-): Promise<EnsemblePath> {
+): Promise<RootNodeFacts> {
   // Names that start with `~` are Holdfast's own records, not locks.
   const sampledNames = names.filter((name) => !name.startsWith('~')).slice(0, MAX_INSPECTED_CHILDREN)
   const kinds = await Promise.all(

@@ -1,7 +1,7 @@
 /** The doctor's active checks: four-letter commands to each server, and a trial lock. */
 import { randomUUID } from 'node:crypto'
 import { isError } from '../../../util/errors.js'
-import type { EnsembleServer, UnavailableServer, TrialFailure } from '../../../engine/facts.js'
+import type { EnsembleServer, UnavailableServer, TestLockFailure } from '../../../engine/facts.js'
 import { formatHost, type Host } from '../../address/syntax.js'
 import { groupByFamily, describeEndpoint, resolveEndpoints } from '../clients/endpoints.js'
 import { hasCode } from '../clients/errors.js'
@@ -54,7 +54,7 @@ async function probeServer(address: string, probeOptions: ProbeOptions): Promise
  * success. If `root` does not exist, the trial runs under its closest existing ancestor, because a real lock
  * would need to create nodes there.
  */
-export async function probeLock(session: Session, root: string): Promise<TrialFailure | undefined> {
+export async function probeLock(session: Session, root: string): Promise<TestLockFailure | undefined> {
   try {
     await acquireAndRelease(session, `${root}/~doctor-${randomUUID()}`)
     return undefined

@@ -4,7 +4,7 @@ import { abandonedError, type Topic } from '../../../engine/engine.js'
 import * as latch from '../../../engine/model/latch.js'
 import { withoutExpired, type KeyState, type Transition } from '../../../engine/model/state.js'
 import type { LatchOperation, Replies, ReplyOf } from '../../../engine/operations.js'
-import type { WakeUps } from './wake-ups.js'
+import type { WakeUpDispatcher } from './wake-ups.js'
 import type { QueueDependencies } from './shared.js'
 import type { SessionManager } from './session-manager.js'
 import { decodeCounter, encodeCounter, type StoredCounter, type CounterKind } from './counter-data.js'
@@ -27,7 +27,7 @@ export interface CounterUpdate<R> {
 export class Counters {
   readonly #clock: Clock
   readonly #sessions: SessionManager
-  readonly #wakeUps: WakeUps
+  readonly #wakeUps: WakeUpDispatcher
 
   constructor({ clock, sessions, wakeUps }: QueueDependencies) {
     this.#clock = clock

@@ -5,12 +5,12 @@ import type {
   BadTokenReply,
   FairOperation,
   FencedOperation,
-  ForceRequest,
-  ForceReply,
+  ForceReleaseRequest,
+  ForceReleaseReply,
   Handlers,
   LockOperation,
-  PassRequest,
-  PassReply,
+  HandOffRequest,
+  HandOffReply,
   ReadWriteOperation,
   ReleaseRequest,
   ReleaseReply,
@@ -126,16 +126,16 @@ async function release(
 
 async function forceRelease(
   kind: QueueEntryKind,
-  { name, owners }: ForceRequest<string>,
+  { name, owners }: ForceReleaseRequest<string>,
   { delivery, inspector }: { readonly delivery: Delivery; readonly inspector: QueueInspector },
-): Promise<ForceReply> {
+): Promise<ForceReleaseReply> {
   return { outcome: await inspector.force(name, { kind, owners }, delivery) }
 }
 
 async function handOverLock(
-  { name, owner, nextOwner, leaseMs }: PassRequest<string>,
+  { name, owner, nextOwner, leaseMs }: HandOffRequest<string>,
   { tokens, delivery, locks }: HandlerContext & { readonly tokens: boolean },
-): Promise<GrantedResult | Extract<PassReply, { readonly outcome: 'gone' }>> {
+): Promise<GrantedResult | Extract<HandOffReply, { readonly outcome: 'gone' }>> {
   const nextHolder = { kind: 'lock', name, owner: nextOwner, leaseMs, tokens } as const
   const result = await locks.pass({ kind: 'lock', name, owner }, nextHolder, delivery)
   return result.outcome === 'granted' ? result : { outcome: 'gone' }

@@ -3,8 +3,8 @@ import { warn } from '../../../diagnostics.js'
 import { backoffMs } from '../../../util/timeouts.js'
 import { EngineError } from '../../../engine/engine.js'
 import type { QueueEntry } from '../../../engine/model/sequence-queue.js'
-import { LocalEntry, type EntryKey } from './local-entry.js'
-import { MinHolds } from './min-holds.js'
+import { LocalQueueEntry, type EntryKey } from './local-entry.js'
+import { MinHoldTracker } from './min-holds.js'
 import type { SessionAdapter, QueueNode } from './adapter.js'
 
 /** The delay before a failed deletion is retried. */
@@ -15,7 +15,7 @@ const MAX_RETRY_DELAY_MS = 2_000
 /** The events that {@link LocalEntries} reports to the engine. */
 export interface LocalEntriesListener {
   /** Called when a holder in this process has deleted its node, so that the next waiter may proceed. */
-  onReleased(entry: LocalEntry): void
+  onReleased(entry: LocalQueueEntry): void
   /** Called when this engine's last queue entry has been removed. */
   onEmpty(): void
 }
@@ -25,17 +25,17 @@ export interface LocalEntriesListener {
  * its lease expires, and retries deletions that fail.
  */
 export class LocalEntries {
-  readonly minHolds: MinHolds
+  readonly minHolds: MinHoldTracker
   readonly #clock: Clock
   readonly #listener: LocalEntriesListener
-  readonly #entries = new Map<string, LocalEntry>()
+  readonly #entries = new Map<string, LocalQueueEntry>()
   /**
    * For each lock name, the entry whose node the server refused to delete. Used to warn only once per lock.
    */
-  readonly #warnedEntries = new Map<string, LocalEntry>()
+  readonly #warnedEntries = new Map<string, LocalQueueEntry>()
 
   constructor(clock: Clock, listener: LocalEntriesListener) {
-    this.minHolds = new MinHolds(clock)
+    this.minHolds = new MinHoldTracker(clock)
     this.#clock = clock
     this.#listener = listener
   }
@@ -45,12 +45,12 @@ export class LocalEntries {
     return this.#entries.size === 0
   }
 
-  find(key: EntryKey): LocalEntry | undefined {
+  find(key: EntryKey): LocalQueueEntry | undefined {
     return this.#entries.get(toMapKey(key))
   }
 
   /** Finds a local entry that holds the read lock with one of these nodes. */
-  findActiveReader(name: string, nodes: readonly QueueEntry[]): LocalEntry | undefined {
+  findActiveReader(name: string, nodes: readonly QueueEntry[]): LocalQueueEntry | undefined {
     for (const entry of this.#entries.values()) {
       const isReading = entry.name === name && entry.kind === 'read' && entry.state === 'held'
       if (isReading && nodes.some(({ id }) => id === entry.node?.id)) return entry
@@ -62,12 +62,12 @@ export class LocalEntries {
    * Returns the owner's entry in this session. An entry that is being discarded, or is from an older session,
    * is replaced.
    */
-  getOrCreate(key: EntryKey, session: SessionAdapter): LocalEntry {
+  getOrCreate(key: EntryKey, session: SessionAdapter): LocalQueueEntry {
     const existingEntry = this.find(key)
     const isDiscarded = existingEntry?.isDiscarded === true
     if (existingEntry?.session === session && !isDiscarded) return existingEntry
     if (!isDiscarded) existingEntry?.end()
-    const entry = new LocalEntry(key, session)
+    const entry = new LocalQueueEntry(key, session)
     this.#entries.set(toMapKey(key), entry)
     return entry
   }
@@ -79,7 +79,7 @@ export class LocalEntries {
   async serialize<T>(
     key: EntryKey,
     session: SessionAdapter,
-    work: (entry: LocalEntry) => Promise<T>,
+    work: (entry: LocalQueueEntry) => Promise<T>,
   ): Promise<T> {
     for (;;) {
       const entry = this.getOrCreate(key, session)
@@ -97,17 +97,17 @@ export class LocalEntries {
    * Deletes the entry's current node in the background, and resets the entry so that a new node can be
    * created for it.
    */
-  abandonNode(entry: LocalEntry): void {
-    const abandonedEntry = new LocalEntry(entry, entry.session, entry)
+  abandonNode(entry: LocalQueueEntry): void {
+    const abandonedEntry = new LocalQueueEntry(entry, entry.session, entry)
     abandonedEntry.takeAllocation(entry)
     entry.reset()
     void this.discard(abandonedEntry)
   }
 
   /** Transfers a node to another owner in this process. */
-  transfer(previousEntry: LocalEntry, key: EntryKey): LocalEntry {
+  transfer(previousEntry: LocalQueueEntry, key: EntryKey): LocalQueueEntry {
     const { id, node, session } = previousEntry
-    const entry = new LocalEntry(key, session, { id, node })
+    const entry = new LocalQueueEntry(key, session, { id, node })
     entry.takeAllocation(previousEntry)
     this.#entries.set(toMapKey(entry), entry)
     this.forget(previousEntry)
@@ -118,7 +118,7 @@ export class LocalEntries {
    * Extends the entry's lease after a renewal. Does nothing if `setExpiry` has set a new expiry since the
    * renewal was sent.
    */
-  extend(entry: LocalEntry, expiresAtMs: number, sentAtMs: number): void {
+  extend(entry: LocalQueueEntry, expiresAtMs: number, sentAtMs: number): void {
     if (entry.expirySetAtMs < sentAtMs) this.hold(entry, expiresAtMs)
   }
 
@@ -126,7 +126,7 @@ export class LocalEntries {
    * Marks the entry as holding its lock, once ZooKeeper has confirmed the node.
    * @throws EngineError if the session ended before the confirmation was processed
    */
-  grant(entry: LocalEntry, expiresAtMs: number): void {
+  grant(entry: LocalQueueEntry, expiresAtMs: number): void {
     // A successful reply can arrive after this process has closed the session. The node no longer exists
     // then, so the lock must not be granted.
     if (entry.session.state === 'ended') throw sessionEndedError()
@@ -134,7 +134,7 @@ export class LocalEntries {
   }
 
   /** Marks the entry as held until at least `expiresAtMs`, and schedules the deletion of its node. */
-  hold(entry: LocalEntry, expiresAtMs: number): void {
+  hold(entry: LocalQueueEntry, expiresAtMs: number): void {
     const wasHeld = entry.state === 'held'
     entry.markHeld(expiresAtMs)
     if (!wasHeld) this.#scheduleExpiry(entry)
@@ -144,7 +144,7 @@ export class LocalEntries {
    * Sets the time at which the entry's node is deleted. Used to keep a released lock for its `minHold` time,
    * and to change a permit's lease.
    */
-  setExpiry(entry: LocalEntry, expiresAtMs: number): void {
+  setExpiry(entry: LocalQueueEntry, expiresAtMs: number): void {
     entry.setExpiry(expiresAtMs, this.#clock.now())
     this.#scheduleExpiry(entry)
   }
@@ -153,7 +153,7 @@ export class LocalEntries {
    * Stops tracking an entry without deleting its node. Call this if the node no longer exists or has been
    * transferred to another entry.
    */
-  forget(entry: LocalEntry): void {
+  forget(entry: LocalQueueEntry): void {
     entry.end()
     this.minHolds.delete(entry)
     if (this.#warnedEntries.get(entry.name) === entry) this.#warnedEntries.delete(entry.name)
@@ -172,11 +172,11 @@ export class LocalEntries {
    * Deletes the entry's node, and retries after ZooKeeper errors until the deletion succeeds or the session
    * ends.
    */
-  discard(entry: LocalEntry): Promise<void> {
+  discard(entry: LocalQueueEntry): Promise<void> {
     return entry.discardOnce(() => this.#discard(entry))
   }
 
-  async #discard(entry: LocalEntry): Promise<void> {
+  async #discard(entry: LocalQueueEntry): Promise<void> {
     let refusalCount = 0
     while (entry.state !== 'ended' && entry.session.state !== 'ended') {
       let retryDelayMs = RETRY_DELAY_MS
@@ -203,7 +203,7 @@ export class LocalEntries {
     return false
   }
 
-  #warnOfRefusal(entry: LocalEntry, { message }: EngineError): void {
+  #warnOfRefusal(entry: LocalQueueEntry, { message }: EngineError): void {
     const { name } = entry
     if (this.#warnedEntries.has(name)) return
     this.#warnedEntries.set(name, entry)
@@ -216,7 +216,7 @@ export class LocalEntries {
   }
 
   /** Deletes the entry's node, and returns false if there was none. Call this inside `entry.serialize`. */
-  async deleteNode(entry: LocalEntry): Promise<boolean> {
+  async deleteNode(entry: LocalQueueEntry): Promise<boolean> {
     if (entry.state === 'ended') return false
     if (entry.state === 'unknown') await this.recoverNode(entry)
     const isHeld = entry.state === 'held'
@@ -230,13 +230,13 @@ export class LocalEntries {
    * Finds out whether the entry's node exists after the reply to its create request was lost. Searches the
    * queue for the entry's id, and updates the entry's state.
    */
-  async recoverNode(entry: LocalEntry): Promise<void> {
+  async recoverNode(entry: LocalQueueEntry): Promise<void> {
     const node = (await listAfterSync(entry)).find(({ id }) => id === entry.id)
     if (node === undefined) entry.reset()
     else entry.markWaiting(node)
   }
 
-  #scheduleExpiry(entry: LocalEntry): void {
+  #scheduleExpiry(entry: LocalQueueEntry): void {
     entry.scheduleExpiry(this.#clock, () => void this.discard(entry))
   }
 }
@@ -250,7 +250,7 @@ export function sessionEndedError(outcome: EngineError['outcome'] = 'not-applied
 }
 
 /** Lists the nodes of the entry's queue, including all that were committed before this call. */
-async function listAfterSync({ name, kind, session }: LocalEntry): Promise<readonly QueueNode[]> {
+async function listAfterSync({ name, kind, session }: LocalQueueEntry): Promise<readonly QueueNode[]> {
   if (kind === 'permit') return session.permits.list(name)
   if (kind === 'reservation') return (await session.reservations.list(name, { fresh: true })).reservations
   return (await session.listQueue(name, true)).nodes

@@ -45,7 +45,7 @@ interface NodeCreationConfirmation {
  *      ▲ └──reply lost──▶ unknown ──node found──▶ waiting
  *      └──node not found────┘
  */
-export class LocalEntry implements NodeSpec {
+export class LocalQueueEntry implements NodeSpec {
   readonly name: string
   readonly kind: QueueEntryKind
   readonly owner: string
@@ -138,7 +138,7 @@ export class LocalEntry implements NodeSpec {
    * Moves the bytes that `sourceEntry` counts against the `maxEphemeralBytes` limit to this entry. Call this
    * when the queue node is transferred to this entry.
    */
-  takeAllocation(sourceEntry: LocalEntry): void {
+  takeAllocation(sourceEntry: LocalQueueEntry): void {
     this.#pathAllocation = sourceEntry.#detachPathAllocation()
   }
 

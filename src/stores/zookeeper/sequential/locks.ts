@@ -3,19 +3,19 @@ import { recordConfirmingSend, recordSend, type Delivery } from '../../../engine
 import { EngineError, abandonedError } from '../../../engine/engine.js'
 import {
   firstEntry,
-  isExhausted,
+  isSequenceOverflowed,
   entryStatus,
   type QueueEntryKind,
   type EntryStatus,
 } from '../../../engine/model/sequence-queue.js'
 import type { HoldId, QueuedReply, RenewReply, RenewResult } from '../../../engine/operations.js'
-import type { LocalEntry, EntryKey } from './local-entry.js'
+import type { LocalQueueEntry, EntryKey } from './local-entry.js'
 import type { LocalEntries } from './local-entries.js'
-import type { WakeUps } from './wake-ups.js'
+import type { WakeUpDispatcher } from './wake-ups.js'
 import { isWrongType, confirmRenewal, remainingMs, UNKNOWN_TTL_MS, type QueueDependencies } from './shared.js'
 import type { QueueSnapshot, SessionAdapter, Confirmation, QueueNode } from './adapter.js'
 import type { SessionManager } from './session-manager.js'
-import { MIN_OVERTAKE_WAIT_MS, StalledReaders, type OvertakeDecision } from './stalled-readers.js'
+import { MIN_OVERTAKE_WAIT_MS, ReaderOvertakePolicy, type OvertakeDecision } from './stalled-readers.js'
 
 /** The parameters of an attempt to acquire a lock. */
 export interface LockRequest extends EntryKey {
@@ -76,15 +76,15 @@ export class QueueLocks {
   readonly #clock: Clock
   readonly #sessions: SessionManager
   readonly #entries: LocalEntries
-  readonly #wakeUps: WakeUps
-  readonly #stalledReaders: StalledReaders
+  readonly #wakeUps: WakeUpDispatcher
+  readonly #stalledReaders: ReaderOvertakePolicy
 
   constructor({ clock, sessions, entries, wakeUps }: QueueDependencies) {
     this.#clock = clock
     this.#sessions = sessions
     this.#entries = entries
     this.#wakeUps = wakeUps
-    this.#stalledReaders = new StalledReaders(clock)
+    this.#stalledReaders = new ReaderOvertakePolicy(clock)
   }
 
   /** Joins the queue, or rechecks the owner's existing node, and grants the lock if that node is first. */
@@ -213,7 +213,11 @@ export class QueueLocks {
    * Continues the acquisition from the entry's current state: creates a queue node if there is none, and
    * checks its position. Returns once the lock is granted or the caller has to wait.
    */
-  async #acquireOrWait(entry: LocalEntry, request: LockRequest, delivery: Delivery): Promise<AcquireResult> {
+  async #acquireOrWait(
+    entry: LocalQueueEntry,
+    request: LockRequest,
+    delivery: Delivery,
+  ): Promise<AcquireResult> {
     const { session } = entry
     if (entry.state === 'unknown') await this.#entries.recoverNode(entry)
     let queue: QueueSnapshot | undefined
@@ -228,7 +232,7 @@ export class QueueLocks {
         node = created.node
         entry.markEnqueued(node, { confirmedAtMs: created.confirmedAtMs, wallMs }, sentAtMs)
         queue = created.queue
-        const isUsable = !isWrongType(queue, entry.kind) && !isExhausted(node.sequence)
+        const isUsable = !isWrongType(queue, entry.kind) && !isSequenceOverflowed(node.sequence)
         if (!request.tokens && isUsable && entryStatus(queue.nodes, entry.id) === 'first')
           return this.#grant(entry, { ...request, ...created, sentAtMs, token: 0 }, delivery)
       }
@@ -237,7 +241,7 @@ export class QueueLocks {
         await this.#entries.deleteNode(entry)
         return WRONG_TYPE_REPLY
       }
-      const position = isExhausted(node.sequence)
+      const position = isSequenceOverflowed(node.sequence)
         ? await this.#discardOverflowedNode(entry, node, queue)
         : entryStatus(queue.nodes, entry.id)
       if (position === 'gone') entry.reset()
@@ -275,7 +279,7 @@ export class QueueLocks {
    * waits, without a node of its own, until the queue is empty.
    */
   async #discardOverflowedNode(
-    entry: LocalEntry,
+    entry: LocalQueueEntry,
     node: QueueNode,
     queue: QueueSnapshot,
   ): Promise<EntryStatus<QueueNode>> {
@@ -286,7 +290,7 @@ export class QueueLocks {
     // Prefer to watch a node that was created before the overflow. Nodes created after the overflow are
     // deleted immediately, so callers that watched those nodes would wake each other endlessly.
     const predecessor =
-      firstEntry(otherNodes.filter(({ sequence }) => !isExhausted(sequence))) ?? otherNodes[0]
+      firstEntry(otherNodes.filter(({ sequence }) => !isSequenceOverflowed(sequence))) ?? otherNodes[0]
     return predecessor === undefined ? 'gone' : { behind: predecessor }
   }
 
@@ -297,7 +301,7 @@ export class QueueLocks {
    * machine sleeps.
    */
   #recentConfirmation(
-    { creation, session }: LocalEntry,
+    { creation, session }: LocalQueueEntry,
     { tokens, leaseMs }: LockRequest,
   ): (Confirmation & { readonly token: number }) | undefined {
     if (creation === undefined || tokens) return undefined
@@ -312,7 +316,7 @@ export class QueueLocks {
    * Updates the entry after a failed attempt, and returns the error to throw. The error's outcome is `unknown` if a
    * node may exist, so that the caller cleans up.
    */
-  #handleFailure(entry: LocalEntry, error: unknown): unknown {
+  #handleFailure(entry: LocalQueueEntry, error: unknown): unknown {
     if (!(error instanceof EngineError)) return error
     if (entry.node === undefined && entry.state !== 'unknown') {
       if (error.outcome === 'unknown') entry.markUnknown()
@@ -329,7 +333,7 @@ export class QueueLocks {
    * is not allowed if the active reader also holds the write lock.
    */
   async #decideOvertake(
-    entry: LocalEntry,
+    entry: LocalQueueEntry,
     { reads }: LockRequest,
     queue: QueueSnapshot,
   ): Promise<OvertakeDecision> {
@@ -354,7 +358,7 @@ export class QueueLocks {
    * by a node with the holder's sequence number. Returns undefined if the holder's node no longer exists.
    */
   async #moveToHolderPosition(
-    entry: LocalEntry,
+    entry: LocalQueueEntry,
     { beside, ...attempt }: AcquireAttempt & { readonly beside: QueueNode },
   ): Promise<AcquireResult | undefined> {
     this.#entries.abandonNode(entry)
@@ -366,11 +370,12 @@ export class QueueLocks {
    * the queue instead. Returns undefined if the node ahead no longer exists.
    */
   async #waitForPredecessor(
-    entry: LocalEntry,
+    entry: LocalQueueEntry,
     { predecessor, queue, recheckAfterMs, ...attempt }: AcquireAttempt & BlockedWaiter,
   ): Promise<AcquireResult | undefined> {
     const { request } = attempt
-    const firstNode = firstEntry(queue.nodes.filter(({ sequence }) => !isExhausted(sequence))) ?? predecessor
+    const firstNode =
+      firstEntry(queue.nodes.filter(({ sequence }) => !isSequenceOverflowed(sequence))) ?? predecessor
     const [holder, owner] = await Promise.all([
       firstNode.id === predecessor.id ? undefined : entry.session.readOwner(firstNode),
       entry.watchedOwner(predecessor) ??
@@ -395,7 +400,7 @@ export class QueueLocks {
     return { outcome: 'queued', untilMs: Infinity, head: owner, headMs: recheckAfterMs, ...holderInfo }
   }
 
-  #watchPredecessor(entry: LocalEntry, node: QueueNode): Promise<string | undefined> {
+  #watchPredecessor(entry: LocalQueueEntry, node: QueueNode): Promise<string | undefined> {
     const { family, name, owner } = entry
     return entry.watch(node, () => {
       this.#wakeUps.notify({ family, name, owner })
@@ -407,7 +412,7 @@ export class QueueLocks {
    * undefined if the holder's node no longer exists.
    */
   async #grantAtSharedPosition(
-    entry: LocalEntry,
+    entry: LocalQueueEntry,
     { beside, request, delivery }: AcquireAttempt & { readonly beside: QueueNode },
   ): Promise<AcquireResult | undefined> {
     const { node, session } = entry
@@ -429,7 +434,7 @@ export class QueueLocks {
    * Re-enters a held lock. Sends a write only if a fencing token is needed, because the count and the expiry are kept
    * in this process.
    */
-  async #reenter(entry: LocalEntry, request: LockRequest, delivery: Delivery): Promise<AcquireResult> {
+  async #reenter(entry: LocalQueueEntry, request: LockRequest, delivery: Delivery): Promise<AcquireResult> {
     const { node, session, confirmedAtMs } = entry
     if (node === undefined || entry.state !== 'held') return LOCK_LOST_REPLY
     const sentAtMs = recordSend(delivery, this.#clock.now())
@@ -443,7 +448,7 @@ export class QueueLocks {
   }
 
   #grant(
-    entry: LocalEntry,
+    entry: LocalQueueEntry,
     grant: Confirmation & {
       readonly leaseMs: number
       readonly sentAtMs: number
@@ -461,7 +466,7 @@ export class QueueLocks {
     return { outcome: 'granted', token: grant.token }
   }
 
-  #findHeld(session: SessionAdapter, key: EntryKey): LocalEntry | undefined {
+  #findHeld(session: SessionAdapter, key: EntryKey): LocalQueueEntry | undefined {
     const entry = this.#entries.find(key)
     return entry?.session === session && entry.state === 'held' ? entry : undefined
   }
@@ -471,7 +476,7 @@ export class QueueLocks {
    * If a writer still holds a nested read lock, the read node is kept for that time instead, and the result
    * is false.
    */
-  #startMinHold(entry: LocalEntry, minHoldMs: number): boolean {
+  #startMinHold(entry: LocalQueueEntry, minHoldMs: number): boolean {
     const untilMs = Math.max(entry.minHoldUntilMs, this.#clock.now() + minHoldMs)
     if (untilMs <= this.#clock.now()) return false
     const { name, owner } = entry

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../util/clock.js'
 import { warn } from '../../../diagnostics.js'
 import { withPrintableName } from '../../../identity.js'
-import type { LocalEntry } from './local-entry.js'
+import type { LocalQueueEntry } from './local-entry.js'
 
 const WARNING_CODE = 'HOLDFAST_MIN_HOLD'
 
@@ -9,7 +9,7 @@ const WARNING_CODE = 'HOLDFAST_MIN_HOLD'
  * The `MinHolds` objects that are keeping a released lock until its `minHold` ends. They share one `exit`
  * listener, to avoid Node's warning about too many listeners.
  */
-const activeMinHoldTrackers = new Set<MinHolds>()
+const activeMinHoldTrackers = new Set<MinHoldTracker>()
 
 /** Emits a warning synchronously. `process.emitWarning` waits for the next tick, which never comes during `exit`. */
 function warnSynchronously(code: string, message: string, lock?: string): void {
@@ -27,21 +27,21 @@ function onExit(): void {
  * Tracks released locks that stay taken for the rest of their `minHold`, and warns if that time may not be honoured.
  * Ephemeral nodes have no TTL: only this process can delete the node on time, and the node cannot outlive the session.
  */
-export class MinHolds {
+export class MinHoldTracker {
   readonly #clock: Clock
-  readonly #pendingEntries = new Set<LocalEntry>()
+  readonly #pendingEntries = new Set<LocalQueueEntry>()
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  add(entry: LocalEntry): void {
+  add(entry: LocalQueueEntry): void {
     if (activeMinHoldTrackers.size === 0) process.on('exit', onExit)
     activeMinHoldTrackers.add(this)
     this.#pendingEntries.add(entry)
   }
 
-  delete(entry: LocalEntry): void {
+  delete(entry: LocalQueueEntry): void {
     if (this.#pendingEntries.delete(entry) && this.#pendingEntries.size === 0) this.#stopTracking()
   }
 

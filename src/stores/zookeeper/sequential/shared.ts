@@ -2,9 +2,9 @@ import type { Clock } from '../../../util/clock.js'
 import { recordConfirmingSend, recordSend, type Delivery } from '../../../engine/delivery.js'
 import { EngineError } from '../../../engine/engine.js'
 import { firstEntry, type QueueEntryKind } from '../../../engine/model/sequence-queue.js'
-import type { LocalEntry } from './local-entry.js'
+import type { LocalQueueEntry } from './local-entry.js'
 import type { LocalEntries } from './local-entries.js'
-import type { WakeUps } from './wake-ups.js'
+import type { WakeUpDispatcher } from './wake-ups.js'
 import type { QueueSnapshot, SessionAdapter, QueueNode } from './adapter.js'
 import type { SessionManager } from './session-manager.js'
 
@@ -16,11 +16,11 @@ export interface QueueDependencies {
   readonly clock: Clock
   readonly sessions: SessionManager
   readonly entries: LocalEntries
-  readonly wakeUps: WakeUps
+  readonly wakeUps: WakeUpDispatcher
 }
 
 /** Returns the time until a hold expires, or {@link UNKNOWN_TTL_MS} if it has no known expiry. */
-export function remainingMs({ expiresAtMs }: Pick<LocalEntry, 'expiresAtMs'>, nowMs: number): number {
+export function remainingMs({ expiresAtMs }: Pick<LocalQueueEntry, 'expiresAtMs'>, nowMs: number): number {
   return expiresAtMs === Infinity ? UNKNOWN_TTL_MS : Math.max(0, Math.ceil(expiresAtMs - nowMs))
 }
 

@@ -1,11 +1,11 @@
 import type { Clock } from '../../../util/clock.js'
 import {
   firstEntry,
-  isExhausted,
+  isSequenceOverflowed,
   holdersAndWaiters,
   HolderStallTimer,
 } from '../../../engine/model/sequence-queue.js'
-import type { LocalEntry } from './local-entry.js'
+import type { LocalQueueEntry } from './local-entry.js'
 import type { QueueSnapshot, QueueNode } from './adapter.js'
 
 /** The minimum time that a reader waits behind a writer before it may overtake the writer and join an active reader. */
@@ -23,16 +23,16 @@ export type OvertakeDecision = { readonly beside: QueueNode } | { readonly reche
  * the writer, which waits for the active reader. Overtaking is allowed once the active readers have held the
  * lock for some time without any release.
  */
-export class StalledReaders {
+export class ReaderOvertakePolicy {
   readonly #clock: Clock
-  readonly #stallTimers = new WeakMap<LocalEntry, HolderStallTimer>()
+  readonly #stallTimers = new WeakMap<LocalQueueEntry, HolderStallTimer>()
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
   /** Decides whether a reader that is queued behind a writer overtakes it now. */
-  async check(entry: LocalEntry, { nodes }: QueueSnapshot): Promise<OvertakeDecision> {
+  async check(entry: LocalQueueEntry, { nodes }: QueueSnapshot): Promise<OvertakeDecision> {
     const { holding: holderNodes, waiting: waiterNodes } = holdersAndWaiters(nodes)
     const [beside] = holderNodes
     const firstWaitingWriter = firstEntry(waiterNodes)
@@ -60,7 +60,7 @@ export class StalledReaders {
 }
 
 function hasExhaustedSequence({ sequence }: QueueNode): boolean {
-  return isExhausted(sequence)
+  return isSequenceOverflowed(sequence)
 }
 
 /**
@@ -69,7 +69,7 @@ function hasExhaustedSequence({ sequence }: QueueNode): boolean {
  * long reads could overlap forever and starve the writer.
  */
 async function computeRequiredStallMs(
-  { session }: LocalEntry,
+  { session }: LocalQueueEntry,
   readers: readonly QueueNode[],
   writer: QueueNode,
 ): Promise<number> {

@@ -13,7 +13,7 @@ interface SharedWatch {
 }
 
 /** Delivers wake-up notifications from watches and session changes to the waiters in this process. */
-export class WakeUps {
+export class WakeUpDispatcher {
   readonly #isConnected: () => boolean
   readonly #listeners = new SetMap<string, WakeUpListener>()
   readonly #activeWatchKeys = new Set<string>()

@@ -46,7 +46,7 @@ export function nodePathPrefix(parentPath: string, { id, kind }: NodeSpec): stri
 }
 
 /** Returns the path for a new node that shares the sequence number of an existing one. */
-export function pathBeside({ path, sequence }: QueueNode, spec: NodeSpec): string {
+export function pathWithSameSequence({ path, sequence }: QueueNode, spec: NodeSpec): string {
   const parentPath = path.slice(0, path.lastIndexOf('/'))
   // Pad the number as the server does (`%010d`).
   const paddedSequence = `${sequence < 0 ? '-' : ''}${String(Math.abs(sequence)).padStart(sequence < 0 ? 9 : 10, '0')}`

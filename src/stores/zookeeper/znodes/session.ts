@@ -26,7 +26,7 @@ import {
   decodeOwner,
   encodeName,
   parseQueueNode,
-  pathBeside,
+  pathWithSameSequence,
 } from './layout.js'
 
 const NO_DATA = Buffer.alloc(0)
@@ -130,7 +130,7 @@ export class ZnodeSession implements SessionAdapter {
     spec: NodeSpec,
     siblingNode: QueueNode,
   ): Promise<(Confirmation & { readonly node: QueueNode }) | undefined> {
-    const path = pathBeside(siblingNode, spec)
+    const path = pathWithSameSequence(siblingNode, spec)
     const node = parseQueueNode(path)
     const data = encodeOwner(spec.owner, this.#processLabel)
     const result = await ignoreCodes(

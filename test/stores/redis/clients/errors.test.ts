@@ -13,7 +13,7 @@ import { describe, expect, it } from 'vitest'
 import { replyCode, toAdapterError, toWaitError } from '../../../../src/stores/redis/clients/errors.js'
 import {
   normalise,
-  normaliseRecords,
+  normaliseGlideReply,
   normaliseStringNumbers,
 } from '../../../../src/stores/redis/clients/replies.js'
 
@@ -240,8 +240,8 @@ describe('reply normalisation', () => {
 
   it('flattens valkey-glide key/value records at any depth', () => {
     const map = [{ key: Buffer.from('a'), value: [{ key: 'b', value: 1n }] }]
-    expect(normaliseRecords(map)).toEqual(['a', ['b', 1]])
-    expect(normaliseRecords([map, [], 'c'])).toEqual([['a', ['b', 1]], [], 'c'])
-    expect(normaliseRecords(Buffer.from('d'))).toBe('d')
+    expect(normaliseGlideReply(map)).toEqual(['a', ['b', 1]])
+    expect(normaliseGlideReply([map, [], 'c'])).toEqual([['a', ['b', 1]], [], 'c'])
+    expect(normaliseGlideReply(Buffer.from('d'))).toBe('d')
   })
 })

@@ -306,11 +306,11 @@ describe('doctor()', () => {
       [null, /doctor options must be an object/],
       [{ objects: 'lock' }, /objects must be an array/],
       [{ objects: [] }, /objects must contain one or more of lock, .*, but is empty/],
-      [{ objects: ['lock', 'table'] }, /but holds the string "table"/],
+      [{ objects: ['lock', 'table'] }, /but contains the string "table"/],
       [{ name: 7 }, /must be a string/],
       [{ name: '' }, /must not be empty/],
       [{ clockTolerance: -1 }, /clockTolerance must be from 0/],
-      [{ members: 'all' }, /members must be an array of Holdfasts/],
+      [{ members: 'all' }, /members must be an array of Holdfast instances/],
       [{ members: [{}] }, /members must contain only Holdfast instances, but one is an object/],
     ]
     for (const [options, message] of refusals)

@@ -2,7 +2,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { afterEach, expect, it } from 'vitest'
 import type { HeldLease, Lease } from '../../../../src/lease/hold/lease.js'
-import { holdsRead, Scope } from '../../../../src/lease/hold/scope.js'
+import { holdsReadLease, Scope } from '../../../../src/lease/hold/scope.js'
 import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
 import { Runtime } from '../../../../src/lease/runtime.js'
 import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
@@ -127,7 +127,7 @@ it('Scope.trackRead() takes amortised constant time with 10,000 read locks held'
       const step = scope.trackRead({ type: 'read', name: `x${i}`, displayName: 'x' })
       if (step !== undefined) step.lease = lease
     }
-    expect(holdsRead(scope.current, { type: 'write', name: 'x0', displayName: 'x' })).toBe(true)
+    expect(holdsReadLease(scope.current, { type: 'write', name: 'x0', displayName: 'x' })).toBe(true)
     scope.close()
     return livenessChecks / live
   }

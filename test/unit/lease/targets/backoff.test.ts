@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { constantBackoff, exponentialBackoff } from '../../../../src/index.js'
-import { BackoffPauses } from '../../../../src/lease/targets/backoff.js'
+import { BackoffDelays } from '../../../../src/lease/targets/backoff.js'
 
 afterEach(() => {
   vi.restoreAllMocks()
@@ -89,7 +89,7 @@ describe('constantBackoff()', () => {
 describe('BackoffPauses', () => {
   test('creates its backoff sequence only when the first delay is requested, and rounds fractional delays up', () => {
     const sequence = vi.fn(() => ({ next: () => 1.2 }))
-    const backoff = new BackoffPauses({ sequence })
+    const backoff = new BackoffDelays({ sequence })
     expect(sequence).not.toHaveBeenCalled()
     expect([backoff.next(), backoff.next()]).toEqual([2, 2])
     expect(sequence).toHaveBeenCalledOnce()
@@ -97,13 +97,13 @@ describe('BackoffPauses', () => {
 
   test('rejects an invalid delay or an invalid sequence', () => {
     for (const ms of ['5', undefined, null, NaN])
-      expect(() => new BackoffPauses({ sequence: () => ({ next: () => ms as number }) }).next()).toThrow(
+      expect(() => new BackoffDelays({ sequence: () => ({ next: () => ms as number }) }).next()).toThrow(
         TypeError,
       )
     for (const ms of [0, -1, Infinity])
-      expect(() => new BackoffPauses({ sequence: () => ({ next: () => ms }) }).next()).toThrow(RangeError)
+      expect(() => new BackoffDelays({ sequence: () => ({ next: () => ms }) }).next()).toThrow(RangeError)
     for (const sequence of [undefined, 5, {}, { next: 5 }])
-      expect(() => new BackoffPauses({ sequence: () => sequence as never }).next()).toThrow(
+      expect(() => new BackoffDelays({ sequence: () => sequence as never }).next()).toThrow(
         /must give an object/,
       )
   })

@@ -37,7 +37,7 @@ import type { ServerConnection, SubscriberEvents, SubscriberAdapter, ReplicatedR
 import { proberOf, type CommandProber } from '../shared/probes.js'
 import { ReconnectLimiter } from '../shared/reconnect-limiter.js'
 import { ReadyWatcher } from '../shared/ready-watcher.js'
-import { normalise, normaliseRecords } from '../replies.js'
+import { normalise, normaliseGlideReply } from '../replies.js'
 import { runCommand, runScript, type CommandConnection } from '../shared/run-script.js'
 import { ShardedSubscriber } from '../shared/sharded-subscriber.js'
 import { redisSubscriber, withHangUpDetection } from '../shared/subscriber.js'
@@ -249,7 +249,7 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
 
   decode(reply: unknown): RawReply {
     this.#seemsDisconnected = false
-    return normaliseRecords(reply)
+    return normaliseGlideReply(reply)
   }
 
   markOwned(): void {

@@ -8,7 +8,7 @@ import {
   addressOf,
   seedAddressOf,
   ioredisPrimaryLocator,
-  nodeFor,
+  nodeClientForKey,
   connectedNodeAt,
   primariesOf,
 } from './topology.js'
@@ -173,7 +173,7 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
   }
 
   query(command: readonly string[], key?: string): Promise<RawReply> {
-    return this.#query(command, (sender) => (key === undefined ? sender : nodeFor(sender, key)))
+    return this.#query(command, (sender) => (key === undefined ? sender : nodeClientForKey(sender, key)))
   }
 
   primaries(): readonly string[] {
@@ -222,7 +222,7 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
   }
 
   sendCommand([name = '', ...args]: readonly string[], key: string): Promise<unknown> {
-    const sender = nodeFor(this.#requireSender(), key)
+    const sender = nodeClientForKey(this.#requireSender(), key)
     const Command = this.#commandClassFor(sender)
     if (Command !== undefined) {
       this.#writeBatcher.beforeSend(sender)

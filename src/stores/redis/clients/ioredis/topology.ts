@@ -50,7 +50,7 @@ function applyNatMap({ options: { natMap } }: IoredisClient, address: string): s
  * Returns the client of the cluster node that serves `key`, or `client` itself if it is not a cluster or the
  * node is unknown.
  */
-export function nodeFor(client: IoredisClient, key: string): IoredisClient {
+export function nodeClientForKey(client: IoredisClient, key: string): IoredisClient {
   return connectedNodeAt(client, addressOf(client, key))
 }
 

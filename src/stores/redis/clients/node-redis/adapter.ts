@@ -11,7 +11,7 @@ import {
   nodeRedisPrimaryLocator,
   primariesOf,
   refreshTopology,
-  sendTo,
+  sendToPrimary,
 } from './topology.js'
 import { openNodeRedisConnection, nodeRedisWaitSource } from './wait-connection.js'
 import { onClientEvents } from '../shared/client-events.js'
@@ -196,7 +196,7 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
     const client = this.#client
     const isClusterNode = isCluster(client) && address !== ''
     return this.#query(command, () =>
-      isClusterNode ? sendTo(client, address, command) : this.#send(undefined, command),
+      isClusterNode ? sendToPrimary(client, address, command) : this.#send(undefined, command),
     )
   }
 

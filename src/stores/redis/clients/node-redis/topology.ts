@@ -60,7 +60,7 @@ export function seedAddressOf(client: AnyNodeRedis): string {
  * Sends a command to the cluster primary at `address`, and rejects if it is not connected. Routing by key is
  * not enough: version 6 sends some commands, including INFO, to nodes of its own choice.
  */
-export async function sendTo(
+export async function sendToPrimary(
   cluster: NodeRedisCluster,
   address: string,
   args: readonly string[],

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../../util/clock.js'
 import { recordConfirmingSend, recordSend, type Delivery } from '../../../../engine/delivery.js'
 import { EngineError, abandonedError } from '../../../../engine/engine.js'
-import { isBefore, isExhausted } from '../../../../engine/model/sequence-queue.js'
+import { isBefore, isSequenceOverflowed } from '../../../../engine/model/sequence-queue.js'
 import { RESERVED } from '../../../../engine/model/reservation.js'
 import type {
   WrongTypeReply,
@@ -17,9 +17,9 @@ import type {
   RenewReply,
   RenewResult,
 } from '../../../../engine/operations.js'
-import type { LocalEntry, EntryKey } from '../local-entry.js'
+import type { LocalQueueEntry, EntryKey } from '../local-entry.js'
 import type { LocalEntries } from '../local-entries.js'
-import type { WakeUps } from '../wake-ups.js'
+import type { WakeUpDispatcher } from '../wake-ups.js'
 import { confirmRenewal, remainingMs, type QueueDependencies } from '../shared.js'
 import type { Counters } from '../counters.js'
 import { readTotal } from './totals.js'
@@ -39,7 +39,7 @@ export class Permits {
   readonly #clock: Clock
   readonly #sessions: SessionManager
   readonly #entries: LocalEntries
-  readonly #wakeUps: WakeUps
+  readonly #wakeUps: WakeUpDispatcher
   readonly #counters: Counters
   readonly #reservations: Reservations
 
@@ -180,7 +180,7 @@ export class Permits {
   #runAfterPendingOperations<T>(
     [firstKey, ...otherKeys]: readonly EntryKey[],
     session: SessionAdapter,
-    work: (entries: readonly LocalEntry[]) => Promise<T>,
+    work: (entries: readonly LocalQueueEntry[]) => Promise<T>,
   ): Promise<T> {
     if (firstKey === undefined) return work([])
     return this.#entries.serialize(firstKey, session, (entry) =>
@@ -192,7 +192,7 @@ export class Permits {
    * Updates the entries after a failed attempt, and returns the error to throw. If their nodes may have been
    * created, the entries are marked `unknown`, so that the next operation looks for those nodes.
    */
-  #handleFailure(entries: readonly LocalEntry[], error: unknown): unknown {
+  #handleFailure(entries: readonly LocalQueueEntry[], error: unknown): unknown {
     if (!(error instanceof EngineError)) return error
     const { message, kind, outcome, cause } = error
     const nodesMayExist = entries.some(({ node, state }) => node !== undefined || state === 'unknown')
@@ -205,13 +205,13 @@ export class Permits {
   }
 
   async #tryAcquire(
-    entries: readonly LocalEntry[],
+    entries: readonly LocalQueueEntry[],
     operation: PermitsAcquire,
     delivery: Delivery,
   ): Promise<PermitsAcquireReply> {
     const { name, total: initial, leaseMs } = operation
     throwIfAbandoned(delivery)
-    const [{ session }] = entries as readonly [LocalEntry]
+    const [{ session }] = entries as readonly [LocalQueueEntry]
     for (const entry of entries) if (entry.state === 'unknown') await this.#entries.recoverNode(entry)
     const { total, hasQueue } = await readTotal(this.#counters, { name, initial }, delivery)
     if (total === 'foreign') return { outcome: 'foreign' } satisfies WrongTypeReply
@@ -246,7 +246,7 @@ export class Permits {
       : await session.permits.create(name, ids)
     for (const entry of entries) entry.setNode(allNodes.find(({ id }) => id === entry.owner))
     const ownNodes = allNodes.filter(({ id }) => ids.includes(id))
-    if (ownNodes.length < ids.length || !fitsInTotal(allNodes, ownNodes, total)) {
+    if (ownNodes.length < ids.length || !permitsFitInTotal(allNodes, ownNodes, total)) {
       await Promise.all(ownNodes.map((permit) => session.deleteNode(permit)))
       return { ...busyReply, available: total - (allNodes.length - ownNodes.length) }
     }
@@ -260,7 +260,7 @@ export class Permits {
     return (await readTotal(this.#counters, { name, initial: undefined }, delivery)).total === 'foreign'
   }
 
-  #findPermitEntries(name: string, owner: string): readonly LocalEntry[] {
+  #findPermitEntries(name: string, owner: string): readonly LocalQueueEntry[] {
     return owner.split(',').flatMap((id) => this.#entries.find({ name, kind: 'permit', owner: id }) ?? [])
   }
 }
@@ -273,14 +273,14 @@ function throwIfAbandoned({ abandoned }: Delivery): void {
  * Whether the caller may keep its new permits. It may if the number of its own permit nodes plus all older
  * permit nodes is at most `total`.
  */
-export function fitsInTotal(
+export function permitsFitInTotal(
   allNodes: readonly QueueNode[],
   ownNodes: readonly QueueNode[],
   total: number,
 ): boolean {
   // After ZooKeeper's sequence counter has overflowed, the order of the nodes is unknown. Assume that all
   // other permits are older.
-  if (ownNodes.some(({ sequence }) => isExhausted(sequence))) return allNodes.length <= total
+  if (ownNodes.some(({ sequence }) => isSequenceOverflowed(sequence))) return allNodes.length <= total
   const newestNode = ownNodes.reduce((newest, candidate) =>
     isBefore(newest.sequence, candidate.sequence) ? candidate : newest,
   )

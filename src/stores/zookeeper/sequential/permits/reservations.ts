@@ -1,12 +1,12 @@
 import type { Clock } from '../../../../util/clock.js'
 import { recordSend, type Delivery } from '../../../../engine/delivery.js'
 import { isBefore, HolderStallTimer } from '../../../../engine/model/sequence-queue.js'
-import { isHeldBack, reserve, type Availability } from '../../../../engine/model/reservation.js'
+import { isBlockedByReservation, reserve, type Availability } from '../../../../engine/model/reservation.js'
 import { FREE, type KeyState } from '../../../../engine/model/state.js'
 import type { PermitsAcquire, ReservationReplies, ReservationSet } from '../../../../engine/operations.js'
-import type { LocalEntry } from '../local-entry.js'
+import type { LocalQueueEntry } from '../local-entry.js'
 import type { LocalEntries } from '../local-entries.js'
-import type { WakeUps } from '../wake-ups.js'
+import type { WakeUpDispatcher } from '../wake-ups.js'
 import type { QueueDependencies } from '../shared.js'
 import type { SessionAdapter, PermitQueue, StoredReservation } from '../adapter.js'
 import type { SessionManager } from '../session-manager.js'
@@ -24,7 +24,7 @@ const INITIAL_STALL_TIMEOUT_MS = 5_000
  * Whether a request may take free permits. `reserved` means that the permits are kept for a waiter that has
  * waited longer. Otherwise the request may proceed, and must call `onGrant` once it has the permits.
  */
-export type Admission = 'reserved' | { readonly onGrant: () => void }
+export type AdmissionDecision = 'reserved' | { readonly onGrant: () => void }
 
 /**
  * Manages semaphore reservations on ZooKeeper. A reservation sets free permits aside for a waiter that has
@@ -38,11 +38,11 @@ export class Reservations {
   readonly #clock: Clock
   readonly #sessions: SessionManager
   readonly #entries: LocalEntries
-  readonly #wakeUps: WakeUps
+  readonly #wakeUps: WakeUpDispatcher
   /** The paths of other processes' reservations that are being checked for expiry. */
   readonly #pathsWithExpiryCheck = new Set<string>()
   readonly #stallTimers = new WeakMap<
-    LocalEntry,
+    LocalQueueEntry,
     { readonly stall: HolderStallTimer; readonly limitMs: number }
   >()
 
@@ -78,13 +78,13 @@ export class Reservations {
     session: SessionAdapter,
     request: PermitsAcquire,
     availability: Availability,
-  ): Promise<Admission> {
+  ): Promise<AdmissionDecision> {
     const { name } = request
     const watch = this.#wakeUps.watchFor({ family: 'semaphore', name }, 'queue')
     const queue = await session.reservations.list(name, { onChange: watch?.onChange })
     if (queue.reservations.length + queue.otherWaiters.length > 0) watch?.markActive()
     const activeReservation = await this.#readActiveReservation(session, name, queue)
-    if (isHeldBack(toKeyState(activeReservation), request, availability)) return 'reserved'
+    if (isBlockedByReservation(toKeyState(activeReservation), request, availability)) return 'reserved'
     const onGrant = (): void => {
       // If this grant went to the waiter that made the reservation, delete the reservation's node. Otherwise
       // the next waiter in this process could reuse the node to get ahead of other clients. The waiter is
@@ -102,7 +102,7 @@ export class Reservations {
     return { onGrant }
   }
 
-  async #storeReservation(entry: LocalEntry, operation: ReservationSet): Promise<SetReservationReply> {
+  async #storeReservation(entry: LocalQueueEntry, operation: ReservationSet): Promise<SetReservationReply> {
     const { session, name } = entry
     const queue = await session.reservations.list(name)
     const activeReservation = await this.#readActiveReservation(session, name, queue)
@@ -132,7 +132,7 @@ export class Reservations {
    * Whether to move the reservation to the end of the queue to break a possible deadlock. The permit holders
    * may be waiting for a client that is itself blocked by the reservation.
    */
-  async #shouldRequeue(entry: LocalEntry, { otherWaiters }: PermitQueue): Promise<boolean> {
+  async #shouldRequeue(entry: LocalQueueEntry, { otherWaiters }: PermitQueue): Promise<boolean> {
     const { node, session, name } = entry
     if (node === undefined || !otherWaiters.some(({ sequence }) => isBefore(node.sequence, sequence)))
       return false

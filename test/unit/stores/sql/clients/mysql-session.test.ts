@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { systemClock } from '../../../../../src/util/clock.js'
-import { rejectingLateReplies } from '../../../../../src/stores/sql/clients/mysql-session.js'
+import { withLateReplyRejection } from '../../../../../src/stores/sql/clients/mysql-session.js'
 import { serverTimeoutMs } from '../../../../../src/stores/sql/clients/base-connection.js'
 
 const LIMIT_MS = 3_000
@@ -15,7 +15,7 @@ test("a MySQL session rejects a reply that a stalled process reads after the ser
       now.mockReturnValue(ms)
       return Promise.resolve(ANSWER)
     }
-    return rejectingLateReplies(send, LIMIT_MS)('COMMIT', [])
+    return withLateReplyRejection(send, LIMIT_MS)('COMMIT', [])
   }
   await expect(replyAfter(LIMIT_MS)).resolves.toBe(ANSWER)
   await expect(replyAfter(serverTimeoutMs(LIMIT_MS))).rejects.toThrow('has not answered within 3000 ms')

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import {
-  pingsAfterHandshake,
+  initialAnsweredPings,
   recordPing,
   pingIntervalMs,
   validityOfWrite,
@@ -23,7 +23,7 @@ function pingHistory(
   everyMs = pingIntervalMs(SESSION_TIMEOUT_MS),
   answerMs = 5,
 ): readonly AnsweredPing[] {
-  let pings = pingsAfterHandshake(at(0))
+  let pings = initialAnsweredPings(at(0))
   for (let sentAtMs = everyMs; sentAtMs + answerMs <= untilMs; sentAtMs += everyMs)
     pings = recordPing(pings, { sent: at(sentAtMs), answeredAtMs: sentAtMs + answerMs }, SESSION_TIMEOUT_MS)
   return pings
@@ -147,7 +147,7 @@ const actualRule: Rule = { validityAt: validityOfWrite, from: 'writes' }
 function marginsOf({ pings: sentPings, ...leaderTiming }: Scenario, { validityAt, from }: Rule): number[] {
   const arrivals = [0]
   let answers: readonly AnsweredPing[] = []
-  let pings = pingsAfterHandshake(at(0))
+  let pings = initialAnsweredPings(at(0))
   let [pingedMs, arrivedMs, answeredAtMs, lastEndMs] = [0, 0, 0, SESSION_TIMEOUT_MS]
   const margins: number[] = []
   for (const { pauseMs, writeMs, outboundMs, inboundMs } of sentPings) {

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { fitsInTotal } from '../../../../../src/stores/zookeeper/sequential/permits/permits.js'
-import { isExhausted } from '../../../../../src/engine/model/sequence-queue.js'
+import { permitsFitInTotal } from '../../../../../src/stores/zookeeper/sequential/permits/permits.js'
+import { isSequenceOverflowed } from '../../../../../src/engine/model/sequence-queue.js'
 import { parseQueueNode } from '../../../../../src/stores/zookeeper/znodes/layout.js'
 
 const hex = fc.uuid().map((uuid) => uuid.replaceAll('-', ''))
@@ -36,13 +36,18 @@ test.each(['block-0000000001', '_c_1-latch-0000000001', 'a__lock__', 'a-lock-1',
 )
 
 test('isExhausted() is true for the maximum sequence number and for negative ones', () => {
-  expect([0, 2 ** 31 - 2, 2 ** 31 - 1, -(2 ** 31)].map(isExhausted)).toEqual([false, false, true, true])
+  expect([0, 2 ** 31 - 2, 2 ** 31 - 1, -(2 ** 31)].map(isSequenceOverflowed)).toEqual([
+    false,
+    false,
+    true,
+    true,
+  ])
 })
 
 test('fitsInTotal() still counts a permit whose sequence number has overflowed', () => {
   const permit = (number: number) =>
     ({ id: String(number), kind: 'permit', sequence: number, path: '' }) as const
   const [older, mine] = [permit(-(2 ** 31)), permit(2 ** 31 - 1)]
-  expect(fitsInTotal([older, mine], [mine], 1)).toBe(false)
-  expect(fitsInTotal([older, mine], [mine], 2)).toBe(true)
+  expect(permitsFitInTotal([older, mine], [mine], 1)).toBe(false)
+  expect(permitsFitInTotal([older, mine], [mine], 2)).toBe(true)
 })
