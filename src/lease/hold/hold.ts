@@ -228,11 +228,11 @@ export class Hold implements Scheduled {
    * `sentAtMs` is when the command is sent. Replies to earlier commands are ignored from now on.
    */
   shorten(ttlMs: number, sentAtMs: number = this.#clock.now()): void {
-    const endMs = sentAtMs + ttlMs - this.allowance(ttlMs)
+    const shortenedEndMs = sentAtMs + ttlMs - this.allowance(ttlMs)
     this.#invalidatedAtMs = this.#clock.now()
-    if (endMs >= this.#ttlEndsAtMs) return
-    this.#ttlEndsAtMs = endMs
-    this.deadlineMs = Math.min(this.deadlineMs, endMs)
+    if (shortenedEndMs >= this.#ttlEndsAtMs) return
+    this.#ttlEndsAtMs = shortenedEndMs
+    this.deadlineMs = Math.min(this.deadlineMs, shortenedEndMs)
   }
 
   /**
