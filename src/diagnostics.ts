@@ -254,8 +254,8 @@ export interface HoldfastEvents {
 class EventChannel<E extends object> {
   readonly #channel: Channel
   /**
-   * A second channel that receives the same events. An earlier release of `holdfast/otel` subscribes only to
-   * this second channel. Publishing here lets that release observe this version of Holdfast too.
+   * A channel named `<name>:listed` that receives the same events. It exists for backward compatibility: an
+   * older version of `holdfast/otel` subscribes only to that name.
    */
   readonly #aliasChannel: Channel
 

@@ -101,7 +101,8 @@ function checkOvertaking(history: History, { first, second, snapshot }: OrderedH
   const outages = history
     .disruptions(first.process)
     .filter((span) => !('fault' in span && span.fault === LOST_NOTIFICATIONS_FAULT_NAME))
-  // A busy machine stalls repeatedly, so merge adjacent spans to get the real length of each outage.
+  // Merge adjacent outages first. A busy machine causes many short stalls in a row, and together they can be
+  // long enough for the waiter's queue entry to expire.
   const evictionRiskSpans = mergeSpans(outages).map(({ from, to }) => ({
     from,
     to: to - from < MIN_EVICTING_OUTAGE_MS ? to : to + EVICTION_WINDOW_MS,

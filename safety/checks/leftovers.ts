@@ -24,8 +24,8 @@ const RECOVERY_MS = 1_000
 /** A timer may fire this much early. */
 const TIMER_TOLERANCE_MS = 1
 /**
- * A permit that no caller holds is traced to the acquire calls that may have created it. This is how far to
- * search back for such calls, starting from the first snapshot that showed the permit.
+ * When a snapshot shows a permit that no caller holds, the checker looks for the acquire call that created
+ * the permit. It searches this far back from the first such snapshot.
  */
 const PERMIT_LOOKBACK_MS = 6_000
 
@@ -111,8 +111,8 @@ function createWorkerLookup(history: History): (sighting: OwnerSighting) => Resp
     if (callsOfOwner !== undefined) {
       const { process, calls } = callsOfOwner
       const lastGrantedAt = Math.max(...calls.map(({ hold }) => hold?.grantedAt ?? 0))
-      // The owner left the queue when it first acquired the lock. Later acquisitions under the same owner ID
-      // happen within the process and do not change the queue.
+      // The server removes an owner from the lock's queue when that owner first acquires the lock, so use the
+      // time of the first acquisition. Later acquisitions with the same owner ID do not change the queue.
       const dequeueSpan = calls[0]?.hold?.ownership.grants[0] ?? { from: lastGrantedAt, to: lastGrantedAt }
       if (sighting.queued && wasRestored(history, queueEntryOf(sighting, dequeueSpan))) return undefined
       return sighting.queued
@@ -240,8 +240,8 @@ function releaseDeadline(
     .disruptions(process)
     .filter(({ from }) => from <= sighting.to)
     .map(({ to }) => to + RECOVERY_MS)
-  // If a failover undid the release, the owner ID stays on the server until the TTL expires. Search for such
-  // failovers from the end of the call, because the first snapshot that shows the owner may be much later.
+  // If a failover lost the release, the owner ID stays on the server until the TTL expires. That failover can
+  // happen any time after the call ended, long before a snapshot first shows the owner ID.
   const lookbackStart = Math.min(sighting.from, endedAt)
   const restoredKeyExpiries = [...history.rollbacksOf(sighting.lock), ...history.undoneReleases]
     .filter(({ from, to }) => from <= sighting.to && to >= lookbackStart)
@@ -401,11 +401,11 @@ function describeKey({ key, ttlMs, value }: RemainingKey): string {
  * counters, semaphores with all permits available, and records of past releases (tombstones) that have a TTL.
  */
 export function mayRemain(locks: readonly LockSpec[], { key, ttlMs, value }: RemainingKey): boolean {
-  // A reservation key, which reserves a lock for a waiter, must expire within seconds after the waiter
-  // leaves. Reject it first, because its name would also match the pattern for release records below.
+  // A `:reservation` key reserves a lock for a starving waiter and expires within seconds, so it must be gone
+  // by now. Test for it first, because the rule for tombstones below would also match its name.
   if (key.endsWith(':reservation')) return false
-  // A latch key may remain without a TTL, because its worker may have been killed. The next condition allows
-  // semaphores without leases, and the keys that deduplicate retried commands, but only if they have a TTL.
+  // A latch's own key may remain, even without a TTL, because a killed worker cannot delete it. Other keys of
+  // latches and of semaphores without leases may remain only if they have a TTL.
   if (key.startsWith(LATCH_PREFIX)) return true
   if (
     [LATCH_PREFIX, UNLEASED_PREFIX].some((prefix) => key.startsWith(prefix) || key.includes(`{${prefix}`)) &&

@@ -23,8 +23,8 @@ const TIMEOUT_TOLERANCE_MS = 5_000
  */
 const MAX_WAIT_WITHOUT_TIMEOUT_MS = 40_000
 /**
- * How long a call without a timeout may wait for a read/write lock while the lock is free. Waiting while the
- * lock is held is checked in `starvation.ts`.
+ * How long a call without a timeout may wait for a read/write lock that is free. The time that a call waits
+ * for a held lock is checked separately, in `starvation.ts`.
  */
 const READ_WRITE_WAIT_BOUND_MS = 10_000
 /**
@@ -64,8 +64,9 @@ export function measureRegrants(history: History): Regrant[] {
 }
 
 /**
- * Returns the time spans in which `lock` was idle for a valid reason: it belongs to a multi-lock, and another
- * lock of that multi-lock was held. Spans in which a caller was waiting for `lock` alone are excluded.
+ * Returns the time spans in which `lock` was idle because it is part of a multi-lock whose other locks were
+ * not all free. This does not explain the idle time if a caller was waiting for only `lock`, so such waits
+ * are left out.
  */
 function spansBlockedByOtherMembers(history: History, lock: string, spanAfterFault: Span): Span[] {
   const multiLocks = history.config.locks.filter(({ members = [] }) =>

@@ -133,7 +133,7 @@ function isHoldInSnapshot(history: History, { lock, fields }: Hold, { holders }:
   const hasAllFields = fields.every((field) =>
     holders.some((holder) => holder.field === field && holder.count > 0),
   )
-  // No operation on an exclusive lock may leave a second holder on the server.
+  // The snapshot must list this holder. Unless the lock is shared, the snapshot must list no other holder.
   return hasAllFields && (holders.length === fields.length || isShared(history.spec(lock)))
 }
 

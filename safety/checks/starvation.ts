@@ -14,8 +14,9 @@ import { starvationBoundedLocks } from '../workloads/lock-specs.js'
 export const HIGH_LATENCY_FAULT_NAME = 'one worker distant, the others busy'
 
 /**
- * How long a waiter may be overtaken. The library reserves the lock for the waiter after one second. Another
- * second is allowed for the waiter's next poll and for the reservation's round trip.
+ * How long later callers may keep overtaking a waiter. After one second, the library reserves the lock for
+ * the waiter. The checker allows one more second for the waiter's next request to bring that reservation to
+ * the server.
  */
 const OVERTAKING_GRACE_MS = 2_000
 /**
@@ -37,9 +38,9 @@ const RECOVERY_MS = 2_000
  */
 const RESERVATION_LOSING_STALL_MS = 1_000
 /**
- * If a caller holds the lock for this long, the library may stop reserving the lock for a starving waiter.
- * The library stops after one second without a release. This limit is half of that, because the library may
- * notice a release up to 500 ms late.
+ * A critical section of this length may make the library suspend a starving waiter's reservation of the lock.
+ * The library does so after it has seen no release for one second. It may see a release up to 500 ms late, so
+ * 500 ms of holding can be enough.
  */
 const LONG_HOLD_MS = 500
 
@@ -107,10 +108,10 @@ function outageSpansOf(faults: readonly FaultSpan[], recoveryMs: number): Span[]
 }
 
 /**
- * Returns the periods in which other callers may legitimately overtake a waiting writer, or a waiter that
- * needs several permits. The library suspends such a waiter's reservation while another caller holds the lock
- * for a long time, and for up to as long again afterwards. Faults are included, because they can leave a
- * holder on the server that the history does not show.
+ * Returns the periods in which other callers may overtake a waiting writer, or a waiter that needs several
+ * permits. The library normally reserves the lock for such a waiter. It suspends the reservation during
+ * another caller's long critical section, and afterwards for up to the length of that section. Fault periods
+ * are also returned, because a fault can leave a holder on the server that the history does not show.
  */
 function suspendedReservationSpans(history: History, lock: string): Span[] {
   const longHolds = history
@@ -138,8 +139,8 @@ function mustYieldTo({ parent, waitMs, invokedAt, side }: Attempt, waiter: Attem
 }
 
 /**
- * Returns the grants that overtook the waiter later than is allowed. Overtaking is allowed for
- * `OVERTAKING_GRACE_MS` after the first overtaking grant in the span, not counting process stalls.
+ * Returns the acquisitions that overtook the waiter after the grace period had ended. The grace period starts
+ * when the waiter is first overtaken in the span, and lasts `OVERTAKING_GRACE_MS` plus any process stalls.
  */
 function grantsAfterGrace(
   overtakingHolds: readonly Hold[],

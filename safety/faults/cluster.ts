@@ -152,8 +152,8 @@ const rollingRestart = topologyFault(
 )
 
 /**
- * Restarts a primary's only replica without its data. Grants need no acknowledgement until that replica has
- * finished its full sync.
+ * Restarts a primary's only replica without its data. While the replica resynchronises, the library must
+ * grant locks without waiting for the replica to acknowledge them.
  */
 const restartReplicaEmpty = topologyFaultWithRecovery(
   'cluster',

@@ -148,8 +148,8 @@ const COMPETITION_DURATION_MS = 6_000
 
 const highLatencyWorker: Fault = {
   name: HIGH_LATENCY_FAULT_NAME,
-  // Only one worker is slowed, but all workers compete at full speed, which can overload a database. The
-  // fault therefore affects all workers.
+  // Mark all workers as affected, although only one gets a slow network. All of them compete at full speed,
+  // which can overload a database and delay any worker.
   on: 'all',
   inject: async ({ workers }, victim) => {
     victim.network.delayRequests(20)

@@ -1,4 +1,4 @@
-/** Faults for SQL servers and their replies. */
+/** Faults that disrupt SQL servers, or drop the replies that they send to workers. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { DatabaseServer } from '../../test/support/databases/server.js'
 import type { Reply } from '../../test/support/proxy.js'
@@ -68,7 +68,7 @@ const lostWriteReplies = dropRepliesFault(
   /INSERT INTO|UPDATE/,
 )
 
-/** Drops the replies to COMMIT, which only operations on several rows send. */
+/** Drops the replies to COMMIT. The library sends COMMIT only for operations that change several rows. */
 const lostCommitReplies = dropRepliesFault('commit applied, connection cut before the reply', /COMMIT/)
 
 /**

@@ -88,7 +88,7 @@ export function topologyFault<N extends TopologyName>(
   return { name, on: 'all', inject: requireTopology(topology, name, inject) }
 }
 
-/** Defines a fault on the servers of one topology that needs time to recover; see {@link Fault.settle}. */
+/** Like `topologyFault`, but the servers need time to recover after the fault; see {@link Fault.settle}. */
 export function topologyFaultWithRecovery<N extends TopologyName>(
   topology: N,
   name: string,

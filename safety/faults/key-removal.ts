@@ -24,9 +24,9 @@ export interface RemovalContext extends Pick<FaultContext, 'specs' | 'members' |
 }
 
 /**
- * Returns the context for removing keys from one of the independent servers that red locks use. Only the
- * first of these servers also stores other locks, latches and semaphores. The others get an empty list of
- * hash slots, so that their data loss does not count as affecting those keys.
+ * Returns the context for removing keys from one of the independent servers that red locks use. The first
+ * server also stores all other locks, latches and semaphores, so its data loss affects every key. For the
+ * other servers, `slots` is empty, which tells the checker that those other keys are unaffected.
  */
 export function removalContextForRedLockServer(context: FaultContext, port: number): RemovalContext {
   return { ...context, slots: port === context.members[0] ? undefined : [] }
@@ -126,15 +126,16 @@ export async function evictRandomKeys(port: number, removalContext: RemovalConte
     'maxmemory-eviction-tenacity',
     100,
   )
-  // The hash tag puts the filler keys on this server in a cluster.
+  // The filler keys only use up memory. In a cluster they must be stored on this server, so use the name of
+  // one of its locks as their hash tag.
   const fillerPrefix = `{${specs[0]?.name ?? ''}} filler `
   await connection.send('EVAL', FILL_SCRIPT, 1, fillerPrefix, FILLER_KEY_COUNT, FILLER_BYTES)
   const usedBytes = /^used_memory:(\d+)/m.exec(String(await connection.send('INFO', 'memory')))?.[1]
   const memoryLimitBytes = Number(usedBytes) - (FILLER_KEY_COUNT * FILLER_BYTES) / 2
   const votes = await readOwnersOnOtherServers(port, removalContext)
   const evictionSentAt = now()
-  // Redis executes commands from one write without interleaving others, and evicts before a command, never
-  // during one.
+  // Redis runs these pipelined commands without another client's command in between. It evicts keys only
+  // between commands, never during one.
   const replies = await sendPipelined(connection, [
     ...snapshotCommands,
     ['CONFIG', 'SET', 'maxmemory', memoryLimitBytes],

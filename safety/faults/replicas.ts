@@ -123,7 +123,8 @@ const demotePrimary = topologyFault(
       await sleep(random.between(0, 200))
       redirectWorkers(workers, newPrimary)
     }
-    // Redirect the workers without waiting for `promote`, which takes longer than a lease.
+    // Redirect the workers while `promote` is still running. It takes so long that all leases would expire
+    // first.
     await Promise.all([servers.promote(newPrimary), redirectAfterDemotion()])
   },
 )
@@ -171,9 +172,7 @@ const WRITE_PAUSE_MS = 60_000
 
 /** A partition in which replicas receive nothing, although their connections to the primary stay open. */
 interface ReplicaPartition extends Disposable {
-  /**
-   * The start of the period whose writes the replicas may lack. They have every write made before this time.
-   */
+  /** The replicas have every write made before this time. Later writes may be missing from them. */
   readonly from: number
 }
 

@@ -1,4 +1,4 @@
-/** Faults for the servers of a ZooKeeper ensemble and their replies. */
+/** Faults that disrupt the servers of a ZooKeeper ensemble, or drop the replies that they send to workers. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { DatabaseServer } from '../../test/support/databases/server.js'
 import type { Ensemble } from '../../test/support/zookeeper/ensemble.js'

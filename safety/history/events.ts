@@ -31,7 +31,9 @@ export type CallEvent =
       readonly leased?: true | undefined
       /** Set if the call used `minHold`. The lock may then stay taken after the caller has released it. */
       readonly keeps?: true | undefined
-      /** The call belongs to the final round, in which every worker acquires every lock. */
+      /**
+       * Set if the call was made after all faults had ended, when every worker acquires every lock once more.
+       */
       readonly final?: true | undefined
     }
   /** The call got a lease. `until` is the local deadline, and `ttlMs` is the TTL requested from the server. */
@@ -93,7 +95,10 @@ export interface LatchEvent {
   readonly openedAt: number | null
 }
 
-/** The result of one round in which several callers used a new semaphore without leases. */
+/**
+ * The result of one test in which several callers acquired and released permits of a new semaphore. The
+ * permits have no lease, so they never expire.
+ */
 export interface SemaphoreEvent {
   readonly is: 'semaphore'
   readonly semaphore: string
@@ -104,7 +109,7 @@ export interface SemaphoreEvent {
   readonly overAt?: number | undefined
   /** The total time during which more permits were in use than the semaphore has. */
   readonly overMs: number
-  /** The permits available at the end of the round. */
+  /** The number of permits that were available after all callers had finished. */
   readonly left: number
 }
 
@@ -158,8 +163,8 @@ export type ProcessEvent =
   /** The event loop stalled from `from` until the event: the process was blocked, stopped or starved of CPU. */
   | { readonly is: 'stall'; readonly from: number }
   /**
-   * The worker has shut down. `left` counts its remaining holds, waiters, queues and pending commands, and
-   * should be 0.
+   * The worker has shut down. `left` counts the held locks, waiters, local wait queues and pending
+   * commands that the library still tracked. It should be 0.
    */
   | { readonly is: 'ended'; readonly left: number }
 
@@ -203,8 +208,9 @@ export type CoordinatorEvent =
       readonly from: number
       readonly why: RollbackCause
       /**
-       * The earliest time at which a replica can have become the new primary. After a split brain (`why` is
-       * `split`), the default is `from`. Otherwise the default is the time of this event.
+       * The earliest time at which a replica can have become the new primary. Defaults to `from` if the
+       * writes were lost in a split brain (`why` is `split`), and to the time of this event in all other
+       * cases.
        */
       readonly takeoverAt?: number | undefined
       readonly slots?: Slots | undefined
@@ -241,8 +247,8 @@ export type CoordinatorEvent =
 export type Slots = readonly { readonly from: number; readonly to: number }[]
 
 /**
- * A red lock is held by the owner that has its key on a majority of independent servers. When one server
- * loses the key, this record shows which owners held the key on the other servers just before the loss.
+ * The owners of a red lock on its remaining servers, read just before one server lost the lock's key. A red
+ * lock (Redlock) belongs to the owner that has the key on a majority of independent servers.
  */
 export interface Votes {
   /** The total number of servers that the red lock uses. */

@@ -61,11 +61,11 @@ export interface Ownership {
    * recorded.
    */
   until: number
-  /** The owner's first grant, followed by the grants of its nested calls. */
+  /** The owner's first acquisition of the lock, followed by its re-entrant acquisitions. */
   readonly grants: [Grant, ...Grant[]]
   /** The time and new deadline of each renewal or re-entry that the worker recorded. */
   readonly renewals: { readonly at: number; readonly until: number }[]
-  /** When renewals failed. */
+  /** The times at which an attempt to renew the lease failed. */
   readonly failedRenewals: number[]
   /**
    * Whether the watchdog alone renews the lease. False if a call set a fixed lease time or called `extend`.
@@ -130,7 +130,10 @@ export interface ServerLoss extends Span {
 
 /** A period during which a server accepted writes that may later have been lost, typically in a failover. */
 export interface Rollback extends ServerLoss {
-  /** The earliest time at which a new primary can exist. Until then, clients still see all writes. */
+  /**
+   * The earliest time at which a replica can have become the new primary. Before that time, clients still
+   * read from the old primary, so they cannot notice that writes will be lost.
+   */
   readonly takeoverAt: number
   readonly why: RollbackCause
 }
@@ -151,8 +154,8 @@ export interface WaitReply {
 }
 
 /**
- * One report from a primary of how many replicas are in sync. `way` is the index of the worker's proxy
- * through which the report arrived.
+ * The number of in-sync replicas that a primary reported to a worker. The worker has one proxy for each
+ * server, and `way` is the index of the proxy that carried the report.
  */
 export interface ReplicaCount {
   readonly at: number
@@ -187,13 +190,15 @@ export class History {
   readonly #flushesAndEvictions: ServerLoss[] = []
   readonly rollbacks: Rollback[] = []
   /**
-   * The failovers and crashes that can have lost only release commands. A lost release keeps a lock taken for
-   * longer, but cannot explain two simultaneous holders.
+   * The failovers and crashes that may have lost releases, but no acquisitions. A lost release keeps a lock
+   * taken for longer, but cannot lead to two simultaneous holders.
    */
   readonly undoneReleases: Rollback[] = []
-  /** The replies to WAIT, keyed by the owner or permit ID of the grant. */
+  /**
+   * The replies to the Redis WAIT commands that followed each acquisition, keyed by owner ID or permit ID.
+   */
   readonly waitReplies = new Map<string, WaitReply[]>()
-  /** The reported replica counts, keyed by worker number. */
+  /** The numbers of in-sync replicas that primaries reported to each worker, keyed by worker number. */
   readonly replicaCounts = new Map<string, ReplicaCount[]>()
   readonly latches: (LatchEvent & { readonly t: number })[] = []
   readonly semaphores: (SemaphoreEvent & { readonly t: number })[] = []
@@ -205,7 +210,10 @@ export class History {
   readonly counted = new Map<string, number[]>()
   readonly opened: SharedEvent<'opened'>[] = []
   readonly exits = new Map<string, ProcessExit>()
-  /** For each worker that shut down normally, how many holds, waiters, queues and commands it still had. */
+  /**
+   * For each worker that shut down normally, the number of held locks, waiters, local wait queues and pending
+   * commands that the library still tracked at exit.
+   */
   readonly pendingAtExit = new Map<string, number>()
   /** The client library that each process used. */
   readonly clientByProcess = new Map<string, string>()
@@ -325,9 +333,9 @@ export class History {
   ): Ownership {
     const key = `${attempt.lock} ${owner} ${attempt.side ?? ''}`
     const existingOwnership = this.#ownerships.get(key)
-    // A multi-lock renews the locks that it already holds while it waits for the others. The first recorded
-    // deadline of such a lock may therefore include a renewal. Subtracting the time spent waiting gives a
-    // deadline that is no later than the original one.
+    // Estimate when the lock would expire without any renewal. `until` may already include a renewal, because
+    // a multi-lock renews the locks that it holds while it waits for the others. For a lock that is part of a
+    // multi-lock, subtract the duration of the multi-lock's acquire call to get a lower bound.
     const multiLockAttempt = this.attempts.get(attempt.whole ?? '')
     const unrenewedDeadline =
       multiLockAttempt === undefined ? until : until - (t - multiLockAttempt.invokedAt)

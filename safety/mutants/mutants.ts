@@ -187,8 +187,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'theft-ignored',
     description: 'a holder whose renewal finds the key gone keeps its lease until the deadline',
     kind: 'lock',
-    // Use a long lease. With a short lease, the checker would attribute the holder's delay to ordinary stalls
-    // on a busy machine, and would miss the bug.
+    // The bug makes the holder notice the loss of its lock late. Use a long lease, so that this delay is too
+    // long for the checker to mistake it for an ordinary stall on a busy machine.
     watchdogMs: 4_000,
     edits: [
       {

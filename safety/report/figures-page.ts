@@ -1,4 +1,4 @@
-/** Renders the detailed per-object figures that `--figures` writes. */
+/** Renders the page that `--figures` writes, with detailed figures for each lock, latch and semaphore. */
 import { titleOf } from '../runner/deployments.js'
 import { handOverTimes } from '../workloads/hand-overs.js'
 import { measuresByFaultAndLock, faultOf, lossSignalTimes, totals, type Measures } from './measures.js'

@@ -118,8 +118,8 @@ function isInAnyPeriod(periods: readonly FaultPeriod[], timeMs: number): boolean
 }
 
 /**
- * Returns the table row for a latch, unleased-semaphore or hand-over workload. These workloads record no lost
- * leases and no writes, so those columns are empty.
+ * Returns the table row for the tests of latches, of semaphores without leases, or of waking a waiter. These
+ * tests record no lost leases and no writes, so those columns are empty.
  */
 function measureRounds(analysis: Analysis, { fault, lock, periods }: Omit<RowScope, 'locks'>): Measures {
   const rounds = (analysis.rounds.get(lock) ?? []).filter(({ from }) => isInAnyPeriod(periods, from))

@@ -9,7 +9,7 @@ import type { Span } from '../history/intervals.js'
 import { ROW_NAMES } from '../checks/overlaps.js'
 import type { History } from '../history/history.js'
 
-/** The figures of one round of a workload. */
+/** The figures of one round, which is a single test of one latch, semaphore or lock. */
 export interface Round {
   readonly from: number
   /**
@@ -24,7 +24,10 @@ export interface Round {
   readonly leftOvers?: number | undefined
 }
 
-/** Returns all rounds, keyed by their row in the report tables. */
+/**
+ * Returns the figures of every latch, semaphore and wake-up test, keyed by the report table row that lists
+ * them.
+ */
 export function roundsOf(history: History): ReadonlyMap<string, readonly Round[]> {
   const countUnlessDataLost = (count: number, key: string, span: Span): number =>
     count > 0 && lossesOf(history, key, span).length === 0 ? count : 0

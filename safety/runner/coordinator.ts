@@ -328,7 +328,7 @@ export class Coordinator implements AsyncDisposable {
   }
 
   async #forceReleaseAll(): Promise<void> {
-    // Release every lock, so that each kind is tested under this fault.
+    // Force-release all locks instead of a random one, so that one fault covers every kind of lock.
     const routing = await this.#topology.routing()
     for (const spec of pollableLocks(this.#options.specs)) {
       const releaseSentAt = now()

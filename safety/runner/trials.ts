@@ -241,9 +241,9 @@ export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Co
   const startedAt = now()
   for (let round = 0; coordinator.crash === undefined && now() - startedAt < DETECTION_TIMEOUT_MS; round++) {
     const fault = mutant.faults[round % mutant.faults.length]
-    // Lengthen the pause in each round. Checking the growing history blocks the coordinator for longer each
-    // time, and the checker ignores leases that are lost while it is blocked. The workers therefore need more
-    // time between checks to trigger the bug.
+    // Let the workers run for longer in each iteration. Checking the history blocks this process, and takes
+    // longer as the history grows. Leases that are lost during a check do not count as evidence of the bug,
+    // so the workers need enough time between checks.
     if (fault === undefined)
       await coordinator.runWithoutFaults(900 * Math.min(round + 1, 6), 1_100 * Math.min(round + 1, 6))
     else await coordinator.inject(fault)
@@ -260,8 +260,8 @@ function isDetected(
   startedAt: number,
 ): boolean {
   const readAt = now()
-  // Ignore two-holder violations that are dated after the history was read. The checker assumes that a
-  // current holder keeps the lock until its deadline, but the holder may still release it or notice its loss.
+  // Ignore two-holder violations with a timestamp after `readAt`, because they are only predictions. The
+  // checker assumes that a current holder keeps the lock until its lease expires, but it may release earlier.
   const finding = checkPartialHistory(coordinator.history())
     .filter(({ check, at }) => check !== 'overlap' || at <= readAt)
     .find(({ check }) => detectedBy.includes(check))

@@ -35,9 +35,9 @@ export type AnyTopology =
 /** The load and timeouts for a topology. */
 export interface Tuning {
   readonly workerCount: number
-  /** The longest pause between two attempts of a caller. */
+  /** The longest random pause that a caller makes before it acquires its lock again. */
   readonly pauseMs: number
-  /** The coordinator's pause between rounds of snapshots. */
+  /** How long the coordinator waits before it reads the state of all locks from the servers again. */
   readonly pollIntervalMs: number
   readonly commandTimeoutMs: number
   /**

@@ -42,7 +42,8 @@ export class PrimaryTracker<S extends { readonly running: boolean }> {
     const successorReport = primaryReports
       .filter(({ server }) => server !== this.#currentPrimary && !this.#formerPrimaries.has(server))
       .find(({ acceptsWrites }) => acceptsWrites || currentReport === undefined)
-    // A primary demoted between two polls may have accepted writes after its successor was promoted.
+    // If the primary has become a replica since the last poll, a failover happened in between. The old and
+    // the new primary may both have accepted writes for part of that time.
     const wasDemoted = reports.some(
       ({ server, role }) => server === this.#currentPrimary && role === 'replica',
     )

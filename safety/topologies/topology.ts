@@ -56,7 +56,9 @@ export interface AdminClient {
   channels(): Promise<readonly string[]>
 }
 
-/** Maps locks to servers for one round of snapshots. */
+/**
+ * Maps each lock to the server that currently stores it. The coordinator gets a new mapping for each poll.
+ */
 export interface Routing {
   /** Returns the admin client of the server that has the lock's keys, or undefined if that is unknown. */
   adminFor(spec: string): AdminClient | undefined

@@ -26,7 +26,7 @@ export interface AccessMode {
   readonly permits?: number
   /** Whether this mode excludes all other callers, so that the holder may use the protected resource. */
   readonly exclusive: boolean
-  /** The acquisitions that may be nested inside this one. */
+  /** The locks that a caller may acquire while it holds the lock in this mode. */
   readonly inner: readonly NestedAcquisition[]
 }
 
@@ -130,7 +130,10 @@ function semaphoreAccessMode(
   return { kind: 'permits', name, acquirer, permits, exclusive: total === 1, inner: [] }
 }
 
-/** Returns multi-locks over overlapping sets of members, listed in different orders. */
+/**
+ * Returns access modes for several multi-locks that have some locks in common and list them in different
+ * orders.
+ */
 function multiLockModes(holdfast: Holdfast, spec: LockSpec): readonly AccessMode[] {
   const memberIndexSets = [
     [0, 1, 2],

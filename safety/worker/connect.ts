@@ -31,7 +31,9 @@ export function connect(client: ClientName, endpoint: ClientEndpoint): Promise<C
   }
 }
 
-/** Creates a SQL pool. Holdfast reads its settings and opens its own connections. */
+/**
+ * Creates a SQL connection pool. Holdfast only reads the pool's settings, and opens connections of its own.
+ */
 function createSqlPool(client: ClientName, url: string): Connection {
   switch (client) {
     case 'pg': {

@@ -6,9 +6,14 @@ import type { WorkerConfig } from './protocol.js'
 
 export interface Instances {
   readonly holdfast: Holdfast
-  /** A second, independent instance on the same servers. It acts as the waiter in the hand-over workload. */
+  /**
+   * A second instance on the same servers. It is the waiter when the worker tests that a release wakes a
+   * waiter.
+   */
   readonly second: Holdfast
-  /** Instances on the other member servers of red locks. */
+  /**
+   * A red lock uses several independent servers. These are the instances for all of them except the first.
+   */
   readonly others: readonly Holdfast[]
   /** Closes the clients, which the instances do not own. */
   readonly close: () => void
@@ -46,8 +51,8 @@ export async function openInstances(library: typeof Library, config: WorkerConfi
   ): Holdfast => new library.Holdfast(client, { ...options, replication })
   return {
     holdfast: createInstance(mainConnection, config.replication),
-    // With `acks: 0`, the second instance never asks the primary how many replicas it has. The checker can
-    // then attribute every replica count that the proxies record to the first instance.
+    // The checker assumes that only the first instance asks the primary for its number of replicas. `acks: 0`
+    // keeps the second instance from sending that query.
     second: createInstance(mainConnection, endpoint.kind === 'database' ? undefined : { acks: 0 }),
     others: otherConnections.map((connection) => createInstance(connection, config.replication)),
     close: () => {

@@ -75,16 +75,16 @@ async function runCaller(caller: CallerContext, modes: readonly AccessMode[]): P
   while (!isFinishing) {
     await sleep(random.between(0, config.profile.pauseMs))
     const mode = random.pick(modes)
-    // Pause while `competeAtFullSpeed()` runs on this lock. The starvation check needs many grants, and this
-    // caller's long critical sections would reduce their number.
+    // If `competeAtFullSpeed()` is running on this lock, wait until it ends. It tests for starvation, which
+    // needs many acquisitions in a short time, and this caller's long critical sections would slow it down.
     await competeLoopsByLock.get(mode.name)
     await runOperation(caller, mode, randomPlan(random, mode, config.profile, config.watchdogMs))
   }
 }
 
 /**
- * Acquires and releases a lock without pausing for `ms`. Fast workers then overtake slow ones, which tests
- * the protection against starvation.
+ * Acquires and releases a lock in a tight loop until `ms` have passed. Fast workers then overtake slow ones,
+ * which tests the protection against starvation.
  */
 async function competeAtFullSpeed(
   spec: LockSpec,
@@ -95,7 +95,7 @@ async function competeAtFullSpeed(
     await runOperation(caller, mode, shortHoldPlan('acquire', Math.ceil(endAt - now()), COMPETING_HOLD_MS))
 }
 
-/** Runs latch rounds until the worker is told to finish. */
+/** Tests one new count-down latch after another, until the worker is told to finish. */
 async function runLatchRounds(holdfast: Holdfast): Promise<void> {
   for (let round = 1; !isFinishing; round++) {
     const event = await latchRound(holdfast, `${LATCH_PREFIX}${config.process}#${String(round)}`)
@@ -117,7 +117,7 @@ async function runSemaphoreRounds(holdfast: Holdfast): Promise<void> {
   }
 }
 
-/** Runs hand-over rounds until the worker is told to finish. */
+/** Repeatedly tests that releasing a lock wakes its waiter, until the worker is told to finish. */
 async function runHandOverRounds(holder: Holdfast, waiter: Holdfast): Promise<void> {
   for (let round = 1; !isFinishing; round++) {
     const event = await handOverRound(

@@ -151,8 +151,8 @@ class Operation {
   readonly #caller: CallerContext
   readonly #options: OperationOptions
   /**
-   * The lease that the call acquired. For a multi-lock, the leases of its individual locks follow. The list
-   * is empty until the lock is granted.
+   * The acquired leases; empty until the lock is granted. The first item is the lease that the call returned.
+   * For a multi-lock, the remaining items are the leases of its individual locks.
    */
   #grantedLeases: readonly RecordedLease[] = []
 
@@ -316,8 +316,8 @@ class Operation {
     if (mainLease === undefined || !recordDeadline(this.#caller, mainLease.call, mainLease.lease))
       return false
     for (const { call, lease } of members) {
-      // Stop once the main lease is lost. A multi-lock is lost as soon as one of its locks is, even if its
-      // other locks are still held.
+      // Stop recording deadlines once the multi-lock's lease (`mainLease`) is lost. That happens as soon as
+      // one of its locks is lost, even if the others are still held.
       if (mainLease.lease.signal.aborted) return false
       recordDeadline(this.#caller, call, lease)
     }

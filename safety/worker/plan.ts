@@ -19,7 +19,7 @@ export interface Plan {
   readonly extendMs: number | undefined
   /** How many more times the holder acquires a lock from inside its critical section. */
   readonly nested: number
-  /** Marks the final round, in which every worker acquires every lock. */
+  /** Set for the calls made after all faults have ended, when every worker acquires every lock once more. */
   readonly final?: true | undefined
 }
 
@@ -70,7 +70,10 @@ function singleAttemptPlan(random: Random): Plan {
   }
 }
 
-/** Returns a plan for a short hold with default options, as used by nested calls and the final round. */
+/**
+ * Returns a plan that holds the lock briefly with default options. It is used for nested calls, and for the
+ * last acquisition of each lock at the end of the run.
+ */
 export function shortHoldPlan(how: Plan['how'], waitMs: number | undefined, holdMs: number): Plan {
   return {
     ...{ how, waitMs, holdMs, nested: 0 },

@@ -52,7 +52,7 @@ export interface WorkloadProfile {
    * `singleAttemptRate`) are not counted.
    */
   readonly fixedLeaseRate: number
-  /** The longest pause between two attempts. */
+  /** The longest random pause that a caller makes before it acquires its lock again. */
   readonly pauseMs: number
 }
 
@@ -68,7 +68,7 @@ export interface WorkerConfig {
   readonly replication?: Replication | undefined
   /** The port of the server that stores the protected resource. No fault affects it. */
   readonly resourcePort: number
-  /** The ports of the other member servers of red locks. */
+  /** The ports of the additional servers that red locks use besides `endpoint`. */
   readonly otherPorts: readonly number[]
   readonly client: ClientName
   readonly seed: string
@@ -79,7 +79,10 @@ export interface WorkerConfig {
   readonly callersPerLock: number
   readonly watchdogMs: number
   readonly commandTimeoutMs: number
-  /** How long a fair lock keeps the queue entry of a waiter that has no wait time (`fairLockWaitTimeout`). */
+  /**
+   * How long a fair lock keeps the queue entry of a waiter that waits without a timeout. It is passed as the
+   * `fairLockWaitTimeout` option.
+   */
   readonly queueEntryTtlMs: number
   readonly profile: WorkloadProfile
 }

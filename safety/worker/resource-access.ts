@@ -11,7 +11,7 @@ import type { ResourceStore } from './resource-store.js'
 export interface ResourceAccessDependencies {
   readonly call: string
   readonly name: string
-  /** The lease that is checked before an unfenced write. */
+  /** The holder's lease. A holder without a fencing token checks this lease before it writes. */
   readonly lease: Lease
   readonly store: ResourceStore
   /**

@@ -37,8 +37,8 @@ export const LOST_NOTIFICATIONS_FAULT_NAME = 'notifications lost'
 const RECOVERY_MS = 2_000
 
 /**
- * The parameters of one hand-over: the Holdfast instances of the holder and the waiter, which run in one
- * process. `workerName` and `round` make the lock name unique.
+ * The parameters of one test in which a holder releases a lock to a waiter. The two use separate Holdfast
+ * instances in one process. `workerName` and the test's number (`round`) make the lock name unique.
  */
 export interface HandOverPair {
   readonly holder: Holdfast
@@ -58,9 +58,9 @@ export async function handOverRound(
   random: Random,
 ): Promise<HandOverEvent | undefined> {
   const kind = random.pick(NOTIFIED_KINDS)
-  // Use a new lock name in each round, because the waiter may still be subscribed to the previous name.
-  // Fenced locks and semaphores are the exception: each name leaves a permanent counter on the server, so
-  // they reuse one name.
+  // Use a new lock name for each test, because the waiter may still be subscribed to the previous name.
+  // Fenced locks and semaphores reuse one name, because each new name would leave a permanent counter on the
+  // server.
   const roundSuffix = KINDS_WITH_COUNTERS.has(kind) ? '' : `#${String(participants.round)}`
   const lock = `${HAND_OVER_PREFIX}${participants.workerName}${roundSuffix}: ${kind}`
   const holderMode = exclusiveMode(accessModesOf(participants.holder, { kind, name: lock }, []))
@@ -134,8 +134,8 @@ export function checkHandOvers(history: History): Finding[] {
       ...lossesOf(history, lock, span),
       ...history.undoneReleases.filter((rollback) => intersects(rollback, span)),
     ]
-    // A data loss excuses the late wake-up, unless the waiter had already waited too long before the loss
-    // began.
+    // Do not report a late wake-up if the server lost data, which may have undone the release. Still report
+    // it if the waiter's delay had exceeded the limit before the data loss began.
     if (
       losses.some(
         (loss) => unexplainedDelayMs(history, { ...handOver, grantedAt: loss.from }) <= MAX_WAKEUP_DELAY_MS,
@@ -147,7 +147,7 @@ export function checkHandOvers(history: History): Finding[] {
   })
 }
 
-/** Percentiles of the time in ms from a release to the waiter's grant, outside faults. */
+/** Percentiles of the time in ms from a release until the waiter got the lock, while no fault was active. */
 export interface HandOverTimes {
   readonly count: number
   readonly p50: number

@@ -43,7 +43,7 @@ export async function latchRound(holdfast: Holdfast, latchName: string): Promise
     abortController.abort()
     lastCountDownAt ??= now()
     const openedAt = await openedAtPromise
-    // Delete the latch so that it does not stay on the server. No other caller would finish counting it down.
+    // Delete the latch. Only this worker uses it, so its count would otherwise stay on the server forever.
     await countDownLatch.delete().catch(() => false)
     return openedAt === undefined || openedAt >= lastCountDownAt
       ? undefined

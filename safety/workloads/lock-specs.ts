@@ -31,8 +31,9 @@ const EXTRA_CLUSTER_NAMES: Readonly<Partial<Record<LockKind, readonly string[]>>
 }
 
 /**
- * Returns one lock of each kind, and semaphores with one and three permits. `spread` adds extra locks for a
- * cluster. `mutexes` says whether the store supports mutexes.
+ * Returns one lock of each kind. For semaphores, it returns two: one with one permit and one with three. Set
+ * `spread` on a cluster to add locks so that every primary stores one. Set `mutexes` to false if the store
+ * does not support mutexes.
  */
 export function lockSpecsFor(
   kinds: readonly LockKind[],

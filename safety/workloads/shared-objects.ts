@@ -1,6 +1,7 @@
 /**
- * Workloads and checkers for unleased semaphores and latches that all workers share. A killed worker's permits
- * cannot be recovered, so the workers move to new objects every few seconds.
+ * Workloads and checks for the latches and semaphores that all workers share. The semaphores' permits have no
+ * lease, so a killed worker's permits never come back. The workers therefore switch to a new semaphore and
+ * latch every few seconds.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { CountDownLatch, Holdfast } from '../../src/index.js'
@@ -20,8 +21,8 @@ export const SHARED_LATCH_COUNT = 12
 
 const EPOCH_MS = 4_000
 /**
- * Workers switch to a new latch every `EPOCH_MS`. The latch may be initialised only this soon after the
- * switch, because a later initialisation could reset a latch that has already opened.
+ * Workers switch to a new latch every `EPOCH_MS`. The latch's count must be set within this time after the
+ * switch. Setting it later could close a latch that has already opened.
  */
 const INITIALISE_WITHIN_MS = 300
 const PERMIT_WAIT_MS = 1_500
@@ -101,7 +102,7 @@ export async function runSharedLatches(
     if (name !== lastEpochName && (!isInitialiser || ageMs < INITIALISE_WITHIN_MS)) {
       lastEpochName = name
       const countDownLatch = holdfast.countDownLatch(LATCH_PREFIX + name)
-      // After an error, this worker skips the latch until the next epoch.
+      // Ignore errors. This worker then stops using this latch, and continues with the next one.
       await (isInitialiser ? countDownLatch.trySetCount(SHARED_LATCH_COUNT) : sleep(2 * INITIALISE_WITHIN_MS))
         .then(() => countDownUntilOpen(workload, countDownLatch, LATCH_PREFIX + name))
         .catch(() => undefined)
@@ -122,8 +123,8 @@ async function countDownUntilOpen(
     return countDownLatch.countDown()
   }
   // A count of 0 means that the latch is not initialised or is already open, so there is nothing to wait for.
-  // A non-zero count that was only read might still be undone by a failover. Count down once to confirm the
-  // count before waiting.
+  // Reading a non-zero count is not enough, because a failover may still lose the write that set the count.
+  // So also count down once, and wait only if that write succeeds and leaves the count above 0.
   if ((await countDownLatch.getCount()) === 0 || (await countDownOnce()) === 0) return
   const pendingWait = countDownLatch
     .tryWait({ waitTime: EPOCH_MS })
@@ -170,7 +171,8 @@ function permitsInUse(history: History, semaphore: string, loss: Span): number {
     ),
     ...history.unsettled.filter((use) => use.semaphore === semaphore && use.invokedAt <= loss.to),
   ]
-  // `activeUses` includes callers that were only waiting, so cap the sum at the semaphore's limit.
+  // `activeUses` also includes callers that were still waiting for permits. The sum can therefore be higher
+  // than the number of permits that exist, so cap it.
   return Math.min(
     TOTAL_PERMITS,
     activeUses.reduce((sum, { permits }) => sum + permits, 0),

@@ -95,12 +95,12 @@ async function waitForAllPermits(semaphore: Semaphore): Promise<number | undefin
   }
 }
 
-/** Returns the rounds in which too many permits were in use. */
+/** Returns a time span for each tested semaphore that had more permits in use than its limit. */
 export function unleasedPermitExcesses(history: History): Overlap[] {
   return history.semaphores.flatMap(({ semaphore: key, from, most, overAt = from, overMs }) => {
     if (most <= TOTAL_PERMITS) return []
-    // A data loss resets the semaphore while callers may still hold all its permits. A loss therefore
-    // explains at most twice the normal number of permits in use.
+    // A data loss resets the semaphore while callers may still hold all its permits, so up to twice the limit
+    // can then be in use. Data loss cannot explain a higher number.
     const cause = most <= 2 * TOTAL_PERMITS ? lossesOf(history, key, { from, to: overAt }).at(-1) : undefined
     return [{ key, from: overAt, to: overAt + overMs, calls: [], cause }]
   })

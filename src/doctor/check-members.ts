@@ -36,7 +36,8 @@ export function checkMembers(members: readonly (MemberFacts | undefined)[]): rea
   return [
     ...checkMemberCount(members.length),
     ...unidentifiedServers.map(unidentifiedMemberFinding),
-    // A whole cluster, reached through a cluster client, is a valid member.
+    // Report a member that is a single node of a Redis Cluster. A member that uses a cluster client
+    // represents the whole cluster, which is valid.
     ...identifiedServers
       .filter(({ member, info }) => info?.get('cluster_enabled') === '1' && members[member]?.cluster !== true)
       .map(clusterNodeFinding),

@@ -173,8 +173,8 @@ export class RedisAdmin implements AdminClient {
     try {
       return toStrings(await this.send(...command))
     } catch {
-      // The failed call may still have removed the holders, and the retry would then return none. So also
-      // return the holders from the earlier snapshot.
+      // The script may have run even though its reply was lost. The retry would then find no holders to
+      // remove, so also return the holders that were read before the first attempt.
       return [...holders.map(({ field }) => field), ...toStrings(await this.sendWithRetry(...command))]
     }
   }

@@ -133,7 +133,8 @@ export class SqlAdmin implements AdminClient {
    */
   async keys(locks: readonly LockSpec[]): Promise<RemainingKey[]> {
     const kindByName = new Map(locks.map(({ name, kind }) => [name, kind]))
-    // Query the table directly: the library lists only held locks, but other rows can have leftovers too.
+    // Query the table directly. The library's listing returns only held locks, but the row of a free lock can
+    // also contain leftover data.
     const { rows } = await retry(() => this.#connections.run({ text: SELECT_ALL_NAMES_SQL, values: [] }))
     const remainingKeys: RemainingKey[] = []
     for (const escapedName of new Set(rows.map(([name]) => String(name)))) {
