@@ -203,8 +203,8 @@ export class RedisEngine implements Engine {
 
   subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
     if (this.#subscriptions === undefined) return POLLING_SUBSCRIPTION
-    // Subscribing requires knowing whether pub/sub is sharded. The first operation detects that, and a waiter
-    // subscribes only after its first acquire attempt, so this early return is rare.
+    // The choice between SUBSCRIBE and SSUBSCRIBE is made during the first operation. Until then, the caller
+    // gets an inactive subscription. That is rare, because a waiter subscribes only after an acquire attempt.
     if (this.#router.sharded === undefined) return INACTIVE_SUBSCRIPTION
     const { family, name, owner } = topic
     const channel = channelOf(topic)

@@ -18,8 +18,8 @@ export class FirstLoginGuard {
   }
 
   /**
-   * Whether an operation must be wrapped in {@link watch}, which detects a rejected password. Wrapping is
-   * needed only until the first operation succeeds. An operation that is already wrapped returns false.
+   * Whether the operation must run through {@link watch}, which detects a rejected password. Returns false
+   * once any operation has succeeded, and for an operation that is already running inside `watch`.
    */
   mustWatch(delivery: Delivery): boolean {
     return !this.#loginAccepted && !this.#watchedDeliveries.has(delivery)
@@ -44,8 +44,8 @@ export class FirstLoginGuard {
       this.#loginAccepted = true
       return reply
     } catch (error) {
-      // Some clients report that they are ready without having authenticated, so the command itself is
-      // refused.
+      // Some clients report that they are ready although authentication failed. The login error then arrives
+      // as the reply to the operation's command, so convert it to a `refused` error here.
       if (this.#loginAccepted || !(error instanceof EngineError) || !isLoginRefusal(error)) throw error
       throw new EngineError(error.message, { kind: 'refused', outcome: error.outcome, cause: error.cause })
     } finally {

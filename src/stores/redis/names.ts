@@ -100,9 +100,8 @@ export function reservationKey(family: Topic['family'], name: string): string {
 }
 
 /**
- * Returns the key that stores the id of a latch's current round, which changes each time the latch is set.
- * The key has the format of an idempotency record key, with `round` in place of the request id. No real
- * request has that id.
+ * Returns the key that stores a latch's round id. A latch is reusable, and this id distinguishes one use from
+ * the next. The key is built with `requestKey`, using `round` as the request id. No real request has that id.
  */
 export function latchRoundKey(name: string): string {
   return requestKey(name, 'round')

@@ -94,7 +94,8 @@ export class NativeCommands {
       const reply = await this.#adapter.query(['COMMAND', 'INFO', ...DELETE_COMMANDS.map(({ name }) => name)])
       this.#deleteCommand = DELETE_COMMANDS.find((_, index) => isCommandListed(reply, index)) ?? 'none'
     } catch (error) {
-      // After a connection error, the next call probes again.
+      // If the server refused COMMAND INFO, use scripts from now on. After a connection error, leave
+      // `#deleteCommand` undefined so that the next call probes again.
       if (!(error instanceof AdapterError) || error.kind === 'refused') this.#deleteCommand = 'none'
     } finally {
       this.#isProbing = false

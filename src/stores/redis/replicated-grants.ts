@@ -94,14 +94,14 @@ export class ReplicatedGrants {
     const reply = definition.decode(waitResult.reply)
     if (waitResult.acks < requirement.acks && isGranted(reply))
       this.#failForMissingAcks(call, requirement, waitResult)
-    // Too few acknowledgements are tolerated only if the server refused WAIT and the user did not require
-    // replication. Report the full number in that case, so that `run` does not repeat the script.
+    // A grant reaches this line with too few acknowledgements only if the server refused WAIT and replication
+    // is optional. Report the required number anyway, so that `run` does not repeat the script.
     return { reply, acks: Math.max(waitResult.acks, requirement.acks) }
   }
 
   /**
-   * Returns how many replicas must acknowledge a grant. Queries the server for its number of replicas first,
-   * and queries again if another call has already invalidated the result.
+   * Queries the primary for its number of replicas, and returns how many must acknowledge a grant. The query
+   * is repeated if a concurrent call clears the cached number before this call has read it.
    */
   async #resolveRequirement(key: string, delivery: Delivery): Promise<AckRequirement | undefined> {
     const { replication } = this.#dependencies
@@ -114,9 +114,9 @@ export class ReplicatedGrants {
   }
 
   /**
-   * Recounts the replicas while an acquire script is in flight. Resolves to true if the count succeeded only
-   * at the second attempt. In that case a failover may have happened, and the new primary may not have the
-   * lock. Rejects if both attempts fail.
+   * Refreshes the number of replicas with INFO while an acquire script is in flight, and retries once if INFO
+   * fails. Resolves to true if the retry was needed: the failure may mean a failover, and the new primary may
+   * not have the lock. Rejects if the retry fails too.
    */
   #recountReplicas(key: string): Promise<boolean> {
     const { replication } = this.#dependencies

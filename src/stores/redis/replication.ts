@@ -41,9 +41,9 @@ export class ReplicaTracker {
   readonly #replicaCounts = new Map<string, ReplicaCount>()
   readonly #pendingRefreshes = new Map<string, Promise<void>>()
   /**
-   * True if the client's connection may lead to a replica, for example after a failover. Acquires that use
-   * WAIT run on a separate connection and would not notice this. They therefore check the server's role first
-   * while this flag is set.
+   * True if the client's server may have been demoted to a replica. While this flag is set, an acquire that
+   * uses WAIT first checks that server's role. The acquire runs on a separate connection, so it would not
+   * detect the demotion otherwise.
    */
   #mayBeReplica = false
 
@@ -102,9 +102,9 @@ export class ReplicaTracker {
   isStale(key: string): boolean {
     const { acks } = this.config
     const hasFixedAckCount = typeof acks === 'number'
-    // Refresh even if `acks` is a fixed number, because the refresh also detects a primary that has been
-    // demoted to a replica. A release sent to such a server does not always fail with READONLY: if the lock
-    // has not been replicated there yet, the release just reports that the lock is gone.
+    // With a fixed `acks`, the number of replicas is not needed, but the INFO query still serves to detect
+    // that the primary has been demoted. The query is skipped only if `acks` is 0, or in a cluster, where the
+    // client finds the new primary itself.
     if (hasFixedAckCount && (acks === 0 || this.#adapter.cluster)) return false
     const count = this.#replicaCounts.get(this.#adapter.primaryOf(key))
     return count === undefined ? hasFixedAckCount : this.#clock.now() >= count.freshUntilMs
@@ -165,7 +165,8 @@ export class ReplicaTracker {
       }
       replicas = listedReplicas(info).online
     } catch (error) {
-      // Managed services may forbid INFO. Assume no replicas then, unless the user's config needs the count.
+      // Managed services may forbid INFO. In that case, assume that there are no replicas. Throw instead if
+      // the user chose an `acks` value that depends on the number of replicas, such as 'majority'.
       const needsReplicaCount = this.config.explicit && typeof this.config.acks !== 'number'
       if (!(error instanceof AdapterError) || error.kind !== 'refused' || needsReplicaCount) throw error
       ttlMs = INFO_REFUSAL_TTL_MS

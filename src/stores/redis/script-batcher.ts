@@ -26,7 +26,7 @@ export class ScriptBatcher {
   #batch: Batch | undefined
   /** The number of batchable calls in the current event loop tick. */
   #callCountThisTick = 0
-  /** The number of batchable calls in the most recent earlier tick that had any. */
+  /** The previous value of `#callCountThisTick`. Ticks without batchable calls are not counted. */
   #callCountLastTick = 0
 
   /** `onRefused` is called if the server rejects a batch, whose calls are then sent individually. */
@@ -49,9 +49,9 @@ export class ScriptBatcher {
     this.#callCountThisTick += 1
     if (this.#callCountThisTick === 1) {
       process.nextTick(this.#endTick)
-      // Most ticks have only one call, so send the first call at once. If the previous active tick had
-      // several calls, batch the first call too: the server is probably still busy, so the delay costs
-      // nothing.
+      // This is the first call of the current event loop tick. It is usually the only one, so it is sent at
+      // once. Under load (the last tick with any calls had several), hold it for a batch instead: the server
+      // is probably still busy, so the delay costs nothing.
       if (this.#callCountLastTick < 2) return undefined
     }
     return new Promise((resolve, reject) => {
@@ -78,8 +78,8 @@ export class ScriptBatcher {
     const batch = this.#batch
     if (batch === undefined) return
     this.#batch = undefined
-    // The adapter rejects abandoned calls without sending them. Keep them out of the batch, or the whole
-    // batch would count as abandoned.
+    // A call is abandoned if its caller has stopped waiting. One such call would keep the whole batch from
+    // being sent, so pass it to the adapter separately. The adapter rejects it without sending it.
     const calls = batch.calls.filter(({ delivery }) => !delivery.abandoned)
     for (const call of batch.calls) if (call.delivery.abandoned) call.sendIndividually()
     // Fail the calls if the client stopped being ready during this tick. The client would otherwise keep them
@@ -105,7 +105,8 @@ export class ScriptBatcher {
         const replies = Array.isArray(reply) ? (reply as readonly RawReply[]) : []
         for (const [index, call] of calls.entries()) {
           const callReply = replies[index] ?? null
-          // A null reply means that the call raised an error, possibly after some of its writes.
+          // A null reply means that this call failed on the server, possibly after some writes. The call will
+          // be resent, so it must not be recorded as having run at most once.
           call.complete(callReply, callReply !== null && delivery.atMostOnce)
         }
         return undefined

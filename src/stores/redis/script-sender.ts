@@ -172,7 +172,8 @@ export class ScriptSender implements ScriptRunner {
     const { script, encode, decode, batch } = definition
     const { keys, args: values } = encode(args)
     const call = { script, keys, args: values }
-    // Most calls need no dedicated connection, and the synchronous check spares them an extra promise.
+    // Check this here instead of in the async `dedicatedSender.run`, so that calls on the client's connection
+    // (the common case) do not allocate an extra promise.
     if (this.#dedicatedSender?.canUseClientConnection(call) === false)
       return this.#dedicatedSender.run(definition, call, delivery)
     // `ScriptRouter.run` is inlined here to save a function call on the hot path.

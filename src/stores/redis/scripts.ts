@@ -1250,8 +1250,8 @@ export interface LatchCancelArgs {
 export type LatchCancelReply = { readonly outcome: 'undone' } | { readonly outcome: 'marked' }
 
 /**
- * Undoes a count-down and marks its request as ended, so that a delayed duplicate does nothing. A count-down that
- * opened the latch, or that belongs to an earlier round, is not undone.
+ * Cancels a countDown() request. If the request decremented the latch, adds 1 back, unless the latch has
+ * since opened, been deleted or been set again. A delayed duplicate of the cancelled request does nothing.
  * Source: [lua/latch/cancel.lua](./lua/latch/cancel.lua)
  */
 export const latchCancel: ScriptDefinition<LatchCancelArgs, LatchCancelReply> = {
@@ -2991,7 +2991,7 @@ export type PermitsReleaseReply =
   | { readonly outcome: 'foreign' }
 
 /**
- * Releases each of an owner's permits that is still in the leases key, and notifies the waiters.
+ * Releases those of the given permits that are still held, and notifies the waiters.
  * Source: [lua/permits/release.lua](./lua/permits/release.lua)
  */
 export const permitsRelease: ScriptDefinition<PermitsReleaseArgs, PermitsReleaseReply> = {
@@ -3351,8 +3351,8 @@ end
 return 1`
 
 /**
- * Acquires or re-enters a read lock, unless the write lock is held by anyone but the `writer` argument. Safe to
- * retry. An owner counts as a reader only if both its hash field and the lease key of its first hold exist.
+ * Acquires or re-enters a read lock. Safe to retry. A held write lock blocks the call, unless its holder is
+ * `writer`, the id under which the caller itself holds the write lock.
  * Source: [lua/read/acquire.lua](./lua/read/acquire.lua)
  */
 export const readAcquire: ScriptDefinition<ReadAcquireArgs, ReadAcquireReply> = {
@@ -4770,8 +4770,8 @@ end
 return 1`
 
 /**
- * Releases a write lock, or keeps it held for keepMs (the remainder of a minimum hold), and notifies all waiters. If
- * the writer also has read holds, the lock switches to read mode and the minimum hold becomes a read hold.
+ * Releases a write lock and notifies all waiters. If keepMs > 0, the lock stays taken for that many ms. If
+ * the writer also holds the read lock, the lock switches to read mode at once and admits other readers.
  * Source: [lua/write/release.lua](./lua/write/release.lua)
  */
 export const writeRelease: ScriptDefinition<WriteReleaseArgs, WriteReleaseReply> = {

@@ -20,8 +20,8 @@ interface SwitchoverOptions {
 type SendOperation<R> = (runner: ScriptRunner, delivery: Delivery) => Promise<R>
 
 /**
- * The outcomes with which a script reports that it did not find the owner or permit. Such a script may have
- * written nothing.
+ * The script results that mean "owner or permit not found". A replica can return these instead of a READONLY
+ * error, because the script may have had nothing to write.
  */
 const NOT_FOUND_OUTCOMES: ReadonlySet<unknown> = new Set(['gone', 'taken', 'lost', 'none'])
 
@@ -62,7 +62,8 @@ export class SwitchoverFallback {
     } catch (refusal) {
       if (replyCode(refusal) !== 'READONLY' || delivery.abandoned) throw refusal
       return this.#resend(send, delivery).catch((error: unknown) => {
-        // If the second attempt had no effect, the first error describes the cause better.
+        // If the resend failed without any effect, throw the original READONLY error, which names the real
+        // cause.
         throw error instanceof EngineError && error.outcome === 'not-applied' ? refusal : error
       })
     }
@@ -70,9 +71,9 @@ export class SwitchoverFallback {
     // Check whether the "not found" reply came from a replica. A replica returns READONLY only if the script
     // writes, and the script writes nothing if the lock has not been replicated yet.
     if (await this.#replicaTracker.isOnReplica()) return this.#resend(send, delivery)
-    // The lock was not found. During a switchover, however, the two connections may lead to different servers
-    // that both act as primary, so repeat a release on the dedicated connection. Ignore its reply, which may
-    // come from the server that is about to be demoted.
+    // During a switchover, the client's connection and the dedicated connection may lead to different servers
+    // that both act as primary. The lock that was not found here may exist on the other server, so send a
+    // release there too. Ignore that reply, because it may come from the server that is about to be demoted.
     if (isRelease(op)) await send(this.#dedicatedRunner, newDelivery()).catch(() => undefined)
     return reply
   }

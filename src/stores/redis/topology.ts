@@ -86,7 +86,7 @@ export class Topology {
    */
   isSingleServer(): boolean {
     if (!this.needsProbe) return this.mayBeSingleServer
-    // After a failure, the next call probes again.
+    // Ignore a failed probe. The next call of this method starts another.
     this.probe().catch(() => undefined)
     return false
   }

@@ -22,8 +22,8 @@ export function createSqlBackend(
     timeoutMs: commandTimeout,
     listener: selectListenDriver(driver, settings),
   })
-  // If the user supplied a pool, close() does not end the engine. Work that finishes after close() can then
-  // still release its locks.
+  // With a user-supplied pool, close() leaves the engine running, so that tasks that finish after close() can
+  // still release their locks.
   return { engine, userSupplied, close: () => (userSupplied ? Promise.resolve() : engine.end()) }
 }
 

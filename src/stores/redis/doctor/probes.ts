@@ -88,7 +88,8 @@ const REFUSALS: readonly (readonly [RegExp, Verdict])[] = [
 ]
 
 /**
- * Classifies a probe's error message. A command that failed for any other reason has passed the ACL check.
+ * Classifies a probe's error message. An error that matches none of the `REFUSALS` patterns, such as a syntax
+ * error, counts as `allowed`, because the ACL did not reject the command.
  */
 export function verdictOf(errorMessage: string): Verdict {
   return REFUSALS.find(([pattern]) => pattern.test(errorMessage))?.[1] ?? 'allowed'

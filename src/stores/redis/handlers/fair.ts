@@ -52,8 +52,8 @@ export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], tru
     )
   },
   'fair.skip': ({ name, owner }, runner, delivery) => {
-    // In a cluster, PUBLISH counts only the local node's subscribers, so it cannot show that a waiter is
-    // dead.
+    // The skip script removes a waiter if PUBLISH reports no subscriber on its channel. In a cluster, PUBLISH
+    // counts only one node's subscribers, so a live waiter could be removed. Keep the waiter instead.
     if (runner.cluster && runner.publish === 'PUBLISH') return Promise.resolve({ outcome: 'kept' })
     const args = { ...keysOf(name), ...publishArgs(name, runner), owner, nowMs: runner.now() }
     return runner

@@ -22,10 +22,7 @@ export interface TombstoneArgs {
   readonly tombstoneMs: number
 }
 
-/**
- * The context of a release: the key of the lock or semaphore, the runner that sends the script, and the
- * `delivery` object that tracks whether it was sent.
- */
+/** The key of the lock or semaphore to release, and the objects that send and track the release script. */
 export interface ReleaseContext {
   readonly objectKey: string
   readonly runner: ScriptRunner
@@ -106,7 +103,7 @@ export function withBusyFallback<R>(
 export function isSlotMigrationError(error: unknown, { cluster }: ScriptRunner): boolean {
   if (!(error instanceof EngineError)) return false
   const code = replyCode(error)
-  // A migration can also show up as ASK, because dedicated connections do not follow that redirection. It can
-  // show up as a timeout too, because valkey-glide retries until it times out and reports nothing else.
+  // Slot migration normally causes a TRYAGAIN error. Holdfast's dedicated connections can also get an ASK
+  // redirection, which they do not follow. valkey-glide retries internally and reports only a timeout.
   return code === 'TRYAGAIN' || code === 'ASK' || (cluster && isTimeout(error.cause))
 }

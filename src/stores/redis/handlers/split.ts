@@ -54,9 +54,8 @@ export function splitMulti({
           const replies = operation.names.map((name) =>
             acquire({ ...operation, names: [name] }, runner, delivery),
           )
-          // If one lock was not granted, the others may still have been granted. The caller then releases all
-          // of the locks, because `awaitAll` has set `delivery.atMostOnce` to false to mark the result as
-          // uncertain.
+          // Return the first reply that is not a grant. The other locks may have been acquired, so `awaitAll`
+          // marks `delivery` as uncertain, which makes the caller release all of the locks.
           for (const [index, reply] of (await awaitAll(replies, delivery)).entries())
             if (reply.outcome !== 'granted') return { ...reply, index }
           return { outcome: 'granted' }
@@ -108,8 +107,8 @@ async function sendOrSplit<R>(
   try {
     return await sendCombined()
   } catch (error) {
-    // Retry with one call per name only if the failed call had no effect and showed that the names are on
-    // different servers. A CROSSSLOT error is such a failure.
+    // A failure such as CROSSSLOT reveals that the names are on different servers, and `sharesBatchKey` then
+    // returns false. In that case, retry with one call per name, provided that the failed call had no effect.
     if (!(error instanceof EngineError) || error.outcome !== 'not-applied' || sharesBatchKey()) throw error
     recordNoEffect(delivery)
     return sendSeparately()

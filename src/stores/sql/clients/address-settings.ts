@@ -6,8 +6,8 @@ import type { Tls } from '../../address/tls.js'
 import type { UnknownObject } from './client-settings.js'
 
 /**
- * Returns the settings for pg. Unlike libpq, pg also verifies the certificate and host name in `prefer`, `require`
- * and `verify-ca`.
+ * Returns the settings for the pg package. Unlike libpq, pg fully verifies the server's certificate and host
+ * name even if `sslmode` is `prefer`, `require` or `verify-ca`.
  */
 export function pgSettings(address: PostgresAddress): UnknownObject {
   const { url, channelBinding, sslNegotiation } = address

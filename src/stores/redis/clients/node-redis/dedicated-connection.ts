@@ -53,7 +53,10 @@ function nodeOf({ masters, nodeByAddress }: NodeRedisCluster, address: string | 
   return node
 }
 
-/** Returns the primary's client. The library queries the Sentinels again if that connection was lost. */
+/**
+ * Returns the client that the Sentinel client uses for the primary. If that connection was lost, node-redis
+ * first asks the Sentinels for the current primary.
+ */
 async function sentinelPrimaryClient(sentinel: NodeRedisSentinel): Promise<NodeRedisClient> {
   if (sentinel._execute === undefined)
     throw new AdapterError(SENTINEL_HINT, { kind: 'refused', outcome: 'not-applied' })

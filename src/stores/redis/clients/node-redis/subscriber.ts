@@ -72,7 +72,8 @@ class NodeRedisDedicatedSubscriber implements SubscriberConnection {
   close(): void {
     this.#closed = true
     try {
-      // Destroy the client even after a failure, because the library keeps a registry of its clients.
+      // Destroy the client even if its connection failed. Otherwise node-redis keeps it in an internal
+      // registry.
       this.#client?.destroy()
     } catch {
       // node-redis 5 throws if the client is already closed.

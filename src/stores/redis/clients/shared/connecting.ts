@@ -55,8 +55,8 @@ export function watchConnectErrors(
   client: { on(event: 'error', listener: (error: unknown) => void): unknown },
   { kind }: RedisAddress,
 ): ConnectErrors {
-  // twemproxy closes the connection on unsupported commands. With a cluster or Sentinels, a closed connection
-  // more likely means that one node has failed.
+  // The twemproxy proxy closes the connection on an unsupported handshake command. Suspect that only for a
+  // single-server address. With a cluster or Sentinels, a closed connection more likely means a failed node.
   const mayBeProxy = kind === 'server' || kind === 'socket'
   const blamesHandshake = (error: unknown): boolean =>
     UNSUPPORTED_HANDSHAKE_PATTERN.test(String(error)) ||

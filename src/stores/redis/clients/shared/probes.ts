@@ -53,8 +53,8 @@ export class CommandProber {
   readonly #dependencies: ProberDependencies
   readonly #verdictByCommand = new Map<string, Verdict>()
   /**
-   * Identifies the client's connection at the time when commands were recorded as `answered`. The number
-   * changes on a reconnect. Those records are then discarded, because the new connection may lead to a proxy.
+   * The client's reconnect counter at the last query. When it changes, the cached results that mark commands
+   * as supported are discarded, because the new connection may lead to a proxy.
    */
   #generation: number | undefined
   readonly #pendingTrialByCommand = new Map<string, Promise<void>>()
@@ -64,10 +64,10 @@ export class CommandProber {
   }
 
   /**
-   * Sends a command by calling `send`, unless the server is known to close the connection on this command.
-   * `send` receives `untested: true` if the server has not yet answered this command, and must then keep the
-   * client from resending it after a reconnect. `generation` is a number that changes whenever the client
-   * reconnects. Rejects only with {@link AdapterError}.
+   * Sends a command by calling `send`, unless the command is known to make the server close the connection.
+   * The `untested` argument of `send` is true if the server has never replied to this command. `send` must
+   * then stop the client from resending the command after a reconnect. `generation` is the client's reconnect
+   * counter. Rejects only with {@link AdapterError}.
    */
   query(
     command: readonly string[],

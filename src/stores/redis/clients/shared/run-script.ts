@@ -42,8 +42,8 @@ export function runScript<R>(connection: ScriptConnection, call: ScriptCall, run
   if (delivery.abandoned) return failRun(run, abandonedCallError(isFirstSend))
   const onFailure = (error: unknown): R | Promise<R> => {
     const code = replyCode(error)
-    // Any reply on the original connection, even an error reply, proves that the client did not resend the
-    // call.
+    // Clients resend commands only after a reconnect. If the server replied with an error and the client has
+    // not reconnected, the script was therefore sent only once.
     const sameConnection = code !== undefined && connection.connectionGeneration === generation
     recordAtMostOnce(delivery, isFirstSend && sameConnection)
     if (code !== 'NOSCRIPT')
@@ -183,9 +183,9 @@ function notReadyError(sameConnection: boolean, cause: unknown): AdapterError {
 }
 
 /**
- * For each connection, the scripts that the server is known not to have cached. A script is added if the
- * NOSCRIPT reply arrives after the caller has stopped waiting, so that no retry with EVAL is sent. The next
- * call of that script uses EVAL directly. Otherwise a slow server would never receive the script's source.
+ * For each connection, the scripts whose next call must use EVAL instead of EVALSHA. A script is added when
+ * the server replies NOSCRIPT but the retry with EVAL cannot be sent, for example because the caller has
+ * timed out. Without this record, a server that always replies too late would never receive the script.
  */
 const uncachedScripts = new WeakMap<ScriptConnection, Set<string>>()
 

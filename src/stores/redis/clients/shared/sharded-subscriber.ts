@@ -114,8 +114,8 @@ export class ShardedSubscriber implements SubscriberAdapter {
         this.#schedulePoll()
       },
       onResync: (restoredChannels) => {
-        // If `restoredChannels` is set, only those channels were resubscribed. The node still refuses the
-        // others, whose slots may have moved.
+        // `restoredChannels` is undefined if all channels were resubscribed. Otherwise it lists the ones that
+        // were, and the node stays marked as down because it refused the rest.
         node.down = restoredChannels !== undefined
         this.#events.onResync(restoredChannels?.filter((channel) => channels.has(channel)) ?? [...channels])
       },
@@ -180,8 +180,8 @@ export class ShardedSubscriber implements SubscriberAdapter {
     void oldNode?.subscriber.unsubscribe(channel, 'shard')
     try {
       await newNode.subscriber.subscribe(channel, 'shard')
-      // Report a resync, because messages that were published while the channel moved to its new node are
-      // lost.
+      // Messages that were published while the channel moved to its new node are lost. `onResync` makes the
+      // channel's waiters check the current state again.
       if (this.#nodeByChannel.get(channel) === newNode) this.#events.onResync([channel])
     } catch (error) {
       if (this.#nodeByChannel.get(channel) !== newNode) return

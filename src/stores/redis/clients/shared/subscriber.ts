@@ -22,9 +22,8 @@ export function redisSubscriber(open: OpenSubscriberConnection, events: Subscrib
 }
 
 /**
- * The number of consecutive connections that the server must close in response to SUBSCRIBE before Holdfast
- * treats the command as unsupported. From the second connection on, Holdfast sends PING first, and counts the
- * connection only if the server answers the PING.
+ * Some proxies close the connection when they receive SUBSCRIBE. After this has happened this many times in a
+ * row, Holdfast treats SUBSCRIBE as unsupported.
  */
 const MAX_HANG_UPS = 3
 
@@ -67,8 +66,8 @@ class HangUpDetector implements SubscriberConnection {
         handlers.onDrop(cause)
       },
     })
-    // If the server has closed a connection before, send PING first. That distinguishes a proxy without
-    // SUBSCRIBE from a load balancer without a server, which also closes connections but never answers PING.
+    // If an earlier connection was closed on SUBSCRIBE, send PING first. A proxy that lacks SUBSCRIBE answers
+    // the PING. A load balancer whose backend is down does not, and must not be mistaken for such a proxy.
     const { ready } = this.#connection
     this.ready = hangUpCounts.has(client) ? ready.then(() => this.ping().catch(ignoreErrorReply)) : ready
   }
@@ -93,8 +92,8 @@ class HangUpDetector implements SubscriberConnection {
   }
 
   close(): void {
-    // Stop tracking SUBSCRIBE before closing. Some clients report our own close as a lost connection, which
-    // must not be counted against the server.
+    // Some clients report this deliberate close as a lost connection. Set the state first, so that `onDrop`
+    // does not conclude that the server closed the connection in response to SUBSCRIBE.
     this.#firstSubscribe = 'settled'
     this.#connection.close()
   }

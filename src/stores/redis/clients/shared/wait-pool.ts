@@ -27,9 +27,9 @@ interface QueuedRequest extends WaitRequest {
 }
 
 /**
- * Matches a MOVED reply and captures the new address. ASK redirections are not followed: a node that is
- * importing a slot rejects a script with TRYAGAIN if any of its keys is missing, as a tombstone key usually
- * is.
+ * Matches a MOVED reply and captures the new address. ASK redirections are not matched, because following one
+ * would usually fail: during slot migration, the target node rejects a script if any of its keys is missing,
+ * and an acquire script names keys that normally do not exist.
  */
 const MOVED_REPLY_PATTERN = /^-?MOVED \d+ (\S+:\d+)/
 
@@ -58,8 +58,8 @@ export class WaitPool {
       return await this.#runAt(this.#source.addressOf(call.keys[0] ?? ''), request)
     } catch (error) {
       if (error instanceof AdapterError && error.kind === 'connection') this.#source.refresh()
-      // Do not follow MOVED for a non-cluster client, whose MOVED errors have the kind `refused`. Such a
-      // client could not renew or release a lock that was acquired on another node.
+      // Follow MOVED only for a cluster client. Any other client could not renew or release a lock that was
+      // acquired on another node. For those clients, the adapter classifies MOVED as a `refused` error.
       const isRefused = error instanceof AdapterError && error.kind === 'refused'
       const address = isRefused ? undefined : MOVED_REPLY_PATTERN.exec(causeMessage(error))?.[1]
       if (address === undefined || delivery.abandoned) throw asAdapterError(error)

@@ -27,7 +27,7 @@ if ttlMs ~= -2 and redis.call('hexists', lock, owner) == 1 then
   end
   return 1
 end
--- Reject a delayed duplicate of an abandoned acquire: nothing would remove its queue entry.
+-- A tombstone means that the caller has given up. Queuing it now would leave an entry that it never removes.
 if redis.call('exists', KEYS[2]) == 1 then
   return -2
 end

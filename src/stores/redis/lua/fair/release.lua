@@ -14,14 +14,14 @@ local lock = KEYS[1]
 local found, released = releaseOwner(lock, ARGV[1], tonumber(ARGV[4]))
 writeTombstone(KEYS[2], ARGV[5])
 local taken = found == 0 and redis.call('exists', lock) == 1
--- Notify only if this call released the lock, or if the lock expired, since an expiry publishes nothing.
+-- Return without notifying the waiters if another owner holds the lock, or if this is a duplicate release.
 if released == 0 and (found == 1 or taken) then
   return taken and -1 or 1
 end
 local head = dropExpiredHeads(KEYS[3], KEYS[4], tonumber(ARGV[6]))
--- Notify the first waiter in the queue. If the queue is empty, notify all subscribers instead, because some
--- waiters may not be queued: they use the same key as a non-fair lock, or their entries were deleted along
--- with the lock.
+-- Notify the first waiter in the queue. If the queue is empty, notify all subscribers, because two kinds of
+-- waiter have no queue entry: those that use a non-fair lock with the same name, and those whose entries were
+-- lost when the lock's keys were deleted.
 local published = notify(head, ARGV[2], ARGV[3])
 if found == 0 then
   return 0

@@ -31,7 +31,7 @@ if not alreadyPassed then
   redis.call('hdel', lock, ARGV[1])
   redis.call('hset', lock, nextOwner, 1)
 end
--- Removing the last field deleted the key and its TTL, so the TTL must be set again.
+-- Set the new owner's lease. The HDEL above may have deleted the whole key, including its TTL.
 if redis.call('pttl', lock) < tonumber(ARGV[3]) then
   redis.call('pexpire', lock, ARGV[3])
 end

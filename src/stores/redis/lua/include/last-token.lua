@@ -4,7 +4,7 @@ local function lastToken(key)
   if type(value) == 'table' and string.find(value.err, 'WRONGTYPE', 1, true) then
     return nil
   elseif type(value) == 'table' then
-    -- Any other error, such as NOPERM, is unrelated to the stored value. Repeat the command to raise that error.
+    -- An error such as NOPERM says nothing about the stored value. Repeat GET without pcall to raise it.
     value = redis.call('get', key)
   end
   return parseToken(value)

@@ -22,9 +22,9 @@ local function findOwner(fields)
   return found, false
 end
 
--- Returns the first holder in a lock's hash. Returns nil if the hash is unrelated data, or if it is a read/write lock
--- (it has a 'mode' field) and allowMode is not set. Only the first page with an owner is checked, so the cost does not
--- grow with the size of the hash. HSCAN may return empty pages after many deletions, hence the loop.
+-- Returns the first holder in a lock's hash, or nil if the hash is not a lock. A read/write lock (a hash with
+-- a 'mode' field) also gives nil unless allowMode is set. To bound the cost, the scan stops at the first
+-- HSCAN page that contains an owner. The loop is needed because HSCAN may return empty pages.
 local function firstOwner(lock, allowMode)
   if not allowMode and redis.call('hexists', lock, 'mode') == 1 then
     return nil

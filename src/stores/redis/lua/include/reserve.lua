@@ -14,8 +14,8 @@ local function reserve(current, write)
     return 2
   end
   if theirId and theirId ~= id then
-    -- A negative permit count means that the waiter has suspended its reservation. Until that waiter resumes,
-    -- a waiter that needs fewer permits may take the reservation over.
+    -- A waiter suspends its reservation by storing its permit count as a negative number. While it is
+    -- suspended, a waiter that needs fewer permits may replace the reservation with its own.
     local borrows = permits > 0 and permits < -tonumber(theirPermits)
     local lends = math.abs(tonumber(theirPermits)) < -permits
     -- A caller takes over the reservation only if it has waited longer than the current reserver by a margin.

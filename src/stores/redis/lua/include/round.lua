@@ -1,6 +1,6 @@
--- Starts a new round of the latch by storing a new round id. A round is one use of the latch: it ends when
--- the latch is set again, opens or is deleted. The id ensures that a count-down is undone only in the round
--- in which it was made.
+-- Stores a new round id. A latch is reusable, and the id identifies its current use: it changes when the
+-- latch is set, opens or is deleted. latch/cancel.lua checks the id, so that cancelling a countDown() request
+-- from an earlier use cannot raise the current count.
 local function startRound(round, request, ttlMs)
   redis.call('del', round)
   redis.call('hset', round, 'id', string.match(request, '[^:]*$'))

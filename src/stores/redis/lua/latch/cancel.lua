@@ -1,5 +1,5 @@
--- Undoes a count-down and marks its request as ended, so that a delayed duplicate does nothing. A count-down that
--- opened the latch, or that belongs to an earlier round, is not undone.
+-- Cancels a countDown() request. If the request decremented the latch, adds 1 back, unless the latch has
+-- since opened, been deleted or been set again. A delayed duplicate of the cancelled request does nothing.
 -- KEYS: latch, request, round
 -- ARGV: requestMs:integer
 -- RETURNS 1: undone
@@ -16,8 +16,8 @@ redis.call('set', request, 'ended', 'px', ARGV[1])
 if not count or count < 1 or currentRound[1] and currentRound[1] ~= roundId then
   return 0
 end
--- Do not undo the count-down if a Redisson client has set the latch again in the meantime. Redisson stores no
--- round id, so this is detected from the count: it is then higher than the undone count-downs can explain.
+-- Do not add 1 back if a Redisson client has set the latch to a new count. That shows as a count higher than
+-- the one that the cancelled request left (countAfter) plus the number of other cancellations.
 if count > tonumber(countAfter) + tonumber(currentRound[2] or '0') or not parseInteger(string.format('%.0f', count + 1)) then
   return 0
 end

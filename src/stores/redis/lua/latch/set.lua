@@ -25,7 +25,7 @@ redis.call('set', request, count > 0 and 'kept' or 'set', 'px', ARGV[2])
 if count > 0 then
   return 0
 end
--- An open latch has no key. A key with a count of zero would prevent the next round from being set.
+-- A latch with a count of zero is stored as a missing key. An existing key would prevent setting it again.
 if ARGV[1] == '0' then
   redis.call('del', latch)
   return 1

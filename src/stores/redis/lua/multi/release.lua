@@ -15,11 +15,11 @@ for i = 1, size do
   -- HDEL deletes the key along with its last field, and is allowed when the server is out of memory.
   local found = redis.pcall('hdel', lock, owner)
   if found == 0 then
-    -- If the owner was released with a minimum hold time, a placeholder field keeps the lock taken.
+    -- Also remove the placeholder field, which an earlier release leaves to enforce a minimum hold time.
     found = redis.call('hdel', lock, owner .. ':0')
   end
   if type(found) == 'table' then
-    -- Return any other error, such as READONLY, so that the caller retries instead of treating the lock as lost.
+    -- Return every error except WRONGTYPE (e.g. READONLY), so that the caller retries the release.
     if not string.find(found.err, 'WRONGTYPE', 1, true) then
       return found
     end

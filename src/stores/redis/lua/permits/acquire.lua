@@ -38,7 +38,7 @@ if not available then
   redis.call('set', counter, available)
   toPublish = available
 end
--- Reclaim expired permits. Also reclaim any permits that an earlier attempt of this call still holds.
+-- Return expired permits to the counter. A retry also returns the permits left from its earlier attempt.
 local limit = math.max(requested, math.min(requested - available, 1000))
 for _, ids in ipairs({held, expiredIds(leases, earlierNowMs, limit)}) do
   local afterReclaim = reclaim(counter, leases, ids, available)

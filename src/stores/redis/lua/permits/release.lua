@@ -1,4 +1,4 @@
--- Releases each of an owner's permits that is still in the leases key, and notifies the waiters.
+-- Releases those of the given permits that are still held, and notifies the waiters.
 -- KEYS: counter, leases, tombstone
 -- ARGV: channel:string, publish:string, tombstoneMs:integer, ids:string...
 -- RETURNS 1: released

@@ -1,5 +1,5 @@
--- Acquires or re-enters a read lock, unless the write lock is held by anyone but the `writer` argument. Safe to
--- retry. An owner counts as a reader only if both its hash field and the lease key of its first hold exist.
+-- Acquires or re-enters a read lock. Safe to retry. A held write lock blocks the call, unless its holder is
+-- `writer`, the id under which the caller itself holds the write lock.
 -- KEYS: lock, tombstone, reservation
 -- ARGV: owner:string, writer:string, count:integer, leaseMs:integer, waitedMs:integer
 -- RETURNS 1: granted
@@ -30,8 +30,8 @@ end
 if not mode and redis.call('exists', lock) == 1 then
   return -3
 end
--- Refuse a new reader if a longer-waiting caller has reserved the lock (permitsAfter is 1, as readers share it).
--- Skip this check in write mode, where only the writer itself can acquire the read lock.
+-- Refuse a new reader if a caller that has waited longer has reserved the lock. In write mode only the
+-- current writer can acquire the read lock, and it does not have to yield.
 if not held and mode ~= 'write' and mustYield(redis.call('hget', KEYS[3], 'waiter'), ARGV[5], 1, not mode) then
   return -5
 end

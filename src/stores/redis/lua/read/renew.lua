@@ -18,11 +18,11 @@ local results = {}
 for i, lock in ipairs(KEYS) do
   local owner = ARGV[i + 1]
   local held = redis.pcall('hget', lock, owner)
-  -- A hold whose key is missing has expired, even if other holders keep the hash alive.
+  -- A reader's lease is the TTL of a separate key. If that key is missing, the reader has lost the lock.
   local firstHoldKey = holdKey(lock, owner, 1)
   if type(held) == 'string' and extendTtl(firstHoldKey, redis.call) then
     for hold = 2, tonumber(held) or 0 do
-      -- During slot migration the server may refuse the key of a nested hold, hence pcall.
+      -- Use pcall, because during slot migration the server may refuse the lease key of a re-entry.
       extendTtl(holdKey(lock, owner, hold), redis.pcall)
     end
     extendTtl(lock, redis.call)

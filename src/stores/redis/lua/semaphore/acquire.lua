@@ -22,8 +22,8 @@ if record then
   if not parseInteger(record) then
     return -2
   end
-  -- Make a write so that the following WAIT has something to wait for. Since Redis 7.2, WAIT covers only the writes of
-  -- its own connection, and the original request may have used another connection.
+  -- The client may send WAIT after this script. Since Redis 7.2, WAIT covers only its own connection's
+  -- writes, and the original request may have used another connection, so this duplicate must write too.
   redis.call('pexpire', request, ARGV[3])
   return {1, value or '0'}
 end
@@ -37,8 +37,8 @@ end
 local granted = count >= permits
 local reservation = granted and value and redis.call('get', KEYS[3])
 if reservation then
-  -- The counter does not show whether any permits are held. Assume that none are (idle) if the initial count is
-  -- unknown, or if the counter is at least the initial count or the count that the reserving waiter needs.
+  -- `idle` means that no permits are held, which the counter alone cannot show. Assume idle if the initial
+  -- count (ARGV[2]) is unknown, or if the counter has reached that count or the number of reserved permits.
   local idle = count >= math.min(tonumber(ARGV[2]), tonumber(string.match(reservation, ' (%d+) ') or 0))
   if mustYield(reservation, ARGV[6], count - permits, idle) then
     return -5

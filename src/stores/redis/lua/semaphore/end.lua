@@ -22,8 +22,8 @@ local value = refund ~= 0 and redis.call('get', semaphore)
 local count = value and parseInteger(value)
 local newCount = count and parseInteger(string.format('%.0f', count + refund))
 
--- A server that is out of memory allows PEXPIRE, even on a missing key, and then allows all later writes in the script.
--- DEL is not an option: during slot migration a deleted key cannot be recreated on the same node.
+-- PEXPIRE goes first: an out-of-memory server accepts it, and then accepts the script's later writes. DEL
+-- would do the same, but during slot migration a deleted key cannot be recreated on this node.
 redis.call('pexpire', request, ARGV[2])
 if refund == 0 then
   redis.call('set', request, 'ended', 'px', ARGV[2])

@@ -14,9 +14,9 @@ if redis.call('hget', lock, 'mode') ~= 'write' then
 end
 local removed = 0
 for i = 3, #ARGV do
-  -- Convert the listed owner to its hash field by appending ':write'. Without that suffix, the field would be
-  -- the owner's read hold. Two kinds of entry are complete field names already: the placeholder for a minimum
-  -- hold time (':00'), and a writer inside a Redisson transaction.
+  -- A writer's hash field is its owner id plus ':write'. The id alone would name the owner's read lock. Two
+  -- kinds of argument need no suffix: the ':00' placeholder that keeps a released lock taken for its minimum
+  -- hold time, and the field of a Redisson writer in a transaction, which already contains ':write'.
   local isFullField = string.find(ARGV[i], ':00$') or isWriter(ARGV[i])
   local field = isFullField and ARGV[i] or ARGV[i] .. ':write'
   removed = removed + redis.call('hdel', lock, field)

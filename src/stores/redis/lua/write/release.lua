@@ -1,5 +1,5 @@
--- Releases a write lock, or keeps it held for keepMs (the remainder of a minimum hold), and notifies all waiters. If
--- the writer also has read holds, the lock switches to read mode and the minimum hold becomes a read hold.
+-- Releases a write lock and notifies all waiters. If keepMs > 0, the lock stays taken for that many ms. If
+-- the writer also holds the read lock, the lock switches to read mode at once and admits other readers.
 -- KEYS: lock, tombstone
 -- ARGV: owner:string, channel:string, publish:string, keepMs:integer, tombstoneMs:integer
 -- RETURNS 1: released
@@ -30,8 +30,8 @@ elseif keepMs > 0 then
   if alone then
     redis.call('pexpire', lock, ARGV[4])
   else
-    -- Create the lease key that keeps the lock taken for the minimum hold time. During slot migration this
-    -- fails, and other writers are then blocked only for as long as the owner still holds its read lock.
+    -- The owner still holds the read lock. Add a placeholder reader that blocks other writers for keepMs.
+    -- During slot migration its key cannot be created, and writers wait only for the real readers.
     redis.pcall('set', holdKey(lock, minHoldField, 1), '1', 'px', ARGV[4])
     if redis.call('pttl', lock) < keepMs then
       redis.call('pexpire', lock, ARGV[4])

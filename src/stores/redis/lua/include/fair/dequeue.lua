@@ -1,7 +1,7 @@
 -- The maximum number of elements to pass to unpack() at once. Lua fails on much longer lists.
 local MAX_UNPACK = 5000
--- Each queue entry has a deadline at which it expires. The deadlines are postponed only if the first waiter's
--- deadline is more than this many ms earlier than it should be.
+-- A queue entry expires at its deadline, which must be postponed when the holder extends its lease. To save
+-- writes, corrections of up to this many ms are skipped.
 local LAG_TOLERANCE_MS = 100
 
 -- Adds deltaMs to the deadlines of owners[first] and all later owners. One ZUNIONSTORE is much cheaper than a command
@@ -28,17 +28,17 @@ local function deadlineLagMs(deadlines, head, waitMs, leaseEndMs)
   return lagMs > LAG_TOLERANCE_MS and lagMs or 0
 end
 
--- Removes an owner from the queue and subtracts its waitMs from the deadlines of the waiters after it. leaseEndMs is
--- the time at which the holder's lease ends. Returns whether the owner was queued.
+-- Removes an owner from the queue and returns whether it was queued. Later entries then expire earlier by
+-- waitMs, the time that the owner had for claiming the lock. leaseEndMs is when the holder's lease ends.
 local function dequeue(queue, deadlines, scratch, owner, waitMs, leaseEndMs)
   local owners = redis.call('lrange', queue, 0, -1)
   local position = 1
   while owners[position] and owners[position] ~= owner do
     position = position + 1
   end
-  -- When the first waiter leaves, correct the other waiters' deadlines for the holder's current lease. In a
-  -- queue that never empties, the deadlines would otherwise end up in the past, and waiters that are still
-  -- alive would be removed as expired.
+  -- The holder may have extended its lease since the entries' expiry deadlines were computed. When the first
+  -- waiter leaves, postpone the other deadlines to match. Otherwise, in a queue that never empties, live
+  -- waiters would eventually be removed as expired.
   local lagMs = position == 1 and deadlineLagMs(deadlines, owner, waitMs, leaseEndMs) or 0
   shiftDeadlines(deadlines, scratch, owners, position + 1, lagMs - waitMs)
   local found = redis.call('zrem', deadlines, owner)

@@ -17,7 +17,7 @@ local function enqueue(queue, deadlines, owner, options)
     return estimatedWaitMs
   end
   local estimatedWaitMs = math.max(0, ttlMs)
-  -- If the holder has extended its lease, postpone the deadlines of all waiters, not only that of the head.
+  -- If the holder has extended its lease, every waiter will wait longer, so make all entries expire later.
   local lagMs = options.head == owner and deadlineLagMs(deadlines, owner, waitMs, nowMs + estimatedWaitMs) or 0
   if lagMs > 0 then
     shiftDeadlines(deadlines, options.scratch, redis.call('lrange', queue, 0, -1), 1, lagMs)

@@ -25,7 +25,7 @@ local function busyReply(leases, available, atMs)
   return {0, formatInteger(available), formatInteger(available + redis.call('zcard', leases)), msUntilNextExpiry(leases, atMs)}
 end
 
--- Extends the TTL of the leases key so that it does not expire before the counter. Never shortens the TTL.
+-- Extends the TTL of the set of held permits (`leases`) so that it does not expire before the counter.
 local function alignExpiry(counter, leases)
   local counterMs, leasesMs = redis.call('pttl', counter), redis.call('pttl', leases)
   if counterMs > leasesMs then

@@ -1,6 +1,6 @@
--- Returns the first reader whose lease has not expired, or nil. An expired reader stays in the lock's hash
--- while other readers hold the lock. It must not be reported as the holder, because a waiting writer relies
--- on a change of the reported holder to see that readers are releasing the lock.
+-- Returns the first reader whose lease has not expired, or nil. A waiting writer is given this reader's id,
+-- and treats a change of the id as a sign that readers are making progress. Expired readers are skipped
+-- because they can stay in the hash indefinitely, which would hide that progress.
 local function liveReader(lock)
   local base = string.find(lock, '{', 1, true) and lock or '{' .. lock .. '}'
   local cursor = '0'

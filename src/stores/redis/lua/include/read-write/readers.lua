@@ -1,12 +1,12 @@
--- Returns the key of an owner's i-th read hold. The key's TTL is the lease of that hold.
+-- Returns the key whose TTL is a reader's lease. i is 1 for the first acquire, and 2 or more for re-entries.
 local function holdKey(lock, owner, i)
   local base = string.find(lock, '{', 1, true) and lock or '{' .. lock .. '}'
   return base .. ':' .. owner .. ':rwlock_timeout:' .. i
 end
 
--- Whether a reader's lease key, which appears to be missing, may be on another node because its slot is
--- migrating. The importing node treats an absent key as missing in a single-key command, but refuses a
--- two-key command if one key is absent. An error from EXISTS with two keys therefore reveals the migration.
+-- Whether a lease key that appears to be missing may be on another node because of slot migration. A node
+-- that is receiving a slot rejects a multi-key command if one of the keys is absent. This function therefore
+-- runs EXISTS on both the lock and the key, and treats an error as a migration in progress.
 local function mayBeOnOtherNode(lock, key)
   return type(redis.pcall('exists', lock, key)) ~= 'number'
 end

@@ -1,9 +1,9 @@
 -- The number of random readers whose leases a release checks first. If one of them has a long lease, the
 -- release does not need to scan all readers. Locks with no more readers than this are not sampled.
 local SAMPLE_SIZE = 4
--- When a reader releases, the lock's TTL is left unchanged if another reader has a similar lease. A lease is
--- similar if its remaining time is at least this fraction of the releasing reader's. Leases are renewed when
--- two thirds of their time is left, so the ratio is slightly below 2/3 to allow for network latency.
+-- A release skips recomputing the lock's TTL if another reader has at least this fraction of the releasing
+-- reader's lease time left. Leases are renewed when 2/3 of their time is left, so an active reader with the
+-- same lease length passes this test. The value is below 2/3 to allow for network latency.
 local SIMILAR_LEASE_RATIO = 0.6
 -- The longest interval between a waiter's polls, in ms. If the lock expires later than this, waiters need no
 -- wake-up.
@@ -30,8 +30,8 @@ end
 local function updateExpiry(lock, leaverMs)
   local readers = redis.call('hlen', lock) - 1
   local ttlMs = redis.call('pttl', lock)
-  -- Leave the TTL unchanged if another reader has a longer or similar lease. The comparison allows 2 ms of
-  -- error, because on old Redis versions the clock advances while a script runs.
+  -- Keep the TTL if another reader's lease lasts longer than, or nearly as long as, the removed reader's. The
+  -- extra 2 ms are needed because on old Redis versions the clock advances while a script runs.
   if readers > SAMPLE_SIZE and (ttlMs > leaverMs + 2 or sampleHasLongHold(lock, leaverMs * SIMILAR_LEASE_RATIO)) then
     return false
   end

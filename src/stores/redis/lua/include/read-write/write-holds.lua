@@ -4,10 +4,10 @@
 local function writeHolds(lock, owner, count, held, lease)
   local leaseMs = tonumber(lease)
   for _, i in ipairs(count > 1 and {1, count} or {1}) do
-    -- During slot migration the key of a nested hold cannot be created. That is safe, because the key of the first hold
-    -- has at least the same TTL.
+    -- During slot migration the lease key of a re-entry (i > 1) cannot be created, so pcall ignores the
+    -- error. That is safe, because the lease key of the first acquire lives at least as long.
     local try = i == 1 and redis.call or redis.pcall
-    -- If the owner does not hold the lock, an existing key is left over from an earlier hold and is overwritten.
+    -- If the owner is not yet a reader, any existing lease key is stale, so ignore its TTL and overwrite it.
     local remainingMs = held and try('pttl', holdKey(lock, owner, i))
     if type(remainingMs) ~= 'number' or remainingMs < leaseMs then
       try('set', holdKey(lock, owner, i), '1', 'px', lease)

@@ -8,8 +8,8 @@ local function downgradeOrFree(lock)
   updateExpiry(lock, math.huge)
 end
 
--- Wakes all waiters and returns whether publishing succeeded. It publishes both '1' and '0' for the sake of
--- Redisson clients. There, '1' wakes only the threads that are already waiting, while '0' also wakes a thread
+-- Wakes all waiters and returns whether publishing succeeded. Two messages are published because Redisson
+-- clients treat them differently: '1' wakes all threads that are already waiting, and '0' also wakes a thread
 -- that is about to wait.
 local function notifyAll(publish, channel)
   local published = redis.pcall(publish, channel, '1')
