@@ -55,7 +55,7 @@ class LongFilesFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const sortedFiles = await super.sort(files)
     // Keep each project's files together, because a worker restarts whenever the project changes. The
-    // `holdfast` project runs last, because it has the most short files.
+    // `holdfast` project runs last, because its many short files keep all workers busy until the end.
     const projects = [...new Set(sortedFiles.map(({ project }) => project.name))]
     const sortKeyOf = ({ moduleId, project: { name } }: TestSpecification): number => {
       if (/\/sql\/\w+\/contract\./.test(moduleId)) return -1
@@ -88,7 +88,7 @@ export default defineConfig({
     coverage: {
       provider: 'v8',
       include: ['src/**/*.ts'],
-      // The pattern above would also match cli/src and the unpacked releases.
+      // The `include` pattern would also match cli/src, and the old releases that are unpacked in .cache.
       exclude: ['cli/**', '.cache/**'],
       reporter: ['text-summary', 'html', 'json'],
       reportOnFailure: true,
@@ -109,7 +109,7 @@ export default defineConfig({
           ],
         },
       },
-      // The first start of each of these servers takes several seconds.
+      // The SQL and ZooKeeper projects get longer timeouts, because their servers take seconds to start.
       ...Object.entries(serverProjects).map(([name, folder]) => ({
         extends: true as const,
         test: {

@@ -48,7 +48,10 @@ function fallBackToServerlessTests(args) {
   return []
 }
 
-/** Finds or downloads Redis. Returns additional arguments for the command, or undefined if it cannot run. */
+/**
+ * Finds or downloads Redis, and returns the extra arguments for the command. If Redis is unavailable, the
+ * `withoutServer` fallback supplies them. Returns undefined if the command cannot run without Redis.
+ */
 async function provideServer({ withoutServer }, args) {
   try {
     process.env.HOLDFAST_REDIS_SERVER = await ensureRedisServer()

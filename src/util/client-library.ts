@@ -40,8 +40,7 @@ export function undefinedIfStub(library: unknown): unknown {
 }
 
 /**
- * Handles a failed import: returns undefined if the package is not installed.
- * @throws the given error, if it has another cause
+ * Handles a failed import. Returns undefined if the package is not installed, and rethrows any other error.
  */
 export function undefinedIfMissing(error: unknown): unknown {
   if (isPackageMissing(error)) return undefined
@@ -80,7 +79,8 @@ export function createLoadError(name: string, error: unknown): TypeError {
 }
 
 /**
- * Returns a loader that finds packages as the module at `location` would, or undefined without a location.
+ * Returns a function that loads packages, resolving them relative to the file at `location`. Returns
+ * undefined if `location` is undefined.
  * @throws TypeError if the location is not an absolute path or a file URL
  */
 export function createPackageLoader(

@@ -46,9 +46,9 @@ function timersAreFake(): boolean {
 }
 
 /**
- * Whether an existing timer can still be expected to fire. It cannot if fake timers are involved. A test
- * runner discards all fake timers when it restores the real ones. Conversely, a real timer does not advance
- * with the fake clock that a test installs later.
+ * Whether an existing timer can be relied on to fire. Returns false if a test runner's fake timers are
+ * installed now, or were installed when the timer was created. Advancing a fake clock does not fire real
+ * timers, and restoring the real timers discards the fake ones.
  */
 export function canTimerStillFire(timer: Timer): boolean {
   return !(timer instanceof SystemTimer) || (timer.clear === clearTimeout && !timersAreFake())

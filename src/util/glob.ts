@@ -17,9 +17,8 @@ export function findGlobMistake(pattern: string): string | undefined {
       const characterSet = parseSet(characters, index)
       if (characterSet === undefined) return "its '[' is never closed"
       if (characterSet.ranges.length === 0) return 'it has an empty set'
-      // Reject non-ASCII characters in a set. Redis matches single bytes, but such a character has several.
-      // Also, the order of these bytes in a range depends on whether `char` is signed on the server's
-      // platform.
+      // Reject non-ASCII characters inside `[...]`. Redis matches one byte at a time, and such a character
+      // takes several bytes. A range of such bytes also matches differently on different server platforms.
       if (characterSet.ranges.flat().some((rangeBound) => rangeBound > '\x7f'))
         return 'it has a character outside ASCII in a set'
       index = characterSet.end

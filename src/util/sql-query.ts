@@ -55,7 +55,8 @@ export async function isInMysqlTransaction(query: SqlQuery): Promise<boolean> {
 
 /**
  * Detects an open transaction by creating a savepoint and releasing it, which succeeds only inside a
- * transaction. On MySQL the result is always false if the client uses prepared statements.
+ * transaction. MySQL cannot run these as prepared statements, so with a client that prepares every statement
+ * the result is always false.
  */
 async function canReleaseSavepoint(query: SqlQuery): Promise<boolean> {
   // Queue both statements together, so that a concurrent check in the same transaction cannot release the

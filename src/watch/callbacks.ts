@@ -145,7 +145,8 @@ export class Callbacks {
   }
 
   #getCallbacksFor(event: WatchEvent | 'error'): (WatchCallback | WatchErrorCallback)[] {
-    // Widening the element type is safe: each list is only called with the arguments of its own event.
+    // The return type mixes change callbacks and error callbacks. This is safe, because a callback is only
+    // ever invoked for the event under which it was registered.
     return event === 'error' ? this.#errorCallbacks : this.#callbacksByEvent[event]
   }
 

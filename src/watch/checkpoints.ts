@@ -37,14 +37,17 @@ export class Checkpoints {
   readonly #runtime: LockRuntime
   readonly #config: CheckpointsConfig
   readonly #fieldPrefix: string
-  /** The name of the hash field that marks the checkpoints as complete: every watched key has one. */
+  /**
+   * The name of the Redis hash field that is set once a checkpoint has been written for every watched key.
+   */
   readonly #completionFieldName: string
 
   constructor(runtime: LockRuntime, config: CheckpointsConfig) {
     const { pattern } = config
     this.#runtime = runtime
     this.#config = config
-    // Include the pattern's length, so that the hash fields of different patterns can never be confused.
+    // This name also prefixes the hash field of each key. It includes the pattern's length, so that two
+    // different combinations of pattern and key cannot produce the same field name.
     this.#completionFieldName =
       pattern === undefined ? 'keys' : `pattern ${String(pattern.length)} ${pattern}`
     this.#fieldPrefix = `${this.#completionFieldName} `
@@ -80,14 +83,13 @@ export class Checkpoints {
   ): Promise<void> {
     const wallTimeMs = this.#runtime.clock.wall()
     const entries = Array.from(observations).flatMap(([key, { snapshot }]) =>
-      // If `baseline.complete` is true, every key that existed earlier has a checkpoint, so a key without one
-      // is new. Its checkpoint is written later, once the callbacks have handled the key's creation.
+      // Skip a key that already has a checkpoint. Skip all keys if an earlier watch saved a complete set: a
+      // key without a checkpoint is then new, and gets one after the callbacks have handled its creation.
       baseline.complete || baseline.keys.has(key)
         ? []
         : [this.#fieldPrefix + key, encodeCheckpoint(snapshot, wallTimeMs)],
     )
-    // Write the field that marks the checkpoints as complete last, so that it is set only if all of them were
-    // written.
+    // Write the completion marker last, so that it is set only if all checkpoints were written.
     await this.#write([...entries, this.#completionFieldName, '1'])
   }
 

@@ -153,7 +153,10 @@ export class KeyObserver {
     this.#resumeFromSleep?.()
   }
 
-  /** Restarts the poll timer after the interval or the keep-alive state has changed. */
+  /**
+   * Restarts the poll timer. Call this when the interval changes, or when the timer should start or stop
+   * keeping the process alive.
+   */
   reschedule(): void {
     this.#scheduleNextPoll()
   }

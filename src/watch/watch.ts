@@ -321,8 +321,9 @@ export class WatchImpl implements Watch {
   }
 
   /**
-   * Marks the watch as ready once the write of its checkpoints has finished. If the write fails, the error is
-   * reported and the watch continues. At worst, the next lock holder then handles a change a second time.
+   * Marks the watch as ready once the initial state of its keys (the checkpoints) has been saved. If saving
+   * fails, the error is reported and the watch continues. At worst, the process that takes over the watch
+   * later handles a change a second time.
    */
   #markReadyAfter(checkpointWrite: Promise<void>): void {
     checkpointWrite.then(
@@ -407,7 +408,7 @@ export class WatchImpl implements Watch {
     })
     const context: CallbackContext = {
       signal: AbortSignal.any([lease.signal, this.#endController.signal]),
-      // `lease.run` throws if the lease is lost. The next holder of the lock then handles the change.
+      // `lease.run` throws if the lock has been lost. The process that acquires it next handles the change.
       run: (work) => lease.run(work),
       handled: async (key, { event, snapshot }, atMs) => {
         // If the lease is lost, do not write: another process may hold the lock and have written newer

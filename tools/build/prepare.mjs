@@ -19,6 +19,7 @@ if (hasCompiler()) {
   console.error(
     'holdfast: not built, because the development dependencies are missing. Install them: npm ci --include=dev',
   )
-  // npm sets this variable before it creates a tarball. Fail then, because the tarball would contain no code.
+  // npm sets `npm_package_resolved` when it is about to pack a tarball. Exit with an error in that case,
+  // because the tarball would contain no built code.
   if (process.env.npm_package_resolved !== undefined) process.exitCode = 1
 }

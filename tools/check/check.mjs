@@ -62,7 +62,7 @@ async function runCheck(name) {
   tally.addStep(`npm run check -- ${/\s/.test(name) ? `'${name}'` : name}`, ok)
 }
 
-/** Runs checks from a queue that other workers may share. */
+/** Runs checks one at a time until `queue` is empty. Concurrent calls may share the same queue. */
 async function runQueuedChecks(queue) {
   while (queue.length > 0) await runCheck(queue.shift())
 }

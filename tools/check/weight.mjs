@@ -27,8 +27,8 @@ const ioredisProgram = (loadKeyword) => `${CPU_CLOCK_SOURCE}
   console.log(now() - start)`
 
 /**
- * Returns a program that prints the time to load and construct Holdfast. The program loads Holdfast first,
- * so that it pays for loading Node.js built-in modules, just as ioredis does in `ioredisProgram`.
+ * Returns a program that prints the time needed to load and construct Holdfast. Holdfast is loaded before
+ * ioredis. For a fair comparison, each library's time thus includes loading Node's built-in modules.
  * @param {string} loadKeyword
  */
 const holdfastProgram = (loadKeyword) => `${CPU_CLOCK_SOURCE}
@@ -68,8 +68,8 @@ function checkInstalledSize() {
 }
 
 /**
- * Compares the load time of Holdfast with that of ioredis. The ratio is computed per round, because a
- * machine's speed drifts.
+ * Compares the load time of Holdfast with that of ioredis. The two are measured in pairs, and the result is
+ * the median of the pairs' ratios. This cancels out changes in the machine's speed during the check.
  * @param {(typeof LOADERS)[number]} loader
  * @returns {{ line: string, met: boolean }}
  */

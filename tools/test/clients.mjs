@@ -90,8 +90,9 @@ function installClients(oldestOrNewest) {
 }
 
 /**
- * Returns vitest arguments that skip the tests on the `secure` server for old releases of valkey-glide. Those
- * releases accept no custom CA certificate, and always send INFO, which that server's ACL denies.
+ * For old releases of valkey-glide, returns vitest arguments that skip the tests that use TLS and a
+ * restricted user. Those releases accept no custom CA certificate, and always send INFO, which that user may
+ * not run.
  */
 function argsToSkipSecureGlide(folder) {
   if (createRequire(import.meta.url)(folder).NodeDiscoveryMode !== undefined) return []

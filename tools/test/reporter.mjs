@@ -34,7 +34,8 @@ export default class Reporter extends DefaultReporter {
 
   onTestRunEnd(modules, unhandledErrors, reason) {
     const modulesToPrint = modules.filter(shouldPrint)
-    // Skip the default report if every file was filtered out. It would wrongly say that no tests were found.
+    // Skip Vitest's own report if `shouldPrint` rejected every file, because the report would wrongly say
+    // that no tests were found.
     if (modulesToPrint.length > 0 || modules.length === 0)
       super.onTestRunEnd(modulesToPrint, unhandledErrors, reason)
     const path = process.env.HOLDFAST_TEST_RECORD

@@ -6,8 +6,9 @@
 
 const REQUIRED_PASSES = 3
 /**
- * No test is retried if timeouts affect more than `MAX_FILES` files or `MAX_TESTS` tests. `MAX_TESTS` is
- * higher, because one pause of the machine can time out all concurrent tests in a file.
+ * If the timeouts affect more than `MAX_FILES` files or `MAX_TESTS` tests, they count as real failures and
+ * nothing is retried. The test limit is the higher one, because a short stall of the machine can time out
+ * many concurrent tests in a single file.
  */
 const MAX_FILES = 6
 const MAX_TESTS = 24

@@ -108,7 +108,8 @@ async function tryProvide(suite, provide) {
   try {
     return await provide()
   } catch (error) {
-    // A plain Error means that something is unavailable. Any other error is a bug in these tools.
+    // The download functions throw a plain `Error` if a server is unavailable, and the suite is then left
+    // out. A subclass such as `TypeError` indicates a bug in these tools, and fails the run.
     if (error.name === 'Error') tally.leaveOut(suite, error.message)
     else tally.addStep(`${suite}: ${error.stack}`, false)
     return undefined

@@ -10,7 +10,7 @@ import { ZnodeSession, type ZnodeSessionOptions } from './znodes/session.js'
 
 type StoreConfig = SessionConfig & Pick<ZnodeSessionOptions, 'maxEphemeralBytes'>
 
-/** Opens sessions with one ZooKeeper ensemble, and collects the doctor's facts about it. */
+/** Opens sessions with one ZooKeeper ensemble, and probes its servers for the health report of `doctor()`. */
 export class ZooKeeperStore implements StoreAdapter {
   readonly name = 'zookeeper'
   readonly address: string

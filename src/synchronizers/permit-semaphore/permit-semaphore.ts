@@ -357,8 +357,8 @@ export class PermitSemaphoreImpl
   }
 
   async delete(): Promise<boolean> {
-    // Count the permits before deleting, because counting also removes the expired permits of crashed
-    // processes.
+    // Count the permits only for the side effect: counting removes the expired permits that crashed processes
+    // left behind.
     await this.#countPermits()
     return (
       this.#reportIfPublishFailed(await deleteCounter(this.#runtime, this.#requestTarget)).outcome !==
@@ -413,8 +413,8 @@ export class PermitSemaphoreImpl
         return this.#runtime.commands.send(operation, delivery, sendOptions)
       })
       const noneReleased = this.#reportIfPublishFailed(reply).outcome === 'none'
-      // Mark the local leases as lost, unless the server refused an all-or-none release of several permits.
-      // In that case some of the permits may still be held.
+      // The permits are no longer held, so mark this process's leases on them as lost. The exception is a
+      // refused all-or-none release of several permits: it released nothing, so some may still be held.
       if (!noneReleased || !allOrNone || ids.length === 1) localLeases.markLost()
       return { released: reply.outcome === 'none' ? 0 : reply.number, once: wasSentOnce(deliveries) }
     } finally {

@@ -52,9 +52,10 @@ async function tryAcquirePermits(runtime: LockRuntime, call: LockCall): Promise<
 }
 
 /**
- * Throws if a call requests more permits than the semaphore has in total, because the call would wait
- * forever. The check applies only if the `permits` option is set. A total of 0 or less means that the
- * semaphore is paused. A call may then wait, provided that it requests no more than the `permits` option.
+ * Throws if a call requests more permits than the semaphore's stored total, because it would wait forever. It
+ * does not throw in two cases:
+ * - The `permits` option is not set.
+ * - The semaphore is paused (its total is 0 or less), and the request does not exceed the `permits` option.
  */
 function rejectIfAboveTotal(target: Target, permits: number, totalPermits: number): void {
   const { total: configuredPermits } = target

@@ -31,7 +31,10 @@ import { TooFewPermits } from '../base-semaphore.js'
 export interface PermitAcquisition {
   readonly subject: RequestTarget
   readonly permits: number
-  /** The number of permits to store if the semaphore has no count yet. If undefined, no count is stored. */
+  /**
+   * The initial number of permits, used if the semaphore does not exist yet. If it is undefined, a missing
+   * semaphore is not created.
+   */
   readonly initial: number | undefined
   readonly options: ResolvedWaitOptions
 }
@@ -178,9 +181,8 @@ async function attemptAcquire(
     warnIfMoreThanConfigured(runtime, call, reply.left + call.permits)
     return { left: reply.left }
   }
-  // If the request may have been sent more than once, cancel it, because a delayed duplicate could still take
-  // permits. This call might never learn that it holds them, since it sends no further attempts unless it is
-  // first in the local queue.
+  // No permits were granted. If the request may have been sent more than once, cancel it. Otherwise a delayed
+  // duplicate could still take permits without this call noticing, and they would never be released.
   if (!delivery.atMostOnce || call.outcomeUnknown) cancelAndReplaceRequest(runtime, call)
   switch (reply.outcome) {
     case 'busy':
@@ -227,8 +229,8 @@ async function sendAcquireCommand(
     )
   } catch (error) {
     if (error instanceof EngineError && error.shortfall !== undefined) {
-      // The permits were taken but not replicated, so a failover could forget them. Undo the request, and use
-      // a new request ID.
+      // The primary granted the permits, but too few replicas acknowledged the write, so a failover could
+      // lose it. Undo the request, and use a new request id for the next attempt.
       cancelAndReplaceRequest(runtime, call)
     } else if (delivery.sends > 0 && maybeApplied(error))
       call.outcomeUnknownSinceMs ??= delivery.firstSentAtMs

@@ -62,8 +62,8 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
   readonly permits: number
   readonly request: string
   /**
-   * The async stack frame that awaits the callback of `using`, while that callback runs. It is used to detect
-   * a nested call that waits for these same permits.
+   * While the callback of `using` runs, this identifies the function that awaits it. If that function appears
+   * in the async stack trace of a waiting call, the call is nested in the callback and may deadlock.
    */
   frame: HolderFrame | undefined = undefined
   #onRelease: (() => void) | undefined = undefined
@@ -91,7 +91,9 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
     return this.#acquiredPermits.subject.displayName
   }
 
-  /** The name of the semaphore, under the property name that `RunnableLease` requires. */
+  /**
+   * The semaphore's name. The getter is called `lock` because the `RunnableLease` interface requires that.
+   */
   get lock(): string {
     return this.displayName
   }

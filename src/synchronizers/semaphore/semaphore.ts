@@ -209,8 +209,8 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
 
   async release(permits = 1): Promise<void> {
     const permitCount = checkInteger(permits, 'permits')
-    // If the `permits` option is set, pass -1 so that a missing counter is not created. Otherwise the number
-    // of released permits would become the semaphore's total.
+    // The argument -1 stops `#add` from creating a missing counter. This is needed if the `permits` option is
+    // set: a counter created here would start at the number of released permits instead of at that option.
     await this.#add(permitCount, this.#initialPermits === undefined ? 0 : -1)
   }
 

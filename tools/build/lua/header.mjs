@@ -59,7 +59,10 @@ function readHeaderLine(header, line, report) {
   })
 }
 
-/** Parses field declarations of the form `name:type`. Redis keys omit the type and get `impliedType`. */
+/**
+ * Parses field declarations of the form `name:type`. If `impliedType` is given, as it is for a script's keys,
+ * each declaration is a bare name and has that type.
+ */
 function readFields(parts, impliedType, report) {
   const fieldDeclarations = parts.map((part) => part.trim()).filter((part) => part !== '')
   const fields = fieldDeclarations.map((text) => {

@@ -14,7 +14,7 @@ export interface StoreAdapter {
    * `EngineError`, whose kind is `refused` if a retry would not help.
    */
   open(keepAlive: boolean): Promise<SessionAdapter>
-  /** Collects the doctor's facts about the servers. `timeoutMs` applies to each probe. */
+  /** Probes the servers for the health report of `doctor()`. `timeoutMs` applies to each probe. */
   collectFacts(timeoutMs: number): Promise<StoreFacts>
 }
 
@@ -26,7 +26,7 @@ export interface QueueNode extends QueueEntry {
 /** The children of a lock's znode at one moment. */
 export interface QueueSnapshot {
   readonly nodes: readonly QueueNode[]
-  /** True if some child is not a queue node. */
+  /** True if the lock's znode has a child that is not a queue node. */
   readonly hasUnrelatedData: boolean
   /** The last fencing token issued, or 0 if there was none since the lock's znode was created. */
   readonly token: number
@@ -42,20 +42,21 @@ export interface NodeSpec {
 }
 
 /**
- * Evidence from a committed write that the session is alive. Its nodes keep their locks until `confirmedAtMs`
- * plus {@link SessionAdapter.validityMs}, minus a margin for clock drift.
+ * The result of a successful write, which shows that the session is alive. The session cannot expire before
+ * `confirmedAtMs` plus {@link SessionAdapter.validityMs}, less a margin for clock drift.
  */
 export interface Confirmation {
   /**
-   * The monotonic time at which the write was sent. If late pings have shortened the period for which the
-   * session is guaranteed, this is an earlier time, so that adding `validityMs` still gives a safe deadline.
+   * The time from which the session's remaining lifetime (`validityMs`) is counted, on the monotonic clock.
+   * This is normally when the write was sent. It is earlier if recent heartbeats were late, because the
+   * session may then expire sooner.
    */
   readonly confirmedAtMs: number
 }
 
 /** Options for `confirmNode`, the write that verifies that a queue node still exists. */
 export interface ConfirmOptions {
-  /** The node's new owner. @defaultValue the current owner */
+  /** The owner id to write into the node. If it is omitted, the node keeps its current owner. */
   readonly owner?: string | undefined
   /** Whether to issue a fencing token higher than all earlier ones. */
   readonly issueToken: boolean
@@ -67,8 +68,8 @@ export interface ConfirmOptions {
  */
 export interface PathAllocation {
   /**
-   * Stops counting this node's path against the limit. Call this once the node is known not to exist.
-   * Idempotent.
+   * Returns the path's bytes to the session's `maxEphemeralBytes` budget. Call this once the node is known
+   * not to exist. Further calls do nothing.
    */
   free(): void
 }
@@ -124,9 +125,9 @@ export interface ReservationStore {
   /** Creates a node at the end of the queue. After a lost reply, the node can be found by `spec.id`. */
   create(spec: NodeSpec, data: ReservationData): Promise<QueueNode>
   /**
-   * Updates a reservation's data. Returns false if the caller must create a new node instead. That happens if
-   * the node has been deleted, or if `permits` changes between positive and non-positive, which is encoded in
-   * the node's name.
+   * Updates a reservation's data. Returns false if the caller must create a new node instead, because the
+   * node was deleted or needs a different name. The name shows whether the reservation blocks other waiters,
+   * which it does only while `permits` is positive.
    */
   update(node: QueueNode, data: ReservationData): Promise<boolean>
   /** Deletes a reservation unless it has been updated since it was read. */
@@ -215,16 +216,16 @@ export interface SessionAdapter {
   readonly reservations: ReservationStore
   /** Returns a fresh ZooKeeper transaction id (zxid), which it obtains by making a dummy write. */
   nextZxid(): Promise<number>
-  /** Lists the names of all objects that have a znode. */
+  /** Lists the names of all locks, semaphores and latches that have a znode. */
   listNames(): Promise<readonly string[]>
   /**
    * Stores the record that describes a running Holdfast client in an ephemeral node, for other processes to
    * read.
    */
   publishPresence(client: string, record: string): Promise<void>
-  /** Returns a client's presence record, or undefined if it is missing or unreadable. */
+  /** Returns the record that a client stored with `publishPresence`, or undefined if it cannot be read. */
   readPresence(client: string): Promise<string | undefined>
-  /** Lists the clients that have a presence record. */
+  /** Lists the Holdfast clients that have described themselves with `publishPresence`. */
   listClients(): Promise<readonly string[]>
   deletePresence(client: string): Promise<void>
   /**

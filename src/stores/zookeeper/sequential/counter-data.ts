@@ -45,8 +45,9 @@ export interface CounterStore {
 }
 
 /**
- * The JSON stored in a counter's znode. `requests` holds the idempotency records, and `round` describes a
- * latch's current countdown. Times are epoch milliseconds.
+ * The JSON stored in a counter's znode. `requests` records the recently applied requests, so that a retry is
+ * not applied twice. `round` identifies the current use of a latch, from being set until reaching zero. Times
+ * are epoch milliseconds.
  */
 interface CounterJson {
   readonly count?: number

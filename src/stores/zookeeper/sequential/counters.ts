@@ -73,8 +73,8 @@ export class Counters {
     }
     this.#clock.setTimer(
       () => {
-        // A failed cleanup is ignored. If the node holds only idempotency records, it is ephemeral and
-        // disappears with this session anyway.
+        // Ignore a failed deletion. A counter node without a value is ephemeral, so ZooKeeper deletes it when
+        // this session ends.
         cleanUp().catch(() => undefined)
       },
       endMs + CLOCK_SKEW_MS - this.#clock.wall(),

@@ -64,8 +64,8 @@ export class QueueInspector {
     const queue = await session.listQueue(name)
     if (isWrongType(queue, kind)) return 'foreign'
     const { holding: holderNodes } = holdersAndWaiters(queue.nodes)
-    // While a writer holds the lock, there are no readers to force out, even if the writer also holds the
-    // read lock.
+    // Do not force-release the read lock while the write lock is held. Any read lock then belongs to the
+    // writer itself.
     if (holderNodes.some((node) => node.kind === 'write') && kind === 'read') return 'none'
     recordSend(delivery, this.#clock.now())
     const deletionResults = await Promise.all(
@@ -88,9 +88,9 @@ export class QueueInspector {
   }
 
   /**
-   * Checks that all future fencing tokens will exceed `minimumToken`, and returns the current ZooKeeper
-   * transaction id. Throws if that id is below `minimumToken`. Tokens are transaction ids, so a client cannot
-   * actually raise them.
+   * Checks that all future fencing tokens will exceed `minimumToken`, and throws otherwise. Despite its name,
+   * this method raises nothing: tokens are ZooKeeper transaction ids, which a client cannot set. Returns the
+   * current transaction id.
    */
   async raiseToken(name: string, minimumToken: number, delivery: Delivery): Promise<number> {
     const session = await this.#sessions.ready(delivery)

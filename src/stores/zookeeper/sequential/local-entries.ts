@@ -188,8 +188,8 @@ export class LocalEntries {
         if (error.kind === 'refused') {
           this.#warnOfRefusal(entry, error)
           retryDelayMs = backoffMs(refusalCount++, RETRY_DELAY_MS, MAX_RETRY_DELAY_MS)
-          // Closing the session deletes its ephemeral nodes regardless of the ACL. Waiters requeue in the
-          // next session.
+          // The server refuses to delete the node. Closing the session removes the node regardless of the
+          // ACL, so do that if no lock would be lost. This process's waiters queue again in the next session.
           if (!this.#holdsAnyLock()) await entry.session.close()
         }
       }

@@ -29,8 +29,8 @@ interface InheritedNode {
 }
 
 /**
- * The time at which the successful creation of a queue node showed that the session was alive.
- * `confirmedAtMs` is on the monotonic clock, and `wallMs` is on the wall clock.
+ * When a queue node was created, which is a time at which the session was known to be alive. `confirmedAtMs`
+ * is on the monotonic clock, and `wallMs` is on the wall clock.
  */
 interface NodeCreationConfirmation {
   readonly confirmedAtMs: number
@@ -51,20 +51,20 @@ export class LocalQueueEntry implements NodeSpec {
   readonly owner: string
   /** The session that owns the entry's ephemeral node. */
   readonly session: SessionAdapter
-  /** The owner's hold count. */
+  /** How many times the owner has acquired this re-entrant lock without releasing it. */
   count = 1
-  /**
-   * The time at which the successful creation of this entry's node showed that the session was alive.
-   * Undefined if the reply to the create request was lost.
-   */
+  /** When this entry's node was created. Undefined if the reply to the create request was lost. */
   creation: NodeCreationConfirmation | undefined
   /** The time of the last successful ZooKeeper write that showed that the lock was still held. */
   confirmedAtMs = 0
   /** When the hold expires; `Infinity` while the owner waits. */
   expiresAtMs: number = Infinity
-  /** The end of the lock's `minHold`. If the owner releases earlier, the node is kept until this time. */
+  /** When the minimum hold time (`minHold`) ends. The node is kept until then, even after a release. */
   minHoldUntilMs = 0
-  /** When `setExpiry` was last called. A renewal that was sent before this time must not extend the hold. */
+  /**
+   * When `setExpiry` last overwrote the expiry. The reply to a renewal that was sent before this time is
+   * ignored, so that it cannot undo the new expiry.
+   */
   expirySetAtMs: number = -Infinity
   /** When the owner first joined the queue. */
   enqueuedAtMs = 0
@@ -117,8 +117,8 @@ export class LocalQueueEntry implements NodeSpec {
   }
 
   /**
-   * Runs `work` after this entry's earlier operations, which may still be in flight although their callers
-   * have given up.
+   * Runs `work` once all earlier operations on this entry have finished. An earlier operation can still be
+   * running after its caller has timed out or aborted.
    */
   serialize<T>(work: () => Promise<T>): Promise<T> {
     return this.#operationQueue.run(work)

@@ -26,7 +26,10 @@ export interface LockRequest extends EntryKey {
   readonly waits: boolean
   /** Whether the grant needs a fencing token. */
   readonly tokens: boolean
-  /** True if the caller already holds the read lock, and so must not wait behind a writer. */
+  /**
+   * True if the caller already holds the read lock. It must then not queue behind a writer, because that
+   * writer is waiting for the caller to release.
+   */
   readonly reads?: boolean | undefined
 }
 
@@ -58,9 +61,9 @@ interface BlockedWaiter {
 }
 
 /**
- * Before a lock is granted, a recent successful write must show that the ZooKeeper session is alive. The
- * creation of the waiter's node can serve as that write if it is recent enough. Its maximum age is this
- * fraction of the lease time, or of the guaranteed session lifetime (`validityMs`) if that is shorter.
+ * A lock is granted only after a recent write has confirmed that the ZooKeeper session is alive. This ratio
+ * defines "recent": the write's age must be below 1/20 of the lease time, and below 1/20 of the time for
+ * which a write keeps the session alive (`validityMs`).
  */
 const MAX_CONFIRMATION_AGE_RATIO = 1 / 20
 const WRONG_TYPE_REPLY = { outcome: 'foreign' } as const
@@ -158,7 +161,8 @@ export class QueueLocks {
       const sentAtMs = recordSend(delivery, this.#clock.now())
       const confirmation =
         node && (await session.confirmNode(node, { owner: nextHolder.owner, issueToken: nextHolder.tokens }))
-      // The new owner's own queue node, if it has one, is no longer needed.
+      // The new owner takes over the holder's node. If it was also waiting in the queue, the node with which
+      // it waited is deleted below.
       const waitingEntry = this.#entries.find(nextHolder)
       if (confirmation === undefined || node === undefined) return LOCK_LOST_REPLY
       if (waitingEntry !== undefined) void this.#entries.discard(waitingEntry)
@@ -265,8 +269,8 @@ export class QueueLocks {
               delivery,
             }))
         if (result !== undefined) return result
-        // The node that we tried to watch or join no longer exists. This attempt overtook no writer, so
-        // retry.
+        // The other owner's node was deleted in the meantime, so list the queue again. Clear
+        // `overtookAfterMs` first, because this reader has not overtaken a writer after all.
         entry.setOvertookAfter(0)
       }
       queue = undefined
@@ -287,18 +291,18 @@ export class QueueLocks {
     entry.reset()
     await entry.session.resetSequence(entry.name)
     const otherNodes = queue.nodes.filter(({ id }) => id !== node.id)
-    // Prefer to watch a node that was created before the overflow. Nodes created after the overflow are
-    // deleted immediately, so callers that watched those nodes would wake each other endlessly.
+    // Prefer to watch a node that was created before the sequence counter overflowed. A later node is deleted
+    // at once by its creator, so waiters that watched such nodes would wake each other endlessly.
     const predecessor =
       firstEntry(otherNodes.filter(({ sequence }) => !isSequenceOverflowed(sequence))) ?? otherNodes[0]
     return predecessor === undefined ? 'gone' : { behind: predecessor }
   }
 
   /**
-   * A grant needs a recent write that shows that the session is alive. If the entry's node was created
-   * recently enough, returns the time of its creation, which saves a second write. Otherwise returns
-   * undefined. The age is also measured on the wall clock, because the monotonic clock stops while the
-   * machine sleeps.
+   * Returns the creation time of the entry's node if it is recent enough to show that the session is still
+   * alive. The lock can then be granted without a second write. Returns undefined if the node is too old, or
+   * if the request needs a fencing token. The node's age is also checked on the wall clock, because the
+   * monotonic clock stops while the machine sleeps.
    */
   #recentConfirmation(
     { creation, session }: LocalQueueEntry,
@@ -313,8 +317,8 @@ export class QueueLocks {
   }
 
   /**
-   * Updates the entry after a failed attempt, and returns the error to throw. The error's outcome is `unknown` if a
-   * node may exist, so that the caller cleans up.
+   * Updates the entry after a failed acquisition, and returns the error to throw. If a queue node may exist
+   * on the server, the error has the outcome `unknown`, which makes the caller delete that node.
    */
   #handleFailure(entry: LocalQueueEntry, error: unknown): unknown {
     if (!(error instanceof EngineError)) return error
@@ -341,8 +345,8 @@ export class QueueLocks {
     if (activeReader?.node === undefined) return this.#stalledReaders.check(entry, queue)
     const { node: beside, overtookAfterMs } = activeReader
     const waitedMs = this.#clock.now() - entry.enqueuedAtMs
-    // The active reader may itself have overtaken a writer, after waiting `overtookAfterMs`. This reader must
-    // wait twice as long. Without this growing delay, readers could keep overtaking and writers would starve.
+    // `overtookAfterMs` is how long the reader that now holds the lock waited before it overtook a writer.
+    // Each further reader must wait twice as long, so that a stream of readers cannot starve the writer.
     const isTooEarlyToOvertake =
       reads !== true && waitedMs < Math.max(MIN_OVERTAKE_WAIT_MS, 2 * overtookAfterMs)
     const readerHoldsWriteLock = queue.nodes.some(
@@ -382,10 +386,9 @@ export class QueueLocks {
         (request.waits ? this.#watchPredecessor(entry, predecessor) : entry.session.readOwner(predecessor)),
     ])
     if (owner === undefined) return undefined
-    // One call can acquire the same lock through several Holdfast instances, each with its own session. The
-    // holder then has the same owner id as this waiter, and waiting would deadlock. Join the holder at its
-    // queue position instead. This does not apply to a read node, because other readers may hold the lock
-    // too.
+    // The holder can have the same owner id as this waiter, if one call acquires the lock through several
+    // Holdfast instances. The call would then wait for itself, so share the lock with the holder instead. Do
+    // not share if the holder is a reader, because unrelated readers may hold the lock too.
     if (owner === entry.owner && firstNode.id === predecessor.id && predecessor.kind !== 'read')
       return this.#moveToHolderPosition(entry, { ...attempt, beside: predecessor })
     const heldEntry = this.#entries.find({ name: entry.name, kind: firstNode.kind, owner: holder ?? owner })
@@ -457,8 +460,8 @@ export class QueueLocks {
     },
     delivery: Delivery,
   ): AcquireResult {
-    // The node must not be deleted while the holder still considers its lease valid. The holder counts the
-    // lease time from `confirmedAtMs`.
+    // Schedule the node's deletion for no earlier than `confirmedAtMs + leaseMs`, because the holder
+    // considers its lease valid until then.
     this.#entries.grant(entry, Math.max(grant.sentAtMs, grant.confirmedAtMs) + grant.leaseMs)
     recordConfirmingSend(delivery, grant.confirmedAtMs)
     entry.setConfirmedAt(grant.confirmedAtMs)
@@ -472,9 +475,9 @@ export class QueueLocks {
   }
 
   /**
-   * Keeps the node of a released lock until its `minHold` time has passed. Returns true if the node is kept.
-   * If a writer still holds a nested read lock, the read node is kept for that time instead, and the result
-   * is false.
+   * Delays deleting a released lock's node until the minimum hold time (`minHold`) has passed. Returns true
+   * if the deletion is delayed. If the owner releases a write lock but still holds the read lock, the delay
+   * is applied to the read lock's node instead, and the result is false.
    */
   #startMinHold(entry: LocalQueueEntry, minHoldMs: number): boolean {
     const untilMs = Math.max(entry.minHoldUntilMs, this.#clock.now() + minHoldMs)

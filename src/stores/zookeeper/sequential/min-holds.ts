@@ -6,8 +6,8 @@ import type { LocalQueueEntry } from './local-entry.js'
 const WARNING_CODE = 'HOLDFAST_MIN_HOLD'
 
 /**
- * The `MinHolds` objects that are keeping a released lock until its `minHold` ends. They share one `exit`
- * listener, to avoid Node's warning about too many listeners.
+ * The trackers that have a released lock whose minimum hold time (`minHold`) has not ended. They share one
+ * `exit` listener, to avoid Node's warning about too many listeners.
  */
 const activeMinHoldTrackers = new Set<MinHoldTracker>()
 
@@ -24,8 +24,9 @@ function onExit(): void {
 }
 
 /**
- * Tracks released locks that stay taken for the rest of their `minHold`, and warns if that time may not be honoured.
- * Ephemeral nodes have no TTL: only this process can delete the node on time, and the node cannot outlive the session.
+ * Tracks locks that were released, but must stay locked until their minimum hold time (`minHold`) ends. Such
+ * a lock is an ephemeral node, which ZooKeeper deletes when the session ends. This class therefore warns if
+ * the process exits or the session ends too early.
  */
 export class MinHoldTracker {
   readonly #clock: Clock

@@ -34,8 +34,8 @@ export function isWrongType({ nodes, hasUnrelatedData }: QueueSnapshot, kind: Qu
 }
 
 /**
- * The result of a renewal: when it was sent, when it showed that the session was alive, and which nodes no
- * longer exist.
+ * The result of a lease renewal. `confirmedAtMs` is when the session was last known to be alive, and
+ * `missing` contains the queue nodes that no longer exist.
  */
 interface RenewalConfirmation {
   readonly sentAtMs: number
@@ -45,9 +45,7 @@ interface RenewalConfirmation {
 
 /**
  * Renews leases by verifying, in one transaction, that their queue nodes still exist.
- *
- * @throws EngineError if the reply guarantees that the session stays alive for less than half of the usual
- * time (`session.validityMs`)
+ * @throws EngineError if the session might expire in less than half of its normal lifetime (`validityMs`)
  */
 export async function confirmRenewal(
   session: SessionAdapter,
@@ -56,9 +54,9 @@ export async function confirmRenewal(
 ): Promise<RenewalConfirmation> {
   const sentAtMs = recordSend(delivery, clock.now())
   const { confirmedAtMs, missing } = await session.confirmNodes(nodes)
-  // A successful write normally guarantees that the session stays alive for `validityMs`. Fail if this write
-  // guarantees less than half of that. This can happen when the wall clock jumps forward, which looks like a
-  // system sleep. The error is retryable, because the next write gives the full guarantee again.
+  // Fail the renewal if the session might expire in less than half of its normal lifetime (`validityMs`).
+  // This happens after a forward jump of the wall clock, because the client must assume that the machine
+  // slept. The error is retryable, because the next write restores the full lifetime.
   if (missing.size < nodes.length && sentAtMs - confirmedAtMs > session.validityMs / 2)
     throw new EngineError('ZooKeeper has not confirmed the session recently enough to renew the lease', {
       kind: 'unavailable',

@@ -64,9 +64,9 @@ function hasExhaustedSequence({ sequence }: QueueNode): boolean {
 }
 
 /**
- * Returns how long the active readers must go without a release before another reader may overtake the
- * writer. This is twice as long as the writer had waited when it was last overtaken. With a constant delay,
- * long reads could overlap forever and starve the writer.
+ * Returns how long the readers that hold the lock must go without a release before a queued reader may
+ * overtake the waiting writer. The delay is twice the time between the writer's arrival and the arrival of
+ * the newest of those readers. It grows so that overlapping readers cannot starve the writer.
  */
 async function computeRequiredStallMs(
   { session }: LocalQueueEntry,

@@ -25,8 +25,8 @@ export class WakeUpDispatcher {
   add(topic: Topic, listener: WakeUpListener): Subscription {
     const key = toListenerKey(topic)
     this.#listeners.add(key, listener)
-    // While disconnected, `live` never resolves. The listener instead gets a `resync` notification after the
-    // reconnect.
+    // `live` reports that the subscription is active. If the session is disconnected now, the promise never
+    // resolves. The listener is instead woken with a `resync` notification when the session reconnects.
     const live = this.#isConnected() ? Promise.resolve(true) : new Promise<boolean>(() => undefined)
     const close = (): void => {
       this.#listeners.delete(key, listener)

@@ -32,8 +32,8 @@ export class CounterZnodes implements CounterStore {
   readonly #createParent: (path: string) => Promise<void>
   readonly #ephemeralBudget: EphemeralBudget
   /**
-   * The ephemeral counter nodes that this session may own, by path. Each write stores a new object here, so
-   * that `#freeAllocation` can detect a newer write.
+   * The ephemeral counter nodes that this session may have created, by path. Each write replaces the map's
+   * value with a new object. `#freeAllocation` compares these objects to detect that a node was rewritten.
    */
   readonly #ephemeralNodes = new Map<string, { readonly allocation: PathAllocation }>()
 

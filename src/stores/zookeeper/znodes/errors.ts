@@ -8,15 +8,16 @@ const RETRYABLE_CODES: ReadonlySet<ZooKeeperErrorCode> = new Set<ZooKeeperErrorC
 ])
 
 /**
- * Converts a {@link ZooKeeperError} to an {@link EngineError}, and rethrows any other error. Callers must
- * first handle the codes that a recipe expects, such as `NoNode`.
+ * Converts a {@link ZooKeeperError} to an {@link EngineError}, and rethrows any other error. The caller must
+ * first handle the error codes that are normal for its request, such as `NoNode`.
  */
 export function toEngineError(error: unknown): EngineError {
   if (!(error instanceof ZooKeeperError)) throw error
   const { message, code } = error
   const kind: EngineErrorKind =
     code === 'Closed' ? 'closed' : RETRYABLE_CODES.has(code) ? 'unavailable' : 'refused'
-  // Any ephemeral node that the request created is deleted with the expired session.
+  // Treat a request in an expired session as not applied, because the server has deleted any ephemeral node
+  // that the request created.
   const outcome = code === 'SessionExpired' ? 'not-applied' : error.outcome
   return new EngineError(message, { kind, outcome, cause: error })
 }

@@ -66,8 +66,8 @@ export function parseQueueNode(path: string): QueueNode | undefined {
 }
 
 /**
- * Describes the children of a lock's znode for an error message. A child that is not a queue node takes
- * priority, since it blocks every lock.
+ * Describes the children of a lock's znode for an error message. If any child is not a queue node, that child
+ * is reported, because it prevents every type of lock from using the znode.
  */
 export function describeChildren(names: readonly string[]): string {
   const unrelatedChild = names.find((name) => parseQueueNode(name) === undefined)

@@ -291,9 +291,9 @@ export class ZnodeSession implements SessionAdapter {
   }
 
   /**
-   * Computes the time at which a write confirmed that the session was alive. The engine assumes that the
-   * session stays alive for `validityMs` after that time. If this write guarantees a shorter lifetime
-   * (`durationMs`), the returned time is moved back by the difference.
+   * Returns a `confirmedAtMs` such that the session is certain to live until `confirmedAtMs + validityMs`.
+   * This is normally the time at which the write was sent. If the write keeps the session alive for only a
+   * shorter `durationMs`, the result is earlier by the difference.
    */
   #toConfirmation({ sentAtMs, durationMs }: SessionValidity): Confirmation {
     return { confirmedAtMs: sentAtMs - Math.max(0, this.validityMs - durationMs) }

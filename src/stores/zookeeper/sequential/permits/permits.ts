@@ -233,8 +233,8 @@ export class Permits {
         ? await this.#reservations.admit(session, operation, availability)
         : undefined
     if (admission === 'reserved') return RESERVED
-    // Do not create nodes if the caller has already given up. It assumes that nothing was sent, so it would
-    // never delete them.
+    // Do not create permit nodes if the caller has timed out or aborted. The caller assumes that no request
+    // was sent, so it would never delete those nodes.
     throwIfAbandoned(delivery)
     for (const entry of entries) entry.allocate()
     const sentAtMs = recordSend(delivery, this.#clock.now())

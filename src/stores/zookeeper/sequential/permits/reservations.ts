@@ -15,8 +15,9 @@ type SetReservationReply = ReservationReplies['reservation.set']
 
 const kind = 'reservation'
 /**
- * If no permit is released for this long, a reservation moves to the end of the queue, to break a possible
- * deadlock with waiters from other libraries. The time doubles after each move.
+ * How long a reservation may block the waiters of other libraries while no permit is released. After this
+ * time, a deadlock is assumed and the reservation moves to the end of the queue. The timeout doubles after
+ * each move.
  */
 const INITIAL_STALL_TIMEOUT_MS = 5_000
 
@@ -86,9 +87,9 @@ export class Reservations {
     const activeReservation = await this.#readActiveReservation(session, name, queue)
     if (isBlockedByReservation(toKeyState(activeReservation), request, availability)) return 'reserved'
     const onGrant = (): void => {
-      // If this grant went to the waiter that made the reservation, delete the reservation's node. Otherwise
-      // the next waiter in this process could reuse the node to get ahead of other clients. The waiter is
-      // recognised by its waiting time and its number of permits.
+      // Delete the reservation once the waiter that made it has its permits. Otherwise the next waiter in
+      // this process could reuse its queue position and overtake other clients. The request is assumed to
+      // come from that waiter if it has waited at least as long and asks for at least as many permits.
       const fulfilsReservation =
         activeReservation !== undefined &&
         (request.waitedMs ?? 0) >= activeReservation.waitedMs &&

@@ -27,7 +27,10 @@ const IDEMPOTENCY_RECORD_TTL_MS = 60_000
 
 /** The result of reading a semaphore's total. */
 export interface TotalSnapshot {
-  /** The total number of permits: undefined if it is not set, or `foreign` if the name holds another type. */
+  /**
+   * The total number of permits. It is undefined if no total is set, and `'foreign'` if the semaphore's znode
+   * contains unrelated data, such as a lock.
+   */
   readonly total: number | undefined | 'foreign'
   /**
    * Whether the semaphore has a queue znode, which contains reservations and the waiters of other client
@@ -36,7 +39,7 @@ export interface TotalSnapshot {
   readonly hasQueue: boolean
 }
 
-/** Reads the total, and initialises it to `initial` if it is not set. */
+/** Reads a semaphore's total number of permits, and sets it to `initial` if no total is stored yet. */
 export function readTotal(
   counters: Counters,
   { name, initial }: { readonly name: string; readonly initial: number | undefined },
@@ -81,7 +84,7 @@ export function addToTotal(
   return changeTotal(counters, { ...operation, next, refusal: 'overflow' }, delivery)
 }
 
-/** Deletes the total. Acquired permits are not affected. */
+/** Deletes a semaphore's stored total number of permits. Acquired permits are not affected. */
 export function deleteTotal(
   counters: Counters,
   operation: SemaphoreDelete,
