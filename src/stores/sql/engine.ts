@@ -147,8 +147,8 @@ export class SqlEngine implements Engine {
       'request' in operation ? this.#answeredRequests.begin(operation, this.#clock.now()) : undefined
     const reply = await this.#execute(operation, delivery)
     if (!delivery.abandoned) onAnswered?.()
-    // If this was the first attempt, the operation ran exactly once, because our drivers never resend a
-    // statement.
+    // Our drivers never resend a statement. A reply to the first attempt therefore proves that the operation
+    // ran exactly once.
     recordReply(delivery, isFirstAttempt)
     return reply as ReplyOf<O>
   }

@@ -6,7 +6,9 @@ import type { RowId } from './dialects/dialect.js'
 import { newVersion, rowIdOf, escapeName } from './dialects/names.js'
 import type { Table } from './table.js'
 
-/** The name prefix of presence rows. Presence keys on Redis use the same prefix. */
+/**
+ * The name prefix of presence rows, each of which describes a running process. Redis uses the same prefix.
+ */
 const PRESENCE_PREFIX = 'holdfast_process:'
 /**
  * The id of the row that stores the table's random identifier. Other row ids are SHA-256 hashes, so in

@@ -30,8 +30,8 @@ export interface TableLocation {
   /** Tables of the same name in other schemas. Empty if the option `table` names a schema. */
   readonly sameNameTables: readonly string[]
   /**
-   * The hooks of the user's pool, which Holdfast does not run although they might select another schema.
-   * Empty if the `table` option includes a schema.
+   * The connection hooks of the user's pool. Holdfast does not run them, so if one changes the search path,
+   * Holdfast may use a different schema than the application. Empty if the `table` option includes a schema.
    */
   readonly skippedHooks: readonly string[]
 }
@@ -65,7 +65,10 @@ export class TableLocator {
     if (table.schema !== undefined && driver.dialect === 'mysql') this.#location = this.#buildLocation(table)
   }
 
-  /** The result of the last {@link resolve}. On MySQL and MariaDB, a qualified name is known from the start. */
+  /**
+   * The result of the last {@link resolve}. On MySQL and MariaDB, the constructor already sets it if the
+   * configured table name includes a database.
+   */
   get location(): TableLocation | undefined {
     return this.#location
   }
@@ -89,8 +92,8 @@ export class TableLocator {
   }
 
   /**
-   * Looks up which schema contains the lock table. Unlike {@link resolve}, this does not store the result and
-   * emits no warnings. If the schema in use still contains the table, that schema is returned.
+   * Looks up which schema contains the lock table, preferring the schema that is already in use. Unlike
+   * {@link resolve}, this does not store the result and emits no warnings.
    *
    * @throws EngineError
    */

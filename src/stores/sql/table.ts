@@ -17,7 +17,7 @@ import { rowIdOf } from './dialects/names.js'
 import { POSTGRES_NOTIFICATIONS } from './dialects/postgres.js'
 import { TableLocator, type LocatorDriver, type TableLocation } from './table-locator.js'
 
-/** Options for sending a statement: its delivery, priority and `onSend` callback. */
+/** Options for sending a statement: everything in a `StatementRequest` except the SQL and its parameters. */
 export type StatementOptions = Omit<StatementRequest, 'text' | 'values'>
 
 /** Runs a statement inside a transaction. */
@@ -111,7 +111,7 @@ export class Table {
     )
   }
 
-  /** Inserts or overwrites a heartbeat or presence row of this process. Retries after write conflicts. */
+  /** Inserts or overwrites a row that shows that this process is alive. Retries after write conflicts. */
   async upsert(
     row: Parameters<Dialect['upsert']>[0],
     ttlMs: number,
@@ -183,8 +183,9 @@ export class Table {
   }
 
   /**
-   * Handles a "table does not exist" error by looking up the table's schema again, and creating the table if
-   * allowed. A newly started program takes the same steps, so running and new programs agree on the table.
+   * Handles a "table does not exist" error: looks up the table's schema again, and creates the table if
+   * allowed. A process does the same at startup, so this process ends up with the same table as one that
+   * starts later.
    */
   async #recoverMissingTable(): Promise<TableLocation> {
     const location = await this.#locator.resolve()

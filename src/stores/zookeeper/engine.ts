@@ -113,7 +113,7 @@ export class ZooKeeperEngine implements Engine {
     this.#listTimeoutMs = listTimeoutMs
     this.#wakeUps = new WakeUpDispatcher(() => this.connected)
     this.#entries = new LocalEntries(clock, {
-      // Local waiters may have no node and no watch yet, so wake them directly.
+      // A waiter in this process may not have created its znode or set a watch yet, so wake it directly.
       onReleased: (entry) => {
         this.#wakeUps.notify({ family: entry.family, name: entry.name })
       },
@@ -179,12 +179,12 @@ export class ZooKeeperEngine implements Engine {
 
   async execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
     const isFirstSend = delivery.sends === 0
-    // Record a read-only operation as sent, so that a timeout is not misreported as a missing connection.
-    // Write operations record their own send time.
+    // Mark a read-only operation as sent. If an unmarked operation times out, the error says that there was
+    // no connection. Write operations are marked by the code that sends them.
     if (this.connected && READ_ONLY_OPS.has(operation.op)) recordSend(delivery, this.#clock.now())
     const reply = await this.#execute(operation, delivery).catch((error: unknown) => {
-      // The engine closes its own session to get rid of a node that it cannot delete, and then opens a new
-      // one. Report that case as a retryable error, not as a closed engine.
+      // A `closed` error can occur while the engine is still open: to remove an ephemeral node that it cannot
+      // delete, the engine closes its session and opens a new one. Convert that error to a retryable one.
       const isSessionReplaced = error instanceof EngineError && error.kind === 'closed' && !this.closed
       throw isSessionReplaced ? sessionEndedError(error.outcome) : error
     })
@@ -298,14 +298,16 @@ export class ZooKeeperEngine implements Engine {
       case 'latch.delete':
       case 'latch.inspect':
         return applyToLatch(operation, delivery, this.#services.counters)
-      // ZooKeeper does not support `semaphore()`, so this operation always deletes a `permitSemaphore()`.
+      // Deletes a semaphore created with `permitSemaphore()`, the only kind that Holdfast supports on
+      // ZooKeeper.
       case 'semaphore.delete':
         return deleteTotal(this.#services.counters, operation, delivery)
-      // `semaphore.end` rolls back a semaphore operation whose caller gave up. On ZooKeeper it can only
-      // follow `semaphore.delete`, which needs no rollback, so just report success.
+      // `semaphore.end` is sent to undo a semaphore operation that timed out or was aborted. On ZooKeeper,
+      // that operation can only be `semaphore.delete`, which is never undone. Reply with success (`marked`).
       case 'semaphore.end':
         return { outcome: 'marked' }
-      // Only semaphores use reservations. The waiters of a lock already have nodes in its queue.
+      // A reservation lets a long-waiting caller be served next. On ZooKeeper only semaphores need one,
+      // because a lock's waiters are already served in the order of their znodes.
       case 'reservation.set':
         return this.#reservations.set(operation, delivery)
       case 'list.describe':

@@ -21,8 +21,8 @@ export function sqlDriverOf(client: unknown): SqlDriver | undefined {
 
 /**
  * Lists the hooks that the user's pool runs on its connections, for example to send `SET search_path`.
- * Holdfast does not run these hooks on its own connections, because that could move deployed programs to a
- * different lock table. postgres.js has no hooks.
+ * Holdfast does not run them on its own connections. If it started to, an upgraded process could use a lock
+ * table in a different schema than older processes do. postgres.js has no hooks.
  */
 function listPoolHooks(client: UnknownObject, library: SqlDriver['name']): readonly string[] {
   // The promise wrapper of mysql2 forwards its listeners to the pool that it wraps.

@@ -2,7 +2,7 @@ import { isPackageMissing, undefinedIfMissing, undefinedIfStub } from '../../../
 
 /**
  * A loader for each client library. A loader resolves to undefined if its library is not installed. The
- * repetition in the loaders is deliberate, as `client-library.ts` explains.
+ * loaders cannot share a helper, because bundlers need each package name as a string literal inside a `try`.
  */
 export const PACKAGE_LOADERS = {
   pg: async (): Promise<unknown> => {

@@ -24,7 +24,7 @@ interface Client {
   end(): Promise<void>
   ref(): void
   unref(): void
-  /** Opens this client's connection only to send a cancel request for another client's query. */
+  /** Connects to the server and asks it to cancel `query`, which is running on the other `client`. */
   cancel(client: object, query: object): void
   readonly processID: number
   readonly secretKey: number
@@ -68,8 +68,9 @@ export function pgDriverOf(client: UnknownObject): SqlDriver | undefined {
   }
   if (!isObject(connectionParameters)) return undefined
   const Constructor = constructor as ClientClass
-  // We cannot copy a custom stream. The exception is a Client subclass whose constructor creates the stream,
-  // because we open our connections with the same constructor.
+  // Holdfast opens its own connections, and cannot reproduce a socket that was supplied with pg's `stream`
+  // option. A custom socket is supported only if a Client subclass creates it in its constructor, because
+  // Holdfast calls that constructor too.
   if (hasCustomStream(client) && !hasCustomStream(new Constructor(connectionParameters)))
     throw new TypeError(UNSUPPORTED_STREAM)
   return pgDriver(Constructor, connectionParameters)

@@ -26,9 +26,10 @@ export interface PoolOptions {
 type Ping = (connection: SqlConnection) => Promise<unknown>
 
 /**
- * Opens connections on demand, and closes them when they are idle or too old. While the `stayConnectedWhile`
- * condition is true, the pool closes its last connection only after a replacement has opened, because a
- * server at its connection limit might refuse the replacement.
+ * Opens connections on demand, and closes them when they are idle or too old.
+ *
+ * A caller can use `stayConnectedWhile` to keep one connection open. The pool then opens a replacement before
+ * it closes its last connection, because a server at its connection limit might refuse a new one.
  */
 export class ConnectionPool {
   readonly #driver: SqlDriver
@@ -221,7 +222,9 @@ export class ConnectionPool {
       for (const idleConnection of this.#idleConnections.keys()) this.#retire(idleConnection)
   }
 
-  /** Whether the pool is down to one connection while the `stayConnectedWhile` condition is true. */
+  /**
+   * Whether only one connection is left, and the callback given to `stayConnectedWhile` still needs it open.
+   */
   get #mustKeepLastConnection(): boolean {
     return this.#openConnections.size === 1 && this.#isConnectionNeeded()
   }

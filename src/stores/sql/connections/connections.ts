@@ -91,7 +91,8 @@ export class Connections {
         await run('BEGIN', [])
         if (this.#dialect === 'postgres') await run(SET_IDLE_TIMEOUT, [])
         const result = await work(run)
-        // PostgreSQL turns the COMMIT of a failed transaction into a rollback without reporting an error.
+        // Throw if a statement failed, even if `work` caught the error. PostgreSQL would otherwise roll back
+        // on COMMIT without reporting an error.
         if (failures.length > 0) throw failures[0]
         if (request.delivery?.abandoned) throw abandonedError()
         await this.#send(connection, { text: 'COMMIT', values: [] })

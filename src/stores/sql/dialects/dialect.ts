@@ -32,7 +32,9 @@ export interface RowSnapshot extends Pick<RowsSnapshot, 'nowMs'> {
 
 /** The columns that encode a lock's state. */
 export interface RowColumns {
-  /** When the lease or counter expires; 0 if the row has neither. */
+  /**
+   * When the lock's lease, or the count of a semaphore or latch, expires. It is 0 if the row stores neither.
+   */
   readonly untilMs: number
   /**
    * The time after which the row can be treated as empty, because its lease and all other records in it have
@@ -103,7 +105,9 @@ export type Write<R> = (rows: readonly R[]) => Query<ReadonlySet<RowId>>
 /** A row as returned when listing the table. */
 export interface NamedRow {
   readonly id: RowId
-  /** The lock's name, escaped with `escapeName`. Undefined if the lock is free or the counter has expired. */
+  /**
+   * The name, escaped with `escapeName`. Undefined if the row holds no unexpired lock, semaphore or latch.
+   */
   readonly name: string | undefined
 }
 
@@ -128,9 +132,12 @@ export interface Dialect {
   /** Adds rows that do not exist. */
   readonly insert: Write<NewRow>
   readonly update: Write<Update>
-  /** Grants free locks. A lock is free if everything in its row has expired and no waiter has reserved it. */
+  /**
+   * Acquires locks that are free. A lock is free if all data in its row has expired and it is not reserved
+   * for a waiter.
+   */
   readonly take: Write<Grant>
-  /** Ends leases that have not expired. */
+  /** Releases locks. A lock whose lease has already expired is not written. */
   readonly release: Write<Release>
   /** Extends leases that have not expired. */
   readonly renew: Write<Renewal>

@@ -20,9 +20,9 @@ export const TEMPORARY_SCHEMA = 'pg_temp'
  * Builds the query that finds the lock table's schema on PostgreSQL. The result is the first schema in the
  * search path that contains the table. If none does, it is the first schema in the path.
  *
- * The query uses `current_schemas(false)`, which omits schemas that the user may not use. Unlike
- * `to_regclass`, it also omits the implicit temporary schema, where another client of a pooler may have left
- * a table.
+ * The query reads the search path with `current_schemas(false)`, which omits inaccessible schemas and the
+ * implicit temporary schema. Behind a connection pooler, the temporary schema may contain another client's
+ * table of the same name.
  */
 export function locateOnPostgres(name: string): Query<SchemaResolution> {
   return {

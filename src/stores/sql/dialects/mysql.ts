@@ -51,9 +51,9 @@ class MysqlDialect implements Dialect {
 ) ENGINE = InnoDB`
   }
 
-  // The SELECT uses an index hint, so it fails if the table has no primary key. That failure is intended.
-  // Without a primary key, two programs could insert the same row and both hold the lock. Every insert
-  // follows a read, so the read catches the problem first.
+  // The SELECT names the primary key in an index hint, so that it fails if the table has none. Without a
+  // primary key, two processes could insert the same row and both hold the lock. Inserts need no such check,
+  // because a read always precedes them.
   readonly read: Dialect['read'] = (ids, cached = new Map()) => {
     const cachedVersionTuples = Array.from(cached, ([id, { version }]) => sql`(${[idBytes(id), version]})`)
     const docColumnSql =
@@ -68,8 +68,8 @@ class MysqlDialect implements Dialect {
   })
 
   // Limit the wait for the row locks with a statement timeout, because `innodb_lock_wait_timeout` accepts
-  // only whole seconds. MariaDB and MySQL use different syntax for this. On MySQL the session's lock timeout
-  // still applies, so the wait lasts one second at most.
+  // only whole seconds. The `/*M!` comment sets the timeout on MariaDB, and the `/*+` hint sets it on MySQL.
+  // MySQL never waits longer than one second, which is the `innodb_lock_wait_timeout` of our sessions.
   readonly lock: Dialect['lock'] = (ids, waitMs) => {
     const { text, values } = this.#select(ids, 'doc')
     if (waitMs === 0) return { text: `${text} ${NOWAIT}`, values, parse: parseSnapshot }

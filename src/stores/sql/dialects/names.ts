@@ -12,8 +12,8 @@ export function rowIdOf(name: string): RowId {
 }
 
 /**
- * Returns the id of the separate row in which a waiter reserves a lock or semaphore. It is the id of the
- * object's own row with the last bit flipped.
+ * Returns the id of the reservation row of a lock or semaphore. That row records which waiter is to be served
+ * next. Its id is the lock's or semaphore's row id with the last bit flipped.
  */
 export function reservationIdOf(id: RowId): RowId {
   return id.slice(0, -1) + (Number.parseInt(id.slice(-1), 16) ^ 1).toString(16)

@@ -25,7 +25,9 @@ import { reservationIdOf } from './names.js'
  * SQL for the current time in epoch ms, not the transaction's start time. Rounded down, so that nothing expires early.
  */
 const NOW = "floor(date_part('epoch', clock_timestamp()) * 1000)::bigint"
-/** SQL for the row id parameter. Values are sent as text and cast in SQL, so that no driver has to know their types. */
+/**
+ * SQL for the row id parameter. The id is sent as hex text and decoded in SQL, which works with every driver.
+ */
 const ID_PARAMETER = "decode($1::text, 'hex')"
 const ROW_ID = "decode(v.id, 'hex')"
 const LEASE_END = `least(${NOW} + v.lease_ms, ${String(MAX_EXPIRY_MS)})`
@@ -207,8 +209,8 @@ class PostgresDialect implements Dialect {
     parse: parseSnapshot,
   })
 
-  // The subquery refers to `timeout` so that the server sets `lock_timeout` before it locks any row. We pass
-  // at least 1 ms, because 0 would disable the timeout.
+  // The condition `timeout IS NOT NULL` forces the server to run `set_config` before it locks any row. The
+  // timeout is at least 1 ms, because 0 would disable it.
   readonly lock: Dialect['lock'] = (ids, waitMs) => ({
     text: `SELECT ${NOW}, encode(t.id, 'hex'), t.version, t.until_ms, t.doc
         FROM set_config('lock_timeout', $2::text, true) AS timeout LEFT JOIN LATERAL (
@@ -263,8 +265,8 @@ function lockedIf(table: string, condition: string): string {
 }
 
 /**
- * Builds the INSERT statement. It mentions the `wait_ms` column only so that it fails if that column is
- * missing. Releases need the column, so such a table would otherwise grant locks that cannot be released.
+ * Builds the INSERT statement. It returns the `wait_ms` column only in order to fail on a table without that
+ * column. Releasing a lock needs `wait_ms`, so a lock acquired in such a table could never be released.
  */
 function buildInsertSql(table: string, inputRows: string): string {
   return `INSERT INTO ${table} (id, name, version, until_ms, gone_ms, doc)
@@ -320,7 +322,7 @@ function parseIds({ rows }: StatementResult): ReadonlySet<RowId> {
   return new Set(rows.map(([id]) => String(id)))
 }
 
-/** The statements for LISTEN and NOTIFY. Channels do not depend on the table. */
+/** The statements for LISTEN and NOTIFY. Channel names do not include the lock table's name. */
 export const POSTGRES_NOTIFICATIONS: NotificationStatements = {
   // Sets the row's `wait_ms`, so that writers send notifications. The commit is asynchronous. Losing it in a
   // crash is harmless, because waiters set `wait_ms` again after every reconnect.
@@ -346,9 +348,8 @@ export const POSTGRES_NOTIFICATIONS: NotificationStatements = {
 }
 
 /**
- * Formats a PostgreSQL array literal by way of JSON. JSON and PostgreSQL quote strings in the same way,
- * except for control characters. The values contain no control characters, because they are already
- * JSON-escaped.
+ * Formats a PostgreSQL array literal with `JSON.stringify`. The two formats quote strings alike, except for
+ * control characters. `values` never contains those, because all user-supplied text was escaped earlier.
  */
 function toArrayLiteral(values: readonly (string | number)[]): string {
   return `{${JSON.stringify(values).slice(1, -1)}}`

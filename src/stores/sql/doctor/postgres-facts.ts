@@ -19,8 +19,8 @@ const CAN_HIDE_ROWS_SQL = `row_security_active(c.oid) AND (
     ${USER_POLICIES_SQL} AND p.polpermissive AND p.polcmd::text IN ('*', command) AND ${POLICY_IS_UNCONDITIONAL}
       AND (p.polqual IS NOT NULL OR command = 'a'))))`
 /**
- * SQL that lists the columns for which an INSERT must supply a value. Its bit test on `pg_trigger.tgtype`
- * detects BEFORE INSERT row triggers, which could fill in those values.
+ * SQL that lists the columns for which an INSERT must supply a value. The list is empty if the table has a
+ * BEFORE INSERT row trigger (`tgtype & 7 = 7`), because the trigger could fill in the values.
  */
 const REQUIRED_COLUMNS_SQL = `SELECT a.attname::text FROM pg_attribute AS a JOIN pg_type AS t ON t.oid = a.atttypid
   WHERE a.attrelid = to_regclass($1::text) AND a.attnum > 0 AND NOT a.attisdropped

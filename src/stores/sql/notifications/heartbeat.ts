@@ -23,8 +23,8 @@ interface HeartbeatRow {
  * Refreshes a heartbeat row while this process waits for a fair lock. Other waiters read this row to detect
  * that the process has died, and then skip its queue entries.
  *
- * There is one heartbeat row for each client id. Several ids can occur here, because a multi-lock from
- * another `Holdfast` instance waits on this engine with that instance's client id.
+ * Each `Holdfast` instance has its own heartbeat row. This class may refresh several rows, because a
+ * multi-lock created by one instance can include a fair lock from another instance.
  */
 export class Heartbeat {
   readonly #clock: Clock
@@ -93,7 +93,7 @@ export class Heartbeat {
     row.writtenAtMs = nowMs
   }
 
-  /** Refreshes the rows that have waiters. Returns whether there are any. */
+  /** Refreshes each heartbeat row that a local waiter still needs. Returns false if no such row is left. */
   #refreshAll(): boolean {
     for (const [name, { waiterCount }] of this.#rowsByName) {
       if (waiterCount === 0) this.#rowsByName.delete(name)
@@ -104,7 +104,10 @@ export class Heartbeat {
   }
 }
 
-/** Returns the name of the heartbeat row of an owner's process. An owner id starts with the client id. */
+/**
+ * Returns the name of the heartbeat row for a lock owner. The name is based on the id of the owner's
+ * `Holdfast` instance, which is the part of `owner` before the first colon.
+ */
 function heartbeatName(owner: string): string {
   return HEARTBEAT_PREFIX + (owner.split(':', 1)[0] ?? '')
 }

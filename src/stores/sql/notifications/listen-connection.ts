@@ -29,7 +29,7 @@ class NoNotificationsError extends Error {
   override readonly name: string = 'NoNotificationsError'
 }
 
-/** The functions with which the store-independent subscriber code classifies and creates LISTEN errors. */
+/** The error helpers for PostgreSQL's LISTEN connection. The generic subscription code calls them. */
 export const LISTEN_ERRORS: SubscriberErrors = {
   isRefusal: (error) => error instanceof NoNotificationsError,
   wrap: (error) => (isError(error) ? error : new Error(String(error))),

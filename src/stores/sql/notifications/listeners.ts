@@ -6,15 +6,15 @@ import { SetMap } from '../../../util/set-map.js'
 /** Delivers wake-ups to the waiters in this process. */
 export interface Listeners {
   add(topic: Topic, listener: (hint: WakeHint) => void): Subscription
-  /** Called when an operation of this process has produced a wake-up. */
+  /** Called when an operation in this process, such as a release, needs to wake waiters. */
   onLocalWakeUp(wakeUp: WakeUp): void
   close(): Promise<void>
 }
 
 /**
- * Wakes the waiters in this process when the database has no notifications. A release in this process wakes
- * them at once. Each wake-up is followed by the hint `down`, which reminds the waiters that they must poll to
- * notice releases by other processes.
+ * Wakes the waiters in this process on a database without LISTEN/NOTIFY. Only a release in this process can
+ * wake them. After each wake-up, the waiters also receive the status `down` (notifications are unavailable),
+ * so that they keep polling for releases by other processes.
  */
 export class LocalListeners implements Listeners {
   readonly #listenersByChannel = new SetMap<string, (hint: WakeHint) => void>()

@@ -12,12 +12,12 @@ const UNANSWERED_RETENTION_MS = 60_000
 const MAX_NAMES = 1_000
 
 /**
- * Tracks which idempotency records can be deleted early. A semaphore or latch stores one record per request
- * in its row to detect duplicates, and many records make each write slow. If a request was sent only once and
- * has been answered, no duplicate can arrive, so its record is not needed.
+ * Tracks which idempotency records can be deleted early. To detect duplicate requests, a semaphore or latch
+ * stores one record per request in its row. Many records make each write slow. If a request was sent only
+ * once and its caller has received the reply, no duplicate can arrive, so its record is not needed.
  */
 export class AnsweredRequests {
-  /** The ids of the answered requests, by object name. */
+  /** For each semaphore or latch name, the ids of the requests whose callers have received a reply. */
   readonly #answeredIdsByName = new Map<string, Set<string>>()
   /** When each unanswered request was last sent. Such a request may be retried, or still be in flight. */
   readonly #unansweredSendTimes = new Map<string, number>()
@@ -32,8 +32,8 @@ export class AnsweredRequests {
     this.#unansweredSendTimes.set(request, nowMs)
     // Limit memory use by clearing the map. This is safe, because the stored idempotency records also expire.
     if (this.#answeredIdsByName.size > MAX_NAMES) this.#answeredIdsByName.clear()
-    // When a caller gives up, a compensating operation is sent with the same request id. Treat that id as
-    // unanswered again, so that the compensation's idempotency record is kept.
+    // If a caller times out or aborts, Holdfast undoes its request with a second request that has the same
+    // id. Remove the id from the answered set, so that `prune` keeps the second request's idempotency record.
     this.#answeredIdsByName.get(name)?.delete(request)
     return () => {
       if (isRetry) return
@@ -42,7 +42,9 @@ export class AnsweredRequests {
     }
   }
 
-  /** Returns the state without the idempotency records of answered requests. */
+  /**
+   * Returns a copy of `state` without the idempotency records of requests that have already received a reply.
+   */
   prune(name: string, state: KeyState): KeyState {
     const answeredIds = this.#answeredIdsByName.get(name)
     if (answeredIds === undefined || state.requests === undefined) return state
@@ -57,7 +59,8 @@ export class AnsweredRequests {
   }
 
   /**
-   * Forgets an object's answered request ids. Call this once its row has been written without their records.
+   * Clears the answered request ids of a semaphore or latch. Call this after the result of `prune` has been
+   * written to the database.
    */
   forget(name: string): void {
     this.#answeredIdsByName.delete(name)

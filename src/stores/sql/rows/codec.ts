@@ -25,7 +25,9 @@ interface Doc {
   /** Read/write lock: the hold count of each owner, under `r` in read mode and under `w` in write mode. */
   readonly r?: Pairs<number>
   readonly w?: Pairs<number>
-  /** The expiry of each owner's tombstone. */
+  /**
+   * For each released owner, the time until which its delayed acquire requests are rejected (a tombstone).
+   */
   readonly t?: Pairs<number>
   /** The highest fencing token. */
   readonly f?: number
@@ -36,15 +38,16 @@ interface Doc {
   /** Idempotency records: the result and expiry for each request id. */
   readonly n?: Pairs<readonly [string, number]>
   /**
-   * Latch: the current round, as `[round id, count-downs that were rolled back, expiry]`. A round starts when
-   * the count is set, and ends when the count reaches zero.
+   * Latch: three values that describe its current use. The first is the id of the last request that set,
+   * opened or deleted the latch. The second is how many `countDown()` calls have been reverted since the
+   * count was set. The third is the expiry of this record.
    */
   readonly o?: readonly [string | null, number, number]
-  /** The expiry of each leased permit, by permit id. */
+  /** Semaphore: the time at which each acquired permit expires, by permit id. */
   readonly p?: Pairs<number>
   /**
-   * A waiter's claim to be served next, as `[id, time waited, permits needed, expiry]`. It is stored in a
-   * separate reservation row, never in the lock's own row.
+   * The reservation of the waiter that is to be served next, as `[id, time waited, permits needed, expiry]`.
+   * It is stored in a separate row, never in the lock's own row.
    */
   readonly v?: readonly [string, number, number, number]
 }
@@ -91,11 +94,11 @@ export function decode({ untilMs, doc: text }: Omit<RowColumns, 'goneMs'>): KeyS
 }
 
 /**
- * Whether the row's lock or counter never expires, which is stored as `FOREVER_MS`.
+ * Whether the row's lock or counter never expires, which is stored as `untilMs === FOREVER_MS`.
  *
- * An older Holdfast version (commit c80bc81) also writes `FOREVER_MS` for a very long but finite lease. Such
- * a row is recognised by a reader whose own expiry is `FOREVER_MS`. Treating it as finite keeps other readers
- * from shortening that lease.
+ * There is one exception. An older Holdfast version (commit c80bc81) also stores `FOREVER_MS` for a read lock
+ * with a very long but finite lease. In that case one of the per-reader expiry times in `holds` is
+ * `FOREVER_MS` too, and this function returns false.
  */
 function neverExpires(untilMs: number, { h: holds = [] }: Doc): boolean {
   return untilMs === FOREVER_MS && holds.every(([, endMs]) => endMs < FOREVER_MS)

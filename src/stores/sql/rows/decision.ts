@@ -84,8 +84,8 @@ export function applyRequestsInMemory(
 
 /**
  * Whether a row stores an object that several processes use at once: a read lock, a fair lock or a semaphore.
- * Writes to such a row can conflict many times in a row. An exclusive lock does not have this problem,
- * because a conflict means that the lock was just acquired or released.
+ * A write to such a row can lose to other writers repeatedly. The row of an exclusive lock has little
+ * contention, because its waiters do not store their state in it.
  */
 export function isShared({ before, after }: RowOutcome): boolean {
   return [before, after].some(
@@ -100,8 +100,8 @@ function stateOf(rows: ReadonlyMap<RowId, Row>, id: RowId): KeyState {
 }
 
 /**
- * Returns an object's state together with any reservation that a waiter has placed on the object. The
- * database stores the reservation in a separate row, but the lock logic expects both in one state.
+ * Returns the state of a lock or semaphore, merged with its reservation (the record of which waiter is to be
+ * served next). The database stores the two in separate rows, but the lock logic expects one state.
  */
 function withReservation(
   states: ReadonlyMap<string, KeyState>,

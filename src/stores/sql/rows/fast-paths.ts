@@ -64,8 +64,8 @@ export class FastPaths {
         : undefined
     }
     if (row.state.value === undefined || row.expiresAtMs === Infinity) return undefined
-    // The simulation runs at time 0, so any positive expiry makes the lock count as held. The SQL statement
-    // checks the real expiry later.
+    // Assume that the lease has not expired. `dryRun` simulates the operation with the clock at 0, so any
+    // positive expiry time will do. The SQL statement later checks the real expiry.
     const dryRunResult = dryRun(request, key, { ...row.state, expiresAtMs: Number.MIN_VALUE })
     if (dryRunResult === undefined) return undefined
     if (dryRunResult.columns.untilMs === 0) return this.#release(dryRunResult, row)

@@ -6,8 +6,8 @@ export interface RowLockWaitRequest {
   readonly id: RowId
   readonly isRenewal: boolean
   /**
-   * Whether the row stores a lock with several holders. Their transactions are likely to keep the row locked
-   * continuously.
+   * Whether the row stores a lock with several holders. Each holder may lock the row in a `confirm()`
+   * transaction, so the row can stay locked without a break.
    */
   readonly isShared: boolean
 }
@@ -20,8 +20,9 @@ const MAX_WAIT_MS = 5_000
 const SINGLE_CONNECTION_WAIT_MS = 200
 const SINGLE_CONNECTION_COOLDOWN_MS = 2_000
 /**
- * Only one write may block on a row lock at a time. If a write is denied its turn, writes with a lower
- * priority are denied too for this long, so that the denied write can retry first.
+ * How long the right to block on a row lock is reserved. Only one write may block at a time. When a write is
+ * refused for that reason, lower-priority writes are refused for this long too, so that they cannot overtake
+ * it before it retries.
  */
 const PRIORITY_RESERVATION_MS = 1_500
 /** After a wait for a row lock has failed, further waits for that row have low priority for this long. */

@@ -7,7 +7,9 @@ import type { SendTracker } from './send-tracker.js'
 export interface RowKey {
   readonly name: string
   readonly id: RowId
-  /** True for the separate row that stores a waiter's reservation. False for the row of the lock itself. */
+  /**
+   * False for the lock's own row. True for its reservation row, which records the waiter to be served next.
+   */
   readonly isReservation: boolean
 }
 
@@ -26,21 +28,23 @@ type Handler = (operation: ObjectOperation, states: StateStore) => object
 const HANDLERS: Readonly<Record<string, unknown>> = objectHandlers
 
 /**
- * Matches the operations that never need a forced write: reads, skipping a dead waiter, and setting a
- * reservation. They write the row only if they change its state.
+ * Matches the operations for which `mustWrite` is always false: reads, skipping a dead waiter, and setting a
+ * reservation. These operations write the row only if they change its state.
  */
 const WRITE_OPTIONAL_OP_PATTERN =
   /\.inspect$|^(fenced\.token|permits\.(count|rest)|fair\.skip|reservation\.set)$/
 /**
- * The outcomes that mean that an operation did not succeed. Nothing has to be durable for such a reply, so no
- * write is forced.
+ * The outcomes of an operation that did not succeed. Such a reply promises nothing that must survive a
+ * failover, so `mustWrite` is false for it.
  */
 const UNSUCCESSFUL_OUTCOMES: ReadonlySet<unknown> = new Set([
   ...['busy', 'queued', 'reserved', 'lost', 'dead', 'gone', 'taken', 'none'],
   ...['foreign', 'badToken', 'uninitialised'],
 ])
 
-/** One pending operation and its eventual reply. A renewal of several holds becomes one request for each hold. */
+/**
+ * One pending operation and its eventual reply. A renewal of several leases becomes one request per lease.
+ */
 export class RowRequest {
   readonly operation: ObjectOperation
   readonly rows: readonly RowKey[]
@@ -71,7 +75,7 @@ export class RowRequest {
     return 'holds' in this.operation
   }
 
-  /** False if the {@link PrepareStep} step found that the fair-lock waiter's process is dead. */
+  /** False if the {@link PrepareStep} found that the fair-lock waiter's process is dead. */
   get waiterAlive(): boolean {
     return this.#waiterAlive
   }
@@ -80,7 +84,7 @@ export class RowRequest {
     return this.#prepare !== undefined
   }
 
-  /** Runs the request's {@link PrepareStep} step, at most once. If the step fails, the request is rejected. */
+  /** Runs the request's {@link PrepareStep}, at most once. If the step fails, the request is rejected. */
   async prepare(): Promise<void> {
     const prepare = this.#prepare
     this.#prepare = undefined
@@ -108,9 +112,9 @@ export class RowRequest {
       'results' in reply && Array.isArray(reply.results)
         ? reply.results
         : ['outcome' in reply && reply.outcome]
-    // A retried release may find that its first attempt has already freed the lock. It then reports success,
-    // so it must write to make sure that the release is replicated. A first attempt needs no forced write,
-    // because a successful release always changes the row.
+    // A retried release may find that its first attempt has already freed the lock. The retry changes nothing
+    // but reports success, so rewrite the row to make sure that the standby has the release. A first attempt
+    // that succeeds changes the row, and is therefore written anyway.
     if (op.endsWith('.release')) return this.tracker.isRepeat && !outcomes.includes('taken')
     return !outcomes.every((outcome) => UNSUCCESSFUL_OUTCOMES.has(outcome))
   }

@@ -25,8 +25,8 @@ export function hasLargeDoc({ doc }: Pick<RowColumns, 'doc'>): boolean {
 }
 
 /**
- * Returns the database time at which a row should leave the cache. Data that never expires, such as a fencing
- * token, does not extend this time. Otherwise the cache would keep every name that was ever used.
+ * Returns the database time at which a row should be evicted from the cache. Only the row's expiring data
+ * counts. If permanent data such as a fencing token counted too, those rows would never be evicted.
  */
 export function cacheExpiryMs({ untilMs, goneMs }: Pick<RowColumns, 'untilMs' | 'goneMs'>): number {
   if (goneMs < FOREVER_MS) return goneMs

@@ -39,8 +39,8 @@ export class RequestGroup {
   }
 
   /**
-   * Merges a group that was waiting to retry into this one. Its requests go first, and its record of failed
-   * writes is kept.
+   * Merges `pausedGroup`, which was waiting to retry a write, into this group. The paused requests go first,
+   * and this group takes over their history of write conflicts.
    */
   resume(pausedGroup: RequestGroup): void {
     this.#requests = [...pausedGroup.#requests, ...this.#requests]
@@ -67,8 +67,8 @@ export type ProcessRequestGroup = (group: RequestGroup) => Promise<number | unde
  * statements on different connections could overtake each other. Requests that arrive while a group runs are
  * collected into the next group. A request that involves several rows always forms a group by itself.
  *
- * If another transaction has locked a group's row, the group leaves its queues until it retries. Other groups
- * can then use its remaining rows.
+ * If another transaction has locked one of a group's rows, the group is removed from all queues until its
+ * next retry. This keeps it from blocking requests for its other rows.
  */
 export class RowQueues {
   readonly #clock: Clock

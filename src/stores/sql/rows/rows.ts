@@ -157,9 +157,9 @@ export class Rows {
       this.#listRowsToRead(group),
       new StatementTracker(group.pending(), 'read'),
     )
-    // The snapshot is missing if the read was blocked. Reads never wait for row locks, so another session
-    // must have locked the whole table. The snapshot is also missing if all callers have given up, but those
-    // callers never see this error.
+    // The read returns undefined if a database lock blocked it. A read never waits for row locks, so another
+    // session must have locked the whole table. (It also returns undefined if all callers have given up, in
+    // which case no caller receives this error.)
     if (snapshot === undefined) throw lockedError(TABLE_LOCKED_MESSAGE)
     // Sort renewals last: a renewal may wait for a row locked by confirm(), and must not delay read-only requests.
     const requests = [...group.pending()].sort(
@@ -170,8 +170,7 @@ export class Rows {
       await this.#completeRequests({ decision, rows: [] })
       return 0
     }
-    // The requests that come before the first writing request changed nothing, so answer them without waiting
-    // for the write.
+    // Requests ahead of the first one that changes a row do not depend on the write, so reply to them now.
     const firstWriteIndex = decision.results.findIndex(({ writes, wakeUps }) => writes || wakeUps.length > 0)
     for (const { request, reply } of decision.results.slice(0, firstWriteIndex)) request.resolve(reply)
     const commit = await this.#write(group, decision, snapshot)
@@ -258,16 +257,16 @@ export class Rows {
 }
 
 /**
- * Creates the error for a locked row or table. The message is repeated in `cause`, because a call that later
- * times out reports that cause as its reason.
+ * Creates the error for a locked row or table. The message is repeated in `cause`, because Holdfast retries
+ * after this error and, if the retries time out, reports only `cause` to the user.
  */
 function lockedError(message: string): EngineError {
   return new EngineError(message, { kind: 'unavailable', outcome: 'not-applied', cause: new Error(message) })
 }
 
 /**
- * Whether the statement that wrote the row has already sent this wake-up as a NOTIFY. Only a write of the
- * lock's own row does that. A write of its reservation row does not.
+ * Whether the write has already sent this wake-up as a NOTIFY. That is the case if it wrote the lock's own
+ * row. Writing only the reservation row, which names the next waiter to serve, sends no NOTIFY.
  */
 function isSentWithWrite({ topic }: WakeUp, { decision }: CommittedWrite): boolean {
   return decision.outcomes.some(

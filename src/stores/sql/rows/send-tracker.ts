@@ -11,7 +11,7 @@ export class SendTracker {
   readonly isRepeat: boolean
   /** Whether the operation is a renewal, which has priority when waiting for a connection. */
   readonly urgent: boolean
-  /** Whether the operation renews several holds, which share one reply. */
+  /** Whether the operation renews several leases at once. */
   readonly isBatch: boolean
   readonly startedAtMs: number
   readonly #delivery: Delivery
@@ -19,7 +19,7 @@ export class SendTracker {
   #hasSendTime = false
   #writeCount = 0
 
-  /** `holdCount` is the number of holds to renew, or 0 if the operation is not a renewal. */
+  /** `holdCount` is the number of leases that the operation renews, or 0 if it is not a renewal. */
   constructor(delivery: Delivery, clock: Clock, holdCount = 0) {
     this.#delivery = delivery
     this.#clock = clock
@@ -33,15 +33,17 @@ export class SendTracker {
     return this.#delivery.abandoned
   }
 
-  /** Whether a write of this attempt is in flight or may have taken effect. */
+  /**
+   * Whether this attempt of the operation has sent a write that is still in flight or may have taken effect.
+   */
   get hasWritten(): boolean {
     return this.#writeCount > 0
   }
 
   /**
-   * Records that a statement that reads the database's clock is being sent. A lease starts at that clock
-   * reading, so the send time is a safe starting point for the holder's local deadline. If a batch of
-   * renewals needs several such statements, the earliest send time is kept.
+   * Records the local send time of a statement that reads the database's clock. The database starts the lease
+   * at that clock reading, which happens after the send. A holder that counts its lease from the send time
+   * therefore never overestimates it. A batch of renewals keeps its earliest send time.
    */
   recordClockRead(): void {
     const nowMs = this.#clock.now()

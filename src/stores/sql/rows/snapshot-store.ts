@@ -10,7 +10,7 @@ import {
 import type { Notification } from '../dialects/dialect.js'
 import { channelOf } from '../dialects/names.js'
 
-/** The state of one name before and after an operation. */
+/** The state of one lock, semaphore or latch before and after an operation. */
 export interface StateChange {
   readonly name: string
   readonly before: KeyState
@@ -64,7 +64,7 @@ export class SnapshotStore implements StateStore {
     return this.#waiterAlive ? 1 : 0
   }
 
-  /** The changes made to each name that the operation touched. */
+  /** The old and new state of each lock, semaphore or latch that the operation has written. */
   get changes(): readonly StateChange[] {
     return [...this.#changedStates].map(([name, after]) => ({
       name,

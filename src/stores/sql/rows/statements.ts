@@ -56,9 +56,9 @@ export class RowStatements {
       sizeOf: (rows) => rows.length * ROW_OVERHEAD_BYTES,
       splitsOnContention: false,
     }
-    // The second argument says whether a batch is retried in halves after a conflict. The fast-path
-    // statements (`take`, `release` and `renew`) do not need this: their requests fall back to reading the
-    // rows, which finds the conflicting rows faster.
+    // The boolean says whether a batch that hits a write conflict is split in half and retried. `take`,
+    // `release` and `renew` are not split. After a conflict their callers read the rows and try again, which
+    // is faster than splitting.
     this.#batchedWrites = {
       insert: this.#createBatchedWrite('insert', true),
       update: this.#createBatchedWrite('update', true),
@@ -89,8 +89,8 @@ export class RowStatements {
   }
 
   /**
-   * Sends a notification in a statement of its own, for a wake-up that no row update has carried. Failures
-   * are ignored, since waiters also poll.
+   * Wakes waiters with a separate NOTIFY statement. This is needed if no UPDATE has sent the notification.
+   * Failures are ignored, because waiters also poll.
    */
   async notify(notification: Notification): Promise<void> {
     const { notifications } = this.#table
@@ -98,7 +98,7 @@ export class RowStatements {
       await this.#table.run(() => notifications.notify(notification)).catch(() => undefined)
   }
 
-  /** Whether writes should carry notifications. */
+  /** Whether write statements should also send a NOTIFY to wake waiters. */
   get notifies(): boolean {
     return this.#table.notifications !== undefined && this.#clock.now() >= this.#notifyPausedUntilMs
   }

@@ -78,8 +78,8 @@ export class RowWriter {
   }
 
   /**
-   * Blocks on the server until the rows can be locked, and then writes them. Returns undefined without
-   * blocking if the lock is free, or if `LockWaits` does not allow blocking now.
+   * Waits for the database's row locks, and then writes the rows. Returns undefined without waiting if the
+   * Holdfast locks stored in those rows are unused, or if `LockWaits` does not allow a wait now.
    */
   #waitAndWrite(
     group: RequestGroup,
@@ -111,7 +111,8 @@ export class RowWriter {
     return this.#transaction(group, async (run) => {
       new StatementTracker(group.pending(), 'read').recordSend()
       const lockedSnapshot = await run((dialect) => dialect.lock(ids, waitMs))
-      // Reuse the reservation rows from the earlier read. Slightly stale reservations affect only fairness.
+      // A reservation row records which waiter is to be served next. These rows are not locked above, so take
+      // them from the earlier read. A stale reservation can only change the order of the waiters.
       const reservationRows = [...snapshot.rows].filter(([id]) => !ids.includes(id))
       return applyRequestsInMemory(group.rows, group.pending(), {
         ...lockedSnapshot,
@@ -162,8 +163,9 @@ export class RowWriter {
       after,
     }: RowOutcome): CommittedWrite['rows'][number] => {
       const columns = encode(answered.prune(name, after))
-      // The sweeper deletes a row an hour after `goneMs`. Setting `goneMs` to at least the current time keeps
-      // an empty row for that hour, so that the next acquire can reuse it.
+      // `goneMs` is the time from which the row counts as empty. The sweeper deletes the row an hour later.
+      // Never store a past time, so that an empty row stays for the full hour and the next acquire can reuse
+      // it.
       const newRow = {
         id,
         name: escapeName(name),

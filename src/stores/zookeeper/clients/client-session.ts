@@ -37,9 +37,9 @@ const CLOSE_TIMEOUT_MS = 2_000
  */
 const INITIAL_HANDSHAKE_TIMEOUT_MS = 2_000
 /**
- * How often the check for nodes restored from a backup may fail before it is disabled. The check runs after
- * each reconnect and uses `getEphemerals`. Servers without that request drop the connection, which would
- * cause endless reconnects.
+ * After each reconnect, the client lists its ephemeral nodes to find any that a restore from backup has
+ * brought back. It stops doing so after this many failures. Old servers respond to that request
+ * (`getEphemerals`) by closing the connection, so the client would otherwise reconnect forever.
  */
 const MAX_FAILED_RESTORE_CHECKS = 2
 
@@ -347,7 +347,7 @@ export class ClientSession implements Session {
 
   /** Switches to a new connection. Restores the watches and sends a `sync` before any caller's request. */
   #useConnection(connection: Connection): void {
-    // The connection may have closed in the same tick as its last reply.
+    // The server may have closed the connection right after it replied to the handshake or login.
     if (!connection.isOpen) throw new Error('the server dropped the connection')
     const isResumed = this.#hasEverConnected
     this.#state = 'up'

@@ -328,8 +328,8 @@ function encodeRequest(request: Request<unknown>, xid: number): Buffer {
 }
 
 /**
- * Decodes a reply. A {@link ZooKeeperError} is returned instead of thrown, because a failed `multi` reports its error
- * in the body, and the connection stays usable.
+ * Decodes a reply. Decoding a failed `multi` throws a {@link ZooKeeperError}, which is caught and returned.
+ * Any other error is rethrown, and closes the connection.
  */
 function decodeResult(request: Request<unknown>, reader: JuteReader): unknown {
   try {

@@ -6,7 +6,7 @@ import { formatHost, type Host } from '../../address/syntax.js'
 
 const KEEP_ALIVE_MS = 10_000
 
-/** One IP address of a server. A host name may stand for a whole ensemble. */
+/** One IP address that a configured host name resolves to. One name may resolve to several servers. */
 export interface Endpoint extends Host {
   readonly ip: string
 }
@@ -34,9 +34,7 @@ export function resolveEndpoints(server: Host, timeoutMs: number): Promise<reado
   })
 }
 
-/**
- * Splits endpoints into IPv4 and IPv6 addresses, in that order. Both lists usually lead to the same servers.
- */
+/** Splits endpoints into a list of IPv4 addresses and a list of IPv6 addresses, and omits an empty list. */
 export function groupByFamily(endpoints: readonly Endpoint[]): readonly (readonly Endpoint[])[] {
   return [4, 6]
     .map((family) => endpoints.filter(({ ip }) => isIP(ip) === family))

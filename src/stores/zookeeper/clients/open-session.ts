@@ -30,7 +30,8 @@ export async function openSession(config: SessionConfig, keepAlive = true): Prom
   const { clock, openTimeoutMs } = config
   const deadlineMs = clock.now() + openTimeoutMs
   let session = new ClientSession(config)
-  // The session's own sockets and timers do not keep the process alive.
+  // If `keepAlive` is true, this timer keeps the process alive, which the session's sockets and timers do
+  // not.
   const keepAliveTimer = clock.setTimer(() => undefined, Number.MAX_SAFE_INTEGER, keepAlive)
   try {
     for (;;) {
@@ -61,8 +62,8 @@ export async function openSession(config: SessionConfig, keepAlive = true): Prom
 }
 
 /**
- * Starts a new session to replace one that has ended. If the old session ended because the login was
- * rejected, throws that `AuthFailed` error instead, since the caller may not have seen it yet.
+ * Starts a new session to replace one that has ended. If the server ended the old session because it rejected
+ * the login, throws that `AuthFailed` error instead of trying again.
  */
 async function replaceSession(endedSession: ClientSession, config: SessionConfig): Promise<ClientSession> {
   await endedSession.whenUp(0).catch((cause: unknown) => {
@@ -72,15 +73,15 @@ async function replaceSession(endedSession: ClientSession, config: SessionConfig
 }
 
 /**
- * Checks that the root node exists, and creates it if allowed. This also tests the login: a server that
- * requires one accepts the handshake and rejects only the first request.
+ * Checks that the root node exists, and creates it if allowed. This also tests the credentials, because a
+ * server reports a missing login in its reply to the first request, not during the handshake.
  */
 async function prepareRoot(
   session: ClientSession,
   { address, createRoot = true }: SessionConfig,
 ): Promise<void> {
-  // The path `/` always exists, but its ACL may forbid reading it. Send a `sync` instead, just to test the
-  // login.
+  // If the root is `/`, it always exists, and its ACL may forbid the existence check. In that case, test the
+  // login with a `sync` request, which needs no permissions.
   if (address.root === '') await session.sync('/zookeeper')
   else if (!(await session.hasRoot()) && createRoot) await session.ensureRoot()
 }

@@ -100,7 +100,7 @@ export class NodeRequests {
   readonly #root: string
   readonly #acl: 'open' | 'creator'
 
-  /** An empty `root` stands for the server's own root. */
+  /** `root` is the prefix of all paths. An empty string means that paths start at `/` on the server. */
   constructor(root: string, acl: 'open' | 'creator') {
     this.#root = root
     this.#acl = acl
@@ -163,8 +163,8 @@ export class NodeRequests {
   multi(operations: readonly MultiOp[]): Request<{ readonly results: readonly MultiOpResult[] }> {
     const write = (writer: JuteWriter): void => {
       for (const operation of operations) {
-        // Inside a `multi`, always use the opcode `create` rather than `create2`. Servers before 3.9 omit the
-        // extra `stat` of a `create2` reply there.
+        // Send `create` instead of `create2`. The only difference is that a `create2` reply includes the
+        // node's `stat`, and servers before 3.9 leave that out inside a `multi`.
         const opcode = opcodeOf(operation)
         writer
           .int(opcode === OP.create2 ? OP.create : opcode)
@@ -236,8 +236,8 @@ export class NodeRequests {
 
   #readResult(opcode: number, reader: JuteReader): MultiOpResult {
     if (opcode === OP.create) return { path: this.#readPath(reader) }
-    // The server reports a created container node with the opcode `create2`, so that result includes a
-    // `stat`.
+    // We never send `create2` in a `multi`, but the server uses that opcode in its reply to
+    // `createContainer`. The path is followed by a `stat`, which must be read to reach the next result.
     if (opcode === OP.create2) return { path: this.#readCreated(reader).path }
     return opcode === OP.setData ? { stat: readStat(reader) } : {}
   }

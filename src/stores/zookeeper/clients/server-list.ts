@@ -6,8 +6,8 @@ const INITIAL_BACKOFF_MS = 50
 const MAX_BACKOFF_MS = 1_000
 
 /**
- * Cycles through every address of every server, in random order so that clients spread over the ensemble. Each round
- * resolves the host names again, because a replaced server may have a new address.
+ * Cycles through every address of every server, in random order so that clients spread over the ensemble.
+ * Each pass through the list resolves the host names again, because a replaced server may have a new address.
  */
 export class ServerList {
   readonly #servers: readonly Host[]

@@ -99,7 +99,8 @@ async function classifyZnode(
       KNOWN_CHILDREN.has(name) || parseQueueNode(`/${name}`) !== undefined
     return decodeName(znodeName) !== undefined && children.names.every(isKnownChild) ? 'holdfast' : 'foreign'
   } catch (error) {
-    // The node was deleted after we listed it. It therefore had no children, and held no unrelated data.
+    // The node was deleted after we listed it. ZooKeeper deletes only childless nodes, so this one had no
+    // unrelated children. Count it as one of Holdfast's.
     if (hasCode(error, 'NoNode')) return 'holdfast'
     if (hasCode(error, 'NoAuth')) return 'unreadable'
     if (hasCode(error, 'TooLarge')) return 'foreign'
