@@ -34,7 +34,7 @@ const stackOf = (call: string): string => `try { ${call} } catch (error) { retur
 
 describe('a stack trace of the built package', () => {
   it('contains the original function names', () => {
-    expect(resultOf(stackOf("holdfast.lock('')"))).toMatch(/at checkName .*#storedName .*Holdfast\.lock /s)
+    expect(resultOf(stackOf("holdfast.lock('')"))).toMatch(/at checkName .*#toStoredName .*Holdfast\.lock /s)
   })
 
   it.for([
