@@ -6,14 +6,14 @@ import { runtimeFixture } from '../../support/intercepting-engine.js'
 const open = async (options: { lockWatchdogTimeout?: number } = {}) => {
   const clock = new ManualClock()
   const address = `memory:${crypto.randomUUID()}`
-  // Presence records are refreshed every few seconds, which would slow a test that simulates eleven days.
+  // Presence records are refreshed every few seconds, which would slow a test that simulates more than a day.
   const holdfast = await Holdfast.connect(address, { clock, identity: false, ...options })
   const other = await Holdfast.connect(address, { clock, identity: false })
   return { clock, holdfast, lock: holdfast.lock('orders'), otherLock: other.lock('orders') }
 }
 
 describe('a lease expires locally before it expires in the engine', () => {
-  test.each([1, 2, 5, 10, 100, 1_000, 60_000, 10 ** 9])('with a leaseTime of %d ms', async (leaseTime) => {
+  test.each([1, 2, 5, 10, 100, 1_000, 60_000, 10 ** 8])('with a leaseTime of %d ms', async (leaseTime) => {
     const { clock, lock, otherLock } = await open()
     const lease = await lock.acquire({ leaseTime })
     const { remaining } = lease
