@@ -51,8 +51,8 @@ async function holdLock(job: HoldJob, { name, holdfast, signal }: WorkerContext)
     console.log(`${time} ms  ${name}  ${event.padEnd(10)}${detail}`.trimEnd())
   }
   log('requests', `the lock (pid ${process.pid})`)
-  // The abort signal stops the work but is not passed to the lock. Cancelling a pending acquisition could
-  // leave a short-lived key in Redis.
+  // Pass the demo's abort signal only to the simulated work, and not to `using`. Aborting an acquisition that
+  // is in flight could leave a key in Redis until its TTL expires.
   const interval = await holdfast.lock('turn_lock').using(async (lease) => {
     const startMs = monotonicMs()
     log('acquired')

@@ -41,7 +41,7 @@ async function main(): Promise<number> {
 
 /** Prints an error and returns its exit code. */
 function reportError(error: unknown): number {
-  // After an interruption, any error was caused by the interruption and is not printed.
+  // After a signal such as SIGINT, errors are side effects of shutting down, so do not print them.
   if (interruption.signal.aborted)
     return EXIT_CODES.signalBase + constants.signals[interruption.signal.reason as NodeJS.Signals]
   if (error instanceof UsageError) {

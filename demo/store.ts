@@ -64,7 +64,8 @@ async function openExistingStore(url: string): Promise<DemoStore> {
   await holdfast.lock('probe').isLocked()
 
   return {
-    // A worker that is slow to exit must not create the table again after it has been dropped.
+    // The table already exists, so workers get `createTable: false`. Otherwise, a worker that is slow to exit
+    // could recreate the table after the demo has dropped it.
     config: { url, options: isSql ? { ...options, createTable: false } : options },
     description:
       store === 'memory'

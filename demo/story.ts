@@ -66,7 +66,10 @@ const STEPS: readonly Step[] = [
   },
 ]
 
-/** Runs every step on both locks. Returns whether all of them succeeded with Holdfast. */
+/**
+ * Runs each failure scenario with a plain `SET NX` lock and then with Holdfast. Returns whether Holdfast
+ * passed all of them.
+ */
 export async function showStory({ url, options }: StoreConfig, signal: AbortSignal): Promise<boolean> {
   const redis = new Redis(url, { retryStrategy: () => null }).on('error', () => undefined)
   const key = `${options.keyPrefix ?? ''}${LOCK_NAME}`

@@ -17,7 +17,8 @@ async function startService(name: string) {
 
   const reload = async (): Promise<void> => {
     const text = await redis.get(KEY)
-    // Invalid JSON throws, which keeps the old configuration and calls onError.
+    // If the JSON is invalid, `JSON.parse` throws. The old configuration stays, and the watch calls
+    // `onError`.
     config = text === null ? DEFAULTS : (JSON.parse(text) as typeof DEFAULTS)
   }
   const watch = holdfast.watch(KEY, {

@@ -48,7 +48,7 @@ try {
     if (Object.keys(parts).length !== PARTS.length) throw new Error('A part is missing')
     console.log(`the report has ${String(Object.keys(parts).length)} parts`)
   } finally {
-    // After a timeout, deleting the latch also releases any other waiters.
+    // If the wait timed out, the latch still exists. Delete it, which also wakes any other waiters.
     await latch.delete()
   }
 } finally {

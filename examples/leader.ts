@@ -13,7 +13,8 @@ async function runScheduler(name: string): Promise<void> {
   try {
     await holdfast.leader('schedule').run(async ({ token, signal }) => {
       terms.push({ name, token })
-      // This example closes after 100 ms. A real service would close on SIGTERM.
+      // To end its term, the leader closes its Holdfast instance after 100 ms. A real service would do that
+      // on SIGTERM.
       setTimeout(() => void holdfast.close(), 100)
       while (!signal.aborted) await sleep(10)
     })

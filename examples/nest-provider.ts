@@ -71,8 +71,8 @@ try {
   console.log(`three requests answered ${responses.join(', ')}; at most ${String(maxRunning)} ran at a time`)
   if (maxRunning !== 1) throw new Error('The handler ran twice at once')
   if (responses.some((response) => response !== 'done')) throw new Error('The interceptor dropped a result')
-  // Check that different controllers use different locks. With a shared lock, this nested call would time out
-  // after 5 s.
+  // Check that each controller has its own lock, by sending a Users request from inside an Orders handler. If
+  // they shared a lock, the inner request would time out after 5 s.
   await lastValueFrom(interceptor.intercept(contextOf('Orders'), { handle: () => from(request('Users')) }))
 } finally {
   await holdfast.onApplicationShutdown()

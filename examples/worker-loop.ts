@@ -8,7 +8,8 @@ const client = createClient({ url: process.env['REDIS_URL'] ?? 'redis://127.0.0.
 client.on('error', (error) => {
   console.error(`Redis: ${String(error)}`)
 })
-// Not awaited, because `connect` retries forever if the server is down. Holdfast reports that error instead.
+// Do not await `connect`, which retries forever if the server is down. If the server stays down, the lock
+// calls below reject with an error.
 client.connect().catch(() => undefined)
 // A job can inherit the async context of the code that started the workers. `nesting: 'within'` prevents
 // Holdfast from treating the job as a re-entrant call of that code.

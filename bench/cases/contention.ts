@@ -128,7 +128,7 @@ function buildTable(processes: number, allSeries: readonly Series[]): Table {
   }
 }
 
-/** Picks the measurement series that are needed to evaluate this case's performance targets. */
+/** Picks the results of the libraries and settings that this benchmark's performance targets compare. */
 function pickComparedSeries(allSeries: readonly Series[]) {
   const findSeries = (wantedContender: Contender): Series | undefined =>
     allSeries.find(({ contender }) => labelOf(contender) === labelOf(wantedContender))

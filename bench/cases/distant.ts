@@ -29,8 +29,8 @@ const HOLD_MS = 20
  */
 const PAUSE_MS = 100
 /**
- * The length of a measurement round, as a multiple of `sliceMs`. A round must be long, because it cannot
- * record a wait that is longer than the round itself.
+ * Each round runs this many times longer than the standard round (`sliceMs`). A short round would cut off the
+ * long waits that this benchmark measures.
  */
 const SLICES_PER_ROUND = 10
 const MAX_WAIT_MS = 1_500

@@ -27,8 +27,8 @@ interface SliceResult {
 type Series = Measured<SliceResult>
 
 /**
- * Each contender runs for `sliceMs` divided by this number before the next contender runs. Switching often
- * spreads any background load on the machine evenly over the contenders.
+ * Each library's measurement time (`sliceMs`) is split into this many parts, and the libraries take turns
+ * running one part each. This spreads any background load evenly over the libraries.
  */
 const SUBSLICES_PER_SLICE = 6
 const ROUND_MULTIPLIER = 5
@@ -44,8 +44,8 @@ interface Workload {
 const WARM_UP_WORKLOAD: Workload = { callers: 64, sliceMs: 700 }
 
 /**
- * The Redis clients to measure. All contenders of one client share a process, because speed varies between
- * processes.
+ * The Redis clients to measure. All libraries that use the same client run in one process, because speed
+ * differences between processes would distort the comparison.
  */
 const CLIENTS = ['ioredis', 'node-redis'] as const
 

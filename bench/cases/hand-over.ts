@@ -31,8 +31,8 @@ interface Scenario {
 
 const HOLD_MS = 50
 /**
- * The length of a measurement round, as a multiple of `sliceMs`. A shorter round would contain too few
- * hand-overs.
+ * Each round runs this many times longer than the standard round (`sliceMs`), so that it records enough lock
+ * hand-overs between processes.
  */
 const SLICES_PER_ROUND = 2
 const SCENARIOS: readonly Scenario[] = [

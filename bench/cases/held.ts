@@ -20,9 +20,10 @@ const TTL_MS = 3_000
 const PHASE_DURATION_MS = 3_000
 const SAMPLE_INTERVAL_MS = 100
 /**
- * The performance target: a competing library's renewals should cost at least this many times as much as
- * Holdfast's. Holdfast cannot meet this target for CPU time. Just writing the lock names and owner IDs to a
- * socket takes about 1/25 of the competing library's CPU time.
+ * The performance target: Holdfast's renewals should be this many times cheaper than a competing library's.
+ *
+ * For CPU time, the target is out of reach. Writing the lock names and owner IDs to a socket already costs
+ * about 1/25 of the competitor's CPU time, which limits the ratio to about 25.
  */
 const MIN_PEER_COST_RATIO = 50
 const MIN_TTL_FRACTION = 0.5

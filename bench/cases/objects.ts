@@ -35,8 +35,8 @@ function defineScenario(
   return { contender: { ...LOCK, name, ...overrides }, dimension }
 }
 
-// For locks and latches, vary the number of processes: callers within one process share their commands, so
-// adding callers would not add server load.
+// For plain locks and latches, vary the number of processes instead of callers. Holdfast sends one request on
+// behalf of all waiters in a process, so more callers would not add server load.
 const SCALING_SCENARIOS: readonly ScalingScenario[] = [
   defineScenario('lock', 'processes', { setting: 'lock' }),
   defineScenario('latch', 'processes', { setting: 'latch' }),

@@ -5,7 +5,7 @@ import { meterLocks } from './meter-locks.mjs'
 /** Maps each setting name to a function that creates the lock or semaphore to measure. */
 export const settings = {
   lock: (holdfast, name) => holdfast.lock(name),
-  /** A lock of a Holdfast instance that has `identity: false`. */
+  /** A lock whose Holdfast instance does not publish its process details to Redis (`identity: false`). */
   silent: (holdfast, name) => holdfast.lock(name),
   /** A lock in a process that records OpenTelemetry metrics. */
   metered: (holdfast, name) => holdfast.lock(name),

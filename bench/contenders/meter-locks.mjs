@@ -8,8 +8,8 @@ import {
 import { observeLocks } from '../../dist/otel.cjs'
 
 /**
- * Enables metrics for all locks of this process. Returns a function that stops them, and rejects if no
- * acquisition was recorded.
+ * Enables metrics for all locks of this process. Returns an async function that shuts the metrics down. That
+ * function rejects if no lock acquisition was recorded.
  */
 export function meterLocks() {
   const exporter = new InMemoryMetricExporter(AggregationTemporality.CUMULATIVE)

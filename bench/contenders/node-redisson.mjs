@@ -34,8 +34,8 @@ export function createLocks({ redis, send, label, setting }) {
       verify((await send('EXISTS', 'redisson:events')) === 1, 'a release should be written to a stream')
     },
     async close() {
-      // Disable the listener and publish a dummy message. Any other way to end the blocking XREAD causes an
-      // unhandled rejection.
+      // node-redisson's listener is blocked in XREAD. Stop it from reading again, and publish a dummy message
+      // to make the pending XREAD return. Closing the connection first would cause an unhandled rejection.
       executor.listenForMessage = () => undefined
       await executor.publish('bench:close', '0')
       await redisson.quit()

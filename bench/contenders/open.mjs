@@ -84,7 +84,8 @@ async function connect(client, { url, pipelining }) {
     await instrumentationByClient[client]
     return { end: () => undefined }
   }
-  // The built-in ZooKeeper client cannot be instrumented, so the server counts its requests.
+  // Holdfast opens its own ZooKeeper connection, so there is no client to create here. The benchmark reads
+  // request counts from the ZooKeeper server instead.
   if (client === 'ZooKeeper') return { end: () => undefined }
   if (client === 'ioredis') {
     const options = { enableAutoPipelining: pipelining }

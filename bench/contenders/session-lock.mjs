@@ -9,7 +9,7 @@ const connectorsByClient = {
     const client = new pg.Client({ connectionString: url })
     await client.connect()
     let lastQuery
-    // pg expects one query at a time on a connection.
+    // Chain the queries, because the pg driver expects only one query at a time on a connection.
     const callSqlFunction = async (sqlFunction, name) => {
       const previousQuery = lastQuery
       lastQuery = (async () => {

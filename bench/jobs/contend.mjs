@@ -16,7 +16,8 @@ function now() {
 
 export async function open({ contender: label, url }) {
   contender = await openContender(label, url)
-  // Use a new name, because the previous contender may have left a key of another type.
+  // Warm up on a fresh lock name. The previously measured library may have left a Redis key of a different
+  // type under the old name.
   const name = `bench:warm-up:${process.pid}:${++openCount}`
   // Trigger lazy initialisation before the measurement: scripts, subscriptions and JIT compilation.
   for (let i = 0; i < 20; i++) {

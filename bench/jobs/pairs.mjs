@@ -7,7 +7,10 @@ export async function prepare({ contenders, url }) {
   for (const contender of contenders) openContenders.push(await openContender(contender, url))
 }
 
-/** Measures pairs per second, and client CPU time and commands per pair. Each caller uses its own lock. */
+/**
+ * Measures acquire/release pairs per second, and the client's CPU time and commands per pair. Each caller
+ * uses its own lock.
+ */
 export async function slice({ index, callers, sliceMs }) {
   const { acquire } = openContenders[index]
   let pairCount = 0

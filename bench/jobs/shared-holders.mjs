@@ -62,7 +62,7 @@ async function compareReaderCounts(holdfast, redis, timing) {
     { callers: 1, run: () => acquireAndRelease(lockWithManyReaders.acquire()) },
   ]
   const rates = await measureInterleavedRates(contenders, timing)
-  // Subtract the `mode` field, which is not a reader.
+  // The lock's Redis hash has one field per reader, plus a `mode` field.
   const readerCount = (await redis.hlen('bench:many')) - 1
   verify(readerCount === 500, `500 readers should hold the lock, but ${readerCount} do`)
   return rates

@@ -24,10 +24,11 @@ interface Limit {
 }
 
 /**
- * Compares a measurement with the limit of a performance target, and returns the verdict. The target is met
- * if the whole confidence interval satisfies the limit. If the limit lies inside the interval, the verdict is
- * a tie in two cases: the median satisfies the limit, or the limit is a ratio of 1 (equal performance).
- * Otherwise the target is missed.
+ * Compares a measurement with a performance target, and returns one of three verdicts:
+ * - Met: the whole confidence interval satisfies the target's limit.
+ * - Tie: the interval contains the limit, and either the median satisfies the limit or the limit is 1. A
+ *   limit of 1 is a ratio that means "as fast as the competitor".
+ * - Missed: all other cases.
  */
 function evaluateAim(
   aim: string,

@@ -37,7 +37,10 @@ export interface Table {
   readonly rows: readonly (readonly [name: string, ...cells: string[]])[]
 }
 
-/** A bar chart, or a line chart with one line per name if `xLabel` is set. */
+/**
+ * A chart of benchmark results. It is a bar chart by default. If `xLabel` is set, it is a line chart in which
+ * points with the same `name` form one line.
+ */
 export interface Chart {
   readonly file: string
   readonly title: string
@@ -101,7 +104,10 @@ export interface Measured<Result> {
   readonly rounds: readonly Result[]
 }
 
-/** Estimates the median of the per-round ratios between two contenders. */
+/**
+ * Divides one library's result by another's for each round. Returns the median of these ratios with its
+ * confidence interval.
+ */
 export function ratio<Result>(
   numerator: Measured<Result>,
   denominator: Measured<Result>,

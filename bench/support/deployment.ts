@@ -24,7 +24,10 @@ export interface Observed<Result> {
 
 type Topology = Pick<Deployment, 'url' | 'nodes' | 'isCluster'>
 
-/** A standalone server or a cluster. Measurements exclude the idle CPU time that `measureIdle` found. */
+/**
+ * A standalone Redis server or a cluster. After `measureIdle` has been called, each node's idle CPU usage is
+ * subtracted from the measurements.
+ */
 export class Deployment implements AsyncDisposable {
   readonly url: string
   readonly nodes: readonly RedisServer[]

@@ -77,14 +77,14 @@ export interface Growth {
 
 /** The results for one cluster size. */
 export interface ClusterSeries extends PairSeries {
-  /** The cost per round with ioredis auto-pipelining enabled. Auto-pipelining is off by default. */
+  /** The cost of one acquire/release pair in each round, with ioredis auto-pipelining enabled. */
   readonly pipelined: readonly PairCost[]
-  /** The cost per round with a single caller, so that no commands are batched. */
+  /** The cost of one acquire/release pair in each round, with a single caller, so that nothing is batched. */
   readonly unbatched: readonly PairCost[]
   readonly renewals: RenewalCost
 }
 
-/** Calls each of `runs` once per round. The first round is a warm-up and is discarded. */
+/** Calls each of `measureFunctions` once per round. The first round is a warm-up and is discarded. */
 async function runInterleaved(
   { rounds, showProgress }: BenchContext,
   label: string,
@@ -146,8 +146,8 @@ async function measureByRenewedLocks(
 }
 
 /**
- * Measures every waiter count concurrently, each on its own server. Waiters use so little CPU that the
- * measurements do not interfere.
+ * Measures the server CPU cost for each number of waiters in `counts`. The measurements run concurrently on
+ * separate servers. Waiters use so little CPU that the measurements do not interfere.
  */
 async function measureByWaiters(
   bench: BenchContext,

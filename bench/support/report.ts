@@ -78,7 +78,10 @@ async function rewritePage(file: URL, update: (page: string) => string): Promise
   writeFileSync(file, await formatPage(file, update(readFileSync(file, 'utf8'))))
 }
 
-/** Updates the pages and charts from the saved results. A case without a saved result keeps its figures. */
+/**
+ * Updates the benchmark pages and charts from the saved results. If a benchmark has no saved result, its
+ * section is left unchanged.
+ */
 export async function report(cases: readonly Case[]): Promise<void> {
   const { draw } = await import('./chart.mjs')
   const results = new Map(cases.map((benchCase) => [benchCase, loadResult(benchCase.name)]))

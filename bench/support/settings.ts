@@ -11,7 +11,7 @@ const RETRY_DELAYS_MS = [1, 5, 10, 20]
  */
 const SHORTLIST_SIZE = 3
 
-/** A figure that is computed from each round's result. */
+/** A value, such as throughput, that is computed from the result of each benchmark round. */
 export interface Metric<Result> {
   readonly name: string
   readonly of: (result: Result) => number
@@ -24,9 +24,8 @@ export function withRetryDelays(contender: Contender): readonly Contender[] {
 }
 
 /**
- * Returns two variants of a contender: with and without the automatic pipelining of ioredis. Holdfast is
- * returned unchanged. On a single server, its commands skip the pipeline unless the application has queued
- * commands of its own.
+ * Returns two variants of a library that uses ioredis: with and without automatic pipelining. Holdfast gets
+ * no pipelined variant, because on a single server it bypasses an otherwise empty pipeline.
  */
 export function withPipelining(contender: Contender): readonly Contender[] {
   const supportsPipelining = contender.client === 'ioredis' && contender.kind !== 'ours'
@@ -58,7 +57,7 @@ function rankSeries<Result>(
   return [...allSeries].sort((a, b) => sortKeyOf(a, metric) - sortKeyOf(b, metric))
 }
 
-/** Returns the series with the best median. */
+/** Returns the results of the library configuration that has the best median value of `metric`. */
 export function best<Result>(
   allSeries: readonly Measured<Result>[],
   metric: Metric<Result>,
@@ -94,8 +93,9 @@ interface MeasurementPlan<Result> {
 }
 
 /**
- * Measures each library at its best settings. One trial round selects the best settings of the peer
- * libraries; those and all other contenders then run the full rounds.
+ * Measures each library at its best settings. A single trial round first selects the best settings of each
+ * competing library. The selected settings are then measured in full, together with Holdfast and the
+ * baselines.
  */
 export async function measureBest<Result>(
   bench: BenchContext,

@@ -10,9 +10,7 @@ interface Column {
   readonly heading: string
   /** The column in figures.md. */
   readonly source: string
-  /**
-   * The beginning of the title of the table in figures.md to read from. Defaults to the row group's table.
-   */
+  /** Selects the source table in figures.md by a prefix of its title. Defaults to `RowGroup.table`. */
   readonly table?: string
   readonly lowerIsBetter?: boolean
   /** Converts the number from figures.md into the cell's text. If omitted, the cell is copied unchanged. */
@@ -20,8 +18,8 @@ interface Column {
 }
 
 /**
- * A group of rows in a summary table. It contains Holdfast's rows and the competing libraries with the best
- * values in the first column.
+ * A group of rows in a summary table: Holdfast's results, and those of the best competing libraries. The
+ * competitors are ranked by the first entry of `columns`.
  */
 interface RowGroup {
   /** Identifies the table in figures.md that the rows are read from, by a prefix of its title. */

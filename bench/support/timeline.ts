@@ -56,7 +56,9 @@ export interface ContentionResult {
   readonly handOvers: readonly number[]
   /** The highest number of simultaneous holders of one lock. */
   readonly maxHolders: number
-  /** The number of callers that were still waiting when the drain timeout expired. */
+  /**
+   * The number of callers that still had not acquired the lock when the extra wait after the round timed out.
+   */
   readonly stuck: number
   /** Client CPU time per grant. */
   readonly cpuMs: number
@@ -73,13 +75,14 @@ export interface RoundInfo extends ContentionOptions {
 }
 
 /**
- * The minimum time that a caller must have waited before a release, as a fraction of the hold time. A caller
- * that requested the lock later than that does not count as a waiter.
+ * A caller counts as a waiter only if it requested the lock well before the previous holder released it. This
+ * is the required lead time, as a fraction of the hold time.
  */
 const MIN_WAIT_FRACTION = 0.2
 /**
- * The minimum fraction of cross-process grants that must go to a caller that was already waiting. The value
- * is below 1 because a stalled process may request the lock late.
+ * When the lock moves to another process, the new holder should already have been waiting. A round is valid
+ * if that is true for at least this fraction of the moves. The fraction is below 1 because a stalled process
+ * may request the lock late.
  */
 const MIN_HAND_OVER_FRACTION = 0.8
 

@@ -105,7 +105,7 @@ export async function verifyHolders(tryAcquire, { attempts, holders }) {
 export async function verifyIdentity(send, key, expected) {
   const [owner = ''] = /** @type {string[]} */ (await send('HKEYS', key))
   const presenceKey = `holdfast_process:${owner.split(':')[0]}`
-  // Poll for the key, because Holdfast writes it asynchronously just after its first command.
+  // Poll for the presence record, because Holdfast writes it in the background after its first lock command.
   const recordExists = await becomesTrue(
     async () => (await send('EXISTS', presenceKey)) === 1,
     expected ? TIMEOUT_MS : 100,

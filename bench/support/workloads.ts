@@ -7,9 +7,8 @@ import type { Deployment } from './deployment.js'
 
 const HOUR_MS = 3_600_000
 /**
- * The TTL of held locks, chosen so that each lock is renewed once a second. With more than
- * `LONG_TTL_LOCK_COUNT` locks, `LONG_TTL_MS` is used instead, because one process could not renew them all
- * that often.
+ * Locks are renewed every third of their TTL, so this TTL gives one renewal per second. One process cannot
+ * renew more than `LONG_TTL_LOCK_COUNT` locks that often, so larger runs use `LONG_TTL_MS`.
  */
 const DEFAULT_TTL_MS = 3_000
 const LONG_TTL_MS = 9_000
@@ -37,7 +36,10 @@ export interface PairCost {
   readonly busiestShare: number
   /** Commands that all nodes executed, including those inside scripts. */
   readonly commands: number
-  /** The number of commands that the clients sent per pair. A value below 2 means that calls were batched. */
+  /**
+   * The number of commands that the clients sent per acquire/release pair. A value below 2 means that calls
+   * were batched.
+   */
   readonly sent: number
   readonly perSecond: number
 }

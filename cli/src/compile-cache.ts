@@ -43,14 +43,12 @@ export function privateCacheFolder(cacheHome = ''): string | undefined {
       ? folder
       : undefined
   } catch {
-    // The home directory is missing or read-only.
+    // Run without a cache if the folder cannot be created, for example in a read-only home directory.
     return undefined
   }
 }
 
-/**
- * Returns whether the folder and all of its ancestors are safe from changes by anyone but `user` and root.
- */
+/** Returns whether only the user `userId` and root can modify the folder and each of its ancestors. */
 function isProtected(folder: string, userId: number | undefined): boolean {
   const { uid, mode } = lstatSync(folder)
   if (uid !== userId && uid !== ROOT_UID) return false

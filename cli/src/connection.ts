@@ -15,7 +15,10 @@ export interface StoreOptions {
   readonly wait?: number
 }
 
-/** The minimum connect timeout, equal to the library's default for `unavailableAfter`. */
+/**
+ * The minimum time allowed for connecting. It equals the time for which the library retries an unreachable
+ * server by default (`unavailableAfter`).
+ */
 const CONNECT_TIMEOUT_MS = 10_000
 /** The maximum length of the holder name, which is passed to the library as `identity.name`. */
 const MAX_NAME_LENGTH = 64
@@ -112,8 +115,8 @@ function parseStoreAddress({ url }: StoreOptions): {
 }
 
 async function describeTable(holdfast: Holdfast): Promise<string> {
-  // Ignore errors: the command's own queries will report the failure, and `doctor` has to continue despite
-  // it.
+  // The table name is only for display, so ignore errors. The subcommand's own queries will report any
+  // failure, and `holdfast doctor` must run even if this query fails.
   const table = await holdfast.lockTable().catch(() => undefined)
   if (table === undefined) return 'table unknown'
   return `table ${table.name}${table.exists ? '' : ' (does not exist)'}`

@@ -14,7 +14,10 @@ const STRAY_TEXT_PATTERNS = [
   [/^\s|\s$/, 'leading or trailing white space'],
 ] as const
 
-/** Removes white space and quotes around `HOLDFAST_TABLE`, except the double quotes that an SQL name needs. */
+/**
+ * Strips white space and quotes from the value of `HOLDFAST_TABLE`. Double quotes are kept if the name
+ * contains special characters, because SQL then needs them.
+ */
 export function cleanTable(value: string): string | undefined {
   const table = value.trim().replace(/^'(.*)'$|^"([\w.]*)"$/, '$1$2')
   return table === '' ? undefined : table
@@ -38,9 +41,9 @@ export function prefixWarning(prefix: string, fromEnv: boolean): string | undefi
 }
 
 /**
- * Returns a warning for each Holdfast environment variable whose name contains stray text, such as a byte
- * order mark. Such a variable is ignored, because using it would move this host to a different store, table
- * or prefix.
+ * Returns a warning for each Holdfast environment variable whose name is garbled, for example by a byte order
+ * mark. Holdfast does not repair the name. Applying a previously ignored variable could make this host use
+ * different locks from the other hosts.
  */
 export function nameWarnings(env: NodeJS.ProcessEnv): readonly string[] {
   return Object.keys(env).flatMap((name) => {

@@ -2,7 +2,7 @@ import { constants } from 'node:os'
 
 /** The CLI's exit codes. Codes 64 to 78 use the value from sysexits.h with the closest meaning. */
 export const EXIT_CODES = {
-  /** The lock is busy; `-E` sets another code. */
+  /** The lock is held by another process. The `-E` option overrides this code. */
   busy: 1,
   /** The command line is wrong. */
   usage: 64,

@@ -30,8 +30,8 @@ export async function lockNamed(holdfast: Holdfast, name: string): Promise<LockI
  * @throws Exit if the data stored under this name is not a lock
  */
 export async function findLock(holdfast: Holdfast, name: string): Promise<LockInUse | undefined> {
-  // Each attempt reads the store twice. If the lock is acquired between the two reads, it is mistaken for
-  // data that is not a lock, so retry before reporting an error.
+  // Each attempt first looks for a lock, and then checks whether the key contains other data. A lock that is
+  // acquired between these two reads looks like other data, so retry before reporting an error.
   for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt++) {
     const lock = await lockNamed(holdfast, name)
     if (lock !== undefined || !(await holdsOtherData(holdfast, name))) return lock

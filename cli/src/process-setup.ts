@@ -91,7 +91,8 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   process.exit(codeOfSignal('SIGPIPE'))
 })
 
-// Replace Node's warning printer. With --no-warnings there is none, and warnings stay off.
+// Replace Node's default `warning` listener with `printWarning`. With --no-warnings, Node installs no
+// listener, so do not add one either.
 if (process.listenerCount('warning') > 0) process.removeAllListeners('warning').on('warning', printWarning)
 
 enableCompileCache()

@@ -89,7 +89,10 @@ export function countWrites(history: History, holds: readonly Hold[]): WriteCoun
   }
 }
 
-/** Returns the holds whose update was lost, because a later write was based on the same read value. */
+/**
+ * Returns the lock holders whose write was lost. A write is lost if another holder read the same old value
+ * and wrote later.
+ */
 export function lostUpdates(holds: readonly Hold[]): readonly Hold[] {
   const writers = holds.filter(({ writeAt, stale }) => writeAt !== undefined && !stale)
   return groupByReadValue(writers).flatMap((group) =>

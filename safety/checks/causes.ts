@@ -11,7 +11,10 @@ interface CauseDescription {
    * releases.
    */
   readonly losesGrants: boolean
-  /** Whether the loss only undoes recent releases, and so never takes a lock from its holder. */
+  /**
+   * Whether this kind of failure can lose only releases. A released lock may then reappear on the server, but
+   * a held lock never disappears.
+   */
   readonly onlyUndoesReleases?: boolean
 }
 
@@ -73,7 +76,7 @@ export type Cause = keyof typeof CAUSES
 /** The reason why a server lost its most recent writes, for example in a failover. */
 export type RollbackCause = Exclude<Cause, 'removed'>
 
-/** The names of the faults that only remove keys, and so never delay a renewal. */
+/** The display names of the injected faults that delete keys but leave the server reachable. */
 export const REMOVAL_FAULT_NAMES = {
   force: 'locks released by force',
   flush: 'FLUSHALL',

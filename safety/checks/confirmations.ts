@@ -14,8 +14,8 @@ import type { WaitReply, ReplicaCount, Hold, History } from '../history/history.
 export type Confirmation = number | 'alone' | 'short'
 
 /**
- * How long a worker may rely on a replica count. The reply with the count may take three seconds to arrive,
- * and the worker then caches the count for one second.
+ * The maximum age of the replica count that a worker uses to decide how many acknowledgements it needs. The
+ * primary's reply may take three seconds to arrive, and the worker caches it for one more second.
  */
 const REPLICA_COUNT_VALID_MS = 4_000
 
@@ -24,13 +24,13 @@ export function confirmationOf(history: History, hold: Hold): Confirmation {
   const reply = waitReplyFor(history, hold)
   const requiredAckCount = requiredAcks(history, hold)
   if (reply === undefined) return requiredAckCount === 0 ? 'alone' : 'short'
-  // Several calls can share one WAIT command, so the command may ask for more replicas than this grant
-  // needed.
+  // Compare the reply with the count that this acquisition required, and not with WAIT's argument. Several
+  // acquisitions can share one WAIT command, and another of them may have required more replicas.
   const { acks = 0 } = reply
   if (acks >= Math.max(1, requiredAckCount)) return acks
-  // Too few replicas acknowledged the WAIT. That is acceptable only if the primary had reported no replica in
-  // sync. The library then repeats the acquire with the same owner ID, so the recorded WAIT reply may belong
-  // to the earlier attempt.
+  // WAIT reported too few replicas. This is not a bug if the primary had reported that no replica is in sync.
+  // In that case the library repeats the acquire for the same owner, so this reply may belong to the
+  // abandoned first attempt.
   return requiredAckCount === 0 && sawNoReplicas(history, hold) ? 'alone' : 'short'
 }
 
@@ -54,8 +54,8 @@ function waitReplyFor({ waitReplies }: History, { owner, fields, grantedAt }: Ho
 }
 
 /**
- * Returns how many replicas had to acknowledge the grant. If the worker may have cached several replica
- * counts, the lowest count applies.
+ * Returns how many replicas had to acknowledge this lock acquisition. The checker cannot know which of the
+ * recently reported replica counts the worker used, so it assumes the lowest.
  */
 function requiredAcks(history: History, hold: Hold): number {
   const { acks } = history.config
@@ -75,8 +75,8 @@ function replicaCountsBeforeGrant({ replicaCounts }: History, { process, granted
 
 /**
  * Reports a violation for each lock acquisition that too few replicas acknowledged. Only an owner's first
- * acquisition is checked. Re-entrant calls, and callers that take over the lock within the same process, rely
- * on the replication of that first acquisition.
+ * acquisition is checked. Re-entrant calls and hand-overs within one process reuse that acquisition, so they
+ * need no acknowledgement of their own.
  */
 export function checkConfirmations(history: History): Finding[] {
   const seenOwnerships = new Set<Hold['ownership']>()

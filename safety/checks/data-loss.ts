@@ -7,7 +7,8 @@ import { REPLICATION_LAG_MS, type Cause } from './causes.js'
 import type { History } from '../history/history.js'
 
 /**
- * A flush, eviction or rollback on the server that stores a given key. Writes made in the span may be lost.
+ * An event in which a server lost data: a flush, an eviction or a failover. Writes that were made between
+ * `from` and `to` may be missing.
  */
 export interface DataLoss extends Span {
   readonly why: Cause
@@ -15,16 +16,16 @@ export interface DataLoss extends Span {
 }
 
 /**
- * Returns the data losses that may have affected `key` during `span`, earliest first. `span` runs from the
- * first use of the key to the violation. Forced releases are not included, because they target other keys.
+ * Returns the flushes, evictions and failovers that may have lost writes to `key` during `span`, earliest
+ * first.
  */
 export function lossesOf(history: History, key: string, span: Span): DataLoss[] {
   const flushesAndEvictions = history
     .wipesOf(key)
     .filter((flushOrEviction) => intersects(flushOrEviction, span))
     .map(({ from, to }): DataLoss => ({ from, to, why: 'removed', lostAt: from }))
-  // A rollback can also lose writes made up to `REPLICATION_LAG_MS` before it began. Clients see the loss
-  // only once the new primary has taken over.
+  // Replication lags, so a failover can also lose writes from up to `REPLICATION_LAG_MS` before it began.
+  // Clients see the loss only once the new primary has taken over.
   const rollbacks = history
     .rollbacksOf(key)
     .filter(({ takeoverAt, to }) => intersects({ from: takeoverAt, to: to + REPLICATION_LAG_MS }, span))

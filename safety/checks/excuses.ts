@@ -16,7 +16,7 @@ export interface Excuse extends Span {
   readonly why: Cause
   /** When the data was lost. The report uses this time to find the responsible fault. */
   readonly lostAt: number
-  /** How many of the hold's permits may be missing; 1 for a lock. */
+  /** The number of semaphore permits that the server may have lost. For a lock, this is 1. */
   readonly permits: number
 }
 
@@ -85,7 +85,8 @@ function lossDetectionDeadline(history: History, hold: Hold, removal: Span): num
   const ttlMs = longestTtlOf(hold)
   const deadline = removal.to + ttlMs
   if (!ownership.watched) return deadline
-  // Renewals begin when the holder receives the lock, which may be after the fault deleted the key.
+  // Start counting at the key's deletion or when the holder received the lock, whichever is later. The holder
+  // sends no renewals before it has received the lock.
   const watchdogStartAt = Math.max(removal.to, ownership.grants[0].to)
   const pauses = [...history.stalls(process), ...history.stalls('world'), ...history.slowPolls]
   const noticedAt = addRunningTime(watchdogStartAt + ttlMs / 3, history.config.renewalReplyMs, pauses)
@@ -96,8 +97,8 @@ function lossDetectionDeadline(history: History, hold: Hold, removal: Span): num
 }
 
 /**
- * Returns the spans in which the hold may be missing on the server because of a rollback. A failover
- * disconnects the holder, so the holder may not notice the loss before its lease deadline.
+ * Returns the time spans in which a held lock may be missing on the server because a failover lost recent
+ * writes. A failover also disconnects the holder, which may not notice the loss until its lease expires.
  */
 function excusesAfterRollback(history: History, hold: Hold, rollback: Rollback): Excuse[] {
   const commonFields = {
@@ -134,7 +135,8 @@ function expiryWithoutRenewals(history: History, hold: Hold, rollback: Rollback)
 }
 
 /**
- * Whether the new primary renewed the hold after the rollback. Such a renewal proves that the key survived.
+ * Returns whether the lock was successfully renewed after a failover. Such a renewal proves that the new
+ * primary still has the lock's key.
  */
 function isRenewedAfter(history: History, hold: Hold, rollback: Rollback): boolean {
   const ttlMs = longestTtlOf(hold)
@@ -161,9 +163,9 @@ function replyRecordingDeadline(history: History, { process }: Hold, { to }: Rol
 }
 
 /**
- * Returns the time from which a new primary may issue this owner's fencing token a second time, because a
- * failover lost the acquisition. Considers only acquisitions up to time `at`, and returns `Infinity` if none
- * was lost. Only failovers matter here, because the test harness restores any token counter that it deletes.
+ * Returns the earliest time at which a failover may have lost this holder's fencing token. From then on, the
+ * new primary may issue the same token again. Considers only acquisitions that completed by time `at`.
+ * Returns `Infinity` if no failover could have lost the token.
  */
 export function tokenLostAt(history: History, hold: Hold, at: number = Infinity): number {
   const [firstGrant, ...nestedGrants] = hold.ownership.grants
@@ -180,22 +182,21 @@ export function tokenLostAt(history: History, hold: Hold, at: number = Infinity)
 }
 
 /**
- * Returns the kind of data loss by which a failover may have discarded this lock acquisition. Returns
- * undefined if the acquisition must have survived on the new primary.
+ * Returns the cause to report if this failover may have lost the lock acquisition. Returns undefined if the
+ * new primary must have received the acquisition.
  */
 function causeOfLostGrant(history: History, grant: Grant, rollback: Rollback): Cause | undefined {
   const { hold } = grant.attempt
   if (hold === undefined || !intersects(grant, { from: rollback.from - REPLICATION_LAG_MS, to: rollback.to }))
     return undefined
   const confirmation = confirmationOf(history, hold)
-  // If too few replicas acknowledged the acquisition ('short'), that is a library bug and must not be blamed
-  // on the fault. If all replicas acknowledged it, the acquisition cannot be lost, because the promoted
-  // replica has it.
+  // 'short' means that the lock was granted with fewer replica acknowledgements than configured. That is a
+  // library bug, so the failover does not excuse it.
   if (confirmation === 'short') return undefined
   const mayBeMissing = confirmation === 'alone' || confirmation < (history.config.replicas ?? 0)
   if (mayBeMissing && CAUSES[rollback.why].losesGrants && grant.to >= rollback.from) return rollback.why
-  // The worker saw no replicas, so it did not wait for an acknowledgement. A replica may have reconnected
-  // afterwards and been promoted without having received the acquisition.
+  // 'alone' means that the primary had reported no replicas, so the worker did not wait for replication. A
+  // replica may then have reconnected and become primary before it received the acquisition.
   return confirmation === 'alone' && history.config.acks !== undefined ? 'uncounted' : undefined
 }
 

@@ -19,13 +19,14 @@ export async function doctor(options: DoctorCommandOptions): Promise<void> {
   }
   let report: DoctorReport
   try {
-    // `createTable: true` is safe, because the doctor never creates the table. With `false`, the doctor would
-    // report a missing table as an error.
+    // `doctor` never creates the lock table, whatever this option says. `createTable: true` only stops it
+    // from reporting a missing table as an error.
     report = await withInspection(options, (holdfast) => holdfast.doctor({ objects, name }), {
       createTable: true,
     })
   } catch (error) {
-    // ZooKeeper servers report their state even when they refuse to open a session.
+    // If connecting to ZooKeeper failed, print a report anyway. ZooKeeper answers status queries without a
+    // session.
     if (
       error instanceof Exit &&
       error.code === EXIT_CODES.unavailable &&

@@ -55,8 +55,8 @@ function runTerm(leader: Leader, command: SupervisedCommand): Promise<CommandOut
     const campaignController = new AbortController()
     const signal = AbortSignal.any([interruptSignal, campaignController.signal])
     const runAsLeader = async (term: Term): Promise<CommandOutcome> => {
-      // Stop `leader.run` from starting another campaign if this term is lost. The `elect` function decides
-      // whether to campaign again.
+      // Abort the campaign now that it is won. Otherwise, `leader.run` would campaign again by itself after
+      // losing leadership, and that decision belongs to the `elect` function.
       campaignController.abort()
       interruptSignal.throwIfAborted()
       log(`Elected leader of ${quoted(leader.name)}, term ${String(term.token)}`)
@@ -69,9 +69,8 @@ function runTerm(leader: Leader, command: SupervisedCommand): Promise<CommandOut
 }
 
 /**
- * Campaigns again after an earlier leadership term has ended, and runs the command. Unlike `runTerm`, this
- * retries if the server refuses the request, because the earlier term proved that the user has the necessary
- * permissions.
+ * Campaigns for another leadership term, and runs the command. Unlike `runTerm`, this retries if the server
+ * refuses the request. The first term showed that the credentials work, so a refusal is probably temporary.
  */
 async function runNextTerm(leader: Leader, command: SupervisedCommand): Promise<CommandOutcome> {
   for (;;) {

@@ -73,7 +73,8 @@ export async function isHeldByParent(
   }
   const semaphore = holdfast.permitSemaphore(name)
   const enclosingPermitCount = await countEnclosing(async (id) => (await semaphore.remainingTime(id)) > 0)
-  // If an unrelated process holds a permit, it will release it eventually, so waiting can succeed.
+  // Waiting deadlocks only if parent processes hold every acquired permit. Any other holder will eventually
+  // release its permit.
   return (
     enclosingPermitCount > 0 && enclosingPermitCount === (await semaphore.acquired().catch(() => undefined))
   )

@@ -51,12 +51,12 @@ async function readToken(
   { name, type, holders }: LockInUse,
 ): Promise<number | undefined> {
   const [holder] = holders
-  // A leader election is stored as a plain lock or a fair lock, so the stored type does not identify it. Only
-  // the holder's `acquiredAs` metadata does. If the holder has not published that metadata yet, assume that
-  // the lock may be an election.
+  // Only leader elections and fenced locks have a token. Both are stored like ordinary locks, and only the
+  // holder's `acquiredAs` metadata identifies them. If that metadata is not published yet, look up the token
+  // for any plain or fair lock.
   const kindsWithToken = holder?.acquiredAs === undefined ? ['lock', 'fairLock'] : ['leader', 'fencedLock']
   if (!kindsWithToken.includes(holder?.acquiredAs ?? type)) return undefined
-  // Ignore errors: the ACL may forbid reading tokens if this user does not use fenced locks.
+  // Ignore errors. A Redis user that never uses fenced locks may lack permission to read the token's key.
   const currentLeader = await holdfast
     .leader(name)
     .current()

@@ -31,8 +31,8 @@ function formatLeaderJson(leader: CurrentLeader | undefined): string {
 function formatLeaderText(leader: CurrentLeader | undefined): string {
   const time = new Date().toISOString()
   if (leader === undefined) return `${time}  nobody leads`
-  // A token does not prove that the holder is a leader. The holder may have a plain lock, while the token is
-  // left over from an earlier election with the same name.
+  // Check `acquiredAs` as well as the term number (`token`). An earlier election may have left a term number
+  // under this name, although the current holder took a plain lock.
   const { token, acquiredAs = 'leader' } = leader
   const isLeader = token > 0 && (acquiredAs === 'leader' || acquiredAs === 'fencedLock')
   const role = isLeader ? `leads, term ${String(token)}` : 'holds a plain lock, and is not a leader'

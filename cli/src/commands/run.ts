@@ -34,7 +34,10 @@ interface AcquireRequest extends RunOptions {
 
 const SECOND_MS = 1_000
 const REPORT_WAIT_AFTER_MS = 1_000
-/** An extra delay for `--stay`, so that the library's `minHold` timer fires before this process exits. */
+/**
+ * With `--stay`, the process keeps running until the `--min-hold` time has passed. This extra delay lets the
+ * library's `minHold` timer fire before the process exits.
+ */
 const STAY_MARGIN_MS = 50
 const MAX_TIMER_MS = 2 ** 31 - 1
 
@@ -62,7 +65,10 @@ export async function run(name: string, argv: CommandArgv, options: RunOptions):
   return exitCodeOf(name, outcome)
 }
 
-/** Sleeps until `endMs`, for `--stay`. A signal ends the sleep early without changing the exit code. */
+/**
+ * Keeps the process running until `endMs`, as the `--stay` option requests. A signal ends the wait early
+ * without changing the exit code.
+ */
 function stayUntil(endMs: number): Promise<void> {
   const remainingStayMs = Math.min(Math.max(0, endMs - monotonicMs()), MAX_TIMER_MS)
   return interruptible((signal) => sleep(remainingStayMs, undefined, { signal }).catch(() => undefined))

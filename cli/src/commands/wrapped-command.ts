@@ -26,7 +26,8 @@ export function prepareCommand(
   const [file, ...args] = argv
   const { leaseMs, graceMs } = parseLeaseTimes(options)
   checkEncoding(argv)
-  // PID 1 has to reap orphaned processes, but Node reaps only the children that it has spawned.
+  // Warn when running as PID 1, as in a container without an init process. PID 1 must reap orphaned
+  // processes, but Node reaps only its own children, so zombies would accumulate.
   if (process.pid === 1)
     log(
       'Running as PID 1, where orphaned processes remain zombies. Start holdfast under an init such as tini',

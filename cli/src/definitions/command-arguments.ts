@@ -58,7 +58,8 @@ function takesNextArgument(arg: string, options: readonly Option[]): boolean {
   const needsValue = (flag: string): boolean =>
     options.some(({ short, long, required }) => required && (flag === short || flag === long))
   if (arg.startsWith('--')) return needsValue(arg)
-  // In combined options such as `-nw5`, the first option that needs a value takes the rest of the argument.
+  // Combined short options take the next argument only if the first option that needs a value comes last.
+  // `-nw 5` takes the next argument, whereas `-nw5` already contains the value.
   const letters = arg.slice(1).split('')
   return letters.findIndex((letter) => needsValue(`-${letter}`)) === letters.length - 1
 }

@@ -46,7 +46,8 @@ function resolveOptions(holdfast: Command): void {
   }
   if (isFromEnv('table'))
     holdfast.setOptionValue('table', cleanTable(table)).setOptionValue('tableFromEnv', true)
-  // Print these even without a terminal: a wrong address or prefix can let two processes hold the same lock.
+  // Print these warnings even without a terminal. A host with a wrong address or prefix uses different locks
+  // from the other hosts, so it is not excluded by theirs.
   for (const warning of [...nameWarnings(process.env), prefixWarning(prefix, isFromEnv('prefix'))])
     if (warning !== undefined) log(`Warning: ${warning}`)
 }

@@ -28,8 +28,8 @@ export function terminalRow(lock: LockInUse): readonly string[] {
 }
 
 /**
- * Returns the lock type that the first holder has published, such as `leader`. Falls back to the type under
- * which the lock is stored.
+ * Returns the kind of lock that the first holder says it acquired, such as `leader`. If the holder has not
+ * recorded that in the store, returns the type of the stored lock.
  */
 export function acquiredAs({ type, holders }: LockInUse): string {
   return holders[0]?.acquiredAs ?? type
@@ -43,8 +43,8 @@ export function describeProcess({ process, owner }: Pick<Holder | Waiter, 'proce
 }
 
 /**
- * Formats how long a lock has been held or waited for. Returns an empty string until the process has
- * published its start time, which takes a second or two.
+ * Formats how long a lock has been held or waited for. Returns an empty string if the start time is unknown.
+ * Holders and waiters write that time to the store only after a second or two.
  */
 export function formatElapsed({ since }: Pick<Holder | Waiter, 'since'>): string {
   return since === undefined ? '' : formatDuration(Date.now() - since)

@@ -6,7 +6,10 @@ import { monotonicMs } from './protocol.js'
  * to reach the remaining processes after it has reached the supervisor.
  */
 const BROADCAST_WAIT_MS = 50
-/** How long to wait for the signal to terminate the kill switch, a helper shell process. */
+/**
+ * How long to wait for a signal to kill the helper shell (`KillSwitch`). If the shell dies from the signal,
+ * the signal was sent to every process.
+ */
 const KILL_SWITCH_TIMEOUT_MS = 1_000
 const POLL_MS = 10
 /**
@@ -28,7 +31,7 @@ type Receiver = 'guardian' | 'kill switch'
 export class BroadcastDetector {
   readonly #receivedAtMs = new Map<`${Receiver} ${NodeJS.Signals}`, number>()
 
-  /** Records that the guardian or the kill switch has received the signal. */
+  /** Records the time at which one of holdfast's helper processes received a signal. */
   record(receiver: Receiver, signal: NodeJS.Signals): void {
     this.#receivedAtMs.set(`${receiver} ${signal}`, monotonicMs())
   }
@@ -40,8 +43,8 @@ export class BroadcastDetector {
   }
 
   /**
-   * Returns whether the signal that the supervisor has just received was sent to every process. Returns true
-   * only once for each such broadcast.
+   * Returns whether the signal that the main holdfast process has just received was also sent to all other
+   * processes, as systemd does when it stops a service. Each such broadcast is reported only once.
    */
   async consume(signal: NodeJS.Signals): Promise<boolean> {
     const oldestRelevantMs = monotonicMs() - MAX_SIGNAL_AGE_MS

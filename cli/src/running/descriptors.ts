@@ -9,7 +9,10 @@ interface Descriptor {
   readonly fd: number
   /** What the descriptor refers to: a file path, or a name such as `pipe:[123]`. */
   readonly target: string
-  /** The mode of its symlink in /proc, which shows whether it is open for reading or writing. */
+  /**
+   * The permission bits of the descriptor's symlink in /proc. They show whether the descriptor is open for
+   * reading or for writing.
+   */
   readonly mode: number
 }
 

@@ -10,8 +10,8 @@ let preforkedGuardian: ChildProcess | undefined
  * Starts the guardian, the child process that will run the command, so that it boots while this process
  * acquires the lock. If the guardian is never used, it exits with this process.
  *
- * Does nothing if holdfast is a terminal's foreground job. The user could move holdfast to the background
- * while it waits for the lock, and the guardian would then need different fork options.
+ * Does nothing if holdfast runs in the foreground of a terminal. The guardian's fork options differ between
+ * foreground and background, and the user may still move holdfast to the background during the wait.
  */
 export function preforkGuardian(): void {
   if (isInForeground()) return
@@ -38,8 +38,10 @@ export function takeGuardian(foreground: boolean): ChildProcess {
 }
 
 /**
- * Forks a guardian process. NODE_OPTIONS is not passed on, so the guardian runs without Yarn's loader and
- * cannot load from Yarn's zip archives. For that reason, package.json sets `preferUnplugged`.
+ * Forks the guardian, the child process that runs the wrapped command.
+ *
+ * The guardian does not inherit NODE_OPTIONS, which Yarn Plug'n'Play uses to load code from zip archives.
+ * package.json therefore sets `preferUnplugged`, which makes Yarn extract this package to disk.
  */
 function forkGuardian(foreground: boolean): ChildProcess {
   const descriptors = inheritedDescriptors()
@@ -49,8 +51,9 @@ function forkGuardian(foreground: boolean): ChildProcess {
   return fork(fileURLToPath(new URL('guardian.js', import.meta.url)), [], {
     stdio,
     execArgv: [],
-    // These two variables are meant for the command, which gets its environment from the `start` message.
-    // Parsing the certificates would slow the guardian's start-up.
+    // Unset NODE_OPTIONS and NODE_EXTRA_CA_CERTS for the guardian process. It needs neither, and parsing the
+    // certificates would slow its start-up. The wrapped command still receives both variables, because its
+    // environment is sent separately in the `start` message.
     env: { ...process.env, NODE_OPTIONS: undefined, NODE_EXTRA_CA_CERTS: undefined },
     // In the background, start the guardian in its own session, so that it survives a SIGKILL or SIGSTOP sent
     // to this process group. In the foreground, the guardian must stay in this session, because it hands the

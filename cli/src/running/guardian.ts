@@ -43,7 +43,10 @@ const KILL_TIMEOUT_MS = 1_000
 /** The longest timer delay that Node supports. A timer with a longer delay fires immediately. */
 const MAX_TIMER_MS = 2 ** 31 - 1
 
-/** Ends the command before its lease expires: sends TERM when only the grace period is left, and then KILL. */
+/**
+ * Stops the command before the lock's lease expires. Sends SIGTERM one grace period before the expiry, and
+ * SIGKILL just before the expiry.
+ */
 class Terminator {
   readonly #graceMs: number
   #validUntilMs: number
@@ -56,7 +59,7 @@ class Terminator {
     this.extend(untilMs)
   }
 
-  /** Postpones termination after a renewal. Has no effect once TERM has been sent. */
+  /** Moves the command's termination to match the renewed lease. Does nothing if SIGTERM was already sent. */
   extend(untilMs: number): void {
     if (this.#terminating) return
     this.#validUntilMs = untilMs
@@ -71,24 +74,30 @@ class Terminator {
     if (this.#terminating) return
     this.#terminating = true
     signalAll(commandGroups(), 'SIGTERM')
-    // A stopped process handles TERM only after it is resumed.
+    // Send SIGCONT too, because a suspended process cannot handle SIGTERM until it is resumed.
     signalAll(commandGroups(), 'SIGCONT')
     const nowMs = monotonicMs()
     const latestKillMs = this.#validUntilMs - this.#graceMs * KILL_MARGIN_RATIO
-    // Normally SIGKILL must be sent by `latestKillMs`. If that time has already passed, killing the command
-    // immediately would only prevent its cleanup, so give it the full grace period.
+    // Send SIGKILL after the grace period, but no later than `latestKillMs`, just before the lease expires.
+    // If that deadline has already been missed, an immediate SIGKILL cannot meet it either. In that case,
+    // give the command the full grace period to clean up.
     const killAtMs =
       latestKillMs > nowMs ? Math.min(nowMs + this.#graceMs, latestKillMs) : nowMs + this.#graceMs
     this.#schedule(killAtMs, this.#kill)
   }
 
-  /** Cancels all pending signals once the command's processes have ended, because their group id may be reused. */
+  /**
+   * Cancels the scheduled SIGTERM or SIGKILL. Call this when the command's processes have exited, because an
+   * unrelated process group could then reuse their group id.
+   */
   cancel(): void {
     this.#terminating = true
     clearTimeout(this.#timer)
   }
 
-  /** Repeats KILL until cancelled, because a process may fork while the others are being signalled. */
+  /**
+   * Sends SIGKILL repeatedly until `cancel` is called. A single SIGKILL could miss a newly forked process.
+   */
   readonly #kill = (): void => {
     signalAll(commandGroups(), 'SIGKILL')
     this.#schedule(monotonicMs() + POLL_MS, this.#kill)
@@ -105,7 +114,10 @@ class Terminator {
   }
 }
 
-/** Sends a message and ignores errors. If the supervisor has died, the `disconnect` event reports that. */
+/**
+ * Sends an IPC message to the parent process. Send errors are ignored, because the `disconnect` handler
+ * already deals with the parent's death.
+ */
 function notifySupervisor(message: GuardianMessage): void {
   if (process.connected) process.send?.(message, undefined, undefined, () => undefined)
 }
@@ -120,7 +132,7 @@ const SPAWN_ERROR_TEXT: Readonly<Record<string, string>> = {
 const pendingMessages: SupervisorMessage[] = []
 let terminator: Terminator | undefined
 let commandGroupId = 0
-/** The command's process id, until it ends. */
+/** The command's process id. Undefined before the command starts and after it exits. */
 let commandPid: number | undefined
 /**
  * The signals, such as SIGHUP, that have been forwarded to the command's main process but not to the rest of
@@ -202,8 +214,8 @@ function onCommandStarted(startedCommand: StartedCommand, spec: CommandSpec): vo
   commandGroupId = startedCommand.group
   commandPid = startedCommand.pid
   killSwitch.arm(commandGroups())
-  // Send the process group id to the supervisor first, so that the supervisor can end the command if this
-  // guardian is killed.
+  // Report the command's process group id to the parent process (the supervisor) right away. The supervisor
+  // needs the id to kill the command if this process dies.
   notifySupervisor({ tell: 'started', group: commandGroupId })
   terminator = new Terminator(spec)
   // Forget the signals recorded so far. They were sent before the command started, so the command cannot have
@@ -255,7 +267,7 @@ function handleMessage(message: SupervisorMessage): void {
 }
 
 process.on('message', handleMessage)
-// The supervisor is gone, so the lock is no longer renewed.
+// The IPC channel closes when the parent process (the supervisor) dies. Nothing renews the lock after that.
 process.once('disconnect', () => {
   if (state === 'idle') finish()
   else terminator?.terminate()

@@ -45,8 +45,8 @@ export class KillSwitch {
       env: {},
       detached: true,
     })
-    // Ignore spawn errors, which occur in container images that have no shell. Without the shell, the command
-    // is still ended as long as either the guardian or the supervisor survives.
+    // Ignore spawn errors, which occur in container images that have no shell. This shell is only a fallback
+    // for when both of holdfast's Node processes are killed at once.
     shell.on('error', () => undefined).stdin.on('error', () => undefined)
     shell.once('exit', (_code, signal) => {
       if (signal === null || !FORWARDED_SIGNALS.includes(signal)) return

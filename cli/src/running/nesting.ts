@@ -21,8 +21,8 @@ export function ownersWith(owners: readonly string[]): string {
 }
 
 /**
- * Calls `holds` with the owner id of each parent `holdfast` process, and counts the true results. A call that
- * rejects, for example during a server outage, counts as false.
+ * Counts the parent `holdfast` processes' owner ids for which `isHeldBy` resolves to true. A rejection, for
+ * example during a server outage, counts as false.
  */
 export async function countEnclosing(isHeldBy: (owner: string) => Promise<boolean>): Promise<number> {
   const isHeldByOwner = await Promise.all(ENCLOSING_OWNERS.map((owner) => isHeldBy(owner).catch(() => false)))

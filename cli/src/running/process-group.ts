@@ -161,8 +161,9 @@ exit "$holdfast_code"
 }
 
 async function runAsForegroundJob(spec: CommandSpec, onStart: OnStart): Promise<CommandExit> {
-  // The shell scripts need two file descriptors, and shells can only redirect numbers up to 9. If fewer than
-  // two are free, descriptors 8 and 9 are used even if the command would have inherited them.
+  // The shell scripts need two file descriptors of their own, and a shell can redirect only descriptors 0 to
+  // 9. If inherited descriptors fill that range, the scripts take over 8 and 9, and the command does not
+  // inherit those two.
   const channelFd = Math.min(firstFreeFd(spec.descriptors), MAX_SHELL_FD - 1)
   const spareFd = Math.min(firstFreeFd([...spec.descriptors, channelFd]), MAX_SHELL_FD)
   const stdio: (IOType | number)[] = [
@@ -180,16 +181,19 @@ async function runAsForegroundJob(spec: CommandSpec, onStart: OnStart): Promise<
     waitForExitCode(child),
     readReport(child.stdio[channelFd] as Duplex, onStart),
   ])
-  // Ctrl-C interrupted the job-control shell but did not reach the command. Report an interruption anyway.
+  // The job-control shell exited because of Ctrl-C, but the command did not. The user still asked to stop, so
+  // report the command as interrupted.
   if (exitCode === SIGINT_EXIT_CODE && report?.code !== SIGINT_EXIT_CODE)
     return { code: SIGINT_EXIT_CODE, interrupted: true }
   return { code: commandExitCode(report, exitCode), interrupted: report?.interrupted ?? false }
 }
 
 /**
- * Returns the command's exit code as reported by its parent shell. If the shell was killed before it could
- * report, returns the shell's own `exitCode`. In that case an `exitCode` of 0 becomes 128, because Node
- * reports 0 for a process killed by a signal that Node does not know.
+ * Returns the exit code that the command's parent shell reported. If the shell was killed before it could
+ * report, returns the shell's own `exitCode`.
+ *
+ * Node reports exit code 0 for a process that was killed by a signal unknown to Node. That would look like
+ * success, so this function returns 128 instead.
  */
 function commandExitCode(report: CommandExit | undefined, exitCode: number): number {
   return report?.code ?? (exitCode === 0 ? EXIT_CODES.signal : exitCode)
@@ -213,7 +217,8 @@ function readReport(channel: Duplex, onStart: OnStart): Promise<CommandExit | un
       }
     }
   })
-  // Ignore write errors: the shell may be killed before it reads our acknowledgement of its process ids.
+  // Ignore write errors. The shell waits for a reply after reporting its process ids, but it may be killed
+  // before that reply is written.
   channel.on('error', () => undefined)
   return new Promise((resolve) =>
     channel.once('close', () => {

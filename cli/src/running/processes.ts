@@ -23,7 +23,10 @@ export function identifyLeader(id: number): GroupLeader {
   return { id, startTime: readStartTime(id) }
 }
 
-/** Whether the leader's pid belongs to a different process. The system can reuse it once the group is empty. */
+/**
+ * Returns whether the pid of a process group's leader has been reused by an unrelated process. The operating
+ * system may reuse the pid once every process in the group has exited.
+ */
 export function isPidReused({ id, startTime: recordedStartTime }: GroupLeader): boolean {
   const currentStartTime = readStartTime(id)
   return currentStartTime !== undefined && currentStartTime !== recordedStartTime

@@ -18,7 +18,7 @@ export interface CommandSpec {
    * the same numbers in the guardian process as in the main holdfast process.
    */
   readonly descriptors: readonly number[]
-  /** Whether the command takes over the terminal. */
+  /** Whether the command becomes the terminal's foreground job. */
   readonly foreground: boolean
   /**
    * The time between SIGTERM and SIGKILL when the command must be stopped. SIGTERM is sent at least this long

@@ -6,7 +6,7 @@
 /** The program that restores the environment. */
 export const ENV_PROGRAM = '/usr/bin/env'
 
-/** Variables that shells export even if they were not set. */
+/** Environment variables that a shell adds by itself when it starts a program. */
 const SHELL_ADDED_VARIABLES = ['PWD', 'OLDPWD', 'SHLVL', '_']
 /**
  * Matches environment variables that a shell would reset, drop or interpret. This includes `holdfast_*`,
@@ -25,15 +25,16 @@ export interface ShellEnvironment {
   /** The environment for the shell. */
   readonly env: NodeJS.ProcessEnv
   /**
-   * The `env` invocation to put before the command. It refers to variables by name, so that `ps` does not
-   * show their values while the shell runs.
+   * The shell text to put before the command: a call of the `env` program that restores the command's
+   * environment. The text contains references such as `$name` instead of values, because `ps` shows the
+   * shell's arguments to other users.
    */
   readonly launcher: string
 }
 
 /**
- * Returns the environment and launcher with which a shell starts `file` with exactly the variables of
- * `commandEnv`.
+ * Prepares to start `file` through a shell with exactly the variables in `commandEnv`. Returns the shell's
+ * own environment, and the text to put before the command in the shell script.
  */
 export function shellEnvironment(file: string, commandEnv: NodeJS.ProcessEnv): ShellEnvironment {
   const entries = Object.entries(commandEnv)
@@ -46,7 +47,8 @@ export function shellEnvironment(file: string, commandEnv: NodeJS.ProcessEnv): S
     ...[...SHELL_ADDED_VARIABLES, ...names].map((name) => `-u ${name}`),
     '--',
     ...names.map((name) => `"$${name}"`),
-    // `env` would treat a file name with `=` as another variable, so start the file through `nice`.
+    // `env` would mistake a program path that contains `=` for a variable assignment. To avoid that, `env`
+    // runs `nice -n 0`, which in turn runs the program at an unchanged priority.
     ...(file.includes('=') ? ['nice -n 0'] : []),
   ]
   return {

@@ -44,7 +44,7 @@ export interface SupervisedCommand {
   readonly file: string
   readonly args: readonly string[]
   readonly graceMs: number
-  /** The command is ended after this time. */
+  /** The maximum run time of the command, after which it is terminated. */
   readonly maxHoldMs?: number | undefined
 }
 
@@ -53,23 +53,26 @@ export interface CommandOutcome {
   readonly code: number
   /** The lock was lost, or its lease was about to expire, before the command had ended. */
   readonly lost: boolean
-  /** The command was ended because of `maxHoldMs`. */
+  /** Whether the command was terminated because it ran longer than `maxHoldMs`. */
   readonly exceededMaxHold: boolean
-  /** Ctrl-C was pressed in the command's terminal. Our own process group did not receive that SIGINT. */
+  /**
+   * Whether Ctrl-C was pressed while the command owned the terminal. In that case the terminal sends SIGINT
+   * only to the command, and not to holdfast.
+   */
   readonly interrupted: boolean
   /** The signals that the supervisor received and forwarded to the command. */
   readonly forwardedSignals: ReadonlySet<NodeJS.Signals>
 }
 
 /**
- * These two constants set how often the supervisor sends the lease's expiry time to the guardian: 20 times
- * per lease duration, and at least once a second. The guardian must learn of a renewal quickly, because it
- * may start terminating the command soon after the renewal was due.
+ * This process sends the lease's expiry time to the guardian process 20 times per lease duration, and at
+ * least once a second. Frequent updates are needed because the guardian terminates the command when the last
+ * expiry time that it received comes close.
  */
 const MAX_REPORT_INTERVAL_MS = 1_000
 const REPORT_INTERVAL_RATIO = 1 / 20
 
-/** How long to keep waiting for the release after a signal has arrived. */
+/** How long to keep waiting for the lock to be released after a signal such as SIGINT has arrived. */
 const RELEASE_TIMEOUT_MS = 1_000
 
 type GuardianResult = Pick<CommandOutcome, 'code' | 'lost' | 'interrupted'>
@@ -86,8 +89,8 @@ export async function supervise(lease: SupervisedLease, command: SupervisedComma
   }
   // Ctrl-Z can suspend the guardian before it has installed its signal handlers, so resume it.
   const resumeGuardian = (): void => void guardian.kill('SIGCONT')
-  // Install the signal handlers before forking the guardian, because a signal from the terminal reaches both
-  // the guardian and this process.
+  // Install the signal handlers before forking the guardian process. Terminal signals reach both processes,
+  // and this process must already be able to handle them.
   for (const signal of FORWARDED_SIGNALS) process.on(signal, forwardSignal)
   for (const signal of STOP_SIGNALS) process.on(signal, resumeGuardian)
   const foreground = isInForeground()
@@ -202,16 +205,18 @@ function buildCommandEnvironment({
     ...process.env,
     HOLDFAST_LOCK_NAME: lock,
     HOLDFAST_VALID_UNTIL: String(Math.floor((Date.now() + remaining) / 1_000)),
-    // If this lock has no token, `undefined` removes the token inherited from an enclosing lock.
+    // If this lock has no fencing token, `undefined` unsets any HOLDFAST_TOKEN that was inherited from a
+    // parent `holdfast` process.
     HOLDFAST_TOKEN: token?.toString(),
     HOLDFAST_OWNERS: ownersWith(ids),
   }
 }
 
 /**
- * Calls `start` when the guardian process is ready, and waits for the command to end. `start` returns
- * undefined if it has started the command. If it decides not to start the command, it returns the result that
- * this function resolves with, or the error that this function throws.
+ * Calls `start` when the guardian process is ready, and waits for the command to end.
+ *
+ * `start` normally starts the command and returns undefined. To skip the command, `start` returns either a
+ * result, which this function returns, or an `Exit` error, which this function throws.
  */
 async function waitForResult(
   guardian: ChildProcess,
@@ -239,18 +244,19 @@ async function waitForResult(
       if (outcome !== undefined) resolve()
     })
   })
-  // Continue as soon as the result arrives: waiting for the guardian to exit would delay the release.
+  // Continue as soon as the guardian process reports the command's exit code. Waiting for the guardian itself
+  // to exit would delay releasing the lock.
   await Promise.race([resultReceived, once(guardian, 'exit')])
   // The guardian's last message can arrive after its exit event.
   if (outcome === undefined && guardian.connected) await once(guardian, 'disconnect')
   if (outcome instanceof Exit) throw outcome
   if (outcome !== undefined) return outcome
-  // A forwarded signal can kill the guardian only before the guardian has installed its signal handlers. At
-  // that point, the command has not been started yet.
+  // The guardian process handles all of `FORWARDED_SIGNALS`. If one of them killed it, it was still booting
+  // and had not started the command, so there is nothing to clean up.
   const { signalCode: signal } = guardian
   if (signal !== null && FORWARDED_SIGNALS.includes(signal)) throw exitBySignal(signal)
-  // The guardian has died, so kill the command before it outlives the lease. First check the pid: if this
-  // process was suspended for a while, the pid may now belong to an unrelated process.
+  // The guardian process has died, so kill the command before the lease expires. Skip this if an unrelated
+  // process has reused the group leader's pid, which can happen while this process is suspended.
   if (!isPidReused(leader)) signalAll([leader.id], 'SIGKILL')
   // If the guardian process died before reporting the command's process group, the group id is still 0. Find
   // the command's processes by the owner id in their environment instead.
