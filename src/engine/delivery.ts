@@ -14,8 +14,8 @@ export interface Delivery {
   sends: number
   /**
    * The monotonic time just before the operation was first sent, or 0 if it was never sent. A lock holder
-   * calculates its lease deadline from this time. If the operation takes several requests, this is instead
-   * the send time of the write that confirmed the result.
+   * counts its lease from this time. An engine that needs several requests for one operation overwrites it
+   * with the send time of the write that made the operation succeed.
    */
   firstSentAtMs: number
   /** The monotonic time just before the last send, or 0 if there was none. */
@@ -76,8 +76,8 @@ export function addSends(delivery: Delivery, count: number): void {
 }
 
 /**
- * Overwrites the first send time of an operation that has several steps. `sentAtMs` is the send time of the
- * write that confirmed the result. The lock holder counts its lease from that time.
+ * Sets `firstSentAtMs`, the time from which a lock holder counts its lease. An engine that needs several
+ * requests for one operation calls this with the send time of the write that made the operation succeed.
  */
 export function recordConfirmingSend(delivery: Delivery, sentAtMs: number): void {
   delivery.firstSentAtMs = sentAtMs
@@ -89,8 +89,8 @@ export function recordAtMostOnce(delivery: Delivery, atMostOnce: boolean): void 
 }
 
 /**
- * Records that the operation got its reply. The operation then counts as sent, even if the engine answered it
- * without contacting the server.
+ * Records that the operation got its reply. This raises the send count to at least 1, even if the engine
+ * produced the reply itself without contacting the server.
  */
 export function recordReply(delivery: Delivery, atMostOnce: boolean): void {
   delivery.atMostOnce = atMostOnce

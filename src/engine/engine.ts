@@ -71,8 +71,8 @@ export interface Topic {
   readonly family: Family
   readonly name: string
   /**
-   * The owner id of one waiter, for locks that give each waiter its own channel. That waiter also receives
-   * the messages on the lock's shared channel.
+   * A waiter's owner id. It is set for lock types that wake each waiter through its own channel. The
+   * subscription then covers both that channel and the lock's shared channel.
    */
   readonly owner?: string
 }
@@ -142,8 +142,8 @@ export interface Engine {
   /** The prefix of every key. The runtime prepends it to the names that users give. */
   readonly keyPrefix: string
   /**
-   * Set if the store is reached over the network. Its replies and notifications then arrive only in the I/O
-   * phase of the event loop.
+   * Set if the store is reached over the network. Code that waits for a reply or notification from such a
+   * store must yield to the event loop, since awaiting microtasks does not let socket data in.
    */
   readonly remote?: true
   /**
@@ -212,9 +212,8 @@ export interface Engine {
   /** Subscribes to keyspace notifications, which report writes by any client. */
   subscribeToKeys(topic: KeyTopic, listener: KeyEventListener): Subscription
   /**
-   * Returns the key that decides which locks may be renewed together. Locks with the same batch key may share
-   * one renewal operation. If a shared renewal fails and its batch key is not empty, each lock is then
-   * renewed separately.
+   * Returns a string that groups locks for renewal: locks with the same string can be renewed in one
+   * operation. If that operation fails, its locks are retried one by one, unless the string is empty.
    */
   batchKey(name: string): string
   /**

@@ -205,9 +205,9 @@ export interface TableFacts {
   /** Tables of the same name in other schemas. Empty if the option `table` names a schema. */
   readonly sameNameTables: readonly string[]
   /**
-   * The connection hooks of the user's pool that Holdfast does not run on its own connections. They matter
-   * only if the schema of the lock table is implicit, so the list is empty if the `table` option names a
-   * schema.
+   * The hooks that the user's pool runs on each new connection, but that Holdfast's own connections skip.
+   * Such a hook might select another schema, and thus another lock table. The list is empty if the `table`
+   * option names the schema.
    */
   readonly skippedHooks: readonly string[]
 }
@@ -250,7 +250,10 @@ export interface DatabaseFacts {
   readonly replicas: ProbeResult<ReplicaCounts>
   readonly table: ProbeResult<TableFacts>
   readonly oldestTransactionMs: ProbeResult<number>
-  /** Whether a test notification arrived; undefined if there is no listener or the database has no notifications. */
+  /**
+   * Whether the doctor received the test notification that it sent through the database. Undefined if the
+   * database does not support notifications or Holdfast has no connection that listens for them.
+   */
   readonly notificationReceived: ProbeResult<boolean> | undefined
   /** Whether notifications are received through a separate pool that the user supplied. */
   readonly separateSubscriber: boolean
@@ -318,7 +321,7 @@ export interface EnsembleServer {
 /** The facts that the ZooKeeper engine collects. */
 export interface ZooKeeperFacts {
   readonly ensemble: {
-    /** The servers that the address names. */
+    /** The servers that are listed in the connection string. */
     readonly servers: readonly (EnsembleServer | UnavailableServer)[]
     readonly session: ProbeResult<EnsembleSession>
     readonly path: string

@@ -24,8 +24,8 @@ interface DialectStatements {
   readonly schema: string
   readonly seal: string
   /**
-   * The query that reads the highest token. It is set only for dialects in which the statement that raises
-   * the token (`seal`) cannot also return it.
+   * The query that reads the highest stored fencing token. It is needed only for SQL dialects in which the
+   * `seal` statement, which stores a new token, cannot also return the result.
    */
   readonly read?: string
   /** Checks that a transaction is open on the connection, and rejects with a TypeError if not. */

@@ -88,7 +88,8 @@ export async function* listAllLocks(
       : { noun: 'Lock', displayName: literalName.slice(prefix.length) }
   const allPresenceRecords = await fetchAllPresenceRecords(runtime, lockLabel).catch((error: unknown) => {
     if (literalName === undefined || !isForbidden(error)) throw error
-    // The store user may lack permission to list all processes. The holders' records can still be read by id.
+    // The database user may not scan for presence records. That is tolerable when only one lock is listed,
+    // because the records of its holders can be fetched individually by client id.
     return undefined
   })
   // A pattern without wildcards names a single lock, so there is no need to scan the store.
@@ -204,8 +205,9 @@ function toLockInUse({ name, displayName, lock, records }: InspectedLock): LockI
 }
 
 /**
- * Finds the presence record of the process that an owner id belongs to. A lock's owner id starts with the
- * client id of that process. A permit's id does not, so it is looked up in each record's list of holds.
+ * Finds the presence record of the process that holds a lock or permit. For a lock, the owner id starts with
+ * the process's client id. A permit id contains no client id, so it is searched for among the holds that each
+ * record lists.
  */
 function presenceRecordOf(owner: string, records: readonly PresenceRecord[]): PresenceRecord | undefined {
   return records.find(

@@ -2,15 +2,17 @@
  * The model of the fair lock. The state is that of the re-entrant lock, plus a queue in Redisson's layout: a list of
  * waiting owners and a wall-clock deadline for each.
  *
+ * The head is the first waiter, and `waitMs` is the time that a waiter gets to take the lock on its turn.
+ *
  *     deadline of the head = end of the holder's TTL + its waitMs
  *     any other deadline   = deadline of the previous waiter + its waitMs
  *
  * - A free lock is granted only to the head, or to any owner if the queue is empty.
  * - An entry is dropped only when it is the head and its deadline has passed.
  * - When a waiter leaves, its `waitMs` is subtracted from all later deadlines.
- * - Whenever the head polls, acquires or gives up, its deadline is compared with this formula, and any lag is added
- *   to all deadlines. Otherwise the deadlines of a queue that never empties would fall behind the clock, and live
- *   waiters would be dropped.
+ * - Whenever the head polls, acquires or gives up, its deadline is recomputed with the first formula. If that
+ *   postpones the deadline, all other deadlines are postponed equally. Otherwise the deadlines in a busy
+ *   queue would eventually pass, and live waiters would be dropped.
  * - A head that does not take the free lock can be skipped before its deadline if its channel has no subscriber.
  */
 import type {
@@ -37,8 +39,9 @@ import {
 } from './state.js'
 
 /**
- * The current time on the three clocks that the fair lock uses. The store's clock times TTLs. The client's
- * wall clock sets the deadlines of waiters. The server's wall clock confirms that a deadline has passed.
+ * The current time on three clocks. `nowMs` is the clock against which key TTLs expire. `wallMs` is the
+ * client's wall clock, from which waiters' deadlines are computed. `serverMs` is the server's wall clock,
+ * which must also have passed a deadline before the waiter is removed.
  */
 export interface FairClocks {
   readonly nowMs: number
@@ -46,7 +49,10 @@ export interface FairClocks {
   readonly serverMs: number
 }
 
-/** Queue deadlines are corrected only if they are too early by more than this many milliseconds. */
+/**
+ * The waiters' deadlines are recalculated when the lock's expiry moves. To avoid needless writes, they are
+ * postponed only if they would move by more than this many milliseconds.
+ */
 const DEADLINE_SLACK_MS = 100
 const EMPTY_QUEUE: FairQueue = { owners: [], deadlines: new Map() }
 const FREE_LOCK_TTL = -2
@@ -177,9 +183,9 @@ export function skip(
 }
 
 /**
- * Wakes the first waiter in the queue. If the queue is empty, the wake-up is published on the lock's shared
- * channel instead. There it reaches callers that use the same name as a plain lock, and waiters whose queue
- * entries were deleted.
+ * Wakes the first waiter in the queue through that waiter's own channel. If the queue is empty, publishes on
+ * the lock's shared channel instead, because some callers may be waiting without a queue entry: they use the
+ * name as a non-fair lock, or their entries were deleted.
  */
 function wakeHead<R>(transition: Transition<R>, clocks: FairClocks): Transition<R> {
   const { queue } = dropExpiredHeads(queueOf(transition.state), clocks)
@@ -259,8 +265,9 @@ function enqueue(
 }
 
 /**
- * Returns how much too early the first waiter's deadline is. The correct deadline is `lockExpiryMs + waitMs`.
- * Returns 0 if the difference is within `DEADLINE_SLACK_MS`, or if the given owner is not the first waiter.
+ * Returns the number of milliseconds to add to the first waiter's deadline so that it equals
+ * `lockExpiryMs + waitMs`. Returns 0 if that number is at most `DEADLINE_SLACK_MS`, or if `owner` is not the
+ * first waiter.
  */
 function deadlineLagOf(
   { owners, deadlines }: FairQueue,
@@ -273,7 +280,10 @@ function deadlineLagOf(
   return lagMs > DEADLINE_SLACK_MS ? lagMs : 0
 }
 
-/** Removes the owner from the queue, and subtracts its `waitMs` from the later deadlines. */
+/**
+ * Removes the owner from the queue. The waiters behind it will get their turn sooner, so their deadlines are
+ * brought forward by `waitMs`, the time that the queue had allowed for this owner.
+ */
 function dequeue(
   queue: FairQueue,
   { owner, waitMs }: { readonly owner: string; readonly waitMs: number },

@@ -4,8 +4,10 @@
  *
  *     open ──set c > 0──▶ closed(c) ──countDown──▶ closed(c − 1) … ──countDown, delete, expiry──▶ open
  *
- * - Setting, opening or deleting the latch starts a new round.
- * - A count-down records the remaining count and the round, so that a late `cancel` cannot affect a later round.
+ * - A latch can be reused. Each use is called a round, and setting, opening or deleting the latch starts a
+ *   new one.
+ * - `cancel` adds a count-down back to the count. Each count-down records its round and the remaining count,
+ *   so that a delayed `cancel` cannot change the count of a later round.
  * - The wake-up payload is `0` when the latch opens and `1` when it is set, as in Redisson.
  */
 import type {
@@ -55,7 +57,8 @@ export function set(storedState: KeyState, operation: LatchSet, nowMs: number): 
   if ((countOf(state) ?? 0) > 0)
     return withoutWake(withRecord(state, operation, { result: 'kept', nowMs }), { outcome: 'kept' })
   const openState = withRecord(withoutValue(state), operation, { result: 'set', nowMs })
-  // Store no key for a count of 0: the latch is open anyway, and a key would block setting the next round.
+  // A latch with a count of 0 is already open, so store no key. An existing key would prevent the latch from
+  // being set again.
   if (operation.count === 0) return withoutWake(openState, { outcome: 'set' })
   const { count, ttlMs } = operation
   const newRoundState = withNewRound(withCounter(openState, count), operation, nowMs)
@@ -111,8 +114,9 @@ export function cancel(
   const count = countOf(state) ?? 0
   const { id, undone } = state.round ?? { id: undefined, undone: 0 }
   const isOtherRound = id !== undefined && id !== appliedCountDown.id
-  // Redisson can set the latch again without recording a new round. Detect that from the count: within one
-  // round, the count rises only when a count-down is undone.
+  // Do not add the count-down back if the latch has been set again since. A Redisson client does not update
+  // `state.round` when it sets the latch, so check the count too. Unless the latch was set again, the count
+  // is at most what this count-down left, plus one for each count-down that `cancel` has added back.
   const wasResetExternally = count > appliedCountDown.left + undone || !isCounterValue(count + 1)
   if (count < 1 || isOtherRound || wasResetExternally)
     return withoutWake(cancelledState, { outcome: 'marked' })
@@ -147,8 +151,8 @@ export function inspect(storedState: KeyState, _operation: object, nowMs: number
 }
 
 /**
- * Starts a new round of the latch. A round is one use, from being set until opening. The round's id is the
- * last part of the request id.
+ * Records that a new use of the latch (a round) has begun, so that a count-down from an earlier use can no
+ * longer be cancelled. The round's id is the part of the request id after the last colon.
  */
 function withNewRound(state: KeyState, { request, requestMs }: RecordedRequest, nowMs: number): KeyState {
   const id = request.slice(request.lastIndexOf(':') + 1)
@@ -156,8 +160,8 @@ function withNewRound(state: KeyState, { request, requestMs }: RecordedRequest, 
 }
 
 /**
- * Parses the idempotency record of a count-down into the remaining count and the id of the latch's round.
- * Only a count-down that left the latch closed has such a record.
+ * Parses the stored result of a count-down request, `<remaining count> <round id>`. The round id tells
+ * successive uses of the latch apart. Returns undefined for any other result, such as `open`.
  */
 function parseCountDown(
   result: string | undefined,

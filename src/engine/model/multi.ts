@@ -44,8 +44,8 @@ function toRefusalReply(
     case 'reserved':
       return { outcome: reply.outcome, index }
     default:
-      // The only other possible outcome is `dead` (the owner was already released). `lost` occurs only on
-      // re-entry, and this model never returns `queued`.
+      // The outcome must be `dead`, which means that this owner has already released the lock. The reply type
+      // also allows `lost` and `queued`, but they apply only to re-entries and to locks with a queue.
       return { outcome: 'dead', index }
   }
 }

@@ -50,7 +50,7 @@ import {
 
 /** The current time on the three clocks that an operation needs. */
 export interface PermitClocks {
-  /** The store's clock, which times the TTLs of keys. */
+  /** The current time on the clock against which key TTLs expire. */
   readonly nowMs: number
   /** The client's wall clock, in epoch milliseconds. */
   readonly clientMs: number
@@ -315,7 +315,10 @@ function idsOf(owner: string): readonly string[] {
   return owner.split(',')
 }
 
-/** Returns the id under which an owner's tombstone is stored: its first permit id. */
+/**
+ * Returns the id that identifies a set of permits in the tombstone written at their release. The first
+ * permit's id stands for the whole set.
+ */
 function tombstoneIdOf(ids: readonly string[]): string {
   return ids[0] ?? ''
 }

@@ -7,12 +7,12 @@
  *      └─write.acquire──▶ write ──write.release──▶ free, or read if the writer's own reads remain
  *
  * - A new writer needs a free lock. A new reader needs a free lock, read mode, or the caller's own write hold.
- * - A reader holds the lock only while both its field and its first hold key exist, since other readers may keep the
- *   hash alive.
+ * - A reader's entry in the hash can outlive its lease, because other readers renew the hash. The reader
+ *   therefore holds the lock only while the TTL key of its first read hold also exists.
  * - When a reader leaves in read mode, the hash's TTL is cut to the longest remaining hold. With more than four other
  *   readers, the Redis scripts may leave a longer TTL, but never a shorter one.
  * - A writer's release wakes all waiters. A reader's release wakes one if the lock is or will soon be free, or if it
- *   leaves a placeholder for `keepMs`.
+ *   leaves a placeholder reader that keeps the lock taken for the minimum hold time (`keepMs`).
  */
 import type {
   AcquireReply,
@@ -47,12 +47,12 @@ import {
 const WRONG_TYPE: WrongTypeReply = { outcome: 'foreign' }
 const WAKE_ALL = { hint: 'all' } as const
 /**
- * The longest interval at which a waiter polls the lock. If the lock's TTL is longer than this, no wake-up is
- * needed, because the next poll reads the TTL in time.
+ * Waiters poll the lock at least this often. A release that shortens the lock's TTL therefore has to wake
+ * them only if the lock will now expire within this interval.
  */
 const POLL_INTERVAL_MS = 5_000
 
-/** Returns the hash field of a writer. */
+/** Returns the field of the lock's Redis hash that stores this owner's hold count for the write lock. */
 function writerFieldOf(owner: string): string {
   return `${owner}:write`
 }
@@ -67,7 +67,10 @@ function writeMinHoldFieldOf(owner: string): string {
   return `${owner}:00`
 }
 
-/** Whether a hash field belongs to a writer. Inside a transaction, Redisson appends the transaction id. */
+/**
+ * Whether a field of the lock's hash belongs to a writer. Such a field is `<owner>:write`, or
+ * `<owner>:write:<transaction id>` if a Redisson client took the lock inside a transaction.
+ */
 function isWriter(field: string): boolean {
   return /:write(:[\da-f]+)?$/i.test(field)
 }
@@ -92,8 +95,8 @@ export function readAcquire(
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const admitsReader = value?.mode !== 'write' || value.counts.has(writerFieldOf(writer))
   if (!isHeld && !admitsReader) return withoutWake(state, busyReply(state, value, nowMs))
-  // Check whether a waiter's reservation blocks this reader. `spare: 1` says that the lock would still have
-  // room for other readers. The holder of the write lock may always read, so no reservation blocks it.
+  // A long-waiting caller may have reserved the lock. With `spare: 1`, only a writer's reservation blocks
+  // this reader, since readers can share the lock. A caller that already holds the lock is never blocked.
   const isNewReader = !isHeld && value?.mode !== 'write'
   if (isNewReader && isBlockedByReservation(state, operation, { spare: 1, idle: value === undefined }))
     return withoutWake(state, RESERVED)
@@ -149,7 +152,7 @@ export function readRelease(
   return { state: nextState, reply, wake: startsMinHold || shouldWake(state, nextState, nowMs) }
 }
 
-/** Extends the TTL of a reader's hold keys and of the hash. */
+/** Renews a reader's lease: extends the TTL of the reader's own expiry keys and of the lock's hash. */
 export function readRenew(
   storedState: KeyState,
   hold: { readonly owner: string; readonly ttlMs: number },
@@ -261,9 +264,9 @@ export function writeRelease(
   if (keepMs === 0)
     return { state: stateAfterWriteRelease(releasedState), reply: { outcome: 'released' }, wake: WAKE_ALL }
   if (!counts.has(writer)) return withoutWake(tombstonedState, { outcome: 'released' })
-  // Keep the lock taken for the minimum hold time by storing a placeholder owner. If the writer also holds
-  // the read lock, the placeholder is stored as a reader. It then blocks only writers, and expires
-  // independently.
+  // The lock must stay taken until its minimum hold time ends, so store a placeholder owner. If the writer
+  // still holds the read lock, store the placeholder as a second reader with its own expiry. Other readers
+  // may then enter, but writers may not.
   const minHoldState =
     counts.size === 1
       ? { ...withCount(releasedState, minHoldField, 1), expiresAtMs: nowMs + keepMs }
@@ -351,8 +354,9 @@ function readCountOf(state: KeyState, owner: string): number {
 }
 
 /**
- * Builds the `busy` reply. In read mode, it names a reader with an unexpired lease as the holder, if there is
- * one. A waiting writer watches this name change to detect that readers are still releasing the lock.
+ * Builds the `busy` reply, which names one holder. In read mode, a reader whose lease has not expired is
+ * preferred. When the named reader changes between replies, a waiting writer knows that readers are making
+ * progress.
  */
 function busyReply(state: KeyState, value: ReadWriteValue, nowMs: number): AcquireReply {
   const fields = [...value.counts.keys()]
@@ -384,7 +388,7 @@ function withReadHold(state: KeyState, operation: ReadAcquire, nowMs: number): K
   const endMs = nowMs + leaseMs
   const holds = new Map(state.holds)
   const previousCount = readCountOf(state, owner)
-  // Overwrite any leftover hold key, so that a new hold does not inherit its expiry.
+  // The owner is a new reader. Overwrite any expiry time that is left from an earlier read by this owner.
   if (previousCount === 0) holds.set(holdKey(owner, 1), endMs)
   for (const key of [holdKey(owner, 1), holdKey(owner, count)])
     holds.set(key, extendedExpiry(holds.get(key) ?? 0, endMs))

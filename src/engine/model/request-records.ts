@@ -52,8 +52,8 @@ export class RequestRecords implements Iterable<readonly [request: string, recor
     ) {
       if (previousSegment.records.size > newestSegment.records.size) break
       segments.pop()
-      // Drop expired records only when merging into the oldest segment. Dropping one from a newer segment
-      // could expose an outdated record of the same request in an older segment.
+      // Drop expired records only when merging into the oldest segment. A record in a newer segment hides any
+      // older record of the same request, and dropping it would make that older record visible again.
       newestSegment = merge([previousSegment, newestSegment], segments.length === 0 ? this.#nowMs : -Infinity)
     }
     return new RequestRecords([...segments, newestSegment], this.#nowMs)

@@ -5,7 +5,7 @@
  *
  *     none ──set──▶ reserved(id) ──set with TTL 0, expiry──▶ none
  *                     │    ▲
- *                     └────┘ set by the same id, by a longer waiter, or by a smaller request while it yields
+ *                     └────┘ set again by the same waiter, or taken over by another (see `shouldReplace`)
  *
  * A reservation is advisory: it can only turn a grant into a refusal, so mutual exclusion never depends on it.
  */
@@ -29,8 +29,9 @@ export const RESERVED: ReservedReply = { outcome: 'reserved' }
  */
 const TAKEOVER_MARGIN_MS = 300
 /**
- * After waiting this long, a waiter may refresh its reservation only once a second. The wait time stored in
- * the reservation is then less accurate, so a takeover requires `LONG_WAIT_TAKEOVER_MARGIN_MS`.
+ * A waiter that has waited this long refreshes its reservation as rarely as once a second, so the wait time
+ * in the reservation can be a second out of date. Another waiter must then exceed that time by the larger
+ * margin below to take over the reservation.
  */
 const LONG_WAIT_MS = 6_000
 const LONG_WAIT_TAKEOVER_MARGIN_MS = 1_300
@@ -71,8 +72,8 @@ export function isBlockedByReservation(
 
 /**
  * Whether a waiter may take over another waiter's reservation. Normally the waiter that has waited longer
- * wins. The exception is a waiter with a negative permit count, −n, which is letting others go first. That
- * waiter loses to any waiter that needs fewer than n permits.
+ * wins. However, a waiter that needs n permits can suspend its reservation by storing `permits: -n`. Any
+ * waiter that needs fewer than n permits may then take the reservation over.
  */
 function shouldReplace(
   { waitedMs, permits }: Pick<Reservation, 'waitedMs' | 'permits'>,

@@ -7,8 +7,8 @@
  *
  * - Each request records the amount that it added, or its outcome, so a duplicate gets the same reply and changes
  *   nothing.
- * - `end` reverses the recorded amount once and records `ended` or `gone`. Late copies of that request are then
- *   rejected.
+ * - `end` undoes an earlier request exactly once; this is how acquired permits are released. It marks that
+ *   request's record as `ended` or `gone`, so delayed copies of the request are rejected.
  * - A wake-up carries the number of free permits, as in Redisson.
  */
 import type {
@@ -92,9 +92,9 @@ export function acquire(
 }
 
 /**
- * Estimates whether the semaphore has no holders. The semaphore stores only its free permits, so this cannot
- * be known exactly. It counts as idle if the free permits reach the initial count or the number that is
- * reserved, or if the initial count is unknown.
+ * Estimates whether the semaphore has no holders. Only the number of free permits (`count`) is stored, so the
+ * answer is a guess. It is true if `count` has reached the initial count or covers the permits that a waiter
+ * has reserved. It is also true if the initial count is unknown (-1).
  */
 function isIdle({ reservation }: KeyState, count: number, initialCount: number): boolean {
   return count >= Math.min(initialCount, reservation?.permits ?? 0)

@@ -39,9 +39,9 @@ const IS_BLOCKED_BY: Readonly<Record<QueueEntryKind, (earlierKind: QueueEntryKin
 }
 
 /**
- * Whether a sequence number was issued after the counter had reached its maximum, and so says nothing about order.
- * ZooKeeper's counter stays at 2^31 − 1: later nodes repeat that number, or get a negative one if their creation
- * overlaps with another.
+ * Whether a sequence number is unusable for ordering because ZooKeeper's 32-bit counter has run out. Once the
+ * counter reaches 2^31 − 1, each new node gets that same number, or a negative number if several nodes are
+ * created concurrently.
  */
 export function isSequenceOverflowed(sequence: number): boolean {
   return sequence < 0 || sequence === 2 ** 31 - 1

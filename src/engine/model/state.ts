@@ -17,19 +17,22 @@ export interface KeyState {
   /** When the key expires; `Infinity` for a key without TTL. Meaningless without a value. */
   readonly expiresAtMs: number
   /**
-   * The tombstones: the expiry time for each owner that was released. Until that time, delayed acquires by
-   * the owner are rejected.
+   * Maps each recently released owner to the time at which its tombstone expires. Until then, a delayed
+   * acquire request from that owner is rejected.
    */
   readonly tombstones: ReadonlyMap<string, number>
   /** The highest fencing token issued. It never expires. `foreign` means that the token key holds unrelated data. */
   readonly token?: number | 'foreign'
-  /** The read holds of a read/write lock. Maps `<owner>:rwlock_timeout:<i>` to the expiry of the owner's i-th hold. */
+  /**
+   * The expiry times of a read/write lock's readers, by Redis key. A reader has one key for each time that it
+   * has entered the lock: `<owner>:rwlock_timeout:1`, `<owner>:rwlock_timeout:2`, and so on.
+   */
   readonly holds?: ReadonlyMap<string, number>
   /** The queue of a fair lock. It has no TTL. */
   readonly fair?: FairQueue
   /** The idempotency records of the requests that changed a counter, each with its own expiry. */
   readonly requests?: RequestRecords
-  /** The current round of a latch. */
+  /** Identifies the current use of a latch, which can be set again after it has opened. */
   readonly round?: LatchRound | undefined
   /** Maps the id of each acquired permit to its expiry in epoch milliseconds. */
   readonly permits?: ReadonlyMap<string, number>
@@ -46,18 +49,18 @@ export interface Reservation {
   /** How long the waiter had waited when it last wrote the reservation. */
   readonly waitedMs: number
   /**
-   * The number of permits that are reserved for the waiter. A value of 0 or less reserves nothing, which lets
-   * other callers acquire first for a while.
+   * The number of permits that are reserved for the waiter. The waiter stores 0 or a negative number to
+   * suspend its reservation and let other callers acquire first.
    */
   readonly permits: number
   readonly endMs: number
 }
 
-/** One use of a latch, from the time it is set until it opens. The stored round expires at `endMs`. */
+/** One use of a latch, from the time it is set until it opens. This record expires at `endMs`. */
 export interface LatchRound {
   /** The id of the last request that set, opened or deleted the latch; undefined if it is unknown. */
   readonly id: string | undefined
-  /** How many count-downs were undone in this round. */
+  /** How many count-downs were cancelled, and so added back to the count, since the latch was last set. */
   readonly undone: number
   readonly endMs: number
 }
@@ -99,9 +102,9 @@ export interface ReadWriteValue {
 }
 
 /**
- * Data under a lock's name that Holdfast did not write. A re-entrant lock is stored as a hash, so lock
- * operations treat an unrelated hash as a lock and look up their owner in it. On any other type of data, they
- * fail immediately.
+ * Application data that happens to be stored under a lock's name. If it is a Redis hash, it looks like a
+ * re-entrant lock that another owner holds. Any other type makes lock operations fail with a wrong-type
+ * reply.
  */
 export interface UnrelatedValue {
   readonly kind: 'foreign'
@@ -115,8 +118,8 @@ export interface UnrelatedValue {
 export interface WakeMessage {
   readonly hint: 'one' | 'all'
   /**
-   * The text of the pub/sub message, as Redis would publish it. If it is omitted, the default text for `hint`
-   * applies.
+   * The text of the pub/sub message. If it is omitted, the engine publishes its standard message for waking
+   * one waiter or all waiters.
    */
   readonly payload?: string
   readonly owner?: string

@@ -17,7 +17,8 @@ export interface ReleaseRequest<Op extends string> {
 }
 
 /**
- * The fields of an acquire request that must yield if a caller that has waited longer has reserved the lock.
+ * The part of an acquire request that prevents starvation. A long-waiting caller can reserve a lock, and the
+ * store then refuses requests from callers that have waited less.
  */
 export interface Reservable {
   /**
@@ -170,8 +171,8 @@ export type RenewResult = 'renewed' | 'gone' | 'taken'
 /** The reply to a renewal, with one result for each hold in the order of the request. */
 export interface RenewReply {
   /**
-   * The result for each hold. `deferred` means that the hold was not renewed this time, because waiting for
-   * it would have delayed the rest of the batch.
+   * The result for each hold. `deferred` means that a SQL engine skipped the hold because another transaction
+   * has locked its row. Waiting for that row would have delayed the other renewals.
    */
   readonly results: readonly (RenewResult | 'deferred')[]
   /** The TTL that the engine granted, if it differs from the requested one. */

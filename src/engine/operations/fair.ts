@@ -17,8 +17,8 @@ export interface FairAcquire {
   readonly owner: string
   readonly leaseMs: number
   /**
-   * How long the owner may take to acquire the lock once its turn is expected. After that, its queue entry
-   * expires. All attempts by one owner must send the same value.
+   * The grace period of this owner's queue entry. The entry expires this long after the time at which the
+   * owner is expected to get the lock. All attempts by one owner must send the same value.
    */
   readonly waitMs: number
   /** Whether to join the queue if the lock is not available at once. */
@@ -29,8 +29,9 @@ export interface FairAcquire {
    */
   readonly wasQueued: boolean
   /**
-   * The longest interval at which waiters poll the lock. The engine notifies a new first waiter only if the
-   * lock is free, or the lock or the waiter's entry expires within this interval.
+   * The longest interval at which waiters poll the lock. When a waiter becomes first in the queue, the engine
+   * wakes it only if its next poll could come too late: the lock is free, or the lock or the waiter's queue
+   * entry will expire within this interval.
    */
   readonly pollMs: number
 }

@@ -38,7 +38,10 @@ export type LatchCountDownReply =
   | AlreadyEndedReply
   | WrongTypeReply
 
-/** The reply to `latch.cancel`. `marked` means that nothing was undone, but late copies will be rejected. */
+/**
+ * The reply to `latch.cancel`. `marked` means that the count was not changed, but that the count-down request
+ * is now marked as cancelled and will be rejected if it arrives later.
+ */
 export type LatchCancelReply =
   { readonly outcome: 'undone' } | { readonly outcome: 'marked' } | WrongTypeReply
 

@@ -27,8 +27,8 @@ export interface ReservationSet {
    * The number of permits to reserve. An exclusive lock counts as one permit. On a read/write lock, a reader
    * reserves one permit and a writer reserves `ALL_PERMITS`.
    *
-   * A value of 0 reserves nothing, so other callers can acquire first. A value of −n does the same, and also
-   * lets a waiter that needs fewer than n permits take over the reservation.
+   * To suspend its reservation and let other callers acquire first, a waiter sends 0, or −n if it needs n
+   * permits. With −n, a waiter that needs fewer than n permits may also take over the reservation.
    */
   readonly permits: number
   /** How long the reservation lasts. 0 ends it. */

@@ -28,8 +28,8 @@ export interface SemaphoreAcquire extends IdempotentOperation<'semaphore.acquire
  */
 export interface SemaphoreEnd extends IdempotentOperation<'semaphore.end'> {
   /**
-   * The number of permits to return if the store no longer has a record of the earlier request. The caller
-   * sends 0 unless it knows that the earlier request acquired permits.
+   * The number of permits to add back to the counter if the idempotency record of the request being undone
+   * has expired. The caller sends 0 unless it knows that the request acquired permits.
    */
   readonly permits: number
 }

@@ -17,7 +17,10 @@ export interface WatchNotificationsReply {
 /** Takes a snapshot of each of the keys. */
 export interface WatchSnapshot {
   readonly op: 'watch.snapshot'
-  /** The keys to read. They must all have the same `Engine.batchKey`. */
+  /**
+   * The keys to read. `Engine.batchKey` must return the same value for all of them, so that one command can
+   * read them together.
+   */
   readonly keys: readonly string[]
   /**
    * The size limit, in bytes, up to which a value is hashed in full. For a larger value, only a sample is
@@ -67,7 +70,7 @@ export interface WatchReadCheckpoints {
   readonly name: string
 }
 
-/** The stored checkpoints of a watch, by field. */
+/** The reply to `watch.readCheckpoints`: all fields and values of the hash that stores the checkpoints. */
 export interface WatchReadCheckpointsReply {
   readonly outcome: 'read'
   readonly checkpoints: ReadonlyMap<string, string>
@@ -79,7 +82,10 @@ export interface WatchWriteCheckpoints {
   readonly name: string
   /** The minimum time for which the checkpoints are kept from now on. */
   readonly ttlMs: number
-  /** Alternating fields and values. An empty value deletes the field. */
+  /**
+   * The entries to write to the hash that stores the checkpoints, as `[field, value, field, value, …]`. An
+   * empty value deletes its field.
+   */
   readonly entries: readonly string[]
 }
 

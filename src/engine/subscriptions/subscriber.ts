@@ -50,8 +50,9 @@ const REPLY_TIMEOUT_MS = 3_000
  */
 const REPLY_GRACE_MS = 100
 /**
- * How long the result of a ping is reused. A waiter pings the server when it finds a lock released without a
- * notification. Without the cache, a client that never sends notifications would cause a ping on every poll.
+ * How long the result of a ping is cached. When a waiter's poll finds that the lock was released but no
+ * notification arrived, the waiter pings the subscriber connection. If holders never publish notifications,
+ * that would happen on every such poll.
  */
 const PING_RESULT_CACHE_MS = 1_000
 
@@ -75,8 +76,8 @@ export class Subscriber implements SubscriberAdapter {
   readonly #channels = new Map<string, ChannelSpec>()
   #connection: SubscriberConnection | undefined
   /**
-   * The current or most recent connection. It is kept so that channels can be unsubscribed during an outage.
-   * A user-supplied client would otherwise still have those channels when it reconnects.
+   * The current connection, or the previous one during an outage. Unsubscribe commands still go to it during
+   * the outage. Otherwise a user-supplied client would restore those subscriptions when it reconnects.
    */
   #lastConnection: SubscriberConnection | undefined
   #pendingOpen: Promise<SubscriberConnection> | undefined

@@ -23,7 +23,7 @@ const NOT_REENTRANT_ADVICE =
 /** Links the call for one member of a multi-lock or quorum lock to the call for the whole group. */
 export interface SubCall {
   readonly parent: Call
-  /** The owner ID for the first attempt, shared by all members of the group. */
+  /** The owner ID that all member locks use for their first attempt. */
   readonly owner: string
   /**
    * Receives the function that undoes a failed attempt, so that the group's call can decide when to run it.
@@ -57,16 +57,17 @@ export interface AcquireRequest extends NestableLock {
   /** Set if this call acquires one member of a multi-lock or quorum lock. */
   readonly subCall?: SubCall | undefined
   /**
-   * Set if this call acquires one member of a group. The group's call then checks whether the holder of the
-   * enclosing lease awaits it. A member's call cannot check this, because its async stack trace does not
-   * include the holder.
+   * Set if this call acquires one member of a multi-lock or quorum lock. Warnings about nested calls depend
+   * on whether the lock's holder awaits the call. The parent call checks that instead of this one, because
+   * only the parent's async stack trace reaches the holder.
    */
   readonly parentChecksNesting?: true
   /** The chain of leases that the calling code held in its async context when it made this call. */
   readonly callerPath: LeasePath | undefined
   /**
-   * Set if the call is `acquire()` on a read lock. It is an entry in the caller's async context that receives
-   * the granted lease. Later calls use the entry to see that the caller already holds the read lock.
+   * Set only for `acquire()` on a read lock. It is a placeholder in the caller's async context, and the lease
+   * is stored in it once granted. Later calls from that context can then see that they already hold the read
+   * lock.
    */
   readonly readStep?: PathStep | undefined
 }
@@ -88,7 +89,8 @@ export function acquire<R>(
   const pendingResult = canUseFastPath(runtime, call, request)
     ? awaitFirstAttempt(runtime, call, { strategy: EXCLUSIVE_STRATEGY, firstAttempt: attempt(runtime, call) })
     : (call.nested ? reenter : acquireAsNewOwner)(runtime, call, request)
-  // Register the call after the send, so that this bookkeeping overlaps with the round trip.
+  // Register the call only after the acquire command has been sent, so that this work overlaps with the
+  // network round trip.
   runtime.begin(call)
   runtime.callSites.capture(call)
   return pendingResult.then(
@@ -258,10 +260,10 @@ function acquireAsNewOwner(
 }
 
 /**
- * Waits for a lock although the calling code runs inside a lease of that lock. This happens with the option
- * `nesting: 'within'`, which forbids implicit re-entry.
- * @throws SelfHeldError or UpgradeError if the holder awaits this call, and the lock is not re-entrant or the
- * call would upgrade a read lock
+ * Waits for a lock from inside a callback that already holds the same lock. The call waits instead of
+ * re-entering because `nesting: 'within'` permits re-entry only through the `within` option.
+ * @throws SelfHeldError or UpgradeError if the callback awaits this call (a deadlock), and the lock is not
+ * re-entrant or the call would upgrade a read lock
  */
 async function waitForEnclosingLease(
   runtime: LockRuntime,

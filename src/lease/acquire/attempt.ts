@@ -105,8 +105,8 @@ function buildHandOffOperation(
 }
 
 /**
- * Returns whether a failed hand-off command still replaced the previous holder as the owner of the lock. The
- * previous holder needs this to know whether it has released the lock.
+ * Determines whether the store transferred the lock even though the hand-off command ended in an error. The
+ * holder that was handing off the lock needs to know whether it still has to release it.
  */
 function failedHandOffOutcome(error: unknown, delivery: Delivery): 'replaced' | 'not-replaced' | 'unknown' {
   if (error instanceof EngineError && error.shortfall !== undefined) return 'replaced'
@@ -141,7 +141,8 @@ function interpretReply(
         const { left, total, ttlMs: nextExpiryMs } = reply
         call.recordPermitCount({ free: left, total, nextExpiryMs: left > 0 ? undefined : nextExpiryMs })
       }
-      // Unless every attempt was sent once and answered, a duplicate of the command may still be in flight.
+      // A copy of the acquire command may still reach the server if the command was resent, or if an earlier
+      // attempt of this call got no reply.
       const sentOnce = delivery.atMostOnce && !call.outcomeUnknown
       const lease = createLease(runtime, call, {
         sentAtMs: delivery.firstSentAtMs,
@@ -160,9 +161,9 @@ function interpretReply(
       if (!delivery.atMostOnce) call.markUnsure()
       if ('holder' in reply) return new Busy(reply.holder === '' ? undefined : reply)
       call.recordPermitCount({ free: reply.available, total: reply.total, nextExpiryMs: reply.ttlMs })
-      // A duplicate of the command may have acquired permits without this call knowing. Release them now. The
-      // call cannot rely on its next attempt to find them, because only the first caller in the local queue
-      // retries.
+      // An earlier attempt got no reply, so it may have acquired permits. Release them now. Otherwise they
+      // could stay taken for a long time, because this call may not retry until it is first in the local
+      // queue.
       if (call.outcomeUnknown) undoAndReplaceOwner(runtime, call, ttlMs)
       return new Busy(undefined)
     case 'reserved':
@@ -174,7 +175,7 @@ function interpretReply(
       return planRetryInEngineQueue(reply, call, queueEntryTtlMs(runtime, call))
     case 'gone':
     case 'taken':
-      // The previous holder had already lost the lock, so this call now competes like any other.
+      // The hand-off failed because the local holder had already lost the lock. Retry with a normal acquire.
       return 'retry'
     case 'foreign':
       throw wrongLockTypeError(call.target, reply)
@@ -191,10 +192,11 @@ function interpretReply(
 }
 
 function mayHandOffLater({ settings, queues }: LockRuntime, call: LockCall, isHandOff: boolean): boolean {
-  // The members of a group share one owner, so that owner cannot be handed to another caller.
+  // This lock is a member of a multi-lock or quorum lock. All members must keep the same owner ID, so a
+  // single member cannot be handed off.
   if (!settings.handOff || call.parent !== undefined) return false
-  // A caller that received the lock by hand-off may pass it on only if another local caller is already
-  // waiting. Otherwise two local callers could pass the lock back and forth and starve other processes.
+  // After one hand-off, allow another only if a further caller in this process is already queued. Otherwise
+  // two local callers could pass the lock back and forth forever and starve other processes.
   return !isHandOff || (queues.find(call.target)?.size ?? 0) > 1
 }
 
@@ -271,8 +273,8 @@ export function createLease(runtime: LockRuntime, call: LockCall, grant: Grant):
     return 'retry'
   }
   hold.recordToken(grant.token)
-  // The call no longer needs to undo its attempts, because releasing the lease will remove the owner ID from
-  // the engine.
+  // From here on the lease is responsible for releasing the lock, so the call must not clean up after its
+  // attempts when it ends.
   call.clearUndoState()
   const usesWatchdog = options.leaseMs === undefined
   return makeLease(runtime, {
@@ -295,8 +297,9 @@ export function leaseMsOf(runtime: LockRuntime, call: LockCall): number {
 }
 
 /**
- * Removes, in the background, any grant or queue entry that the call's attempts left in the engine. `sure`
- * means that every attempt was answered, so no tombstone is needed to block late duplicates.
+ * Removes, in the background, any grant or queue entry that the call's attempts left in the store. Set `sure`
+ * if the store replied to every attempt. Otherwise an attempt may still be in flight, and a tombstone is
+ * written to make the store reject it.
  */
 export function undoAttempts(
   runtime: LockRuntime,
@@ -307,8 +310,8 @@ export function undoAttempts(
   const waitMs = queueEntryTtlMs(runtime, call)
   const tombstoneMs = sure ? 0 : TOMBSTONE_MS
   const type = typeOf(target)
-  // Some engines, such as ZooKeeper, queue the waiters of every lock. There, a release removes the queue
-  // entry.
+  // Some engines, such as ZooKeeper, create a queue entry for the waiters of every lock type. On those
+  // engines, the `release` operation also removes a waiter's entry.
   const leaveQueueOperation = call.queued
     ? type.release(target, owner, { keepMs: 0, tombstoneMs })
     : undefined

@@ -22,8 +22,9 @@ export async function isAwaitedByHolder({
   frame,
   isAsync,
 }: Pick<CallbackEntry, 'frame' | 'isAsync'>): Promise<AwaitStatus> {
-  // Wait two microtasks, until the callers have started to await this function. That takes one microtask, or
-  // two if an async function returns the promise without awaiting it.
+  // An async stack trace lists only the functions that are already suspended at an `await`, so give the
+  // callers time to get there. That takes one microtask, or two if an async function returns the promise
+  // without awaiting it.
   await Promise.resolve()
   await Promise.resolve()
   const trace = captureCallSites()
@@ -60,9 +61,9 @@ export async function awaitingFunctionNames(): Promise<ReadonlySet<string | null
 }
 
 /**
- * Returns a predicate that tests whether a stack frame belongs to user code. If the trace contains an async
- * frame of user code, the program uses native async functions, and the trace can be trusted to show all
- * functions that await the call.
+ * Returns a predicate that tests whether a stack frame belongs to user code. Finding such a frame among the
+ * async frames shows that the user's async functions were not transpiled, and therefore appear in async stack
+ * traces.
  */
 function createUserFrameTest([innermostFrame]: readonly NodeJS.CallSite[]): (
   site: NodeJS.CallSite,
@@ -87,13 +88,14 @@ function captureCallSites(): readonly NodeJS.CallSite[] {
   Error.captureStackTrace(traceTarget, captureCallSites)
   const { stack } = traceTarget
   for (const restore of restoreFunctions) restore()
-  // If the formatter cannot be replaced, the stack is a string.
+  // If `Error` is frozen, overriding `prepareStackTrace` had no effect, and `stack` is a string instead of an
+  // array of frames.
   return Array.isArray(stack) ? (stack as readonly NodeJS.CallSite[]) : []
 }
 
 /**
- * Sets a property of `Error`, unless it is frozen. The returned function restores the value by assignment,
- * because `delete` would deoptimize the object.
+ * Sets a property of the `Error` constructor, unless it is frozen. Returns a function that restores the old
+ * value. That function assigns the value instead of using `delete`, which would make V8 deoptimize `Error`.
  */
 function overrideErrorProperty(key: 'prepareStackTrace' | 'stackTraceLimit', value: unknown): () => void {
   const originalValue: unknown = Reflect.get(Error, key)

@@ -43,9 +43,9 @@ export function planRetryInEngineQueue(
     const maxDelayMs = Math.min(clampPollInterval(Math.max(0, ttlMs) + entryTtlMs / 3), lastAttemptInMs)
     return new Busy(blocker, { expiresInMs: ttlMs, minDelayMs: 5, maxDelayMs, strictMax: true })
   }
-  // This waiter may become first in the queue without being notified. Its entry would then expire after
-  // `entryTtlMs`, so poll three times in that period. With a finite `waitTime` this is unnecessary, because
-  // the entry outlives the call.
+  // This waiter may reach the front of the queue without being notified. It then has `entryTtlMs` to take the
+  // lock before its queue entry expires, so it polls three times per `entryTtlMs`. A call with a finite
+  // `waitTime` needs no such polls, because it times out before its entry expires.
   const entryCanExpire = typeOf(call.target).engineQueue === true && call.options.waitTimeMs === Infinity
   const maxDelayMs = Math.min(clampPollInterval(entryCanExpire ? entryTtlMs / 3 : Infinity), lastAttemptInMs)
   const needsJitter = ttlMs !== -2 && maxDelayMs < lastAttemptInMs
@@ -73,8 +73,8 @@ function timeUntilLastAttemptMs({ target, remainingMs }: LockCall): number {
 }
 
 /**
- * For each waiting call, the owner ID that was first in the engine's queue while the lock was free, and the
- * time at which the call first saw that owner there.
+ * Tracks how long the first waiter in the store's queue has left a free lock untaken, as seen by each call
+ * behind it. `head` is that waiter's owner ID, and `sinceMs` is when the call first noticed it.
  */
 const idleFirstWaiterByCall = new WeakMap<LockCall, { readonly head: string; readonly sinceMs: number }>()
 
@@ -94,7 +94,10 @@ export function skipHeadIfIdle(runtime: LockRuntime, call: LockCall, { ttlMs, he
   }
 }
 
-/** Sends the skip command without waiting. If it fails, a later attempt sends it again. */
+/**
+ * Asks the store to remove an unresponsive waiter from the front of the queue, without waiting for the reply.
+ * If the command fails, a later acquire attempt sends it again.
+ */
 function sendSkipWaiterCommand({ clock, commands }: LockRuntime, { target }: LockCall, owner: string): void {
   const sendOptions = { deadlineMs: clock.now() + commands.timeoutMs, keepAlive: false }
   commands

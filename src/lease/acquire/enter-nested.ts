@@ -82,8 +82,8 @@ async function createNestedLease(
   const { options, target } = call
   await incrementSerially(runtime, call, hold)
   if (outerLease.released) {
-    // The outer lease ended, but other leases of this owner may still be held. Undo the increment of the hold
-    // count, because no lease will use it.
+    // The outer lease was released while this call was incrementing the hold count, so this call will not get
+    // a lease. If the owner still holds the lock through other leases, decrement the count again.
     if (hold.state === 'held') void leaveHold(runtime, hold)
     return handleEndedOuterLease(call, outerLease)
   }
@@ -135,7 +135,8 @@ async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Ho
   const { target, options } = call
   if (hold.countFrozen && !needsReply(call, hold)) return
   const ttlMs = hold.ttlToRequest(options.leaseMs ?? runtime.settings.lockWatchdogTimeout)
-  // Never send a count of 1, which would recreate the key if the lock has been lost.
+  // Send a hold count of at least 2. The store treats a count of 1 as a new acquire, and would grant the lock
+  // again instead of reporting that it was lost.
   const count = hold.countFrozen ? Math.max(2, hold.count) : hold.count + 1
   const delivery = newDelivery()
   const wallOffsetMs = wallOffset(clock)
@@ -169,8 +170,8 @@ async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Ho
 }
 
 /**
- * Whether a nested call must wait for the engine's reply: true if the call has its own lease time or needs
- * the owner's first fencing token.
+ * Whether a nested call can succeed only with the engine's reply. It needs the reply to confirm its own
+ * `leaseTime`, or to get a fencing token if the owner does not have one yet.
  */
 function needsReply({ options, target }: LockCall, hold: Hold): boolean {
   return options.leaseMs !== undefined || (typeOf(target).hasTokens === true && hold.token === 0)

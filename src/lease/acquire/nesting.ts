@@ -22,8 +22,8 @@ export function findReenterableLease(runtime: LockRuntime, lock: NestableLock): 
 }
 
 /**
- * Returns the enclosing lease that the running code must wait for, because `nesting: 'within'` forbids
- * implicit re-entry.
+ * Returns the lease on this lock that the calling code already holds but may not re-enter, if there is one.
+ * With `nesting: 'within'`, a call that does not pass the `within` option has to wait for that lease to end.
  */
 export function findBlockingLease(runtime: LockRuntime, lock: NestableLock): LiveStep | undefined {
   if (lock.nesting !== 'within') return undefined

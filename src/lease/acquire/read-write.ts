@@ -18,8 +18,9 @@ import { Outage } from '../waiting/outage.js'
 import { sleep } from '../commands/sleep.js'
 
 /**
- * The retry delays after a reader has timed out while waiting for a writer in this process. The delays can be
- * short, because the next reader waits for the same writer before it sends any command.
+ * The retry delays for the local queue of readers after its first reader has timed out behind a writer in
+ * this process. Short delays do not load the store, because the next reader also waits for that writer before
+ * it sends a command.
  */
 const BLOCKED_READER_RETRY_PLAN: RetryPlan = { expiresInMs: 0, minDelayMs: 50, maxDelayMs: 5_000 }
 

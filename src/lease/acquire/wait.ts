@@ -8,7 +8,10 @@ import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { throwIfFinal } from '../waiting/outage.js'
 import { sleep } from '../commands/sleep.js'
 
-/** Defines how one kind of lock is attempted and how a grant (of type `G`) affects the local queue. */
+/**
+ * Defines how to try to acquire one kind of lock, and how to update this process's queue of waiters after a
+ * success. `G` is the result of a successful attempt, such as a lease.
+ */
 export interface AcquireStrategy<G extends object> {
   /**
    * Makes one attempt. Resolves to `retry` if the attempt should be repeated, for example because the grant
@@ -16,8 +19,8 @@ export interface AcquireStrategy<G extends object> {
    */
   attempt(runtime: LockRuntime, call: LockCall): Promise<G | Busy | 'retry'>
   /**
-   * Set if the callers in this process send their attempts one at a time. A caller that has no competitor in
-   * this process can then skip the local queue.
+   * Set for exclusive locks. Callers in this process queue up locally, and only the first one sends attempts
+   * to the store. No queue is created while there is only one caller.
    */
   readonly exclusive?: true
   /** Returns the local queue to join. @defaultValue the lock's own queue */
@@ -25,8 +28,8 @@ export interface AcquireStrategy<G extends object> {
   /** Notifies the local queue that its first caller (the head) has acquired the lock. */
   onGranted(runtime: LockRuntime, call: LockCall, queue: LockQueue): void
   /**
-   * Called when another caller in this process has acquired a shared lock, such as a read lock. The waiting
-   * call is then about to leave the queue and make its own attempt.
+   * Called just before a waiting call leaves the local queue to make its own attempt. This happens for shared
+   * locks: once one local reader has acquired the lock, all queued readers are let out to try.
    */
   onAdmitted?(call: LockCall): void
   /** Returns the grant that another local caller has handed off to this call, if any. */
@@ -93,7 +96,8 @@ export function awaitFirstAttempt<G extends object>(
   call: LockCall,
   { strategy, firstAttempt }: FirstAttempt<G>,
 ): Promise<G | Busy> {
-  // Register the caller after the send, so that this bookkeeping overlaps with the round trip.
+  // The acquire command has already been sent. Registering the caller only now lets this work overlap with
+  // the network round trip.
   runtime.queues.addSoleCaller(call)
   return firstAttempt.then(
     (result) => {
@@ -165,12 +169,12 @@ function joinAfterAttempt<G extends object>(
 ): Promise<G | Busy> {
   const context = createWaitContext(runtime, call, strategy)
   const { queue } = context
-  // Another caller may have created the queue during this call's attempt. This call is then already first in
-  // it.
+  // If a second caller arrived while this call's attempt was in flight, that caller created the queue and put
+  // this call at its front.
   if (queue.has(call)) return waitAsHead(context, outcome)
-  // If this call is first in the queue, record its attempt there. The queue then subscribes to release
-  // notifications and retries once subscribed, so a release that happened before the subscription is not
-  // missed.
+  // `join` returns true if this call is first in the queue. Record the failed attempt in the queue, which
+  // makes the queue subscribe to release notifications. The call tries again once the subscription is active,
+  // in case the lock was released in the meantime.
   if (queue.join(call)) {
     queue.beginAttempt()
     return waitAsHead(context, outcome)
@@ -186,7 +190,8 @@ async function waitBehindFirstCaller<G extends object>(context: WaitContext<G>):
     context.strategy.onAdmitted?.(call)
     return attemptThenQueue(runtime, call, context.strategy)
   }
-  // If a local holder was about to hand the lock to this call, notify it that the hand-off did not happen.
+  // This call is giving up. A holder in this process may be waiting to hand the lock to it, so notify that
+  // holder that no hand-off took place.
   call.takePreviousHolder()?.settle('not-replaced')
   queue.leave(call)
   return endWait(context)

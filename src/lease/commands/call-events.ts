@@ -30,8 +30,8 @@ export function beginWait(
 ): void {
   runtime.waitMonitor.begin()
   const rootCall = call.parent ?? call
-  // Skip the event if it was already published or the call has ended. A call can end before the reply to a
-  // shared poll arrives.
+  // Publish the event at most once, and not after the call has ended. A call may already have timed out here,
+  // because the local queue polls on behalf of its calls and the reply can arrive late.
   if (!events.wait.hasSubscribers || !rootCall.takeWaitEvent()) return
   const { displayName: lock, type } = rootCall
   const event = {
@@ -45,8 +45,8 @@ export function beginWait(
 }
 
 /**
- * Publishes the `wakeup` event before a retry. The retry is made by one call, or by a local queue for all of
- * its calls.
+ * Publishes the `wakeup` event, which reports that a waiter is about to try the lock again. The waiter is
+ * either a single call or a local queue that tries on behalf of all its calls.
  */
 export function publishWakeup(
   runtime: Pick<CallRuntime, 'commands'>,

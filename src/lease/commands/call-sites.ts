@@ -4,8 +4,9 @@ export class CallSite {
   readonly #libraryFrameCount: number
 
   /**
-   * Captures the stack. `libraryFrames` is the expected number of library frames above the user's frame. It
-   * locates the user's frame when file names do not distinguish the library from user code.
+   * Captures the stack. `libraryFrames` is the expected number of library frames above the user's frame. In a
+   * bundle, the library and the user's code share a file name, so the user's frame may have to be found by
+   * counting.
    */
   constructor(libraryFrames: number) {
     this.#libraryFrameCount = libraryFrames
@@ -73,9 +74,9 @@ export const SITE_NOT_CAPTURED = 'an unrecorded call site'
 /** An upper bound on the library frames between the user's call and `CallSites.capture`. */
 const MAX_LIBRARY_FRAMES = 10
 /**
- * The number of stack frames to skip to reach the user's code that awaits a public method. The frames are the
- * capturing function, its caller, the function that awaited the callback, a Node.js-internal frame and
- * `tryUsing`.
+ * The number of stack frames between the point of capture and the user code that awaits a public method. From
+ * the innermost, they are `captureAwaitingCallSite`, its caller, the library function that awaited the user's
+ * callback, a Node.js-internal frame, and `tryUsing`.
  */
 const FRAMES_TO_AWAITING_CALLER = 5
 const MAX_CAPTURE_BURST = 20
@@ -98,9 +99,9 @@ export class CallSites {
   #refilledAtMs = -Infinity
 
   /**
-   * Records where the user's code made a call, subject to the rate limit. A call that is made while holding
-   * the same lock is always recorded. A call for one member of a group is never recorded, because the group's
-   * call records the location.
+   * Records where in the user's code a call was made, unless the rate limit for stack captures is exceeded.
+   * The limit does not apply if the caller already holds the same lock. Calls for the members of a multi-lock
+   * or quorum lock are skipped, because their parent call records the location.
    */
   capture(call: TracedCall): void {
     if (call.parent !== undefined) return

@@ -28,8 +28,8 @@ export interface CallContext {
   /** Whether the call re-enters a lease that is already held. */
   readonly nested?: boolean | undefined
   /**
-   * The group's call, if this call acquires one member of a group. The value `background` means that no
-   * caller waits for this call.
+   * The call that acquires a whole multi-lock or quorum lock, if this call acquires one of its members. Pass
+   * `background` for a call that no user code awaits.
    */
   readonly parent?: Call | 'background' | undefined
 }
@@ -47,8 +47,9 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
   /** The monotonic time at which `waitTime` runs out. */
   readonly deadlineMs: number
   /**
-   * The group's call, if this call acquires one member of a multi-lock or quorum lock. A call that has a
-   * parent does not count as waiting or publish its own events. A background call is its own parent.
+   * The call that acquires a whole multi-lock or quorum lock, if this call acquires one of its members. A
+   * call with a parent is not counted as a waiter and publishes no events. A call that runs in the background
+   * sets this field to itself to get the same treatment.
    */
   readonly parent: Call | undefined
   /** Whether the call re-enters a held lease. `close` does not interrupt a nested call. */
@@ -58,9 +59,9 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
   /** Whether the call has ended, with or without success. */
   ended = false
   /**
-   * A lower bound for the waiting time that the next attempt reports to the engine. Reserved permits go to
-   * the caller that has waited longest. Reporting the wait of an older caller in this process therefore lets
-   * this call use the permits that were reserved for that caller.
+   * The next attempt reports at least this wait time to the engine. The engine grants reserved permits only
+   * to a caller that has waited as long as the waiter that reserved them. The local queue sets this field to
+   * let a newer call use permits that an older call in this process has reserved.
    */
   inheritedWaitMs = 0
   readonly #clock: Clock
@@ -71,11 +72,14 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
   #selfWaitChecked = false
   #waitEventPublished = false
   /**
-   * How many replicas had to acknowledge a write and how many did, for the last attempt that failed to
-   * replicate. Cleared by the next reply.
+   * Set if an attempt failed because too few replicas acknowledged it. It holds the required and the actual
+   * number of acknowledgements, and is cleared when the engine replies to a later attempt.
    */
   #replicaShortfall: ReplicaShortfall | undefined = undefined
-  /** The latest error with a `cause` since the engine last answered. */
+  /**
+   * The most recent engine error that wraps an underlying error, such as a socket error. It is cleared when
+   * the engine replies to an attempt.
+   */
   #lastFailure: EngineError | undefined = undefined
   #endListeners: (() => void)[] | undefined = undefined
 
@@ -111,7 +115,8 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
   abstract get outcomeUnknown(): boolean
 
   /**
-   * Sets the minimum waiting time that the next attempt reports to the engine. Pass 0 to remove the minimum.
+   * Makes the next attempt report that the call has waited at least `ms`, so that it can use permits reserved
+   * by an older call. Pass 0 to report the real wait time again.
    */
   inheritWait(ms: number): void {
     this.inheritedWaitMs = ms
@@ -166,8 +171,9 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
   }
 
   /**
-   * Whether the call cannot succeed because the store client that it needs has been closed. `closed` says
-   * whether the client of the call's own `Holdfast` instance is closed.
+   * Whether the call must fail because its database client has been closed. The argument is true if the
+   * client of this call's `Holdfast` instance is closed. A call for a multi-lock or quorum lock checks the
+   * clients of its member locks instead.
    */
   isBlockedByClosedClient(closed: boolean): boolean {
     return closed

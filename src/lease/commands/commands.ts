@@ -40,8 +40,8 @@ export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
   readonly clock: Clock
   readonly timeoutMs: number
   /**
-   * Tracks the deadlines of commands in flight with one shared timer. The deadlines must be added in order,
-   * so a command with an earlier deadline uses a timer of its own.
+   * Times out the commands in flight with one shared timer. It accepts deadlines only in ascending order. A
+   * command whose deadline is earlier than the last one added gets a separate timer.
    */
   readonly deadlines: Deadlines
   readonly #silenceTracker = new SilenceTracker()
@@ -136,7 +136,7 @@ export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
     })
   }
 
-  /** Whether the store has ever answered, either a command or `Holdfast.connect`. */
+  /** Whether the store has ever been reached: it replied to a command, or `Holdfast.connect` succeeded. */
   get reached(): boolean {
     return this.#hasEverAnswered
   }
@@ -277,7 +277,10 @@ class SilenceTracker {
     this.#timeoutCount = 0
   }
 
-  /** Records a command that timed out. After several in a row, returns how long the silence has lasted. */
+  /**
+   * Records a command that timed out. Once `TIMEOUTS_BEFORE_RECONNECT` consecutive commands have timed out,
+   * returns the time since the first of them was sent. Until then, returns undefined.
+   */
   recordTimeout(sentAtMs: number, nowMs: number): number | undefined {
     if (this.#timeoutCount === 0) this.#silentSinceMs = sentAtMs
     if (this.#timeoutCount === 0 || sentAtMs >= this.#lastTimeoutAtMs) {
