@@ -44,9 +44,9 @@ export abstract class GroupLock<L extends Lease, H extends GroupLease & L>
   }
 
   /**
-   * Validates a call's options and fills in the defaults. Subclasses call this method from `acquireLease`. A
-   * wrapper around `acquireLease` would add a stack frame, and the code that records the caller's source
-   * location relies on the number of frames.
+   * Validates a call's options and fills in the defaults. Each subclass must call this method in its
+   * `acquireLease`. The base class cannot wrap `acquireLease` to do so, because the extra stack frame would
+   * make Holdfast record the wrong source location for the caller.
    */
   protected resolveOptions(options: AcquireOptions | undefined, isTryCall: boolean): ResolvedAcquireOptions {
     return resolveAcquireOptions(options, this.runtime.settings, isTryCall)

@@ -49,7 +49,7 @@ export function toHolder(
   presence: PresenceRecord | undefined,
 ): Holder {
   const publishedHold = presence?.holding.find((entry) => entry.owner === owner)
-  // Ignore an unknown type: a process with a later version may have written it.
+  // The lock type may be unknown here if a newer version of Holdfast wrote it. `lockType` is then undefined.
   const lockType = Object.values(LOCK_TYPES).find(({ eventType }) => eventType === publishedHold?.type)
   return {
     owner,

@@ -57,8 +57,8 @@ export function checkLazyResult(
       : singleLineSource)
   if (lazyResults === 'error') throw new TypeError(message)
   const callSite = String(site ?? captureAwaitingCallSite())
-  // Under load, Holdfast does not record every call site. If the site is unknown, warn only once for this
-  // source text. A later call with a recorded site produces a warning that includes the location.
+  // Warn once per callback and call site. Under load the call site may not have been recorded; the callback's
+  // source code alone then identifies duplicates.
   if (reportedCallbacks.has(callSite === SITE_NOT_CAPTURED ? sourceCode : `${callSite} ${sourceCode}`)) return
   reportedCallbacks.add(sourceCode).add(`${callSite} ${sourceCode}`)
   warn('HOLDFAST_LAZY_RESULT', `${message}, at ${callSite}`, displayName)

@@ -145,9 +145,9 @@ export class LeaderElection extends SingleLock<Term> implements Leader {
       try {
         return this.leaseOrThrow(await this.acquireLease(options, false), options.waitTime)
       } catch (error) {
-        // Retry indefinitely if this process has been the leader before. Otherwise retry only if the store
-        // has answered at least once and `waitTime` is unlimited, because a finite `waitTime` has elapsed by
-        // now.
+        // A former leader always retries after an outage. A first campaign retries only if `waitTime` is
+        // unlimited and the store has replied at least once. With a finite `waitTime`, `acquireLease` has
+        // already used up that time.
         const shouldRetry = hasBeenLeader || (commands.reached && options.waitTime === Infinity)
         if (!shouldRetry || !isTransient(error)) throw error
       }
@@ -168,8 +168,9 @@ function asTerm(lease: HeldLease): Term {
 }
 
 /**
- * Whether the leader lost its term. This function may release the term, because some losses show only in the
- * result of the release. It returns false if `close()` ended the term, so that `run` does not campaign again.
+ * Whether the leader lost its leadership involuntarily, in which case `run` campaigns again. A term that
+ * `close()` ended does not count as lost. If no loss is known yet, this function releases the term, because
+ * the store's reply to the release shows whether the lease had expired or been taken over.
  */
 async function isLost(term: HeldLease): Promise<boolean> {
   const { lossReason } = term

@@ -88,8 +88,9 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
         members.some(({ runtime, target }) => findMemberLease(lease, runtime, target) !== undefined)
           ? lease
           : undefined,
-      // Acquire the red lock under its own owner id, not the multi-lock's. The multi-lock may also contain a
-      // plain lock with the same name on one of the red lock's servers.
+      // Give the red lock its own owner ID instead of the multi-lock's. The multi-lock may also contain a
+      // plain lock with the same name on one of the red lock's servers, and the two must not count as the
+      // same holder.
       acquire: (options, { parent }): Promise<GroupLease | Busy> =>
         acquireQuorum(this.runtime, config, { options, parent }),
     }
@@ -111,7 +112,7 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
     const majorityHolders = holders.filter(
       (holder) => holder !== undefined && countServersHeldBy(holder) >= this.#config.quorum,
     )
-    // A process publishes its identity on only one of the servers, so prefer the reply that includes it.
+    // The details of the holder's process are stored on only one server, so prefer the reply that has them.
     return majorityHolders.find((holder) => holder?.process !== undefined) ?? majorityHolders[0]
   }
 

@@ -22,7 +22,7 @@ export interface RunnableLease {
   readonly confirmed?: boolean
   /** The fixed lease time, if there is one. */
   readonly fixedLeaseMs: number | undefined
-  /** Runs a callback in the lease's async scope. */
+  /** Runs a callback in an async context that records this lease, so that nested calls can find the lease. */
   runCallback<T>(callback: () => T | PromiseLike<T>, traits: CallbackTraits): Promise<T>
   release(): Promise<string>
 }
@@ -76,7 +76,9 @@ export async function runWithLease<T, L>(
 interface UsingArguments<C> {
   readonly options: AcquireOptions | undefined
   readonly callback: C
-  /** Whether to drop `minHold` if the callback throws. */
+  /**
+   * Whether to release the lock at once if the callback throws, instead of keeping it for the `minHold` time.
+   */
   readonly waiveMinHoldOnError: boolean
 }
 
@@ -92,7 +94,8 @@ export function parseUsingArguments<C extends (...args: never[]) => unknown>(
       ? [undefined, optionsOrCallback]
       : [optionsOrCallback, callbackAfterOptions]
   if (typeof callback !== 'function') {
-    // Name the right argument in the error: after an options object, the callback is the second argument.
+    // Choose the argument to quote in the error. If the first argument is an options object, the second
+    // should have been the callback.
     const invalidValue: unknown =
       typeof optionsOrCallback === 'object' ? callbackAfterOptions : optionsOrCallback
     throw new TypeError(`The callback must be a function, but is ${describeValue(invalidValue)}`)

@@ -69,8 +69,9 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
       target,
       reentrant,
       quorumKey: undefined,
-      // A multi-lock can acquire its plain locks in one batch. The exception is a non-reentrant lock that the
-      // caller already holds: acquiring it may throw, so it is acquired separately.
+      // Whether a multi-lock may acquire this lock in one batch with its other members. Only plain locks
+      // qualify. A non-reentrant lock that the caller already holds is excluded, because acquiring it may
+      // throw.
       get batchable() {
         return target.type === 'lock' && (reentrant || runtime.scope.find(target) === undefined)
       },
@@ -152,8 +153,8 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
   /** Builds the request for `acquire` and `tryAcquire`, whose caller releases the lease manually. */
   #buildManualRequest(options: AcquireOptions | undefined, isTryCall: boolean): AcquireRequest {
     const request = this.#buildRequest(options, isTryCall)
-    // Track a read lock in the async scope. Nested calls can then acquire the read lock too, without queuing
-    // behind waiting writers.
+    // Record a read lock in the caller's async context. If the same caller requests the read lock again, it
+    // then skips the waiting writers, which would otherwise deadlock with it.
     return typeOf(this.#target).isReadLock === true
       ? { ...request, readStep: this.#runtime.scope.trackRead(this.#target) }
       : request

@@ -264,7 +264,10 @@ export interface ResolvedHoldfastOptions {
   readonly lazyResults: 'warn' | 'error'
   /** The milliseconds that a call may wait before a warning is emitted. 0 disables the warning. */
   readonly longWait: number
-  /** Undefined if the process publishes no identity. */
+  /**
+   * The details that this process stores about itself, so that other processes can see who holds a lock.
+   * Undefined if it stores none.
+   */
   readonly identity: ProcessIdentity | undefined
   readonly waitTime: number | undefined
   readonly leaseTime: number | undefined

@@ -7,8 +7,9 @@ interface Holder<T> {
 }
 
 /**
- * Tracks the current lock holders, and stores a value for each from its first grant until its last release.
- * It ignores locks that were acquired before observing began, and the members of a multi-lock or red lock.
+ * Tracks the current lock holders, and stores a value of type `T` for each until it has fully released the
+ * lock. Locks that were acquired before `observeLocks` was called are ignored, as are the individual members
+ * of a multi-lock or red lock.
  */
 export class Holders<T> {
   readonly #holders = new Map<string, Holder<T>>()
@@ -29,15 +30,16 @@ export class Holders<T> {
     const holder = this.#holders.get(key)
     if (holder === undefined) return undefined
     holder.leases -= 1
-    // For a multi-lock or red lock, count the leases to decide whether the lock is still held. The release
-    // outcome cannot be used, because it describes the member locks, and the same owner may still hold those
-    // through other leases.
+    // A multi-lock or red lock is fully released when its lease count reaches 0. `event.outcome` does not
+    // show that: it may be `still-held` merely because the same owner also holds one of the member locks
+    // directly.
     const isGroupLock = event.type === 'multiLock' || event.type === 'redLock'
     if (isGroupLock || event.outcome === 'unknown')
       return holder.leases > 0 ? undefined : this.#removeHolder(key)
     if (event.outcome !== 'still-held') return this.#removeHolder(key)
-    // The lock is still held, so keep the count at 1 or more. The count can be too low, because a member of a
-    // multi-lock or red lock publishes a release event but no grant event.
+    // The store reports that the lock is still held, so keep the lease count at 1 or more. The count can be
+    // too low if the lock was also acquired through a multi-lock or red lock. Such an acquisition publishes
+    // no grant event for this lock, but does publish a release event.
     holder.leases = Math.max(holder.leases, 1)
     return undefined
   }
@@ -80,7 +82,8 @@ const NORMAL_RELEASE: HoldEnd = { outcome: 'released' }
 const HOLD_END_BY_RELEASE_OUTCOME: Readonly<Record<ReleaseEvent['outcome'], HoldEnd>> = {
   released: NORMAL_RELEASE,
   'still-held': NORMAL_RELEASE,
-  // Permits of a plain semaphore have no lease, so they cannot be lost.
+  // `gone` means that a plain semaphore no longer exists. Its permits have no lease, so this does not count
+  // as a lost lease.
   gone: NORMAL_RELEASE,
   expired: { outcome: 'lost', reason: 'expired' },
   stolen: { outcome: 'lost', reason: 'stolen' },

@@ -120,8 +120,9 @@ export class LockMetrics implements EventObserver {
       entries.map(([channel, listener]) => [
         channel,
         (event: object) => {
-          // Create the instruments before queuing the event. Creating them also registers the callback that
-          // flushes the queue when metrics are collected.
+          // Create the instruments now, not in the queued task. Creating them registers the callback that
+          // flushes the queue when metrics are collected, and without that callback the task might not run in
+          // time.
           this.#createdInstruments ??= this.#createInstruments()
           this.#eventQueue.add(() => {
             listener(event)

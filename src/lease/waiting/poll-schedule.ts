@@ -1,7 +1,10 @@
 import type { WakeupEvent } from '../../diagnostics.js'
 import type { BackoffDelays } from '../targets/backoff.js'
 
-/** The default maximum time between polls, so that a lost message costs seconds and not a whole lease. */
+/**
+ * The default maximum time between polls. If a release notification is lost, a waiter is delayed by at most
+ * this time, instead of until the holder's lease would have expired.
+ */
 export const DEFAULT_MAX_POLL_MS = 5_000
 /**
  * Without a subscription, the poll interval starts at this value and grows by half each time, up to the
@@ -17,11 +20,11 @@ const MIN_EXPIRY_DELAY_MS = 5
 
 /** The timing limits for a waiter's next attempt, which apply if no release notification wakes it earlier. */
 export interface RetryPlan {
-  /** The time until the next expected expiry; -1 if none is known. */
+  /** The time until the lease or queue entry that blocks the waiter expires; -1 if no expiry is known. */
   readonly expiresInMs: number
   /**
-   * The minimum delay before polling to see whether the expiry has happened. The delay grows each time such a
-   * poll comes too early.
+   * The minimum delay before a poll that checks whether the holder's lease has expired. The delay grows each
+   * time such a poll finds that the lease has not quite expired.
    */
   readonly minDelayMs: number
   /** The maximum delay between polls, unless the caller sets `pollInterval`. */
@@ -36,7 +39,7 @@ export interface RetryPlan {
 export interface PollOptions {
   /** The `pollInterval` option. */
   readonly pollMs: number | undefined
-  /** The waiter's backoff, for lock types that publish no releases. */
+  /** The delays between polls, for lock types that publish no release notifications, such as spin locks. */
   readonly backoff?: BackoffDelays | undefined
 }
 
@@ -61,9 +64,10 @@ const DEFAULT_DELAY_LIMITS: Omit<RetryPlan, 'expiresInMs'> = {
 }
 
 /**
- * Decides when a queue polls the engine without a message: when the holder's TTL runs out, occasionally while
- * subscribed, and often while not. The schedule stays fixed until the next reply. Otherwise callers that join
- * and leave could postpone the poll forever.
+ * Decides when a wait queue polls the store if no release notification arrives. The queue always polls when
+ * the holder's TTL runs out. It also polls at intervals: rarely while subscribed to notifications, and often
+ * otherwise. The delay is recomputed only after a reply, so that callers joining and leaving the queue cannot
+ * postpone the poll forever.
  */
 export class PollSchedule {
   readonly #isSubscribed: () => boolean
@@ -81,8 +85,8 @@ export class PollSchedule {
   }
 
   /**
-   * Records a reply. `expiresInMs` is the time until the next expiry: -1 or `Infinity` if there is none, or
-   * undefined if it was not reported, which keeps the previous value.
+   * Records the store's reply to an attempt. `expiresInMs` is the time until the next lease expires, or -1 or
+   * `Infinity` if no lease will expire. If it is undefined, the previously recorded expiry time is kept.
    */
   recordReply(
     nowMs: number,
@@ -95,7 +99,7 @@ export class PollSchedule {
     if (expiresInMs > this.#minExpiryDelayMs) this.#minExpiryDelayMs = limits.minDelayMs
     else if (this.#lastPollCause === 'expiry') {
       this.#minExpiryDelayMs = Math.min(this.#minExpiryDelayMs * 2, DEFAULT_MAX_POLL_MS)
-      // Clear the cause. Otherwise several replies after a single poll would each double the minimum delay.
+      // Double the delay only once per poll, even if several replies follow that poll.
       this.#lastPollCause = undefined
     }
     this.#minExpiryDelayMs = Math.max(limits.minDelayMs, this.#minExpiryDelayMs)
@@ -117,7 +121,7 @@ export class PollSchedule {
     this.#nextPollDelay = undefined
   }
 
-  /** Returns the next poll, which happens unless something wakes the queue first. */
+  /** Returns the time and cause of the next poll. A notification may wake the queue before then. */
   next(nowMs: number, options: PollOptions): ScheduledPoll {
     const { startMs, intervalMs, maxDelayMs } = (this.#nextPollDelay ??= this.#planDelay(
       nowMs,

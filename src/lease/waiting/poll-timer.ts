@@ -12,21 +12,21 @@ import type { Outage } from './outage.js'
  */
 export type PollCause = WakeupEvent['cause'] | 'local'
 
-/** The clock, sleeping calls and callbacks that a {@link PollTimer} needs. */
+/** The dependencies of a {@link PollTimer}. */
 export interface PollTimerDependencies {
   readonly clock: Clock
-  /** Whether messages are being delivered. */
+  /** Whether the queue currently receives pub/sub notifications from the store. */
   readonly isSubscribed: () => boolean
-  /** The sleeping calls. The shortest `pollInterval` among them applies. */
+  /** The calls that are waiting in the queue. The timer uses the shortest `pollInterval` among them. */
   readonly sleepers: Iterable<Call<ResolvedWaitOptions>>
   /** Called when the timer fires. */
   readonly onTimer: () => void
 }
 
 /**
- * Runs a {@link PollSchedule} for a queue whose callers all sleep, as with semaphores and latches. It tracks
- * whether a poll is due and why, and keeps one timer for the next poll. A lock queue needs no such timer,
- * because its head sleeps until the scheduled time.
+ * The timer that makes the wait queue of a semaphore or latch poll the store according to a
+ * {@link PollSchedule}. It also tracks whether a poll is due and why. Lock queues do not use this class,
+ * because their first caller sets its own timer.
  */
 export class PollTimer {
   readonly #dependencies: PollTimerDependencies
@@ -78,7 +78,7 @@ export class PollTimer {
     this.#schedule.recordReply(this.#dependencies.clock.now(), expiresInMs)
   }
 
-  /** Schedules a retry of a failed poll. Polls that fail together share one backoff delay. */
+  /** Schedules a retry of a failed poll. A further failure during the backoff does not extend the delay. */
   backOff(outage: Pick<Outage, 'nextBackoffMs'>): void {
     const nowMs = this.#dependencies.clock.now()
     this.request()

@@ -18,9 +18,9 @@ const MAX_READER_BLOCK_DELAY_MS = 5_000
  */
 const WRITER_GRACE_MS = 50
 /**
- * The timeout for the active readers to make progress while new readers are blocked for a waiting writer. If
- * no active reader releases the lock within this time, new readers are admitted again. The writer then relies
- * on its reservation in the store.
+ * While new readers are blocked for a waiting writer, some active reader must release the lock within this
+ * time. Otherwise this process stops blocking new readers, and only the writer's reservation in the store
+ * protects the writer from starving.
  */
 const READER_STALL_TIMEOUT_MS = 1_000
 
@@ -29,21 +29,24 @@ export interface ReadWriteOrderConfig {
   readonly clock: Clock
   /** The longest continuous time for which new readers are blocked in favour of a waiting writer. */
   readonly maxHoldBackMs: number
-  /** The maximum time that a writer waits for the reply to a reader's attempt. */
+  /**
+   * After a write, the next writer lets a waiting reader try to acquire the lock first. This is the maximum
+   * time for which the writer waits for that reader's attempt.
+   */
   readonly attemptTimeoutMs: number
-  /** Makes the waiting local readers or writers try again. */
+  /** Makes this process's waiting readers or writers try to acquire the lock again. */
   wakeWaiters(side: 'read' | 'write'): void
   /** Called when no caller of this process holds the lock or waits for it. */
   onIdle(): void
 }
 
 /**
- * Orders one process's readers and writers of a read/write lock, so that neither side starves. A writer that
- * has waited for a while holds back new readers until the active readers have released and it has had a
- * chance. After a write, waiting readers go before the next writer. Holding back also ends if no active
- * reader releases, because the active readers may be waiting for one that is held back.
- *
- *     open ──a writer has waited 50 ms──▶ holding back ──no writer waits, or a timeout──▶ open
+ * Orders one process's readers and writers of a read/write lock, so that neither side starves.
+ * - Once a writer has waited for 50 ms, new readers are blocked. They stay blocked until the active readers
+ *   have released and the writer has had time to acquire the lock.
+ * - New readers are also unblocked if no active reader releases in time, because an active reader may be
+ *   waiting for a blocked one.
+ * - After a write, waiting readers go before the next writer.
  */
 export class ReadWriteOrder {
   readonly #config: ReadWriteOrderConfig
@@ -103,9 +106,9 @@ export class ReadWriteOrder {
   }
 
   /**
-   * Records that a reader found the lock busy, which lets waiting writers go next. `completedWritesAtStart`
-   * is the value of `completedWrites` when the reader's attempt began. If a local writer has released the
-   * lock since then, the result is outdated and the readers keep their priority.
+   * Records that a reader tried to acquire the lock and found it busy. Writers then stop yielding to readers.
+   * The refusal is ignored if a local writer released the lock during the reader's attempt. To detect that,
+   * pass the value that `completedWrites` had when the attempt began.
    */
   recordReaderRefusal(completedWritesAtStart: number): void {
     if (completedWritesAtStart >= this.#completedWriteCount) this.#endReadersTurn()
@@ -143,7 +146,8 @@ export class ReadWriteOrder {
   }
 
   /**
-   * Makes a writer wait after a local write has ended, until a waiting reader has made an attempt. Returns
+   * Gives readers priority after a writer in this process has released the lock. Returns a promise that the
+   * next writer must await, which resolves once a waiting reader has tried to acquire the lock. Returns
    * undefined if the writer need not wait.
    */
   yieldToReaders(call: LockCall): Promise<void> | undefined {
@@ -176,7 +180,7 @@ export class ReadWriteOrder {
     this.#notifyIfIdle()
   }
 
-  /** How long to wait for the next active reader to leave. */
+  /** Returns how much longer new readers stay blocked if no active reader releases the lock. */
   #stallTimeoutMs(): number {
     const remainingMs = Math.max(0, this.#readerBlockDeadlineMs - this.#now())
     return Math.min(READER_STALL_TIMEOUT_MS, remainingMs)

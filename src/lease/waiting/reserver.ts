@@ -10,37 +10,37 @@ import type { Call } from '../commands/call.js'
  */
 export const STARVATION_THRESHOLD_MS = 1_000
 /**
- * A caller that is refused because of a reservation retries after this time, since a reservation expires
- * without a message.
+ * The retry delay of a caller that was refused because another waiter has reserved the lock or permits. The
+ * caller must poll, because no notification is published when a reservation expires.
  */
 export const RESERVED_RETRY_MS = 500
 /** The TTL of a reservation, which limits how long it blocks others after its waiter has crashed. */
 const RESERVATION_TTL_MS = 2_000
 const REFRESH_INTERVAL_MS = 250
 /**
- * How often a starving caller retries its reservation while the store keeps the reservation of another caller
- * that has waited longer.
+ * How often a waiter repeats its request for a reservation while the store refuses it. The store refuses the
+ * request if the current reservation belongs to a caller that has waited longer.
  */
 const RESERVATION_RETRY_INTERVAL_MS = 500
 /**
- * After a caller has held or competed for a reservation this long, it sends its reservation command less
- * often, because the current holder is probably a long-running job.
+ * A waiter resends its reservation request periodically. After this time it resends the request less often,
+ * because the lock or permits are probably held by a long-running job.
  */
 const SLOW_REFRESH_AFTER_MS = 5_000
 const SLOW_REFRESH_INTERVAL_MS = 1_000
 /**
- * The shortest retry delay of a caller that has the reservation. It is short because a released lock stays
- * idle until that caller retries.
+ * The minimum delay between the acquire attempts of a waiter that has reserved the lock. The delay is short
+ * because no other caller can take the released lock, which stays unused until this waiter retries.
  */
 const MIN_RETRY_MS = 20
 /**
- * The initial stall timeout. If no holder releases within this time, a reservation is suspended so that it
- * stops blocking other callers.
+ * How long a reservation may initially block other callers while no holder releases. After this time, the
+ * reservation is suspended. See {@link StallDetector}.
  */
 const INITIAL_STALL_TIMEOUT_MS = 1_000
 /**
- * The upper limit of the stall timeout, after which a reservation is suspended. This limit applies until some
- * holder has been seen to release.
+ * The longest time for which a reservation may block other callers if no holder has been seen to release. See
+ * {@link StallDetector}.
  */
 const MAX_STALL_WITHOUT_RELEASE_MS = 5_000
 
@@ -77,18 +77,18 @@ export interface ReserverConfig {
   readonly head: () => ReservingWaiter | undefined
   /** Returns whether the queue currently receives release notifications. */
   readonly subscribed: () => boolean
-  /** Makes the first caller try again. */
+  /** Makes the queue's first caller send another acquire attempt. */
   readonly retry: () => void
 }
 
 /**
- * Maintains the [reservation](../../engine/model/reservation.ts) that keeps the first caller of a local queue
- * from starving. No reservation is requested for a caller that was never overtaken, unless it is a writer
- * behind readers or has to poll for permits.
+ * Keeps the first caller of this process's wait queue from starving, by
+ * [reserving](../../engine/model/reservation.ts) the lock or permits for that caller in the store.
  *
- *     idle ──overtaken, and has waited 1 s──▶ challenging ◀──a longer waiter has it──▶ reserved
- *       ▲                                          │                                      │
- *       └───────────────granted, gave up, or an attempt failed────────────────────────────┘
+ * A reservation is requested once the caller has waited for 1 s and has been overtaken, which means that
+ * another caller acquired ahead of it. A writer that readers block, and a caller that has to poll for
+ * permits, always count as overtaken. If several processes request a reservation, the longest waiter gets it.
+ * The reservation is cancelled when the caller acquires, gives up or gets an error.
  */
 export class Reserver {
   readonly #config: ReserverConfig
@@ -114,17 +114,17 @@ export class Reserver {
     return this.#reservedAtMs !== undefined && (this.#lastCommand?.operation.permits ?? 0) > 0
   }
 
-  /** Records that another caller was served while the queue waited. */
+  /** Records that another caller acquired the lock or permits ahead of the callers in this queue. */
   recordOvertaken(): void {
     this.#overtakenAtMs = this.#config.runtime.clock.now()
-    // If this queue has no reservation yet, request one at once. The caller that just acquired the lock may
-    // have cancelled its own reservation.
+    // The caller that just acquired may have had the reservation and no longer needs it. If this queue has no
+    // reservation, request one now instead of at the next interval.
     this.#updateReservation(this.#reservedAtMs === undefined)
   }
 
   /**
-   * Records whether the first caller is a writer that is blocked by readers. Such a writer is always treated
-   * as overtaken, because it cannot detect whether new readers keep arriving.
+   * Records whether the queue's first caller is a writer that is blocked by readers. Such a writer cannot see
+   * whether new readers keep acquiring ahead of it, so it is assumed to be starving and may reserve the lock.
    */
   setBehindReaders(behindReaders: boolean): void {
     if (behindReaders === this.#isBlockedByReaders) return
@@ -132,7 +132,7 @@ export class Reserver {
     this.#updateReservation(false)
   }
 
-  /** Records that a holder has released. For a semaphore, `free` is the number of free permits. */
+  /** Records that a holder has released. For a semaphore, `freePermits` is the number of permits now free. */
   recordProgress(freePermits?: number): void {
     this.#stallDetector?.recordProgress(this.#config.runtime.clock.now(), freePermits)
   }
@@ -178,10 +178,12 @@ export class Reserver {
 
   /**
    * Returns the `permits` value for the reservation command. Normally this is the number of permits that the
-   * caller needs. Special values apply while the reservation is suspended to let other callers through:
-   * - 1, for a writer: readers may enter, but later writers may not.
-   * - 0, for a semaphore: no permits are reserved.
-   * - A negative number, for a semaphore: as for 0, but a smaller request may replace the reservation.
+   * caller needs. If the holders stop releasing, the reservation is suspended to let other callers acquire,
+   * and the value is one of these:
+   * - 1, for a writer: readers may acquire, but writers that arrived later may not.
+   * - 0, for a semaphore: the caller keeps its priority, but no permits are set aside for it.
+   * - A negative number, for a semaphore: like 0, but a caller that needs fewer permits may take over the
+   *   reservation.
    */
   #permitsToReserve({ permits }: ReservingWaiter, nowMs: number): number {
     const hasReservation = this.#reservedAtMs !== undefined
@@ -194,7 +196,7 @@ export class Reserver {
     )
     this.#stallDetector.excludeDisplacedTime(nowMs, hasReservation)
     if (!this.#stallDetector.isSuspended(nowMs, this.#overtakenAtMs)) return permits
-    // A reservation of one permit lets readers in again, but still keeps later writers out.
+    // For a read/write lock, the store interprets `permits: 1` as "admit readers, but block later writers".
     if (isWriter) return 1
     return this.#stallDetector.allowsSmallerReservations(nowMs) ? -permits : 0
   }
@@ -207,9 +209,9 @@ export class Reserver {
     const command = this.#lastCommand
     const reservedAtMs = this.#reservedAtMs
     const intervalMs = this.#resendIntervalMs(nowMs)
-    // Resend the reservation at once if its values have changed. In particular, the store may still have the
-    // longer waiting time of a caller that has left the queue, which would block the caller that is now
-    // first.
+    // Resend the reservation at once if the permit count has changed or the waiting time has dropped. The
+    // waiting time drops when the queue's first caller leaves. The store would otherwise keep that caller's
+    // reservation, which would block the next caller.
     const isOutdated =
       command === undefined ||
       request.waitedMs < command.operation.waitedMs ||
@@ -244,8 +246,9 @@ export class Reserver {
       command.answered = true
       if (this.#lastCommand !== command || hasReservation === (this.#reservedAtMs !== undefined)) return
       this.#reservedAtMs = hasReservation ? runtime.clock.now() : undefined
-      // Update the reservation without resetting the stall timeout. Waiters with high latency can keep
-      // replacing each other's reservation. If each replacement reset the timeout, it would never expire.
+      // This queue has just gained or lost the reservation. Keep the existing `#stallDetector`: waiters on
+      // slow connections can take the reservation from each other repeatedly, and a detector that restarted
+      // each time would never time out.
       this.#updateReservation(false)
     }
     const deadlineMs = nowMs + runtime.commands.timeoutMs
@@ -253,7 +256,8 @@ export class Reserver {
       ({ outcome }) => {
         recordReservationReply(outcome === 'ours')
       },
-      // Treat a failure as not having the reservation. The caller's own acquire attempts report any outage.
+      // If the command fails, assume that this queue has no reservation. The error can be ignored, because
+      // the caller's acquire attempts report an outage themselves.
       () => {
         recordReservationReply(false)
       },
@@ -271,8 +275,8 @@ export class Reserver {
   }
 
   /**
-   * Sets the timer to fire in `ms`, unless it is already set to fire sooner. This avoids creating a timer for
-   * every caller of a busy queue.
+   * Sets the timer to fire in `delayMs`, unless it is already set to fire sooner. This avoids creating a
+   * timer for every caller of a busy queue.
    */
   #startTimer(nowMs: number, delayMs: number): void {
     if (this.#timerAtMs <= nowMs + delayMs) return
@@ -292,19 +296,21 @@ export class Reserver {
     this.#updateReservation(false)
     if (this.#reservedAtMs === undefined) return
     const { head, subscribed, retry } = this.#config
-    // Make the first caller retry if the queue receives no notifications. A writer, or a caller that needs
-    // several permits, always retries, because only the reply shows whether the current holders are
+    // Without release notifications, the first caller has to poll. A writer or a caller that needs several
+    // permits polls in any case, because `StallDetector` uses the replies to see whether holders are
     // releasing.
     if (!subscribed() || head()?.permits !== 1) retry()
   }
 }
 
 /**
- * Decides when to suspend the reservation of a writer or a large request. The remaining holders may be
- * waiting for a caller that the reservation blocks, or may just be slow. If no holder releases within a
- * timeout, the reservation is suspended for the same time, and the timeout then doubles.
+ * Prevents a reservation from causing a deadlock. A writer, or a caller that needs several permits, uses a
+ * reservation to block new callers until the current holders have released. But a holder may itself be
+ * waiting for one of the blocked callers.
  *
- *     holding back ──no holder has released──▶ suspended ──time is up, and overtaken again──▶ holding back
+ * If no holder releases within the stall timeout, the reservation is therefore suspended for the same length
+ * of time. It resumes after that, once another caller has overtaken the waiter again. The timeout then
+ * doubles, in case the holders are merely slow.
  */
 class StallDetector {
   readonly #maxStallTimeoutMs: number
@@ -317,15 +323,15 @@ class StallDetector {
   #lostReservationAtMs: number | undefined
   #maxFreePermits = 0
   /**
-   * Whether holders have been seen to release, even if slowly. If so, the stall timeout may grow longer,
-   * because waiting is likely to succeed.
+   * Whether any holder has been seen to release. If so, the holders are probably slow rather than deadlocked,
+   * and the stall timeout may exceed `MAX_STALL_WITHOUT_RELEASE_MS`.
    */
   #hasSeenHoldersRelease: boolean
 
   /**
-   * Starts the first stall timeout. `repliesIdentifyHolder` is true if the store's replies contain the
-   * holder's owner ID. In that case the caller has already seen the holder change, which proves that holders
-   * do release.
+   * Starts timing how long the holders go without releasing. `repliesIdentifyHolder` is true for a read/write
+   * lock, where the store's replies name the holder. The waiter has then already seen one holder replace
+   * another, so `#hasSeenHoldersRelease` starts as true.
    */
   constructor(nowMs: number, maxTimeoutMs: number, repliesIdentifyHolder: boolean) {
     this.#maxStallTimeoutMs = Math.max(maxTimeoutMs, MAX_STALL_WITHOUT_RELEASE_MS)
@@ -336,9 +342,9 @@ class StallDetector {
 
   recordProgress(nowMs: number, free: number | undefined): void {
     if (this.#suspendedAtMs !== undefined || this.#lostReservationAtMs !== undefined) return
-    // The stall timeout restarts only when more permits are free than ever before, because clients that
-    // ignore reservations make the number go up and down. It also restarts when no permits are free, because
-    // the reservation then blocks no caller.
+    // Count a release as progress only if the number of free permits reaches a new maximum. Smaller rises may
+    // come from clients that ignore reservations and keep acquiring and releasing. Also restart the timeout
+    // if no permits are free, because other callers could not acquire even without the reservation.
     if (free !== undefined && free > 0 && free <= this.#maxFreePermits) return
     this.#hasSeenHoldersRelease ||=
       (free ?? 0) > 0 && nowMs - this.#blockingSinceMs > INITIAL_STALL_TIMEOUT_MS
@@ -356,8 +362,8 @@ class StallDetector {
   }
 
   /**
-   * Whether a smaller request may replace the suspended reservation. This is not allowed at the start of a
-   * suspension, so that the callers that the reservation blocked can acquire first.
+   * Whether a caller that needs fewer permits may take over the suspended reservation. This is forbidden for
+   * the first second of a suspension, so that the callers that were blocked get a chance to acquire.
    */
   allowsSmallerReservations(nowMs: number): boolean {
     return nowMs >= (this.#suspendedAtMs ?? Infinity) + INITIAL_STALL_TIMEOUT_MS
@@ -387,65 +393,63 @@ class StallDetector {
 
 /** A grant that can notify a queue when it is released or lost. */
 export interface ObservableGrant {
-  /** Calls back when the release begins, or the grant is lost. */
+  /** Calls `listener` when the holder starts to release the lock or permits, or loses them. */
   onceEnded(listener: () => void): void
 }
 
 /**
- * Lets smaller local requests use the permits that this process has reserved for a large request, so that
- * they do not sit idle behind a long job. The small requests are admitted in rounds. Between rounds, the
- * large request retries while none of them holds permits, so they delay it by at most one hold.
+ * Keeps reserved permits from sitting unused. While the first caller in the queue waits for many permits (the
+ * "large request"), other callers in this process that need fewer ("small requests") may borrow the permits
+ * that are already free.
  *
- *     closed ──large request refused, no member left──▶ open ──callers admitted, or it retries──▶ closed
+ * Small requests are admitted in batches, called rounds. A new round may start only after every request of
+ * the previous round has finished and the large request has been refused again. Borrowing therefore delays
+ * the large request by at most one round.
  */
 export class BackfillRounds<W extends { readonly permits: number }> {
   /**
-   * The callers with small requests that were allowed to go ahead of the large request. A caller is removed
-   * when its attempt fails or it releases its permits.
+   * The callers that may borrow permits reserved for the first caller in the queue. A caller is removed when
+   * its attempt fails or it releases its permits.
    */
   readonly #admittedCallers = new Map<W, 'trying' | 'holding'>()
   #canStartRound = false
   /**
-   * Whether the reply to the large request's attempt will show a reliable number of free permits. It is
-   * unreliable if a small request was acquiring or releasing permits at the same time.
+   * Whether the number of free permits in the store's next reply to the queue's first caller can be trusted.
+   * It cannot if another caller in this process acquires or releases permits while that request is in flight.
    */
   #isFreeCountReliable = true
-  /**
-   * Whether any small request has been allowed to go ahead of the large request since the last reset. If so,
-   * at least one permit has been free during the reservation.
-   */
+  /** Whether any caller has been allowed to borrow reserved permits since the last `reset()`. */
   #anyRoundStarted = false
 
-  /** Whether a new batch of small requests may go ahead of the large request. */
+  /** Whether a new batch of callers may borrow the permits that are reserved for the queue's first caller. */
   get canStart(): boolean {
     return this.#canStartRound && this.#admittedCallers.size === 0
   }
 
-  /** Records that a small request is allowed to go ahead of the large request. */
+  /** Records that `waiter` may borrow permits that are reserved for the queue's first caller. */
   admit(waiter: W): void {
     this.#admittedCallers.set(waiter, 'trying')
     this.#canStartRound = this.#isFreeCountReliable = false
     this.#anyRoundStarted = true
   }
 
-  /**
-   * Records that a caller got its permits. Returns whether the caller is one of the small requests that were
-   * allowed to go ahead.
-   */
+  /** Records that `waiter` got its permits. Returns whether it borrowed them from the reservation. */
   recordGrant(waiter: W): boolean {
     if (!this.#admittedCallers.has(waiter)) return false
     this.#admittedCallers.set(waiter, 'holding')
     return true
   }
 
-  /** Records the end of a caller's attempt. A small request that got no permits is no longer tracked. */
+  /**
+   * Records the end of an acquire attempt. If `waiter` tried to borrow permits and got none, it is removed.
+   */
   recordAttemptEnd(waiter: W): void {
     if (this.#admittedCallers.get(waiter) === 'trying') this.#admittedCallers.delete(waiter)
   }
 
   /**
-   * Records that a small request has released or lost its permits. Returns true if it was the last of the
-   * small requests that went ahead.
+   * Records that `waiter` has released or lost its permits. Returns true if it was the last caller that was
+   * borrowing reserved permits.
    */
   recordRelease(waiter: W): boolean {
     if (!this.#admittedCallers.delete(waiter)) return false
@@ -453,16 +457,19 @@ export class BackfillRounds<W extends { readonly permits: number }> {
     return this.#admittedCallers.size === 0
   }
 
-  /** Records that the caller with the large request is starting an acquire attempt. */
+  /**
+   * Records that the queue's first caller, for which permits are reserved, is starting an acquire attempt.
+   */
   recordHeadAttempt(): void {
     this.#canStartRound = false
     this.#isFreeCountReliable = ![...this.#admittedCallers.values()].includes('trying')
   }
 
   /**
-   * Records that the large request did not get its permits. Returns the number of permits that are free or
-   * held by the small requests that went ahead, or undefined if that number is unreliable. Their permits
-   * count as free, so that releasing them is not mistaken for progress by the other holders.
+   * Records that the queue's first caller was refused because too few permits were free. Returns the number
+   * of free permits plus those that other local callers have borrowed from its reservation, or undefined if
+   * the total is unreliable. Borrowed permits are included so that their return does not look like a release
+   * by one of the original holders.
    */
   recordHeadRefusal(freePermits: number): number | undefined {
     if (!this.#isFreeCountReliable) return undefined
@@ -471,14 +478,14 @@ export class BackfillRounds<W extends { readonly permits: number }> {
       (sum, { permits }) => sum + permits,
       freePermits,
     )
-    // Treat a total of 0 as unreliable once a small request has gone ahead. Its lease ends in this process
-    // shortly before the store frees its permits, so those permits may be missing from the total.
+    // If permits were borrowed earlier, a total of 0 is probably a miscount. A borrower is removed from
+    // `#admittedCallers` shortly before the store frees its permits, and in between they are counted nowhere.
     return this.#anyRoundStarted && freeOrBorrowedPermits < 1 ? undefined : freeOrBorrowedPermits
   }
 
   /**
-   * Forgets the small requests that went ahead, so that one that never releases cannot keep later ones from
-   * being admitted.
+   * Stops tracking the callers that borrowed reserved permits. Otherwise a borrower that never releases would
+   * prevent all further borrowing.
    */
   reset(): void {
     if (this.#admittedCallers.size > 0) this.#isFreeCountReliable = false

@@ -6,13 +6,16 @@ import { PermitQueue, type PermitAvailability, type PermitWaiter } from './permi
 /** The result of one attempt to acquire permits. */
 export interface PermitAttemptResult<G extends object> extends PermitAvailability {
   /**
-   * The grant; undefined if too few permits were free, or `retry` if the grant arrived too late and was
-   * undone.
+   * The acquired permits, or undefined if too few were free. The value is `retry` if the attempt must be
+   * repeated, for example because the lease had already expired when the store's reply arrived.
    */
   readonly grant: G | 'retry' | undefined
 }
 
-/** A call that waits for permits, its local queue and its attempt function. */
+/**
+ * The inputs of {@link waitForPermits}: the acquire call, the queue in which it waits, and a function that
+ * tries to acquire the permits.
+ */
 export interface PermitWaitContext<G extends object> {
   readonly runtime: LockRuntime
   readonly queue: PermitQueue

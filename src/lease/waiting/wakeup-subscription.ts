@@ -5,7 +5,7 @@ import type { Engine, WakeHint, Subscription, Topic } from '../../engine/engine.
 export interface WakeupSubscriptionConfig {
   readonly pubSub: Pick<Engine, 'subscribe' | 'subscriberCount'>
   readonly displayName: string
-  /** The topic to subscribe to; undefined if nothing is published. */
+  /** The topic to subscribe to; undefined for a lock type that publishes no notifications. */
   readonly topic: Topic | undefined
   /**
    * What the notifications are about. The text is used in the diagnostic event that reports a failure to
@@ -59,8 +59,9 @@ export class WakeupSubscription {
   }
 
   /**
-   * Unsubscribes if the topic belongs to a previous owner, so that the next `subscribe` uses the new owner's
-   * channel. Only lock types with one channel per waiter are affected.
+   * Handles a change of the waiter's owner ID. Fair locks have one channel per owner ID, so this method
+   * unsubscribes from the old channel, and the next `subscribe` uses the new one. It does nothing for lock
+   * types whose waiters share a channel.
    */
   switchOwner(owner: string): void {
     if (this.#topic?.owner === undefined || this.#topic.owner === owner) return
@@ -68,7 +69,10 @@ export class WakeupSubscription {
     this.#topic = { ...this.#topic, owner }
   }
 
-  /** Tests the subscriber connection after a missed message, and reports a diagnostic if it was dead. */
+  /**
+   * Checks that the pub/sub connection still responds, and emits a diagnostic event if it does not. Called
+   * when a notification seems to have been lost.
+   */
   checkConnection(): void {
     void this.#subscription?.check?.().then((isConnectionAlive) => {
       if (!isConnectionAlive)

@@ -9,13 +9,18 @@ import type { Hold } from '../hold/hold.js'
 /** The longest cycle of calls to search for. */
 const MAX_CYCLE_LENGTH = 50
 
-/** An edge of the wait-for graph: a call, and the hold of this process that it waits for. */
+/**
+ * An edge of the wait-for graph: `call` is waiting for a lock that `holder`, in this process, has acquired.
+ */
 interface WaitEdge {
   readonly call: LockCall
   readonly holder: Hold
 }
 
-/** A node of the wait-for graph: a hold of this process, and the waiting calls made while holding it. */
+/**
+ * A node of the wait-for graph: a lock that this process holds, and the acquire calls that its holder has
+ * made and that are still waiting.
+ */
 interface HoldNode {
   readonly holder: Hold
   readonly calls: LockCall[]
@@ -29,7 +34,8 @@ const checkedCalls = new WeakSet<LockCall>()
 
 /**
  * Warns once about each deadlock within this process, as when two callers take two locks in opposite order.
- * Only calls made inside a callback of `using` or `lease.run` are known to hold a lock.
+ * Holdfast knows which locks a caller holds only if it runs inside a callback of `using` or `lease.run`, so
+ * other deadlocks are not detected.
  */
 export function warnOfDeadlocks(waitingCalls: readonly LockCall[]): void {
   if (!waitingCalls.some((call) => !checkedCalls.has(call) && call.callerPath !== undefined)) return
@@ -62,16 +68,16 @@ export function enclosingHolds({ callerPath }: LockCall): ReadonlySet<Hold> {
 }
 
 /**
- * Returns the edges of the wait-for graph that start at `call`. Each edge names a hold that blocks `call`,
- * and a waiting call that the owner of that hold has made.
+ * Returns the edges of the wait-for graph that start at `call`. In each edge, `holder` has the lock that
+ * `call` wants, and `next` is an acquire call on which that holder is itself waiting.
  */
 function edgesFrom(
   call: LockCall,
   nodes: ReadonlyMap<string, readonly HoldNode[]>,
 ): readonly (WaitEdge & { readonly next: LockCall })[] {
   const { target, group } = call
-  // A multi-lock or quorum call releases the members that it acquired whenever an attempt fails, so it is
-  // left out of the graph.
+  // Leave multi-lock and red lock calls out of the graph. They do not keep some member locks while waiting
+  // for others, because a failed attempt releases every member that it acquired.
   if (group !== undefined) return []
   return (nodes.get(target.name) ?? []).flatMap(({ holder: hold, calls }) => {
     const areBothReadLocks = typeOf(target).isReadLock === true && typeOf(hold.target).isReadLock === true
@@ -98,7 +104,8 @@ function findCycle(
     return undefined
   }
   const cycle = walk(startCall, [])
-  // Ignore a cycle of one call, which waits for its own enclosing lease. That case has a separate warning.
+  // A cycle of length 1 is a call that waits for a lock held by its own caller. Ignore it here, because the
+  // self-wait warning reports that case.
   return cycle !== undefined && cycle.length > 1 ? cycle : undefined
 }
 

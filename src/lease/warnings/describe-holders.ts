@@ -26,7 +26,7 @@ export function registerRuntime(runtime: LockRuntime): void {
   runtimeFinalizer.register(runtime, runtime.clientId)
 }
 
-/** The call site at which this process acquired a lock as `owner`, if it did. */
+/** Returns the source location that acquired a lock with this owner ID, if the owner is in this process. */
 function callSiteOfOwner(owner: string): string | undefined {
   const runtime = runtimesByClientId.get(owner.slice(0, owner.indexOf(':')))?.deref()
   const hold = runtime?.watchdog.holds().find((candidate) => candidate.owner === owner)
@@ -57,7 +57,7 @@ export async function describeHolders(runtime: LockRuntime, call: LockCall): Pro
 }
 
 async function describeLock(runtime: HolderInfoRuntime, target: Target): Promise<string> {
-  // For a read/write lock, the caller may be blocked by the other side.
+  // A reader may be blocked by the holder of the write lock, and a writer by the holders of the read lock.
   const oppositeSide = OPPOSITE_SIDE[target.type]
   const snapshot =
     (await inspectHolders(runtime, target)) ??

@@ -69,15 +69,18 @@ function* describeOpenGrants({ watchdog, openPermits }: LockRuntime): Iterable<s
 }
 
 /**
- * A warning is emitted if a lease or permit from `acquire()` is held this long without being checked or
- * released.
+ * How long a lease or permit from `acquire()` may be held before a warning suggests that the application
+ * forgot to release it. For a lease, the time restarts whenever the holder checks that it is still valid.
  */
 const FORGOTTEN_AFTER_MS = 300_000
 
 /** The call sites already reported, so that each site gets only one warning. */
 const reportedSites = new Set<string>()
 
-/** Warns about leases that keep being renewed although their holder has not checked them for a long time. */
+/**
+ * Warns about leases that the application may have forgotten to release: the watchdog keeps renewing them,
+ * but the holder has not checked their validity for a long time.
+ */
 export function warnOfForgottenLeases({ grantedAtMs, leases }: Hold, nowMs: number): void {
   if (nowMs - grantedAtMs < FORGOTTEN_AFTER_MS) return
   for (const lease of leases) {

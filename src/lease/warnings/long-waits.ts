@@ -14,7 +14,7 @@ import { describeHolders } from './describe-holders.js'
 const CHECK_INTERVAL_MS = 1_000
 /** The maximum number of call sites that a warning lists. */
 const MAX_LISTED_SITES = 3
-/** The maximum number of warnings per check, even if a hung server keeps every caller waiting. */
+/** Limits the number of warnings per periodic check, so that a hung server does not flood the log. */
 const MAX_WARNINGS_PER_CHECK = 10
 
 /**
@@ -31,8 +31,8 @@ export class WaitMonitor {
    */
   readonly #keysWithPendingWarning = new Set<string>()
   /**
-   * Removes the listener for the closing of the store's client. The listener is added when a call first has
-   * to wait.
+   * Stops listening for the event that the store's client was closed. Undefined until a call first has to
+   * wait.
    */
   #unsubscribe: (() => void) | undefined
 
@@ -107,8 +107,8 @@ export class WaitMonitor {
       (error: unknown) => `could not be inspected (${String(error)})`,
     )
     this.#keysWithPendingWarning.delete(keyOf(first))
-    // The call may have ended while the holders were being fetched. If so, a later check warns about the next
-    // waiting call.
+    // Skip the warning if the call ended while the holders were being fetched. The next periodic check warns
+    // about the other calls in the group, if they are still waiting.
     if (first.ended || first.fired) return
     for (const call of group) call.markWarned()
     const sites = [...new Set(group.map(({ site }) => String(site ?? SITE_NOT_CAPTURED)))]

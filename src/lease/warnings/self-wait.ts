@@ -15,9 +15,9 @@ const REMEDY_BY_KIND = {
 } as const
 
 /**
- * Warns about calls that may be waiting for their own process. Such a call has waited for
- * `lockWatchdogTimeout`, and this process holds the lock through `acquire()` or holds the permits that the
- * call needs. If the holder awaits the call, that is a deadlock. Each call is checked once.
+ * Warns about possible self-deadlocks, in which code holds a lock or permits and then awaits a call that
+ * needs them. Each call is checked once, after it has waited for `lockWatchdogTimeout`. The warning is
+ * emitted if this process holds the lock through `acquire()`, or holds the permits that the call needs.
  */
 export function checkForSelfWaits(runtime: LockRuntime, calls: readonly LockCall[]): void {
   const checkedKeys = new Set<string>()
@@ -56,8 +56,8 @@ export function warnOfSelfWait(call: Call, holder: Pick<HeldLease, 'running' | '
 }
 
 /**
- * Finds a lease from `acquire()` on any lock that the call wants. Leases with a running callback are skipped,
- * because waits inside a callback are detected through the async context.
+ * Finds a lease that this process obtained with `acquire()` on a lock that the call is waiting for. Leases
+ * that are running a callback are skipped, because a separate check detects self-waits inside callbacks.
  */
 function findManuallyAcquiredLease(runtime: LockRuntime, { target, group }: LockCall): HeldLease | undefined {
   for (const member of group?.locks ?? [{ runtime, target }])
@@ -66,7 +66,8 @@ function findManuallyAcquiredLease(runtime: LockRuntime, { target, group }: Lock
 }
 
 /**
- * Whether the lease came from `acquire()` and has no running callback, so that its holder must release it.
+ * Whether the application must release the lease itself. That is the case if the lease came from `acquire()`
+ * and is not running a callback, which would release it at the end.
  */
 function needsManualRelease(lease: HeldLease): boolean {
   return lease.origin !== undefined && !lease.running
@@ -86,9 +87,10 @@ function areBothReadLocks(heldTarget: Target, requestedTarget: Target): boolean 
 }
 
 /**
- * Finds a lease in this process whose permits may be blocking the call. It first looks for a lease whose
- * callback made the call. Otherwise it returns a lease from `acquire()`, but only if those leases together
- * leave too few permits for the call.
+ * Finds a lease in this process that holds permits which the call may be waiting for. If the call was made
+ * inside the callback of a lease on the same semaphore, that lease is returned. Otherwise the result is one
+ * of the leases from `acquire()`, provided that together they hold so many permits that the call cannot
+ * succeed.
  */
 function findPermitLease(
   runtime: LockRuntime,

@@ -1,8 +1,9 @@
 // The query parameters that Holdfast recognises for each store, except those for TLS. All others are passed
 // to the driver unchanged.
 //
-// The effect of a parameter that selects a server, database or schema must never change for a given driver,
-// even if the driver ignores it. Otherwise upgraded and older processes would use different locks.
+// Never change how a parameter that selects a server, database or schema is handled. If a driver ignores such
+// a parameter today, it must stay ignored. Otherwise processes that run different versions of Holdfast would
+// store their locks in different places and would not exclude each other.
 import { parameterValue, type Parameter } from './syntax.js'
 
 /**
@@ -144,9 +145,9 @@ export function driverParameters(
 }
 
 /**
- * Returns a warning for each parameter that appears to select where locks are stored, but that drivers may
- * ignore. `selected` has the host, port and database that the address really uses. A parameter that repeats
- * one of those values causes no warning.
+ * Warns about query parameters, such as `host` or `schema`, that seem to choose where locks are stored but
+ * that some drivers ignore. Returns one warning for each. `selected` has the host, port and database that are
+ * actually used. A parameter whose value matches `selected` is harmless and causes no warning.
  */
 export function caveatWarnings(
   parameters: readonly Parameter[],

@@ -176,9 +176,9 @@ function resolveCredentials(parts: AddressParts, parameters: readonly Parameter[
 }
 
 /**
- * Builds the URL to pass to the client library. If the address has its full credentials before the `@`, they
- * are copied without re-encoding. Client libraries strip stray line breaks from credentials, but only if the
- * line breaks are not percent-encoded.
+ * Builds the URL to pass to the client library. Credentials that are written entirely before the `@` are
+ * copied as they are. Re-encoding them would turn a stray line break into `%0A`, which the client library
+ * would no longer strip from the password.
  */
 function buildClientUrl(parts: AddressParts, { username = '', password }: Credentials): string {
   // Leave the credentials out if the URL has no host. Including them would require adding a host, and ioredis

@@ -131,9 +131,9 @@ export function parsePostgresAddress(parts: AddressParts, env: Environment): Pos
 }
 
 /**
- * Returns the TLS settings that the `pg` driver would derive from the address and the environment. The
- * driver's order of precedence is followed, so that a setting that `pg` ignores cannot weaken certificate
- * checks.
+ * Works out whether the `pg` driver would verify the server's certificate if it were given this address and
+ * environment directly. The settings are read in the same order of precedence as in `pg`, so that Holdfast
+ * never verifies less strictly than the driver would.
  */
 function tlsAsReadByPg(
   { parameters }: AddressParts,

@@ -20,8 +20,8 @@ export function tlsOptions(tls: Tls | undefined): NodeTlsOptions | undefined {
   if (tls.mode === 'no-verify') return { ...options, rejectUnauthorized: false }
   if (tls.mode.startsWith('verify-') && 'rejectUnauthorized' in options)
     Object.assign(options, { rejectUnauthorized: true })
-  // `verify-ca` skips the host name check, but only if the user named a CA. With the public CAs, any valid
-  // certificate would be accepted, and anyone can obtain one.
+  // `verify-ca` skips the host name check, but only if the user supplied a CA file. With the default public
+  // CAs, skipping the check would let anyone who owns a valid certificate impersonate the server.
   if (tls.mode === 'verify-ca' && tls.files.ca !== undefined)
     return { ...options, checkServerIdentity: () => undefined }
   return options

@@ -84,7 +84,7 @@ const VERIFICATION_PARAMETERS: Readonly<Record<string, ModeByValue>> = {
   verifyservercertificate: { true: 'on', false: 'no-verify' },
 }
 
-/** Parameters that name files. They imply TLS. */
+/** The query parameters whose values are paths of certificate or key files. Setting one enables TLS. */
 const FILE_PARAMETERS: Readonly<Record<string, TlsFile>> = {
   ...{ sslrootcert: 'ca', sslca: 'ca', sslcacerts: 'ca', tlsca: 'ca', cacert: 'ca', ca: 'ca' },
   ...{ sslcert: 'cert', sslcertfile: 'cert', tlscert: 'cert' },
@@ -264,8 +264,8 @@ function parseObject(json: string, label: string): object {
  */
 export function rejectMisplacedParameters({ path, parameters }: AddressParts): void {
   const rawParameters = parameters.filter(({ value }) => !isJson(value)).map(({ raw }) => raw.trimStart())
-  // Also check the path, host and database. They appear in the address's `display` string, which is logged,
-  // so they must not contain a secret.
+  // A misplaced parameter can also end up in the path, host or database name. Check these for passwords as
+  // well, because they are included when the address is logged.
   const hostAndDatabaseParameters = parameters.filter(({ name }) => name === 'host' || name === 'database')
   const displayedTexts = [path, ...hostAndDatabaseParameters.map(({ value }) => value)].map((text) =>
     text.replaceAll(',', ';'),

@@ -14,15 +14,18 @@ import type {
 import { globMatcher } from '../../util/glob.js'
 import type { MemoryStore } from './store.js'
 
-/** A store's data other than its keys: its id, presence records and watch checkpoints. */
+/**
+ * The data that a store keeps besides its locks: its ID, a record for each `Holdfast` instance that uses it,
+ * and the progress of each watch.
+ */
 interface Metadata {
   /** The store's unique id, which is generated on first use. */
   id: string | undefined
   /** The presence records, which describe the `Holdfast` instances that use the store, keyed by client id. */
   readonly presence: Map<string, { readonly record: string; readonly expiresAtMs: number }>
   /**
-   * The checkpoints that record which changes each watch has handled, keyed by watch name and then by field.
-   * Unlike in Redis they need no TTL, because the store is discarded when the process exits.
+   * The checkpoints of each watch, by watch name. A checkpoint records the last change that the watch has
+   * handled. Checkpoints need no TTL here, because the store is discarded when the process exits.
    */
   readonly checkpoints: Map<string, Map<string, string>>
 }

@@ -22,10 +22,11 @@ const SWEEP_INTERVAL_MS = 10_000
 type WakeListener = (hint: WakeHint, payload?: string) => void
 
 /**
- * The keys of one memory engine, or of all engines in a process that use the same store name.
+ * The in-memory state of locks and synchronizers. Engines in one process share a `MemoryStore` if they use
+ * the same store name.
  *
- * Different versions of this package can share one instance (see {@link sharedStore}), so its method names and the
- * field names of the state in it must not change.
+ * Different versions of this package can share one instance (see {@link sharedStore}). Do not rename its
+ * methods or the fields of the stored state.
  */
 export class MemoryStore implements StateStore {
   readonly clock: Clock
@@ -54,12 +55,15 @@ export class MemoryStore implements StateStore {
     }
   }
 
-  /** The number of names for which anything is stored, even if it is only a tombstone. */
+  /**
+   * The number of lock and synchronizer names with stored state, including those with only a tombstone (a
+   * record of a past release).
+   */
   get size(): number {
     return this.#statesByName.size
   }
 
-  /** Returns the names that have an unexpired value. */
+  /** Returns the names of the locks and synchronizers whose stored value has not expired. */
   names(): string[] {
     return [...this.#statesByName.keys()].filter((name) => this.read(name).value !== undefined)
   }

@@ -39,8 +39,8 @@ export interface ScriptCall {
 export type RawReply = null | number | string | readonly RawReply[]
 
 /**
- * The callbacks that produce the result of one script call, and the `delivery` object that tracks whether the
- * call was sent. Callbacks are used instead of chained promises, because each extra promise would noticeably
+ * The handlers for the reply to one script call, and for its failure. `delivery` tracks whether the call was
+ * sent. The handlers are callbacks rather than chained promises, because each extra promise would noticeably
  * slow down every call.
  */
 export interface ScriptRun<R> {
@@ -216,9 +216,9 @@ export interface ClientAdapter {
    */
   onReconnect(listener: () => void): () => void
   /**
-   * Calls `listener` when a server rejects the client's password, provided that the client has never been
-   * ready. If the client is already `waiting` because of a rejected password, the listener is called
-   * immediately. Returns a function that removes the listener.
+   * Calls `listener` when the server rejects the password of a client that has never connected successfully.
+   * If that has already happened and the client is still retrying, `listener` is called immediately. Returns
+   * a function that removes the listener.
    */
   onLoginRefused?(listener: (error: Error) => void): () => void
   /**
@@ -235,10 +235,12 @@ export interface ClientAdapter {
    */
   run<R>(call: ScriptCall, run: ScriptRun<R>): Promise<R>
   /**
-   * Sends a plain command to the primary that serves `key`, under the same rules as
-   * {@link ClientAdapter.run}. Commands for a key that are sent in the same tick keep their order. If the
-   * key's slot has moved, it may reject with `not-applied` instead of following the redirection. Rejects only
-   * with {@link AdapterError}.
+   * Sends a Redis command other than a script to the primary that serves `key`. Call it only when `readiness`
+   * is `ready`. It has no timeout of its own. Commands for one key that are sent in the same tick keep their
+   * order.
+   *
+   * Rejects only with {@link AdapterError}. If the key's cluster slot has moved, the method may reject with
+   * the outcome `not-applied` instead of following the redirection.
    */
   command(args: readonly string[], key: string, delivery: Delivery): Promise<RawReply>
   /**
@@ -276,8 +278,8 @@ export interface ClientAdapter {
    */
   openConnection(address: string): ServerConnection
   /**
-   * Returns the settings of the user's client that are risky for work done under a lock. The doctor reports
-   * them.
+   * Returns the client settings that make locking less safe or reliable, such as an offline queue or a
+   * missing command timeout. The `doctor` health check reports them.
    */
   harmfulSettings(): readonly HarmfulClientSetting[]
   /**

@@ -165,8 +165,8 @@ type OpenClient = (handshake: Handshake) => PendingClient
 /** A failed attempt to connect. */
 interface FailedAttempt {
   /**
-   * The error from the client's last `error` event. It is usually more specific than the rejection, which is
-   * in the field `error`.
+   * The error from the client's last `error` event. It is usually more specific than `error` below, with
+   * which the connection attempt was rejected.
    */
   readonly reported: unknown
   readonly error: unknown
@@ -179,8 +179,8 @@ async function connectWithRetry(open: OpenClient, timeoutMs: number): Promise<Ow
   for (let backoffMs = INITIAL_BACKOFF_MS; ; backoffMs = Math.min(2 * backoffMs, MAX_BACKOFF_MS)) {
     const result = await negotiateHandshake(open, deadlineMs)
     if ('client' in result) return result
-    // Choose the most informative error. An `error` event from the client is best. Next comes the previous
-    // attempt's error, because this attempt may have failed only because the deadline passed.
+    // Keep the most informative error. Prefer the one from the client's `error` event. Failing that, prefer
+    // the previous attempt's error to this attempt's, which may say only that the deadline passed.
     reason = result.reported ?? reason ?? result.error
     if (
       reason instanceof UnsupportedAddressError ||
@@ -204,8 +204,9 @@ async function negotiateHandshake(
   if ('client' in fullAttempt || !fullAttempt.blamesHandshake) return fullAttempt
   const minimalAttempt = await tryConnect(open('minimal'), deadlineMs)
   if (!('client' in minimalAttempt)) return minimalAttempt
-  // Try the full handshake once more. Its first failure may have had another cause: a load balancer, for
-  // example, closes all connections until its server has started.
+  // The minimal handshake worked, but the server may support the full handshake too, so try that once more.
+  // The first attempt may just have come too early: a load balancer closes all connections until its server
+  // has started.
   const fullRetry = await tryConnect(open('full'), deadlineMs)
   if (!('client' in fullRetry)) return minimalAttempt
   await minimalAttempt.close()

@@ -347,8 +347,8 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
   }
 
   /**
-   * Whether this is a standalone client that reads from replicas, and so cannot direct a query to its
-   * primary.
+   * Whether this is a non-cluster client that is configured to read from replicas. Such a client offers no
+   * way to send a read-only command to the primary.
    */
   #readsFromReplicas(): boolean {
     return !this.cluster && (this.#client.config?.readFrom ?? 'primary') !== 'primary'

@@ -65,8 +65,8 @@ export class GlideSubscriberConnection implements SubscriberConnection {
 }
 
 /**
- * Whether a message is the reply to a command. An array is a reply only if it names the command and its
- * channel; otherwise it is a push message.
+ * Distinguishes the reply to a command from a pub/sub message on the same connection. Both can be arrays, but
+ * the array of a reply starts with the command's name and channel, or with `pong` for PING.
  */
 function isReplyTo([command = '', channel]: readonly string[], reply: RespReply): boolean {
   if (!Array.isArray(reply)) return true

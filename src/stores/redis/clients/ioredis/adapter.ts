@@ -42,7 +42,7 @@ import { runCommand, runScript, type CommandConnection } from '../shared/run-scr
 import { backoffMs } from '../../../../util/timeouts.js'
 
 const MAX_BACKOFF_MS = 2_000
-/** How long a client may take to connect before a test connection is opened to find the cause. */
+/** If the client has not connected after this time, the adapter opens a test connection to find out why. */
 const DIAGNOSE_AFTER_MS = 300
 
 const CLOSING_STATUSES: ReadonlySet<string> = new Set(['reconnecting', 'disconnecting', 'close'])
@@ -99,8 +99,9 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
     if (client.status === 'ready') this.#errorTracker.markReady()
     this.#reconnectLimiter = new ReconnectLimiter(now)
     this.#prober = proberOf(client, {
-      // The ready check of ioredis sends INFO, which some proxies do not support. If the check is enabled, a
-      // successful connection therefore proves that the server is not such a proxy.
+      // Some proxies close the connection on commands that they do not support, such as INFO. ioredis sends
+      // INFO while connecting, unless its ready check is disabled. Only in that case can a connected client
+      // be behind such a proxy.
       minimalHandshake: options.enableReadyCheck === false,
       openConnection: () => ioredisWaitSource(client, now).open(''),
     })
@@ -259,13 +260,14 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
   }
 
   /**
-   * Returns the `LightCommand` class if the next script should bypass the automatic pipelining of ioredis.
-   * Returns undefined if the client's regular methods should be used.
+   * Returns Holdfast's `LightCommand` class if the next script can be written directly to the socket, or
+   * undefined if it must go through the regular methods of ioredis.
    *
-   * Bypassing is faster, because automatic pipelining keeps only one pipeline in flight, so the client and
-   * the server wait for each other. There are two exceptions. While the application has commands queued, a
-   * release must not overtake the writes that the lock protects. In a cluster, each node gets few commands at
-   * a time, and pipelining is faster.
+   * Writing directly is usually faster, because the automatic pipelining of ioredis keeps only one pipeline
+   * in flight. The regular methods are used in two cases:
+   * - The application has commands queued for a pipeline. A release must not overtake those commands, which
+   *   may be writes that the lock protects.
+   * - The client is a cluster client. Each node then gets few commands at a time, and pipelining is faster.
    */
   #commandClassFor(sender: IoredisClient): CommandClass | undefined {
     if (this.cluster || (sender.options.enableAutoPipelining === true && sender.autoPipelineQueueSize !== 0))

@@ -115,7 +115,10 @@ function createClient(
   }
 }
 
-/** Returns the options for a cluster node, with its own SNI name. They override `redisOptions`. */
+/**
+ * Returns the options for one cluster node, with the node's host name as its TLS server name (SNI). In
+ * ioredis, these per-node options override the cluster-wide `redisOptions`.
+ */
 function withServerName(node: Host, tls: NodeTlsOptions): object {
   return { ...node, tls: { servername: serverNameOf(node.host), ...tls } }
 }
@@ -140,8 +143,8 @@ function createSeedVerification(): SeedVerification {
       })
     },
     checkServerIdentity: (host: string, certificate: PeerCertificate) => {
-      // Accept a certificate for either the host name or the IP address of the seed node. `host` can be
-      // either of the two, because Node.js passes the host name when SNI is used.
+      // Accept a certificate for either the host name or the IP address of the seed node. Node.js passes the
+      // host name as `host` when SNI is used, and the IP address otherwise.
       const matchesSeedHost = [...ipByHostName].some(
         (seedNameAndIp) =>
           seedNameAndIp.includes(host) &&

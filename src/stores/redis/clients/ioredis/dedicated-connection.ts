@@ -17,10 +17,10 @@ export const DEDICATED_OPTIONS = {
 } as const
 
 /**
- * Options for a dedicated connection that never reconnects. Maintenance notifications are off, because they
- * make the client switch to a new connection silently. WAIT covers only the writes of its own connection, so
- * it would then report success too early. There is no socket timeout, because only the caller knows how long
- * WAIT may block.
+ * Options for a dedicated connection that never reconnects.
+ * - Maintenance notifications are off, because they make ioredis switch to a new connection silently. WAIT
+ *   covers only the writes of its own connection, so after a switch it would report success too early.
+ * - There is no socket timeout, because WAIT blocks for as long as its caller specifies.
  */
 export const NO_RECONNECT_OPTIONS: typeof DEDICATED_OPTIONS & {
   readonly retryStrategy: null

@@ -15,7 +15,8 @@ interface IoredisSettings {
 }
 
 /**
- * Returns the settings of an ioredis `Redis` or `Cluster` client that are risky for work done under a lock.
+ * Returns the settings of an ioredis client that make locking less safe or reliable, such as an offline queue
+ * or a missing command timeout.
  */
 export function harmfulIoredisSettings(client: IoredisClient): readonly HarmfulClientSetting[] {
   const cluster = client.isCluster === true

@@ -1,9 +1,9 @@
 import type { IoredisClient } from './client.js'
 
 /**
- * How many command arguments may be buffered before the socket is flushed. The value is based on a benchmark
- * with 64 concurrent callers. Flushing every 8, 16 or 32 commands gave 0.92, 1.03 or 1.07 times the baseline
- * throughput, and flushing once per tick gave 0.70 times.
+ * The socket is flushed once the buffered commands have this many arguments in total. In a benchmark with 64
+ * concurrent callers, flushing every 16 to 32 commands gave the best throughput. Flushing only once per tick
+ * was about a third slower.
  */
 const ARGS_PER_WRITE = 128
 

@@ -84,7 +84,8 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
     this.#client = client
     this.now = now
     this.cluster = isCluster(client)
-    // `sendCommand` does not apply the key prefix, so no separate connection is needed.
+    // In node-redis, `sendCommand` ignores the client's key prefix. The adapter can therefore send keys
+    // unchanged over the user's connection.
     this.keyPrefix = client._keyPrefix ?? client.options?.keyPrefix ?? ''
     this.#singleClient = isSingle(client) ? client : undefined
     this.#isPool = isPool(client)
@@ -96,9 +97,9 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
     this.#send = createSendFunction(client)
     this.#reconnectLimiter = new ReconnectLimiter(now)
     this.#prober = proberOf(client, {
-      // Some proxies close the connection on unsupported commands such as CLIENT SETINFO. A client that sent
-      // this command while connecting cannot be behind such a proxy. A pool does not expose its clients'
-      // options, so assume that it may be behind one.
+      // Some proxies close the connection on commands that they do not support, such as CLIENT SETINFO.
+      // node-redis sends that command while connecting, so a connected client can be behind such a proxy only
+      // if `disableClientInfo` is set. A pool does not expose that option, so assume that it is set.
       minimalHandshake: this.#isPool || client.options?.disableClientInfo === true,
       openConnection: () => nodeRedisWaitSource(client, now).open(''),
     })
@@ -277,9 +278,9 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
 
   #listen(onStateChange: () => void): () => void {
     const client = this.#client
-    // Clusters emit 'connect' instead of 'ready'. A client that stops reconnecting emits only an error.
-    // Listen with `errorMonitor`, because adding an `error` listener would suppress errors that the user does
-    // not handle.
+    // A cluster client signals readiness with 'connect' instead of 'ready'. Errors are observed too, because
+    // they are the only sign that a client has stopped reconnecting. Use `errorMonitor` for that: an `error`
+    // listener would hide errors that the application does not handle.
     const events = ['ready', 'connect', 'end']
     for (const event of events) client.on(event, onStateChange)
     client.on(errorMonitor, onStateChange)
