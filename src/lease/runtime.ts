@@ -42,7 +42,10 @@ export class Runtime implements LockRuntime {
   readonly watchdog: Watchdog
   readonly compensations: Compensations
   readonly openPermits: OpenPermits
-  /** The local order of readers and writers for each read/write lock in use, by name. */
+  /**
+   * Decides whether this process's readers or writers go next. There is one entry for each read/write lock in
+   * use, keyed by lock name.
+   */
   readonly readWriteOrders: Map<string, ReadWriteOrder> = new Map<string, ReadWriteOrder>()
   readonly scope: Scope = new Scope()
   readonly callSites: CallSites = new CallSites()
@@ -118,7 +121,8 @@ export class Runtime implements LockRuntime {
     const highRandomBits = this.#randomBuffer[this.#randomBufferOffset] ?? 0
     const lowRandomBits = this.#randomBuffer[this.#randomBufferOffset + 1] ?? 0
     this.#randomBufferOffset = (this.#randomBufferOffset + 2) % this.#randomBuffer.length
-    // Mix in the time, because processes restored from the same snapshot have the same buffered random bytes.
+    // Mix in the time. Processes that were restored from the same memory snapshot have the same buffered
+    // random bytes, and would otherwise create the same owner IDs.
     const clockBits = (this.clock.now() * 1e6) >>> 0
     // Format the number in two parts, because small integers convert to strings ten times as fast as large
     // ones.
@@ -148,16 +152,16 @@ export class Runtime implements LockRuntime {
   }
 
   /**
-   * Registers an action that may have to be undone. `close` waits until the returned function is called, and
-   * runs `undo` itself if the drain period ends first.
+   * Makes `close` wait until the returned function is called. `undo` cleans up the unfinished operation:
+   * `close` calls it and stops waiting if the grace period ends first.
    */
   delayClose(undo: () => void): () => void {
     return this.#drain.registerUndo(undo)
   }
 
   /**
-   * Returns the local waiter that gets the lock when the hold's last lease ends. Undefined if there is none,
-   * or if other processes must go first.
+   * Returns the waiting caller in this process that should receive the lock when `hold` is released. Returns
+   * undefined if there is none, or if other processes should get the lock first.
    */
   nextCaller(hold: Hold): NextCaller | undefined {
     return nextCallerOf(this, hold)
@@ -216,8 +220,8 @@ export class Runtime implements LockRuntime {
       this.#closeController.abort(new ClosedError())
       this.#closePromise = this.#close()
     }
-    // Wait one microtask. If an abort listener calls `close` again, it gets here before `#closePromise`
-    // is assigned.
+    // An abort listener may call `close` again during the `abort` above, before `#closePromise` is assigned.
+    // Waiting one microtask lets that nested call see the promise.
     await Promise.resolve()
     await this.#closePromise
   }
@@ -253,8 +257,8 @@ export class Runtime implements LockRuntime {
   }
 
   /**
-   * Waits briefly for aborted work to release its leases. The program may close its client next, which would
-   * leave those locks taken.
+   * Waits briefly for aborted callbacks to release their leases. The application may close its store client
+   * right after `close` returns, and a release that had not been sent by then would fail.
    */
   #waitForAbortedWork(leases: readonly HeldLease[]): Promise<void> {
     const allReleased = this.#waitUntil(() => leases.every(({ released }) => released))

@@ -38,7 +38,10 @@ export class Deadlines {
   #timer: Timer | undefined
   #timerAtMs = Infinity
   #closed = false
-  /** Deadlines up to this time have already been extended once after a stall, and are not extended again. */
+  /**
+   * When deadlines were last extended because the event loop had stalled. A deadline before this time has had
+   * its one extension and gets no second one.
+   */
   #latestExtendedDeadlineMs = -Infinity
 
   constructor(clock: Clock) {

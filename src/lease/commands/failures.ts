@@ -14,8 +14,8 @@ export function maybeApplied(error: unknown): boolean {
 }
 
 /**
- * Wraps any error as an `EngineError`. An error of any other class comes from an unexpected reply, for
- * example from a proxy, so its outcome is unknown.
+ * Converts an error to an `EngineError`. An error that is not one already is caused by an unexpected reply,
+ * for example from a proxy, so the command may or may not have been executed.
  */
 export function toEngineError(error: unknown): EngineError {
   if (error instanceof EngineError) return error
@@ -24,14 +24,17 @@ export function toEngineError(error: unknown): EngineError {
 }
 
 /**
- * Returns the error for a call that timed out before the engine answered any attempt, either its own or that
- * of a caller ahead of it in the local queue.
+ * Returns the error for a call that timed out without any reply from the store. Neither this call nor a
+ * caller ahead of it in the local queue received one.
  */
 export function noReplyError(): EngineError {
   return new EngineError('No answer in time', { kind: 'unavailable', outcome: 'not-applied' })
 }
 
-/** Matches the error messages that say that a reply or connection is missing, but not why. */
+/**
+ * Matches generic error messages, such as "No answer in time". The last connection error is appended to
+ * these, because they do not name a cause.
+ */
 const MESSAGE_WITHOUT_CAUSE = /in time$|never called$/
 
 /** Adds the server address to an error, and the last known cause if the message gives none. */

@@ -29,8 +29,8 @@ export interface RequestTarget {
   /** The name as the caller gave it. */
   readonly displayName: string
   /**
-   * Describes the data that a semaphore or latch stores, for the message of a `WrongTypeError`.
-   * @defaultValue a whole number
+   * Describes the data that this semaphore or latch expects in the store, for the message of a
+   * `WrongTypeError`. The default description is "a whole number".
    */
   readonly expected?: string
 }
@@ -132,7 +132,10 @@ export async function requestChange<R extends { readonly outcome: string }>(
   }
 }
 
-/** Reverts a request of unknown outcome in the background, and makes the server refuse late copies of it. */
+/**
+ * Reverts, in the background, a request that the server may have applied although no reply arrived. It also
+ * makes the server refuse delayed copies of that request.
+ */
 export function undoInBackground(runtime: CallRuntime, target: RequestTarget, send: Send<unknown>): void {
   runtime.compensations.background(
     target.displayName,
@@ -167,7 +170,7 @@ function toCallerError(target: RequestTarget, error: EngineError, outcomeUnknown
   )
 }
 
-/** The error for a name that holds data of another type. */
+/** Creates the error for a semaphore or latch whose key in the store contains data of another type. */
 export function createWrongTypeError(
   { noun, name, displayName, expected }: RequestTarget,
   { found }: WrongTypeReply,

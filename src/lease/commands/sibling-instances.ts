@@ -18,8 +18,8 @@ const LOOP_TURNS_PER_SIBLING = 3
 const MAX_SIBLINGS_AHEAD = 8
 
 /**
- * Operations that are never delayed for fairness, because the engine's queue or a local hand-off already
- * decides their order.
+ * The operations that are sent at once, without letting other `Holdfast` instances in this process go first.
+ * The store's queue of waiters or a direct hand-off already decides who gets the lock.
  */
 const UNDELAYED_OPERATIONS: ReadonlySet<Operation['op']> = new Set<Operation['op']>([
   'fair.acquire',

@@ -42,8 +42,8 @@ export abstract class GroupLease implements MemberLease {
   readonly #type: GroupLeaseConfig['type']
   readonly #grantedAtMs: number
   /**
-   * Whether the group publishes its own `lost` and `release` events. False if a member has the same name as
-   * the group, because the member's events would be duplicated.
+   * Whether the group publishes its own `lost` and `release` events. False if a member lock has the same name
+   * as the group, because that member already publishes these events under that name.
    */
   readonly #publishesEvents: boolean
   readonly #maxHoldAtMs: number
@@ -134,8 +134,8 @@ export abstract class GroupLease implements MemberLease {
   }
 
   /**
-   * The hold count to report in the `granted` event. The event cannot use `holdCount`: reading that property
-   * counts as the holder checking its lease, which suppresses the warning about an unnoticed loss.
+   * The hold count for the `granted` event. The event must not use the `holdCount` getter: accessing it marks
+   * the lease as monitored by its holder, which would suppress the warning if the lease is lost.
    */
   get grantedHoldCount(): number {
     return this.#valueReachedByQuorum((member) => member.holdCount)
@@ -279,7 +279,8 @@ export abstract class GroupLease implements MemberLease {
     this.assertLive()
     groups.push(this)
     return this.members.flatMap((member) => {
-      // Skip members that have ended. Read `held` first, because that marks an overdue member as expired.
+      // Skip members that were released or lost. The `held` getter is called for its side effect: it marks a
+      // member whose deadline has passed as lost.
       if (!member.held && !member.live) return []
       if (member instanceof GroupLease) return member.#collectSingleLockLeases(groups)
       return member instanceof HeldLease ? [member] : []

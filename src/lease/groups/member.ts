@@ -34,8 +34,8 @@ export interface GroupMember {
   readonly target: Target
   readonly reentrant: boolean
   /**
-   * Identifies a quorum lock by its servers and name, to distinguish it from locks with the same name. It is
-   * undefined for a lock on a single server.
+   * If this member is a quorum lock, a key made of its servers and name. Two quorum locks with the same name
+   * but different servers have different keys. Undefined for a lock on a single server.
    */
   readonly quorumKey: string | undefined
   /**

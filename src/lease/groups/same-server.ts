@@ -70,8 +70,9 @@ export interface ReleasedOwner {
 /**
  * Corrects the release outcomes of a group lock whose members are really the same key on the same server, as
  * is common in development. The first release deletes that key, so the other members would wrongly report
- * `stolen` or `expired`. Only then are the servers' identities compared. `otherReleasedOwners` lists owners
- * that were released without ever being part of the group lease. Never rejects.
+ * `stolen` or `expired`. The servers' identities are compared only if a member reports one of these outcomes.
+ * `otherReleasedOwners` lists further releases that may have deleted the key, such as those of late grants.
+ * Never rejects.
  */
 export function correctSameServerOutcomes(
   releases: readonly MemberRelease[],
@@ -100,8 +101,9 @@ export function correctSameServerOutcomes(
 
 async function sharesKeyWithReleasedOwner(lease: HeldLease, releasedOwner: ReleasedOwner): Promise<boolean> {
   const [location, otherLocation] = [lease.location, releasedOwner.location]
-  // A false loss is possible only if the same owner ID was released through a different `Holdfast` instance.
-  // If both leases come from one instance, the earlier lease really was lost and then replaced.
+  // Another member's release explains the missing key only if it used the same owner ID through a different
+  // `Holdfast` instance. If both leases come from one instance, the earlier lease really was lost and then
+  // replaced.
   if (lease.owner !== releasedOwner.owner || location.runtime === otherLocation.runtime) return false
   return isSameServer(location, otherLocation)
 }

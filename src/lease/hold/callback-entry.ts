@@ -29,8 +29,8 @@ export interface EnteredLease<L> {
 }
 
 /**
- * The method of `Scope` that runs a callback with a lease recorded in its async context. `L` is the lease
- * type.
+ * Runs a callback with a lease of type `L` recorded in its async context, so that nested calls can find the
+ * lease. Implemented by `Scope`.
  */
 export interface CallbackScope<L> {
   enter<T>(step: EnteredLease<L>, callback: () => T, outerSteps?: readonly EnteredLease<L>[]): T

@@ -9,8 +9,8 @@ import type { ReleaseOperation } from '../targets/lock-type.js'
 import type { Hold } from './hold.js'
 
 /**
- * How long a tombstone refuses late acquires of a released owner. An acquire that arrives even later blocks
- * the lock for at most one lease time.
+ * How long the store keeps a tombstone: a marker that makes it refuse delayed acquire commands of an owner ID
+ * that was already released. A command that arrives even later blocks the lock for at most one lease time.
  */
 export const TOMBSTONE_MS = 60_000
 
@@ -47,12 +47,18 @@ export class Compensations {
     this.#startRetrying(() => operation, leaseMs + TOMBSTONE_MS)
   }
 
-  /** Removes an owner that gave up waiting from the engine's queue, and from the lock if it was granted. */
+  /**
+   * Cleans up after a caller that gave up waiting. Removes it from the store's queue of waiters, and releases
+   * the lock if it was granted in the meantime.
+   */
   abandon(operation: Operation, retryForMs: number): void {
     this.#startRetrying(() => operation, retryForMs)
   }
 
-  /** Keeps retrying an unanswered release until the key must have expired anyway. */
+  /**
+   * Retries a release that got no reply. The retries run in the background and stop once the lock has
+   * certainly expired.
+   */
   release(hold: Hold, tombstoneMs: number): void {
     diagnose(
       hold.target.displayName,
@@ -64,7 +70,7 @@ export class Compensations {
   }
 
   /**
-   * Runs any other cleanup task in the background, and reports `message` as a diagnostic event. Errors are
+   * Runs the cleanup task `work` in the background, and reports `message` as a diagnostic event. Errors are
    * ignored, because no caller is left to receive them.
    */
   background(displayName: string, message: string, work: () => Promise<unknown>): void {

@@ -26,8 +26,8 @@ export class Drain {
   }
 
   /**
-   * Sets the drain period to end `ms` milliseconds from now, unless it already ends sooner. If `ms` is
-   * undefined, an existing deadline is kept; without one, the default period applies.
+   * Sets the grace period to end `drainMs` milliseconds from now, unless it already ends sooner. If `drainMs`
+   * is undefined, the default period is used, but only if no deadline has been set yet.
    */
   endIn(drainMs: number | undefined): void {
     const newDeadlineMs = this.#clock.now() + (drainMs ?? DEFAULT_DRAIN_MS)
@@ -47,8 +47,8 @@ export class Drain {
   }
 
   /**
-   * Registers an `undo` callback, and returns a function that unregisters it. The callback runs if it is
-   * still registered when the drain period ends.
+   * Registers a callback that cleans up an unfinished operation if the grace period ends first. Returns a
+   * function that unregisters the callback, to be called when the operation finishes.
    */
   registerUndo(undo: () => void): () => void {
     if (this.#undoHasRun) undo()

@@ -16,9 +16,9 @@ export interface HoldRuntime extends CallRuntime {
    */
   readonly processRef: ProcessRef
   /**
-   * Returns the local waiter that gets the lock when the hold's last lease ends. Undefined if there is none,
-   * or if other processes must go first.
-   * Implemented by `nextCallerOf` in [hand-off.ts](../waiting/hand-off.ts).
+   * Returns the waiting caller in this process that should receive the lock when `hold` is released. Returns
+   * undefined if there is none, or if other processes should get the lock first. Implemented by
+   * `nextCallerOf` in [hand-off.ts](../waiting/hand-off.ts).
    */
   nextCaller(hold: Hold): NextCaller | undefined
 }

@@ -4,7 +4,10 @@ import type { Loss, LossReason } from '../../errors.js'
 import { RenewalState, type Scheduled } from './schedule.js'
 import { displayOwner, typeOf, type Target } from '../targets/target.js'
 
-/** The members of a lease that are used by its {@link Hold}, the state that the leases of one owner share. */
+/**
+ * What a {@link Hold} needs from each of its leases. A hold is the state that all leases with the same owner
+ * ID share.
+ */
 export interface HoldLease {
   /** The monotonic time at which this lease reaches `maxHold`. */
   readonly maxHoldAtMs: number
@@ -25,7 +28,7 @@ export interface TtlAcknowledgement {
   readonly wallOffsetMs: number
   /** The TTL that the server was asked to set or raise. */
   readonly ttlMs: number
-  /** The TTL that the server granted instead; undefined if it granted the requested one. */
+  /** The TTL that the server actually granted, if it differs from `ttlMs`. */
   readonly grantedTtlMs?: number | undefined
 }
 
@@ -95,7 +98,10 @@ export class Hold implements Scheduled {
   readonly #engineName: string
   readonly #clockDriftFactor: number
   readonly #ackValidityMs: number
-  /** When the lease ends according to the TTL on the server; the deadline may be earlier. */
+  /**
+   * When the lease ends according to its TTL on the server. This process may treat the lock as lost earlier,
+   * at `deadlineMs`.
+   */
   #ttlEndsAtMs = 0
   /**
    * Replies to commands that were sent before this time are ignored. It is set whenever a command may have
@@ -130,7 +136,7 @@ export class Hold implements Scheduled {
     this.#extendDeadline(init.acknowledgement)
   }
 
-  /** The owner, as messages and events show it. */
+  /** The owner ID, formatted for messages and events. */
   get displayOwner(): string {
     return displayOwner(this.target, this.owner)
   }
@@ -149,8 +155,8 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * Returns true if a read lock taken inside this write lock may reuse the writer's owner ID. Only the first
-   * call returns true, because an owner ID cannot acquire again once it is released.
+   * Returns whether a read lock taken inside this write lock may reuse the writer's owner ID. Only the first
+   * such read lock may, because the store can refuse an owner ID that has already been released.
    */
   shareOwner(): boolean {
     const isFirstCall = !this.#isOwnerSharedWithReader
@@ -163,7 +169,7 @@ export class Hold implements Scheduled {
     return this.#holdCount
   }
 
-  /** Records a hold count that the engine acknowledged. */
+  /** Records the owner's hold count (its number of nested acquires) after the store has confirmed it. */
   recordCount(count: number): void {
     this.#holdCount = count
   }
@@ -216,16 +222,16 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * Whether the reply to a command sent at `sentAtMs` is still the newest information about the owner, even
-   * if it arrives late.
+   * Whether the reply to a command sent at `sentAtMs` is still up to date. It is not if the lock is no longer
+   * held, a later command has been acknowledged, or earlier replies have been invalidated.
    */
   isLatestReply(sentAtMs: number): boolean {
     return this.state === 'held' && sentAtMs > this.#invalidatedAtMs && sentAtMs >= this.#lastAckSentAtMs
   }
 
   /**
-   * Moves the deadline earlier because a command sets a TTL of `ttlMs` on some of the hold's permits.
-   * `sentAtMs` is when the command is sent. Replies to earlier commands are ignored from now on.
+   * Moves the deadline earlier, because a command sent at `sentAtMs` lowers the TTL of some of the held
+   * semaphore permits to `ttlMs`. Replies to earlier commands are ignored from now on.
    */
   shorten(ttlMs: number, sentAtMs: number = this.#clock.now()): void {
     const shortenedEndMs = sentAtMs + ttlMs - this.allowance(ttlMs)
@@ -282,9 +288,9 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * Whether the watchdog must renew the lock periodically. That is true if a lease has no fixed lease time.
-   * It is also true if a fixed lease lasts beyond the local deadline, which then needs regular confirmation
-   * from the server.
+   * Whether the watchdog must renew the lock periodically. That is the case if a lease has no fixed lease
+   * time. It is also the case if a fixed lease time is longer than this process trusts a single server reply.
+   * The renewals then only confirm that the lock is still held.
    */
   get renewable(): boolean {
     return this.watched || this.#ttlEndsAtMs - this.deadlineMs > this.#clockJumpToleranceMs
@@ -331,8 +337,8 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * Makes the lock stay taken until `atMs`, even if it is released earlier. Each lease has its own such time;
-   * passing undefined removes the time of `lease`.
+   * Keeps the lock taken until `atMs`, even if it is released earlier. The time is stored per lease. Pass
+   * undefined to remove the time stored for `lease`.
    */
   keepUntil(atMs: number | undefined, lease: object): void {
     if (atMs === undefined) this.#minHoldUntilMs?.delete(lease)
@@ -386,8 +392,8 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * Marks the hold as lost because the engine no longer has its owner: `stolen` before the deadline,
-   * otherwise `expired`.
+   * Marks the hold as lost because the store no longer lists its owner ID as a holder. The reason is `stolen`
+   * if the lease should still have been valid, and `expired` otherwise.
    */
   markOwnerMissing(): void {
     this.lose(this.#clock.now() < this.deadlineMs ? 'stolen' : 'expired')
@@ -410,7 +416,10 @@ export class Hold implements Scheduled {
     events.lost.publish({ lock: target.displayName, owner, reason, type, engine: this.#engineName, held })
   }
 
-  /** Ends the hold because its last lease is being released; from here on it is neither renewed nor lost. */
+  /**
+   * Ends the hold because its last lease is being released. The watchdog stops renewing it, and it can no
+   * longer be reported as lost.
+   */
   end(): void {
     if (this.state === 'held') this.state = 'ended'
     this.#notifyEnded()
@@ -470,7 +479,8 @@ export interface HoldInit {
   readonly atMs?: number
   readonly drift: number
   /**
-   * The longest time for which the lock counts as held after one server reply, even if its TTL is longer.
+   * How long this process treats the lock as held without a new confirmation from the server, even if the TTL
+   * is longer.
    * @defaultValue `Infinity`
    */
   readonly trustMs?: number | undefined

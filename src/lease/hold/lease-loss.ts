@@ -38,7 +38,7 @@ export class LeaseLossReporter {
     return this.#loss
   }
 
-  /** Suppresses the process warning, for a loss that is reported in another way. */
+  /** Suppresses the process warning about a lost lease. Call it if the loss is reported in another way. */
   mute(): void {
     this.#isWarningMuted = true
   }
@@ -64,7 +64,10 @@ export class LeaseLossReporter {
     }
   }
 
-  /** Whether the holder has checked the lease, or the group lease that it belongs to. */
+  /**
+   * Whether the holder has checked for a loss, for example by accessing `held` or `signal`. For a member of a
+   * group lease, only checks of the group lease count.
+   */
   get observed(): boolean {
     return this.#isGroupObserved?.() ?? this.#wasCheckedByHolder
   }
@@ -115,7 +118,10 @@ export class LeaseLossReporter {
 /** The signal that reports the loss of a lease. Created on first access. */
 class LossSignal {
   readonly #controller = new AbortController()
-  /** Runs listeners in the async context of the code that first read the signal, not in that of a timer. */
+  /**
+   * Runs abort listeners in the async context of the code that first accessed `lease.signal`, rather than in
+   * the context of the timer that detects the loss.
+   */
   readonly #asyncResource = new AsyncResource('HoldfastLease')
   #destroyed = false
 

@@ -59,7 +59,10 @@ export interface Term extends FencedLease {
   resign(): Promise<ReleaseOutcome>
 }
 
-/** Implements {@link Term}. Its signal also aborts on release and when the `Holdfast` starts to close. */
+/**
+ * Implements {@link Term}, the lease of an elected leader. Its signal aborts not only on loss, but also on
+ * release and when the `Holdfast` starts to close.
+ */
 export class HeldTerm extends HeldFencedLease implements Term {
   readonly #resignController = new AbortController()
   #termSignal: AbortSignal | undefined
@@ -85,8 +88,8 @@ export class HeldTerm extends HeldFencedLease implements Term {
         this.#resignController.signal,
         this.location.runtime.closingSignal,
       ])
-      // Disable Node's listener leak warning: many tasks may listen, and the signal is discarded with the
-      // term.
+      // Disable Node's listener leak warning. Many tasks may listen, and the signal lasts only as long as
+      // this leadership.
       setMaxListeners(0, this.#termSignal)
     }
     return this.#termSignal

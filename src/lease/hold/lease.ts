@@ -150,7 +150,10 @@ export interface LeaseInit {
   readonly onEnd?: (() => void) | undefined
 }
 
-/** The part of a quorum lease that its votes need. A vote is the lease on one of the servers. */
+/**
+ * A quorum lease consists of one lease per server, called a vote. This interface is what each vote can see of
+ * the quorum lease.
+ */
 export interface QuorumHold {
   readonly live: boolean
   /** Whether a callback of `using` or `run` is still running with the quorum lease. */
@@ -178,9 +181,15 @@ export class HeldLease implements Lease, HoldLease {
   origin: CallSite | string | undefined = undefined
   /** When the holder acquired or last checked the lease. */
   checkedAtMs: number
-  /** Whether the signal has been read, so that the holder may be listening for a loss. */
+  /**
+   * Whether the holder has accessed the `signal` property. If so, it may be listening for the loss of the
+   * lease.
+   */
   signalRead = false
-  /** Whether the last `confirm` succeeded. If so, a later loss does not affect that transaction's writes. */
+  /**
+   * Whether the last `confirm` call verified the lease inside a database transaction. If so, that
+   * transaction's writes are safe even if the lease is lost afterwards.
+   */
   confirmed = false
   /** The lease of the quorum lock (red lock) that this single-server lease is part of, if any. */
   voteOf: QuorumHold | undefined = undefined
@@ -218,8 +227,8 @@ export class HeldLease implements Lease, HoldLease {
   }
 
   /**
-   * Records where the user's code acquired the lease. Does nothing if the call acquired one member of a
-   * group, because the group's call records the site later.
+   * Records where the user's code acquired the lease. Does nothing if the lease is part of a multi-lock or
+   * quorum lock, which records the call site itself once it is granted.
    */
   recordCallSite({ parent, site }: Call): void {
     if (parent === undefined) this.origin = site ?? SITE_NOT_CAPTURED
@@ -238,7 +247,7 @@ export class HeldLease implements Lease, HoldLease {
     this.voteOf = quorumHold
   }
 
-  /** Records that the signal of this lease, or of its group lease, has been read. */
+  /** Records that the holder has accessed the `signal` property of this lease or of its group lease. */
   markSignalRead(): void {
     this.signalRead = true
   }
@@ -303,14 +312,17 @@ export class HeldLease implements Lease, HoldLease {
   }
 
   /**
-   * The lease that currently stands for this one. It is this lease, unless this lease was part of a quorum
-   * lease, was lost, and has been replaced by a new lease on the same server.
+   * Normally returns this lease. A quorum lock replaces a lease that it loses on one server, and in that case
+   * the replacement is returned.
    */
   get current(): HeldLease {
     return this.voteOf?.successorOf(this) ?? this
   }
 
-  /** Creates another lease of the same owner, without raising the hold count on the server. */
+  /**
+   * Creates another lease with the same owner ID, without sending a command. The server's hold count (its
+   * number of re-entries) therefore does not include the new lease.
+   */
   uncountedSibling(): HeldLease {
     const { hold } = this
     hold.freezeCount()
@@ -341,8 +353,8 @@ export class HeldLease implements Lease, HoldLease {
   }
 
   /**
-   * Whether a callback is running with this lease, and its holder has read `signal`, `held` or a similar
-   * member. Such a callback is likely to stop when the lease is lost.
+   * Whether a callback is running with this lease and has accessed `signal`, `held` or a similar property.
+   * Such a callback is likely to stop when the lease is lost.
    */
   get observed(): boolean {
     return this.running && this.#loss.observed

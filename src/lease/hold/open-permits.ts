@@ -20,8 +20,8 @@ export interface UnleasedPermits {
 }
 
 /**
- * Tracks the unleased permits that one `Holdfast` holds. `close` must release them, because the server never
- * expires them.
+ * Tracks the semaphore permits without an expiry that one `Holdfast` holds. `close` must release them,
+ * because the server never frees them by itself.
  */
 export class OpenPermits {
   readonly #openGrants = new Set<UnleasedPermits>()

@@ -17,12 +17,13 @@ export function leaveHold(runtime: HoldRuntime, hold: Hold): Promise<ReleaseOutc
   return hold.enqueue(() => decrementCount(runtime, hold))
 }
 
-/** Releases the owner in the engine after its last lease has ended. Never rejects. */
+/** Frees the lock in the store after the owner's last lease has ended. Never rejects. */
 export function endHold(runtime: HoldRuntime, hold: Hold): Promise<ReleaseOutcome> {
   const outcomeOfLoss = lossOutcome(hold)
   if (outcomeOfLoss !== undefined) {
-    // The key may outlive the local deadline because of the drift allowance or a suspended machine, and some
-    // permits of a lost lease may still exist. Release them, so that other callers need not wait.
+    // A lease that counts as expired here may still exist in the store, because this process gives up early
+    // to allow for clock drift and machine sleep. A lost semaphore lease may also still have some of its
+    // permits. Send a release in both cases, so that other callers need not wait.
     const mayRemainInStore = hold.lossReason === 'expired' || typeOf(hold.target).shared !== undefined
     if (mayRemainInStore) void hold.enqueueLast(() => sendRelease(runtime, hold, false))
     return Promise.resolve(outcomeOfLoss)
@@ -61,7 +62,8 @@ async function decrementCount(runtime: HoldRuntime, hold: Hold): Promise<Release
     hold.markOwnerMissing()
     return lossOutcome(hold) ?? 'unknown'
   } catch {
-    // The count in the engine is unknown now; the final release removes the owner whatever its count.
+    // The command failed, so the store's hold count may or may not have been lowered. Stop updating it. That
+    // is safe, because the final release frees the lock regardless of the count.
     hold.freezeCount()
     return 'still-held'
   }

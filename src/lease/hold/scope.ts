@@ -28,8 +28,8 @@ export interface PathStep extends InheritedLease {
    */
   readonly others: ReadonlyMap<string, readonly InheritedLease[]> | undefined
   /**
-   * The length of the list from this node to its end, as last counted. When the length reaches `limit`, nodes
-   * whose leases have ended are removed.
+   * The number of nodes from this one to the end of the list, as last counted. When `length` reaches `limit`,
+   * the nodes of ended leases are removed.
    */
   length: number
   limit: number
@@ -103,9 +103,8 @@ export class Scope {
 
   /**
    * Records in the caller's async context that it is taking a read lock with `acquire()`. Call it
-   * synchronously, so that the code after the caller's `await` inherits the record. The user's own async
-   * contexts are not affected. Use it only when the record is needed, because an active `AsyncLocalStorage`
-   * slows down every promise in the process.
+   * synchronously, so that the code after the caller's `await` inherits the record. Call it only when the
+   * record is needed, because an active `AsyncLocalStorage` slows down every promise in the process.
    */
   trackRead(target: Target): PathStep | undefined {
     if (this.#closed) return undefined

@@ -59,9 +59,9 @@ export interface WatchdogOptions {
 }
 
 /**
- * The scheduler for all holds of a `Holdfast`. It renews holds in batches, every third of the timeout as
- * Redisson does, and marks each hold as lost at its deadline. If the timer fires late, a hold whose deadline
- * has passed is marked as lost and is not renewed.
+ * Renews all locks that one `Holdfast` holds. It renews them in batches, every third of `lockWatchdogTimeout`
+ * as Redisson does. A lock that reaches its deadline without a successful renewal is marked as lost. That
+ * also applies if the timer fires late: an overdue lock is never renewed.
  */
 export class Watchdog {
   readonly timeoutMs: number
@@ -116,8 +116,8 @@ export class Watchdog {
     if (hold.state !== 'held') return
     if (this.#schedule.size === 0 && this.#timer !== undefined && !canTimerStillFire(this.#timer))
       this.#cancelTimer()
-    // No timer has been running, so take a new reading of the clocks. Otherwise a clock jump from before this
-    // lock was acquired would be detected later and affect it.
+    // The watchdog has been idle, so its last reading of the clocks is outdated. Read them again, or a clock
+    // jump from before this lock was acquired would later be counted against the lock.
     if (this.#timer === undefined) this.#compareClocks()
     if (!hold.renewable) hold.renewal.planFor(Infinity)
     else if (hold.renewal.atMs === Infinity)
@@ -253,8 +253,8 @@ export class Watchdog {
     this.#compareClocks()
     const nowMs = this.#clock.now()
     const dueHolds: Hold[] = []
-    // The limit grows with the number of held locks, so that all of them can be renewed within half a renewal
-    // period.
+    // Limit the renewals per timer tick. The limit grows with the number of held locks, so that all of them
+    // can be renewed within half a renewal period.
     const maxRenewalsPerTick = Math.max(
       BATCHES_PER_TICK * MAX_BATCH_SIZE,
       Math.ceil((2 * this.#schedule.size) / TICKS_PER_PERIOD),
@@ -290,8 +290,7 @@ export class Watchdog {
   readonly #renewAll = (): void => {
     const nowMs = this.#clock.now()
     this.#lastDisruptionAtMs = nowMs
-    // Limit the rate, so that a connection that keeps reconnecting causes no more renewals than one that
-    // stays down.
+    // Rate-limit these renewals, so that a connection that keeps reconnecting does not flood the server.
     if (this.#renewAllAtMs > nowMs) return
     this.#renewAllAtMs = Math.max(nowMs, this.#renewAllAtMs + MAX_RENEWAL_RETRY_MS)
     for (const hold of this.#schedule.entries()) this.renewSoon(hold, this.#renewAllAtMs)
@@ -331,8 +330,8 @@ export class Watchdog {
         void this.#renewBatch([hold], { slot, ttlMs })
         continue
       }
-      // Without a cluster, consecutive locks nearly always have the same type, slot and TTL, so try the
-      // previous lock's group before looking one up.
+      // Fast path: outside a cluster, a lock nearly always belongs in the same renewal batch as the previous
+      // lock, so skip the lookup.
       if (group?.type !== type || group.slot !== slot || group.ttlMs !== ttlMs)
         group = getOrAddGroup(groups, { type, slot, ttlMs, holds: [] })
       group.holds.push(hold)
@@ -366,7 +365,8 @@ export class Watchdog {
       })
     } catch (error) {
       for (const hold of batch) {
-        // Retry separately: during a slot migration, one failing hold must not block the rest of its batch.
+        // In a cluster, retry each lock with its own command. During a slot migration, one lock can otherwise
+        // keep the whole batch failing.
         hold.renewal.setUnbatched(slot !== '')
         this.#onRenewalFailure(hold, error)
       }
@@ -422,7 +422,8 @@ export class Watchdog {
   }
 
   /**
-   * Schedules a quick retry. A failed renewal does not end a hold; only a missing owner or the deadline does.
+   * Schedules a quick retry of a failed renewal. The lock still counts as held until its deadline passes or
+   * the store reports that it is gone.
    */
   #onRenewalFailure(hold: Hold, error: unknown): void {
     hold.renewal.setInFlight(false)

@@ -27,7 +27,7 @@ export class HolderInfoCache {
   readonly #lookups = new Map<string, RecordLookup>()
   /** The latest presence record of each client. */
   readonly #records = new Map<string, { readonly record: PresenceRecord; readonly receivedAtMs: number }>()
-  /** When each owner was first seen with a lock. */
+  /** When this process first saw each owner ID holding a lock. */
   readonly #firstSeenAtMs = new Map<string, number>()
   /** Whether the server has refused a lookup, typically because the user lacks permission. */
   #lookupWasRefused = false

@@ -35,9 +35,10 @@ export interface PresenceOptions {
 }
 
 /**
- * Publishes this process's presence record while it holds or waits for a lock. The record is sent with the
- * first call, every third of its TTL, and at most once a second when its content changes. No lock depends on
- * the record, so failures are not reported.
+ * Publishes this process's presence record, which lets other processes identify it, while it holds or waits
+ * for a lock. The record is sent with the first acquire call. It is sent again every third of its TTL, and
+ * when its content changes (at most once a second). Locking works without the record, so failures are not
+ * reported.
  */
 export class Presence {
   /** Whether `begin` can be skipped, because publishing is already running or is turned off. */
@@ -60,7 +61,8 @@ export class Presence {
   }
 
   /**
-   * Starts publishing, because this process may now hold or wait. Call it only while {@link started} is false.
+   * Starts publishing the presence record. Called when this process starts to acquire a lock. Call it only
+   * while {@link started} is false.
    */
   begin(): void {
     this.started = true

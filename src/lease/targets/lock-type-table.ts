@@ -6,9 +6,10 @@ import type { LockTypeName, LockType } from './lock-type.js'
 const NO_QUEUE_PARAMETERS = { waitMs: 0, join: false, wasQueued: false }
 
 /**
- * When a waiter becomes first in a fair lock's queue, the store notifies it if the lock or a queue entry will
- * expire within this time. Without the notification, the waiter might poll too late. The value is the longest
- * poll interval of any Holdfast version, because different versions can share one queue.
+ * The store wakes the new first waiter of a fair lock if the lock or a queue entry will expire within this
+ * time. Expiry itself sends no notification, so the waiter would otherwise notice it only at its next poll.
+ * The value is the longest poll interval of any Holdfast version, because different versions can share one
+ * queue.
  */
 const EXPIRY_NOTIFICATION_WINDOW_MS = 10_000
 
@@ -271,7 +272,9 @@ function replacementPermitIds(owner: string): string {
   return newPermitIds(owner.split(',').length)
 }
 
-/** Abbreviates an owner for messages: its first id and the number of further ids. */
+/**
+ * Abbreviates a comma-separated list of permit IDs for messages: the first ID, and how many more there are.
+ */
 function abbreviatePermitIds(owner: string): string {
   const [first = '', ...otherIds] = owner.split(',')
   return otherIds.length === 0 ? first : `${first}+${String(otherIds.length)}`

@@ -12,7 +12,7 @@ import type {
   SpinOperation,
 } from '../../engine/operations.js'
 
-/** The names of the lock and semaphore types that are held under an owner ID. */
+/** The types of lock and semaphore for which the store records each holder's owner ID. */
 export type LockTypeName =
   'fair' | 'permits' | 'lock' | 'mutex' | 'fenced' | 'leader' | 'spin' | 'read' | 'write'
 
@@ -37,8 +37,8 @@ export interface AcquireParameters {
   /** For a read lock taken inside a write lock, the owner ID of that write lock. Otherwise empty. */
   readonly writer?: string | undefined
   /**
-   * Whether the caller already holds a read lock. If so, it must not queue behind writers that are waiting
-   * for that lock.
+   * Whether the caller already holds this lock for reading. If so, it must not queue behind waiting writers,
+   * because they are waiting for this caller to release.
    */
   readonly holdsReadLock?: boolean | undefined
   /**
@@ -98,7 +98,7 @@ export type ForceOperation = Extract<AnyOperation, { readonly op: `${string}.for
 
 /** The traits and operation builders of one lock type. The implementations are in `LOCK_TYPES`. */
 export interface LockType {
-  /** The type's name in events. */
+  /** The name that diagnostic events use for this lock type. */
   readonly eventType: ObjectType
   /**
    * The namespace of this type's lock names. Two locks with the same keyspace and name are the same lock in
@@ -127,16 +127,14 @@ export interface LockType {
   }
   /** Set if the engine keeps a queue of waiters for this type. */
   readonly engineQueue?: true
-  /**
-   * Set for read locks. Readers share the lock, and one reader's renewal may shorten the TTL of the others.
-   */
+  /** Set for the read side of a read/write lock, which several readers can hold at once. */
   readonly isReadLock?: true
   /**
    * Describes the reservation that a starving waiter makes, so that newer callers cannot keep overtaking it.
    * Absent if the type has no reservations, for example because the engine queues its waiters.
    */
   readonly reserves?: { readonly family: Topic['family']; readonly permits: number } | undefined
-  /** The topic on which releases are published; undefined if they are not. */
+  /** Returns the pub/sub topic for release notifications, or undefined if this lock type sends none. */
   topic(target: StoredObject, owner?: string): Topic | undefined
   /** Builds the operation that acquires the object for `owner`. */
   acquire(target: StoredObject, owner: string, parameters: AcquireParameters): AcquireOperation

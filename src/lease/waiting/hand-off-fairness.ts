@@ -41,20 +41,23 @@ export class HandOffBudget {
 /** The clock and callbacks that a {@link HandOffCooldown} needs. */
 export interface HandOffCooldownDependencies {
   readonly clock: Clock
-  /** Counts the other subscribers to the lock's releases. Resolves to undefined if that is unknown. */
+  /**
+   * Counts the other clients that subscribe to the lock's release notifications. Resolves to undefined if the
+   * number is unknown.
+   */
   readonly countOtherSubscribers: () => Promise<number | undefined>
-  /** Called when the cooldown times out, so that the queue tries again. */
+  /** Called when the cooldown times out, so that the local callers try to acquire the lock again. */
   readonly onEnd: () => void
 }
 
 const COOLDOWN_TIMEOUT_IN_ROUND_TRIPS = 3
 
 /**
- * Lets other processes acquire the lock after this process has passed it between its own callers. Otherwise
- * this process would retry directly after its own release, and always win. During the cooldown, the local
- * queue ignores about one release notification per waiting process. The cooldown ends early if no
- * notification arrives for about three round trips, because the other processes may have left. Processes with
- * a higher latency miss this chance and rely on reservations instead.
+ * A pause that lets other processes acquire the lock after this process has passed it between its own
+ * callers. Without the pause, this process would retry right after its own release and always win. During the
+ * pause, the local queue ignores about one release notification per waiting process. The pause ends early if
+ * no notification arrives for about three round trips, because the other processes may have stopped waiting.
+ * A process that is too slow to use the pause must reserve the lock in the store instead.
  */
 export class HandOffCooldown {
   /**

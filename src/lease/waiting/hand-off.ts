@@ -77,8 +77,8 @@ class QueuedCaller implements NextCaller {
 }
 
 /**
- * Converts `stolen` to `unknown`. After a hand-off whose reply was lost, the owner may be missing because the
- * hand-off succeeded.
+ * Converts the release outcome `stolen` to `unknown`. Used when a hand-off command got no reply: the store
+ * may no longer have the owner ID simply because the hand-off succeeded.
  */
 function stolenAsUnknown(outcome: ReleaseOutcome): ReleaseOutcome {
   return outcome === 'stolen' ? 'unknown' : outcome

@@ -17,7 +17,7 @@ type WaitOutcome = 'open' | 'timeout' | Error
 
 /** One call that waits for a latch. */
 export class LatchCall extends Call<ResolvedWaitOptions> {
-  /** The count returned by the latest read that started after this call did. */
+  /** The latch's count, as last read from the store. Reads that began before this call are ignored. */
   count: number | undefined = undefined
 
   get type(): 'countDownLatch' {
@@ -28,7 +28,10 @@ export class LatchCall extends Call<ResolvedWaitOptions> {
     return 'latch'
   }
 
-  /** Always false, because reading a latch changes nothing. */
+  /**
+   * Always false: waiting for a latch only reads from the store, so there is never a write whose outcome is
+   * unknown.
+   */
   get outcomeUnknown(): boolean {
     return false
   }
@@ -202,7 +205,7 @@ function isLatchOpen(reply: CountReply): boolean {
   return reply.outcome === 'counted' ? reply.count <= 0 : reply.outcome === 'missing'
 }
 
-/** Marks the error as `not-applied`, because a read changes nothing. */
+/** Copies the error with the outcome `not-applied`, because reading a latch never changes the store. */
 function asNotApplied({ message, kind, cause }: EngineError): EngineError {
   return new EngineError(message, { kind, outcome: 'not-applied', cause })
 }

@@ -9,8 +9,8 @@ import type { PresenceRecord } from '../targets/presence-record.js'
 import type { RetryPlan } from './poll-schedule.js'
 
 /**
- * The result of an attempt or wait that found the lock busy. At the end of a wait, `tryAcquire` turns it into
- * null and `acquire` into an error.
+ * The result of trying to acquire a lock that is not available. If it is the call's final result,
+ * `tryAcquire` returns null and `acquire` throws.
  */
 export class Busy {
   /**
@@ -60,8 +60,8 @@ class ReaderPrecedence {
   }
 
   /**
-   * Returns whether this reader's next attempt may go ahead of waiting writers. The permission from
-   * `grantPrecedence` is used up by this call.
+   * Returns whether this reader's next acquire attempt may go ahead of waiting writers. Clears the flag that
+   * `grantPrecedence` sets, so the flag applies to one attempt only.
    */
   takePrecedence(): boolean {
     const hadPrecedence = this.#hasPrecedence
@@ -77,8 +77,8 @@ class ReaderPrecedence {
 export interface PreviousHolder {
   readonly owner: string
   /**
-   * Reports the outcome of the hand-off; call it exactly once. `unknown` means that the owner may have been
-   * replaced.
+   * Reports whether the hand-off command replaced this holder's owner ID. Pass `unknown` if the command got
+   * no reply. Call this method exactly once.
    */
   settle(result: 'replaced' | 'not-replaced' | 'unknown'): void
 }
@@ -98,7 +98,7 @@ export interface HolderInfoRuntime extends LeaseRuntime {
 
 /** The member locks of a multi-lock or quorum lock. */
 export interface LockGroup {
-  /** The group's type in events. */
+  /** The lock type that diagnostic events report for the group. */
   readonly type: ObjectType
   readonly locks: readonly { readonly runtime: HolderInfoRuntime; readonly target: Target }[]
   /** How many of the locks are needed. */
@@ -109,7 +109,7 @@ export interface LockGroup {
 export interface LockCallConfig extends CallContext {
   /** The owner ID for the first attempt. */
   readonly owner: string
-  /** The leases that enclose the calling code. */
+  /** The leases that the calling code has inherited through its async context. */
   readonly callerPath?: LeasePath | undefined
   /**
    * A lease of the same lock that the calling code already holds but may not re-enter. The call waits for its
@@ -120,7 +120,7 @@ export interface LockCallConfig extends CallContext {
   readonly group?: LockGroup | undefined
   /** The number of permits requested. @defaultValue 1 */
   readonly permits?: number | undefined
-  /** Paces the retries for lock types that publish no releases. */
+  /** Sets the delays between retries for lock types that send no release notifications. */
   readonly backoff?: BackoffPolicy | undefined
 }
 
@@ -133,7 +133,7 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
   readonly backoff: BackoffDelays | undefined
   /** Tracks whether this call may go ahead of waiting writers. Set only if the call is for a read lock. */
   readonly reader: ReaderPrecedence | undefined
-  /** The holder that blocked the last answered attempt. */
+  /** The lock's holder, as reported in the store's latest reply to this call. */
   lastBlocker: Busy['blocker'] = undefined
   /** The permit counts in the last reply. */
   permitCount: PermitCount | undefined = undefined
@@ -159,8 +159,8 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
   }
 
   /**
-   * The leases that enclose the calling code. Undefined while the call is re-entering a lease, because it
-   * then does not compete for the lock.
+   * The leases whose callbacks the calling code runs in. Undefined if this call re-enters one of those
+   * leases, because such a call does not compete for the lock.
    */
   get callerPath(): LeasePath | undefined {
     return this.nested ? undefined : this.#callerPath
@@ -171,7 +171,7 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     this.lastBlocker = blocker
   }
 
-  /** Records the permit counts that an attempt saw. */
+  /** Records the permit counts that the store reported in its latest reply. */
   recordPermitCount(count: PermitCount): void {
     this.permitCount = count
   }
@@ -189,7 +189,10 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     this.handedOffLease = lease
   }
 
-  /** The owner that this call's attempts use. It is replaced whenever an attempt is undone. */
+  /**
+   * The owner ID that this call sends to the store. The call gets a new ID after it has cancelled an attempt
+   * by releasing the old ID.
+   */
   get owner(): string {
     return this.#owner
   }
@@ -235,15 +238,18 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
   }
 
   /**
-   * Records that the call has nothing left to undo: a lease or a pending release will remove the owner from
-   * the engine.
+   * Records that this call need not clean up its owner ID in the store. A lease or a pending release is now
+   * responsible for removing that ID.
    */
   clearUndoState(): void {
     this.#outcomeUnknown = false
     this.#queued = false
   }
 
-  /** Switches the call to a new owner ID. No command has used that ID yet, so the undo state is cleared. */
+  /**
+   * Switches the call to a new owner ID. The store has never seen that ID, so there is nothing to clean up
+   * for it yet.
+   */
   setOwner(owner: string): void {
     this.#owner = owner
     this.clearUndoState()

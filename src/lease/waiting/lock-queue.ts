@@ -27,9 +27,9 @@ export interface LockQueueDependencies {
 }
 
 /**
- * The callers in this process that wait for one lock. Only the head sends attempts. The queue keeps the
- * lock's last known state, the subscription and any outage, so the next head continues where the last one
- * stopped.
+ * The callers in this process that wait for one lock. Only the first caller (the head) sends acquire
+ * commands. The queue keeps the lock's last known state, the subscription and any outage, so the next head
+ * continues where the previous one stopped.
  *
  *          ┌───── back off ◀──failure───┐
  *          ▼                            │
@@ -58,7 +58,7 @@ export class LockQueue {
   #attemptInFlight = false
   /** Wakes the first caller from {@link LockQueue.sleep}. Undefined while that caller is not sleeping. */
   #wakeHead: ((cause: WakeupCause) => void) | undefined
-  /** The cause of a notification that arrived while the first caller was not sleeping. */
+  /** Remembers a wake-up, and its cause, that arrived while the first caller was not sleeping. */
   #pendingWakeup: WakeupCause | undefined
   /** Limits how many more times the lock may be passed directly between callers in this process. */
   #handOffBudget: HandOffBudget | undefined
@@ -78,7 +78,8 @@ export class LockQueue {
    */
   #reserver: Reserver | undefined
   /**
-   * The lock's owner according to the last reply. Empty if the lock was free but reserved for another waiter.
+   * The owner ID of the lock's holder, as last reported by the store. An empty string means that the lock was
+   * free but reserved for another waiter.
    */
   #lastHolder: string | undefined
   /** Maps each explicit `pollInterval` to the number of callers that set it. */
@@ -136,8 +137,8 @@ export class LockQueue {
   }
 
   /**
-   * Sleeps until the caller may make an attempt, or until its wait ends. Resolves to `turn` when the caller
-   * has become the head of the queue, or when `wakeAll` has woken it.
+   * Sleeps until the caller may try to acquire the lock, or until it times out, gives up or is interrupted.
+   * Resolves to `turn` when the caller has become first in the queue, or when `wakeAll` has woken it.
    */
   waitForTurn(call: LockCall): Promise<WakeReason | 'timeout' | 'interrupted'> {
     return this.#sleepingFollowers.sleep(call, call.remainingMs)
@@ -147,8 +148,8 @@ export class LockQueue {
   leave(call: LockCall): void {
     const wasHead = call === this.#head
     if (wasHead) {
-      // If the head leaves during an attempt, the queue never learns the result. The lock may be free, so the
-      // next head must try at once.
+      // If the first caller leaves while its acquire command is in flight, the queue never learns the result.
+      // The lock may be free, so the next caller must try to acquire it at once.
       if (this.#attemptInFlight) this.#attemptDue = true
       this.#attemptInFlight = false
     }
@@ -163,8 +164,8 @@ export class LockQueue {
   }
 
   /**
-   * Removes all callers except the first from the queue and wakes them, so that they try concurrently. The
-   * first caller retries too.
+   * Wakes all callers, so that they try to acquire the lock concurrently. Only the first caller stays in the
+   * queue. Used when a reader has acquired a read lock that the queued readers can share.
    */
   wakeAll(): void {
     for (const call of this.#sleepingFollowers) {
@@ -174,7 +175,7 @@ export class LockQueue {
     this.wakeHead()
   }
 
-  /** Makes the head retry, because something has changed in this process. */
+  /** Wakes the first caller in the queue, so that it tries to acquire the lock again. */
   wakeHead(cause: WakeupCause = 'message'): void {
     this.#attemptDue = true
     this.#wakeHead?.(cause)
@@ -191,7 +192,7 @@ export class LockQueue {
     this.#pendingWakeup = undefined
   }
 
-  /** Records that the engine answered the head's attempt, which ends any outage. */
+  /** Records that the store replied to the first caller's acquire command, which ends any outage. */
   recordReply(): void {
     this.#attemptInFlight = false
     this.#outage.recordReply()
@@ -232,8 +233,8 @@ export class LockQueue {
   }
 
   /**
-   * Tests the subscriber connection if the reply reveals a release whose message never arrived. `holder` is
-   * undefined if the lock was free.
+   * Tests the subscriber connection if the store's reply shows that the lock was released but no notification
+   * arrived. `holder` is the current holder, or undefined if the lock was free.
    */
   checkForMissedRelease(holder: ObservedHolder | undefined): void {
     const nowMs = this.#dependencies.runtime.clock.now()
@@ -243,8 +244,8 @@ export class LockQueue {
     const releaseIsPublished = holder === undefined || (keyspace === 'lock' && engineQueue !== true)
     if (releaseIsPublished && this.#missedReleaseDetector.wasMissed(nowMs, holder?.holder))
       this.#subscription.checkConnection()
-    // Expect a notification when this holder releases, so that its absence can be detected. Do not expect one
-    // if the lock is free, the subscription is down, the lock type needs polling, or a notification may
+    // Remember the holder, so that a later reply can reveal that its release notification was lost. Skip this
+    // if the lock is free, the subscription is down, the lock type needs polling, or the notification may
     // already have arrived.
     if (holder === undefined || !this.#subscription.live || this.#attemptDue || polls)
       this.#missedReleaseDetector.reset()
@@ -261,7 +262,7 @@ export class LockQueue {
   }
 
   /**
-   * Records that the head's attempt failed with an error.
+   * Records that the first caller's acquire command failed with an error.
    * @throws the error, if the call should not retry; see {@link Outage.handleFailure}
    */
   recordFailure(failedAttempt: FailedAttempt): void {
@@ -287,8 +288,8 @@ export class LockQueue {
    */
   async backOff(call: LockCall): Promise<boolean> {
     this.#attemptDue = true
-    // The call has a new owner ID if its grant was undone. Fair locks have one channel per owner ID, so the
-    // subscription may have to change.
+    // The call switches to a new owner ID after it has released a grant that it could not use. A fair lock
+    // notifies each owner ID on its own channel, so subscribe with the current ID.
     this.#subscription.switchOwner(call.owner)
     await this.#pause(call, Math.min(this.#outage.nextBackoffMs(), this.#outage.remainingGraceMs(call)))
     return !call.overdue && !call.fired
@@ -336,7 +337,7 @@ export class LockQueue {
     return undefined
   }
 
-  /** Hands a lease to the head without sending a command. */
+  /** Passes a lease to the first caller in the queue, without sending a command to the store. */
   handOffLease(headCall: LockCall, lease: HeldLease): void {
     headCall.receiveHandOff(lease)
     this.#wakeHead?.('hand-off')
@@ -364,8 +365,8 @@ export class LockQueue {
   }
 
   /**
-   * Reports the lock's current holder to the `Reserver`, which protects the head from starvation. If the
-   * holder has changed, another caller got the lock ahead of this queue.
+   * Detects that other callers keep getting the lock ahead of this queue, which shows as a change of holder.
+   * The `Reserver` can then reserve the lock in the store, so that the queue's first caller does not starve.
    */
   #trackHolder(blocker: Busy['blocker']): void {
     const { runtime } = this.#dependencies
@@ -418,7 +419,7 @@ export class LockQueue {
   }
 
   #remove(call: LockCall): void {
-    // The call may no longer be in the queue: `wakeAll` can remove it at the moment when it times out.
+    // The call may already have been removed, if it timed out just as `wakeAll` was emptying the queue.
     if (!this.has(call)) return
     const { pollMs } = call.options
     const callersWithSameInterval =

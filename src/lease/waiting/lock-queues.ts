@@ -59,7 +59,8 @@ export class LockQueues {
   /** Returns the queue for a lock. It is created on demand and dropped when its last caller leaves. */
   getOrCreate(target: Target, caller?: LockCall): LockQueue {
     const queues = this.#queuesOfType(target)
-    // Each waiter of a fair lock has its own channel, and therefore its own queue.
+    // A fair lock notifies each waiter on a separate pub/sub channel. A local queue has only one
+    // subscription, so each such waiter gets its own queue.
     const key = typeOf(target).engineQueue === true && caller !== undefined ? caller.owner : target.name
     const queueOrCall = queues.get(key)
     if (queueOrCall instanceof LockQueue) return queueOrCall

@@ -6,10 +6,13 @@ import type { ReadWriteOrder } from './read-write-order.js'
 export interface LockRuntime extends HolderInfoRuntime {
   readonly queues: LockQueues
   /**
-   * Makes `close` wait until the returned function is called. If the grace period of `close` ends first,
-   * `close` calls `undo` and stops waiting.
+   * Makes `close` wait until the returned function is called. `undo` cleans up the unfinished operation:
+   * `close` calls it and stops waiting if the grace period ends first.
    */
   delayClose(undo: () => void): () => void
-  /** The local order of readers and writers for each read/write lock in use, by name. */
+  /**
+   * Decides whether this process's readers or writers go next. There is one entry for each read/write lock in
+   * use, keyed by lock name.
+   */
   readonly readWriteOrders: Map<string, ReadWriteOrder>
 }

@@ -14,7 +14,7 @@ export class MissedReleaseDetector {
   #holderClientId = ''
   #expiresAtMs = -Infinity
 
-  /** Records a holder whose release should produce a message. */
+  /** Records the current holder. A notification is expected when that holder releases the lock. */
   expect({ holder, ttlMs }: ObservedHolder, nowMs: number): void {
     this.#holderClientId = clientIdOf(holder)
     this.#expiresAtMs = ttlMs < 0 ? Infinity : nowMs + ttlMs

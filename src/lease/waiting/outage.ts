@@ -4,8 +4,8 @@ import { RetryDelays } from '../commands/retry.js'
 import { isRetryable } from '../commands/failures.js'
 
 /**
- * If `waitTime` ends while an attempt is unanswered, that counts as a server failure only if the attempt was
- * pending for at least this long.
+ * A call can reach its `waitTime` while it is waiting for the store's reply. That counts as a server failure
+ * only if the reply has been outstanding for at least this long.
  */
 export const UNRESPONSIVE_AFTER_MS = 500
 
@@ -25,8 +25,9 @@ export interface FailedAttempt<E = unknown> {
 }
 
 /**
- * The outage state that a queue's callers share: when and why attempts began to fail, how long to back off,
- * and when to give up. A call's own `waitTime` running out does not count as an engine failure.
+ * Tracks a store outage for all callers in one local queue: when and why their attempts began to fail, how
+ * long to back off, and when to give up. A call that merely reaches its own `waitTime` does not start an
+ * outage.
  */
 export class Outage<E = unknown> {
   readonly #runtime: OutageDependencies
@@ -39,17 +40,17 @@ export class Outage<E = unknown> {
     this.#runtime = runtime
   }
 
-  /** The error of the last attempt; undefined if it was answered. */
+  /** The error of the last acquire attempt. Undefined if the store replied to that attempt. */
   get error(): E | undefined {
     return this.#lastError
   }
 
-  /** When the current run of failed attempts began; undefined if the last attempt was answered. */
+  /** When the current outage began. Undefined if the store replied to the last acquire attempt. */
   get sinceMs(): number | undefined {
     return this.#failingSinceMs
   }
 
-  /** Whether any attempt has been answered or has failed. */
+  /** Whether any acquire attempt has finished, either with a reply from the store or with an error. */
   get hasOutcome(): boolean {
     return this.#hasReplied || this.#lastError !== undefined
   }
@@ -70,7 +71,10 @@ export class Outage<E = unknown> {
     this.#failingSinceMs = undefined
   }
 
-  /** Records a failed attempt. The outage dates from the start of the first such attempt. */
+  /**
+   * Records a failed attempt. If it is the first failure in a row, its start time becomes the start of the
+   * outage.
+   */
   recordFailure(error: E, startedAtMs: number): void {
     this.#lastError = error
     this.#failingSinceMs ??= startedAtMs
@@ -120,15 +124,14 @@ export class Outage<E = unknown> {
   }
 
   /**
-   * Whether a call without a `waitTime` should give up because the outage has lasted too long. Queues also
-   * apply this test to calls that are still waiting for their turn, so that each of them need not run into a
-   * timeout of its own.
+   * Whether a call without a `waitTime` should give up because the outage has lasted too long. A queue
+   * applies this test to all its callers, so they fail together instead of timing out one after another.
    */
   readonly shouldGiveUp = (call: Call): boolean => this.remainingGraceMs(call) <= 0
 
   /**
-   * Returns the time until the call gives up under `unavailableAfter`. Returns `Infinity` if there is no
-   * outage or the call has its own `waitTime`.
+   * Returns the time left until the outage has lasted for `unavailableAfter` and the call gives up. Returns
+   * `Infinity` if there is no outage or the call has its own `waitTime`.
    */
   remainingGraceMs({ options, startedMs }: Call): number {
     const { clock, settings } = this.#runtime

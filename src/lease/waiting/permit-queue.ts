@@ -14,10 +14,9 @@ import { PollTimer, type PollCause } from './poll-timer.js'
 /** The maximum number of concurrent attempts while the number of free permits is unknown. */
 const MAX_INITIAL_ATTEMPTS = 64
 /**
- * Milliseconds that a caller adds to its reported waiting time in order to use permits that this process has
- * reserved for an older caller. The store lets a caller use reserved permits only if it has waited longer
- * than the reservation's owner. The margin is needed because a refresh of the reservation may reach the store
- * first and raise that time.
+ * The store lets a caller take reserved permits only if it has waited longer than the caller that reserved
+ * them. To let a small local request use such permits, the queue reports the reserving caller's waiting time
+ * plus this margin. The margin covers the time that passes until the request reaches the store.
  */
 const RESERVATION_BYPASS_MARGIN_MS = 200
 
@@ -51,9 +50,10 @@ export interface PermitQueueConfig {
 }
 
 /**
- * The callers in this process that wait for permits of one semaphore, in arrival order. Until one has to
- * wait, they all try concurrently. After that, the first caller retries on each wake-up, and the reply shows
- * how many permits are free. All callers whose requests fit then try together.
+ * The callers in this process that wait for permits of one semaphore, in arrival order. As long as no caller
+ * has to wait, they request their permits concurrently. After that, only the first caller retries on a
+ * wake-up, and the store's reply shows how many permits are free. The queue then wakes all callers for which
+ * enough permits are free.
  *
  *     joins ──▶ attempt in flight ──granted──▶ leaves
  *                 │ ▲
@@ -81,8 +81,8 @@ export class PermitQueue {
    */
   readonly #unansweredCallers = new Set<PermitWaiter>()
   /**
-   * The caller that is polling despite a live subscription. If that caller gets permits, a release message
-   * was probably missed.
+   * The caller that the poll timer woke while the subscription was active. If that caller gets permits, a
+   * release notification was probably lost.
    */
   #callerPollingWhileSubscribed: PermitWaiter | undefined
   /**
@@ -91,9 +91,11 @@ export class PermitQueue {
    */
   #reserver: Reserver | undefined
   readonly #backfillRounds = new BackfillRounds<PermitWaiter>()
-  /** Whether a release notification has arrived since the first caller's last attempt was answered. */
+  /**
+   * Whether a release notification has arrived since the store last replied to the first caller in the queue.
+   */
   #wasReleaseNotified = false
-  /** How many permits exist, as far as replies have shown. */
+  /** The semaphore's total number of permits. `Infinity` until the store has reported it. */
   #totalPermits = Infinity
 
   constructor(config: PermitQueueConfig) {
@@ -119,7 +121,10 @@ export class PermitQueue {
     })
   }
 
-  /** Appends the caller. Returns true if it may try at once. */
+  /**
+   * Adds the caller to the end of the queue. Returns true if the caller may request its permits from the
+   * store at once, and false if it must wait.
+   */
   join(waiter: PermitWaiter): boolean {
     this.#callers.add(waiter)
     const uncontended =
@@ -133,7 +138,10 @@ export class PermitQueue {
     return true
   }
 
-  /** Sleeps until the caller may make an attempt (`turn`), or until its wait ends. */
+  /**
+   * Sleeps until the caller may request its permits, and then resolves to `turn`. Resolves to another value
+   * if the call times out, gives up or is interrupted.
+   */
   waitForTurn(waiter: PermitWaiter): Promise<WakeReason | 'timeout' | 'interrupted'> {
     const wakeup = this.#sleepingCallers.sleep(waiter, waiter.remainingMs)
     this.#subscription.subscribe()
@@ -183,10 +191,11 @@ export class PermitQueue {
     this.#callerPollingWhileSubscribed = undefined
     this.#outage.recordReply()
     this.#pollTimer.recordReply(nextExpiryMs)
-    // The reported count does not yet reflect the attempts still in flight.
+    // Subtract the permits that other callers are requesting right now, because the store may still count
+    // them as free.
     this.#freePermits = free - this.#permitsInFlight
-    // The reply did not say when the next permit expires. Request a poll to find out, because some waiters
-    // may need more permits than are free.
+    // The sleeping callers may need more permits than are free, so they need to know when the next permit
+    // expires. If this reply omits that time, poll the store for it.
     if (nextExpiryMs === undefined && this.#freePermits > 0 && this.#sleepingCallers.size > 0)
       this.#pollTimer.request()
   }
@@ -218,8 +227,8 @@ export class PermitQueue {
   }
 
   /**
-   * Ends a wait: throws the abort reason or the last attempt's error, and returns normally if there were
-   * merely too few permits.
+   * Throws the abort reason or the last attempt's error, if either ended the caller's wait. Returns normally
+   * if the semaphore merely had too few free permits.
    */
   throwIfFailed(waiter: PermitWaiter): void {
     this.#outage.throwIfFailed(waiter)
@@ -272,7 +281,10 @@ export class PermitQueue {
     return head !== undefined && this.#callersInFlight.has(head)
   }
 
-  /** Wakes the first sleeping caller, whose attempt shows how many permits are free. */
+  /**
+   * Wakes the first sleeping caller to request its permits. The store's reply shows the queue how many
+   * permits are free.
+   */
   #wakeFirstToPoll(cause: PollCause): void {
     const firstSleeper = this.#firstSleeper()
     if (firstSleeper === undefined) return
@@ -324,9 +336,10 @@ export class PermitQueue {
   }
 
   /**
-   * Records that the first caller did not get its permits, and decides whether it needs a reservation.
-   * Replies do not show who holds the permits. The caller is assumed to have been overtaken if permits were
-   * released since its last attempt, or if it has waited long and receives no notifications.
+   * Records that the store refused the first caller's request, and considers reserving permits for it if
+   * other callers keep overtaking it. Replies do not show who holds the permits, so overtaking is inferred:
+   * either permits were released since the caller's last attempt, or it has waited long without a working
+   * subscription.
    */
   #recordHeadRefusal(head: PermitWaiter, free: number): void {
     const { runtime, topic } = this.#config
@@ -350,8 +363,9 @@ export class PermitQueue {
   }
 
   /**
-   * Makes the first caller retry if it has waited long and the queue receives no notifications. Without this,
-   * the first caller might never poll: every reply to a smaller request postpones the queue's next poll.
+   * Makes the first caller retry if it has waited long and release notifications are unavailable. Otherwise
+   * that caller could starve: the queue polls for it only when the poll timer fires, and every reply to
+   * another caller restarts that timer.
    */
   #pollIfHeadStarves(): void {
     if (this.#subscription.live || this.#reserver?.reservesPermits === true) return

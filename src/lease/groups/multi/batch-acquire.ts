@@ -71,7 +71,8 @@ export async function attemptBatch(
     throw error
   }
   if (reply.outcome !== 'granted') {
-    // A duplicate of the command may still be in flight on an old connection.
+    // If the command may have been sent twice, the other copy could still acquire the locks later. Release
+    // them all to cancel that copy.
     if (!delivery.atMostOnce) undoAll()
     else if (reply.outcome === 'dead') replaceOwner(runtime, call)
     return toBusyResult(reply, members)
@@ -113,8 +114,8 @@ function toBusyResult(
 }
 
 /**
- * Returns the leases if all grants of the batch are still valid. If any grant expired before the reply
- * arrived, releases the valid ones. The expired grants have already been undone.
+ * Returns the leases if all of them are still valid. If any lease expired before the reply arrived, releases
+ * the valid ones too. The expired ones have already been released.
  */
 function acceptAllOrNone(results: readonly (readonly [GroupMember, HeldLease | 'retry'])[]): BatchResult {
   const leases = new Map<GroupMember, HeldLease>()

@@ -30,7 +30,8 @@ export async function acquireAll(
 ): Promise<HeldMultiLease | Busy> {
   const { displayName, members, options } = request
   const reenteredMember = checkCallMayStart(runtime, request, () => findMemberToReenter(request))
-  // Exclude red locks from the locks that this call monitors, because a red lock monitors its own servers.
+  // This list is used to report which locks the call waits for, and to warn if this process already holds one
+  // of them. Leave out quorum locks, because their `target` is not a lock on a single server.
   const singleServerLocks = members.filter(({ quorumKey }) => quorumKey === undefined)
   const call = new LockCall({ type: 'lock', name: displayName, displayName }, options, {
     clock: runtime.clock,

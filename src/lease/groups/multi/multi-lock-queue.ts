@@ -30,11 +30,11 @@ interface MultiLockWaiter {
 }
 
 /**
- * The callers in this process that are acquiring multi-locks. Callers whose locks overlap take turns, so that
- * they do not keep taking members from each other. A turn lasts one round, and a caller whose round fails
- * rejoins at the tail.
+ * The callers in this process that are acquiring multi-locks. Callers that need some of the same locks take
+ * turns, so that they do not keep taking locks from each other. In its turn, a caller makes one attempt to
+ * acquire all its locks. If the attempt fails, the caller rejoins at the end of the queue.
  *
- *     joins ──no earlier caller overlaps──▶ has its turn ──round ends──▶ leaves
+ *     joins ──no earlier caller overlaps──▶ has its turn ──tried once──▶ leaves
  *       └──▶ asleep ──those callers have left───▲
  *               └──deadline, signal, outage──▶ leaves
  */
@@ -107,9 +107,9 @@ export class MultiLockQueue {
   }
 
   /**
-   * Determines whether a server outage caused a caller to time out in the queue, and if so records the error
-   * for that caller. The other callers pass on their errors only when they leave the queue, so this method
-   * reads the errors of those that are still queued.
+   * Called when a caller times out in the queue. If a server outage is to blame, records that error for the
+   * caller. The error is copied from the other queued callers, which would otherwise share it only when they
+   * leave the queue.
    */
   #recordOutageIfTimedOut(waiter: MultiLockWaiter): void {
     const { call, outage } = waiter

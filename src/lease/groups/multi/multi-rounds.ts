@@ -18,26 +18,29 @@ import { backoffMs } from '../../../util/timeouts.js'
 /** The leases of all members. */
 export type MemberLeases = ReadonlyMap<GroupMember, MemberLease>
 
-/** A duration that starts at `initialMs` and doubles each round up to `maxMs`, reduced by random jitter. */
+/**
+ * A duration that starts at `initialMs` and doubles with each retry up to `maxMs`, reduced by random jitter.
+ */
 interface BackoffRange {
   readonly initialMs: number
   readonly maxMs: number
 }
 
 /**
- * How long a multi-lock waits for the first lock of a round. The wait can be long, as no lock is held yet.
+ * How long a multi-lock waits for the first of its locks before it starts over. The wait can be long, because
+ * no lock is held yet.
  */
 const FIRST_MEMBER_WAIT: BackoffRange = { initialMs: 250, maxMs: 5_000 }
 /**
  * How long a multi-lock waits for each further lock. The wait is short, because other locks are already held.
  */
 const LATER_MEMBER_WAIT: BackoffRange = { initialMs: 25, maxMs: 2_000 }
-/** The pause between two rounds. */
+/** The pause after a failed attempt to acquire all locks, before the next attempt. */
 const ROUND_PAUSE: BackoffRange = { initialMs: 5, maxMs: 100 }
 
 /**
- * Why a round of acquiring all members failed: the member that was not acquired, and its holder or the server
- * error.
+ * Why an attempt to acquire all locks of a multi-lock failed: the lock that was not acquired, and its holder
+ * or the server error.
  */
 interface RoundFailure {
   readonly member: GroupMember | undefined
@@ -47,10 +50,10 @@ interface RoundFailure {
 }
 
 /**
- * Acquires all members or none, in rounds. A round first tries all members with one command, if possible. It
- * then acquires them one by one, starting with the member that was busy, and waits long for that member but
- * only briefly for the rest. A failed round releases what it acquired before the next begins, so two callers
- * cannot deadlock over the members.
+ * Acquires all locks of a multi-lock, or none. Each attempt to acquire all of them is called a round. A round
+ * first requests all locks with one command, if possible. If that fails, it acquires them one by one. It
+ * starts with the lock that was busy, and waits long for that lock but only briefly for the rest. A failed
+ * round releases the locks that it acquired, so two callers cannot deadlock.
  */
 export class MultiLockRounds {
   readonly #runtime: LockRuntime
@@ -67,7 +70,7 @@ export class MultiLockRounds {
     this.#outage = new Outage(runtime)
   }
 
-  /** Runs rounds until all members are acquired or the wait ends. */
+  /** Repeats the attempt to acquire all locks until it succeeds, or until the call times out or gives up. */
   async run(): Promise<MemberLeases | Busy> {
     const call = this.#call
     for (let blockedMember: GroupMember | undefined; ; this.#roundIndex += 1) {
@@ -88,7 +91,7 @@ export class MultiLockRounds {
   }
 
   /**
-   * Pauses between two rounds.
+   * Pauses before the next attempt to acquire all locks.
    * @throws the abort reason, if the call is interrupted
    */
   async #pause(): Promise<void> {
@@ -108,8 +111,8 @@ export class MultiLockRounds {
   }
 
   /**
-   * Records the outcome of an attempt. It determines this call's final error or timeout, and is passed on to
-   * the callers that are queued after this one.
+   * Records the store's reply or error. If the call gives up, the last recorded outcome decides whether it
+   * reports a busy lock or a server error. The callers queued after this one also inherit the outcome.
    */
   #recordOutcome({ error, member, blocker }: Partial<RoundFailure>): void {
     if (error === undefined) {
@@ -143,7 +146,7 @@ export class MultiLockRounds {
   }
 
   /**
-   * Ends the wait with `Busy`.
+   * Returns the result of a call that has stopped waiting: `Busy`, with the last known holder.
    * @throws the server error instead, if the last attempt failed with one
    */
   #endWait(): Busy {
@@ -152,7 +155,7 @@ export class MultiLockRounds {
     return new Busy(this.#call.lastBlocker)
   }
 
-  /** Runs one round, and returns the leases of all members or the reason why the round failed. */
+  /** Makes one attempt to acquire all locks. Returns their leases, or the reason why the attempt failed. */
   async #runRound(
     blockedMember: GroupMember | undefined,
   ): Promise<Map<GroupMember, MemberLease> | RoundFailure> {
@@ -162,9 +165,9 @@ export class MultiLockRounds {
     if (batchResult !== undefined && (this.#call.options.waitTimeMs === 0 || this.#call.overdue))
       return batchResult
     if (batchResult?.blocker !== undefined) beginWait(this.#runtime, this.#call, batchResult.blocker)
-    // Choose which lock to wait for first: the lock that blocked the previous round, or the lock that the
-    // batch found busy. Prefer whichever comes later in the acquire order. Otherwise multi-lock callers would
-    // repeatedly acquire and release the earlier lock, and starve its other waiters.
+    // Choose which lock to wait for first: the one that was busy in the previous attempt, or the one that the
+    // batch command just found busy. Prefer whichever comes later in the acquire order. Otherwise multi-lock
+    // callers would repeatedly acquire and release the earlier lock, and starve its other waiters.
     const firstMember = this.#members
       .filter((member) => member === blockedMember || member === batchResult?.member)
       .at(-1)
@@ -177,7 +180,10 @@ export class MultiLockRounds {
     return this.#call.options.within === undefined && canAcquireInBatch(this.#members)
   }
 
-  /** Tries all members with one command. Returns undefined if the engine turns out not to support that. */
+  /**
+   * Tries to acquire all locks with one command. Returns undefined if the server turns out not to support
+   * such a command.
+   */
   async #attemptBatch(): Promise<Map<GroupMember, MemberLease> | RoundFailure | undefined> {
     const call = this.#call
     const [first] = this.#members
@@ -189,8 +195,8 @@ export class MultiLockRounds {
       return { member: this.#members[result.index], blocker: result.busy.blocker }
     } catch (error) {
       if (call.fired || !(error instanceof EngineError)) throw error
-      // Check again, because the engine may have learned from this error that the server is a proxy for a
-      // cluster. Such a proxy cannot acquire several locks with one command.
+      // This error may have revealed that the server is a proxy for a cluster, which cannot acquire several
+      // locks with one command. In that case `#canUseBatch` is now false.
       if (!this.#canUseBatch) return undefined
       if (!isRetryable(error)) throw error
       return { member: undefined, error: toUnavailableError(error, call.displayName) }
@@ -216,7 +222,7 @@ export class MultiLockRounds {
       await releasePartialGrants(this.#runtime, acquiredLeases.values())
       return failure
     } catch (error) {
-      // A failed or aborted call does not wait for the releases.
+      // Release the locks acquired so far in the background, so that the caller gets the error at once.
       void releasePartialGrants(this.#runtime, acquiredLeases.values())
       throw error
     } finally {
@@ -226,7 +232,7 @@ export class MultiLockRounds {
   }
 
   /**
-   * Acquires the member locks one by one. Returns the failure that stopped the round, or undefined on
+   * Acquires the locks one by one, and stops at the first failure. Returns that failure, or undefined on
    * success.
    */
   async #acquireMembers(
@@ -262,10 +268,10 @@ export class MultiLockRounds {
   ): Promise<{ readonly lease: MemberLease } | { readonly failure: RoundFailure }> {
     const { options, deadlineMs } = this.#call
     this.#lastRequestAtMs = this.#runtime.clock.now()
-    // Every member gets one attempt, even if the time is already up.
+    // Try each lock once even if the call's `waitTime` has already elapsed.
     const remainingMs = options.waitTimeMs === 0 ? 0 : Math.max(1, deadlineMs - this.#lastRequestAtMs)
-    // If the multi-lock has only one member, wait for it without a per-round limit. The call holds no other
-    // lock that could block other callers during the wait.
+    // The wait for each lock is normally kept short, because the locks already acquired block other callers.
+    // A multi-lock with only one member needs no such limit.
     const isSoleMember = this.#members.length === 1
     const waitTimeMs = isSoleMember
       ? remainingMs
@@ -276,8 +282,8 @@ export class MultiLockRounds {
       if (!this.#outage.hasOutcome) this.#outage.recordReply()
       return result instanceof Busy ? { failure: { member, blocker: result.blocker } } : { lease: result }
     } catch (error) {
-      // The error may only mean that the short per-round timeout expired, so try another round. If the whole
-      // call times out, the caller receives the last error.
+      // The error may only mean that the short wait for this one lock timed out, so report it as a failure
+      // that can be retried. If the whole call times out, the caller receives the last error.
       if (this.#call.fired || isSoleMember || !isTransient(error)) throw error
       return { failure: { member, error } }
     }
@@ -287,8 +293,8 @@ export class MultiLockRounds {
   async #restartLeaseTimes(acquiredLeases: readonly MemberLease[]): Promise<void> {
     const { leaseMs } = this.#call.options
     if (leaseMs === undefined || acquiredLeases.length === 1) return
-    // Ignore failures. If a lease was lost, the caller's next `held` check detects that. Otherwise the lease
-    // keeps its previous expiry time.
+    // Ignore failed extensions. A lease that could not be extended keeps its previous expiry time, and
+    // `#acquireMembers` checks afterwards that every lease is still held.
     await Promise.allSettled(mapLimited(acquiredLeases, (lease) => lease.extend(leaseMs)))
   }
 

@@ -4,8 +4,9 @@ import type { QuorumLockConfig, QuorumMember } from './quorum.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 
 /**
- * Remembers which pairs of `Holdfast` instances were already checked for using the same server. An instance
- * that is paired with itself marks that the advice about the number of members was already emitted.
+ * The pairs of `Holdfast` instances that were already checked for using the same server. The map also
+ * prevents repeated advice about an even number of members or a single member: after that advice, the first
+ * member's instance is stored as a pair with itself.
  */
 const checkedPairs = new WeakMap<LockRuntime, WeakSet<LockRuntime>>()
 

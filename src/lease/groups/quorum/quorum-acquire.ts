@@ -76,7 +76,8 @@ export async function acquireQuorum(
 }
 
 /**
- * Returns the lease on one of the member servers, taken from the lease that was passed as `within`.
+ * Searches the lease passed in the `within` option for a lease of this lock on any of its servers, and
+ * returns the first match.
  * @throws TypeError if `within` is unrelated to the lock; LeaseLostError or NotHeldError if it has ended
  */
 function leaseFromWithin(
@@ -113,8 +114,8 @@ function quorumStrategy(
   lock: QuorumLockConfig,
   outerLease: HeldQuorumLease | undefined,
 ): AcquireStrategy<HeldQuorumLease> {
-  // The name is the key under which `Holdfast` instances in this process take turns. The prefix keeps it
-  // distinct from the name of the single-server lock on each member.
+  // `runFairly` uses this name to let the `Holdfast` instances in this process take turns. The prefix keeps
+  // the quorum lock distinct from the single-server lock of the same name.
   const name = `red ${lock.displayName}`
   return {
     attempt: (runtime, call) =>

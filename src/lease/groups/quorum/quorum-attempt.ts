@@ -57,9 +57,9 @@ export class QuorumAttempt {
   readonly #owner: string
   readonly #votes: Vote[] = []
   /**
-   * The attempts that got no reply, by member index. They are undone only after the quorum lease has ended.
-   * All attempts use the same owner ID, so if two members are really one server, an earlier undo would
-   * release the lock that the other member granted.
+   * The acquire commands that got no reply, by member index. Each may have taken the lock, so it is followed
+   * by a release, but only after the quorum lease has ended. All members use the same owner ID: if two
+   * members are really one server, an earlier release would free the lock that the other member granted.
    */
   readonly #unansweredAttempts = new Map<number, UnansweredAttempt>()
   /**
@@ -127,8 +127,9 @@ export class QuorumAttempt {
           parent: this.#call,
           owner: this.#owner,
           deferUndo: (undo: () => void) => {
-            // If the member's `Holdfast` is closing, undo the attempt now, while its connection is still
-            // open.
+            // The acquire command got no reply and may have taken the lock. The release is normally
+            // postponed, but if this server's `Holdfast` is closing, send it now while the connection is
+            // still open.
             if (runtime.closing && !this.#allowCloseByMember.has(index)) undo()
             else this.#unansweredAttempts.set(index, { owner: this.#owner, undo })
           },
@@ -246,8 +247,8 @@ export class QuorumAttempt {
   }
 
   /**
-   * Keeps each member's `Holdfast` from closing until its server has answered this attempt. Closing earlier
-   * would release the lock on that server while the holder is still working.
+   * Makes `close()` on each server's `Holdfast` wait until that server has replied to the acquire command.
+   * Otherwise closing would release the lock on that server while the holder is still working.
    */
   #delayCloseForPendingVotes(): void {
     for (const [index, { runtime }] of this.#lock.members.entries())
@@ -321,10 +322,10 @@ export class QuorumAttempt {
   }
 
   /**
-   * Whether a single caller holds the lock on the busy servers, as opposed to several competing attempts
-   * holding a few servers each. A single holder is assumed if all busy servers report the same owner ID. It
-   * is also assumed if the IDs have not changed since the previous attempt, because Redisson uses a different
-   * ID on each server.
+   * Whether one caller holds the lock on all servers that refused it. The alternative is that several
+   * competing callers each got a few servers. A single holder is assumed if those servers all report the same
+   * owner ID. Redisson uses a different ID on each server, so a single holder is also assumed if the IDs have
+   * not changed since the previous attempt.
    */
   #hasStableHolder(votes: readonly BusyMemberReply[]): boolean {
     const blockers = previousBlockers.get(this.#call) ?? new Map<number, string | undefined>()

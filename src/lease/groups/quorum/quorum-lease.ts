@@ -104,8 +104,9 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, Recoverab
   }
 
   /**
-   * Starts reacquiring the lock on the server at `index`. If this quorum lease has already ended, it only
-   * undoes the `unanswered` acquire attempt.
+   * Starts reacquiring the lock on the server at `index`. `unanswered` is an earlier acquire command that got
+   * no reply from that server. If this quorum lease has already ended, nothing is reacquired, and the lock
+   * that this command may have taken is released.
    */
   startRecovery(index: number, unanswered?: UnansweredAttempt): void {
     const { lock, outer } = this.#config
@@ -185,7 +186,11 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, Recoverab
     vote.voteFor(this)
   }
 
-  /** Returns `released` or `still-held` if a majority of the servers reports it, and otherwise undefined. */
+  /**
+   * Returns the overall outcome once a majority of the servers has confirmed the release, and undefined
+   * before that. The outcome is `still-held` if an outer lease keeps the lock on some of the servers in that
+   * majority.
+   */
   #majorityOutcome(finishedReleases: readonly MemberRelease[]): ReleaseOutcome | undefined {
     const countOutcomes = (...acceptedOutcomes: readonly ReleaseOutcome[]): number =>
       finishedReleases.filter(({ outcome }) => acceptedOutcomes.includes(outcome)).length

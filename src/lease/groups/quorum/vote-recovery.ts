@@ -62,7 +62,7 @@ export class VoteRecovery {
    * The owner ID under which the lock is reacquired. It starts as the ID that was last used on this server.
    */
   #owner: string
-  /** An attempt of this owner that may have been applied or may still be in flight. */
+  /** An earlier acquire command that got no reply. It may have taken the lock, or may still be in flight. */
   #unansweredAttempt: UnansweredAttempt | undefined
   /**
    * Allows `close()` on this server's `Holdfast` to continue. `close()` is kept waiting while an acquire
@@ -130,8 +130,8 @@ export class VoteRecovery {
   #obtainMemberLease(): Promise<HeldLease | undefined> | HeldLease | undefined {
     const { member, outer } = this.#config
     const outerMemberLease = outer?.live === true ? outer.voteOn(member) : undefined
-    // If the outer lease does not hold the lock on this server either, wait for the outer lease to reacquire
-    // it.
+    // `null` means that the outer lease has also lost the lock on this server. In that case, return no lease,
+    // and check again later whether the outer lease has reacquired it.
     return outerMemberLease === undefined
       ? this.#tryAcquireOnMember(member)
       : outerMemberLease?.uncountedSibling()
@@ -139,8 +139,8 @@ export class VoteRecovery {
 
   async #tryAcquireOnMember({ runtime, target }: QuorumMember): Promise<HeldLease | undefined> {
     const leaseMs = this.#config.lease.majorityRemainingMs
-    // Do not send a request while an earlier attempt is being undone. The undo could release the new grant,
-    // and the server would then refuse this owner ID for a while.
+    // Do not acquire while background releases are pending on this server. Such a release may use the same
+    // owner ID. It would then free the new lock, and make the server refuse that ID for a while.
     if (runtime.closing || runtime.compensations.size > 0 || leaseMs === 0) return undefined
     const config = { clock: runtime.clock, owner: this.#owner, parent: 'background' } as const
     const call = new LockCall(target, { ...SINGLE_ATTEMPT_OPTIONS, leaseMs }, config)
@@ -154,7 +154,8 @@ export class VoteRecovery {
       // The server is unreachable or refused the command. The next retry tries again.
       return undefined
     } finally {
-      // The attempt switches to a new owner ID if the old one has a tombstone on this member.
+      // Keep the call's owner ID for the next retry. The call may have switched to a new ID, because the
+      // server refuses an ID that was recently released.
       this.#owner = call.owner
       this.#setUnansweredAttempt(call.outcomeUnknown ? this.#toUnansweredAttempt(call) : undefined)
       runtime.finish(call)
@@ -162,8 +163,8 @@ export class VoteRecovery {
   }
 
   /**
-   * Records or clears the acquire attempt that got no reply. While such an attempt exists, `close()` on this
-   * server's `Holdfast` waits, so that the attempt can still be undone.
+   * Records or clears the acquire command that got no reply. That command may have taken the lock, so
+   * `close()` on this server's `Holdfast` is kept waiting until the lock can be released.
    */
   #setUnansweredAttempt(unanswered: UnansweredAttempt | undefined): void {
     this.#unansweredAttempt = unanswered
