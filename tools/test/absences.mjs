@@ -33,6 +33,6 @@ export function isAllowedAbsence(suite) {
 export function isAllowedSkip({ file, note }) {
   return (
     /\/test\/compat\/releases\/(contracts-[\w-]+|wire)\.test\.ts$/.test(file) ||
-    note === 'this release cannot'
+    note === 'this release cannot subscribe after connecting'
   )
 }

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
-import { createSecureContext } from 'node:tls'
 import { isError } from '../../util/errors.js'
 import type { Parameter } from './syntax.js'
 import type { Tls } from './tls.js'
+import { nodeTls } from '../../util/tls.js'
 
 /** Options for `tls.connect`. */
 export type NodeTlsOptions = Readonly<Record<string, unknown>>
@@ -50,7 +50,7 @@ export function withLibpqSemantics(tls: Tls | undefined): Tls | undefined {
 export function checkCertificates(tls: Tls | undefined): void {
   try {
     const options = tlsOptions(tls) ?? {}
-    if (Object.keys(options).length > 0) createSecureContext(options)
+    if (Object.keys(options).length > 0) nodeTls().createSecureContext(options)
   } catch (error) {
     // Cut the message at "Received". Node.js quotes the invalid value after that word, and the value may be a
     // private key.

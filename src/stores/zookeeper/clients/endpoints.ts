@@ -1,8 +1,9 @@
 import { connect as connectPlain, isIP, type LookupFunction, type Socket } from 'node:net'
-import { connect as connectTls, type ConnectionOptions } from 'node:tls'
+import type { ConnectionOptions } from 'node:tls'
 import type { LookupAddress } from 'node:dns'
 import { systemClock } from '../../../util/clock.js'
 import { formatHost, type Host } from '../../address/syntax.js'
+import { nodeTls } from '../../../util/tls.js'
 
 const KEEP_ALIVE_MS = 10_000
 
@@ -51,7 +52,7 @@ export function dial({ host, port, ip }: Endpoint, tls: ConnectionOptions | unde
   const lookup: LookupFunction = (_host, _options, done) => process.nextTick(done, null, ip, isIP(ip))
   const keepAliveOptions = { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
   const options = { host, port, lookup, autoSelectFamily: false, noDelay: true, ...keepAliveOptions }
-  return tls === undefined ? connectPlain(options) : connectTls({ ...tls, ...options })
+  return tls === undefined ? connectPlain(options) : nodeTls().connect({ ...tls, ...options })
 }
 
 /** Whether a socket error means that the peer closed the connection. */

@@ -1,4 +1,3 @@
-import { createSecureContext } from 'node:tls'
 import { pause } from '../../../util/clock.js'
 import { parseAddressOf } from '../../address/address.js'
 import type { ZooKeeperAddress } from '../../address/zookeeper.js'
@@ -6,6 +5,7 @@ import { connectionLossError } from './connection.js'
 import { hasCode } from './errors.js'
 import { ClientSession } from './client-session.js'
 import type { Session, SessionConfig } from './session.js'
+import { nodeTls } from '../../../util/tls.js'
 
 /**
  * The delay before setup is retried. Without it, a server that throttles requests but keeps the connection
@@ -99,7 +99,7 @@ export function validateSessionConfig({ address, login, acl, tls }: SessionConfi
   if (address.user === undefined && acl === 'creator' && tls?.cert === undefined)
     throw new TypeError(`zookeeper.acl 'creator' needs ${credentialsHint}, or zookeeper.tls.cert`)
   try {
-    createSecureContext(tls)
+    nodeTls().createSecureContext(tls)
   } catch (cause) {
     throw new TypeError(`zookeeper.tls cannot be used: ${(cause as Error).message}`, { cause })
   }

@@ -1,4 +1,3 @@
-import * as tls from 'node:tls'
 import { isError } from '../../../../util/errors.js'
 import type { GlideConfig } from './client.js'
 import {
@@ -10,6 +9,7 @@ import {
 import { AdapterError } from '../adapter.js'
 import { ReplyError, type RespReply } from '../shared/resp.js'
 import { withTimeout } from '../../../../util/timeouts.js'
+import { nodeTls } from '../../../../util/tls.js'
 
 /** A server address as a tuple, the form that valkey-glide's `addressResolver` uses. */
 export type HostPort = readonly [host: string, port: number]
@@ -227,7 +227,7 @@ function endpointOf(config: GlideConfig, [host, port]: HostPort): RespEndpoint {
  * undefined before Node.js 22.15.
  */
 function trustedCertificates(): string[] | undefined {
-  const getCACertificates: unknown = Reflect.get(tls, 'getCACertificates')
+  const getCACertificates: unknown = Reflect.get(nodeTls(), 'getCACertificates')
   if (typeof getCACertificates !== 'function') return undefined
   const listCertificates = getCACertificates as (type: 'system' | 'default') => string[]
   return [...listCertificates('default'), ...listCertificates('system')]

@@ -1,4 +1,4 @@
-import { checkServerIdentity, type PeerCertificate } from 'node:tls'
+import type { checkServerIdentity, PeerCertificate } from 'node:tls'
 import type { RedisAddress } from '../../../address/redis.js'
 import type { Host } from '../../../address/syntax.js'
 import { serverNameOf, tlsOptions, type NodeTlsOptions } from '../../../address/tls-options.js'
@@ -9,6 +9,7 @@ import {
   type PendingClient,
 } from '../shared/connecting.js'
 import { hostAndPort } from '../replies.js'
+import { nodeTls } from '../../../../util/tls.js'
 
 interface ConnectableIoredis {
   connect(): Promise<unknown>
@@ -148,9 +149,11 @@ function createSeedVerification(): SeedVerification {
       const matchesSeedHost = [...ipByHostName].some(
         (seedNameAndIp) =>
           seedNameAndIp.includes(host) &&
-          seedNameAndIp.some((hostOrIp) => checkServerIdentity(hostOrIp, certificate) === undefined),
+          seedNameAndIp.some(
+            (hostOrIp) => nodeTls().checkServerIdentity(hostOrIp, certificate) === undefined,
+          ),
       )
-      return matchesSeedHost ? undefined : checkServerIdentity(host, certificate)
+      return matchesSeedHost ? undefined : nodeTls().checkServerIdentity(host, certificate)
     },
   }
 }

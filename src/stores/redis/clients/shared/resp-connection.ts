@@ -1,6 +1,6 @@
 import { connect as connectPlain, type Socket } from 'node:net'
-import { connect as connectTls } from 'node:tls'
 import { encodeCommand, ReplyError, ReplyReader, type RespReply } from './resp.js'
+import { nodeTls } from '../../../../util/tls.js'
 
 /** The server to which a {@link RespConnection} connects. */
 export interface RespEndpoint {
@@ -149,7 +149,7 @@ export class RespConnection {
 
 function openSocket({ host, port, tls }: RespEndpoint): Socket {
   const options = { host, port, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
-  const socket = tls === undefined ? connectPlain(options) : connectTls({ ...options, ...tls })
+  const socket = tls === undefined ? connectPlain(options) : nodeTls().connect({ ...options, ...tls })
   socket.unref()
   return socket
 }
