@@ -105,7 +105,9 @@ test('`holdfast wait` and `holdfast show` exit with 69 for a key that holds unre
   const refused = {
     code: 69,
     out: '',
-    err: expect.stringMatching(/'theirs' does not hold a Holdfast lock.* expires in \d.*SET NX lock\n$/) as string,
+    err: expect.stringMatching(
+      /'theirs' does not hold a Holdfast lock.* expires in \d.*SET NX lock\n$/,
+    ) as string,
   }
   expect(await type('wait', 'theirs')).toMatchObject(refused)
   expect(await type('show', 'theirs')).toMatchObject(refused)

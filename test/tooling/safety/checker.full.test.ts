@@ -622,7 +622,11 @@ test('`Random` gives the same sequence for the same seed', () => {
 
 test('parseArguments() accepts valid options and throws a TypeError for invalid ones', () => {
   expect(parseArguments(['--help'])).toBeUndefined()
-  expect(parseArguments(['--short'])).toMatchObject({ short: true, seconds: undefined, workerCount: undefined })
+  expect(parseArguments(['--short'])).toMatchObject({
+    short: true,
+    seconds: undefined,
+    workerCount: undefined,
+  })
   expect(parseArguments(['--object', 'mutex', '--workers', '3'])).toMatchObject({
     objects: ['mutex'],
     workerCount: 3,
