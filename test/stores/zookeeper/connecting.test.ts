@@ -1,6 +1,7 @@
 /** Opening a session, and keeping it through dropped connections, oversized replies and a restore from backup. */
 import { once } from 'node:events'
-import { cpSync, renameSync, rmSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { renameSync, rmSync } from 'node:fs'
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
@@ -108,7 +109,8 @@ test('restoring the server from a backup neither revives released locks nor free
     overtaken.lock('overtaken').acquire(),
     overtaken.permitSemaphore('permits', { permits: 1 }).acquire(),
   ])
-  cpSync(data, backup, { recursive: true })
+  // Preserve the owner: under root, the server runs as another user and must be able to write the copy.
+  execFileSync('cp', ['-Rp', data, backup])
   for (const lease of leases) await lease.release()
   await ahead.lock('later').using(() => undefined)
   await makeUnreachable(cable)

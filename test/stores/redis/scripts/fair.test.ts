@@ -3,21 +3,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { PeerFairLock } from '../../../compat/imitation/fair-lock.js'
 import { evaluate, hash, ScriptFixture, text, type Entry, type Step } from './fixture.js'
-
-const CLIENT = '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d'
-const [A, B, C, D, E] = [1, 2, 3, 4, 5].map((i) => `${CLIENT}:${i}`) as [
-  string,
-  string,
-  string,
-  string,
-  string,
-]
-
-const lock = 'orders:42'
-const queue = 'redisson_lock_queue:{orders:42}'
-const deadlines = 'redisson_lock_timeout:{orders:42}'
-const channel = 'redisson_lock__channel:{orders:42}'
-const START = 1_000_000
+import { A, B, C, channel, CLIENT, D, deadlines, E, lock, queue, START } from './fair-names.js'
 
 let fixture: ScriptFixture
 
