@@ -108,7 +108,7 @@ it.each(['ioredis', 'redis'])(
 it.each(['ioredis', 'redis'])(
   '%s resolves a URL to the same database as release c80bc81',
   async (library) => {
-    const path = join(ensureRelease('c80bc81'), 'src/stores/redis/clients/connect.ts')
+    const path = join(ensureRelease('c80bc81'), 'src', 'engine/redis/clients/connect.ts')
     const released = ((await import(path)) as { connectTo: typeof connectTo }).connectTo
     const host = `127.0.0.1:${plain.port}`
     const urls = [
