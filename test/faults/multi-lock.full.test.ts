@@ -93,11 +93,8 @@ test('fault 93: aborting a red lock acquire leaves no key on any server', async 
   await servers.untilGone(RED, [0, 1])
   // The third server's grant is undone once it resumes.
   servers.at(2).server.resume()
-  // The compensation leaves a tombstone, whose key contains the lock's name.
-  await eventually(async () => {
-    const keys = await servers.at(2).command('KEYS', `*${RED}*`)
-    return Array.isArray(keys) && keys.some((key) => key !== RED)
-  }, 'the third server has the tombstone')
+  // This query follows the acquire on the same connection, so the server has run the acquire when it replies.
+  await members[2]?.lock(RED).isLocked()
   await servers.untilGone(RED, [0, 1, 2])
   expect(members.every((member) => member.stats().held === 0)).toBe(true)
 })
