@@ -71,7 +71,8 @@ export async function downloadPackages({
   }
 }
 
-function createWorkFolder(cache, { displayName, advice }) {
+/** Creates a temporary folder inside `cache`, so that its contents can be renamed into place atomically. */
+export function createWorkFolder(cache, { displayName, advice }) {
   try {
     mkdirSync(cache, { recursive: true })
     return mkdtempSync(join(cache, '.unpack-'))
@@ -277,7 +278,8 @@ export function checkRuns(program, { displayName, advice, pattern }) {
   throw new Error(`the downloaded ${displayName} ${problem} (${cause}): ${advice}`)
 }
 
-function moveIntoPlace(stagingFolder, target, isComplete) {
+/** Renames `stagingFolder` to `target`, unless another process has already completed `target`. */
+export function moveIntoPlace(stagingFolder, target, isComplete) {
   try {
     renameSync(stagingFolder, target)
   } catch (error) {
