@@ -4,6 +4,7 @@ import { parseArgs } from 'node:util'
 import { startRedis } from '../test/support/server.js'
 import { ensureDependencies } from '../tools/dependencies.mjs'
 import { commandLine } from './cases/command-line.js'
+import { commonCases } from './cases/common.js'
 import { sharedHolders } from './cases/shared-holders.js'
 import { contention } from './cases/contention.js'
 import { distant } from './cases/distant.js'
@@ -21,10 +22,12 @@ import { waiters } from './cases/waiters.js'
 import { zookeeper } from './cases/zookeeper.js'
 import type { Contender } from './contenders/index.mjs'
 import { labelOf, type Case } from './support/case.js'
+import { findNode } from './support/nodes.js'
 import { printFindings } from './support/print.js'
 import { deleteResult, saveResult, report } from './support/report.js'
 
 const CASES: readonly Case[] = [
+  ...commonCases,
   sequential,
   concurrent,
   metrics,
@@ -54,6 +57,8 @@ ${CASES.map(({ name, title }) => `  ${name.padEnd(14)}${title}`).join('\n')}
   --rounds N      number of rounds; each contender runs once per round (${FULL_RUN.rounds})
   --slice MS      how long a contender runs in each round (${FULL_RUN.sliceMs})
   --only TEXT     run only contenders whose label contains TEXT; can be repeated
+  --node NODE     measure ${commonCases.map(({ name }) => name).join(', ')} on this Node.js:
+                  current (the default), 24 (downloaded) or an executable; can be repeated
   --quick         a rough run: fewer and shorter rounds, smaller counts, no pipelining
   --report        do not measure; update bench/*.md and docs/benchmarks.md from bench/results/
 
@@ -66,6 +71,7 @@ const { values, positionals } = parseArgs({
     rounds: { type: 'string' },
     slice: { type: 'string' },
     only: { type: 'string', multiple: true, default: [] },
+    node: { type: 'string', multiple: true, default: ['current'] },
     report: { type: 'boolean', default: false },
     quick: { type: 'boolean', default: false },
     help: { type: 'boolean', short: 'h', default: false },
@@ -100,6 +106,7 @@ async function main(): Promise<void> {
     rounds: Number(values.rounds ?? rounds),
     sliceMs: Number(values.slice ?? sliceMs),
     quick: values.quick,
+    nodes: await Promise.all(values.node.map(findNode)),
     isSelected: createContenderFilter(hasPeers),
   }
   await using server = await startRedis()

@@ -1,5 +1,5 @@
 /** Measures many callers in several processes that contend for one lock and release it immediately. */
-import { LOCK, type Contender } from '../contenders/index.mjs'
+import { FIXED_LEASE_LOCK, LOCK, type Contender } from '../contenders/index.mjs'
 import {
   type BenchContext,
   type Case,
@@ -25,17 +25,6 @@ const MIN_RATIO_TO_BEST_PEER = 10
 const MAX_COMMANDS_PER_GRANT = 1
 const MAX_GRANT_IMBALANCE = 1.5
 const MAX_LONGEST_WAIT_RATIO = 10
-/**
- * The `leaseTime` of the lock that is not renewed. It differs from the 30 s TTL of a renewed lock, so the
- * benchmark can verify from the key's TTL that the option took effect.
- */
-const LEASE_MS = 20_000
-const FIXED_LEASE_LOCK: Contender = {
-  ...LOCK,
-  name: 'Lock, with a leaseTime',
-  setting: 'leased',
-  leaseMs: LEASE_MS,
-}
 const MIN_FIXED_LEASE_RATE_RATIO = 0.8
 
 type Series = Measured<ContentionResult>

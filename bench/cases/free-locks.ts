@@ -14,6 +14,7 @@ import {
 import type { Chart, Findings, Measured, Table } from '../support/case.js'
 import { atLeast, atMost } from '../support/aims.js'
 import { measureServerLimit } from '../support/redis-benchmark.js'
+import { inShortSlices, WARM_UP_WORKLOAD } from '../support/pairs.js'
 import { Worker } from '../support/processes.js'
 import { REDISSON, startRedisson } from '../support/redisson.js'
 import { best, withPipelining, type Metric } from '../support/settings.js'
@@ -26,22 +27,10 @@ interface SliceResult {
 
 type Series = Measured<SliceResult>
 
-/**
- * Each library's measurement time (`sliceMs`) is split into this many parts, and the libraries take turns
- * running one part each. This spreads any background load evenly over the libraries.
- */
-const SUBSLICES_PER_SLICE = 6
-const ROUND_MULTIPLIER = 5
-
 interface Workload {
   readonly callers: number
   readonly sliceMs: number
 }
-
-/**
- * The warm-up uses many callers, to quickly reach the tens of thousands of calls that JIT optimisation needs.
- */
-const WARM_UP_WORKLOAD: Workload = { callers: 64, sliceMs: 700 }
 
 /**
  * The Redis clients to measure. All libraries that use the same client run in one process, because speed
@@ -86,7 +75,7 @@ async function measureContenders(
     return (await worker.call('pairs', 'slice', jobInput)) as SliceResult
   }
   for (const contender of contenders) await runSlice(contender, WARM_UP_WORKLOAD)
-  const [rounds, sliceMs] = [bench.rounds * ROUND_MULTIPLIER, bench.sliceMs / SUBSLICES_PER_SLICE]
+  const { rounds, sliceMs } = inShortSlices(bench)
   return await interleave(contenders, { ...bench, rounds }, (contender) =>
     runSlice(contender, { callers, sliceMs }),
   )

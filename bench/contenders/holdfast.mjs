@@ -11,6 +11,8 @@ export const settings = {
   metered: (holdfast, name) => holdfast.lock(name),
   /** A lock that is acquired with a fixed `leaseTime`, as in code migrated from redlock. */
   leased: (holdfast, name) => holdfast.lock(name),
+  /** A lock that the uncontended cases take with `using`. */
+  using: (holdfast, name) => holdfast.lock(name),
   mutex: (holdfast, name) => holdfast.mutex(name),
   fair: (holdfast, name) => holdfast.fairLock(name),
   fenced: (holdfast, name) => holdfast.fencedLock(name),
@@ -18,6 +20,10 @@ export const settings = {
   write: (holdfast, name) => holdfast.readWriteLock(name).write,
   semaphore: (holdfast, name, permits) => holdfast.semaphore(name, { permits }),
   permits: (holdfast, name, permits) => holdfast.permitSemaphore(name, { permits }),
+}
+
+async function doNothing() {
+  // Only the cost of the lock is measured.
 }
 
 /**
@@ -64,6 +70,7 @@ export async function createLocks({ redis, send, url, label, setting, ttlMs }) {
         if (outcome !== 'released' && outcome !== undefined) throw new Error(`${name}: ${outcome}`)
       }
     },
+    pair: setting === settings.using ? (name) => setting(holdfast, name).using(doNothing) : undefined,
     async verify(name) {
       const object = setting(holdfast, name, holders)
       const lease = await object.acquire(acquireOptions)

@@ -11,6 +11,7 @@
  * @property {number} [retryMs] That delay, if not the library's default.
  * @property {number} [leaseMs] A fixed lease instead of renewals.
  * @property {number} [holders] How many can hold it at once, if more than one.
+ * @property {boolean} [ownProcess] Set if it enables an `AsyncLocalStorage`, which slows down its process.
  * @property {'free' | 'waiting'} [only] Restricts it to uncontended or to contended cases.
  */
 
@@ -18,6 +19,18 @@ export const PERMITS = 4
 
 /** @type {Contender} */
 export const LOCK = { name: 'Lock', kind: 'ours', file: 'holdfast', client: 'ioredis', setting: 'lock' }
+
+/**
+ * A lock that is not renewed. Its `leaseTime` differs from the 30 s TTL of a renewed lock, so the benchmark
+ * can verify from the key's TTL that the option took effect.
+ * @type {Contender}
+ */
+export const FIXED_LEASE_LOCK = {
+  ...LOCK,
+  name: 'Lock, with a leaseTime',
+  setting: 'leased',
+  leaseMs: 20_000,
+}
 
 /**
  * @param {string} name

@@ -20,6 +20,7 @@ import { verify, verifyRetryDelay, verifyTtl } from '../support/verify.mjs'
  * The result of a contender's `createLocks` function.
  * @typedef {object} Locks
  * @property {(name: string) => Promise<() => unknown>} acquire Resolves with the function that releases.
+ * @property {(name: string) => Promise<unknown>} [pair] Acquires and releases in one call.
  * @property {(name: string) => string} [key] The key of a lock, if it is not the name.
  * @property {(name: string) => Promise<void>} [verify] Verifies settings that are specific to the contender.
  * @property {() => unknown} [close]
@@ -142,6 +143,7 @@ export async function openContender(label, url, ttlMs) {
   await verifyLabel(locks, context)
   return {
     acquire: locks.acquire,
+    pair: locks.pair,
     async close() {
       await locks.close?.()
       await end()

@@ -9,19 +9,21 @@ export async function prepare({ contenders, url }) {
 
 /**
  * Measures acquire/release pairs per second, and the client's CPU time and commands per pair. Each caller
- * uses its own lock.
+ * uses its own lock, unless `sharedName` is set.
  */
-export async function slice({ index, callers, sliceMs }) {
-  const { acquire } = openContenders[index]
+export async function slice({ index, callers, sliceMs, sharedName = false, prefix = 'bench' }) {
+  const { acquire, pair } = openContenders[index]
   let pairCount = 0
   connectionsUsed()
   const [cpuBefore, sentBefore] = [process.cpuUsage(), commandsSent()]
   const startedAt = performance.now()
   const runCaller = async (_, i) => {
-    const name = `bench:${index}:${i}`
+    const name = `${prefix}:${index}:${sharedName ? 0 : i}`
     while (performance.now() - startedAt < sliceMs) {
-      const release = await acquire(name)
-      await release()
+      if (pair === undefined) {
+        const release = await acquire(name)
+        await release()
+      } else await pair(name)
       pairCount += 1
     }
   }
@@ -29,6 +31,7 @@ export async function slice({ index, callers, sliceMs }) {
   const seconds = (performance.now() - startedAt) / 1_000
   const { user, system } = process.cpuUsage(cpuBefore)
   return {
+    pairCount,
     perSecond: pairCount / seconds,
     cpuMicros: (user + system) / pairCount,
     sent: (commandsSent() - sentBefore) / pairCount,

@@ -1,6 +1,7 @@
 /** The types and helpers that all benchmark cases share. */
 import type { RedisServer } from '../../test/support/server.js'
 import type { Contender } from '../contenders/index.mjs'
+import type { NodeBinary } from './nodes.js'
 import { estimate, ratios, shuffled, type Estimate } from './statistics.js'
 
 export interface BenchContext {
@@ -10,6 +11,8 @@ export interface BenchContext {
   readonly sliceMs: number
   /** Whether to do a quick, less precise run, with smaller counts and no pipelining. */
   readonly quick: boolean
+  /** The versions of Node.js on which the common cases are measured. */
+  readonly nodes: readonly NodeBinary[]
   /** Whether the command line selects this contender. */
   readonly isSelected: (contender: Contender) => boolean
   /** Shows a progress message on the terminal. */

@@ -24,9 +24,9 @@ export class Worker implements AsyncDisposable {
   readonly #pendingCalls = new Map<number, PendingCall>()
   #lastId = 0
 
-  constructor(nodeArguments: readonly string[] = []) {
+  constructor(nodeArguments: readonly string[] = [], execPath = process.execPath) {
     // Do not inherit the runner's Node.js options, such as the TypeScript loader.
-    this.#child = fork(WORKER_SCRIPT, { execArgv: [...nodeArguments], serialization: 'advanced' })
+    this.#child = fork(WORKER_SCRIPT, { execPath, execArgv: [...nodeArguments], serialization: 'advanced' })
     this.#child.on('message', (reply) => {
       this.#settle(reply as Reply)
     })
@@ -63,8 +63,14 @@ export class Worker implements AsyncDisposable {
 export class Workers implements Participants, AsyncDisposable {
   readonly #workers: readonly Worker[]
 
-  constructor(count: number) {
-    this.#workers = Array.from({ length: count }, () => new Worker())
+  constructor(count: number, execPath?: string) {
+    this.#workers = Array.from({ length: count }, () => new Worker([], execPath))
+  }
+
+  at(index: number): Worker {
+    const worker = this.#workers[index]
+    if (worker === undefined) throw new RangeError(`there is no worker ${index}`)
+    return worker
   }
 
   /** Runs the same call in the first `count` workers. */
