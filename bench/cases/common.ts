@@ -105,7 +105,7 @@ function defineCase(info: Omit<Case, 'run'>, comparisons: readonly Comparison[])
 
 /** The peers and settings that are fastest in the `contention` case. */
 const FASTEST_WAITING_PEERS = [
-  ...findContenders('node-redisson'),
+  ...findContenders('node-redisson').filter(({ setting }) => setting === 'default'),
   ...findContenders('redlock-universal').map((peer) => ({ ...peer, retryMs: 1 })),
 ]
 
