@@ -37,7 +37,11 @@ export const MULTI_SERVER_REDIS_MUTANTS: readonly Mutant[] = [
     // the lock held well after the failover.
     watchdogMs: 4_000,
     edits: [
-      { file: 'lease/hold/watchdog.ts', from: `this.#periodMs = timeoutMs / 3`, to: `this.#periodMs = 250` },
+      {
+        file: 'lease/hold/watchdog.ts',
+        from: `Math.min(ttlMs, maxValidityMs) / 3`,
+        to: `Math.min(ttlMs, maxValidityMs, 750) / 3`,
+      },
       {
         file: 'stores/redis/lua/lock/renew.lua',
         from: `redis.call('pexpire', lock, ARGV[1])`,

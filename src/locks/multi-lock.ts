@@ -9,7 +9,7 @@ import { describeValue } from '../util/errors.js'
 import type { AcquireOptions } from '../options/options.js'
 import { GroupLock } from './group-lock.js'
 import type { Holder } from './holder.js'
-import { SingleLock, checkOwner } from './single-lock.js'
+import { SingleLock, checkOwner, checkOwnTtlIsRenewable } from './single-lock.js'
 import type { ExclusiveLock } from './lock.js'
 import { RedLockImpl } from './red-lock.js'
 
@@ -84,6 +84,8 @@ export class MultiLockImpl extends GroupLock<MultiLease, HeldMultiLease> impleme
     isTryCall: boolean,
   ): Promise<HeldMultiLease | Busy> {
     const acquireOptions = this.resolveOptions(options, isTryCall)
+    if (acquireOptions.renewedTtlMs !== undefined)
+      for (const { target } of this.#members) checkOwnTtlIsRenewable(target)
     const request = {
       displayName: this.name,
       members: this.#members,

@@ -8,6 +8,7 @@ import type { GroupMember } from '../lease/groups/member.js'
 import { findReenterableLease, findBlockingLease } from '../lease/acquire/nesting.js'
 import { findMemberLease } from '../lease/groups/group-lease.js'
 import { typeOf, type Target } from '../lease/targets/target.js'
+import { printable } from '../identity.js'
 import { describeValue } from '../util/errors.js'
 import {
   resolveAcquireOptions,
@@ -163,10 +164,12 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
   #buildRequest(options: AcquireOptions | undefined, isTryCall: boolean): AcquireRequest {
     const { settings, scope } = this.#runtime
     const { reentrant, backoff, defaults = settings } = this.#config
+    const resolvedOptions = resolveAcquireOptions(options, defaults, isTryCall)
+    if (resolvedOptions.renewedTtlMs !== undefined) checkOwnTtlIsRenewable(this.#target)
     return {
       target: this.#target,
       nesting: this.#nesting,
-      options: resolveAcquireOptions(options, defaults, isTryCall),
+      options: resolvedOptions,
       reentrant,
       backoff,
       callerPath: scope.current,
@@ -188,6 +191,14 @@ export class PlainLeaseLock extends SingleLock<Lease> {
 
 function asPlainLease(lease: HeldLease): Lease {
   return lease
+}
+
+/** Checks that a lock supports `leaseTime` together with `renew: true`. @throws TypeError */
+export function checkOwnTtlIsRenewable(target: Target): void {
+  if (typeOf(target).isReadLock === true)
+    throw new TypeError(
+      `The read lock '${printable(target.displayName)}' cannot renew its own leaseTime, because all readers share the TTL of one key. Omit renew, or omit leaseTime and set lockWatchdogTimeout`,
+    )
 }
 
 /** Checks that an owner id is a non-empty string. @throws TypeError */

@@ -194,10 +194,17 @@ export interface AcquireOptions {
    */
   readonly waitTime?: number | undefined
   /**
-   * A fixed lease time in milliseconds, after which the server frees the lock. Range: 1 to 2^53−1.
+   * The time in milliseconds after which the server frees the lock. It is fixed unless `renew` is set. Range:
+   * 1 to 2^53−1.
    * @defaultValue none: the watchdog renews the lease until it is released
    */
   readonly leaseTime?: number | undefined
+  /**
+   * Whether the watchdog renews the lease to `leaseTime`, every third of that time. `leaseTime` is then how
+   * long the lock outlives a crashed holder, and must be at least 100. Read locks refuse this combination.
+   * @defaultValue `false` with a `leaseTime`, `true` without one
+   */
+  readonly renew?: boolean | undefined
   /** Aborts the wait: the call rejects with the signal's reason. It has no effect once the lock is held. */
   readonly signal?: AbortSignal | undefined
   /** A held lease of the same lock. The call re-enters that lease instead of waiting for it. */
@@ -284,6 +291,8 @@ export interface ResolvedAcquireOptions {
   readonly waitTimeMs: number
   /** The fixed lease time, or undefined if the watchdog renews the lease. */
   readonly leaseMs: number | undefined
+  /** The TTL that the watchdog renews the lease to, if it is not `lockWatchdogTimeout`. */
+  readonly renewedTtlMs?: number | undefined
   readonly signal: AbortSignal | undefined
   readonly within: object | undefined
   readonly minHoldMs: number
@@ -300,6 +309,8 @@ export interface ResolvedWaitOptions {
 
 const POSITIVE_FINITE_RANGE: Range = { min: 1, max: MAX_DURATION_MS }
 const NON_NEGATIVE_RANGE: Range = { min: 0, max: Infinity }
+/** A shorter TTL would leave too little time for a renewal's round trip. */
+const RENEWED_TTL_RANGE: Range = { min: 100, max: MAX_DURATION_MS }
 
 const HOLDFAST_OPTION_KEYS: ReadonlySet<string> = new Set<keyof HoldfastOptions>([
   'keyPrefix',
@@ -329,6 +340,7 @@ const HOLDFAST_OPTION_KEYS: ReadonlySet<string> = new Set<keyof HoldfastOptions>
 const ACQUIRE_OPTION_KEYS: ReadonlySet<string> = new Set<keyof AcquireOptions>([
   'waitTime',
   'leaseTime',
+  'renew',
   'signal',
   'within',
   'minHold',
@@ -360,8 +372,7 @@ export function resolveHoldfastOptions(options: HoldfastOptions = {}): ResolvedH
     nameMapper:
       options.nameMapper === undefined ? identityNameMapper : checkFunction(options.nameMapper, 'nameMapper'),
     lockWatchdogTimeout:
-      checkDuration(options.lockWatchdogTimeout, 'lockWatchdogTimeout', { min: 100, max: MAX_DURATION_MS }) ??
-      30_000,
+      checkDuration(options.lockWatchdogTimeout, 'lockWatchdogTimeout', RENEWED_TTL_RANGE) ?? 30_000,
     fairLockWaitTimeout:
       checkDuration(options.fairLockWaitTimeout, 'fairLockWaitTimeout', POSITIVE_FINITE_RANGE) ?? 300_000,
     commandTimeout,
@@ -406,8 +417,9 @@ export function resolveAcquireOptions(
   const callOptions = options === undefined ? {} : options
   rejectUnknownKeys(callOptions, ACQUIRE_OPTION_KEYS, 'acquire options')
   if (callOptions.minHoldOnError !== undefined) checkBoolean(callOptions.minHoldOnError, 'minHoldOnError')
-  const leaseMs =
-    checkDuration(callOptions.leaseTime, 'leaseTime', POSITIVE_FINITE_RANGE) ?? settings.leaseTime
+  const ttlMs = checkDuration(callOptions.leaseTime, 'leaseTime', POSITIVE_FINITE_RANGE) ?? settings.leaseTime
+  const isRenewed = callOptions.renew !== undefined && checkRenew(callOptions.renew, ttlMs)
+  const leaseMs = isRenewed ? undefined : ttlMs
   const minHoldMs = checkDuration(callOptions.minHold, 'minHold', { min: 0, max: MAX_DURATION_MS }) ?? 0
   if (leaseMs !== undefined && minHoldMs > leaseMs)
     throw new RangeError(
@@ -418,12 +430,26 @@ export function resolveAcquireOptions(
       checkDuration(callOptions.waitTime, 'waitTime', NON_NEGATIVE_RANGE) ??
       (isTryCall ? 0 : (settings.waitTime ?? Infinity)),
     leaseMs,
+    renewedTtlMs: isRenewed ? ttlMs : undefined,
     signal: callOptions.signal === undefined ? undefined : checkAbortSignal(callOptions.signal),
     within: callOptions.within,
     minHoldMs,
     maxHoldMs: checkDuration(callOptions.maxHold, 'maxHold', { min: 1, max: Infinity }) ?? settings.maxHold,
     pollMs: checkDuration(callOptions.pollInterval, 'pollInterval', POSITIVE_FINITE_RANGE),
   }
+}
+
+function checkRenew(value: unknown, ttlMs: number | undefined): boolean {
+  const renew = checkBoolean(value, 'renew')
+  if (renew) checkDuration(ttlMs, 'leaseTime with renew: true', RENEWED_TTL_RANGE)
+  else if (ttlMs === undefined)
+    throw new TypeError('renew: false needs a leaseTime, after which the lease ends')
+  return renew
+}
+
+/** Returns the TTL that a call requests, or undefined if it leaves that to `lockWatchdogTimeout`. */
+export function ownTtlOf({ leaseMs, renewedTtlMs }: ResolvedAcquireOptions): number | undefined {
+  return leaseMs ?? renewedTtlMs
 }
 
 /**
@@ -450,6 +476,7 @@ function getDefaultOptions(settings: ResolvedHoldfastOptions): {
   if (cachedDefaults !== undefined) return cachedDefaults
   const sharedDefaults = {
     leaseMs: undefined,
+    renewedTtlMs: undefined,
     signal: undefined,
     within: undefined,
     minHoldMs: 0,

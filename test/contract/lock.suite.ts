@@ -5,6 +5,7 @@ import { badOptions } from './bad-options.suite.js'
 import { closing, closingNested } from './closing.suite.js'
 import { leases } from './leases.suite.js'
 import { reentry } from './reentry.suite.js'
+import { renewedTtl } from './renewed-ttl.suite.js'
 import { names } from './names.suite.js'
 import { events } from './events.suite.js'
 import { outages } from './outages.suite.js'
@@ -21,6 +22,7 @@ export function lockSuite(harness: Harness): void {
     using(locks)
     aborting(locks)
     leases(locks)
+    renewedTtl(locks)
     waiting(locks)
     subscribing(locks)
     closing(locks)

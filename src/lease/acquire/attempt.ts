@@ -3,6 +3,7 @@ import { TOMBSTONE_MS } from '../hold/compensation.js'
 import { EngineError, newDelivery, type Delivery } from '../../engine/engine.js'
 import type { ReplyOf } from '../../engine/operations.js'
 import { NotInitialisedError } from '../../errors.js'
+import { ownTtlOf } from '../../options/options.js'
 import { Busy, type LockCall, type PreviousHolder } from '../waiting/lock-call.js'
 import { toEngineError, maybeApplied } from '../commands/failures.js'
 import { makeLease } from '../hold/lease-subtypes.js'
@@ -218,7 +219,7 @@ export function throwIfLeaseTooShort(
   latencyMs: number,
   maxLateGrants: number = MAX_LATE_GRANTS,
 ): void {
-  const { leaseMs } = call.options
+  const leaseMs = ownTtlOf(call.options)
   if (leaseMs === undefined || call.countLateGrant() < maxLateGrants) return
   const message =
     `the leaseTime of ${String(leaseMs)} ms had already expired when the grant arrived after ` +
@@ -281,6 +282,7 @@ export function createLease(runtime: LockRuntime, call: LockCall, grant: Grant):
     target,
     hold,
     watched: usesWatchdog,
+    renewedTtlMs: options.renewedTtlMs,
     maxHoldMs: options.maxHoldMs,
     atMs: nowMs,
   })
@@ -293,7 +295,7 @@ export function replaceOwner(runtime: LockRuntime, call: LockCall): void {
 
 /** Returns the TTL that the call requests: its `leaseTime`, or else the watchdog timeout. */
 export function leaseMsOf(runtime: LockRuntime, call: LockCall): number {
-  return call.options.leaseMs ?? runtime.settings.lockWatchdogTimeout
+  return ownTtlOf(call.options) ?? runtime.settings.lockWatchdogTimeout
 }
 
 /**

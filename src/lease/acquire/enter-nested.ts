@@ -1,9 +1,10 @@
 import { EngineError, newDelivery } from '../../engine/engine.js'
 import { LeaseLostError, SelfHeldError, WrongTypeError } from '../../errors.js'
+import { ownTtlOf } from '../../options/options.js'
 import { Busy, type LockCall } from '../waiting/lock-call.js'
 import { sleep } from '../commands/sleep.js'
 import { toUnavailableError } from '../commands/failures.js'
-import { tokenOf } from './attempt.js'
+import { leaseMsOf, tokenOf } from './attempt.js'
 import { makeLease } from '../hold/lease-subtypes.js'
 import type { HeldLease } from '../hold/lease.js'
 import { invalidTokenError, wrongLockTypeError } from './holders.js'
@@ -92,6 +93,7 @@ async function createNestedLease(
     target,
     hold,
     watched: options.leaseMs === undefined,
+    renewedTtlMs: options.renewedTtlMs,
     maxHoldMs: options.maxHoldMs,
     onEnd:
       typeOf(target).isReadLock === true
@@ -132,9 +134,9 @@ async function incrementSerially(runtime: LockRuntime, call: LockCall, hold: Hol
 
 async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Hold): Promise<void> {
   const { clock, commands } = runtime
-  const { target, options } = call
+  const { target } = call
   if (hold.countFrozen && !needsReply(call, hold)) return
-  const ttlMs = hold.ttlToRequest(options.leaseMs ?? runtime.settings.lockWatchdogTimeout)
+  const ttlMs = hold.ttlToRequest(leaseMsOf(runtime, call))
   // Send a hold count of at least 2. The store treats a count of 1 as a new acquire, and would grant the lock
   // again instead of reporting that it was lost.
   const count = hold.countFrozen ? Math.max(2, hold.count) : hold.count + 1
@@ -174,7 +176,7 @@ async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Ho
  * `leaseTime`, or to get a fencing token if the owner does not have one yet.
  */
 function needsReply({ options, target }: LockCall, hold: Hold): boolean {
-  return options.leaseMs !== undefined || (typeOf(target).hasTokens === true && hold.token === 0)
+  return ownTtlOf(options) !== undefined || (typeOf(target).hasTokens === true && hold.token === 0)
 }
 
 /**

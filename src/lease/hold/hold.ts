@@ -13,6 +13,8 @@ export interface HoldLease {
   readonly maxHoldAtMs: number
   /** Whether the watchdog keeps this lease alive. */
   readonly watched: boolean
+  /** The TTL that the watchdog renews this lease to, if it is not `lockWatchdogTimeout`. */
+  readonly renewedTtlMs?: number | undefined
   /** Called once, when the hold is lost. */
   onLost(reason: LossReason): void
 }

@@ -143,6 +143,8 @@ export interface LeaseInit {
   readonly hold: Hold
   /** Whether the watchdog renews the lease. */
   readonly watched: boolean
+  /** The TTL that the watchdog renews the lease to. @defaultValue `lockWatchdogTimeout` */
+  readonly renewedTtlMs: number | undefined
   readonly maxHoldMs: number
   /** The time of the grant. @defaultValue `clock.now()` */
   readonly atMs?: number
@@ -174,6 +176,7 @@ export class HeldLease implements Lease, HoldLease {
   readonly hold: Hold
   readonly maxHoldAtMs: number
   watched: boolean
+  readonly renewedTtlMs: number | undefined
   /**
    * The call site that acquired the lease. Undefined for a member of a group lease until the group is
    * granted.
@@ -210,6 +213,7 @@ export class HeldLease implements Lease, HoldLease {
     this.#target = target
     this.hold = hold
     this.watched = init.watched
+    this.renewedTtlMs = init.renewedTtlMs
     this.#onEnd = init.onEnd
     this.#grantedAtMs = init.atMs ?? runtime.clock.now()
     this.checkedAtMs = this.#grantedAtMs
@@ -324,9 +328,9 @@ export class HeldLease implements Lease, HoldLease {
    * number of re-entries) therefore does not include the new lease.
    */
   uncountedSibling(): HeldLease {
-    const { hold } = this
+    const { hold, watched, renewedTtlMs } = this
     hold.freezeCount()
-    const init = { target: this.#target, hold, watched: this.watched, maxHoldMs: Infinity }
+    const init = { target: this.#target, hold, watched, renewedTtlMs, maxHoldMs: Infinity }
     return new HeldLease(this.#runtime, init)
   }
 

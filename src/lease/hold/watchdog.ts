@@ -52,15 +52,15 @@ const WALL_TOLERANCE_MS = 2
 export interface WatchdogOptions {
   readonly commands: Commands
   readonly clock: Clock
-  /** The TTL that renewals set. */
+  /** The TTL that renewals set, unless a lease has its own. */
   readonly timeoutMs: number
   /** Called after each successful renewal. */
   readonly onRenewed?: (hold: Hold, nowMs: number) => void
 }
 
 /**
- * Renews all locks that one `Holdfast` holds. It renews them in batches, every third of `lockWatchdogTimeout`
- * as Redisson does. A lock that reaches its deadline without a successful renewal is marked as lost. That
+ * Renews all locks that one `Holdfast` holds. It renews them in batches, every third of their TTL as Redisson
+ * does. A lock that reaches its deadline without a successful renewal is marked as lost. That
  * also applies if the timer fires late: an overdue lock is never renewed.
  */
 export class Watchdog {
@@ -68,7 +68,8 @@ export class Watchdog {
   readonly #commands: Commands
   readonly #clock: Clock
   readonly #schedule = new Schedule<Hold>()
-  readonly #periodMs: number
+  /** The shortest renewal period since the schedule was last empty. It sets the pace of the timer ticks. */
+  #shortestPeriodMs = Infinity
   /** Runs the timer in the async context of the `Holdfast`, not of the request that happened to start it. */
   readonly #asyncResource = new AsyncResource('HoldfastWatchdog')
   #closed = false
@@ -96,7 +97,6 @@ export class Watchdog {
     this.#commands = commands
     this.#clock = clock
     this.timeoutMs = timeoutMs
-    this.#periodMs = timeoutMs / 3
     this.#uptimeOffsetMs = clock.uptime() - clock.now()
     this.#wallOffsetMs = wallOffset(clock)
   }
@@ -119,17 +119,25 @@ export class Watchdog {
     // The watchdog has been idle, so its last reading of the clocks is outdated. Read them again, or a clock
     // jump from before this lock was acquired would later be counted against the lock.
     if (this.#timer === undefined) this.#compareClocks()
+    const ttlMs = this.ttlOf(hold)
+    const periodMs = renewalPeriodOf(hold, ttlMs)
+    if (this.#schedule.size === 0 || periodMs < this.#shortestPeriodMs) this.#shortestPeriodMs = periodMs
     if (!hold.renewable) hold.renewal.planFor(Infinity)
     else if (hold.renewal.atMs === Infinity)
       // Renew early if little time is left. That happens when a nested call re-enters a lock without raising
       // its TTL.
       hold.renewal.planFor(
-        Math.min(
-          nowMs + this.#renewalPeriodOf(hold),
-          hold.deadlineMs - Math.min(this.timeoutMs, hold.maxValidityMs) / 2,
-        ),
+        Math.min(nowMs + periodMs, hold.deadlineMs - Math.min(ttlMs, hold.maxValidityMs) / 2),
       )
     this.#reschedule(hold)
+  }
+
+  /** Returns the TTL to renew a hold to: the longest that one of its renewed leases asks for. */
+  ttlOf({ leases }: Hold): number {
+    let longestMs = 0
+    for (const { watched, renewedTtlMs = this.timeoutMs } of leases)
+      if (watched && renewedTtlMs > longestMs) longestMs = renewedTtlMs
+    return longestMs === 0 ? this.timeoutMs : longestMs
   }
 
   /**
@@ -191,11 +199,6 @@ export class Watchdog {
     this.#closed = true
     // Destroy the async resource, so that open-handle detectors such as Jest's do not report it.
     this.#asyncResource.emitDestroy()
-  }
-
-  /** The renewal period: a third of the TTL that the engine grants, which may be less than was requested. */
-  #renewalPeriodOf({ maxValidityMs }: Hold): number {
-    return Math.min(this.#periodMs, maxValidityMs / 3)
   }
 
   #reschedule(hold: Hold): void {
@@ -260,7 +263,7 @@ export class Watchdog {
       Math.ceil((2 * this.#schedule.size) / TICKS_PER_PERIOD),
     )
     for (let hold = this.#schedule.first; hold !== undefined; hold = this.#schedule.first) {
-      if (hold.dueAtMs > nowMs + this.#periodMs * LOOKAHEAD_FRACTION) break
+      if (hold.dueAtMs > nowMs + (this.ttlOf(hold) / 3) * LOOKAHEAD_FRACTION) break
       if (hold.deadlineMs <= nowMs) hold.lose('expired')
       else if (hold.maxHoldAtMs <= nowMs) hold.lose('max-hold')
       else if (hold.dueAtMs > nowMs && dueHolds.length === 0) break
@@ -272,7 +275,7 @@ export class Watchdog {
       else this.#reschedule(hold)
     }
     if (dueHolds.length === maxRenewalsPerTick)
-      this.#pausedUntilMs = nowMs + this.#periodMs / TICKS_PER_PERIOD
+      this.#pausedUntilMs = nowMs + this.#shortestPeriodMs / TICKS_PER_PERIOD
     this.#renew(dueHolds)
     this.#armTimer()
   }
@@ -325,7 +328,7 @@ export class Watchdog {
       const slot = this.#commands.engine.batchKey(name)
       // A lease with a fixed lease time must not be extended. Its renewal only confirms the lock, so it
       // requests just the remaining time.
-      const ttlMs = hold.ttlToRequest(hold.watched ? this.timeoutMs : 1, nowMs)
+      const ttlMs = hold.ttlToRequest(hold.watched ? this.ttlOf(hold) : 1, nowMs)
       if (hold.renewal.unbatched || hold.inTransaction) {
         void this.#renewBatch([hold], { slot, ttlMs })
         continue
@@ -352,7 +355,8 @@ export class Watchdog {
       this.handleLateReply(batch, reply, sentRenewal)
     }
     try {
-      const deadlineMs = this.#clock.now() + Math.min(this.#commands.timeoutMs, Math.max(10, this.#periodMs))
+      const periodMs = this.ttlOf(first) / 3
+      const deadlineMs = this.#clock.now() + Math.min(this.#commands.timeoutMs, Math.max(10, periodMs))
       const holds = batch.map(({ target, owner }) => ({ name: target.name, owner }))
       const operation = typeOf(first.target).renew(holds, ttlMs)
       const options = { deadlineMs, keepAlive: false, onLate }
@@ -396,7 +400,9 @@ export class Watchdog {
     hold.acknowledge(acknowledgement)
     if (hold.state !== 'held') return
     hold.renewal.setUnbatched(false)
-    hold.renewal.planFor(hold.renewable ? acknowledgement.sentAtMs + this.#renewalPeriodOf(hold) : Infinity)
+    // A lease with a longer TTL may have joined the hold after this renewal was sent.
+    const ttlMs = hold.watched ? Math.min(this.ttlOf(hold), acknowledgement.ttlMs) : this.timeoutMs
+    hold.renewal.planFor(hold.renewable ? acknowledgement.sentAtMs + renewalPeriodOf(hold, ttlMs) : Infinity)
     // If the clocks jumped after this renewal was sent, the remaining time is still uncertain, so renew
     // again.
     if (hold.doubtful) hold.renewal.planFor(this.#clock.now() + 1)
@@ -404,7 +410,7 @@ export class Watchdog {
     this.#onRenewed?.(hold, this.#clock.now())
     if (events.renewed.hasSubscribers)
       events.renewed.publish({ ...this.#eventFields(hold), slack: remainingLeaseMs })
-    if (hold.watched && remainingLeaseMs < this.timeoutMs / 2)
+    if (hold.watched && remainingLeaseMs < ttlMs / 2)
       diagnose(
         displayName,
         'renewal-late',
@@ -433,9 +439,14 @@ export class Watchdog {
       const slack = hold.deadlineMs - nowMs
       events.renewFailed.publish(serialisable({ ...this.#eventFields(hold), slack, error }))
     }
-    hold.renewal.planFor(nowMs + Math.min(MAX_RENEWAL_RETRY_MS, this.#periodMs / 10))
+    hold.renewal.planFor(nowMs + Math.min(MAX_RENEWAL_RETRY_MS, this.ttlOf(hold) / 30))
     this.#reschedule(hold)
   }
+}
+
+/** The renewal period: a third of the TTL that the engine grants, which may be less than `ttlMs`. */
+function renewalPeriodOf({ maxValidityMs }: Hold, ttlMs: number): number {
+  return Math.min(ttlMs, maxValidityMs) / 3
 }
 
 /** The details of a sent renewal that are needed to evaluate a late reply. */

@@ -47,16 +47,17 @@ class QueuedCaller implements NextCaller {
   }
 
   canTakeOver({ count, remainingMs }: Hold): boolean {
-    const { lockWatchdogTimeout } = this.#runtime.settings
     const { target, options } = this.#call
+    const ttlMs = options.renewedTtlMs ?? this.#runtime.settings.lockWatchdogTimeout
     const needsToken = typeOf(target).hasTokens === true
-    const fresh = remainingMs > lockWatchdogTimeout / 2 && remainingMs <= lockWatchdogTimeout
+    const fresh = remainingMs > ttlMs / 2 && remainingMs <= ttlMs
     return !needsToken && options.leaseMs === undefined && count === 1 && fresh
   }
 
   takeOver(hold: Hold): void {
     const { target, options } = this.#call
-    const leaseInit = { target, hold, watched: true, maxHoldMs: options.maxHoldMs }
+    const { renewedTtlMs, maxHoldMs } = options
+    const leaseInit = { target, hold, watched: true, renewedTtlMs, maxHoldMs }
     this.#queue.handOffLease(this.#call, new HeldLease(this.#runtime, leaseInit))
   }
 

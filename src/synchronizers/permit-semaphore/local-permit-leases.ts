@@ -58,7 +58,7 @@ export class LocalPermitLeases {
     const { watchdog } = this.#runtime
     for (const hold of this.#holds) {
       hold.shorten(maxRemainingMs)
-      if (hold.watched && maxRemainingMs >= watchdog.timeoutMs) continue
+      if (hold.watched && maxRemainingMs >= watchdog.ttlOf(hold)) continue
       letExpire(hold)
       watchdog.watch(hold)
     }

@@ -15,6 +15,7 @@ const MAX_PERMITS_PER_CALL = 1_000
 const PERMIT_OPTION_KEYS: ReadonlySet<string> = new Set<keyof PermitOptions>([
   'waitTime',
   'leaseTime',
+  'renew',
   'signal',
   'maxHold',
   'pollInterval',

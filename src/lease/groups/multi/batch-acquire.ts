@@ -1,6 +1,6 @@
 import { newDelivery } from '../../../engine/engine.js'
 import type { MultiAcquireReply } from '../../../engine/operations.js'
-import { createLease, throwIfLeaseTooShort, replaceOwner } from '../../acquire/attempt.js'
+import { createLease, leaseMsOf, throwIfLeaseTooShort, replaceOwner } from '../../acquire/attempt.js'
 import { Busy, LockCall } from '../../waiting/lock-call.js'
 import { maybeApplied } from '../../commands/failures.js'
 import type { HeldLease } from '../../hold/lease.js'
@@ -46,9 +46,9 @@ export async function attemptBatch(
   call: LockCall,
   members: readonly GroupMember[],
 ): Promise<BatchResult> {
-  const { commands, clock, settings, compensations } = runtime
+  const { commands, clock, compensations } = runtime
   const { owner, options } = call
-  const leaseMs = options.leaseMs ?? settings.lockWatchdogTimeout
+  const leaseMs = leaseMsOf(runtime, call)
   const names = members.map(({ target }) => target.name)
   const delivery = newDelivery()
   const wallOffsetMs = wallOffset(clock)

@@ -1,5 +1,5 @@
 import { UnavailableError } from '../../../errors.js'
-import type { ResolvedAcquireOptions } from '../../../options/options.js'
+import { ownTtlOf, type ResolvedAcquireOptions } from '../../../options/options.js'
 import type { Call } from '../../commands/call.js'
 import { isServerFailure } from '../../commands/failures.js'
 import { LockCall, type Busy } from '../../waiting/lock-call.js'
@@ -138,7 +138,7 @@ function quorumStrategy(
       return call.nested ? createQueue(() => undefined) : runtime.sharedQueue(lock.key, createQueue)
     },
     onGranted: (_runtime, { options }, queue) => {
-      queue.recordGrant(initialTtlMs(lock, options.leaseMs))
+      queue.recordGrant(initialTtlMs(lock, ownTtlOf(options)))
     },
   }
 }

@@ -1,7 +1,7 @@
 import { EngineError } from '../../../engine/engine.js'
 import { ClosedError, UnavailableError } from '../../../errors.js'
 import type { Timer } from '../../../util/clock.js'
-import type { ResolvedAcquireOptions } from '../../../options/options.js'
+import { ownTtlOf, type ResolvedAcquireOptions } from '../../../options/options.js'
 import { acquire, type AcquireRequest } from '../../acquire/acquire.js'
 import { Busy, type LockCall } from '../../waiting/lock-call.js'
 import { isTransient, markAsPermanent } from '../../commands/failures.js'
@@ -90,7 +90,7 @@ export class QuorumAttempt {
    */
   run(): Promise<QuorumAttemptResult> {
     const { clock } = this.#runtime
-    const timeoutMs = memberTimeoutMs(this.#lock, this.#call.options.leaseMs)
+    const timeoutMs = memberTimeoutMs(this.#lock, ownTtlOf(this.#call.options))
     const waitMs = this.#call.attemptDeadline(timeoutMs) - clock.now()
     this.#timer = clock.setTimer(
       () => {
@@ -231,10 +231,10 @@ export class QuorumAttempt {
   }
 
   #createLease(): HeldQuorumLease {
-    const { leaseMs, maxHoldMs } = this.#call.options
+    const { leaseMs, renewedTtlMs, maxHoldMs } = this.#call.options
     this.#detachFromCall()
     const owner = this.#grantedLeases()[0]?.owner ?? this.#owner
-    const config = { lock: this.#lock, owner, leaseMs, maxHoldMs, outer: this.#outerLease }
+    const config = { lock: this.#lock, owner, leaseMs, renewedTtlMs, maxHoldMs, outer: this.#outerLease }
     const votes = new Map<number, HeldLease>()
     for (const { lease, result } of this.#votes) if (lease !== undefined) votes.set(result.member, lease)
     const quorumLease = new HeldQuorumLease(this.#runtime, config, votes)

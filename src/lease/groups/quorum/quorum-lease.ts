@@ -19,6 +19,8 @@ export interface QuorumLeaseConfig {
   readonly owner: string
   /** The fixed lease time. Undefined if the lease on each member server is renewed by a watchdog. */
   readonly leaseMs: number | undefined
+  /** The TTL that the watchdogs renew the votes to, if it is not their `lockWatchdogTimeout`. */
+  readonly renewedTtlMs: number | undefined
   readonly maxHoldMs: number
   /** The outer lease of the same lock, if this lease is nested. */
   readonly outer: HeldQuorumLease | undefined
@@ -109,7 +111,7 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, Recoverab
    * that this command may have taken is released.
    */
   startRecovery(index: number, unanswered?: UnansweredAttempt): void {
-    const { lock, outer } = this.#config
+    const { lock, outer, renewedTtlMs } = this.#config
     const member = lock.members[index]
     if (member === undefined) return
     if (!this.live) {
@@ -122,6 +124,7 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, Recoverab
       member,
       index,
       outer,
+      renewedTtlMs,
       lostVote: this.#leaseByMemberIndex.get(index),
       unanswered,
     }

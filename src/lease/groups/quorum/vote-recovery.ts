@@ -35,6 +35,8 @@ export interface VoteRecoveryConfig {
   readonly index: number
   /** The outer lease of the same lock, if the lease is nested. */
   readonly outer: RecoverableQuorumLease | undefined
+  /** The quorum lease's own renewed TTL, if it has one. */
+  readonly renewedTtlMs: number | undefined
   /** The lease that was lost on this server. Undefined if the server never granted the lock. */
   readonly lostVote: HeldLease | undefined
   /** An earlier acquire attempt that this server did not answer but may have granted. */
@@ -97,8 +99,8 @@ export class VoteRecovery {
   }
 
   get #maxRetryDelayMs(): number {
-    const { lock, outer } = this.#config
-    const renewalPeriodMs = initialTtlMs(lock, undefined) / 3
+    const { lock, outer, renewedTtlMs } = this.#config
+    const renewalPeriodMs = initialTtlMs(lock, renewedTtlMs) / 3
     return outer?.live === true ? Math.min(OUTER_LEASE_POLL_MS, renewalPeriodMs / 10) : renewalPeriodMs
   }
 
@@ -143,7 +145,8 @@ export class VoteRecovery {
     // owner ID. It would then free the new lock, and make the server refuse that ID for a while.
     if (runtime.closing || runtime.compensations.size > 0 || leaseMs === 0) return undefined
     const config = { clock: runtime.clock, owner: this.#owner, parent: 'background' } as const
-    const call = new LockCall(target, { ...SINGLE_ATTEMPT_OPTIONS, leaseMs }, config)
+    const { renewedTtlMs } = this.#config
+    const call = new LockCall(target, { ...SINGLE_ATTEMPT_OPTIONS, leaseMs, renewedTtlMs }, config)
     if (this.#unansweredAttempt !== undefined) call.markUnsure()
     runtime.begin(call)
     this.#delayClose()
