@@ -108,7 +108,7 @@ function parseStoreAddress({ url }: StoreOptions): {
         'A memory: store exists only inside one process, so other commands would not see its locks. ' +
           'Use the address of a Redis, Valkey, PostgreSQL, MySQL, MariaDB or ZooKeeper server',
       )
-    return { store: store === 'postgres' || store === 'mysql' ? 'sql' : store, display }
+    return { store: store === 'postgres' || store === 'mysql' || store === 'sqlite' ? 'sql' : store, display }
   } catch (error) {
     throw toExitError(error)
   }

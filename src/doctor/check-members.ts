@@ -149,6 +149,11 @@ export function toMemberFacts(facts: StoreFacts | undefined): MemberFacts | unde
   if (facts === undefined || 'ensemble' in facts) return undefined
   if (!('database' in facts)) return facts
   const { database } = facts
+  if ('realPath' in database) {
+    const info = new Map([['run_id', database.realPath]])
+    // Only the host part of an address is compared, and all files are on this machine.
+    return { cluster: false, primaries: [{ address: 'localhost:sqlite', info: { value: info } }] }
+  }
   // A database that is down or reports no identity cannot be compared with the other members.
   if ('down' in database || 'why' in database.identity) return { cluster: false, primaries: [] }
   const { server, data } = database.identity.value

@@ -22,6 +22,7 @@ export const FINDING_CODES = [
   'ensemble-path',
   'eviction',
   'eviction-latent',
+  'file-sharing',
   'fsync-late',
   'fsync-never',
   'keyspace-events',

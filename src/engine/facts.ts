@@ -259,9 +259,25 @@ export interface DatabaseFacts {
   readonly separateSubscriber: boolean
 }
 
+/** The facts about the SQLite file that stores the locks. */
+export interface SqliteFacts {
+  readonly address: string
+  readonly dialect: 'sqlite'
+  /** The path of the file, without symbolic links. */
+  readonly realPath: string
+  /** The file system, if it is one that the doctor mentions. */
+  readonly fileSystem: 'tmpfs' | '9p' | 'FUSE' | undefined
+  /** The size of the write-ahead log. */
+  readonly logBytes: number
+  /** The number of hard links to the file. */
+  readonly linkCount: number
+  /** The name of the lock table, if it is missing and may not be created. */
+  readonly missingTable: string | undefined
+}
+
 /** The facts that a SQL engine collects. */
 export interface SqlFacts {
-  readonly database: DatabaseFacts | UnavailableServer
+  readonly database: DatabaseFacts | SqliteFacts | UnavailableServer
 }
 
 /**

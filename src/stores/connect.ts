@@ -6,6 +6,7 @@ import { withAdvice } from './redis/clients/shared/advice.js'
 import { connectTo } from './redis/clients/connect.js'
 import { isRedisClient } from './redis/clients/detect.js'
 import { openSql } from './sql/clients/connect.js'
+import { openSqlite } from './sql/sqlite/driver.js'
 import { sqlDriverOf } from './sql/clients/detect.js'
 import { UnavailableError } from '../errors.js'
 import { isError } from '../util/errors.js'
@@ -73,10 +74,13 @@ async function openStore(
       const clock = settings.explicitKeys.has('clock') ? settings.clock : undefined
       return { backend: memoryBackend(address.name, clock), abandon: noop }
     }
+    case 'sqlite':
     case 'postgres':
     case 'mysql': {
       rejectInapplicableOptions(settings, 'database')
-      const driver = await openSql(url, timeoutMs, createPackageLoader(settings.resolveFrom))
+      const driver = await (address.store === 'sqlite'
+        ? openSqlite(address, settings, timeoutMs)
+        : openSql(url, timeoutMs, createPackageLoader(settings.resolveFrom)))
       return {
         backend: new PreparedBackend((resolvedOptions) => createSqlBackend(driver, resolvedOptions, false)),
         abandon: noop,

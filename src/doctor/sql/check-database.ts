@@ -1,8 +1,9 @@
-import type { ProbeResult, DatabaseFacts, UnavailableServer } from '../../engine/facts.js'
+import type { ProbeResult, DatabaseFacts, SqliteFacts, UnavailableServer } from '../../engine/facts.js'
 import { findingFactory, serverLabel, type FindingFactory, type Finding } from '../finding.js'
 import { checkDatabaseClock, checkNotifications } from './check-client.js'
 import { checkMysql } from './check-mysql.js'
 import { checkPostgres } from './check-postgres.js'
+import { checkSqlite } from './check-sqlite.js'
 import { checkTable, checkOldestTransaction } from './check-table.js'
 
 /** The options that affect how a database is checked. */
@@ -14,11 +15,12 @@ export interface DatabaseCheckOptions {
 
 /** Runs all checks on one SQL database. */
 export function checkDatabase(
-  facts: DatabaseFacts | UnavailableServer,
+  facts: DatabaseFacts | SqliteFacts | UnavailableServer,
   { clockToleranceMs, subscriberOff }: DatabaseCheckOptions,
 ): readonly Finding[] {
   const finding = findingFactory(serverLabel(facts.address))
-  if ('down' in facts) return [unreachableFinding(facts.down, finding)]
+  if ('down' in facts) return [unreachableFinding(facts, finding)]
+  if (facts.dialect === 'sqlite') return checkSqlite(facts, finding)
   const serverFindings =
     facts.dialect === 'postgres' ? checkPostgres(facts, finding) : checkMysql(facts, finding)
   const readOnly = serverFindings.some(
@@ -37,11 +39,13 @@ export function checkDatabase(
 
 const READ_ONLY_CODES: ReadonlySet<string> = new Set(['not-primary', 'read-only'])
 
-function unreachableFinding(reason: string, finding: FindingFactory): Finding {
+function unreachableFinding({ address, down: reason }: UnavailableServer, finding: FindingFactory): Finding {
   return finding('error', 'unreachable', {
     what: `The database is unreachable or not serving requests: ${reason.replace(/\.$/, '')}.`,
     consequence: 'no lock can be acquired, and held locks are lost when their leases expire.',
-    remedy: 'start the server or promote a replica, and check the address, password and network.',
+    remedy: address.startsWith('sqlite:')
+      ? 'check the file, its disk and the processes that use it.'
+      : 'start the server or promote a replica, and check the address, password and network.',
   })
 }
 

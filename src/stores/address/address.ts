@@ -3,13 +3,14 @@ import { describeValue } from '../../util/errors.js'
 import type { AddressWarning } from './parameters.js'
 import { parseRedisAddress, type RedisAddress } from './redis.js'
 import { parseMysqlAddress, parsePostgresAddress, type MysqlAddress, type PostgresAddress } from './sql.js'
+import { parseSqliteAddress, type SqliteAddress } from './sqlite.js'
 import { invalidAddress, splitAddress, trimEnd, stripQuotes } from './syntax.js'
 import { parseEnsembleAddress, type ZooKeeperAddress } from './zookeeper.js'
 
 /** The store type and loggable form of an address, as returned by {@link describeAddress}. */
 export interface AddressDescription {
   /** The kind of store. Valkey counts as `redis`, and MariaDB as `mysql`. */
-  readonly store: 'redis' | 'postgres' | 'mysql' | 'zookeeper' | 'memory'
+  readonly store: 'redis' | 'postgres' | 'mysql' | 'sqlite' | 'zookeeper' | 'memory'
   /** The servers and the database or root, without credentials: `postgres://db:5432/app`. Safe to log. */
   readonly display: string
 }
@@ -24,11 +25,12 @@ export interface MemoryAddress {
 }
 
 /** A parsed address of any supported store. */
-export type Address = RedisAddress | PostgresAddress | MysqlAddress | ZooKeeperAddress | MemoryAddress
+export type Address =
+  RedisAddress | PostgresAddress | MysqlAddress | SqliteAddress | ZooKeeperAddress | MemoryAddress
 
 const SUPPORTED_SCHEMES_TEXT =
   'redis://, rediss://, valkey://, valkeys://, redis+sentinel://, redis+cluster://, unix://, ' +
-  'postgres://, mysql://, mariadb://, zookeeper://, zookeepers:// or memory:'
+  'postgres://, mysql://, mariadb://, zookeeper://, zookeepers://, sqlite: or memory:'
 
 /**
  * Patterns for common mistakes that leave an address without a known scheme, each with its error text. The
@@ -44,6 +46,7 @@ const COMMON_MISTAKES: readonly (readonly [RegExp, string])[] = [
     /^[^:]*[\s=]["']?[\w+:]+:\/\//,
     'has a command or a variable name before its scheme: give only the address',
   ],
+  [/^[^:]*\.(db|sqlite3?)$/i, 'is a path: write a SQLite file as sqlite:./locks.db'],
   [/^\//, 'is a path: write a Redis socket as unix:///path/to/redis.sock'],
 ]
 
@@ -70,6 +73,7 @@ export function parseAddress(input: string, env: NodeJS.ProcessEnv = process.env
   const text = stripQuotes(input).replace(/^jdbc:/i, '')
   const scheme = /^([^:]*):/.exec(text)?.[1]?.toLowerCase() ?? ''
   if (scheme === 'memory') return parseMemoryAddress(trimEnd(text).slice('memory:'.length))
+  if (/^sqlite3?$/.test(scheme)) return parseSqliteAddress(trimEnd(text).slice(scheme.length + 1))
   if (/^((redis|valkey)(s?(\+sentinel|\+cluster)?|\+unix|\+socket)|unix)$/.test(scheme))
     return parseRedisAddress(splitAddress(text))
   if (/^(postgres|postgresql|postgis)$/.test(scheme)) return parsePostgresAddress(splitAddress(text), env)
@@ -99,6 +103,6 @@ function parseMemoryAddress(name: string): MemoryAddress {
   const looksLikePath = /[/\\]|^[.~]|\.(db|sqlite3?|json|lock|pid)$/i.test(name)
   const message =
     'The name after memory: looks like a path, but no file is used and other processes do not see these locks. ' +
-    'To share locks, connect to Redis, a database or ZooKeeper'
+    'To share locks, use sqlite: and the path, or connect to Redis, a database or ZooKeeper'
   return { store: 'memory', display: `memory:${name}`, name, warnings: looksLikePath ? [{ message }] : [] }
 }

@@ -1,4 +1,4 @@
-import type { SqlDriver } from './connections/driver.js'
+import type { EngineDriver } from './sqlite-driver.js'
 import { sqlDriverOf } from './clients/detect.js'
 import { SqlEngine } from './engine.js'
 import type { ResolvedHoldfastOptions } from '../../options/options.js'
@@ -9,7 +9,7 @@ import type { Backend } from '../../engine/backend.js'
  * address.
  */
 export function createSqlBackend(
-  driver: SqlDriver,
+  driver: EngineDriver,
   settings: ResolvedHoldfastOptions,
   userSupplied: boolean,
 ): Backend {
@@ -32,14 +32,14 @@ export function createSqlBackend(
  * that does not deliver notifications.
  */
 function selectListenDriver(
-  driver: SqlDriver,
+  driver: EngineDriver,
   { subscriber }: ResolvedHoldfastOptions,
-): SqlDriver | undefined {
+): EngineDriver | undefined {
   if (subscriber === 'off') return undefined
   if (subscriber === 'auto') return driver
   const subscriberDriver = sqlDriverOf(subscriber)
   if (subscriberDriver?.dialect === 'postgres' && driver.dialect === 'postgres') return subscriberDriver
   throw new TypeError(
-    "subscriber must be 'auto', 'off' or a PostgreSQL pool. A pool is allowed only if the locks are on PostgreSQL too, because MySQL and MariaDB have no notifications",
+    "subscriber must be 'auto', 'off' or a PostgreSQL pool. A pool is allowed only if the locks are on PostgreSQL too, because only PostgreSQL sends notifications to a pool",
   )
 }

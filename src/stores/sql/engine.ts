@@ -21,7 +21,6 @@ import type {
 import type { SqlQuery } from '../../util/sql-query.js'
 import { FREE } from '../../engine/model/state.js'
 import { AnsweredRequests } from './rows/answered-requests.js'
-import type { SqlDriver } from './connections/driver.js'
 import { decode } from './rows/codec.js'
 import { confirm } from './confirm/confirm.js'
 import { Connections } from './connections/connections.js'
@@ -29,12 +28,13 @@ import { collectFacts, type FactsDependencies } from './doctor/collect-facts.js'
 import { LocalListeners, type Listeners } from './notifications/listeners.js'
 import { SnapshotStore } from './rows/snapshot-store.js'
 import { unescapeName, rowIdOf } from './dialects/names.js'
-import { PostgresListeners } from './notifications/postgres-listeners.js'
+import { DatabaseListeners } from './notifications/database-listeners.js'
 import { MetadataRows } from './metadata-rows.js'
 import type { PrepareStep } from './rows/request.js'
 import { Rows } from './rows/rows.js'
 import type { RowSnapshot } from './dialects/dialect.js'
 import { Heartbeat } from './notifications/heartbeat.js'
+import type { EngineDriver } from './sqlite-driver.js'
 import { Sweeper } from './sweeper.js'
 import { Table, type TableOptions } from './table.js'
 
@@ -45,14 +45,16 @@ export interface SqlEngineOptions extends TableOptions {
   readonly connections: number
   /** How long to wait for a connection, and for the result of a statement. */
   readonly timeoutMs: number
-  /** The driver for PostgreSQL's LISTEN connection. If undefined, waiters poll. */
-  readonly listener: SqlDriver | undefined
+  /** The driver that receives notifications. If undefined, waiters poll. */
+  readonly listener: EngineDriver | undefined
 }
 
 const ZERO_ID = '0'.repeat(64)
+const NO_CONFIRM_MESSAGE =
+  "confirm needs a lock in the database that the transaction writes to, but a SQLite lock file is Holdfast's alone: a transaction on it would block every lock. Use a fenced lock and check its token"
 
 /**
- * Stores locks in a table of PostgreSQL, MySQL or MariaDB. A lock is a row whose lease expires by the
+ * Stores locks in a table of PostgreSQL, MySQL, MariaDB or SQLite. A lock is a row whose lease expires by the
  * database's clock. This process computes each new lock state with the code in `engine/model`, and writes it
  * only if the row's version is unchanged. See docs/design/sql.md.
  */
@@ -72,14 +74,15 @@ export class SqlEngine implements Engine {
   readonly #sweeper: Sweeper
   readonly #answeredRequests = new AnsweredRequests()
   readonly #clock: Clock
-  readonly #factsDependencies: FactsDependencies
+  readonly #driver: EngineDriver
+  readonly #factsDependencies: Omit<FactsDependencies, 'driver'>
   #closed = false
 
-  constructor(driver: SqlDriver, options: SqlEngineOptions) {
+  constructor(driver: EngineDriver, options: SqlEngineOptions) {
     const { clock, createTable, timeoutMs, listener } = options
-    const isPostgres = driver.dialect === 'postgres'
-    this.name = `${isPostgres ? 'postgresql' : 'mysql'} (${driver.name})`
+    this.name = `${driver.dialect === 'postgres' ? 'postgresql' : driver.dialect} (${driver.name})`
     this.#clock = clock
+    this.#driver = driver
     this.#connections = new Connections(driver, {
       maxConnections: options.connections,
       timeoutMs,
@@ -103,7 +106,7 @@ export class SqlEngine implements Engine {
     this.#listeners =
       notifications === undefined || listener === undefined
         ? new LocalListeners()
-        : new PostgresListeners({
+        : new DatabaseListeners({
             ...sharedDeps,
             driver: listener,
             notifications,
@@ -113,7 +116,12 @@ export class SqlEngine implements Engine {
     this.#heartbeat = new Heartbeat(clock, this.#table)
     this.#sweeper = new Sweeper(clock, this.#table)
     const connections = this.#connections
-    this.#factsDependencies = { driver, connections, ...sharedDeps, createTable, listener }
+    this.#factsDependencies = {
+      connections,
+      ...sharedDeps,
+      createTable,
+      listener: listener?.dialect === 'sqlite' ? undefined : listener,
+    }
   }
 
   get connected(): boolean {
@@ -125,7 +133,7 @@ export class SqlEngine implements Engine {
   }
 
   get endpoint(): { readonly address: string; readonly lastError: Error | undefined } {
-    return { address: this.#factsDependencies.driver.address, lastError: this.#connections.lastError }
+    return { address: this.#driver.address, lastError: this.#connections.lastError }
   }
 
   reopen(): void {
@@ -138,6 +146,10 @@ export class SqlEngine implements Engine {
 
   onReconnect(listener: () => void): () => void {
     return this.#connections.onReconnect(listener)
+  }
+
+  onSessionLost(listener: () => void): () => void {
+    return this.#driver.dialect === 'sqlite' ? this.#driver.onLost(listener) : () => undefined
   }
 
   async execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
@@ -154,7 +166,9 @@ export class SqlEngine implements Engine {
   }
 
   confirm(renewal: RenewRequest<string>, query: SqlQuery): Promise<boolean> {
-    return confirm(renewal, query, { table: this.#table, dialect: this.#factsDependencies.driver.dialect })
+    const { dialect } = this.#driver
+    if (dialect === 'sqlite') return Promise.reject(new TypeError(NO_CONFIRM_MESSAGE))
+    return confirm(renewal, query, { table: this.#table, dialect })
   }
 
   subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
@@ -209,8 +223,10 @@ export class SqlEngine implements Engine {
     return this.#table.describe()
   }
 
-  collectFacts({ timeoutMs }: FactsRequest): Promise<SqlFacts> {
-    return collectFacts(this.#factsDependencies, timeoutMs)
+  async collectFacts({ timeoutMs }: FactsRequest): Promise<SqlFacts> {
+    const driver = this.#driver
+    if (driver.dialect === 'sqlite') return { database: await driver.collectFacts() }
+    return collectFacts({ ...this.#factsDependencies, driver }, timeoutMs)
   }
 
   async close(): Promise<void> {

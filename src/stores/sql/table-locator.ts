@@ -14,6 +14,7 @@ import {
 } from './dialects/locate.js'
 import { mysqlDialect } from './dialects/mysql.js'
 import { postgresDialect } from './dialects/postgres.js'
+import type { SqliteDriver } from './sqlite-driver.js'
 import { addIfNew } from '../../util/objects.js'
 
 /** The resolved name of the lock table, and the statements built for that name. */
@@ -37,7 +38,7 @@ export interface TableLocation {
 }
 
 /** The part of a driver that the locator needs. */
-export type LocatorDriver = Pick<SqlDriver, 'dialect' | 'skippedHooks'>
+export type LocatorDriver = Pick<SqlDriver, 'dialect' | 'skippedHooks'> | SqliteDriver
 
 const DIALECTS = {
   postgres: { quote: '"', dialectFor: postgresDialect, locate: locateOnPostgres },
@@ -62,12 +63,13 @@ export class TableLocator {
     this.#connections = connections
     this.#driver = driver
     this.#configuredName = table
-    if (table.schema !== undefined && driver.dialect === 'mysql') this.#location = this.#buildLocation(table)
+    if (driver.dialect === 'sqlite' || (table.schema !== undefined && driver.dialect === 'mysql'))
+      this.#location = this.#buildLocation(table)
   }
 
   /**
-   * The result of the last {@link resolve}. On MySQL and MariaDB, the constructor already sets it if the
-   * configured table name includes a database.
+   * The result of the last {@link resolve}. The constructor already sets it on SQLite, and on MySQL and
+   * MariaDB if the configured table name includes a database.
    */
   get location(): TableLocation | undefined {
     return this.#location
@@ -98,13 +100,11 @@ export class TableLocator {
    * @throws EngineError
    */
   async inspect(): Promise<TableLocation> {
-    if (this.#configuredName.schema !== undefined) return this.#location ?? this.#locateQualifiedTable()
+    const { dialect } = this.#driver
+    if (dialect === 'sqlite' || this.#configuredName.schema !== undefined)
+      return this.#location ?? this.#locateQualifiedTable()
     const { name } = this.#configuredName
-    const {
-      schema: defaultSchema,
-      candidates,
-      database,
-    } = await this.#query(DIALECTS[this.#driver.dialect].locate(name))
+    const { schema: defaultSchema, candidates, database } = await this.#query(DIALECTS[dialect].locate(name))
     const schema = candidates.find((candidate) => candidate === this.#location?.table.schema) ?? defaultSchema
     const otherSchemas = candidates.filter((candidate) => candidate !== schema)
     return {
@@ -138,7 +138,9 @@ export class TableLocator {
   }
 
   #buildLocation(table: TableName): TableLocation {
-    const { quote, dialectFor } = DIALECTS[this.#driver.dialect]
+    const driver = this.#driver
+    const { quote, dialectFor } =
+      driver.dialect === 'sqlite' ? { quote: '"', dialectFor: driver.dialectFor } : DIALECTS[driver.dialect]
     const parts = table.schema === undefined ? [table.name] : [table.schema, table.name]
     const quotedParts = parts.map((part) => quote + part.replaceAll(quote, quote + quote) + quote)
     return {

@@ -18,7 +18,7 @@ import { POSTGRES_NOTIFICATIONS } from './dialects/postgres.js'
 import { TableLocator, type LocatorDriver, type TableLocation } from './table-locator.js'
 
 /** Options for sending a statement: everything in a `StatementRequest` except the SQL and its parameters. */
-export type StatementOptions = Omit<StatementRequest, 'text' | 'values'>
+export type StatementOptions = Omit<StatementRequest, 'text' | 'values' | 'script'>
 
 /** Runs a statement inside a transaction. */
 export type RunStatement = <R>(statement: Statement<R>) => Promise<R>
@@ -40,7 +40,8 @@ export class Table {
   #pendingRecovery: Promise<TableLocation> | undefined
 
   constructor(connections: Connections, driver: LocatorDriver, { table, createTable }: TableOptions) {
-    this.notifications = driver.dialect === 'postgres' ? POSTGRES_NOTIFICATIONS : undefined
+    if (driver.dialect === 'sqlite') this.notifications = driver.notifications
+    else if (driver.dialect === 'postgres') this.notifications = POSTGRES_NOTIFICATIONS
     this.#connections = connections
     this.#locator = new TableLocator(connections, driver, table)
     this.#createTable = createTable
@@ -137,16 +138,16 @@ export class Table {
       this.#connections.transaction(
         (run) =>
           work(async (statement) => {
-            const { text, values, parse } = statement(dialect)
-            return parse(await run(text, values))
+            const { text, values, script, parse } = statement(dialect)
+            return parse(await run(text, values, script))
           }),
         options,
       ),
     )
   }
 
-  async #send<R>({ text, values, parse }: Query<R>, options: StatementOptions): Promise<R> {
-    return parse(await this.#connections.run({ ...options, text, values }))
+  async #send<R>({ text, values, script, parse }: Query<R>, options: StatementOptions): Promise<R> {
+    return parse(await this.#connections.run({ ...options, text, values, script }))
   }
 
   #readWithFallback<R>(

@@ -3,6 +3,7 @@ import { EngineError } from '../../../engine/engine.js'
 import {
   connectionLifetimeMs,
   REPLACEMENT_RETRY_DELAY_MS,
+  type DialectName,
   type SqlConnection,
   type SqlDriver,
 } from './driver.js'
@@ -32,7 +33,7 @@ type Ping = (connection: SqlConnection) => Promise<unknown>
  * it closes its last connection, because a server at its connection limit might refuse a new one.
  */
 export class ConnectionPool {
-  readonly #driver: SqlDriver
+  readonly #driver: SqlDriver<DialectName>
   readonly #options: PoolOptions
   readonly #ping: Ping
   /** All open connections, each with the timer that ends its lifetime. */
@@ -54,7 +55,7 @@ export class ConnectionPool {
   #state: 'new' | 'connected' | 'lost' | 'closed' = 'new'
   #lastError: Error | undefined
 
-  constructor(driver: SqlDriver, options: PoolOptions, ping: Ping) {
+  constructor(driver: SqlDriver<DialectName>, options: PoolOptions, ping: Ping) {
     this.#ping = ping
     this.#driver = driver
     this.#options = options

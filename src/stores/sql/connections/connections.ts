@@ -4,15 +4,14 @@ import {
   type StatementResult,
   type SqlConnection,
   type SqlDriver,
-  type SqlValue,
+  type SqlStatement,
+  type DialectName,
 } from './driver.js'
 import { ConnectionPool, type PoolOptions } from './connection-pool.js'
 import { isUsableAfter, toEngineError } from './errors.js'
 
 /** A statement to send, with its options. */
-export interface StatementRequest {
-  readonly text: string
-  readonly values: readonly SqlValue[]
+export interface StatementRequest extends SqlStatement {
   /**
    * Tracks the operation that this statement belongs to. If the caller gives up on the operation before a
    * connection is free, the statement is never sent.
@@ -25,7 +24,11 @@ export interface StatementRequest {
 }
 
 /** Runs a statement within a transaction. */
-export type RunInTransaction = (text: string, values: readonly SqlValue[]) => Promise<StatementResult>
+export type RunInTransaction = (
+  text: string,
+  values: SqlStatement['values'],
+  script?: SqlStatement['script'],
+) => Promise<StatementResult>
 
 /**
  * The statement that makes PostgreSQL abort our transaction if it stays idle. It uses SET LOCAL, because a
@@ -33,9 +36,7 @@ export type RunInTransaction = (text: string, values: readonly SqlValue[]) => Pr
  */
 const SET_IDLE_TIMEOUT = `SET LOCAL idle_in_transaction_session_timeout = ${String(IDLE_TRANSACTION_TIMEOUT_MS)}`
 
-interface OutgoingStatement {
-  readonly text: string
-  readonly values: readonly SqlValue[]
+interface OutgoingStatement extends SqlStatement {
   /** Whether the statement is inside a transaction, and so has no effect without a later COMMIT. */
   readonly uncommitted?: boolean
 }
@@ -46,10 +47,10 @@ interface OutgoingStatement {
  */
 export class Connections {
   readonly #pool: ConnectionPool
-  readonly #dialect: SqlDriver['dialect']
+  readonly #dialect: DialectName
   readonly #options: PoolOptions
 
-  constructor(driver: SqlDriver, options: PoolOptions) {
+  constructor(driver: SqlDriver<DialectName>, options: PoolOptions) {
     this.#pool = new ConnectionPool(driver, options, (connection) =>
       this.#send(connection, { text: 'SELECT 1', values: [] }),
     )
@@ -81,8 +82,8 @@ export class Connections {
   ): Promise<T> {
     return this.#pool.use(request, async (connection) => {
       const failures: unknown[] = []
-      const run: RunInTransaction = (text, values) =>
-        this.#send(connection, { text, values, uncommitted: true }).catch((error: unknown) => {
+      const run: RunInTransaction = (text, values, script) =>
+        this.#send(connection, { text, values, script, uncommitted: true }).catch((error: unknown) => {
           failures.push(error)
           throw error
         })
@@ -138,7 +139,7 @@ export class Connections {
   /** Sends a statement, and destroys the connection if no result arrives within the timeout. */
   async #send(
     connection: SqlConnection,
-    { text, values, uncommitted = false }: OutgoingStatement,
+    { text, values, script, uncommitted = false }: OutgoingStatement,
   ): Promise<StatementResult> {
     const { clock, timeoutMs } = this.#options
     let timeoutError: Error | undefined
@@ -148,7 +149,7 @@ export class Connections {
     }
     const timer = clock.setTimer(onTimeout, timeoutMs, false)
     try {
-      const result = await connection.run(text, values)
+      const result = await connection.run(text, values, script)
       this.#pool.clearLastError()
       return result
     } catch (error) {

@@ -20,10 +20,38 @@ export interface StatementResult {
   readonly count: number
 }
 
+/** One statement of a {@link WriteScript}. */
+export interface WriteStep {
+  readonly text: string
+  readonly values: readonly SqlValue[]
+  /** The row that the statement writes if its condition holds. */
+  readonly id?: string
+  /** Set if the statement may add a wake-up message. */
+  readonly notifies?: true
+}
+
+/** SQLite only: statements that run in one transaction. The result lists the ids of the rows written. */
+export interface WriteScript {
+  readonly steps: readonly WriteStep[]
+  /** Whether the commit must be on disk before it returns. */
+  readonly durable: boolean
+}
+
+/** A statement with its parameters. */
+export interface SqlStatement {
+  readonly text: string
+  readonly values: readonly SqlValue[]
+  /** Runs instead of `text`. */
+  readonly script?: WriteScript | undefined
+}
+
+/** The SQL dialects. MariaDB uses `mysql`. */
+export type DialectName = 'postgres' | 'mysql' | 'sqlite'
+
 /** A database connection that Holdfast has opened for itself. */
 export interface SqlConnection {
   /** Sends one statement immediately, and never resends one that may have run. Rejects with the library's error. */
-  run(text: string, values: readonly SqlValue[]): Promise<StatementResult>
+  run(text: string, values: readonly SqlValue[], script?: WriteScript): Promise<StatementResult>
   /** Calls `listener` once when the connection has closed, for any reason. */
   onClosed(listener: () => void): void
   /** Registers a listener for the channels subscribed with LISTEN. Undefined if the database has no notifications. */
@@ -35,11 +63,10 @@ export interface SqlConnection {
 }
 
 /** Opens connections with the settings of a user's pool or address. */
-export interface SqlDriver {
+export interface SqlDriver<Name extends DialectName = 'postgres' | 'mysql'> {
   /** The name of the client library. */
-  readonly name: 'pg' | 'postgres' | 'mysql2' | 'mariadb'
-  /** The SQL dialect. MariaDB uses `mysql`. */
-  readonly dialect: 'postgres' | 'mysql'
+  readonly name: 'pg' | 'postgres' | 'mysql2' | 'mariadb' | 'node:sqlite' | 'libsql' | 'better-sqlite3'
+  readonly dialect: Name
   /** The server's address as a URL without credentials. */
   readonly address: string
   /**
@@ -68,6 +95,6 @@ export const REPLACEMENT_RETRY_DELAY_MS = 5_000
  * Returns how long a connection is used before it is replaced. The lifetime is limited because of failovers:
  * an old connection could keep writing to the old primary, whereas a new one reaches the new primary.
  */
-export function connectionLifetimeMs({ poolLifetimeMs }: SqlDriver): number {
+export function connectionLifetimeMs({ poolLifetimeMs }: SqlDriver<DialectName>): number {
   return Math.max(MIN_LIFETIME_MS, Math.min(MAX_LIFETIME_MS, poolLifetimeMs?.() ?? Infinity))
 }

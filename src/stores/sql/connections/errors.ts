@@ -1,7 +1,7 @@
 import { isError } from '../../../util/errors.js'
 import { fieldOf } from '../../../util/sql-query.js'
 import { EngineError, type EngineErrorKind, type EngineErrorDetails } from '../../../engine/engine.js'
-import type { SqlDriver } from './driver.js'
+import type { DialectName } from './driver.js'
 
 /** A cause of failure from which the engine can recover. */
 export type ConflictReason =
@@ -121,7 +121,7 @@ const MAX_SERVER_ERRNO = 9_999
 /**
  * Classifies a database error. Returns undefined for any other error, after which the statement's outcome is unknown.
  */
-export function categoryOf(error: unknown, dialect: SqlDriver['dialect']): ErrorCategory | undefined {
+export function categoryOf(error: unknown, dialect: DialectName): ErrorCategory | undefined {
   if (typeof error !== 'object' || error === null) return undefined
   const { code, severity, errno } = error as { code?: unknown; severity?: unknown; errno?: unknown }
   if (dialect === 'mysql') {
@@ -142,7 +142,7 @@ export function categoryOf(error: unknown, dialect: SqlDriver['dialect']): Error
 /** The error of a failed statement, and the context needed to classify it. */
 export interface StatementFailure {
   readonly error: unknown
-  readonly dialect: SqlDriver['dialect']
+  readonly dialect: DialectName
   /**
    * True if the failed statement cannot have been committed, because no connection was open or because the
    * statement ran inside a transaction before COMMIT.
@@ -173,10 +173,7 @@ export function isContended(error: unknown): boolean {
  * Returns an `EngineError` if a connection attempt failed permanently, for example because of a wrong
  * password. Returns undefined if a retry may succeed.
  */
-export function toPermanentConnectError(
-  error: unknown,
-  dialect: SqlDriver['dialect'],
-): EngineError | undefined {
+export function toPermanentConnectError(error: unknown, dialect: DialectName): EngineError | undefined {
   // Some poolers report an unknown user or tenant with the code XX000 (internal_error).
   if (fieldOf(error, 'code') === 'XX000') return engineError('refused', 'not-applied', error)
   const failure = toEngineError({ error, dialect, uncommitted: true })
@@ -197,7 +194,9 @@ export function asNotApplied({ kind, cause, message }: EngineError): EngineError
 }
 
 /** Whether a connection can be reused after this error. */
-export function isUsableAfter(error: unknown, dialect: SqlDriver['dialect']): boolean {
+export function isUsableAfter(error: unknown, dialect: DialectName): boolean {
+  // A SQLite connection has no network that could fail.
+  if (dialect === 'sqlite') return true
   const category = categoryOf(error, dialect)
   return category !== undefined && category !== 'reconnect' && category !== 'unknown'
 }

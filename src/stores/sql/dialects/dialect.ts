@@ -1,9 +1,7 @@
-import type { StatementResult, SqlValue } from '../connections/driver.js'
+import type { StatementResult, SqlStatement } from '../connections/driver.js'
 
 /** A SQL statement with its parameters and the parser for its result. */
-export interface Query<R> {
-  readonly text: string
-  readonly values: readonly SqlValue[]
+export interface Query<R> extends SqlStatement {
   readonly parse: (result: StatementResult) => R
 }
 
@@ -50,6 +48,8 @@ export interface NewRow extends RowColumns {
   /** The escaped name, for listing locks and for people who inspect the table. */
   readonly name: string
   readonly version: number
+  /** Set if the row stores a fencing token. SQLite commits only such rows synchronously. */
+  readonly hasToken?: boolean
 }
 
 /** A notification for the waiters of a row. */
@@ -78,7 +78,7 @@ export interface CompareAndSet extends RowVersion {
  * The new contents of a row. If a process is waiting for the row's lock, the update also sends
  * `notifications` when it commits.
  */
-export interface Update extends CompareAndSet, RowColumns {
+export interface Update extends CompareAndSet, RowColumns, Pick<NewRow, 'hasToken'> {
   readonly notifications: readonly Notification[]
 }
 

@@ -172,6 +172,7 @@ export class RowWriter {
         version: newVersion(),
         ...columns,
         goneMs: Math.max(columns.goneMs, nowMs),
+        hasToken: after.token !== undefined,
       }
       if (row === undefined) return newRow
       const notifications = isReservation

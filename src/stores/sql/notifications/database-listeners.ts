@@ -3,7 +3,7 @@ import { backoffMs } from '../../../util/timeouts.js'
 import type { WakeHint, Subscription, Topic } from '../../../engine/engine.js'
 import { Subscriber } from '../../../engine/subscriptions/subscriber.js'
 import { Subscriptions } from '../../../engine/subscriptions/subscriptions.js'
-import type { SqlDriver } from '../connections/driver.js'
+import type { EngineDriver } from '../sqlite-driver.js'
 import { WAITER_FLAG_TTL_MS, type NotificationStatements } from '../dialects/dialect.js'
 import type { Listeners } from './listeners.js'
 import { channelOf, newVersion, rowIdOf, escapeName } from '../dialects/names.js'
@@ -13,10 +13,10 @@ import type { Table } from '../table.js'
 const MIN_BACKOFF_MS = 2
 const MAX_BACKOFF_MS = 250
 
-/** The dependencies of {@link PostgresListeners}. */
-export interface PostgresListenersDependencies {
+/** The dependencies of {@link DatabaseListeners}. */
+export interface DatabaseListenersDependencies {
   readonly clock: Clock
-  readonly driver: SqlDriver
+  readonly driver: EngineDriver
   readonly table: Table
   readonly notifications: NotificationStatements
   /**
@@ -26,19 +26,19 @@ export interface PostgresListenersDependencies {
 }
 
 /**
- * Receives wake-ups over one shared LISTEN connection. NOTIFY slows down PostgreSQL's commits, so writers
- * send it only if the row's `wait_ms` column shows that a process is waiting. This class sets that column and
- * refreshes it while there are waiters.
+ * Receives wake-ups from PostgreSQL or SQLite over one shared connection. Notifications slow down commits, so
+ * writers send them only if the row's `wait_ms` column shows that a process is waiting. This class sets that
+ * column and refreshes it while there are waiters.
  */
-export class PostgresListeners implements Listeners {
-  readonly #deps: PostgresListenersDependencies
+export class DatabaseListeners implements Listeners {
+  readonly #deps: DatabaseListenersDependencies
   readonly #subscriptions: Subscriptions
   /** The number of subscriptions for each name. */
   readonly #subscriptionCounts = new Map<string, number>()
   readonly #pendingAwaitedWrites = new Map<string, Promise<boolean>>()
   #refreshTimer: Timer | undefined
 
-  constructor(deps: PostgresListenersDependencies) {
+  constructor(deps: DatabaseListenersDependencies) {
     const { driver, clock, table, notifications } = deps
     const sendProbe = (channel: string): Promise<void> =>
       table.run(() => notifications.notify({ channel, payload: '' }))
@@ -46,7 +46,9 @@ export class PostgresListeners implements Listeners {
     this.#subscriptions = new Subscriptions(
       (events) =>
         new Subscriber(
-          (handlers) => new ListenConnection(driver, handlers, sendProbe),
+          driver.dialect === 'sqlite'
+            ? driver.openSubscriber
+            : (handlers) => new ListenConnection(driver, handlers, sendProbe),
           events,
           LISTEN_ERRORS,
         ),
@@ -88,7 +90,7 @@ export class PostgresListeners implements Listeners {
   }
 
   onLocalWakeUp(): void {
-    // PostgreSQL delivers this process's own notifications too.
+    // The database delivers this process's own notifications too.
   }
 
   async close(): Promise<void> {

@@ -1,0 +1,43 @@
+import type { SqliteFacts } from '../../engine/facts.js'
+import type { Finding, FindingFactory } from '../finding.js'
+
+/** Writers keep the log near 4 MiB, unless a reader prevents checkpoints. */
+const LARGE_LOG_BYTES = 64 * 1_024 * 1_024
+
+/** Checks a SQLite lock file and the file system that holds it. */
+export function checkSqlite(facts: SqliteFacts, finding: FindingFactory): readonly Finding[] {
+  const { fileSystem, logBytes, linkCount, missingTable } = facts
+  return [
+    missingTable !== undefined &&
+      finding('error', 'table-missing', {
+        what: `The table ${missingTable} does not exist, and the option createTable is false.`,
+        consequence: 'no lock can be acquired.',
+        remedy: 'remove the option.',
+      }),
+    (fileSystem === '9p' || fileSystem === 'FUSE') &&
+      finding('warning', 'file-sharing', {
+        what: `The lock file is on a ${fileSystem} file system, which may be shared with another machine.`,
+        consequence:
+          'processes on two machines, or in a virtual machine and its host, can hold the same lock.',
+        remedy: 'put the file on a local disk.',
+      }),
+    linkCount > 1 &&
+      finding('warning', 'file-sharing', {
+        what: `The lock file has ${String(linkCount)} hard links.`,
+        consequence: 'processes that use different links do not share locks, and can damage the file.',
+        remedy: 'use one path, or symbolic links.',
+      }),
+    logBytes > LARGE_LOG_BYTES &&
+      finding('warning', 'table-grown', {
+        what: `The -wal file has grown to ${String(Math.round(logBytes / 1_024 / 1_024))} MiB.`,
+        consequence: 'it grows with every write until the disk is full.',
+        remedy: 'end the program that keeps a read transaction open on the lock file.',
+      }),
+    fileSystem === 'tmpfs' &&
+      finding('note', 'no-persistence', {
+        what: 'The lock file is in memory (tmpfs).',
+        consequence: 'after a reboot, fencing tokens start again from 1.',
+        remedy: 'if you use fenced locks, put the file on a disk.',
+      }),
+  ].filter((item) => item !== false)
+}

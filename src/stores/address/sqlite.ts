@@ -1,0 +1,42 @@
+import type { AddressWarning } from './parameters.js'
+import { invalidAddress, percentDecode } from './syntax.js'
+
+/** A parsed `sqlite:` address. */
+export interface SqliteAddress {
+  readonly store: 'sqlite'
+  readonly display: string
+  readonly warnings: readonly AddressWarning[]
+  /** The absolute path of the file. Symbolic links are not resolved. */
+  readonly path: string
+}
+
+/** Patterns for text that is not the path of a file, each with its error text. The first match is used. */
+const MISTAKES: readonly (readonly [RegExp, string])[] = [
+  [/^\/*$/, 'has no path: write sqlite:./locks.db'],
+  [/^(file:|\/*):memory:|[?&]mode=memory/i, 'names a database that other processes cannot see: use memory:'],
+  [/^file:/i, 'has file: after sqlite:, but must have only the path: write sqlite:./locks.db'],
+  [/^\/\/[^/]/, 'has two slashes: write sqlite:./locks.db or sqlite:/absolute/locks.db'],
+  [/\?/, 'has parameters, but sqlite: takes only a path'],
+  [/\s#/, 'ends with a comment: put the comment on a line of its own'],
+  [/^~[^/\\]/, "begins with another user's home folder: write the absolute path"],
+  [/^(\$|%\w+%)/, 'has a reference to a variable that was not expanded'],
+  [/^\s/, 'has white space before its path'],
+  [/(^~|[/\\]|(^|[/\\])\.\.?)$/, 'names a folder, but must name a file: write sqlite:./locks.db'],
+]
+
+/**
+ * Parses the text after `sqlite:`. It is a literal path, except that `~/` is the home folder. In the URL form
+ * `sqlite:///path`, it is percent-encoded.
+ * @throws TypeError if the text is not the path of a file
+ */
+export function parseSqliteAddress(text: string): SqliteAddress {
+  const [, mistake] = MISTAKES.find(([pattern]) => pattern.test(text)) ?? []
+  if (mistake !== undefined) throw invalidAddress(mistake)
+  const literal = text.startsWith('///') ? percentDecode(text.slice(2)).replace(/^\/(?=[a-z]:)/i, '') : text
+  if (/\p{Cc}/u.test(literal)) throw invalidAddress('contains a control character')
+  const home = literal.startsWith('~') ? process.getBuiltinModule('node:os').homedir() : undefined
+  const path = process
+    .getBuiltinModule('node:path')
+    .resolve(home === undefined ? literal : home + literal.slice(1))
+  return { store: 'sqlite', display: `sqlite:${path}`, warnings: [], path }
+}

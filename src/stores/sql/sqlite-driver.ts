@@ -1,0 +1,21 @@
+import type { SqliteFacts, UnavailableServer } from '../../engine/facts.js'
+import type { OpenSubscriberConnection } from '../../engine/subscriptions/subscriber.js'
+import type { SqlDriver } from './connections/driver.js'
+import type { Dialect, NotificationStatements } from './dialects/dialect.js'
+
+/**
+ * The driver of a SQLite file. It supplies everything that is specific to SQLite, so that the engine does not
+ * load that code for other databases.
+ */
+export interface SqliteDriver extends SqlDriver<'sqlite'> {
+  readonly dialectFor: (table: string) => Dialect
+  readonly notifications: NotificationStatements
+  readonly openSubscriber: OpenSubscriberConnection
+  /** Calls `listener` if the file is deleted or replaced. Returns a function that removes the listener. */
+  onLost(listener: () => void): () => void
+  /** Collects the facts for the doctor. Never rejects. */
+  collectFacts(): Promise<SqliteFacts | UnavailableServer>
+}
+
+/** The driver of any supported database. */
+export type EngineDriver = SqlDriver | SqliteDriver

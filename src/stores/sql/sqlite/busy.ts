@@ -1,0 +1,29 @@
+import { scheduler } from 'node:timers/promises'
+import { fileError, isBusy, translateError } from './errors.js'
+
+/** Most writes end within microseconds, so the first retries wait only for the next turn of the event loop. */
+const IMMEDIATE_RETRIES = 3
+/** The number of retries at the shortest interval. A write that outlasts them has probably been stopped. */
+const FAST_RETRIES = 100
+const SLOW_RETRY_MS = 10
+const BUSY_MESSAGE =
+  'Another process keeps the lock file locked. It may have been stopped in the middle of a write: continue or kill it'
+
+/**
+ * Calls `attempt` until SQLite no longer reports that the file is busy, for about `timeoutMs`. The event loop
+ * runs between the attempts.
+ * @throws EngineError or SqlConflict
+ */
+export async function retryWhileBusy<T>(attempt: () => T, timeoutMs: number): Promise<T> {
+  const startedAtMs = performance.now()
+  for (let retries = 0; ; retries++) {
+    try {
+      return attempt()
+    } catch (error) {
+      if (!isBusy(error)) throw translateError(error)
+    }
+    if (retries < IMMEDIATE_RETRIES) await scheduler.yield()
+    else if (performance.now() - startedAtMs >= timeoutMs) throw fileError(BUSY_MESSAGE, 'unavailable')
+    else await scheduler.wait(retries < FAST_RETRIES ? 1 : SLOW_RETRY_MS)
+  }
+}

@@ -1,0 +1,153 @@
+import type { SqlValue, WriteStep } from '../connections/driver.js'
+import {
+  EMPTY_ROW_RETENTION_MS,
+  MAX_EXPIRY_MS,
+  PAGE_SIZE,
+  WAITER_FLAG_TTL_MS,
+  parseNames,
+  parseSnapshot,
+  type Dialect,
+  type NotificationStatements,
+  type Query,
+  type RowId,
+  type RowsSnapshot,
+  type RowVersion,
+  type Update,
+  type Write,
+} from '../dialects/dialect.js'
+import { reservationIdOf } from '../dialects/names.js'
+
+/** The machine's wall clock in epoch milliseconds. It is constant within a statement. */
+const NOW = "CAST(round(unixepoch('subsec') * 1000) AS INTEGER)"
+const LEASE_END = `min(${NOW} + ?, ${String(MAX_EXPIRY_MS)})`
+const COLUMNS = '(id, name, version, until_ms, gone_ms, doc)'
+const OVERWRITE = `ON CONFLICT (id) DO UPDATE SET version = excluded.version,
+  until_ms = excluded.until_ms, gone_ms = excluded.gone_ms, doc = excluded.doc`
+const IF_HELD = `WHERE id = ? AND version = ? AND until_ms > ${NOW}`
+const ADD_MESSAGE = 'INSERT INTO holdfast_messages (channel, payload) SELECT ?, ?'
+
+/** Creates the table of wake-up messages, which keeps the latest 1,000. */
+export const CREATE_MESSAGES = `CREATE TABLE IF NOT EXISTS holdfast_messages (
+  id INTEGER PRIMARY KEY, channel TEXT NOT NULL, payload TEXT NOT NULL);
+CREATE TRIGGER IF NOT EXISTS holdfast_messages_limit AFTER INSERT ON holdfast_messages
+  BEGIN DELETE FROM holdfast_messages WHERE id <= new.id - 1000; END`
+/** Reads the id of the latest message. */
+export const LAST_MESSAGE = 'SELECT coalesce(max(id), 0) AS id FROM holdfast_messages'
+/** Reads the messages after an id. */
+export const MESSAGES_AFTER = 'SELECT id, channel, payload FROM holdfast_messages WHERE id > ? ORDER BY id'
+
+/** Returns the statement builder for SQLite. A statement costs no round trip, so each row gets its own. */
+export function sqliteDialect(table: string): Dialect {
+  const readText = `SELECT ${NOW} AS now, id, version, until_ms, doc
+      FROM (SELECT 1) LEFT JOIN ${table} ON id IN (SELECT value FROM json_each(?))`
+  const read = (ids: readonly RowId[]): Query<RowsSnapshot> => ({
+    text: readText,
+    values: [JSON.stringify(ids)],
+    parse: parseSnapshot,
+  })
+  return {
+    table,
+    create: `CREATE TABLE IF NOT EXISTS ${table} (
+  id       TEXT    NOT NULL PRIMARY KEY,
+  name     TEXT    NOT NULL,
+  version  INTEGER NOT NULL,
+  until_ms INTEGER NOT NULL,
+  gone_ms  INTEGER NOT NULL,
+  wait_ms  INTEGER NOT NULL DEFAULT 0,
+  doc      TEXT    NOT NULL
+) WITHOUT ROWID`,
+    read,
+    // Rows cannot be locked. The transaction commits in the same turn of the event loop, or reports a conflict.
+    lock: read,
+    readTime: () => ({ text: `SELECT ${NOW} AS now, NULL AS id`, values: [], parse: parseSnapshot }),
+    ...rowWrites(table),
+    upsert: ({ id, name, version, doc }, ttlMs) =>
+      toCommand({
+        text: `INSERT INTO ${table} ${COLUMNS} VALUES (?, ?, ?, ${LEASE_END}, ${LEASE_END}, ?) ${OVERWRITE}`,
+        values: [id, name, version, ttlMs, ttlMs, doc],
+      }),
+    listNames: (afterId) => ({
+      text: `SELECT id, iif(until_ms > ${NOW}, name, NULL) AS name FROM ${table}
+          WHERE id > ? ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
+      values: [afterId],
+      parse: parseNames,
+    }),
+    listStale: (afterId) => ({
+      text: `SELECT id, version FROM ${table} WHERE id > ? AND gone_ms < ${NOW} - ${String(EMPTY_ROW_RETENTION_MS)}
+          AND wait_ms < ${NOW} ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
+      values: [afterId],
+      parse: ({ rows }) => rows.map(([id, version]) => ({ id: String(id), version: Number(version) })),
+    }),
+    remove: (rows) => {
+      const text = `DELETE FROM ${table} WHERE id = ? AND version = ? AND wait_ms < ${NOW}`
+      return toCommand(...rows.map(({ id, version }) => ({ text, values: [id, version] })))
+    },
+  }
+}
+
+type WrittenRow = RowVersion & Partial<Pick<Update, 'notifications' | 'hasToken'>>
+
+function rowWrites(table: string): Pick<Dialect, 'insert' | 'update' | 'take' | 'release' | 'renew'> {
+  // The new version shows that the preceding step has written the row.
+  const notify = `${ADD_MESSAGE} FROM ${table} WHERE id = ? AND version = ? AND wait_ms > ${NOW}`
+  const write =
+    <R extends WrittenRow>(text: string, valuesOf: (row: R) => readonly SqlValue[]): Write<R> =>
+    (rows) => {
+      const steps: WriteStep[] = []
+      for (const row of rows) {
+        const { id, version, notifications = [] } = row
+        steps.push({ text, values: valuesOf(row), id })
+        for (const { channel, payload } of notifications)
+          steps.push({ text: notify, values: [channel, payload, id, version], notifies: true })
+      }
+      const script = { steps, durable: rows.some(({ hasToken }) => hasToken) }
+      return { text, values: [], script, parse: (result) => new Set(result.rows.map(([id]) => String(id))) }
+    }
+  return {
+    insert: write(
+      `INSERT INTO ${table} ${COLUMNS} VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT (id) DO NOTHING`,
+      (row) => [row.id, row.name, row.version, row.untilMs, row.goneMs, row.doc],
+    ),
+    update: write(
+      `UPDATE ${table} SET version = ?, until_ms = ?, gone_ms = ?, doc = ? WHERE id = ? AND version = ?`,
+      (row) => [row.version, row.untilMs, row.goneMs, row.doc, row.id, row.expected],
+    ),
+    take: write(
+      `INSERT INTO ${table} ${COLUMNS} SELECT ?, ?, ?, ${LEASE_END}, ${LEASE_END}, ?
+          WHERE NOT EXISTS (SELECT 1 FROM ${table} WHERE id = ? AND gone_ms > ${NOW})
+          ${OVERWRITE} WHERE gone_ms <= ${NOW}`,
+      (row) => [row.id, row.name, row.version, row.leaseMs, row.leaseMs, row.doc, reservationIdOf(row.id)],
+    ),
+    release: write(
+      `UPDATE ${table} SET version = ?, until_ms = 0, gone_ms = max(?, ${NOW}), doc = ? ${IF_HELD}`,
+      (row) => [row.version, row.goneMs, row.doc, row.id, row.expected],
+    ),
+    renew: write(
+      `UPDATE ${table} SET version = ?, until_ms = max(until_ms, ${LEASE_END}),
+          gone_ms = max(gone_ms, ${LEASE_END}) ${IF_HELD}`,
+      (row) => [row.version, row.leaseMs, row.leaseMs, row.id, row.expected],
+    ),
+  }
+}
+
+/** Builds a write that has no result and need not survive a power loss. */
+function toCommand(...steps: readonly WriteStep[]): Query<void> {
+  return { text: '', values: [], script: { steps, durable: false }, parse: () => undefined }
+}
+
+/** The statements that wake waiters. As on PostgreSQL, a write adds messages only before the row's `wait_ms`. */
+export const SQLITE_NOTIFICATIONS: NotificationStatements = {
+  markAwaited:
+    ({ id, name, version }) =>
+    ({ table }) => ({
+      ...toCommand({
+        text: `INSERT INTO ${table} (id, name, version, until_ms, gone_ms, wait_ms, doc)
+            VALUES (?, ?, ?, 0, 0, ${NOW} + ${String(WAITER_FLAG_TTL_MS)}, '') ON CONFLICT (id)
+            DO UPDATE SET wait_ms = excluded.wait_ms WHERE wait_ms < ${NOW} + ${String(WAITER_FLAG_TTL_MS / 2)}`,
+        values: [id, name, version],
+      }),
+      parse: () => true,
+    }),
+  notify: ({ channel, payload }) =>
+    toCommand({ text: ADD_MESSAGE, values: [channel, payload], notifies: true }),
+}

@@ -1,0 +1,123 @@
+import type { SqliteAddress } from '../../address/sqlite.js'
+import type { SqliteFacts, UnavailableServer } from '../../../engine/facts.js'
+import type { ResolvedHoldfastOptions } from '../../../options/options.js'
+import { systemClock, type Timer } from '../../../util/clock.js'
+import { defer } from '../../../util/defer.js'
+import type { SqliteDriver } from '../sqlite-driver.js'
+import { retryWhileBusy } from './busy.js'
+import { SqliteConnection } from './connection.js'
+import { SQLITE_NOTIFICATIONS, sqliteDialect } from './dialect.js'
+import { collectFileFacts } from './facts.js'
+import { LockFile, movedError } from './file.js'
+import { loadLibrary, type SqliteLibrary } from './library.js'
+import { SqliteSubscriber } from './subscriber.js'
+
+/** How soon a holder that sends no statements learns that the file was deleted or replaced. */
+const MOVE_CHECK_MS = 100
+
+/**
+ * Creates the driver for a `sqlite:` address, and opens or creates the file.
+ * @throws TypeError if no library is installed or an option does not apply; EngineError if the file is unusable
+ */
+export async function openSqlite(
+  address: SqliteAddress,
+  settings: ResolvedHoldfastOptions,
+  timeoutMs: number,
+): Promise<SqliteDriver> {
+  if (settings.database.table.schema !== undefined)
+    throw new TypeError('table must be a name without a schema, because a SQLite file has no schemas')
+  const driver = new FileDriver(await loadLibrary(settings.resolveFrom), address, settings)
+  await (await driver.connect(timeoutMs)).end()
+  return driver
+}
+
+/** Keeps the file open while it has connections, which share one connection of the library. */
+class FileDriver implements SqliteDriver {
+  readonly dialect = 'sqlite'
+  readonly dialectFor = sqliteDialect
+  readonly notifications = SQLITE_NOTIFICATIONS
+  readonly name: SqliteLibrary['name']
+  readonly address: string
+  readonly #library: SqliteLibrary
+  readonly #path: string
+  readonly #settings: ResolvedHoldfastOptions
+  readonly #lostListeners = new Set<() => void>()
+  #file: Promise<LockFile> | undefined
+  #userCount = 0
+  #moveTimer: Timer | undefined
+  #hasMoved = false
+
+  constructor(library: SqliteLibrary, { path, display }: SqliteAddress, settings: ResolvedHoldfastOptions) {
+    this.name = library.name
+    this.address = display
+    this.#library = library
+    this.#path = path
+    this.#settings = settings
+  }
+
+  async connect(timeoutMs = this.#settings.commandTimeout): Promise<SqliteConnection> {
+    if (this.#hasMoved) throw movedError()
+    this.#userCount++
+    const file = await (this.#file ??= this.#open(timeoutMs)).catch((error: unknown) => {
+      this.#release(undefined)
+      throw error
+    })
+    const connection = new SqliteConnection(file, timeoutMs)
+    connection.onClosed(() => this.#release(file))
+    return connection
+  }
+
+  readonly openSubscriber: SqliteDriver['openSubscriber'] = (handlers) =>
+    new SqliteSubscriber(this.connect(), handlers)
+
+  onLost(listener: () => void): () => void {
+    this.#lostListeners.add(listener)
+    return () => this.#lostListeners.delete(listener)
+  }
+
+  collectFacts(): Promise<SqliteFacts | UnavailableServer> {
+    return collectFileFacts(this.address, this.connect(), this.#settings.database)
+  }
+
+  async #open(timeoutMs: number): Promise<LockFile> {
+    let file: LockFile | undefined
+    try {
+      return await retryWhileBusy(() => {
+        file ??= new LockFile(this.#library, this.#path, this.#onMoved)
+        file.initialize()
+        this.#monitor(file)
+        return file
+      }, timeoutMs / 2)
+    } catch (error) {
+      file?.close()
+      throw error
+    }
+  }
+
+  #monitor(file: LockFile): void {
+    const check = (): void => {
+      try {
+        file.checkNotMoved()
+      } catch {
+        // The file has reported a move through `#onMoved`. The next statement reports any other error.
+      }
+      if (!this.#hasMoved) this.#monitor(file)
+    }
+    this.#moveTimer = systemClock.setTimer(check, MOVE_CHECK_MS, false)
+  }
+
+  #release(file: LockFile | undefined): void {
+    if (--this.#userCount > 0) return
+    this.#file = undefined
+    this.#moveTimer?.cancel()
+    file?.close()
+  }
+
+  /** A file that has moved is never opened again, because its old log may lie beside the new file. */
+  readonly #onMoved = (): void => {
+    if (this.#hasMoved) return
+    this.#hasMoved = true
+    // The listeners run users' code, and the caller may be inside a transaction.
+    for (const listener of this.#lostListeners) defer(listener)
+  }
+}

@@ -1,0 +1,178 @@
+import { realpathSync, statSync } from 'node:fs'
+import type { SqlValue, WriteScript } from '../connections/driver.js'
+import { SqlConflict } from '../connections/errors.js'
+import { CREATE_MESSAGES } from './dialect.js'
+import { fileError, isBusy } from './errors.js'
+import type { NativeDatabase, NativeStatement, SqliteLibrary } from './library.js'
+import { checkPath, identityOf } from './paths.js'
+import { signalWaiters } from './wake-file.js'
+
+/** Marks a database as a lock file: "Hold" in ASCII. */
+const APPLICATION_ID = 0x486f6c64
+/** The size of the write-ahead log above which it is checkpointed, and to which it is then truncated. */
+export const MAX_LOG_BYTES = 4 * 1_024 * 1_024
+const WRITES_PER_LOG_CHECK = 100
+const SETTINGS = `PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${String(MAX_LOG_BYTES)};
+  PRAGMA fullfsync = ON`
+const MOVED_MESSAGE =
+  'The lock file, or its -wal or -shm file, was deleted or replaced while in use, so its locks are lost. Stop its users, delete all three files, and connect again'
+
+/**
+ * An open lock file. All methods are synchronous, so no other code runs while SQLite's write lock is held.
+ * They throw the library's error if the file is busy, and may then be called again.
+ */
+export class LockFile {
+  /** The path without symbolic links. SQLite keeps its other files beside it. */
+  readonly realPath: string
+  readonly #library: SqliteLibrary
+  readonly #database: NativeDatabase
+  readonly #onMoved: () => void
+  readonly #statements = new Map<string, NativeStatement>()
+  readonly #identities = new Map<string, bigint | undefined>()
+  #isDurable: boolean | undefined
+  #writesUntilLogCheck = 1
+  #interruptedRead: (() => unknown) | undefined
+
+  /** Opens or creates the file. Call {@link initialize} before any other method. */
+  constructor(library: SqliteLibrary, path: string, onMoved: () => void) {
+    checkPath(path)
+    const identity = identityOf(path)
+    this.#library = library
+    this.#onMoved = onMoved
+    this.#database = library.open(path)
+    this.#identities.set(path, identity ?? identityOf(path))
+    this.realPath = realpathSync(path)
+  }
+
+  /** Prepares a new file for locks, or checks that an existing one is a lock file. */
+  initialize(): void {
+    const [[applicationId, tableCount] = []] = this.read(
+      'SELECT application_id, (SELECT count(*) FROM sqlite_schema) AS tables FROM pragma_application_id',
+    )
+    const isNew = applicationId === 0 && tableCount === 0
+    if (!isNew && applicationId !== APPLICATION_ID)
+      throw fileError('The file is the database of another application. Give Holdfast a file of its own')
+    this.#database.exec(`${SETTINGS}; PRAGMA journal_mode = WAL`)
+    if (this.read('SELECT journal_mode FROM pragma_journal_mode')[0]?.[0] !== 'wal')
+      throw fileError("The file system does not support SQLite's write-ahead log. Use a local disk")
+    if (isNew)
+      this.#transaction(false, () =>
+        this.#database.exec(`PRAGMA application_id = ${String(APPLICATION_ID)}; ${CREATE_MESSAGES}`),
+      )
+    for (const path of [`${this.realPath}-wal`, `${this.realPath}-shm`])
+      this.#identities.set(path, identityOf(path))
+  }
+
+  /** Runs a query. Its columns must have distinct names that are not numbers. */
+  read(text: string, values: readonly SqlValue[] = []): readonly (readonly unknown[])[] {
+    this.#finishInterruptedRead()
+    const statement = this.#prepare(text)
+    try {
+      const rows = statement.all(...values).map((row) => Object.values(row))
+      this.checkNotMoved()
+      return rows
+    } catch (error) {
+      if (isBusy(error)) this.#interruptedRead = () => statement.all(...values)
+      throw error
+    }
+  }
+
+  /**
+   * Runs a script in one transaction, and returns the ids of the rows that it wrote.
+   * @throws SqlConflict if `allOrNothing` is set and a row was not written
+   */
+  write({ steps, durable }: WriteScript, allOrNothing = false): readonly string[] {
+    const applied = this.#transaction(durable, () =>
+      steps.filter(({ text, values, id }) => {
+        const hasChanged = this.#prepare(text).run(...values).changes > 0
+        if (allOrNothing && id !== undefined && !hasChanged)
+          throw new SqlConflict('write-conflict', undefined)
+        return hasChanged
+      }),
+    )
+    if (applied.some(({ notifies }) => notifies)) signalWaiters(this.realPath)
+    if (--this.#writesUntilLogCheck <= 0) this.#limitLog()
+    return applied.flatMap(({ id }) => id ?? [])
+  }
+
+  /**
+   * Throws if the paths no longer lead to the open files. SQLite would go on using the old files, while other
+   * processes grant the same locks in the new ones.
+   */
+  checkNotMoved(): void {
+    for (const [path, identity] of this.#identities) {
+      if (identityOf(path) === identity) continue
+      this.#onMoved()
+      throw movedError()
+    }
+  }
+
+  /** The size of the write-ahead log. */
+  get logBytes(): number {
+    return statSync(`${this.realPath}-wal`).size
+  }
+
+  close(): void {
+    this.#statements.clear()
+    this.#database.close()
+  }
+
+  #prepare(text: string): NativeStatement {
+    const statement = this.#statements.get(text) ?? this.#database.prepare(text)
+    this.#statements.set(text, statement)
+    return statement
+  }
+
+  /** libsql does not reset a statement that found the file busy, which would keep the next snapshot open. */
+  #finishInterruptedRead(): void {
+    this.#interruptedRead?.()
+    this.#interruptedRead = undefined
+  }
+
+  #transaction<T>(durable: boolean, work: () => T): T {
+    this.#finishInterruptedRead()
+    if (durable !== this.#isDurable)
+      this.#database.exec(`PRAGMA synchronous = ${durable ? 'FULL' : 'NORMAL'}`)
+    this.#isDurable = durable
+    this.#database.exec('BEGIN IMMEDIATE')
+    try {
+      const result = work()
+      this.checkNotMoved()
+      this.#database.exec('COMMIT')
+      return result
+    } catch (error) {
+      try {
+        this.#database.exec('ROLLBACK')
+      } catch {
+        // SQLite has already rolled back, as it does if the disk is full.
+      }
+      throw error
+    }
+  }
+
+  /**
+   * Checkpoints a large log while a second connection keeps all writers out. SQLite's automatic checkpoint runs
+   * beside other writers. It then never catches up with them, so the log grows without bound, and before
+   * SQLite 3.51.3 it can lose commits: https://sqlite.org/wal.html#walresetbug
+   */
+  #limitLog(): void {
+    this.#writesUntilLogCheck = WRITES_PER_LOG_CHECK
+    let blocker: NativeDatabase | undefined
+    try {
+      if (this.logBytes <= MAX_LOG_BYTES) return
+      blocker = this.#library.open(this.realPath)
+      blocker.exec('BEGIN IMMEDIATE')
+      this.#database.exec('PRAGMA wal_checkpoint(PASSIVE)')
+    } catch (error) {
+      // The caller's write has been committed, so it must not fail. A later write tries again.
+      if (isBusy(error)) this.#writesUntilLogCheck = 1
+    } finally {
+      blocker?.close()
+    }
+  }
+}
+
+/** Creates the error for a lock file that was deleted or replaced while it was open. */
+export function movedError(): Error {
+  return fileError(MOVED_MESSAGE)
+}

@@ -1,0 +1,76 @@
+import { isAbsolute, resolve } from 'node:path'
+import { createLoadError, createPackageLoader } from '../../../util/client-library.js'
+import type { SqlValue } from '../connections/driver.js'
+
+/** A prepared statement. */
+export interface NativeStatement {
+  run(...values: readonly SqlValue[]): { readonly changes: number | bigint }
+  all(...values: readonly SqlValue[]): readonly Readonly<Record<string, unknown>>[]
+}
+
+/** The part of a connection that node:sqlite, libsql and better-sqlite3 have in common. */
+export interface NativeDatabase {
+  exec(text: string): unknown
+  prepare(text: string): NativeStatement
+  close(): unknown
+}
+
+/** A loaded SQLite library. */
+export interface SqliteLibrary {
+  readonly name: 'node:sqlite' | (typeof PACKAGES)[number]
+  /** Opens a connection that has no busy timeout, because SQLite would wait by blocking the thread. */
+  open(path: string): NativeDatabase
+}
+
+type DatabaseClass = new (path: string, options: { readonly timeout: number }) => NativeDatabase
+
+const PACKAGES = ['libsql', 'better-sqlite3'] as const
+
+/**
+ * Loads node:sqlite, or else the first installed package. The packages are native add-ons, so they are hidden
+ * from bundlers and found at run time.
+ * @throws TypeError if there is no library, or it cannot be loaded
+ */
+export async function loadLibrary(resolveFrom: string | undefined): Promise<SqliteLibrary> {
+  const load = createPackageLoader(resolveFrom ?? ownLocation())
+  const builtin = loadBuiltin()
+  if (builtin !== undefined) return toLibrary('node:sqlite', builtin.DatabaseSync)
+  for (const name of PACKAGES) {
+    const exported = await load?.(name).catch((error: unknown) => {
+      throw createLoadError(name, error)
+    })
+    if (exported !== undefined) return toLibrary(name, exported as DatabaseClass)
+  }
+  throw new TypeError(
+    "Holdfast.connect() needs Node 22.13 or newer for a sqlite: address, or the package 'libsql' or 'better-sqlite3', but cannot find either. " +
+      'Run: npm install libsql. A bundled app needs the package in a node_modules folder beside the bundle',
+  )
+}
+
+function toLibrary(name: SqliteLibrary['name'], Database: DatabaseClass): SqliteLibrary {
+  return { name, open: (path) => new Database(path, { timeout: 0 }) }
+}
+
+/**
+ * Loads node:sqlite without the ExperimentalWarning of Node 22 and early 24. The warning would appear on the
+ * terminal of every program that uses Holdfast, whose users cannot act on it.
+ */
+function loadBuiltin(): { readonly DatabaseSync: DatabaseClass } | undefined {
+  const emitWarning: unknown = Reflect.get(process, 'emitWarning')
+  process.emitWarning = () => undefined
+  try {
+    return process.getBuiltinModule('node:sqlite') as ReturnType<typeof loadBuiltin>
+  } finally {
+    Reflect.set(process, 'emitWarning', emitWarning)
+  }
+}
+
+/** The file from which packages are resolved: this one, or the main program if a bundler has hidden its name. */
+function ownLocation(): string {
+  try {
+    if (isAbsolute(import.meta.filename)) return import.meta.filename
+  } catch {
+    // An ESM bundle of the CommonJS build has no `__filename`.
+  }
+  return resolve(process.argv[1] ?? 'main.js')
+}
