@@ -1,0 +1,62 @@
+import { rejectUnknownKeys } from '../options/option-checks.js'
+import { resolveAcquireOptions, type ResolvedHoldfastOptions } from '../options/options.js'
+import { describeValue } from '../util/errors.js'
+
+/** Options of `holdfast.singleFlight()`. */
+export interface SingleFlightOptions<T> {
+  /**
+   * Returns the stored value, or `undefined` if the work is needed. Every other result is a value, including
+   * `null`. It runs before the call waits for the lock, and again while holding it.
+   */
+  readonly check: () => T | undefined | PromiseLike<T | undefined>
+  /**
+   * How long to wait for the lock or for another caller's work, in milliseconds. It does not limit this
+   * caller's own `check` or work. 0 makes one attempt.
+   * @defaultValue the `waitTime` option of the `Holdfast`, or `Infinity`
+   */
+  readonly waitTime?: number | undefined
+  /**
+   * Makes this call reject with the signal's reason. Once the lock is granted, the work continues, so that
+   * its result is saved and reaches the other callers.
+   */
+  readonly signal?: AbortSignal | undefined
+  /**
+   * A fixed lease time in milliseconds, after which the server frees the lock. Range: 1 to 2^53−1.
+   * @defaultValue the `leaseTime` option of the `Holdfast`, or none: the watchdog renews the lease
+   */
+  readonly leaseTime?: number | undefined
+  /**
+   * The longest time that the lock may be held, in milliseconds. After that, the lease is lost. Range: 1 to
+   * `Infinity`.
+   * @defaultValue the `maxHold` option of the `Holdfast`
+   */
+  readonly maxHold?: number | undefined
+}
+
+const OPTION_KEYS: ReadonlySet<string> = new Set<keyof SingleFlightOptions<unknown>>([
+  'check',
+  'waitTime',
+  'signal',
+  'leaseTime',
+  'maxHold',
+])
+
+/**
+ * Validates the arguments of `singleFlight`, and returns a copy of the options. Invalid lock options are
+ * refused here, or they would go unnoticed for as long as `check` finds a value.
+ * @throws TypeError or RangeError naming the argument
+ */
+export function checkSingleFlightArguments<T>(
+  options: SingleFlightOptions<T>,
+  work: unknown,
+  settings: ResolvedHoldfastOptions,
+): SingleFlightOptions<T> {
+  rejectUnknownKeys(options, OPTION_KEYS, 'single flight options')
+  const { check, ...lockOptions } = options
+  if (typeof check !== 'function')
+    throw new TypeError(`check must be a function, but is ${describeValue(check)}`)
+  if (typeof work !== 'function')
+    throw new TypeError(`The callback must be a function, but is ${describeValue(work)}`)
+  resolveAcquireOptions(lockOptions, settings, false)
+  return { check, ...lockOptions }
+}

@@ -1,0 +1,179 @@
+/**
+ * Implements `Holdfast.singleFlight`. Each call runs its own `check` and then waits for an ordinary lock, so
+ * it keeps its own deadline, signal and async context. The first call to get the lock runs. Before it
+ * releases the lock, it takes the other calls out of the lock's queue and gives them its result.
+ */
+import { setMaxListeners } from 'node:events'
+import { events, serialisable, type FlightEvent } from '../diagnostics.js'
+import { ClosedError, SelfHeldError } from '../errors.js'
+import { checkCallMayStart } from '../lease/commands/run-call.js'
+import type { HeldLease } from '../lease/hold/lease.js'
+import type { Target } from '../lease/targets/target.js'
+import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
+import type { UnderLease } from '../locks/lock.js'
+import { runWithLease } from '../locks/run-with-lease.js'
+import { PlainLeaseLock } from '../locks/single-lock.js'
+import { waitTimeOf, type AcquireOptions } from '../options/options.js'
+import { abortReason } from '../util/errors.js'
+import { Flight, FlightCaller } from './single-flight-callers.js'
+import { checkSingleFlightArguments, type SingleFlightOptions } from './single-flight-options.js'
+
+/** The single flights of one `Holdfast`, by stored name. */
+export class SingleFlights {
+  readonly #runtime: LockRuntime
+  readonly #flights = new Map<string, Flight>()
+
+  constructor(runtime: LockRuntime) {
+    this.#runtime = runtime
+  }
+
+  /** Implements `Holdfast.singleFlight`. */
+  async run<T>(target: Target, givenOptions: SingleFlightOptions<T>, work: UnderLease<T>): Promise<T> {
+    const runtime = this.#runtime
+    const options = checkSingleFlightArguments(givenOptions, work, runtime.settings)
+    const { signal } = options
+    checkCallMayStart(runtime, { displayName: target.displayName, options: { signal, waitTimeMs: 0 } })
+    // Join before the first check. Otherwise a caller whose check is slow would miss a failure, and repeat
+    // the work.
+    const flight = this.#flights.get(target.name) ?? new Flight()
+    const call = new FlightCall(runtime, { target, flight, options, work })
+    this.#flights.set(target.name, flight)
+    flight.callers.add(call)
+    const execute = (): Promise<T> =>
+      call.execute().finally(() => {
+        flight.callers.delete(call)
+        if (flight.callers.size === 0) this.#flights.delete(target.name)
+      })
+    return await (signal === undefined ? execute() : rejectOnAbort(signal, call, execute))
+  }
+}
+
+interface FlightRequest<T> {
+  readonly target: Target
+  readonly flight: Flight
+  readonly options: SingleFlightOptions<T>
+  readonly work: UnderLease<T>
+}
+
+class FlightCall<T> extends FlightCaller {
+  readonly #runtime: LockRuntime
+  readonly #request: FlightRequest<T>
+  #outcome: FlightEvent['outcome'] = 'found'
+
+  constructor(runtime: LockRuntime, request: FlightRequest<T>) {
+    super()
+    this.#runtime = runtime
+    this.#request = request
+  }
+
+  async execute(): Promise<T> {
+    try {
+      const value = await this.#obtainValue()
+      this.#publish(this.#outcome, undefined)
+      return value
+    } catch (error) {
+      this.#publish('failed', error)
+      throw error
+    }
+  }
+
+  async #obtainValue(): Promise<T> {
+    const { flight, options } = this.#request
+    const { check, ...lockOptions } = options
+    const storedValue = await check()
+    if (storedValue !== undefined) return storedValue
+    let lease: HeldLease
+    try {
+      lease = await this.#createLock().take({ ...lockOptions, signal: this.signal })
+    } catch (error) {
+      // `close()` ends every wait for a lock, but lets the running work finish.
+      if (error instanceof ClosedError) await flight.running
+      if (this.sharedResult === undefined) throw error
+      return this.#adopt(this.sharedResult)
+    }
+    // The lock may have been removed under a caller that has not noticed yet. Do not repeat that caller's work.
+    while (flight.running !== undefined) await flight.running
+    if (this.sharedResult === undefined) return await this.#runAndShare(lease)
+    await lease.release()
+    return this.#adopt(this.sharedResult)
+  }
+
+  #createLock(): FlightLock {
+    // With `within`, a nested call fails only if the holder awaits it. Unrelated code that has inherited the
+    // holder's async context waits for the result like any other caller.
+    return new FlightLock(this.#runtime, this.#request.target, { reentrant: false, nesting: 'within' })
+  }
+
+  #adopt(sharedResult: () => Promise<unknown>): Promise<T> {
+    this.#outcome = 'shared'
+    // The callers of one name are required to expect the same type.
+    return sharedResult() as Promise<T>
+  }
+
+  #runAndShare(lease: HeldLease): Promise<T> {
+    const { flight, options, work } = this.#request
+    const { check } = options
+    const callback = async (): Promise<T> => {
+      const endRun = flight.beginRun()
+      // Work that ignores its signal must not block the other callers after the lease is lost.
+      const lossSignal = lease.signal
+      lossSignal.addEventListener('abort', () => {
+        endRun(flight.callers, () => Promise.reject(lossSignal.reason as Error))
+      })
+      let recipients: Iterable<FlightCaller> = flight.callers
+      try {
+        const earlierCallers = [...flight.callers]
+        const storedValue = await check()
+        if (storedValue !== undefined) {
+          // A later caller may have invalidated the value after `check` read it.
+          recipients = earlierCallers
+          return storedValue
+        }
+        lease.assertHeld()
+        this.#outcome = 'ran'
+        return await work(lease)
+      } finally {
+        endRun(recipients, () => result)
+      }
+    }
+    const result = runWithLease(lease, lease, { callback, settings: this.#runtime.settings })
+    return result
+  }
+
+  #publish(outcome: FlightEvent['outcome'], error: unknown): void {
+    if (!events.flight.hasSubscribers) return
+    const lock = this.#request.target.displayName
+    const engine = this.#runtime.commands.engine.name
+    events.flight.publish(serialisable({ lock, type: 'lock', engine, outcome, error }))
+  }
+}
+
+/** A lock that returns its internal lease, which `runWithLease` needs. */
+class FlightLock extends PlainLeaseLock {
+  async take(options: AcquireOptions): Promise<HeldLease> {
+    try {
+      const result = await this.acquireLease(options, false)
+      return this.leaseOrThrow(result, waitTimeOf(options, this.runtime.settings))
+    } catch (error) {
+      if (!(error instanceof SelfHeldError)) throw error
+      throw new SelfHeldError(this.name, 'singleFlight() does not re-enter, so it would wait for itself')
+    }
+  }
+}
+
+/** Settles like `execute()`, but rejects as soon as the signal aborts. A later result or error is discarded. */
+function rejectOnAbort<T>(signal: AbortSignal, caller: FlightCaller, execute: () => Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const onAbort = (): void => {
+      const reason = abortReason(signal)
+      caller.abort(reason)
+      reject(reason as Error)
+    }
+    // Programs often share one signal among all calls, so disable Node's listener leak warning.
+    if (signal instanceof EventTarget) setMaxListeners(0, signal)
+    signal.addEventListener('abort', onAbort, { once: true })
+    execute()
+      .finally(() => signal.removeEventListener('abort', onAbort))
+      .then(resolve, reject)
+  })
+}

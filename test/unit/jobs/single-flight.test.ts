@@ -1,0 +1,42 @@
+/** The arguments and metrics of `singleFlight`. Its behaviour is in test/contract/single-flight.suite.ts. */
+import { expect, test, vi } from 'vitest'
+import { inMemory, MetricsCollector } from '../otel/metrics-collector.js'
+
+test.for([
+  [{ check: undefined }, 'check must be a function, but is undefined'],
+  [{ waitTime: -1 }, 'waitTime must be from 0'],
+  [{ signal: {} }, 'signal must be an AbortSignal'],
+  [{ within: {} }, "Unknown key 'within' in single flight options"],
+  [{ signal: AbortSignal.abort(new Error('aborted early')) }, 'aborted early'],
+] as const)('rejects %j before it calls check', async ([options, message]) => {
+  const holdfast = await inMemory()
+  const check = vi.fn(() => 'stored')
+  await expect(holdfast.singleFlight('n', { check, ...(options as object) }, () => '')).rejects.toThrow(
+    message,
+  )
+  expect(check).not.toHaveBeenCalled()
+})
+
+test('rejects an invalid name, and missing options or work', async () => {
+  const holdfast = await inMemory()
+  const check = () => 'stored'
+  await expect(holdfast.singleFlight('', { check }, check)).rejects.toThrow('name must not be empty')
+  await expect(holdfast.singleFlight('n', check as never, check)).rejects.toThrow('options must be an object')
+  await expect(holdfast.singleFlight('n', { check }, 1 as never)).rejects.toThrow(
+    'callback must be a function',
+  )
+})
+
+test('the `flights` metric counts each call by its outcome', async () => {
+  const collector = new MetricsCollector()
+  const holdfast = await inMemory()
+  const call = (value: number | undefined, work: () => Promise<number>) =>
+    holdfast.singleFlight('n', { check: () => value }, work)
+  const succeed = () => Promise.resolve(1)
+  await Promise.all([undefined, undefined, undefined, 1, 1, 1].map((value) => call(value, succeed)))
+  await expect(call(undefined, () => Promise.reject(new Error('refused')))).rejects.toThrow('refused')
+  const totals = ['ran', 'shared', 'found', 'failed'].map((outcome) =>
+    collector.total('flights', { outcome }),
+  )
+  expect(await Promise.all(totals)).toEqual([1, 2, 3, 1])
+})
