@@ -158,6 +158,22 @@ export type GiveBackOutcome =
   /** No reply in time; the release is retried in the background. */
   | 'unknown'
 
+/** Published on `holdfast:flight` when a call of `singleFlight()` ends. Its `type` is that of its lock. */
+export interface FlightEvent extends ObjectEvent {
+  /**
+   * How the call ended:
+   * - `found`: its `check` returned a value.
+   * - `ran`: its work returned a value.
+   * - `shared`: it received the value of another call in this process.
+   * - `failed`: it ended with an error.
+   *
+   * If the caller aborts after it has got the lock, the event still reports how the work ended.
+   */
+  readonly outcome: 'found' | 'ran' | 'shared' | 'failed'
+  /** The error, if the call failed. */
+  readonly error: unknown
+}
+
 /** Published on `holdfast:wakeup` when a waiter is about to retry. */
 export interface WakeupEvent extends ObjectEvent {
   /**
@@ -244,6 +260,8 @@ export interface HoldfastEvents {
   'holdfast:lost': LostEvent
   /** A release finished. */
   'holdfast:release': ReleaseEvent
+  /** A call of `singleFlight()` ended. */
+  'holdfast:flight': FlightEvent
   /** A waiter tries again. */
   'holdfast:wakeup': WakeupEvent
   /** Holdfast detected a problem that does not fail a call. */
@@ -301,6 +319,7 @@ const CHANNELS = {
   renewFailed: 'holdfast:renew:failed',
   lost: 'holdfast:lost',
   release: 'holdfast:release',
+  flight: 'holdfast:flight',
   wakeup: 'holdfast:wakeup',
 } as const
 

@@ -8,6 +8,8 @@ import type { Lease } from './lease/hold/lease.js'
 import { Runtime } from './lease/runtime.js'
 import { LOCK_TYPES } from './lease/targets/lock-type-table.js'
 import type { Target } from './lease/targets/target.js'
+import { SingleFlights } from './jobs/single-flight.js'
+import type { SingleFlightOptions } from './jobs/single-flight-options.js'
 import { FencedLockImpl, type FencedLock } from './locks/fenced-lock.js'
 import type {
   ExclusiveLock,
@@ -19,6 +21,7 @@ import type {
   ReadWriteLock,
   SpinLock,
   SpinLockOptions,
+  UnderLease,
 } from './locks/lock.js'
 import { PlainLeaseLock, SingleLock, type Reentry } from './locks/single-lock.js'
 import { LeaderElection, type Leader } from './locks/leader.js'
@@ -123,6 +126,7 @@ export class Holdfast implements AsyncDisposable {
   readonly #settings: ResolvedHoldfastOptions
   readonly #runtime: Runtime
   readonly #backend: Backend
+  readonly #flights: SingleFlights
   #closePromise: Promise<void> | undefined
 
   /**
@@ -147,6 +151,7 @@ export class Holdfast implements AsyncDisposable {
         ? client.create(this.#settings)
         : backendForClient(client, this.#settings)
     this.#runtime = new Runtime(this.#backend.engine, this.#settings)
+    this.#flights = new SingleFlights(this.#runtime)
     // Bind `close`, so that it can be passed as a callback: `process.once('SIGTERM', holdfast.close)`.
     this.close = this.close.bind(this)
   }
@@ -270,6 +275,30 @@ export class Holdfast implements AsyncDisposable {
    */
   leader(name: string): Leader {
     return new LeaderElection(this.#runtime, this.#createTarget('leader', name))
+  }
+
+  /**
+   * Returns a value that only one caller at a time may produce, such as a refreshed token. If `check` finds
+   * no value, the call takes `lock(name)`, checks again, and only then runs `work`, which must save the value
+   * where `check` reads it. Concurrent calls on this instance share one result or error, so all calls for a
+   * name must be interchangeable. Times are in milliseconds.
+   * @throws what `check` or `work` throws, or the reason of an aborted `signal`
+   * @throws SelfHeldError if the holder of the lock awaits this call
+   * @throws WaitTimeoutError, LeaseLostError, UnavailableError, ReplicationError, WrongTypeError, ClosedError
+   * @throws TypeError or RangeError for an invalid argument
+   * @example
+   * ```ts
+   * declare const cache: { get(): Promise<string | undefined>; set(value: string): Promise<void> }
+   *
+   * const report = await holdfast.singleFlight('report', { check: () => cache.get() }, async ({ signal }) => {
+   *   const value = await buildReport(signal)
+   *   await cache.set(value)
+   *   return value
+   * })
+   * ```
+   */
+  async singleFlight<T>(name: string, options: SingleFlightOptions<T>, work: UnderLease<T>): Promise<T> {
+    return await this.#flights.run(this.#createTarget('lock', name), options, work)
   }
 
   /**

@@ -13,6 +13,7 @@ export type {
   AcquireWaitEvent,
   CallEvent,
   DiagnosisEvent,
+  FlightEvent,
   GiveBackOutcome,
   HoldfastEvents,
   LockEvent,
@@ -87,6 +88,7 @@ export type {
   TryUsingResult,
   UnderLease,
 } from './locks/lock.js'
+export type { SingleFlightOptions } from './jobs/single-flight-options.js'
 export type { FencedLock } from './locks/fenced-lock.js'
 export type { Holder } from './locks/holder.js'
 export type { Leader, UnderTerm } from './locks/leader.js'

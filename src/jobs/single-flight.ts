@@ -91,6 +91,8 @@ class FlightCall<T> extends FlightCaller {
       if (this.sharedResult === undefined) throw error
       return this.#adopt(this.sharedResult)
     }
+    // A loss reaches the caller as an error.
+    lease.muteLossWarning()
     // The lock may have been removed under a caller that has not noticed yet. Do not repeat that caller's work.
     while (flight.running !== undefined) await flight.running
     if (this.sharedResult === undefined) return await this.#runAndShare(lease)

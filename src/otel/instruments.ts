@@ -16,6 +16,7 @@ export interface Instruments {
   readonly acquisitions: SummedCounter
   readonly contentions: Counter
   readonly losses: Counter
+  readonly flights: Counter
   readonly renewals: Counter
   readonly slack: Histogram
   readonly held: SummedCounter
@@ -56,6 +57,10 @@ export function createInstruments(meter: Meter): Instruments {
     ),
     contentions: createCounter('contentions', '{contention}', 'Acquire calls that had to wait'),
     losses: createCounter('losses', '{loss}', 'Holds that were lost before their release'),
+    flights: meter.createCounter('holdfast.job.flights', {
+      unit: '{call}',
+      description: 'Calls of singleFlight(), by where their value came from',
+    }),
     renewals: createCounter('renewals', '{renewal}', 'Lease renewals, including failed attempts'),
     slack: createSecondsHistogram(
       'renew.slack',

@@ -62,6 +62,12 @@ export class LockMetrics implements EventObserver {
     'holdfast:renew:failed': (event) => {
       this.#countRenewal(event, 'failed')
     },
+    'holdfast:flight': (event) => {
+      const attributes = this.#attributesOf(event)
+      this.#instruments.flights.add(1, { ...attributes, 'holdfast.outcome': event.outcome })
+      // Record 0 failures, so that the first one shows as an increase.
+      this.#instruments.flights.add(0, { ...attributes, 'holdfast.outcome': 'failed' })
+    },
     'holdfast:lost': (event) => {
       this.#endHold(event, this.#holders.lose(event))
     },

@@ -10,6 +10,7 @@ import { permitsSuite } from './permits.suite.js'
 import type { ObjectName } from './plan.js'
 import { readWriteSuite } from './read-write.suite.js'
 import { semaphoreSuite } from './semaphore.suite.js'
+import { singleFlightSuite } from './single-flight.suite.js'
 import { spinSuite } from './spin.suite.js'
 import { watchSuite } from './watch.suite.js'
 import type { Harness } from './harness.js'
@@ -22,6 +23,7 @@ export const SUITES: Readonly<Record<ObjectName, (harness: Harness) => void>> = 
   fair: fairSuite,
   fenced: fencedSuite,
   leader: leaderSuite,
+  'single-flight': singleFlightSuite,
   spin: spinSuite,
   permits: permitsSuite,
   group: groupSuite,

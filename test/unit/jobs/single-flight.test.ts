@@ -36,7 +36,7 @@ test('the `flights` metric counts each call by its outcome', async () => {
   await Promise.all([undefined, undefined, undefined, 1, 1, 1].map((value) => call(value, succeed)))
   await expect(call(undefined, () => Promise.reject(new Error('refused')))).rejects.toThrow('refused')
   const totals = ['ran', 'shared', 'found', 'failed'].map((outcome) =>
-    collector.total('flights', { outcome }),
+    collector.total('holdfast.job.flights', { outcome }),
   )
   expect(await Promise.all(totals)).toEqual([1, 2, 3, 1])
 })
