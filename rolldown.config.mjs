@@ -2,6 +2,7 @@
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { defineConfig } from 'rolldown'
+import { storeChunksPlugin } from './tools/build/store-chunks.mjs'
 
 const root = import.meta.dirname
 const require = createRequire(import.meta.url)
@@ -44,13 +45,14 @@ const outputOptions = { sourcemap: true, minify: false, comments: false }
  * format, so an application never ends up with two copies of the library.
  *
  * The two entry files are small and load one shared chunk. When a CommonJS file is imported, Node scans it
- * for export names, and scanning all of the code would take longer than loading it.
+ * for export names, and scanning all of the code would take longer than loading it. The SQL and ZooKeeper stores
+ * have chunks of their own, which are loaded on first use.
  */
 const libraryConfig = defineConfig({
   ...inputOptions,
   input: { index: 'src/index.ts', otel: 'src/otel/index.ts' },
   external: Object.keys(require('./package.json').peerDependencies),
-  plugins: [builtinsFromProcessPlugin, rejectPackagesPlugin],
+  plugins: [builtinsFromProcessPlugin, rejectPackagesPlugin, storeChunksPlugin],
   output: {
     ...outputOptions,
     dir: 'dist',
@@ -62,7 +64,7 @@ const libraryConfig = defineConfig({
     esModule: true,
     generatedCode: { symbols: false },
     entryFileNames: '[name].cjs',
-    chunkFileNames: '[name].cjs',
+    chunkFileNames: ({ name }) => (name === 'holdfast' ? '[name].cjs' : '[name]-[hash].cjs'),
     codeSplitting: { groups: [{ name: 'holdfast', test: (id) => id === join(root, 'src/index.ts') }] },
   },
 })

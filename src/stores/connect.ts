@@ -5,20 +5,15 @@ import { warn } from '../diagnostics.js'
 import { withAdvice } from './redis/clients/shared/advice.js'
 import { connectTo } from './redis/clients/connect.js'
 import { isRedisClient } from './redis/clients/detect.js'
-import { openSql } from './sql/clients/connect.js'
-import { openSqlite } from './sql/sqlite/driver.js'
-import { sqlDriverOf } from './sql/clients/detect.js'
 import { UnavailableError } from '../errors.js'
 import { isError } from '../util/errors.js'
 import type { ResolvedHoldfastOptions } from '../options/options.js'
 import { PreparedBackend, type Backend, type ConnectedBackend } from '../engine/backend.js'
+import type { ZooKeeperFacts } from '../engine/facts.js'
 import { memoryBackend } from './memory/backend.js'
-import { createSqlBackend } from './sql/backend.js'
 import { createRedisBackend } from './redis/backend.js'
-import { connectZooKeeper } from './zookeeper/backend.js'
+import { loadSqlStore, loadZooKeeperStore } from './on-demand.js'
 import { rejectInapplicableOptions } from '../options/store-options.js'
-
-export { collectZooKeeperFacts } from './zookeeper/backend.js'
 
 const noop = (): Promise<void> => Promise.resolve()
 
@@ -28,11 +23,11 @@ const noop = (): Promise<void> => Promise.resolve()
  * @throws TypeError if the client is not supported, or an option belongs to another store
  */
 export function backendForClient(client: unknown, settings: ResolvedHoldfastOptions): Backend {
-  const driver = isRedisClient(client) ? undefined : sqlDriverOf(client)
+  const driver = isRedisClient(client) ? undefined : loadSqlStore().sqlDriverOf(client)
   rejectInapplicableOptions(settings, driver === undefined ? 'redis' : 'database')
   return driver === undefined
     ? createRedisBackend(client, settings)
-    : createSqlBackend(driver, settings, true)
+    : loadSqlStore().createSqlBackend(driver, settings, true)
 }
 
 /**
@@ -63,6 +58,20 @@ export async function connectBackend(
   }
 }
 
+/**
+ * Collects the doctor's facts without an existing session. Returns undefined if `url` is not a ZooKeeper
+ * address.
+ * @throws TypeError if the address or an option is invalid
+ */
+export function collectZooKeeperFacts(
+  url: string,
+  settings: ResolvedHoldfastOptions,
+): Promise<ZooKeeperFacts> | undefined {
+  if (parseAddress(url).store !== 'zookeeper') return undefined
+  rejectInapplicableOptions(settings, 'zookeeper')
+  return loadZooKeeperStore().collectFacts(url, settings)
+}
+
 async function openStore(
   url: string,
   address: Address,
@@ -78,6 +87,7 @@ async function openStore(
     case 'postgres':
     case 'mysql': {
       rejectInapplicableOptions(settings, 'database')
+      const { openSql, openSqlite, createSqlBackend } = loadSqlStore()
       const driver = await (address.store === 'sqlite'
         ? openSqlite(address, settings, timeoutMs)
         : openSql(url, timeoutMs, createPackageLoader(settings.resolveFrom)))
@@ -88,7 +98,7 @@ async function openStore(
     }
     case 'zookeeper':
       rejectInapplicableOptions(settings, 'zookeeper')
-      return connectZooKeeper(url, settings, timeoutMs)
+      return loadZooKeeperStore().connectZooKeeper(url, settings, timeoutMs)
     case 'redis': {
       rejectInapplicableOptions(settings, 'redis')
       const ownedClient = await connectTo(url, timeoutMs, createPackageLoader(settings.resolveFrom))

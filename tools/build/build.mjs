@@ -18,6 +18,7 @@ const INPUT_FILES = [
   'tsconfig.build.json',
   'tools/build/build.mjs',
   'tools/build/declarations.mjs',
+  'tools/build/store-chunks.mjs',
   'rolldown.config.mjs',
   'package.json',
   'cli/package.json',

@@ -40,7 +40,7 @@ const PUBLIC_METHOD_FRAME_PATTERN =
 
 /**
  * Returns the path prefix that all of the library's stack frames share, given the file name of one such
- * frame. The prefix is the `src` folder when running from source, and the single built file otherwise. In a
+ * frame. The prefix is the `src` folder when running from source, and the build's main file otherwise. In a
  * bundle, that file also contains the user's program.
  */
 export function libraryPath(file: string): string {

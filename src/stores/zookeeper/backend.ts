@@ -1,4 +1,3 @@
-import { parseAddress } from '../address/address.js'
 import { EngineError } from '../../engine/engine.js'
 import type { ZooKeeperFacts } from '../../engine/facts.js'
 import { ZooKeeperEngine } from './engine.js'
@@ -7,7 +6,6 @@ import { ZooKeeperStore } from './store.js'
 import { isError } from '../../util/errors.js'
 import type { ResolvedHoldfastOptions } from '../../options/options.js'
 import { PreparedBackend, type ConnectedBackend } from '../../engine/backend.js'
-import { rejectInapplicableOptions } from '../../options/store-options.js'
 
 /**
  * Opens a session with the ensemble at `url`. Rejects with the last connection error if no server accepts the session
@@ -34,16 +32,10 @@ export async function connectZooKeeper(
 }
 
 /**
- * Collects the doctor's facts without an existing session. Returns undefined if `url` is not a ZooKeeper
- * address.
- * @throws TypeError if the address or an option is invalid
+ * Collects the doctor's facts without an existing session.
+ * @throws TypeError if the address is invalid
  */
-export function collectZooKeeperFacts(
-  url: string,
-  options: ResolvedHoldfastOptions,
-): Promise<ZooKeeperFacts> | undefined {
-  if (parseAddress(url).store !== 'zookeeper') return undefined
-  rejectInapplicableOptions(options, 'zookeeper')
+export function collectFacts(url: string, options: ResolvedHoldfastOptions): Promise<ZooKeeperFacts> {
   return createStore(url, options, options.commandTimeout).collectFacts(options.commandTimeout)
 }
 

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { freePort } from '../../support/ports.js'
 import { PackedPackage, root } from './consumer.js'
 
 let packed: PackedPackage
@@ -17,7 +18,10 @@ afterAll(() => {
 /** Runs `body` as an async function in a project of its own, and returns its result. */
 function resultOf(body: string, flags: readonly string[] = []): unknown {
   projects += 1
-  const project = packed.project(`built-${projects}`, { '@opentelemetry/api': '@opentelemetry/api' })
+  const project = packed.project(`built-${projects}`, {
+    '@opentelemetry/api': '@opentelemetry/api',
+    pg: 'pg',
+  })
   const text = `const library = require('holdfast')
     async function main(holdfast) { ${body} }
     library.Holdfast.connect('memory:').then(async (holdfast) => {
@@ -40,6 +44,7 @@ describe('a stack trace of the built package', () => {
   it.for([
     { entry: 'holdfast', call: "holdfast.lock('')" },
     { entry: 'holdfast/otel', call: "require('holdfast/otel').observeLocks(7)" },
+    { entry: 'the SQL store', call: "new library.Holdfast(new (require('pg').Pool)(), { subscriber: {} })" },
   ])('from $entry names the TypeScript file and line under --enable-source-maps', ({ call }) => {
     const stack = String(resultOf(stackOf(call), ['--enable-source-maps']))
     const frame = /at .*node_modules\/holdfast\/(\S+):(\d+):\d+/.exec(stack)
@@ -96,4 +101,61 @@ it('the library loads no files after startup, so a deployment can replace them',
     await holdfast.doctor()
     return holdfast.lock('job').using((lease) => lease.held)`
   expect(resultOf(body)).toBe(true)
+})
+
+describe('the SQL and ZooKeeper stores', () => {
+  /** Declares functions that use each store, with an address where nothing listens. */
+  const prelude = async (): Promise<string> => `const port = ${await freePort()}
+    const fs = require('node:fs')
+    const options = { commandTimeout: 100, unavailableAfter: 0 }
+    const onSql = () => new library.Holdfast(new (require('pg').Pool)({ host: '127.0.0.1', port }), options)
+    const onZooKeeper = () => library.Holdfast.doctor('zookeeper://127.0.0.1:' + port, {}, options)
+    const attempt = (instance) => instance.lock('job').tryAcquire().catch((error) => error)`
+
+  it('are each loaded on first use', async () => {
+    const body = `${await prelude()}
+      const loaded = () => Object.keys(require.cache).flatMap((file) => /holdfast.dist.(\\w+)/.exec(file)?.[1] ?? [])
+      const before = loaded()
+      await onSql().close()
+      const afterSql = loaded()
+      await onZooKeeper()
+      return [before, afterSql, loaded()]`
+    expect(resultOf(body)).toEqual([
+      ['index', 'holdfast'],
+      ['index', 'holdfast', 'sql'],
+      ['index', 'holdfast', 'sql', 'zookeeper'],
+    ])
+  })
+
+  it('need no files after their first use', async () => {
+    const body = `${await prelude()}
+      await onSql().close()
+      await onZooKeeper()
+      fs.rmSync('node_modules/holdfast', { recursive: true })
+      const instance = onSql()
+      const results = [(await attempt(instance)).code, (await instance.doctor()).ok, (await onZooKeeper()).ok]
+      await instance.close({ timeout: 0 })
+      return results`
+    expect(resultOf(body)).toEqual(['HOLDFAST_UNAVAILABLE', false, false])
+  })
+
+  it("share the library's classes after the module cache was cleared, as by jest.resetModules()", async () => {
+    const body = `${await prelude()}
+      for (const file of Object.keys(require.cache)) delete require.cache[file]
+      const instance = onSql()
+      const error = await attempt(instance)
+      await instance.close({ timeout: 0 })
+      return [error instanceof library.UnavailableError, Object.keys(require.cache).filter((file) => file.endsWith('holdfast.cjs'))]`
+    expect(resultOf(body)).toEqual([true, []])
+  })
+
+  it('ask for a restart if another version replaced the package before their first use', async () => {
+    const body = `${await prelude()}
+      const dist = 'node_modules/holdfast/dist/'
+      for (const file of fs.readdirSync(dist)) fs.renameSync(dist + file, dist + file.replace(/-[\\w-]{8}/, '-00000000'))
+      const connecting = library.Holdfast.connect('zookeeper://127.0.0.1:' + port, options)
+      return Promise.all([Promise.resolve().then(onSql), connecting].map((use) => use.catch(String)))`
+    const advice: unknown = expect.stringMatching(/^TypeError: .*replaced.*restart the process/)
+    expect(resultOf(body)).toEqual([advice, advice])
+  })
 })

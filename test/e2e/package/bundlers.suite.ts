@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { freePort } from '../../support/ports.js'
 import { startRedis } from '../../support/server.js'
 import type { Bundler } from './bundlers.js'
 import { PackedPackage, run } from './consumer.js'
@@ -14,10 +15,13 @@ const OWN_CLIENT = {
     const open = (url) => createClient({ url }).connect()`,
 }
 
-/** Two instances compete for a lock: one uses the program's client, and the other loads the client package itself. */
+/**
+ * Two instances compete for a lock: one uses the program's client, and the other loads the client package itself.
+ * The program also runs code of the SQL and ZooKeeper stores, whose chunks the bundle must include.
+ */
 const PROGRAM = `
   import { Holdfast, WaitTimeoutError } from 'holdfast'
-  async function main(url, name) {
+  async function main(url, name, unused) {
     const client = await open(url)
     const [first, second] = [new Holdfast(client), await Holdfast.connect(url)]
     const lease = await first.fencedLock(name).acquire()
@@ -27,7 +31,9 @@ const PROGRAM = `
     await lease.release()
     const handedOver = await waiting
     const refused = error instanceof WaitTimeoutError && error.name
-    console.log(JSON.stringify({ stored, refused, handedOver, left: await client.exists(name) }))
+    const sql = await Holdfast.connect('postgres://' + unused + '/app').catch(String)
+    const zookeeper = (await Holdfast.doctor('zookeeper://' + unused)).text()
+    console.log(JSON.stringify({ stored, refused, handedOver, sql, zookeeper, left: await client.exists(name) }))
     await Promise.all([first.close(), second.close()])
     await client.quit()
   }
@@ -81,12 +87,15 @@ export function testBundles(cases: readonly Case[]): void {
       })
       rmSync(project.folder, { recursive: true })
 
-      const { status, stdout, stderr } = run(process.execPath, [bundler.file, server.url, name], outDir)
+      const args = [bundler.file, server.url, name, `127.0.0.1:${await freePort()}`]
+      const { status, stdout, stderr } = run(process.execPath, args, outDir)
       expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
       expect(JSON.parse(stdout)).toEqual({
         stored: 1,
         refused: 'WaitTimeoutError',
         handedOver: true,
+        sql: expect.stringContaining("needs the package 'pg' or 'postgres'") as string,
+        zookeeper: expect.stringContaining('ECONNREFUSED') as string,
         left: 0,
       })
     })

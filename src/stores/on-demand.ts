@@ -1,0 +1,16 @@
+// The stores that the built package loads on first use, so that users of other stores do not pay for parsing
+// them. The build replaces this file with one that requires a chunk per store: see tools/build/store-chunks.mjs.
+import * as sql from './sql/index.js'
+import * as zookeeper from './zookeeper/backend.js'
+
+/**
+ * Returns the SQL store.
+ * @throws TypeError if its file cannot be loaded
+ */
+export const loadSqlStore = (): typeof sql => sql
+
+/**
+ * Returns the ZooKeeper store.
+ * @throws TypeError if its file cannot be loaded
+ */
+export const loadZooKeeperStore = (): typeof zookeeper => zookeeper
