@@ -134,7 +134,7 @@ describe('the SQL and ZooKeeper stores', () => {
       fs.rmSync('node_modules/holdfast', { recursive: true })
       const instance = onSql()
       const results = [(await attempt(instance)).code, (await instance.doctor()).ok, (await onZooKeeper()).ok]
-      await instance.close({ timeout: 0 })
+      await instance.close()
       return results`
     expect(resultOf(body)).toEqual(['HOLDFAST_UNAVAILABLE', false, false])
   })
@@ -144,7 +144,7 @@ describe('the SQL and ZooKeeper stores', () => {
       for (const file of Object.keys(require.cache)) delete require.cache[file]
       const instance = onSql()
       const error = await attempt(instance)
-      await instance.close({ timeout: 0 })
+      await instance.close()
       return [error instanceof library.UnavailableError, Object.keys(require.cache).filter((file) => file.endsWith('holdfast.cjs'))]`
     expect(resultOf(body)).toEqual([true, []])
   })
