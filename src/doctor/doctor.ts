@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import type { Engine } from '../engine/engine.js'
 import type { StoreFacts, ZooKeeperFacts } from '../engine/facts.js'
 import type { ResolvedHoldfastOptions } from '../options/options.js'
+import { systemClock } from '../util/clock.js'
 import type { ResolvedDoctorOptions } from './doctor-options.js'
 import { findingFactory, serverLabel, type Finding } from './finding.js'
 import { checkClient } from './redis/check-client.js'
@@ -35,6 +36,8 @@ export async function runDoctor(
     instance,
     nameOf: probeNameFactory(instance, options.name),
   }))
+  // A store's connections and retry timers may all be unreferenced, so keep the event loop alive.
+  const keepAliveTimer = systemClock.setTimer(() => undefined, Infinity, true)
   const engineFactPairs = await Promise.all(
     probeTargets.map(async ({ instance, nameOf }) => {
       const request = {
@@ -44,7 +47,9 @@ export async function runDoctor(
       }
       return [instance.engine, await instance.engine.collectFacts?.(request)] as const
     }),
-  )
+  ).finally(() => {
+    keepAliveTimer.cancel()
+  })
   const factsByEngine = new Map(engineFactPairs)
   const findings = instances.flatMap((instance) =>
     checkStore(instance, factsByEngine.get(instance.engine), options),
