@@ -65,7 +65,10 @@ const libraryConfig = defineConfig({
     generatedCode: { symbols: false },
     entryFileNames: '[name].cjs',
     chunkFileNames: ({ name }) => (name === 'holdfast' ? '[name].cjs' : '[name]-[hash].cjs'),
-    codeSplitting: { groups: [{ name: 'holdfast', test: (id) => id === join(root, 'src/index.ts') }] },
+    // Virtual modules (Rolldown's helpers and the built-ins) also go into the main chunk, for the stores to share.
+    codeSplitting: {
+      groups: [{ name: 'holdfast', test: (id) => id === join(root, 'src/index.ts') || id.startsWith('\0') }],
+    },
   },
 })
 
