@@ -205,7 +205,7 @@ export const contention: Case = {
   name: 'contention',
   title: 'Contention for one lock',
   description:
-    'In each of 2 or 4 processes, 16 callers acquire and release one lock as fast as they can. Only grants to a different caller count, because a caller that re-acquires its own lock keeps all others waiting. `Lock` passes most grants between callers of one process without a command. With a `leaseTime`, which is the kind of lease that most peers use, each grant needs a command.',
+    'In each of 2 or 4 processes, 16 callers acquire and release one lock as fast as they can. Only grants to a different caller count, because a caller that re-acquires its own lock keeps all others waiting. `Lock` passes most grants between callers of one process without a command. So does a lock with a `leaseTime`, which is the kind of lease that most peers use.',
   async run(bench): Promise<Findings> {
     const { server, sliceMs, isSelected } = bench
     const maxProcesses = Math.max(...PROCESS_COUNTS)

@@ -227,7 +227,7 @@ export const MUTANTS: readonly Mutant[] = [
         from: `last && !hold.inTransaction && releaseOwner === endHold`,
         to: `!hold.inTransaction && releaseOwner === endHold`,
       },
-      { file: 'lease/waiting/hand-off.ts', from: `&& count === 1 && fresh`, to: `&& count > 0 && fresh` },
+      { file: 'lease/waiting/hand-off.ts', from: `hold.count === 1 && fresh`, to: `hold.count > 0 && fresh` },
     ],
     faults: [],
     profile: { longHoldRate: 0, singleAttemptRate: 0, fixedLeaseRate: 0, pauseMs: 5 },

@@ -35,7 +35,7 @@ export function randomPlan(
   const { longHoldRate, singleAttemptRate, fixedLeaseRate } = profile
   if (random.chance(singleAttemptRate)) return singleAttemptPlan(random)
   const acquireMethod = random.pick(['acquire', 'using', 'using', 'try'] as const)
-  const leaseMs = random.chance(fixedLeaseRate) ? random.between(400, 2_000) : undefined
+  const leaseMs = random.chance(fixedLeaseRate) ? fixedLeaseMs(random) : undefined
   const isLongHold = random.chance(longHoldRate)
   return {
     how: acquireMethod,
@@ -50,6 +50,12 @@ export function randomPlan(
     extendMs: !isLongHold && random.chance(0.1) ? random.between(300, 1_500) : undefined,
     nested: mode.inner.length > 0 && random.chance(0.25) ? random.between(1, 2) : 0,
   }
+}
+
+/** Half of the fixed leases have the same time, because only those are handed over without a command. */
+function fixedLeaseMs(random: Random): number {
+  const leaseMs = random.between(400, 2_000)
+  return leaseMs > 800 && leaseMs < 1_600 ? 1_200 : leaseMs
 }
 
 /**

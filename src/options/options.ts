@@ -126,7 +126,8 @@ export interface HoldfastOptions extends DatabaseOptions {
   /**
    * Whether a released lock passes directly to the next waiter in this process, without a round trip to the
    * server. Each local waiter gets the lock once before other processes can compete for it. To avoid starving
-   * other processes, the lock is no longer passed on once 10 ms have elapsed since the server granted it.
+   * other processes, the lock is no longer passed on once 10 ms have elapsed since the server granted it. A
+   * lease with a `leaseTime` that is passed on may be shorter by up to 10 ms or 1 %, whichever is less.
    * @defaultValue true
    */
   readonly handOff?: boolean | undefined

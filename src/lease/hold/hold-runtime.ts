@@ -30,8 +30,9 @@ export interface HoldRuntime extends CallRuntime {
 export interface NextCaller {
   /**
    * Whether the waiting caller can reuse the current owner ID and expiry time, so that no command is needed.
+   * `watched` says whether the watchdog renewed the lease that has just ended.
    */
-  canTakeOver(hold: Hold): boolean
+  canTakeOver(hold: Hold, watched: boolean): boolean
   /** Passes the lock to the waiting caller under the same owner ID, without sending a command. */
   takeOver(hold: Hold): void
   /**

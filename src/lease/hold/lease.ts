@@ -593,7 +593,7 @@ export class HeldLease implements Lease, HoldLease {
     this.watched = false
     const nextCaller =
       last && !hold.inTransaction && releaseOwner === endHold ? this.#runtime.nextCaller(hold) : undefined
-    if (watched && nextCaller?.canTakeOver(hold) === true) {
+    if (nextCaller?.canTakeOver(hold, watched) === true) {
       nextCaller.takeOver(hold)
       return Promise.resolve(this.#publishRelease('released'))
     }

@@ -2,9 +2,10 @@
  * Local hand-off: when the last lease of an owner ends while other callers in this process are waiting, the
  * lock goes to the next caller without becoming free in between.
  *
- * If both callers use the watchdog, the next caller inherits the owner ID, deadline and renewal, and no
- * command is sent. Otherwise one command replaces the owner with a new one that has its own TTL and fencing
- * token. [hand-off-fairness.ts](hand-off-fairness.ts) limits how many hand-offs may follow each other.
+ * If both callers use the watchdog, or both ask for the same `leaseTime` and hardly any of it has elapsed, the
+ * next caller inherits the owner ID and the deadline, and no command is sent. Otherwise one command replaces
+ * the owner with a new one that has its own TTL and fencing token.
+ * [hand-off-fairness.ts](hand-off-fairness.ts) limits how many hand-offs may follow each other.
  */
 import type { ReleaseOutcome } from '../../diagnostics.js'
 import type { NextCaller } from '../hold/hold-runtime.js'
@@ -15,6 +16,10 @@ import { typeOf } from '../targets/target.js'
 import type { LockCall, PreviousHolder } from './lock-call.js'
 import type { LockQueue } from './lock-queue.js'
 import type { LockRuntime } from './lock-runtime.js'
+
+/** An inherited fixed lease may be shorter than its `leaseTime` by the smaller of these two limits. */
+const MAX_SHORTFALL_MS = 10
+const MAX_SHORTFALL_FRACTION = 0.01
 
 /**
  * Returns the local caller that should receive the lock when `hold` ends. Returns undefined if no caller is
@@ -35,6 +40,16 @@ function isSafeToHandOff(hold: Hold): boolean {
   return held && !doubtful && sentOnce && !countFrozen && idle && keepMs === 0
 }
 
+/** Whether a hold has nearly the TTL that a new grant for `leaseMs` would have, and will not be renewed. */
+function matchesFixedLease(hold: Hold, leaseMs: number, minHoldMs: number): boolean {
+  if (hold.longestTtlMs !== leaseMs || hold.renewal.atMs !== Infinity) return false
+  // The local deadline precedes the key's expiry by the drift allowance, as that of a new grant would.
+  const keyTtlMs = hold.remainingMs + hold.allowance(leaseMs)
+  const maxShortfallMs = Math.min(MAX_SHORTFALL_MS, leaseMs * MAX_SHORTFALL_FRACTION)
+  // If the holder dies, only the TTL enforces its `minHold`.
+  return keyTtlMs >= leaseMs - maxShortfallMs && keyTtlMs >= minHoldMs
+}
+
 class QueuedCaller implements NextCaller {
   readonly #runtime: LockRuntime
   readonly #queue: LockQueue
@@ -46,18 +61,26 @@ class QueuedCaller implements NextCaller {
     this.#call = call
   }
 
-  canTakeOver({ count, remainingMs }: Hold): boolean {
+  canTakeOver(hold: Hold, watched: boolean): boolean {
     const { target, options } = this.#call
-    const ttlMs = options.renewedTtlMs ?? this.#runtime.settings.lockWatchdogTimeout
+    const { leaseMs, minHoldMs } = options
     const needsToken = typeOf(target).hasTokens === true
-    const fresh = remainingMs > ttlMs / 2 && remainingMs <= ttlMs
-    return !needsToken && options.leaseMs === undefined && count === 1 && fresh
+    const fresh =
+      leaseMs === undefined
+        ? watched && this.#canRenewInTime(hold)
+        : matchesFixedLease(hold, leaseMs, minHoldMs)
+    return !needsToken && hold.count === 1 && fresh
+  }
+
+  #canRenewInTime({ remainingMs }: Hold): boolean {
+    const ttlMs = this.#call.options.renewedTtlMs ?? this.#runtime.settings.lockWatchdogTimeout
+    return remainingMs > ttlMs / 2 && remainingMs <= ttlMs
   }
 
   takeOver(hold: Hold): void {
     const { target, options } = this.#call
-    const { renewedTtlMs, maxHoldMs } = options
-    const leaseInit = { target, hold, watched: true, renewedTtlMs, maxHoldMs }
+    const { leaseMs, renewedTtlMs, maxHoldMs } = options
+    const leaseInit = { target, hold, watched: leaseMs === undefined, renewedTtlMs, maxHoldMs }
     this.#queue.handOffLease(this.#call, new HeldLease(this.#runtime, leaseInit))
   }
 

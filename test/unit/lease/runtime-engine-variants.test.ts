@@ -46,7 +46,7 @@ describe('when the engine grants a shorter TTL than requested', () => {
   test('a lease received by hand-off uses the granted TTL', async () => {
     const { clock, engine, lock } = runtimeFixture()
     capTtl(engine, 'lock.pass')
-    const holder = await lock().acquire(LONG)
+    const holder = await lock().acquire({ leaseTime: 5_000 })
     const waiter = trackPromise(lock().acquire(LONG))
     await clock.advance(0)
     await holder.release()

@@ -1,6 +1,8 @@
 /** Hand-off: a lock passes to the next caller in the same process without becoming free. */
 import { describe, expect, it, onTestFinished } from 'vitest'
-import type { AcquireOptions, HoldfastOptions, Lease } from '../../../../src/index.js'
+import { recordAtMostOnce } from '../../../../src/engine/delivery.js'
+import { NotHeldError, type AcquireOptions, type HoldfastOptions, type Lease } from '../../../../src/index.js'
+import { pause } from '../../../../src/util/clock.js'
 import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
 import { Runtime } from '../../../../src/lease/runtime.js'
 import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
@@ -16,14 +18,20 @@ import {
 const commandNames = ({ engine }: RuntimeFixture): readonly string[] =>
   engine.requests.map(({ op }) => op.slice(op.indexOf('.') + 1))
 
+interface Setup {
+  readonly holdfast?: HoldfastOptions
+  readonly options?: AcquireOptions
+  /** Each waiter's `leaseTime` is this much longer than its predecessor's. */
+  readonly leaseStepMs?: number
+}
+
 /** Acquires a lease, queues `count` waiters behind it, and clears the engine's command log. */
-async function heldWithWaiters(
-  count: number,
-  { holdfast, options }: { readonly holdfast?: HoldfastOptions; readonly options?: AcquireOptions } = {},
-) {
+async function heldWithWaiters(count: number, { holdfast, options, leaseStepMs }: Setup = {}) {
   const fixture = runtimeFixture(holdfast)
   const lease = await fixture.lock().acquire(options)
-  const next = Array.from({ length: count }, () => trackPromise(fixture.lock().acquire(options)))
+  const optionsAt = (position: number): AcquireOptions | undefined =>
+    leaseStepMs === undefined ? options : { leaseTime: (options?.leaseTime ?? 0) + position * leaseStepMs }
+  const next = Array.from({ length: count }, (_, i) => trackPromise(fixture.lock().acquire(optionsAt(i + 1))))
   await fixture.clock.advance(5)
   fixture.engine.requests.length = 0
   return { fixture, lease, next }
@@ -110,11 +118,122 @@ describe('hand-off to the next local waiter', () => {
   })
 })
 
-describe('hand-off between callers with a leaseTime', () => {
+/** Acquires with `first`, queues a waiter with `second`, and lets `heldMs` pass. */
+async function heldWithWaiter(first: AcquireOptions, second: AcquireOptions, heldMs = 5) {
+  const fixture = runtimeFixture()
+  const lease = await fixture.lock().acquire(first)
+  const next = trackPromise(fixture.lock().acquire(second))
+  await fixture.clock.advance(heldMs)
+  fixture.engine.requests.length = 0
+  const handOff = async (): Promise<Lease> => {
+    expect(await lease.release()).toBe('released')
+    await fixture.clock.advance(0)
+    return next.value as Lease
+  }
+  return { fixture, lease, handOff }
+}
+
+describe('hand-off between callers with the same leaseTime', () => {
+  const options = { leaseTime: 2_000 }
+
+  it('sends no command, and the lease ends before the key expires, without a renewal', async () => {
+    const { fixture, lease, handOff } = await heldWithWaiter(options, options)
+    const nextCaller = await handOff()
+    expect(lease.held).toBe(false)
+    // 5 ms have elapsed, and 22 ms are the drift allowance.
+    expect(nextCaller).toMatchObject({ held: true, owner: lease.owner, remaining: 1_973 })
+    expect(fixture.store.read('x').expiresAtMs).toBe(fixture.clock.now() + 1_995)
+    const { signal } = nextCaller
+    await fixture.clock.advance(1_972)
+    expect(signal.aborted).toBe(false)
+    await fixture.clock.advance(1)
+    expect(signal.reason).toMatchObject({ reason: 'expired' })
+    expect(commandNames(fixture)).toEqual([])
+  })
+
+  it.each([
+    ['1 % has elapsed', { leaseTime: 500 }, { leaseTime: 500 }, []],
+    ['more than 1 % has elapsed', { leaseTime: 499 }, { leaseTime: 499 }, ['pass']],
+    ['the waiter asks for less', options, { leaseTime: 1_990 }, ['pass']],
+    ['the waiter asks for more', options, { leaseTime: 2_001 }, ['pass']],
+    ["the key outlasts the waiter's minHold", options, { ...options, minHold: 1_995 }, []],
+    ["the key expires before the waiter's minHold", options, { ...options, minHold: 1_996 }, ['pass']],
+    ['only the holder is renewed', {}, { leaseTime: 30_000 }, ['pass']],
+    ['only the waiter is renewed', { leaseTime: 30_000 }, {}, ['pass']],
+  ])('needs a command only if the key does not suit the waiter: %s', async (_, first, second, expected) => {
+    const { fixture, handOff } = await heldWithWaiter(first, second)
+    expect(await handOff()).toMatchObject({ held: true })
+    expect(commandNames(fixture)).toEqual(expected)
+  })
+
+  it.each([
+    [10, []],
+    [11, ['pass']],
+  ])('counts the %i ms that the reply took as elapsed', async (delayMs, expected) => {
+    const fixture = runtimeFixture()
+    fixture.engine.interceptor = async (_operation, run) => {
+      fixture.engine.interceptor = (_later, runLater) => runLater()
+      const reply = await run()
+      await pause(fixture.clock, delayMs, false)
+      return reply
+    }
+    const [first] = [0, 1].map(() => trackPromise(fixture.lock().acquire({ leaseTime: 60_000 })))
+    await fixture.clock.advance(delayMs)
+    await fixture.clock.advance(0)
+    fixture.engine.requests.length = 0
+    void (first?.value as Lease).release()
+    await fixture.clock.advance(0)
+    expect(commandNames(fixture)).toEqual(expected)
+  })
+
+  it('sets a new TTL if the holder has extended its lease', async () => {
+    const { fixture, lease, handOff } = await heldWithWaiter(options, options)
+    await lease.extend(60_000)
+    await handOff()
+    expect(fixture.store.read('x').expiresAtMs).toBe(fixture.clock.now() + 2_000)
+  })
+
+  it('leaves the previous holder no way to extend or release the lock', async () => {
+    const { fixture, lease, handOff } = await heldWithWaiter(options, options)
+    const nextCaller = await handOff()
+    await expect(lease.extend(60_000)).rejects.toThrow(NotHeldError)
+    await lease.release()
+    expect(nextCaller).toMatchObject({ held: true, owner: lease.owner })
+    expect(commandNames(fixture)).toEqual([])
+  })
+
+  it("reports 'stolen' at the last release if the key was deleted before the hand-off", async () => {
+    const { fixture, handOff } = await heldWithWaiter(options, options)
+    fixture.store.write('x', { ...fixture.store.read('x'), value: undefined })
+    expect(await (await handOff()).release()).toBe('stolen')
+  })
+
+  it('does not pass on an owner whose acquire was repeated, and the late copy is refused', async () => {
+    const fixture = runtimeFixture()
+    let runAgain = (): Promise<unknown> => Promise.resolve()
+    fixture.engine.interceptor = async (_operation, run, delivery) => {
+      fixture.engine.interceptor = (_later, runLater) => runLater()
+      runAgain = run
+      const reply = await run()
+      recordAtMostOnce(delivery, false)
+      return reply
+    }
+    const lease = await fixture.lock().acquire(options)
+    const next = trackPromise(fixture.lock().acquire(options))
+    await fixture.clock.advance(5)
+    await lease.release()
+    await fixture.clock.advance(0)
+    expect(next.value?.owner).not.toBe(lease.owner)
+    expect(await next.value?.release()).toBe('released')
+    expect(await runAgain()).toEqual({ outcome: 'dead' })
+  })
+})
+
+describe('hand-off between callers with different leaseTimes', () => {
   const options = { leaseTime: 2_000 }
 
   it('replaces the owner with one command, and sets the full new leaseTime', async () => {
-    const { fixture, lease, next } = await heldWithWaiters(2, { options })
+    const { fixture, lease, next } = await heldWithWaiters(2, { options, leaseStepMs: 1 })
     await fixture.clock.advance(2)
     expect(await lease.release()).toBe('released')
     await fixture.clock.advance(0)
@@ -122,7 +241,7 @@ describe('hand-off between callers with a leaseTime', () => {
     expect(nextCaller.owner).not.toBe(lease.owner)
     expect(fixture.store.read('x')).toMatchObject({
       value: { counts: new Map([[nextCaller.owner, 1]]) },
-      expiresAtMs: fixture.clock.now() + 2_000,
+      expiresAtMs: fixture.clock.now() + 2_001,
     })
     expect(await nextCaller.release()).toBe('released')
     await fixture.clock.advance(0)
@@ -131,7 +250,7 @@ describe('hand-off between callers with a leaseTime', () => {
   })
 
   it("reports 'stolen' to a holder that lost the lock, and the waiter still acquires the lock", async () => {
-    const { fixture, lease, next } = await heldWithWaiters(1, { options })
+    const { fixture, lease, next } = await heldWithWaiters(1, { options, leaseStepMs: 1 })
     fixture.store.write('x', { ...fixture.store.read('x'), value: undefined })
     expect(await lease.release()).toBe('stolen')
     await fixture.clock.advance(1_000)
@@ -142,7 +261,10 @@ describe('hand-off between callers with a leaseTime', () => {
     ['never arrived', false],
     ['was executed', true],
   ])('leaves exactly one holder after an unanswered hand-off command that %s', async (_, applied) => {
-    const { fixture, lease, next } = await heldWithWaiters(1, { options: { leaseTime: 60_000 } })
+    const { fixture, lease, next } = await heldWithWaiters(1, {
+      options: { leaseTime: 60_000 },
+      leaseStepMs: 1,
+    })
     fixture.engine.interceptor = async (operation, run, delivery) => {
       if (operation.op !== 'lock.pass') return run()
       if (applied) await run()
@@ -160,7 +282,7 @@ describe('hand-off between callers with a leaseTime', () => {
 
   it('serves the second waiter if the first aborts while the hand-off command is in flight', async () => {
     const fixture = runtimeFixture()
-    const lease = await fixture.lock().acquire(options)
+    const lease = await fixture.lock().acquire({ leaseTime: 1_000 })
     const controller = new AbortController()
     const head = trackPromise(fixture.lock().acquire({ ...options, signal: controller.signal }))
     const next = trackPromise(fixture.lock().acquire(options))
@@ -199,28 +321,36 @@ async function lockInLoop(runtime: Runtime, isRunning: () => boolean, work: () =
 }
 
 describe('while local callers hand a lock to each other, other processes', () => {
-  const startLoopingCallers = (fixture: RuntimeFixture, callers: number, served: { count: number }): void => {
+  const startLoopingCallers = (
+    fixture: RuntimeFixture,
+    callers: number,
+    served: { count: number },
+    options: AcquireOptions,
+  ): void => {
     const isRunning = trackTestRunning()
     for (let i = 0; i < callers; i++)
       void (async () => {
         while (isRunning())
-          await fixture.lock().using(async () => {
+          await fixture.lock().using(options, async () => {
             served.count += 1
             await new Promise((resolve) => setImmediate(resolve))
           })
       })()
   }
 
-  it('acquire the lock after a bounded number of hand-offs, even if the local callers keep rejoining the queue', async () => {
-    const fixture = runtimeFixture()
-    const served = { count: 0 }
-    startLoopingCallers(fixture, 5, served)
-    await fixture.clock.advance(20)
-    const otherProcess = trackPromise(lockInOtherProcess(fixture).acquire())
-    const before = served.count
-    while (!otherProcess.settled) await fixture.clock.advance(1)
-    expect(served.count - before).toBeLessThanOrEqual(12)
-  })
+  it.each([{}, { leaseTime: 2_000 }])(
+    'acquire the lock after a bounded number of hand-offs, even if the local callers keep rejoining the queue: %o',
+    async (options) => {
+      const fixture = runtimeFixture()
+      const served = { count: 0 }
+      startLoopingCallers(fixture, 5, served, options)
+      await fixture.clock.advance(20)
+      const otherProcess = trackPromise(lockInOtherProcess(fixture).acquire())
+      const before = served.count
+      while (!otherProcess.settled) await fixture.clock.advance(1)
+      expect(served.count - before).toBeLessThanOrEqual(12)
+    },
+  )
 
   it('acquire the lock in round-robin order', async () => {
     const fixture = runtimeFixture()
@@ -239,21 +369,24 @@ describe('while local callers hand a lock to each other, other processes', () =>
     for (let i = 0; i + 4 <= blocks.length; i++) expect(new Set(blocks.slice(i, i + 4)).size).toBe(4)
   })
 
-  it('acquire the lock within a few milliseconds, however long the local queue is', async () => {
-    const { fixture, lease, next } = await heldWithWaiters(50)
-    const otherProcess = trackPromise(lockInOtherProcess(fixture).acquire())
-    await fixture.clock.advance(0)
-    await lease.release()
-    const waits = (): boolean => !otherProcess.settled
-    let handOffs = 0
-    while (waits()) {
-      const nextCaller = next[handOffs]?.value
-      await fixture.clock.advance(3)
-      if (nextCaller === undefined || !waits()) continue
-      handOffs += 1
-      await nextCaller.release()
+  it.each([{}, { leaseTime: 2_000 }, { leaseTime: 400 }])(
+    'acquire the lock within a few milliseconds, however long the local queue is: %o',
+    async (options) => {
+      const { fixture, lease, next } = await heldWithWaiters(50, { options })
+      const otherProcess = trackPromise(lockInOtherProcess(fixture).acquire())
       await fixture.clock.advance(0)
-    }
-    expect(handOffs).toBeLessThanOrEqual(4)
-  })
+      await lease.release()
+      const waits = (): boolean => !otherProcess.settled
+      let handOffs = 0
+      while (waits()) {
+        const nextCaller = next[handOffs]?.value
+        await fixture.clock.advance(3)
+        if (nextCaller === undefined || !waits()) continue
+        handOffs += 1
+        await nextCaller.release()
+        await fixture.clock.advance(0)
+      }
+      expect(handOffs).toBeLessThanOrEqual(4)
+    },
+  )
 })
