@@ -47,7 +47,16 @@ function permitsOf(type: 'semaphore' | 'permitSemaphore', count: number): Reques
   return { make, family: 'semaphore', ...(type === 'semaphore' ? { unordered: true } : {}) }
 }
 
+const withLeaseTime: Make = (holdfast, name) => {
+  const lock = holdfast.lock(name)
+  return {
+    acquire: (options) => lock.acquire({ ...options, leaseTime: 60_000 }),
+    tryAcquire: (options) => lock.tryAcquire({ ...options, leaseTime: 60_000 }),
+  }
+}
+
 const REQUESTS = {
+  'leased lock': { make: withLeaseTime, family: 'lock' },
   lock: { make: (holdfast, name) => holdfast.lock(name), family: 'lock' },
   'fair lock': { make: (holdfast, name) => holdfast.fairLock(name), family: 'lock' },
   'fenced lock': { make: (holdfast, name) => holdfast.fencedLock(name), family: 'lock' },
@@ -80,6 +89,7 @@ interface ContentionCase {
 const CONTENTION_CASES: readonly ContentionCase[] = [
   { waiter: 'lock', rival: 'lock', callers: [1] },
   { waiter: 'lock', rival: 'lock', callers: [3], holdMs: 4 },
+  { waiter: 'leased lock', rival: 'leased lock', callers: [3], holdMs: 4 },
   { waiter: 'fair lock', rival: 'fair lock', callers: [2] },
   { waiter: 'fenced lock', rival: 'fenced lock', callers: [2], holdMs: 4 },
   { waiter: 'fenced lock', rival: 'fenced lock', callers: [2, 1] },
