@@ -142,6 +142,8 @@ export type ReleaseOutcome =
   | 'released'
   /** This lease has ended; other leases of the same owner keep the lock. */
   | 'still-held'
+  /** The lease ended by `detach()`. The lock stays taken for the holder of the ticket. */
+  | 'detached'
   /** The lease had already expired, so another caller may hold the lock. */
   | 'expired'
   /** The lock had been removed or has another owner. The release changed nothing. */

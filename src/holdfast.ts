@@ -3,6 +3,7 @@ import { runDoctor, reportOnEnsemble, reportUnreachable, type DoctorTarget } fro
 import type { DoctorReport } from './doctor/report.js'
 import type { LockTable, Topic } from './engine/engine.js'
 import { ClosedError, UnavailableError } from './errors.js'
+import { adopt, type AdoptedLease, type AdoptOptions } from './lease/acquire/adopt.js'
 import { checkPolicy, exponentialBackoff } from './lease/targets/backoff.js'
 import type { Lease } from './lease/hold/lease.js'
 import { Runtime } from './lease/runtime.js'
@@ -263,6 +264,26 @@ export class Holdfast implements AsyncDisposable {
   fencedLock(name: string, options: NestingOptions = {}): FencedLock {
     const nesting = resolveNestingOptions(options, 'fenced lock options')
     return new FencedLockImpl(this.#runtime, this.#createTarget('fenced', name), nesting)
+  }
+
+  /**
+   * Takes over a lock with a ticket from `lease.detach()`. Resolves to a renewed lease, or to null if the
+   * ticket has expired or was already adopted. A fenced lock gets a higher token. Times are in milliseconds.
+   * @throws TypeError if the ticket is damaged, or is for another kind of store, `keyPrefix` or `nameMapper`
+   * @throws TypeError or RangeError for an invalid option
+   * @throws UnavailableError, ReplicationError, ClosedError, or the reason of an aborted `signal`; the call
+   * can then be repeated with the same ticket
+   * @throws WrongTypeError
+   * @example
+   * ```ts
+   * async function runJob(ticket: string): Promise<void> {
+   *   await using lease = await holdfast.adopt(ticket)
+   *   if (lease !== null) await doWork(lease.signal)
+   * }
+   * ```
+   */
+  adopt(ticket: string, options: AdoptOptions = {}): Promise<AdoptedLease | null> {
+    return adopt(this.#runtime, { ticket, options }, (name) => this.#toStoredName(name))
   }
 
   /**

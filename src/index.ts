@@ -68,6 +68,8 @@ export {
   type ExponentialBackoffOptions,
 } from './lease/targets/backoff.js'
 export type { FencedLease, Term, PermitLease } from './lease/hold/lease-subtypes.js'
+export type { AdoptedLease, AdoptOptions } from './lease/acquire/adopt.js'
+export type { DetachOptions } from './lease/hold/detach.js'
 export type { Lease } from './lease/hold/lease.js'
 export type { MultiLease } from './lease/groups/multi/multi-lease.js'
 export type { LockInUse, LocksOptions, Waiter } from './inspect/all-locks.js'

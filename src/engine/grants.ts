@@ -16,6 +16,7 @@ type GrantingOp = {
 const GRANTING_OPS: Readonly<Record<GrantingOp, true>> = {
   'lock.acquire': true,
   'lock.pass': true,
+  'lock.transfer': true,
   'fair.acquire': true,
   'fenced.acquire': true,
   'fenced.pass': true,

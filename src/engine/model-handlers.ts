@@ -15,6 +15,7 @@ import { reserve } from './model/reservation.js'
 import * as semaphore from './model/semaphore.js'
 import * as spin from './model/spin.js'
 import type { KeyState, Transition } from './model/state.js'
+import { transfer } from './model/transfer.js'
 import type {
   BadTokenReply,
   Handlers,
@@ -65,6 +66,7 @@ export const objectHandlers: Handlers<ObjectOperation, [StateStore], false> = {
   'lock.acquire': createHandler('lock', lock.acquire),
   'lock.leave': createHandler('lock', lock.leave),
   'lock.pass': createHandler('lock', lock.pass),
+  'lock.transfer': createFencedHandler(transfer),
   'lock.release': createHandler('lock', lock.release),
   'lock.renew': createRenewHandler('lock', lock.renew),
   'lock.inspect': createHandler('lock', lock.inspect),

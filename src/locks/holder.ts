@@ -4,6 +4,7 @@ import { inspectHolders } from '../lease/acquire/holders.js'
 import type { PresenceRecord } from '../lease/targets/presence-record.js'
 import { LOCK_TYPES } from '../lease/targets/lock-type-table.js'
 import type { Target } from '../lease/targets/target.js'
+import { isDetachedOwner } from '../lease/targets/ticket.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 
 /** The holder of a lock, as reported by `lock.holder()` and `holdfast.locks()`. */
@@ -26,6 +27,8 @@ export interface Holder {
    * `lock`, `fencedLock` and `leader`. Like `since`, it is undefined until the holder publishes it.
    */
   readonly acquiredAs?: ObjectType | undefined
+  /** Present if the holder has detached the lock, and no process has adopted it yet. */
+  readonly detached?: true
 }
 
 /** Fetches a lock's holder, or its first reader. @throws UnavailableError, WrongTypeError, ClosedError */
@@ -58,5 +61,6 @@ export function toHolder(
     process: presence?.identity,
     since: publishedHold?.since,
     acquiredAs: lockType?.eventType,
+    ...(isDetachedOwner(owner) ? { detached: true } : {}),
   }
 }

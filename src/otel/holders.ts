@@ -73,7 +73,7 @@ function keyOf({ type, owner, lock }: LockEvent): string {
 
 /** How a hold ended. `reason` is set if it was lost. */
 export interface HoldEnd {
-  readonly outcome: 'released' | 'lost' | 'unknown'
+  readonly outcome: 'released' | 'detached' | 'lost' | 'unknown'
   readonly reason?: string
 }
 
@@ -82,6 +82,7 @@ const NORMAL_RELEASE: HoldEnd = { outcome: 'released' }
 const HOLD_END_BY_RELEASE_OUTCOME: Readonly<Record<ReleaseEvent['outcome'], HoldEnd>> = {
   released: NORMAL_RELEASE,
   'still-held': NORMAL_RELEASE,
+  detached: { outcome: 'detached' },
   // `gone` means that a plain semaphore no longer exists. Its permits have no lease, so this does not count
   // as a lost lease.
   gone: NORMAL_RELEASE,

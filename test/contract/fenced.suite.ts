@@ -4,6 +4,7 @@ import { aborting } from './aborting.suite.js'
 import { acquiring } from './acquiring.suite.js'
 import { badOptions } from './bad-options.suite.js'
 import { closing } from './closing.suite.js'
+import { detaching } from './detach.suite.js'
 import { leases } from './leases.suite.js'
 import { names } from './names.suite.js'
 import { events } from './events.suite.js'
@@ -32,6 +33,7 @@ export function fencedSuite(harness: Harness): void {
     outages(locks)
     reentry(harness, 'fenced')
     tokens(harness)
+    detaching(harness)
     harness.declareSlowTests()
   })
 }

@@ -21,6 +21,7 @@ import {
   mutexHistories,
   handOffHistories,
   spinHistories,
+  transferHistories,
   type Action,
 } from './history.js'
 import { testWithHarness } from './harness-fixture.js'
@@ -34,6 +35,7 @@ const HISTORIES: readonly (readonly [what: string, histories: fc.Arbitrary<Actio
   ['mutexes', mutexHistories, LOCKS],
   ['a lock and a mutex with the same name', mixedHistories, LOCKS],
   ['fenced locks, with their tokens', fencedHistories, TOKENS],
+  ['locks that are detached and adopted', transferHistories, TOKENS],
   ['spin locks', spinHistories, LOCKS],
   ['multi-locks', multiHistories, LOCKS],
   ['read/write locks', readWriteHistories, READ_WRITE],

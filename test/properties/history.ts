@@ -108,6 +108,19 @@ function handOffActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Opera
   return [...lockActions(owner), { weight: 5, arbitrary: pass }]
 }
 
+function transferActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
+  const transfer = fc.record({
+    op: fc.constant('lock.transfer' as const),
+    name,
+    owner,
+    nextOwner: owner,
+    leaseMs: ttlMs,
+    tombstoneMs: ttlMsOrZero,
+    issuesToken: fc.boolean(),
+  })
+  return [...fencedActions(owner), { weight: 20, arbitrary: transfer }]
+}
+
 /** Fenced and plain locks with one name are the same lock, but only fenced grants issue tokens. */
 function fencedActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
   const op = <const O extends string>(word: O) => fc.constant(word)
@@ -216,6 +229,9 @@ export const multiHistories = history([
 
 /** Histories of fenced locks, and of plain ones under the same names. */
 export const fencedHistories = history(fencedActions(ownerOf(LOCK_OWNERS)))
+
+/** Histories of fenced and plain locks that are detached and adopted. */
+export const transferHistories = history(transferActions(ownerOf(LOCK_OWNERS)))
 
 /** Histories of spin locks, and of plain ones under the same names. */
 export const spinHistories = history(spinActions(ownerOf(LOCK_OWNERS)))

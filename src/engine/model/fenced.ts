@@ -24,7 +24,7 @@ import { withoutExpired, withoutWake, type KeyState, type Transition } from './s
  * A fenced lock's reply without the name of the token counter's key. The model does not know key names, so
  * the operation handler adds the name to `badToken` replies.
  */
-type WithoutTokenKeyName<Reply> = Exclude<Reply, BadTokenReply> | Omit<BadTokenReply, 'key'>
+export type WithoutTokenKeyName<Reply> = Exclude<Reply, BadTokenReply> | Omit<BadTokenReply, 'key'>
 
 type TokenReply = WithoutTokenKeyName<FencedTokenReply>
 
@@ -62,7 +62,7 @@ export function pass(
  * Takes the result of an operation on the re-entrant lock. If the lock was granted, increments the token
  * counter and adds the new fencing token to the reply.
  */
-function withToken<Refusal extends { readonly outcome: string }>(
+export function withToken<Refusal extends { readonly outcome: string }>(
   storedState: KeyState,
   { state, reply, wake }: Transition<Refusal | GrantWithoutToken>,
   nowMs: number,

@@ -13,7 +13,9 @@ import type {
   RenewRequest,
   RenewReply,
   Reservable,
+  WrongTypeReply,
 } from './common.js'
+import type { BadTokenReply, FencedGrantedReply } from './fenced.js'
 
 /** Acquires a re-entrant lock. `count` is the resulting hold count: 1 for a new owner, more for a re-entry. */
 export interface LockAcquire extends Reservable {
@@ -32,11 +34,30 @@ export interface LowerHoldCountRequest<Op extends string> {
   readonly count: number
 }
 
+/** Moves a held lock or fenced lock to an owner of another process: detaches it, adopts it, or undoes that. */
+export interface LockTransfer {
+  readonly op: 'lock.transfer'
+  readonly name: string
+  readonly owner: string
+  /** The owner that receives the lock, with a hold count of 1 and a TTL of `leaseMs`. */
+  readonly nextOwner: string
+  readonly leaseMs: number
+  /** How long the store refuses to grant the lock to `owner` again. 0 writes no tombstone. */
+  readonly tombstoneMs: number
+  /** Whether the next owner gets a fencing token. If not, the reply's token is 0. */
+  readonly issuesToken: boolean
+}
+
+/** The reply to a transfer. The refusals have the same meaning as in a {@link HandOffReply}. */
+export type TransferReply =
+  FencedGrantedReply | { readonly outcome: 'gone' | 'taken' | 'dead' } | BadTokenReply | WrongTypeReply
+
 /** The operations of the re-entrant lock. */
 export type LockOperation =
   | LockAcquire
   | LowerHoldCountRequest<'lock.leave'>
   | HandOffRequest<'lock.pass'>
+  | LockTransfer
   | ReleaseRequest<'lock.release'>
   | RenewRequest<'lock.renew'>
   | InspectRequest<'lock.inspect'>
@@ -47,6 +68,7 @@ export interface LockReplies {
   'lock.acquire': AcquireReply
   'lock.leave': LeaveReply
   'lock.pass': HandOffReply
+  'lock.transfer': TransferReply
   'lock.release': ReleaseReply
   'lock.renew': RenewReply
   'lock.inspect': InspectReply

@@ -24,6 +24,7 @@ const MAX_SIBLINGS_AHEAD = 8
 const UNDELAYED_OPERATIONS: ReadonlySet<Operation['op']> = new Set<Operation['op']>([
   'fair.acquire',
   'lock.pass',
+  'lock.transfer',
   'fenced.pass',
 ])
 

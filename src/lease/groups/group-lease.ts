@@ -4,6 +4,7 @@ import { events, type LockEvent, type LostEvent, type ReleaseOutcome } from '../
 import { LeaseLostError, NotHeldError, type LossReason } from '../../errors.js'
 import type { SqlQuery } from '../../util/sql-query.js'
 import { groupBy } from '../../util/objects.js'
+import { notDetachableError, unsupportedTypeReason } from '../hold/detach.js'
 import { LeaseLossReporter } from '../hold/lease-loss.js'
 import { checkExtendMs, HeldLease, type CallbackTraits } from '../hold/lease.js'
 import type { MemberLease } from './member.js'
@@ -161,6 +162,10 @@ export abstract class GroupLease implements MemberLease {
     this.assertLive()
     // `extend` gives the lease a fixed expiry, so stop renewing all members, even any that were not extended.
     this.letExpire()
+  }
+
+  detach(): Promise<string> {
+    return Promise.reject(notDetachableError(this.lock, unsupportedTypeReason(this.#type)))
   }
 
   async confirm(query: SqlQuery): Promise<void> {

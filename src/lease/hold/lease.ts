@@ -2,12 +2,13 @@ import { isAsyncFunction } from 'node:util/types'
 import { events, type ReleaseOutcome } from '../../diagnostics.js'
 import { EngineError, newDelivery } from '../../engine/engine.js'
 import type { RenewReply } from '../../engine/operations.js'
-import { LeaseLostError, NotHeldError, type LossReason } from '../../errors.js'
+import { LeaseLostError, type LossReason } from '../../errors.js'
 import { describeValue } from '../../util/errors.js'
 import { checkDuration } from '../../options/option-checks.js'
 import type { SqlQuery } from '../../util/sql-query.js'
 import { retry } from '../commands/retry.js'
 import { toUnavailableError, isRetryable } from '../commands/failures.js'
+import { detach, notHeldError, type DetachOptions } from './detach.js'
 import { returnFrame, takeFrame } from './holder-frame.js'
 import type { HoldRuntime } from './hold-runtime.js'
 import { LeaseLossReporter } from './lease-loss.js'
@@ -109,6 +110,23 @@ export interface Lease extends AsyncDisposable {
    * ```
    */
   run<T>(callback: () => T | PromiseLike<T>): Promise<T>
+  /**
+   * Ends this lease without freeing the lock, and resolves to a ticket with which another process can
+   * `adopt` it. The lock stays taken for `leaseTime` milliseconds. `signal` does not abort, and a later
+   * `release()` or `close()` leaves the lock alone.
+   * @throws TypeError, and the lease continues, unless it is the only lease of a `lock` or `fencedLock`; also
+   * on ZooKeeper, and during a `minHold`
+   * @throws TypeError or RangeError for an invalid option
+   * @throws LeaseLostError if the lease is lost; NotHeldError if it was released or detached
+   * @throws UnavailableError or ReplicationError; the lease has then ended, and Holdfast releases the lock
+   * @example
+   * ```ts
+   * await using lease = await holdfast.lock('export:42').acquire({ waitTime: 0 })
+   * const ticket = await lease.detach({ leaseTime: 600_000 })
+   * await fetch('https://worker.example/exports', { method: 'POST', body: ticket })
+   * ```
+   */
+  detach(options: DetachOptions): Promise<string>
   /**
    * Releases the lease and resolves to the outcome. It is idempotent, never rejects, and never frees a lock
    * that another owner holds. The method is bound, so it can be passed on: `work.finally(lease.release)`.
@@ -295,6 +313,11 @@ export class HeldLease implements Lease, HoldLease {
     return { runtime: this.#runtime, target: this.#target }
   }
 
+  /** Whether the lease is a member of a multi-lock or red lock. */
+  get grouped(): boolean {
+    return this.#lossReporter?.grouped === true
+  }
+
   /** Suppresses the process warning, for a loss that is reported in another way. */
   muteLossWarning(): void {
     this.#loss.mute()
@@ -397,6 +420,10 @@ export class HeldLease implements Lease, HoldLease {
     await this.#loss.runThrowingCall(() => this.ensureTtl(ttlMs))
     this.watched = false
     this.#runtime.watchdog.watch(this.hold)
+  }
+
+  detach(options: DetachOptions): Promise<string> {
+    return detach(this.#runtime, this, options)
   }
 
   async confirm(query: SqlQuery): Promise<void> {
@@ -539,7 +566,7 @@ export class HeldLease implements Lease, HoldLease {
   }
 
   #errorIfEnded(): Error | undefined {
-    if (this.#releasePromise !== undefined) return new NotHeldError(this.lock)
+    if (this.#releasePromise !== undefined) return notHeldError(this.lock, this.hold)
     this.#stillHeld()
     const { loss } = this.hold
     return loss === undefined ? undefined : new LeaseLostError(this.lock, loss)

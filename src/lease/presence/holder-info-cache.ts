@@ -2,6 +2,7 @@ import { EngineError, newDelivery } from '../../engine/engine.js'
 import { formatIdentity } from '../../identity.js'
 import type { Commands } from '../commands/commands.js'
 import { parsePresence, type PresenceRecord } from '../targets/presence-record.js'
+import { isDetachedOwner } from '../targets/ticket.js'
 
 /** The maximum number of entries in each cache. */
 const MAX_ENTRIES = 500
@@ -52,6 +53,7 @@ export class HolderInfoCache {
 
   /** Describes the holder as far as known: `billing@host-3, pid 412, for at least 12 s`. */
   describe(owner: string): string | undefined {
+    if (isDetachedOwner(owner)) return 'a detached lease that no process has adopted'
     const cachedRecord = this.#records.get(clientIdOf(owner) ?? '')
     if (cachedRecord === undefined) return undefined
     const { record, receivedAtMs } = cachedRecord
@@ -109,7 +111,7 @@ export class HolderInfoCache {
 }
 
 function clientIdOf(owner: string | undefined): string | undefined {
-  return owner === undefined ? undefined : CLIENT_ID_PREFIX.exec(owner)?.[1]
+  return owner === undefined || isDetachedOwner(owner) ? undefined : CLIENT_ID_PREFIX.exec(owner)?.[1]
 }
 
 function evictOldestIfFull(map: Map<string, unknown>): void {

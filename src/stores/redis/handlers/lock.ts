@@ -17,6 +17,7 @@ import {
   type TombstoneArgs,
 } from './slot-migration.js'
 import { IGNORE_RESERVATIONS, nameOf, ownerOf, toRenewReply, type ScriptRunner } from './script-runner.js'
+import { transferLock } from './transfer.js'
 
 /** The handlers for re-entrant lock operations. */
 export const lockHandlers: Handlers<LockOperation, [ScriptRunner, Delivery], true> = {
@@ -45,6 +46,7 @@ export const lockHandlers: Handlers<LockOperation, [ScriptRunner, Delivery], tru
     const args = { lock: name, tombstone, reservation, owner, nextOwner, leaseMs, waitedMs }
     return runner.send(scripts.lockPass, args, delivery)
   },
+  'lock.transfer': transferLock,
   'lock.release': ({ name, owner, keepMs, tombstoneMs }, runner, delivery) => {
     // Do not use object spread to build the arguments. It would take as much time as all the other JavaScript
     // code of a release.

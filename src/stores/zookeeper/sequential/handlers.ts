@@ -1,4 +1,4 @@
-import type { Delivery } from '../../../engine/engine.js'
+import { EngineError, type Delivery } from '../../../engine/engine.js'
 import type { QueueEntryKind } from '../../../engine/model/sequence-queue.js'
 import type {
   AcquireReply,
@@ -46,6 +46,13 @@ export const lockHandlers: HandlerTable<LockOperation> = {
     const result = await handOverLock(operation, { tokens: false, delivery, locks })
     return result.outcome === 'granted' ? { outcome: 'granted' } : result
   },
+  'lock.transfer': () =>
+    Promise.reject(
+      new EngineError('An ephemeral node cannot move to another session', {
+        kind: 'refused',
+        outcome: 'not-applied',
+      }),
+    ),
   'lock.release': (operation, delivery, { locks }) => release('lock', operation, { delivery, locks }),
   'lock.renew': (operation, delivery, { locks }) => locks.renew('lock', operation, delivery),
   'lock.inspect': ({ name }, delivery, { inspector }) => inspector.inspect(name, 'lock', delivery),

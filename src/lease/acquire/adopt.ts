@@ -1,0 +1,148 @@
+/** Takes over a detached lock with its ticket. */
+import { EngineError } from '../../engine/engine.js'
+import type { LockTransfer } from '../../engine/operations.js'
+import { printable } from '../../identity.js'
+import { rejectUnknownKeys } from '../../options/option-checks.js'
+import { resolveAcquireOptions, type AcquireOptions } from '../../options/options.js'
+import { publishGranted, publishTimeout } from '../commands/call-events.js'
+import { maybeApplied } from '../commands/failures.js'
+import { RetriedRequest, type Send } from '../commands/request.js'
+import { checkCallMayStart, runCall } from '../commands/run-call.js'
+import { TOMBSTONE_MS } from '../hold/compensation.js'
+import { sendTransfer, unsupportedStoreReason } from '../hold/detach.js'
+import { wallOffset } from '../hold/hold.js'
+import type { HeldLease, Lease } from '../hold/lease.js'
+import { typeOf } from '../targets/target.js'
+import { parseTicket, storeOf, type Ticket } from '../targets/ticket.js'
+import { LockCall } from '../waiting/lock-call.js'
+import type { LockRuntime } from '../waiting/lock-runtime.js'
+import { createLease, leaseMsOf, throwIfLeaseTooShort } from './attempt.js'
+import { invalidTokenError, wrongLockTypeError } from './holders.js'
+
+/** Options of `holdfast.adopt()`. They work as for `acquire`, but `defaults.leaseTime` does not apply. */
+export type AdoptOptions = Pick<AcquireOptions, 'leaseTime' | 'renew' | 'maxHold' | 'signal'>
+
+/** The lease that `holdfast.adopt()` returns. */
+export interface AdoptedLease extends Lease {
+  /** For a fenced lock, a fencing token above that of the detached lease. Otherwise undefined. */
+  readonly token?: number
+}
+
+const ADOPT_OPTION_KEYS: ReadonlySet<string> = new Set<keyof AdoptOptions>([
+  'leaseTime',
+  'renew',
+  'maxHold',
+  'signal',
+])
+
+/** The undo operations of this process that the store has not answered yet. */
+const pendingUndos = new Set<LockTransfer>()
+
+/** Implements `Holdfast.adopt`. `storedNameOf` maps a lock's name to its name in the store. */
+export async function adopt(
+  runtime: LockRuntime,
+  { ticket: text, options }: { readonly ticket: string; readonly options: AdoptOptions },
+  storedNameOf: (displayName: string) => string,
+): Promise<AdoptedLease | null> {
+  const ticket = checkTicket(runtime, parseTicket(text), storedNameOf)
+  rejectUnknownKeys(options, ADOPT_OPTION_KEYS, 'adopt options')
+  const resolvedOptions = resolveAcquireOptions(options, { ...runtime.settings, leaseTime: undefined }, true)
+  checkCallMayStart(runtime, { displayName: ticket.target.displayName, options: resolvedOptions })
+  const call = new LockCall(ticket.target, resolvedOptions, {
+    clock: runtime.clock,
+    owner: runtime.newOwner(),
+  })
+  return runCall(runtime, call, async () => {
+    const lease = await takeOver(runtime, call, ticket)
+    if (lease === null) publishTimeout(runtime, call)
+    else {
+      publishGranted(runtime, call, { owner: lease.owner, holdCount: 1, token: lease.hold.token })
+      lease.recordCallSite(call)
+    }
+    return lease
+  })
+}
+
+/** Refuses a ticket that this instance could never adopt, which `null` would misreport as expired. */
+function checkTicket(runtime: LockRuntime, ticket: Ticket, storedNameOf: (name: string) => string): Ticket {
+  const { engine } = runtime.commands
+  const { name, displayName } = ticket.target
+  const refuse = (reason: string): never => {
+    throw new TypeError(printable(`The ticket for '${displayName}' cannot be adopted here: ${reason}`))
+  }
+  const storeReason = unsupportedStoreReason(engine)
+  if (storeReason !== undefined) refuse(storeReason)
+  if (ticket.store !== storeOf(engine))
+    refuse(`its lock is on ${ticket.store}, but this Holdfast uses ${storeOf(engine)}`)
+  const ownName = storedNameOf(displayName)
+  if (ownName !== name)
+    refuse(
+      `its lock is stored as '${name}', but this Holdfast uses '${ownName}'. Use the same keyPrefix and nameMapper`,
+    )
+  return ticket
+}
+
+async function takeOver(runtime: LockRuntime, call: LockCall, ticket: Ticket): Promise<HeldLease | null> {
+  const { target } = call
+  // An earlier call of this process may have taken the lock without learning of it. Undo that first, or this
+  // call would report the ticket as already adopted.
+  for (const undo of pendingUndos)
+    if (undo.nextOwner === ticket.owner) await sendTransfer(runtime, undo, call)
+  const ttlMs = leaseMsOf(runtime, call)
+  const wallOffsetMs = wallOffset(runtime.clock)
+  const operation: LockTransfer = {
+    op: 'lock.transfer',
+    name: target.name,
+    owner: ticket.owner,
+    nextOwner: call.owner,
+    leaseMs: ttlMs,
+    tombstoneMs: 0,
+    issuesToken: typeOf(target).hasTokens === true,
+  }
+  const { reply, sentAtMs, sentOnce } = await sendTransfer(runtime, operation, call).catch(
+    (error: unknown) => {
+      if (maybeApplied(error)) returnToTicket(runtime, call, ticket)
+      throw error
+    },
+  )
+  if (reply.outcome === 'foreign') throw wrongLockTypeError(target, reply)
+  if (reply.outcome === 'badToken') throw invalidTokenError(target, reply.key)
+  if (reply.outcome !== 'granted') return null
+  if (call.fired) {
+    returnToTicket(runtime, call, ticket)
+    throw call.reason
+  }
+  const lease = createLease(runtime, call, { sentAtMs, wallOffsetMs, ttlMs, sentOnce, token: reply.token })
+  if (lease !== 'retry') return lease
+  throwIfLeaseTooShort(call, runtime.clock.now() - sentAtMs, 1)
+  return null
+}
+
+/** Undoes an adoption in the background, so that the ticket works again. A late copy meets a tombstone. */
+function returnToTicket(runtime: LockRuntime, { owner }: LockCall, ticket: Ticket): void {
+  const { commands, clock, compensations } = runtime
+  const { target, leaseMs } = ticket
+  const undo: LockTransfer = {
+    op: 'lock.transfer',
+    name: target.name,
+    owner,
+    nextOwner: ticket.owner,
+    leaseMs,
+    tombstoneMs: TOMBSTONE_MS,
+    issuesToken: false,
+  }
+  const send: Send<unknown> = (delivery, options) =>
+    commands.send(undo, delivery, options).catch((error: unknown) => {
+      // The primary has applied the undo. The next adoption waits for the replicas itself.
+      if (!(error instanceof EngineError) || error.shortfall === undefined) throw error
+    })
+  pendingUndos.add(undo)
+  compensations.background(
+    target.displayName,
+    `The adoption by owner ${owner} did not complete; undoing it in the background`,
+    () =>
+      new RetriedRequest(runtime, send, true)
+        .sendUntil(clock.now() + leaseMs + TOMBSTONE_MS, false)
+        .finally(() => pendingUndos.delete(undo)),
+  )
+}

@@ -1,0 +1,162 @@
+/** Ends a lease without freeing its lock, which passes to the owner ID of a ticket. */
+import type { ReleaseOutcome } from '../../diagnostics.js'
+import { EngineError, type Engine } from '../../engine/engine.js'
+import type { LockTransfer, TransferReply } from '../../engine/operations.js'
+import { LeaseLostError, NotHeldError } from '../../errors.js'
+import { printable } from '../../identity.js'
+import { checkRange, MAX_DURATION_MS, rejectUnknownKeys } from '../../options/option-checks.js'
+import type { CallRuntime } from '../commands/call-runtime.js'
+import type { Call } from '../commands/call.js'
+import { toEngineError, toUnavailableError } from '../commands/failures.js'
+import { RetriedRequest } from '../commands/request.js'
+import { typeOf } from '../targets/target.js'
+import { issueTicket, storeOf, type TicketContents } from '../targets/ticket.js'
+import { TOMBSTONE_MS } from './compensation.js'
+import type { HoldRuntime } from './hold-runtime.js'
+import type { Hold } from './hold.js'
+import type { endHold } from './release.js'
+
+/** Options of `lease.detach()`. */
+export interface DetachOptions {
+  /**
+   * How long the lock stays taken unless it is adopted, in milliseconds. Nothing renews it meanwhile. Range:
+   * 1 to 2^53−1.
+   */
+  readonly leaseTime: number
+}
+
+/** The parts of a lease that detaching uses. */
+interface DetachableLease {
+  readonly hold: Hold
+  readonly grouped: boolean
+  assertLive(): void
+  releaseBy(releaseOwner: typeof endHold): Promise<ReleaseOutcome>
+}
+
+const DETACH_OPTION_KEYS: ReadonlySet<string> = new Set<keyof DetachOptions>(['leaseTime'])
+const detachedHolds = new WeakSet<Hold>()
+
+/** Implements `Lease.detach`. The lease ends before the command is sent, because the TTL may get shorter. */
+export async function detach(
+  runtime: HoldRuntime,
+  lease: DetachableLease,
+  options: DetachOptions,
+): Promise<string> {
+  rejectUnknownKeys(options, DETACH_OPTION_KEYS, 'detach options')
+  const leaseMs = Math.ceil(checkRange(options.leaseTime, 'leaseTime', { min: 1, max: MAX_DURATION_MS }))
+  const { hold } = lease
+  const { engine } = runtime.commands
+  const ticket = issueTicket({ store: storeOf(engine), target: checkDetachable(lease, engine), leaseMs })
+  let failure: Error | undefined
+  const outcome = await lease.releaseBy(() =>
+    hold.enqueueLast(() =>
+      passToTicket(runtime, hold, { nextOwner: ticket.owner, leaseMs }).catch((error: unknown) => {
+        failure = toUnavailableError(error, hold.target.displayName)
+        return 'unknown'
+      }),
+    ),
+  )
+  if (outcome === 'detached') return ticket.text
+  throw failure ?? new LeaseLostError(hold.target.displayName, outcome === 'stolen' ? 'stolen' : 'expired')
+}
+
+/** Creates the error for using a lease that was released or detached. */
+export function notHeldError(lock: string, hold: Hold): NotHeldError {
+  const ifDetached = `The lease of '${lock}' was detached: adopt its ticket to continue`
+  return new NotHeldError(lock, detachedHolds.has(hold) ? ifDetached : undefined)
+}
+
+/** Creates the error for a lease that cannot be detached. */
+export function notDetachableError(lock: string, reason: string): TypeError {
+  return new TypeError(`The lease of '${printable(lock)}' cannot be detached: ${reason}`)
+}
+
+/** Explains that a type of lock has no tickets. */
+export function unsupportedTypeReason(type: string): string {
+  return `it belongs to a ${type}, and only lock() and fencedLock() support detach()`
+}
+
+/** Returns why the store cannot move a lock to another process, if it cannot. */
+export function unsupportedStoreReason(engine: Engine): string | undefined {
+  return engine.onSessionLost === undefined
+    ? undefined
+    : `a lock on ${engine.name} belongs to the session that acquired it, and cannot move to another process`
+}
+
+/**
+ * Sends a transfer until the store answers, for as long as an acquire would try. `call` can interrupt it.
+ * @throws EngineError, with the outcome `unknown` if any attempt may have been applied
+ */
+export async function sendTransfer(
+  runtime: CallRuntime,
+  operation: LockTransfer,
+  call?: Call,
+): Promise<{ readonly reply: TransferReply; readonly sentAtMs: number; readonly sentOnce: boolean }> {
+  const { commands, clock, settings } = runtime
+  let shortfall: EngineError['shortfall']
+  let attemptCount = 0
+  const request = new RetriedRequest(runtime, async (delivery, options) => {
+    attemptCount += 1
+    try {
+      const reply = await commands.send(operation, delivery, { ...options, interrupt: call })
+      return { reply, sentAtMs: delivery.firstSentAtMs, sentOnce: attemptCount === 1 && delivery.atMostOnce }
+    } catch (error) {
+      // The last attempt is cut short by the deadline, so its error would hide the missing replicas.
+      shortfall = toEngineError(error).shortfall ?? shortfall
+      throw error
+    }
+  })
+  try {
+    return await request.sendUntil(
+      clock.now() + Math.max(commands.timeoutMs, settings.unavailableAfter),
+      true,
+    )
+  } catch (error) {
+    const { message, kind, cause } = toEngineError(error)
+    const outcome = request.outcomeUnknown ? 'unknown' : 'not-applied'
+    throw new EngineError(message, { kind, outcome, cause, shortfall })
+  }
+}
+
+function checkDetachable(lease: DetachableLease, engine: Engine): TicketContents['target'] {
+  const { hold } = lease
+  const { type, name, displayName } = hold.target
+  const refuse = (reason: string): never => {
+    throw notDetachableError(displayName, reason)
+  }
+  if (type !== 'lock' && type !== 'fenced')
+    return refuse(unsupportedTypeReason(typeOf(hold.target).eventType))
+  if (lease.grouped) refuse(unsupportedTypeReason('multiLock'))
+  const storeReason = unsupportedStoreReason(engine)
+  if (storeReason !== undefined) refuse(storeReason)
+  lease.assertLive()
+  if (hold.leases.length > 1)
+    refuse(
+      `${String(hold.leases.length)} nested leases share the lock, and the others would lose it. Release them first`,
+    )
+  if (hold.keepMs > 0) refuse('its minHold has not elapsed, and the adopter could free the lock before then')
+  return { type, name, displayName }
+}
+
+async function passToTicket(
+  runtime: HoldRuntime,
+  hold: Hold,
+  { nextOwner, leaseMs }: Pick<LockTransfer, 'nextOwner' | 'leaseMs'>,
+): Promise<ReleaseOutcome> {
+  const { target, owner } = hold
+  const tombstoneMs = hold.sentOnce && !hold.countFrozen ? 0 : TOMBSTONE_MS
+  const change = { name: target.name, owner, nextOwner, leaseMs, tombstoneMs, issuesToken: false }
+  try {
+    const { reply, sentOnce } = await sendTransfer(runtime, { op: 'lock.transfer', ...change })
+    // If there was a duplicate, it may have succeeded, and the ticket's TTL may have elapsed since.
+    if (reply.outcome !== 'granted')
+      return sentOnce && runtime.clock.now() < hold.deadlineMs ? 'stolen' : 'expired'
+    detachedHolds.add(hold)
+    return 'detached'
+  } catch (error) {
+    // Either owner may hold the lock now, and the caller gets no ticket, so release both.
+    runtime.compensations.release(hold, tombstoneMs)
+    runtime.compensations.acquire(target, nextOwner, leaseMs)
+    throw error
+  }
+}

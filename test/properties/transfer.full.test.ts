@@ -1,0 +1,33 @@
+import { describe } from 'vitest'
+import { expectAgreement, expectDisagreement } from './compare-histories.js'
+import { testWithHarness } from './harness-fixture.js'
+import { transferHistories } from './history.js'
+import { RedisHarness, TOKENS } from './redis-harness.js'
+
+const harnessTest = testWithHarness(() => RedisHarness.open())
+
+harnessTest('the Lua scripts match the model for locks that are detached and adopted', ({ harness }) =>
+  expectAgreement(transferHistories, (history) => harness.send(history, { view: TOKENS }), { numRuns: 300 }),
+)
+
+const MUTANTS = [
+  ['keeps the previous owner', `redis.call('hdel', lock, owner)`, ''],
+  ['wakes no waiter', `redis.pcall(ARGV[7], ARGV[6], '0')`, ''],
+  ["ignores the next owner's tombstone", `redis.call('exists', KEYS[3]) == 1`, 'false'],
+  ['shortens the TTL when repeated', `redis.call('pttl', lock) < tonumber(ARGV[3])`, 'true'],
+  ['repeats the last token', `redis.call('incr', KEYS[4])`, 'last'],
+] as const
+
+describe('the model comparison detects a transfer that', () => {
+  harnessTest.for(MUTANTS)('%s', ([, from, to], { harness }) => {
+    const mutation = { script: 'lock/transfer', from, to }
+    return expectDisagreement(
+      transferHistories,
+      (history) => harness.send(history, { view: TOKENS, mutation }),
+      {
+        numRuns: 1_000,
+        seed: 42,
+      },
+    )
+  })
+})
