@@ -75,7 +75,7 @@ function handOver(harness: Harness): void {
     const lease = await sender.lock(name).acquire()
     const waiter = await startWaiting(env, name, () => sender.lock(name).acquire({ pollInterval: 50 }))
     const adopted = await worker.adopt(await lease.detach(LONG))
-    expect([adopted?.held, waiter.settled]).toEqual([true, false])
+    expect([adopted?.held, waiter.state]).toEqual([true, 'pending'])
     await adopted?.release()
     expect((await env.settled(waiter.promise)).held).toBe(true)
   })
