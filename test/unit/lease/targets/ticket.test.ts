@@ -54,7 +54,9 @@ test('any other value is refused, even with a valid checksum', () => {
     anyText.map((text) => `holdfast1.${text}`),
     anyText.map(withChecksum),
     wrongField.map(([index, value]) =>
-      withChecksum(JSON.stringify((['redis', 'lock', 'x', 'x', 1] as unknown[]).with(index, value))),
+      withChecksum(
+        JSON.stringify(['redis', 'lock', 'x', 'x', 1].map((field, i) => (i === index ? value : field))),
+      ),
     ),
   )
   fc.assert(
