@@ -8,6 +8,7 @@ import { now } from '../history/journal.js'
 import type { WorkerNetwork } from './worker-network.js'
 import type { Endpoint, WorkerCommand, WorkerMessage, WorkerConfig } from '../worker/protocol.js'
 import type { ProcessExit } from '../history/history.js'
+import { TS_LOADER } from '../../test/support/ts-loader.js'
 
 const WORKER_SCRIPT = fileURLToPath(new URL('../worker/main.ts', import.meta.url))
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
@@ -127,7 +128,7 @@ export class WorkerSlot {
       otherPorts: this.#dependencies.otherMemberPorts(this.network.ports),
       client: this.#client,
     }
-    const argv = [process.execPath, '--import', 'tsx', WORKER_SCRIPT, JSON.stringify(config)]
+    const argv = [process.execPath, '--import', TS_LOADER, WORKER_SCRIPT, JSON.stringify(config)]
     const [command = '', ...args] =
       SETPRIV_PATH === undefined ? argv : [SETPRIV_PATH, '--pdeathsig', 'KILL', '--', ...argv]
     const child = spawn(command, args, { cwd: ROOT, stdio: ['ignore', 'ignore', 'pipe', 'ipc'] })

@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { startRedis, type RedisServer } from '../support/server.js'
+import { TS_LOADER } from '../support/ts-loader.js'
 
 const program = fileURLToPath(new URL('process.program.ts', import.meta.url))
 
@@ -14,7 +15,7 @@ interface ExitResult {
 
 /** Runs one scenario in a child process and waits for it to exit. */
 async function run(scenario: string, url = ''): Promise<ExitResult> {
-  const flags = ['--import', 'tsx', '--unhandled-rejections=strict', '--no-warnings']
+  const flags = ['--import', TS_LOADER, '--unhandled-rejections=strict', '--no-warnings']
   const child = spawn(process.execPath, [...flags, program, scenario, url], {
     stdio: ['ignore', 'pipe', 'pipe'],
   })

@@ -6,6 +6,7 @@ import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { eventually } from '../support/eventually.js'
+import { TS_LOADER } from '../support/ts-loader.js'
 
 /** Generous, because a loaded machine is slow to start a process. */
 const PRINT_TIMEOUT_MS = 40_000
@@ -29,7 +30,7 @@ export class Child implements AsyncDisposable {
 
   constructor(program: string, args: readonly string[], nodeArgs: readonly string[] = []) {
     const file = fileURLToPath(new URL(`programs/${program}.ts`, import.meta.url))
-    const argv = [process.execPath, ...nodeArgs, '--import', 'tsx', file, ...args]
+    const argv = [process.execPath, ...nodeArgs, '--import', TS_LOADER, file, ...args]
     const [command = '', ...rest] =
       SETPRIV === undefined ? argv : [SETPRIV, '--pdeathsig', 'KILL', '--', ...argv]
     this.#process = spawn(command, rest, { stdio: ['ignore', 'pipe', 'pipe'] })

@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { test } from 'vitest'
+import { TS_LOADER } from './ts-loader.js'
 
 const program = fileURLToPath(new URL('lifetime.program.ts', import.meta.url))
 
@@ -10,7 +11,7 @@ const program = fileURLToPath(new URL('lifetime.program.ts', import.meta.url))
  * Runs the steps in a child process, which must exit by itself with code 0. Resolves to the finished steps.
  */
 async function run(url: string, steps: readonly string[]): Promise<readonly string[]> {
-  const args = ['--import', 'tsx', '--no-warnings', program, url, ...steps]
+  const args = ['--import', TS_LOADER, '--no-warnings', program, url, ...steps]
   const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 50_000 })
   return stdout.trim().split('\n')
 }

@@ -10,6 +10,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { ensureRelease } from '../../../tools/test/release.mjs'
 import { eventually } from '../../support/eventually.js'
 import { startRedis } from '../../support/server.js'
+import { TS_LOADER } from '../../support/ts-loader.js'
 
 const [RELEASE, CURRENT] = [ensureRelease(), join(import.meta.dirname, '../../..')].map((folder) =>
   join(folder, 'src/index.ts'),
@@ -28,7 +29,7 @@ class Member {
   readonly #ended: Promise<unknown[]>
 
   constructor(module: string, port: number) {
-    const args = ['--import', 'tsx', PROGRAM, module, String(port)]
+    const args = ['--import', TS_LOADER, PROGRAM, module, String(port)]
     this.#process = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'pipe'] })
     createInterface(this.#process.stdout).on('line', (line) => this.lines.push(line))
     this.#process.stderr.on('data', (chunk: Buffer) => (this.errors += String(chunk)))

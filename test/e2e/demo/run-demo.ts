@@ -2,6 +2,7 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
+import { TS_LOADER } from '../../support/ts-loader.js'
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 
@@ -27,7 +28,7 @@ export interface DemoResult {
 
 /** Starts the demo without inheriting the tests' own `REDIS_URL`. */
 export function startDemo(args: readonly string[], env: NodeJS.ProcessEnv = {}): DemoRun {
-  const child = spawn(process.execPath, ['--import', 'tsx', 'demo/main.ts', ...args], {
+  const child = spawn(process.execPath, ['--import', TS_LOADER, 'demo/main.ts', ...args], {
     cwd: ROOT,
     env: { ...process.env, REDIS_URL: '', ...env },
     stdio: ['ignore', 'pipe', 'pipe'],

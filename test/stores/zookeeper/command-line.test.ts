@@ -7,6 +7,7 @@ import { Holdfast } from '../../../src/index.js'
 import build from '../../e2e/package/build.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
+import { TS_LOADER } from '../../support/ts-loader.js'
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 
@@ -18,7 +19,7 @@ afterAll(() => server.stop())
 
 /** Runs the CLI and returns its stdout. Rejects on a non-zero exit code. */
 async function holdfast(...args: readonly string[]): Promise<string> {
-  const program = ['--import', 'tsx', 'cli/src/main.ts', ...args, '--url', server.url]
+  const program = ['--import', TS_LOADER, 'cli/src/main.ts', ...args, '--url', server.url]
   const env = { ...process.env, NO_COLOR: '1', HOLDFAST_URL: '' }
   return (await promisify(execFile)(process.execPath, program, { cwd: ROOT, env })).stdout
 }

@@ -10,6 +10,7 @@ import type { DatabaseServer } from '../../support/databases/server.js'
 import { freePort } from '../../support/ports.js'
 import { openTestSession } from '../../support/zookeeper/session.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
+import { TS_LOADER } from '../../support/ts-loader.js'
 
 const data = Buffer.from('data')
 
@@ -117,7 +118,7 @@ it('a closed Holdfast stops reconnecting to unreachable servers', async () => {
 
 it('a process exits after close(), even while it is trying to open a new session', async () => {
   const program = fileURLToPath(new URL('closing.program.ts', import.meta.url))
-  const child = spawn(process.execPath, ['--import', 'tsx', program, proxyUrl()], {
+  const child = spawn(process.execPath, ['--import', TS_LOADER, program, proxyUrl()], {
     stdio: ['pipe', 'pipe', 'inherit'],
   })
   onTestFinished(() => void child.kill())

@@ -10,6 +10,7 @@ import { startEnsemble } from '../../support/zookeeper/ensemble.js'
 import { resolveNames } from '../../support/zookeeper/dns.js'
 import { fourLetterCommand, findJava, modeOf, startZookeeper } from '../../support/zookeeper/server.js'
 import { openTestSession } from '../../support/zookeeper/session.js'
+import { TS_LOADER } from '../../support/ts-loader.js'
 
 const ROOT = join(import.meta.dirname, '../../..')
 const STANDALONE_FINDINGS = ['ensemble-path (note)', 'no-replica (note)']
@@ -210,7 +211,7 @@ test('the doctor reports unreachable servers, a lost quorum, and ensemble member
   await expect
     .poll(() => fourLetterCommand(third.port, 'srvr'), { timeout: 20_000 })
     .toContain('Mode: read-only')
-  const cli = ['--import', 'tsx', 'cli/src/main.ts', 'doctor', '--json', '--url', ensemble.url]
+  const cli = ['--import', TS_LOADER, 'cli/src/main.ts', 'doctor', '--json', '--url', ensemble.url]
   const [report, command] = await Promise.all([
     Holdfast.doctor(ensemble.url),
     promisify(execFile)(process.execPath, cli, { cwd: ROOT }).catch(

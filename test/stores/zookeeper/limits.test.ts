@@ -19,6 +19,7 @@ import { startSeeded } from '../../support/zookeeper/seeded.js'
 import { fourLetterCommand } from '../../support/zookeeper/server.js'
 import { openTestSession } from '../../support/zookeeper/session.js'
 import { ZookeeperFixture, SHORT_SESSION, makeUnreachable } from './faults/fixture.js'
+import { TS_LOADER } from '../../support/ts-loader.js'
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 const EXHAUSTED = ['end-try', 'end-queue', 'end-fenced', 'end-rw', 'end-permits/leases', 'kept/end']
@@ -35,7 +36,7 @@ beforeAll(async () => {
 afterAll(() => fixture[Symbol.asyncDispose]())
 
 function node(...args: readonly string[]): Promise<{ stdout: string; stderr: string }> {
-  return promisify(execFile)(process.execPath, ['--import', 'tsx', ...args], { cwd: ROOT })
+  return promisify(execFile)(process.execPath, ['--import', TS_LOADER, ...args], { cwd: ROOT })
 }
 
 describe('zookeeper.maxEphemeralBytes', () => {

@@ -17,6 +17,7 @@ import type { DatabaseServer } from '../../support/databases/server.js'
 import { freePort } from '../../support/ports.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
 import { openTestSession } from '../../support/zookeeper/session.js'
+import { TS_LOADER } from '../../support/ts-loader.js'
 
 const QUEUE_NODE_NAME = /^_c_[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}-lock-\d{10}$/
 /** Short, so that sessions end within a test; long enough for a busy machine. */
@@ -132,7 +133,7 @@ test('after its session expires, an instance opens a new one and can acquire loc
 
 test('a process that resumes after SIGSTOP sees in its first tick that its lease is no longer held', async () => {
   const program = fileURLToPath(new URL('stopped.program.ts', import.meta.url))
-  const child = spawn(process.execPath, ['--import', 'tsx', program, server.url], {
+  const child = spawn(process.execPath, ['--import', TS_LOADER, program, server.url], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   onTestFinished(() => void child.kill('SIGKILL'))

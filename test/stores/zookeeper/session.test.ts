@@ -8,6 +8,7 @@ import type { MultiOp, WatchEvent } from '../../../src/stores/zookeeper/clients/
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { openTestSession } from '../../support/zookeeper/session.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
+import { TS_LOADER } from '../../support/ts-loader.js'
 
 const data = Buffer.from('data')
 
@@ -141,7 +142,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
 
     it('keeps the process alive while opening or closing, but not while idle', async () => {
       const program = fileURLToPath(new URL('open-session.program.ts', import.meta.url))
-      const child = spawn(process.execPath, ['--import', 'tsx', program, uniqueUrl()], {
+      const child = spawn(process.execPath, ['--import', TS_LOADER, program, uniqueUrl()], {
         stdio: ['ignore', 'pipe', 'inherit'],
       })
       const exit = once(child, 'exit') as Promise<[number]>

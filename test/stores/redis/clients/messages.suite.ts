@@ -8,6 +8,7 @@ import { freePort } from '../../../support/ports.js'
 import { startProxy, type Proxy } from '../../../support/proxy.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { open, type OpenClient, type Settings, type Variant } from './variants.js'
+import { TS_LOADER } from '../../../support/ts-loader.js'
 
 /** Records the events of a subscriber in order. */
 class EventLog implements SubscriberEvents {
@@ -556,7 +557,7 @@ export function describeMessages(variant: Variant): void {
       const flags = [
         '--unhandled-rejections=strict',
         '--import',
-        'tsx',
+        TS_LOADER,
         '--input-type=module',
         '--eval',
         program,

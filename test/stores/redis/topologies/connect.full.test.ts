@@ -12,6 +12,7 @@ import { makeCertificates, type Access } from '../../../support/access.js'
 import { startCluster } from '../../../support/cluster.js'
 import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
+import { TS_LOADER } from '../../../support/ts-loader.js'
 
 const PROGRAM = fileURLToPath(new URL('connect.program.ts', import.meta.url))
 const PASSWORD = 'open: sesame/@'
@@ -29,7 +30,7 @@ async function runConnect(
 ): Promise<readonly string[]> {
   const { stdout } = await promisify(execFile)(
     process.execPath,
-    ['--import', 'tsx', PROGRAM, library, ...urls],
+    ['--import', TS_LOADER, PROGRAM, library, ...urls],
     {
       env: { ...process.env, ...env },
     },

@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
 import { ensureRedisServer } from '../../../../tools/servers/redis-server.mjs'
 import { eventually } from '../../../support/eventually.js'
+import { TS_LOADER } from '../../../support/ts-loader.js'
 
 const PROGRAM = fileURLToPath(new URL('server-cleanup.program.ts', import.meta.url))
 
@@ -20,7 +21,7 @@ it.each(['SIGKILL', 'SIGTERM'] as const)(
   'test servers, even paused ones, exit when their parent process receives %s',
   async (signal) => {
     await ensureRedisServer()
-    const child = spawn(process.execPath, ['--import', 'tsx', PROGRAM], {
+    const child = spawn(process.execPath, ['--import', TS_LOADER, PROGRAM], {
       stdio: ['ignore', 'pipe', 'inherit'],
     })
     const [line] = (await once(createInterface(child.stdout), 'line')) as [string]

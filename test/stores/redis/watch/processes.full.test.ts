@@ -5,6 +5,7 @@ import { Child } from '../../../faults/child.js'
 import type { RedisFixture } from '../../../faults/support/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 import { openWatchServer } from './fixture.js'
+import { TS_LOADER } from '../../../support/ts-loader.js'
 
 const member = (fixture: RedisFixture, name: string, pace: 'slow' | 'quick'): Child =>
   new Child('../../stores/redis/watch/member.program', [String(fixture.port), name, pace])
@@ -60,7 +61,14 @@ function run(body: string): Promise<string> {
     const holdfast = await Holdfast.connect('memory:')
     ${body}
   `
-  const args = ['--unhandled-rejections=strict', '--import', 'tsx', '--input-type=module', '--eval', program]
+  const args = [
+    '--unhandled-rejections=strict',
+    '--import',
+    TS_LOADER,
+    '--input-type=module',
+    '--eval',
+    program,
+  ]
   return new Promise((resolve, reject) => {
     execFile(process.execPath, args, { timeout: 20_000 }, (error, stdout, stderr) => {
       if (error === null || error.code === 13) resolve(stdout.trim())

@@ -8,6 +8,7 @@ import { Holdfast } from '../../../../src/index.js'
 import { TrackedPromise } from '../../../contract/concurrency.js'
 import { confirmSuite, type UserConnection } from '../confirm.suite.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
+import { TS_LOADER } from '../../../support/ts-loader.js'
 
 async function connect(connectionString: string): Promise<UserConnection> {
   const client = new pg.Client({ connectionString })
@@ -36,7 +37,7 @@ async function pauseHolderAt(stage: 'read' | 'confirmed'): Promise<void> {
   const user = await connect(server.url)
   await user.run('CREATE TABLE account (sum int)')
   await user.run('INSERT INTO account VALUES (100)')
-  const child = spawn(process.execPath, ['--import', 'tsx', PROGRAM, server.url], {
+  const child = spawn(process.execPath, ['--import', TS_LOADER, PROGRAM, server.url], {
     stdio: ['pipe', 'pipe', 'inherit'],
   })
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()

@@ -7,6 +7,7 @@ import { Holdfast } from '../../../../src/index.js'
 import { startWaiting } from '../../../contract/events.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
 import { eventually } from '../../../support/eventually.js'
+import { TS_LOADER } from '../../../support/ts-loader.js'
 
 const PROGRAM = fileURLToPath(new URL('../waiter.program.ts', import.meta.url))
 
@@ -15,7 +16,9 @@ test("a killed waiter does not block a fair lock's queue for minutes", async () 
   await using holdfast = await Holdfast.connect(server.url)
   const lock = holdfast.fairLock('q')
   const lease = await lock.acquire()
-  const waiter = spawn(process.execPath, ['--import', 'tsx', PROGRAM, server.url, 'q'], { stdio: 'ignore' })
+  const waiter = spawn(process.execPath, ['--import', TS_LOADER, PROGRAM, server.url, 'q'], {
+    stdio: 'ignore',
+  })
   await eventually(async () => {
     for await (const { queue } of holdfast.locks()) if (queue.length > 0) return true
     return false

@@ -8,12 +8,13 @@ import { POSTGRES_CLIENTS } from '../../../support/databases/clients.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
 import { isAnyRunning } from '../../../support/databases/processes.js'
 import { describeServer } from '../../../support/databases/server.suite.js'
+import { TS_LOADER } from '../../../support/ts-loader.js'
 
 describeServer('the PostgreSQL test server', startPostgres, POSTGRES_CLIENTS)
 
 test('all processes of a paused test server exit when the process that started it is killed', async () => {
   const program = fileURLToPath(new URL('paused.program.ts', import.meta.url))
-  const child = spawn(process.execPath, ['--import', 'tsx', program], {
+  const child = spawn(process.execPath, ['--import', TS_LOADER, program], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   const [line] = (await once(child.stdout, 'data')) as [Buffer]

@@ -1,0 +1,20 @@
+import { execFileSync } from 'node:child_process'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { expect, it } from 'vitest'
+import { TempFolder } from '../../safety/runner/temp-folder.js'
+import { TS_LOADER } from '../support/ts-loader.js'
+
+it('runs the current sources of a program, each with its own import.meta.url', () => {
+  using folder = new TempFolder('holdfast-loader-')
+  const [program, dependency] = [join(folder.path, 'main.ts'), join(folder.path, 'value.ts')]
+  mkdirSync(join(folder.path, 'node_modules'))
+  writeFileSync(program, "import { value } from './value.js'\nconsole.log(value)")
+  const run = () => execFileSync(process.execPath, ['--import', TS_LOADER, program], { encoding: 'utf8' })
+
+  writeFileSync(dependency, "export const value: string = 'first'")
+  expect(run()).toBe('first\n')
+  writeFileSync(dependency, 'export const value: string = import.meta.url')
+  expect(run()).toBe(`${pathToFileURL(dependency).href}\n`)
+})
