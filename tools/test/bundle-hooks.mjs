@@ -83,7 +83,6 @@ async function writeBundle(entry, bundle) {
     logLevel: 'error',
     plugins: [keepModuleUrlsPlugin],
   })
-  await esbuild.stop()
   const sources = Object.keys(metafile.inputs).map((source) => resolvePath(source))
   mkdirSync(dirname(bundle), { recursive: true })
   writeAtomically(bundle, outputFiles[0].contents)
