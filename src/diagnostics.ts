@@ -194,6 +194,22 @@ export interface WakeupEvent extends ObjectEvent {
   readonly call: object | undefined
 }
 
+/** Published on `holdfast:tick` when a call of `once()` ends. Its `type` is that of the job's lock. */
+export interface TickEvent extends ObjectEvent {
+  /** The tick's scheduled time, in epoch milliseconds. */
+  readonly at: number
+  /**
+   * How the call ended:
+   * - `ran`: the job ran and returned.
+   * - `done`: this tick or a later one had already started.
+   * - `running`: the call skipped the tick, because an earlier run still held the lock.
+   * - `failed`: the call rejected, because of the job or of the store.
+   */
+  readonly outcome: 'ran' | 'done' | 'running' | 'failed'
+  /** What the call rejects with, if it failed. */
+  readonly error: unknown
+}
+
 /** Published on `holdfast:diagnosis` for a problem that does not fail a call, such as degraded operation. */
 export interface DiagnosisEvent extends NamedEvent {
   /**
@@ -266,6 +282,8 @@ export interface HoldfastEvents {
   'holdfast:flight': FlightEvent
   /** A waiter tries again. */
   'holdfast:wakeup': WakeupEvent
+  /** A scheduled job ran or skipped a tick. */
+  'holdfast:tick': TickEvent
   /** Holdfast detected a problem that does not fail a call. */
   'holdfast:diagnosis': DiagnosisEvent
 }
@@ -323,6 +341,7 @@ const CHANNELS = {
   release: 'holdfast:release',
   flight: 'holdfast:flight',
   wakeup: 'holdfast:wakeup',
+  tick: 'holdfast:tick',
 } as const
 
 type Channels = typeof CHANNELS

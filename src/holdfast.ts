@@ -4,6 +4,9 @@ import type { DoctorReport } from './doctor/report.js'
 import type { LockTable, Topic } from './engine/engine.js'
 import { ClosedError, UnavailableError } from './errors.js'
 import { adopt, type AdoptedLease, type AdoptOptions } from './lease/acquire/adopt.js'
+import { createCronCoordinator, type CronCoordinator } from './jobs/cron-coordinator.js'
+import type { JobOptions, OnceOptions } from './jobs/once-options.js'
+import { runOnce, type OnceResult } from './jobs/once.js'
 import { checkPolicy, exponentialBackoff } from './lease/targets/backoff.js'
 import type { Lease } from './lease/hold/lease.js'
 import { Runtime } from './lease/runtime.js'
@@ -466,6 +469,39 @@ export class Holdfast implements AsyncDisposable {
       ...this.#createTarget('permits', name),
       total: totalPermits,
     })
+  }
+
+  /**
+   * Runs one tick of a scheduled job, unless any host has already started that tick or a later one. The job
+   * holds `lock(name)`, so runs do not overlap. A tick that has started is never repeated, even if the job
+   * throws or its process crashes. Times are in milliseconds.
+   * @throws what the job throws, or LeaseLostError if the lock was lost while it ran
+   * @throws TypeError or RangeError for an invalid argument, or a tick over 60 s ahead of the store's clock
+   * @throws UnavailableError, ReplicationError, WrongTypeError, ClosedError
+   * @example
+   * ```ts
+   * const run = await holdfast.once('report', { every: 3_600_000 }, ({ signal }) => buildReport(signal))
+   * if (!run.ran && run.reason === 'running') console.warn('The previous report is still running')
+   * ```
+   */
+  async once<T>(name: string, options: OnceOptions, job: UnderLease<T>): Promise<OnceResult<T>> {
+    return runOnce(this.#runtime, this.#createTarget('lock', name), { options, callback: job })
+  }
+
+  /**
+   * Returns a run coordinator for node-cron 4, which runs each tick of a `distributed` task through
+   * {@link Holdfast.once}, under the task's name.
+   * @throws TypeError or RangeError for an invalid option
+   * @example
+   * ```ts
+   * import cron from 'node-cron'
+   *
+   * cron.setRunCoordinator(holdfast.cronCoordinator())
+   * cron.schedule('0 3 * * *', () => doWork(), { name: 'report', distributed: true })
+   * ```
+   */
+  cronCoordinator(options: JobOptions = {}): CronCoordinator {
+    return createCronCoordinator(this.once.bind(this), options)
   }
 
   /**

@@ -25,6 +25,7 @@ export type {
   ReleaseOutcome,
   RenewFailedEvent,
   RenewOkEvent,
+  TickEvent,
   WaitedEvent,
   WakeupEvent,
 } from './diagnostics.js'
@@ -72,6 +73,9 @@ export type { AdoptedLease, AdoptOptions } from './lease/acquire/adopt.js'
 export type { DetachOptions } from './lease/hold/detach.js'
 export type { Lease } from './lease/hold/lease.js'
 export type { MultiLease } from './lease/groups/multi/multi-lease.js'
+export type { CronCoordinator } from './jobs/cron-coordinator.js'
+export type { JobOptions, OnceOptions } from './jobs/once-options.js'
+export type { OnceResult, SkipReason } from './jobs/once.js'
 export type { LockInUse, LocksOptions, Waiter } from './inspect/all-locks.js'
 export type { OwnLock } from './inspect/own-locks.js'
 export type {

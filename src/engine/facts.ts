@@ -20,6 +20,7 @@ export type ObjectKind =
   | 'semaphore'
   | 'permitSemaphore'
   | 'countDownLatch'
+  | 'once'
   | 'watch'
   | 'redisGuard'
   | 'identity'
@@ -37,6 +38,7 @@ const OBJECT_KIND_SET: Readonly<Record<ObjectKind, true>> = {
   semaphore: true,
   permitSemaphore: true,
   countDownLatch: true,
+  once: true,
   watch: true,
   redisGuard: true,
   identity: true,

@@ -14,6 +14,7 @@ import * as readWrite from './model/read-write.js'
 import { reserve } from './model/reservation.js'
 import * as semaphore from './model/semaphore.js'
 import * as spin from './model/spin.js'
+import * as tick from './model/tick.js'
 import type { KeyState, Transition } from './model/state.js'
 import { transfer } from './model/transfer.js'
 import type {
@@ -139,6 +140,12 @@ export const objectHandlers: Handlers<ObjectOperation, [StateStore], false> = {
   'latch.cancel': createHandler('latch', latch.cancel),
   'latch.delete': createHandler('latch', latch.remove),
   'latch.inspect': createHandler('latch', latch.inspect),
+
+  'tick.claim': (operation, store) =>
+    store.apply({ family: 'lock', name: operation.name }, (state) =>
+      tick.claim(state, operation, store.clock.wall()),
+    ),
+  'tick.inspect': ({ name }, store) => tick.inspect(store.read(name)).reply,
 
   'reservation.set': (operation, store) => createHandler(operation.family, reserve)(operation, store),
 

@@ -8,7 +8,7 @@
 import type { FairOperation, FairReplies } from './operations/fair.js'
 import type { FencedOperation, FencedReplies } from './operations/fenced.js'
 import type { LatchOperation, LatchReplies } from './operations/latch.js'
-import type { LockOperation, LockReplies } from './operations/lock.js'
+import type { LockOperation, LockReplies, SpinOperation, SpinReplies } from './operations/lock.js'
 import type { MultiOperation, MultiReplies } from './operations/multi.js'
 import type { MutexOperation, MutexReplies } from './operations/mutex.js'
 import type { PermitsOperation, PermitsReplies } from './operations/permits.js'
@@ -17,7 +17,7 @@ import type { ReadWriteOperation, ReadWriteReplies } from './operations/read-wri
 import type { ReservationReplies, ReservationSet } from './operations/reservation.js'
 import type { SemaphoreOperation, SemaphoreReplies } from './operations/semaphore.js'
 import type { ServerOperation, ServerReplies } from './operations/server.js'
-import type { SpinOperation, SpinReplies } from './operations/spin.js'
+import type { TickOperation, TickReplies } from './operations/tick.js'
 import type { ListLocksOperation, ListLocksReplies } from './operations/list-locks.js'
 import type { WatchOperation, WatchReplies } from './operations/watch.js'
 
@@ -34,7 +34,7 @@ export type * from './operations/read-write.js'
 export type * from './operations/reservation.js'
 export type * from './operations/semaphore.js'
 export type * from './operations/server.js'
-export type * from './operations/spin.js'
+export type * from './operations/tick.js'
 export type * from './operations/list-locks.js'
 export type * from './operations/watch.js'
 
@@ -53,6 +53,7 @@ export type Operation =
   | FairOperation
   | FencedOperation
   | SpinOperation
+  | TickOperation
   | ListLocksOperation
   | WatchOperation
 
@@ -72,6 +73,7 @@ export interface Replies
     FairReplies,
     FencedReplies,
     SpinReplies,
+    TickReplies,
     ListLocksReplies,
     WatchReplies {}
 

@@ -22,6 +22,7 @@ export interface Instruments {
   readonly held: SummedCounter
   readonly waiting: UpDownCounter
   readonly wakeups: Counter
+  readonly ticks: Counter
   /**
    * A gauge that records nothing. Its callback is used to flush queued events just before metrics are
    * collected.
@@ -72,6 +73,10 @@ export function createInstruments(meter: Meter): Instruments {
     ),
     waiting: createGauge('waiting', '{call}', 'Acquire calls of this process that are currently waiting'),
     wakeups: createCounter('wakeups', '{wakeup}', 'Times that a waiter woke up to retry'),
+    ticks: meter.createCounter('holdfast.job.ticks', {
+      unit: '{call}',
+      description: 'Calls of once(), by whether they ran the job',
+    }),
     collectionHook: meter.createObservableGauge('holdfast.lock.look'),
   }
 }

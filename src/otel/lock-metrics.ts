@@ -74,6 +74,15 @@ export class LockMetrics implements EventObserver {
     'holdfast:release': (event) => {
       this.#endHold(event, this.#holders.leave(event))
     },
+    'holdfast:tick': (event) => {
+      const attributes = this.#attributesOf(event)
+      // Record 0 for the other outcomes, so that the first skipped or failed tick shows as an increase.
+      for (const outcome of ['ran', 'done', 'running', 'failed'])
+        this.#instruments.ticks.add(Number(outcome === event.outcome), {
+          ...attributes,
+          'holdfast.outcome': outcome,
+        })
+    },
     'holdfast:wakeup': (event) => {
       this.#instruments.wakeups.add(1, { ...this.#attributesOf(event), 'holdfast.cause': event.cause })
     },

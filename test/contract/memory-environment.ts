@@ -1,5 +1,6 @@
 import { Holdfast, ManualClock, type HoldfastOptions } from '../../src/index.js'
 import { FREE, type KeyState } from '../../src/engine/model/state.js'
+import { encodeTick } from '../../src/engine/model/tick.js'
 import { sharedStore, type MemoryStore } from '../../src/stores/memory/store.js'
 import { closeAfterTest, TRAITS, type LockKind, type StoredEntry, type Environment } from './harness.js'
 
@@ -87,6 +88,8 @@ export function toStoredEntry({ value, expiresAtMs }: KeyState, nowMs: number): 
       return { value: { mode: value.mode, ...Object.fromEntries(value.counts) }, ttlMs }
     case 'mutex':
       return { value: value.owner, ttlMs }
+    case 'tick':
+      return { value: encodeTick(value), ttlMs }
     case 'count':
       return { value: String(value.count), ttlMs }
     case 'foreign':

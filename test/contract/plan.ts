@@ -47,6 +47,7 @@ export const OBJECT_NAMES = [
   'watch',
   'semaphore',
   'latch',
+  'once',
 ] as const
 
 export type ObjectName = (typeof OBJECT_NAMES)[number]
@@ -70,6 +71,7 @@ export const PLAN: Readonly<Record<ObjectName, readonly TopologyName[]>> = {
   watch: ['cluster', 'replicas', 'secure', 'sentinel', 'secure', 'single', 'single'],
   semaphore: ['sentinel', 'replicas', 'cluster', 'single', 'replicas', 'secure', 'single'],
   latch: ['cluster', 'sentinel', 'single', 'replicas', 'single', 'secure', 'secure'],
+  once: ['single', 'cluster', 'sentinel', 'replicas', 'single', 'secure', 'secure'],
 }
 
 /** The client that runs each object in the quick run. */
@@ -88,6 +90,7 @@ export const SAMPLE: Readonly<Record<ObjectName, ClientName>> = {
   watch: 'node-redis 6 pool',
   semaphore: 'ioredis 5',
   latch: 'node-redis 5',
+  once: 'ioredis 6',
 }
 
 /**
@@ -110,6 +113,7 @@ export const FULL_RUN: Readonly<Record<ObjectName, readonly ClientName[]>> = {
   watch: CLIENT_NAMES.filter((name) => name !== SAMPLE.watch),
   semaphore: CLIENT_NAMES.filter((name) => name !== SAMPLE.semaphore),
   latch: ['ioredis 5', 'node-redis 6', 'valkey-glide 2'],
+  once: ['node-redis 6', 'valkey-glide 2'],
 }
 
 /** The client that runs the red lock on independent servers in the quick run. */

@@ -6,6 +6,7 @@ import { leaderSuite } from './leader.suite.js'
 import { lockSuite } from './lock.suite.js'
 import { multiLockSuite } from './multi-lock.suite.js'
 import { mutexSuite } from './mutex.suite.js'
+import { onceSuite } from './once.suite.js'
 import { permitsSuite } from './permits.suite.js'
 import type { ObjectName } from './plan.js'
 import { readWriteSuite } from './read-write.suite.js'
@@ -31,4 +32,5 @@ export const SUITES: Readonly<Record<ObjectName, (harness: Harness) => void>> = 
   watch: watchSuite,
   semaphore: semaphoreSuite,
   latch: latchSuite,
+  once: onceSuite,
 }

@@ -5,6 +5,7 @@ import { newDelivery, type WakeHint, type Topic } from '../../src/engine/engine.
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { MemoryStore } from '../../src/stores/memory/store.js'
 import type { KeyState, Reservation } from '../../src/engine/model/state.js'
+import { encodeTick } from '../../src/engine/model/tick.js'
 import type { Operation, Replies } from '../../src/engine/operations.js'
 import { RedisEngine } from '../../src/stores/redis/engine.js'
 import { findCompareAndDelete } from '../support/native-commands.js'
@@ -309,6 +310,8 @@ export function toRedisValue(value: NonNullable<KeyState['value']>): {
       return { type: 'hash', value: { mode: value.mode, ...stringifyCounts(value.counts) } }
     case 'mutex':
       return { type: 'string', value: value.owner }
+    case 'tick':
+      return { type: 'string', value: encodeTick(value) }
     case 'count':
       return { type: 'string', value: String(value.count) }
     case 'foreign':

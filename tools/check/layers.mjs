@@ -23,10 +23,11 @@ const allowedImports = {
   ...Object.fromEntries(
     leaseLayers.map((name, i) => [name, `${leaseLayers.slice(0, i + 1).join(' ')} contract base`]),
   ),
-  index: `holdfast inspect locks synchronizers guards watch doctor ${leaseLayers.join(' ')} contract stores base`,
-  holdfast: `holdfast stores inspect locks synchronizers watch doctor ${leaseLayers.join(' ')} contract base`,
+  index: `holdfast jobs inspect locks synchronizers guards watch doctor ${leaseLayers.join(' ')} contract stores base`,
+  holdfast: `holdfast stores jobs inspect locks synchronizers watch doctor ${leaseLayers.join(' ')} contract base`,
   stores: 'stores memory redis clients sql zookeeper zookeeper-client sequential contract base',
   inspect: `inspect locks ${leaseLayers.join(' ')} contract base`,
+  jobs: `jobs locks ${leaseLayers.join(' ')} contract base`,
   otel: 'otel base',
   locks: `locks ${leaseLayers.join(' ')} base`,
   synchronizers: `synchronizers locks ${leaseLayers.join(' ')} contract base`,

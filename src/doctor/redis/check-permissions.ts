@@ -66,6 +66,7 @@ function missingPermissionsFinding(
  */
 const OPTIONAL_FEATURE_CONSEQUENCES: Readonly<Partial<Record<string, string>>> = {
   identity: 'other processes see only the owner id of a lock, not which process holds it.',
+  once: 'holdfast.once() and the cron coordinator fail.',
   locks: 'holdfast.locks() fails or returns incomplete results.',
 }
 

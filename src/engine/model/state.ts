@@ -13,7 +13,8 @@ import type { RequestRecords } from './request-records.js'
  * versions in one process can share this state through the memory store.
  */
 export interface KeyState {
-  readonly value: LockValue | MutexValue | CountValue | UnrelatedValue | ReadWriteValue | undefined
+  readonly value:
+    LockValue | MutexValue | CountValue | UnrelatedValue | ReadWriteValue | TickValue | undefined
   /** When the key expires; `Infinity` for a key without TTL. Meaningless without a value. */
   readonly expiresAtMs: number
   /**
@@ -82,6 +83,13 @@ export interface LockValue {
 /** A mutex: a string that names its owner. */
 export interface MutexValue {
   readonly kind: 'mutex'
+  readonly owner: string
+}
+
+/** The last tick of a scheduled job. It never expires. */
+export interface TickValue {
+  readonly kind: 'tick'
+  readonly atMs: number
   readonly owner: string
 }
 

@@ -74,3 +74,12 @@ export interface LockReplies {
   'lock.inspect': InspectReply
   'lock.force': ForceReleaseReply
 }
+
+/** The operations of the spin lock whose releases publish no wake-up. Otherwise it uses `lock.*`. */
+export type SpinOperation = ReleaseRequest<'spin.release'> | ForceReleaseRequest<'spin.force'>
+
+/** The reply to each {@link SpinOperation}. */
+export interface SpinReplies {
+  'spin.release': ReleaseReply
+  'spin.force': ForceReleaseReply
+}

@@ -120,7 +120,7 @@ function snapshotOf(state: KeyState, nowMs: number): KeySnapshot {
 /** Returns the type that the value would have in Redis. */
 function redisTypeOf(value: NonNullable<KeyState['value']>): string {
   if (value.kind === 'foreign') return value.hash ? 'hash' : 'list'
-  return value.kind === 'mutex' || value.kind === 'count' ? 'string' : 'hash'
+  return 'counts' in value ? 'hash' : 'string'
 }
 
 function replaceMapWithArray(_key: string, value: unknown): unknown {

@@ -31,6 +31,7 @@ import { semaphoreHandlers } from './handlers/semaphore.js'
 import { presenceHandlers, serverHandlers } from './handlers/server.js'
 import { splitSnapshot, splitMulti, splitRenewal } from './handlers/split.js'
 import { listHandlers } from './handlers/list.js'
+import { tickHandlers } from './handlers/tick.js'
 import { watchHandlers } from './handlers/watch.js'
 import type { ScriptRunner } from './handlers/script-runner.js'
 import { channelOf, keyspaceChannelPrefix, presenceKey, clusterNameProblem } from './names.js'
@@ -83,6 +84,7 @@ const HANDLERS: Handlers<Operation, [ScriptRunner, Delivery], true> = {
   ...fairHandlers,
   ...fencedHandlers,
   ...spinHandlers,
+  ...tickHandlers,
   ...listHandlers,
   ...watchHandlers,
   'watch.snapshot': splitSnapshot(watchHandlers['watch.snapshot']),

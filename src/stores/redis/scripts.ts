@@ -204,6 +204,14 @@ parts[2] = tostring(estimateBytes(key, kind))
 end
 return redis.sha1hex(table.concat(parts, ' '))
 end`,
+  lastTick: `local function lastTick(key)
+local record = redis.call('get', key)
+if not record then
+return nil
+end
+local at, owner = string.match(record, '^(%d+) (%S+)$')
+return at ~= nil and #at <= 16 and at, owner
+end`,
   lastToken: `local function lastToken(key)
 local value = redis.pcall('get', key) or '0'
 if type(value) == 'table' and string.find(value.err, 'WRONGTYPE', 1, true) then
@@ -4415,6 +4423,109 @@ return replies`,
     if (reply === 0) return constantReplies.gone
     if (reply === -1) return constantReplies.taken
     throw unexpectedReply('spin/release', reply)
+  },
+}
+
+/** The arguments of {@link tickClaim}. */
+export interface TickClaimArgs {
+  readonly tick: string
+  readonly atMs: number
+  readonly owner: string
+  readonly toleranceMs: number
+}
+
+/** The reply of {@link tickClaim}. */
+export type TickClaimReply =
+  | { readonly outcome: 'granted' }
+  | { readonly outcome: 'taken' }
+  | { readonly outcome: 'ahead'; readonly aheadMs: number }
+  | { readonly outcome: 'foreign' }
+
+/**
+ * Records a tick as started, unless it or a later tick has started, or it is too far ahead of the server's clock.
+ * Source: [lua/tick/claim.lua](./lua/tick/claim.lua)
+ */
+export const tickClaim: ScriptDefinition<TickClaimArgs, TickClaimReply> = {
+  script: new LuaScript(
+    'tick/claim',
+    `${include.lastTick}
+local at = tonumber(ARGV[1])
+local last, owner = lastTick(KEYS[1])
+if last == false then
+return -3
+end
+if last and at <= tonumber(last) then
+if at < tonumber(last) or owner ~= ARGV[2] then
+return 0
+end
+else
+local time = redis.call('time')
+local aheadMs = at - (time[1] * 1000 + math.floor(time[2] / 1000))
+if aheadMs > tonumber(ARGV[3]) then
+return {2, aheadMs}
+end
+end
+redis.call('set', KEYS[1], ARGV[1] .. ' ' .. ARGV[2])
+return 1`,
+  ),
+  encode: (a) => ({
+    keys: [a.tick],
+    args: [String(a.atMs), a.owner, String(a.toleranceMs)],
+  }),
+  decode: (reply) => {
+    if (reply === 1) return constantReplies.granted
+    if (reply === 0) return constantReplies.taken
+    if (hasStatus(reply, 2, 2)) {
+      return {
+        outcome: 'ahead',
+        aheadMs: integerAt('tick/claim', reply, 1),
+      }
+    }
+    if (reply === -3) return constantReplies.foreign
+    throw unexpectedReply('tick/claim', reply)
+  },
+}
+
+/** The arguments of {@link tickInspect}. */
+export interface TickInspectArgs {
+  readonly tick: string
+}
+
+/** The reply of {@link tickInspect}. */
+export type TickInspectReply =
+  | { readonly outcome: 'known'; readonly atMs: string; readonly owner: string }
+  | { readonly outcome: 'none' }
+  | { readonly outcome: 'foreign' }
+
+/**
+ * Returns the last tick of a job, and the owner that ran it.
+ * Source: [lua/tick/inspect.lua](./lua/tick/inspect.lua)
+ */
+export const tickInspect: ScriptDefinition<TickInspectArgs, TickInspectReply> = {
+  script: new LuaScript(
+    'tick/inspect',
+    `${include.lastTick}
+local last, owner = lastTick(KEYS[1])
+if last then
+return {1, last, owner}
+end
+return last == nil and 0 or -3`,
+  ),
+  encode: (a) => ({
+    keys: [a.tick],
+    args: [],
+  }),
+  decode: (reply) => {
+    if (hasStatus(reply, 1, 3)) {
+      return {
+        outcome: 'known',
+        atMs: stringAt('tick/inspect', reply, 1),
+        owner: stringAt('tick/inspect', reply, 2),
+      }
+    }
+    if (reply === 0) return constantReplies.none
+    if (reply === -3) return constantReplies.foreign
+    throw unexpectedReply('tick/inspect', reply)
   },
 }
 

@@ -28,6 +28,7 @@ import { permitsHandlers } from './sequential/permits/handlers.js'
 import { deleteTotal } from './sequential/permits/totals.js'
 import { Permits } from './sequential/permits/permits.js'
 import { Reservations } from './sequential/permits/reservations.js'
+import { applyToTick } from './sequential/ticks.js'
 import type { SessionAdapter, StoreAdapter } from './sequential/adapter.js'
 import { SessionManager } from './sequential/session-manager.js'
 
@@ -59,6 +60,7 @@ const READ_ONLY_OPS: ReadonlySet<Operation['op']> = new Set<Operation['op']>([
   'write.inspect',
   'latch.inspect',
   'fenced.token',
+  'tick.inspect',
   'permits.count',
   'permits.ttl',
   'list.describe',
@@ -310,6 +312,12 @@ export class ZooKeeperEngine implements Engine {
       // because a lock's waiters are already served in the order of their znodes.
       case 'reservation.set':
         return this.#reservations.set(operation, delivery)
+      case 'tick.claim':
+      case 'tick.inspect':
+        return applyToTick(operation, delivery, {
+          session: await this.#sessions.ready(delivery),
+          clock: this.#clock,
+        })
       case 'list.describe':
         return this.#services.inspector.inspectAny(operation.name, delivery)
       default: {

@@ -9,7 +9,7 @@ import { startZookeeper } from '../../support/zookeeper/server.js'
 export const BINDERS: Binders<'zookeeper'> = {
   'contract-lock': (version) => declareZookeeperContracts(version, ['lock']),
   'contract-fair': (version) => declareZookeeperContracts(version, ['fair', 'single-flight']),
-  'contract-latch': (version) => declareZookeeperContracts(version, ['latch']),
+  'contract-latch': (version) => declareZookeeperContracts(version, ['latch', 'once']),
   'contract-fenced': (version) => declareZookeeperContracts(version, ['fenced']),
   'contract-group': (version) => declareZookeeperContracts(version, ['group']),
   'contract-leader': (version) => declareZookeeperContracts(version, ['leader']),

@@ -3,6 +3,7 @@
  * compares these lists with the Lua scripts.
  */
 import type { ObjectKind } from '../../../engine/facts.js'
+import { tickNameOf } from '../../../engine/operations/tick.js'
 import {
   fairDeadlinesKey,
   fairQueueKey,
@@ -93,6 +94,11 @@ export const ACL_REQUIREMENTS: Readonly<Record<ObjectKind, AclRequirements>> = {
     ...LOCK_REQUIREMENTS,
     commands: [...LOCK_COMMANDS, ...commandList('get incr')],
     keys: [TOMBSTONE_KEY, { pattern: 'redisson_lock_token:*', forName: fencingTokenKey }],
+  },
+  once: {
+    ...LOCK_REQUIREMENTS,
+    commands: [...LOCK_COMMANDS, ...commandList('get time')],
+    keys: [TOMBSTONE_KEY, { pattern: 'holdfast_tick:*', forName: tickNameOf }],
   },
   readWriteLock: {
     commands: [...LOCK_COMMANDS, ...commandList('hlen hmget hrandfield')],

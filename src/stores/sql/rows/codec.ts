@@ -7,6 +7,7 @@
  */
 import { RequestRecords } from '../../../engine/model/request-records.js'
 import { FREE, isEmpty, type FairQueue, type KeyState, type LatchRound } from '../../../engine/model/state.js'
+import { decodeTick, encodeTick } from '../../../engine/model/tick.js'
 import { FOREVER_MS, MAX_EXPIRY_MS, type RowColumns } from '../dialects/dialect.js'
 
 type Pairs<T> = readonly (readonly [string, T])[]
@@ -58,10 +59,15 @@ interface Doc {
  */
 const UNRELATED_DATA: KeyState = { ...FREE, value: { kind: 'foreign', hash: false } }
 
+/** Starts the `doc` of a tick record. Earlier versions cannot parse it, so they leave the row alone. */
+const TICK_FORMAT = '2 '
+
 /** Encodes a state as the columns of a row. */
 export function encode(state: KeyState): RowColumns {
   const { value, expiresAtMs } = state
   if (isEmpty(state)) return { untilMs: 0, goneMs: 0, doc: '' }
+  if (value?.kind === 'tick')
+    return { untilMs: FOREVER_MS, goneMs: FOREVER_MS, doc: TICK_FORMAT + encodeTick(value) }
   const untilMs = value === undefined ? 0 : toStoredExpiry(expiresAtMs)
   return {
     untilMs,
@@ -73,6 +79,7 @@ export function encode(state: KeyState): RowColumns {
 /** Decodes the columns of a row. Expired entries are not removed. */
 export function decode({ untilMs, doc: text }: Omit<RowColumns, 'goneMs'>): KeyState {
   if (text === '') return FREE
+  if (text.startsWith(TICK_FORMAT)) return decodeTick(text.slice(TICK_FORMAT.length))
   const doc = parseDoc(text)
   if (doc === undefined) return UNRELATED_DATA
   const value = decodeValue(doc)

@@ -214,6 +214,9 @@ export interface SessionAdapter {
   readonly counters: CounterStore
   readonly permits: PermitStore
   readonly reservations: ReservationStore
+  readonly ticks: TickStore
+  /** Returns the leader's wall clock in epoch milliseconds, which it obtains by making a dummy write. */
+  readClock(): Promise<number>
   /** Returns a fresh ZooKeeper transaction id (zxid), which it obtains by making a dummy write. */
   nextZxid(): Promise<number>
   /** Lists the names of all locks, semaphores and latches that have a znode. */
@@ -235,4 +238,17 @@ export interface SessionAdapter {
   readDataId(): Promise<string>
   /** Ends the session, which deletes its ephemeral nodes. Never rejects. */
   close(): Promise<void>
+}
+
+/** The data of a job's tick record, with the version needed to update it. */
+export interface StoredTick {
+  readonly text: string
+  readonly version: number
+}
+
+/** Reads tick records, and writes them with compare-and-set. */
+export interface TickStore {
+  read(name: string): Promise<StoredTick | undefined>
+  /** Resolves to false if the record has changed since `previous` was read. */
+  write(name: string, text: string, previous: StoredTick | undefined): Promise<boolean>
 }

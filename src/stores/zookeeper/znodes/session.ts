@@ -11,12 +11,13 @@ import type {
   QueueNode,
 } from '../sequential/adapter.js'
 import { ZooKeeperError } from '../clients/errors.js'
-import type { SessionValidity, Session, MultiOp } from '../clients/session.js'
+import type { SessionValidity, Session, MultiOp, Stat } from '../clients/session.js'
 import { EphemeralBudget } from './ephemeral-budget.js'
 import { rethrowAsUnknownOutcome, toEngineError, withEngineErrors, ignoreCodes } from './errors.js'
 import { SharedListings } from './listings.js'
 import { permitPathPrefix, PermitZnodes } from './permits.js'
 import { reservationPathPrefix, ReservationZnodes } from './reservations.js'
+import { TickZnodes } from './ticks.js'
 import { CounterZnodes } from './counters.js'
 import {
   encodeOwner,
@@ -60,6 +61,7 @@ export class ZnodeSession implements SessionAdapter {
   readonly counters: CounterZnodes
   readonly permits: PermitZnodes
   readonly reservations: ReservationZnodes
+  readonly ticks: TickZnodes
   readonly #session: Session
   readonly #listings: SharedListings
   /** The host and pid, stored in each queue node for operators. */
@@ -87,6 +89,7 @@ export class ZnodeSession implements SessionAdapter {
       toConfirmation,
     })
     this.reservations = new ReservationZnodes(session, createParent)
+    this.ticks = new TickZnodes(session)
     this.validityMs = session.timeoutMs * GUARANTEED_FRACTION_OF_SESSION_TIMEOUT
   }
 
@@ -236,16 +239,11 @@ export class ZnodeSession implements SessionAdapter {
   }
 
   async nextZxid(): Promise<number> {
-    const allocation = this.#ephemeralBudget.allocate(ZXID_PROBE_PREFIX + SEQUENCE_PLACEHOLDER)
-    try {
-      const result = await this.#retryIfParentMissing('/', () =>
-        this.#session.create(ZXID_PROBE_PREFIX, NO_DATA, 'ephemeral-sequential'),
-      )
-      await ignoreCodes('NoNode', this.#session.delete(result.path))
-      return result.stat.czxid
-    } finally {
-      allocation.free()
-    }
+    return (await this.#writeProbe()).czxid
+  }
+
+  async readClock(): Promise<number> {
+    return (await this.#writeProbe()).ctime
   }
 
   async listNames(): Promise<readonly string[]> {
@@ -307,6 +305,20 @@ export class ZnodeSession implements SessionAdapter {
   async #buildTokenOps(path: string): Promise<readonly MultiOp[]> {
     const nodeData = await ignoreCodes('NoNode', this.#session.getData(path))
     return [{ op: 'setData', path, data: nodeData?.data ?? NO_DATA }]
+  }
+
+  /** Creates and deletes a node, and returns its metadata. */
+  async #writeProbe(): Promise<Stat> {
+    const allocation = this.#ephemeralBudget.allocate(ZXID_PROBE_PREFIX + SEQUENCE_PLACEHOLDER)
+    try {
+      const result = await this.#retryIfParentMissing('/', () =>
+        this.#session.create(ZXID_PROBE_PREFIX, NO_DATA, 'ephemeral-sequential'),
+      )
+      await ignoreCodes('NoNode', this.#session.delete(result.path))
+      return result.stat
+    } finally {
+      allocation.free()
+    }
   }
 
   /** Runs `work`, and retries it after creating the parent at `path` if that is missing. */

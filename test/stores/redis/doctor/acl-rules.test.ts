@@ -32,6 +32,9 @@ const USES: Readonly<Partial<Record<ObjectKind, Use>>> = {
     await handOver((holdfast) => holdfast.readWriteLock('app:x').write)(one, other)
     await handOver((holdfast) => holdfast.readWriteLock('app:x').read)(one, other)
   },
+  once: async (one, other) => {
+    await one.once('app:x', { at: 1 }, () => other.once('app:x', { at: 2 }, () => undefined))
+  },
   countDownLatch: async (one, other) => {
     await one.countDownLatch('app:x').trySetCount(1)
     const waiting = other.countDownLatch('app:x').wait({ waitTime: 10_000 })

@@ -22,6 +22,7 @@ const SCRIPTS: Readonly<Record<ObjectKind, readonly string[]>> = {
   semaphore: ['semaphore', 'mutex/reserve'],
   permitSemaphore: ['permits', 'mutex/reserve'],
   countDownLatch: ['latch'],
+  once: ['lock', 'tick'],
   watch: ['watch'],
   redisGuard: ['guard'],
   identity: [],

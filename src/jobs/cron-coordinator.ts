@@ -1,0 +1,59 @@
+import { describeValue } from '../util/errors.js'
+import { resolveJobOptions, type JobOptions, type OnceOptions } from './once-options.js'
+
+/** A run coordinator for node-cron 4, which calls these methods around each tick of a `distributed` task. */
+export interface CronCoordinator {
+  /**
+   * Resolves to whether this process must run the tick. If so, the task's lock is held until `onComplete`.
+   * node-cron's `distributedLease` is ignored, because the lock is renewed.
+   * @param key the task's name, a colon, and the scheduled time in ISO format
+   * @throws what `holdfast.once()` throws; node-cron then logs the error and skips the tick
+   */
+  shouldRun(key: string, ttlMs?: number): Promise<boolean>
+  /**
+   * Releases the lock of a tick that has run.
+   * @throws LeaseLostError if the lock was lost during the run
+   */
+  onComplete(key: string): Promise<void>
+}
+
+type Once = (name: string, options: OnceOptions, job: () => Promise<void>) => Promise<unknown>
+
+const KEY_PATTERN = /^(.+):(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z)$/s
+
+/**
+ * Creates a coordinator. Each tick is a call of `once` whose job lasts from `shouldRun` to `onComplete`.
+ * @throws TypeError or RangeError for an invalid option
+ */
+export function createCronCoordinator(once: Once, options: JobOptions): CronCoordinator {
+  const jobOptions = resolveJobOptions(options)
+  const finishByKey = new Map<string, () => Promise<unknown>>()
+  return {
+    shouldRun: (key) =>
+      new Promise((resolve, reject) => {
+        const { name, at } = parseKey(key)
+        const untilComplete = (): Promise<void> =>
+          new Promise((endJob) => {
+            finishByKey.set(key, () => {
+              endJob()
+              return run
+            })
+            resolve(true)
+          })
+        const run = once(name, { ...jobOptions, at }, untilComplete)
+        // These have no effect if the job has started.
+        run.then(() => resolve(false), reject)
+      }),
+    onComplete: async (key) => {
+      const finish = finishByKey.get(key)
+      finishByKey.delete(key)
+      await finish?.()
+    },
+  }
+}
+
+function parseKey(key: string): { readonly name: string; readonly at: Date } {
+  const [, name, time] = KEY_PATTERN.exec(key) ?? []
+  if (name !== undefined && time !== undefined) return { name, at: new Date(time) }
+  throw new TypeError(`key must be a task name, a colon and an ISO time, but is ${describeValue(key)}`)
+}

@@ -1,0 +1,24 @@
+import { EngineError, type Delivery } from '../../../engine/engine.js'
+import type { Handlers, TickOperation } from '../../../engine/operations.js'
+import * as scripts from '../scripts.js'
+import type { ScriptRunner } from './script-runner.js'
+
+/** Matches an ACL denial, both of a script's key and of a command inside a script. */
+const ACL_DENIAL = /NOPERM|no permissions|can't run this command/i
+
+/** The handlers for the last tick of a scheduled job. */
+export const tickHandlers: Handlers<TickOperation, [ScriptRunner, Delivery], true> = {
+  'tick.claim': ({ name, atMs, owner, toleranceMs }, runner, delivery) =>
+    runner.send(scripts.tickClaim, { tick: name, atMs, owner, toleranceMs }, delivery).catch(withAclRules),
+  'tick.inspect': async ({ name }, runner, delivery) => {
+    const reply = await runner.send(scripts.tickInspect, { tick: name }, delivery).catch(withAclRules)
+    return reply.outcome === 'known' ? { ...reply, atMs: Number(reply.atMs) } : reply
+  },
+}
+
+/** Rethrows an error. An ACL denial gets the rules added, because Redis 7.0 does not name the key. */
+function withAclRules(error: unknown): never {
+  if (!(error instanceof EngineError) || !ACL_DENIAL.test(error.message)) throw error
+  const advice = 'Besides those of a lock, once() needs the ACL rules ~holdfast_tick:* +get +time'
+  throw new EngineError(`${error.message}. ${advice}`, error)
+}
