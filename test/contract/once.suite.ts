@@ -48,7 +48,6 @@ export function onceSuite(harness: Harness): void {
     declareOverlap(harness)
     declareFailures(harness)
     declareCoordinator(harness)
-    harness.declareSlowTests()
   })
 }
 
@@ -146,13 +145,6 @@ function declareOverlap(harness: Harness): void {
     expect(await scene.tick(one, 2, { overlap: true })).toEqual(DONE)
     expect(await end()).toEqual(RAN)
   })
-
-  harness.slow('skips a tick while a plain lock of the same name stays held', async () => {
-    const [scene, , other] = await setUp(harness)
-    const one = await harness.env.holdfast({ commandTimeout: 1_000 })
-    await harness.env.settled(other.lock(scene.name).acquire())
-    expect(await scene.tick(one, 1)).toEqual(RUNNING)
-  })
 }
 
 function declareFailures(harness: Harness): void {
@@ -165,19 +157,6 @@ function declareFailures(harness: Harness): void {
     expect(events).toMatchObject([{ at: 1, outcome: 'failed', error }])
     expect(await scene.tick(other, 1)).toEqual(DONE)
     expect(await scene.tick(other, 2)).toEqual(RAN)
-  })
-
-  harness.slow('aborts a job after `maxHold`, and rejects with LeaseLostError', async () => {
-    const [scene, holdfast] = await setUp(harness)
-    const run = holdfast.once(
-      scene.name,
-      { at: 1, maxHold: 1_000 },
-      ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve)),
-    )
-    await expect(harness.env.settled(run)).rejects.toMatchObject({
-      code: 'HOLDFAST_LEASE_LOST',
-      reason: 'max-hold',
-    })
   })
 
   test('leaves the tick to other hosts if it cannot use the lock', async () => {

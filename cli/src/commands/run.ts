@@ -10,6 +10,7 @@ import { monotonicMs } from '../running/protocol.js'
 import { supervise } from '../running/supervise.js'
 import { describeHolders, isHeldByParent } from './holders.js'
 import { acquireSelected, type AnyLease, type LockKindOptions } from './lock-options.js'
+import { runTick } from './run-tick.js'
 import {
   exitCodeOf,
   prepareCommand,
@@ -22,6 +23,7 @@ import {
 export interface RunOptions extends StoreOptions, LockKindOptions, HolderOptions {
   readonly nonblock?: true
   readonly wait?: number
+  readonly every?: number
   readonly stay?: true
   readonly maxHold?: number
   readonly conflictExitCode: number
@@ -43,7 +45,7 @@ const MAX_TIMER_MS = 2 ** 31 - 1
 
 /** Runs a command while holding a lock, and returns the exit code. @throws Exit */
 export async function run(name: string, argv: CommandArgv, options: RunOptions): Promise<number> {
-  const { stay, minHold } = options
+  const { stay, minHold, every } = options
   if (stay === true && minHold === undefined) throw new Exit(EXIT_CODES.usage, '--stay needs --min-hold')
   if (stay !== true) process.on('warning', suggestStay)
   const { command, settings } = prepareCommand(argv, options)
@@ -53,6 +55,8 @@ export async function run(name: string, argv: CommandArgv, options: RunOptions):
   const storeOptions = waitSeconds === undefined ? options : { ...options, wait: waitSeconds }
   const outcome = await withConnection(storeOptions, settings, (holdfast) =>
     interruptible(async (signal) => {
+      if (every !== undefined)
+        return runTick(holdfast, name, { ...options, every, signal, supervised: { ...command, maxHoldMs } })
       const lease = await acquire(holdfast, name, { ...options, signal, deadlineMs })
       signal.throwIfAborted()
       const stayUntilMs = monotonicMs() + (minHold ?? 0) * SECOND_MS + STAY_MARGIN_MS

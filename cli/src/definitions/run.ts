@@ -8,6 +8,7 @@ const DEFAULT_LEASE_S = 30
 const MAX_HOLDER_NAME_LENGTH = 64
 /** The limit for `--max-hold`, just below Node's maximum timer delay of 24.8 days. */
 const MAX_HOLD_DAYS = 24
+const MAX_EVERY_DAYS = 36_500
 const SECONDS_PER_DAY = 86_400
 
 const DURATIONS_HELP = 'Times are seconds, or durations such as 500ms, 30s, 5m, 2h and 1d.'
@@ -19,11 +20,11 @@ read/write lock, which cannot share a name with a plain run.
 
 Examples:
   holdfast run migrate -w 5m -- npm run migrate
-  holdfast run nightly -n --min-hold 60 -c './report.sh > report.txt'
+  holdfast run report --every 1h -c './report.sh > report.txt'
 
 Exit codes:
   the command's own, or 128 plus the signal that killed it
-  1         the lock is busy (see -E)
+  1         the lock is busy, or --every skipped the command (see -E)
   64        the command line is wrong
   69        the server is unreachable or refuses the request
   70        holdfast failed
@@ -72,6 +73,11 @@ export function addRun(holdfast: Command): void {
       'exit code for a busy lock',
       integerParser(0, 255),
       EXIT_CODES.busy,
+    )
+    .addOption(
+      new Option('--every <seconds>', 'run at most once in each window of this length, on all hosts')
+        .argParser(parseEvery)
+        .conflicts(['wait', 'minHold', 'stay', 'fair', 'read', 'write', 'fenced', 'permits']),
     )
     .option('--min-hold <seconds>', 'hold the lock for at least this long', parseSeconds)
     .option('--stay', 'do not exit until --min-hold is over (needed on ZooKeeper)')
@@ -150,6 +156,12 @@ function parseMaxHold(text: string): number {
   const value = parseSeconds(text)
   if (value > 0 && value <= MAX_HOLD_DAYS * SECONDS_PER_DAY) return value
   throw new InvalidArgumentError(`It must be more than 0 and at most ${String(MAX_HOLD_DAYS)} days.`)
+}
+
+function parseEvery(text: string): number {
+  const value = parseSeconds(text)
+  if (value >= 1 && value <= MAX_EVERY_DAYS * SECONDS_PER_DAY) return value
+  throw new InvalidArgumentError(`It must be from 1 second to ${String(MAX_EVERY_DAYS)} days.`)
 }
 
 function parseHolderName(text: string): string {

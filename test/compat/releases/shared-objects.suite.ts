@@ -8,6 +8,7 @@ import pg from 'pg'
 import { assert, describe, expect, onTestFinished, test } from 'vitest'
 import type { ExclusiveLock, Holdfast, LockInUse, SqlQuery } from '../../../src/index.js'
 import { libraryOf, CURRENT, type Library } from './libraries.js'
+import { storedTickSuite } from './stored-tick.suite.js'
 import { RedisStore, ServerStore, type Store } from './stores.js'
 
 const VERY_LONG_MS = 600_000
@@ -55,6 +56,9 @@ export async function sharedObjectsSuite(commit: string, store: Store): Promise<
   })
   describe(`the current version first, then ${commit}`, () => {
     declareTests(store, missing, [CURRENT, release])
+  })
+  describe(`${commit} and the stored tick of once()`, () => {
+    storedTickSuite(release, store)
   })
 }
 

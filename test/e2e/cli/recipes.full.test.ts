@@ -52,6 +52,8 @@ test('the crontab recipe runs the job on only one of three hosts', async () => {
   expect(setting).toMatch(/^HOLDFAST_URL=redis:/)
   const line = job.replace(/^(\S+ ){5}/, '')
   expect(line).toContain('/srv/app/')
+  // Hosts that start on both sides of a full hour would rightly run the job twice.
+  await expect.poll(() => (Date.now() + 20_000) % 3_600_000 >= 20_000, { timeout: 25_000 }).toBe(true)
   const hosts = HOSTS.map(() => start('sh', '-c', line.replace('/srv/app', folder)))
   const codes = (await Promise.all(hosts.map(({ ended }) => ended))).map(({ code }) => code)
   expect(codes.sort()).toEqual([0, 1, 1])

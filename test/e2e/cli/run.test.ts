@@ -87,7 +87,32 @@ describe('holdfast run', () => {
     expect(await run('cron', '-n', '--', 'true')).toMatchObject({ code: 1 })
   })
 
+  test('with --every, runs once in a window, and reports only a run that is skipped for overlap', async () => {
+    // With windows of 100 years the tick is the epoch, so any tick of a shorter window is later.
+    const first = startHoldfast(
+      url,
+      'run',
+      'tick',
+      '--every',
+      '36500d',
+      '-c',
+      'echo ready; read line; exit 7',
+    )
+    await first.waitForOutput('ready')
+    const [same, later] = await Promise.all([
+      run('tick', '--every', '36500d', '-c', 'echo ran'),
+      run('tick', '--every', '1s', '-E', '9', '-c', 'echo ran'),
+    ])
+    expect(same).toMatchObject({ code: 1, out: '', err: '' })
+    expect(later).toMatchObject({ code: 9, out: '' })
+    expect(later.err).toContain('the previous run has not ended')
+    first.type('\n')
+    expect(await first.ended).toMatchObject({ code: 7 })
+    expect(await run('tick', '--every', '1s', '-c', 'echo ran')).toMatchObject({ code: 0, out: 'ran\n' })
+  })
+
   test.for([
+    ['--every with --wait', ['x', '--every', '1h', '-w', '5', '--', 'true'], /cannot be used with/],
     ['a missing command', ['x'], /Put the command after --/],
     ['a missing lock name', ['--', 'ls', '-l'], /Put the name of the lock before --/],
     ['a command without --', ['x', 'ls'], /Put the command after --/],
