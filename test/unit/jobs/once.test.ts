@@ -25,7 +25,7 @@ test.for([
 test.for([
   [{}, /either at or every, but has neither/],
   [{ at: 1, every: 1 }, /either at or every, but has both/],
-  [{ at: '2030-01-01' }, /at must be a Date or epoch milliseconds, but is a string/],
+  [{ at: '2030-01-01' }, /at must be a Date or epoch milliseconds, but is the string/],
   [{ at: new Date(NaN) }, /at is an invalid Date/],
   [{ at: -1 }, /at must be a whole number from 0/],
   [{ every: 0 }, /every must be a whole number from 1/],
