@@ -16,6 +16,7 @@ import {
 import { openNodeRedisConnection, nodeRedisWaitSource } from './wait-connection.js'
 import { onClientEvents } from '../shared/client-events.js'
 import { reconnectCount } from '../shared/connection-generation.js'
+import { ReplyStagger } from './reply-stagger.js'
 import { sendOnce } from './send-once.js'
 import { harmfulNodeRedisSettings } from './settings.js'
 import { nodeRedisSubscriber } from './subscriber.js'
@@ -74,6 +75,7 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
   readonly #errorTracker: LastErrorTracker
   readonly #reconnectLimiter: ReconnectLimiter
   readonly #prober: CommandProber
+  readonly #replyStagger = new ReplyStagger()
   /**
    * True while this adapter reconnects the client by calling `destroy()` and then `connect()`. Between the
    * two calls, the client wrongly appears to be closed.
@@ -179,7 +181,7 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
   }
 
   primaryOf(key: string): string {
-    return addressOf(this.#client, key)
+    return this.cluster ? addressOf(this.#client, key) : ''
   }
 
   query(command: readonly string[], key?: string): Promise<RawReply> {
@@ -210,7 +212,9 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
   }
 
   evalsha({ script, keys, args }: ScriptCall): Promise<unknown> {
-    return this.#send(keys[0], ['EVALSHA', script.sha, String(keys.length), ...keys, ...args])
+    // Spreading would reallocate the array several times for a batch.
+    const reply = this.#send(keys[0], ['EVALSHA', script.sha, String(keys.length)].concat(keys, args))
+    return this.#replyStagger.pace(reply, keys.length)
   }
 
   evaluate({ script, keys, args }: ScriptCall): Promise<unknown> {
