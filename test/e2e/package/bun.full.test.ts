@@ -1,0 +1,3 @@
+import { smokeTest } from './runtimes.suite.js'
+
+smokeTest('bun', ['--no-install'])

@@ -1,0 +1,61 @@
+// Uses the main features on each store whose address is an argument, and prints each warning and passed step.
+// runtimes.suite.ts runs this program on Bun and Deno.
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import process from 'node:process'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Holdfast } from 'holdfast'
+
+const WATCHDOG_TIMEOUT_MS = 1_500
+
+process.on('warning', (warning) => console.log(`warning: ${warning.code} ${warning.message}`))
+
+const STEPS = {
+  async exclusion(one, other) {
+    let counter = 0
+    const increment = async () => {
+      const value = counter
+      await sleep(1)
+      counter = value + 1
+    }
+    await Promise.all([one, other, one, other].map((holdfast) => holdfast.lock('counter').using(increment)))
+    assert.equal(counter, 4)
+  },
+
+  async nesting(one) {
+    const lock = one.lock('nested')
+    assert.equal(await lock.using(async () => await lock.using((lease) => lease.holdCount)), 2)
+    assert.equal(await lock.using(() => lock.using((lease) => lease.holdCount)), 2)
+  },
+
+  async renewal(one, other) {
+    await one.lock('renewed').using(async () => {
+      await sleep(WATCHDOG_TIMEOUT_MS * 1.2)
+      await assert.rejects(other.lock('renewed').acquire({ waitTime: 50 }), { code: 'HOLDFAST_WAIT_TIMEOUT' })
+    })
+  },
+
+  async loss(one, other) {
+    const work = ({ signal }) => Promise.all([once(signal, 'abort'), other.lock('lost').forceRelease()])
+    await assert.rejects(one.lock('lost').using(work), { code: 'HOLDFAST_LEASE_LOST' })
+  },
+
+  async singleFlight(one, other) {
+    let stored
+    let runs = 0
+    const call = (holdfast) => holdfast.singleFlight('value', { check: () => stored }, () => (stored = ++runs))
+    assert.deepEqual(await Promise.all([one, other, one, other].map(call)), [1, 1, 1, 1])
+  },
+}
+
+async function runSteps(address) {
+  const connect = () => Holdfast.connect(address, { lockWatchdogTimeout: WATCHDOG_TIMEOUT_MS })
+  const instances = [await connect(), await connect()]
+  for (const [name, step] of Object.entries(STEPS)) {
+    await step(...instances)
+    console.log(`${new URL(address).protocol} ${name}`)
+  }
+  await Promise.all(instances.map((holdfast) => holdfast.close()))
+}
+
+for (const address of process.argv.slice(2)) await runSteps(address)
