@@ -30,6 +30,15 @@ export function deliverGroupResult<L extends GroupLease>(
   return result
 }
 
+/**
+ * Suppresses a member lease's own warning about a loss, and returns the argument. Until the group is granted,
+ * no caller works under the member. Afterwards the group reports the loss.
+ */
+export function muteMemberLoss<R extends MemberLease | Busy>(result: R): R {
+  if (!(result instanceof Busy)) result.muteLossWarning()
+  return result
+}
+
 /** Releases the member leases of a failed attempt, and waits only briefly for the replies. */
 export async function releasePartialGrants(
   { clock }: LockRuntime,

@@ -19,6 +19,8 @@ export interface MemberLease extends Lease {
   waiveMinHold(): void
   /** Makes the lease last at least `ms`, like `extend`, but without stopping its renewal. */
   ensureTtl(ms: number): Promise<void>
+  /** Suppresses the process warning about a lost lease. */
+  muteLossWarning(): void
   /** Stops the renewal. The lock stays taken until it is released or its TTL runs out. */
   letExpire(): void
   /**

@@ -5,7 +5,7 @@ import { Busy, type LockCall } from '../../waiting/lock-call.js'
 import { beginWait } from '../../commands/call-events.js'
 import { sleep } from '../../commands/sleep.js'
 import { isTransient, toUnavailableError, isRetryable, type ServerFailure } from '../../commands/failures.js'
-import { releasePartialGrants } from '../group-call.js'
+import { muteMemberLoss, releasePartialGrants } from '../group-call.js'
 import { LeaseExtender } from './lease-extender.js'
 import type { GroupMember, MemberLease } from '../member.js'
 import { mapLimited } from '../concurrency-limiter.js'
@@ -280,7 +280,8 @@ export class MultiLockRounds {
       const subCall = { parent: this.#call, owner }
       const result = await member.acquire(optionsFor(member, { ...options, waitTimeMs, signal }), subCall)
       if (!this.#outage.hasOutcome) this.#outage.recordReply()
-      return result instanceof Busy ? { failure: { member, blocker: result.blocker } } : { lease: result }
+      if (result instanceof Busy) return { failure: { member, blocker: result.blocker } }
+      return { lease: muteMemberLoss(result) }
     } catch (error) {
       // The error may only mean that the short wait for this one lock timed out, so report it as a failure
       // that can be retried. If the whole call times out, the caller receives the last error.

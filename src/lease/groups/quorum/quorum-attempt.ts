@@ -5,7 +5,7 @@ import { ownTtlOf, type ResolvedAcquireOptions } from '../../../options/options.
 import { acquire, type AcquireRequest } from '../../acquire/acquire.js'
 import { Busy, type LockCall } from '../../waiting/lock-call.js'
 import { isTransient, markAsPermanent } from '../../commands/failures.js'
-import { releasePartialGrants } from '../group-call.js'
+import { muteMemberLoss, releasePartialGrants } from '../group-call.js'
 import type { HeldLease } from '../../hold/lease.js'
 import { findReenterableLease } from '../../acquire/nesting.js'
 import { findMemberLease } from '../group-lease.js'
@@ -138,7 +138,7 @@ export class QuorumAttempt {
         parentChecksNesting: true,
         callerPath: runtime.scope.current,
       }
-      const result = await acquire<HeldLease | Busy>(runtime, request, (outcome) => outcome)
+      const result = await acquire<HeldLease | Busy>(runtime, request, muteMemberLoss)
       skipUntilMsByRuntime.delete(runtime)
       if (!(result instanceof Busy)) return { result: { member: index, outcome: 'granted' }, lease: result }
       const { holder, ttlMs = -1 } = result.blocker ?? { holder: undefined }
