@@ -57,6 +57,13 @@ export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
     return { acquired: true, value: await this.runAndRelease(result, callback, waiveMinHoldOnError) }
   }
 
+  /** Explains a common mistake in JavaScript, where the compiler cannot. The public types omit this method. */
+  release(): never {
+    throw new TypeError(
+      `Lock '${this.name}' has no release(): call lease.release() on the lease that acquire() returned, or use using()`,
+    )
+  }
+
   /**
    * Returns the lease of a successful acquire, or throws if the lock stayed busy for `waitTimeMs`.
    * @throws WaitTimeoutError

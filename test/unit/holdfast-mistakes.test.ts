@@ -1,6 +1,6 @@
 /** Error messages that point out likely mistakes. */
 import { expect, it } from 'vitest'
-import { Holdfast, ManualClock } from '../../src/index.js'
+import { Holdfast, ManualClock, type Lease } from '../../src/index.js'
 
 it('a call interrupted by close() rejects with a hint about a missing await', async () => {
   const holdfast = await Holdfast.connect('memory:')
@@ -28,6 +28,28 @@ it('the timeout error explains that times are in milliseconds when waitTime is v
   expect(await wait(5_000)).toMatch(/after waiting 5000 ms$/)
   await holdfast.close({ drain: 0 })
 })
+
+it('release() on a lock instead of its lease says what to call', async () => {
+  await using holdfast = await Holdfast.connect('memory:')
+  for (const lock of [holdfast.lock('x'), holdfast.redLock('x', [holdfast])])
+    expect(() => (lock as unknown as Lease).release()).toThrow(/'x' has no release\(\): .*lease\.release\(\)/)
+})
+
+it.for(['before', 'with'])(
+  'the timeout error names the holder to a caller behind other local callers, if the holder came %s them',
+  async (order) => {
+    const clock = new ManualClock()
+    const holdfast = await Holdfast.connect('memory:', { clock })
+    const lock = holdfast.lock('x')
+    const holder = lock.acquire()
+    if (order === 'before') await holder
+    const calls = [200, 100].map((waitTime) => lock.acquire({ waitTime }).catch((error: unknown) => error))
+    await clock.advance(200)
+    const expected = { code: 'HOLDFAST_WAIT_TIMEOUT', holder: (await holder).owner }
+    expect(await Promise.all(calls)).toMatchObject([expected, expected])
+    await holdfast.close({ drain: 0 })
+  },
+)
 
 it('using() rejects a callback that is not a function, and names the value', async () => {
   const holdfast = await Holdfast.connect('memory:')

@@ -290,5 +290,5 @@ function endWait<G extends object>({ call, queue, strategy }: WaitContext<G>): G
   const handedOffGrant = strategy.handedOffGrant?.(call)
   if (handedOffGrant !== undefined) return handedOffGrant
   queue.throwIfFailed(call)
-  return new Busy(call.lastBlocker)
+  return new Busy(call.lastBlocker ?? queue.lastBlocker)
 }

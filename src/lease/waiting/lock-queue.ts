@@ -82,6 +82,7 @@ export class LockQueue {
    * free but reserved for another waiter.
    */
   #lastHolder: string | undefined
+  #lastBlocker: Busy['blocker']
   /** Maps each explicit `pollInterval` to the number of callers that set it. */
   #callerCountByPollInterval: Map<number, number> | undefined
   #hasReportedMissingTtl = false
@@ -107,6 +108,11 @@ export class LockQueue {
   /** The number of callers, including the head. */
   get size(): number {
     return this.#head === undefined ? 0 : 1 + (this.#followers?.size ?? 0)
+  }
+
+  /** The last known holder, for the timeout errors of callers that made no attempt of their own. */
+  get lastBlocker(): Busy['blocker'] {
+    return this.#lastBlocker
   }
 
   /** Whether the first caller should try to acquire the lock now instead of sleeping. */
@@ -204,7 +210,10 @@ export class LockQueue {
    */
   recordGrant(leaseMs: number): void {
     this.recordReply()
-    this.#lastHolder = this.#head?.owner
+    const head = this.#head
+    this.#lastHolder = head?.owner
+    // A red lock's attempt does not use the call's owner ID.
+    this.#lastBlocker = head === undefined || head.group ? undefined : { holder: head.owner, ttlMs: leaseMs }
     this.#reserver?.setBehindReaders(false)
     if (!this.#isHandOffCommandPending) this.#handOffBudget = undefined
     this.#isHandOffCommandPending = false
@@ -220,6 +229,7 @@ export class LockQueue {
     // A lock can be busy without a holder, for example when others are ahead in the engine's queue.
     if (blocker !== undefined) this.checkForMissedRelease(blocker)
     this.recordReply()
+    this.#lastBlocker = blocker
     this.#trackHolder(blocker)
     const expiresInMs = retryPlan?.expiresInMs ?? blocker?.ttlMs ?? -1
     this.#pollSchedule.recordReply(this.#dependencies.runtime.clock.now(), expiresInMs, retryPlan)

@@ -49,7 +49,11 @@ it.for(Object.entries(GROUPS))('losing %s warns only after the caller has the le
   const fixture = quorumFixture({ separateServers: true })
   const { clock } = fixture
   const warnings = collectWarnings('x')
-  const acquiring = trackPromise(create(fixture).acquire().then((lease) => lease.lock))
+  const acquiring = trackPromise(
+    create(fixture)
+      .acquire()
+      .then((lease) => lease.lock),
+  )
   await clock.advance(1)
   expect([await lockOnServer(fixture, 0).isLocked(), acquiring.settled]).toEqual([true, false])
   await loseEverywhere(fixture)
@@ -59,5 +63,7 @@ it.for(Object.entries(GROUPS))('losing %s warns only after the caller has the le
   expect(acquiring.value).toBeDefined()
   const laterWarnings = collectWarnings(acquiring.value ?? '')
   await loseEverywhere(fixture)
+  await clock.advance(11_000)
+  await eventLoopTurns()
   expect(laterWarnings).toMatchObject([{ code: 'HOLDFAST_LEASE_LOST' }])
 })
