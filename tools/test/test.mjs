@@ -10,6 +10,7 @@ import { ensureDatabase } from '../servers/databases.mjs'
 import { HOW_TO_INSTALL } from '../servers/redis-server.mjs'
 import { ensureServer, SERVER_NAMES, versionOf } from '../servers/redis-versions.mjs'
 import { ensureRedissonPeer, PeerMissing, REDISSON_VERSIONS } from '../servers/redisson-peer.mjs'
+import { ensureRuntime } from '../servers/runtimes.mjs'
 import { ensureZookeeper } from '../servers/zookeeper.mjs'
 import { RUN_SEPARATELY } from './absences.mjs'
 import { ensureRelease } from './release.mjs'
@@ -166,6 +167,15 @@ async function selectServerProjects(stores, hasReleases) {
   return { args: args.length === 0 || hasReleases ? args : [...args, '--exclude', '**/releases.*'], env }
 }
 
+/** Downloads Bun and Deno, and returns the vitest arguments that exclude the tests of an unavailable one. */
+async function excludeMissingRuntimes() {
+  const args = []
+  for (const name of ['bun', 'deno'])
+    if ((await tryProvide(`the smoke test on ${name}`, () => ensureRuntime(name))) === undefined)
+      args.push('--exclude', `**/package/${name}.full.test.ts`)
+  return args
+}
+
 async function unpackEarlierReleases() {
   return (await tryProvide('compatibility with the released commits', ensureRelease)) !== undefined
 }
@@ -208,7 +218,8 @@ async function runQuickTests() {
 }
 
 async function runFullTests(stores) {
-  await runVitestStep('full run', [...projectFlags(MAIN_PROJECTS), FULL_ONLY_FILTER])
+  const exclusions = await excludeMissingRuntimes()
+  await runVitestStep('full run', [...projectFlags(MAIN_PROJECTS), FULL_ONLY_FILTER, ...exclusions])
   const hasReleases = await unpackEarlierReleases()
   const { args, env } = await selectServerProjects(stores, hasReleases)
   if (hasReleases) args.push('--project', 'releases')

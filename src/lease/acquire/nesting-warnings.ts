@@ -20,7 +20,8 @@ const emittedWarnings = new Set<string>()
  * must await this function, or the stack trace will not reach the holder.
  */
 export async function warnIfNotAwaited(call: LockCall, { lease, entry }: EnclosingLease): Promise<void> {
-  if (entry === undefined) return
+  // Bun's stack traces omit the names of holder frames, so every nested call would look unrelated.
+  if (entry === undefined || 'bun' in process.versions) return
   const awaitStatus = await isAwaitedByHolder(entry)
   if (awaitStatus === 'yes') return
   const isStatusUnknown = awaitStatus === 'unseen'

@@ -1,6 +1,7 @@
 /** Runs a smoke test of the packed package on a runtime other than Node.js. */
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { ensureRuntime } from '../../../tools/servers/runtimes.mjs'
@@ -19,7 +20,7 @@ export function smokeTest(runtime: 'bun' | 'deno', args: readonly string[]): voi
     using packed = new PackedPackage()
     const project = packed.project(runtime, { ioredis: 'ioredis' })
     project.write('smoke.mjs', readFileSync(new URL('runtime-smoke.mjs', import.meta.url), 'utf8'))
-    const addresses = ['memory:smoke', server.url]
+    const addresses = ['memory:smoke', server.url, `sqlite:${join(project.folder, 'locks.db')}`]
     const { stdout, stderr } = await promisify(execFile)(executable, [...args, 'smoke.mjs', ...addresses], {
       cwd: project.folder,
       env: { ...OFFLINE, HOME: project.folder, NO_COLOR: '1' },
