@@ -10,7 +10,7 @@ import { signalWaiters } from './wake-file.js'
 /** Marks a database as a lock file: "Hold" in ASCII. */
 const APPLICATION_ID = 0x486f6c64
 /** The size of the write-ahead log above which it is checkpointed, and to which it is then truncated. */
-export const MAX_LOG_BYTES = 4 * 1_024 * 1_024
+export const MAX_LOG_BYTES: number = 4 * 1_024 * 1_024
 const WRITES_PER_LOG_CHECK = 100
 const SETTINGS = `PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${String(MAX_LOG_BYTES)};
   PRAGMA fullfsync = ON`
