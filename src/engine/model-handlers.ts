@@ -16,7 +16,6 @@ import * as semaphore from './model/semaphore.js'
 import * as spin from './model/spin.js'
 import * as tick from './model/tick.js'
 import type { KeyState, Transition } from './model/state.js'
-import { transfer } from './model/transfer.js'
 import type {
   BadTokenReply,
   Handlers,
@@ -67,7 +66,7 @@ export const objectHandlers: Handlers<ObjectOperation, [StateStore], false> = {
   'lock.acquire': createHandler('lock', lock.acquire),
   'lock.leave': createHandler('lock', lock.leave),
   'lock.pass': createHandler('lock', lock.pass),
-  'lock.transfer': createFencedHandler(transfer),
+  'lock.transfer': createFencedHandler(fenced.transfer),
   'lock.release': createHandler('lock', lock.release),
   'lock.renew': createRenewHandler('lock', lock.renew),
   'lock.inspect': createHandler('lock', lock.inspect),

@@ -16,15 +16,17 @@ import type {
   FencedTokenReply,
   HandOffRequest,
   HandOffReply,
+  LockTransfer,
+  TransferReply,
 } from '../operations.js'
 import * as lock from './lock.js'
-import { withoutExpired, withoutWake, type KeyState, type Transition } from './state.js'
+import { withoutExpired, withoutWake, withTombstone, type KeyState, type Transition } from './state.js'
 
 /**
  * A fenced lock's reply without the name of the token counter's key. The model does not know key names, so
  * the operation handler adds the name to `badToken` replies.
  */
-export type WithoutTokenKeyName<Reply> = Exclude<Reply, BadTokenReply> | Omit<BadTokenReply, 'key'>
+type WithoutTokenKeyName<Reply> = Exclude<Reply, BadTokenReply> | Omit<BadTokenReply, 'key'>
 
 type TokenReply = WithoutTokenKeyName<FencedTokenReply>
 
@@ -59,10 +61,38 @@ export function pass(
 }
 
 /**
+ * Moves a held lock, fenced or not, to an owner of another process. Each arrow is one transfer:
+ *
+ *     held(holder) ──detach──▶ held(ticket) ──adopt──▶ held(adopter)
+ *                                   ▲                       │
+ *                                   └────undo the adopt─────┘
+ *
+ * - The lock is never free in between, so reservations do not apply.
+ * - The next owner gets exactly the requested TTL. A duplicate is granted again, and never shortens the TTL.
+ * - It wakes one waiter, because waiters sleep for the TTL that they last saw, which may now be too long.
+ * - A requested tombstone is written even if the owner does not hold the lock.
+ */
+export function transfer(
+  storedState: KeyState,
+  operation: LockTransfer,
+  nowMs: number,
+): Transition<WithoutTokenKeyName<TransferReply>> {
+  const { op, name, owner, nextOwner, leaseMs, issuesToken } = operation
+  const isDuplicate = lock.countsOf(withoutExpired(storedState, nowMs)).has(nextOwner)
+  const { state, reply } = lock.pass(storedState, { op, name, owner, nextOwner, leaseMs }, nowMs)
+  if (reply.outcome === 'foreign' || reply.outcome === 'dead') return { state, reply, wake: false }
+  const nextState = withTombstone(state, operation, nowMs)
+  if (reply.outcome !== 'granted')
+    return { state: nextState, reply: { outcome: reply.outcome === 'gone' ? 'gone' : 'taken' }, wake: false }
+  const granted = { state: nextState, reply: { outcome: 'granted', token: 0 }, wake: !isDuplicate } as const
+  return issuesToken ? withToken<never>(storedState, granted, nowMs) : granted
+}
+
+/**
  * Takes the result of an operation on the re-entrant lock. If the lock was granted, increments the token
  * counter and adds the new fencing token to the reply.
  */
-export function withToken<Refusal extends { readonly outcome: string }>(
+function withToken<Refusal extends { readonly outcome: string }>(
   storedState: KeyState,
   { state, reply, wake }: Transition<Refusal | GrantWithoutToken>,
   nowMs: number,

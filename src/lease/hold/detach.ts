@@ -34,7 +34,7 @@ interface DetachableLease {
 }
 
 const DETACH_OPTION_KEYS: ReadonlySet<string> = new Set<keyof DetachOptions>(['leaseTime'])
-const detachedHolds = new WeakSet<Hold>()
+const detachedLeases = new WeakSet<DetachableLease>()
 
 /** Implements `Lease.detach`. The lease ends before the command is sent, because the TTL may get shorter. */
 export async function detach(
@@ -56,14 +56,17 @@ export async function detach(
       }),
     ),
   )
-  if (outcome === 'detached') return ticket.text
-  throw failure ?? new LeaseLostError(hold.target.displayName, outcome === 'stolen' ? 'stolen' : 'expired')
+  if (outcome !== 'detached')
+    throw failure ?? new LeaseLostError(hold.target.displayName, outcome === 'stolen' ? 'stolen' : 'expired')
+  detachedLeases.add(lease)
+  return ticket.text
 }
 
 /** Creates the error for using a lease that was released or detached. */
-export function notHeldError(lock: string, hold: Hold): NotHeldError {
+export function notHeldError(lease: DetachableLease): NotHeldError {
+  const lock = lease.hold.target.displayName
   const ifDetached = `The lease of '${lock}' was detached: adopt its ticket to continue`
-  return new NotHeldError(lock, detachedHolds.has(hold) ? ifDetached : undefined)
+  return new NotHeldError(lock, detachedLeases.has(lease) ? ifDetached : undefined)
 }
 
 /** Creates the error for a lease that cannot be detached. */
@@ -151,7 +154,6 @@ async function passToTicket(
     // If there was a duplicate, it may have succeeded, and the ticket's TTL may have elapsed since.
     if (reply.outcome !== 'granted')
       return sentOnce && runtime.clock.now() < hold.deadlineMs ? 'stolen' : 'expired'
-    detachedHolds.add(hold)
     return 'detached'
   } catch (error) {
     // Either owner may hold the lock now, and the caller gets no ticket, so release both.

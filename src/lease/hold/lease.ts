@@ -566,7 +566,7 @@ export class HeldLease implements Lease, HoldLease {
   }
 
   #errorIfEnded(): Error | undefined {
-    if (this.#releasePromise !== undefined) return notHeldError(this.lock, this.hold)
+    if (this.#releasePromise !== undefined) return notHeldError(this)
     this.#stillHeld()
     const { loss } = this.hold
     return loss === undefined ? undefined : new LeaseLostError(this.lock, loss)

@@ -31,10 +31,27 @@ export function lockSuite(fixture: RedissonFixture): void {
   exclusiveSuite(fixture, NON_REENTRANT)
   describe('Lock and getLock: messages, interruptions and names', () => {
     messages(fixture)
+    detaching(fixture)
     interruptions(fixture)
     names(fixture)
     if (fixture.since('4.4.0')) withoutReentry(fixture)
   })
+}
+
+function detaching(fixture: RedissonFixture): void {
+  fixture.test(
+    'Java waits for a detached lock, and learns that its TTL has become shorter',
+    async (scope) => {
+      const { java, node } = await both(scope, LOCK)
+      const lease = await node.acquire({ leaseTime: VERY_LONG_MS })
+      const waiting = trackSettled(java.lock())
+      await java.thread.untilAsleep()
+      await lease.detach({ leaseTime: 500 })
+      await waiting.promise
+      expect(await java.isHeldByCurrentThread()).toBe(true)
+      await java.unlock()
+    },
+  )
 }
 
 function messages(fixture: RedissonFixture): void {

@@ -60,6 +60,19 @@ export async function sharedObjectsSuite(commit: string, store: Store): Promise<
   describe(`${commit} and the stored tick of once()`, () => {
     storedTickSuite(release, store)
   })
+  if (store.kind !== 'zookeeper')
+    test(`${commit} waits for a lock that is detached and then adopted`, async () => {
+      const name = newName()
+      const holdfast = await store.holdfast(CURRENT)
+      const theirs = (await store.holdfast(release)).fencedLock(name)
+      const ticket = await (await holdfast.fencedLock(name).acquire()).detach(HELD)
+      expect(await theirs.tryAcquire()).toBeNull()
+      const waiting = theirs.acquire(WAITING)
+      await store.untilWaiters(name)
+      const adopted = await holdfast.adopt(ticket)
+      expect(await adopted?.release()).toBe('released')
+      expect([adopted?.token, (await waiting).token]).toEqual([2, 3])
+    })
 }
 
 function declareTests(

@@ -72,6 +72,21 @@ export function confirmSuite(
       expect((await next.promise).held).toBe(true)
     })
 
+    test('delays a detach until the transaction ends, and then confirms the adopted lease', async () => {
+      const lease = await holdfastOf().lock('detached').acquire()
+      await user.run('BEGIN')
+      await lease.confirm(inTransaction)
+      const ticket = new TrackedPromise(lease.detach({ leaseTime: 60_000 }))
+      await sleep(300)
+      expect(ticket.state).toBe('pending')
+      await user.run('COMMIT')
+      const adopted = await holdfastOf().adopt(await ticket.promise)
+      await begin()
+      await expect(lease.confirm(inTransaction)).rejects.toMatchObject({ code: 'HOLDFAST_NOT_HELD' })
+      await adopted?.confirm(inTransaction)
+      expect(adopted?.held).toBe(true)
+    })
+
     test.each(['lock', 'fencedLock', 'fairLock', 'mutex'] as const)(
       'makes tryAcquire() on a %s return null while the transaction is open',
       async (type) => {

@@ -109,6 +109,19 @@ test('the `losses` metric counts a lost lease that only release() detects', asyn
   expect(await collector.total('losses', { reason: 'stolen' })).toBe(1)
 })
 
+test('a detached lease ends its hold without a loss, and an adoption starts another', async () => {
+  const collector = new MetricsCollector()
+  const holdfast = await inMemory()
+  const ticket = await holdfast.lock('n').using((lease) => lease.detach({ leaseTime: 60_000 }))
+  expect(await collector.series('hold_time')).toMatchObject([
+    { attributes: { 'holdfast.outcome': 'detached' } },
+  ])
+  await holdfast.adopt(ticket)
+  expect(await collector.total('acquisitions')).toBe(2)
+  expect(await collector.total('held')).toBe(1)
+  expect(await collector.total('losses')).toBe(0)
+})
+
 test('the renew.slack metric records the lease time that remained at each renewal', async () => {
   const collector = new MetricsCollector()
   const clock = new ManualClock()

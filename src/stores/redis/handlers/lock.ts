@@ -4,11 +4,13 @@ import type {
   Handlers,
   InspectReply,
   LockOperation,
+  LockTransfer,
   ReleaseReply,
   ReservationSet,
   SpinOperation,
+  TransferReply,
 } from '../../../engine/operations.js'
-import { channelOf, lockChannel, lockTombstoneKey, reservationKey } from '../names.js'
+import { channelOf, fencingTokenKey, lockChannel, lockTombstoneKey, reservationKey } from '../names.js'
 import * as scripts from '../scripts.js'
 import {
   releaseWithFallback,
@@ -17,7 +19,6 @@ import {
   type TombstoneArgs,
 } from './slot-migration.js'
 import { IGNORE_RESERVATIONS, nameOf, ownerOf, toRenewReply, type ScriptRunner } from './script-runner.js'
-import { transferLock } from './transfer.js'
 
 /** The handlers for re-entrant lock operations. */
 export const lockHandlers: Handlers<LockOperation, [ScriptRunner, Delivery], true> = {
@@ -100,6 +101,30 @@ export const reservationHandlers: Handlers<ReservationSet, [ScriptRunner, Delive
       .send(script, { ...keyAndChannel, ...options, publish: runner.publish }, delivery)
     return reply.outcome === 'foreign' ? { outcome: 'theirs' } : reply
   },
+}
+
+/** Moves a held lock to an owner of another process. */
+async function transferLock(
+  { name, owner, nextOwner, leaseMs, tombstoneMs, issuesToken }: LockTransfer,
+  runner: ScriptRunner,
+  delivery: Delivery,
+): Promise<TransferReply> {
+  // Without a token, pass the lock's own key instead: the user may lack the right to the counter's key.
+  const token = issuesToken ? fencingTokenKey(name) : name
+  const keys = { lock: name, nextTombstone: lockTombstoneKey(name, nextOwner), token }
+  const args = {
+    ...keys,
+    ...tombstoneArgsFor(name, owner, tombstoneMs),
+    owner,
+    nextOwner,
+    leaseMs,
+    issuesToken: Number(issuesToken),
+    channel: lockChannel(name),
+    publish: runner.publish,
+  }
+  const reply = await runner.send(scripts.lockTransfer, args, delivery)
+  if (reply.outcome === 'badToken') return { outcome: 'badToken', key: token }
+  return reply.outcome === 'granted' ? { outcome: 'granted', token: Number(reply.token) } : reply
 }
 
 /** Reads the holders and the TTL of a re-entrant lock. */
