@@ -157,6 +157,8 @@ export interface Engine {
    * only the lease time limits the holder.
    */
   readonly trustMs?: number
+  /** Set if a lock belongs to the session that acquired it, so that it cannot move to another process. */
+  readonly sessionBound?: true
   /** Set if the engine serves waiters in order of arrival, so that even a reader does not overtake a waiting writer. */
   readonly ordered?: true
   /**

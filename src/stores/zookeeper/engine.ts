@@ -91,6 +91,7 @@ export class ZooKeeperEngine implements Engine {
   readonly name: string
   readonly keyPrefix = ''
   readonly ordered = true
+  readonly sessionBound = true
   readonly unrefsConnections = true
   readonly #store: StoreAdapter
   readonly #clock: Clock

@@ -77,7 +77,7 @@ export function confirmSuite(
       await user.run('BEGIN')
       await lease.confirm(inTransaction)
       const ticket = new TrackedPromise(lease.detach({ leaseTime: 60_000 }))
-      await sleep(300)
+      await Promise.race([sleep(300), ticket.promise])
       expect(ticket.state).toBe('pending')
       await user.run('COMMIT')
       const adopted = await holdfastOf().adopt(await ticket.promise)
