@@ -23,12 +23,13 @@ const resolveConfig = {
   },
 }
 
-/** The projects that need a server other than Redis, with the folder of each. */
+/** The projects that need a store other than Redis, with the folder of each. */
 const serverProjects = {
   postgres: 'test/stores/sql/postgres',
   mysql: 'test/stores/sql/mysql',
   mariadb: 'test/stores/sql/mariadb',
   pgbouncer: 'test/stores/sql/pgbouncer',
+  sqlite: 'test/stores/sql/sqlite',
   zookeeper: 'test/stores/zookeeper',
 }
 
@@ -115,6 +116,7 @@ export default defineConfig({
         test: {
           name,
           include: withGeneratedTests(`${folder}/**/*.test.ts`),
+          exclude: fullRunOnlyPatterns,
           testTimeout: 60_000,
           hookTimeout: 120_000,
         },

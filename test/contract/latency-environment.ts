@@ -1,7 +1,8 @@
 /** Environments with low-latency (near) and high-latency (distant) clients, for the starvation tests. */
+import { symlinkSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll } from 'vitest'
-import { pause } from '../../src/util/clock.js'
+import { pause, systemClock, type Clock } from '../../src/util/clock.js'
 import type { Engine } from '../../src/engine/engine.js'
 import { Holdfast, ManualClock } from '../../src/index.js'
 import { PlainLeaseLock } from '../../src/locks/single-lock.js'
@@ -96,6 +97,44 @@ export function latencyEnvironmentsOn(start: () => Promise<Server>): () => Laten
   }
 }
 
+/**
+ * Returns a factory of environments on a SQLite file. A distant client stands for a slow process. It uses a
+ * symbolic link, which exempts it from the fairness rules between instances in one process.
+ */
+export function latencyEnvironmentsOnFile(file: {
+  readonly path: string
+  stop(): Promise<void>
+}): () => LatencyEnvironment {
+  const link = `${file.path}.link`
+  beforeAll(() => symlinkSync(file.path, link))
+  afterAll(() => file.stop())
+  return () => {
+    const all: Holdfast[] = []
+    const connect = async (path: string): Promise<Holdfast> => {
+      const holdfast = await Holdfast.connect(`sqlite:${path}`, LONG_TIMEOUTS)
+      all.push(holdfast)
+      return holdfast
+    }
+    const repairs: (() => void)[] = []
+    return {
+      near: () => connect(file.path),
+      distant: async () => {
+        const holdfast = await connect(link)
+        const engine = engineOf(holdfast)
+        const execute = engine.execute.bind(engine)
+        repairs.push(() => (engine.execute = execute))
+        return { holdfast, fail: addLatency(engine, systemClock) }
+      },
+      sleep: (ms) => sleep(ms),
+      run: (promise) => promise,
+      [Symbol.asyncDispose]: async () => {
+        for (const repair of repairs) repair()
+        await Promise.all(all.map((holdfast) => holdfast.close({ drain: 0 })))
+      },
+    }
+  }
+}
+
 /** Returns an environment on the memory engine, with a manual clock. */
 export function memoryLatencyEnvironment(): LatencyEnvironment {
   const clock = new ManualClock()
@@ -129,7 +168,7 @@ export function memoryLatencyEnvironment(): LatencyEnvironment {
 }
 
 /** Delays an engine's requests, replies and messages. Returns a function that drops all later requests. */
-function addLatency(engine: Engine, clock: ManualClock): () => void {
+function addLatency(engine: Engine, clock: Clock): () => void {
   const [execute, subscribe] = [engine.execute.bind(engine), engine.subscribe.bind(engine)]
   const travel = () => pause(clock, ONE_WAY_MS, true)
   let failed = false

@@ -4,7 +4,7 @@ import pg from 'pg'
 import { describe } from 'vitest'
 import type { DatabaseServer } from '../support/databases/server.js'
 import { OBJECT_NAMES, type ObjectName } from './plan.js'
-import { sqlEnvironment } from './sql-environment.js'
+import { sqlEnvironment, type SqlDeployment } from './sql-environment.js'
 import { SUITES } from './suites.js'
 import { Harness } from './harness.js'
 
@@ -42,12 +42,21 @@ const OBJECTS = OBJECT_NAMES.filter((name) => name !== 'watch')
 export function declareSqlContracts(
   title: string,
   start: () => Promise<DatabaseServer>,
-  { openPool, messages, objects = OBJECTS }: SqlContractOptions,
+  { openPool, ...options }: SqlContractOptions,
 ): void {
   const deploy = async () => {
     const server = await start()
     return { openPool: () => openPool(server.url), [Symbol.asyncDispose]: () => server.stop() }
   }
+  declareContractsOn(title, deploy, options)
+}
+
+/** Declares the contract suites on a database server or a SQLite file. */
+export function declareContractsOn(
+  title: string,
+  deploy: () => Promise<SqlDeployment>,
+  { messages, objects = OBJECTS }: Omit<SqlContractOptions, 'openPool'>,
+): void {
   describe(title, () => {
     const harness = new Harness(() => sqlEnvironment(deploy), { realTime: true, messages })
     for (const object of objects) SUITES[object](harness)

@@ -2,24 +2,29 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { vi } from 'vitest'
 import { Holdfast, type HoldfastOptions } from '../../src/index.js'
 import { systemClock } from '../../src/util/clock.js'
-import { newDelivery } from '../../src/engine/engine.js'
 import type { KeyState } from '../../src/engine/model/state.js'
 import { sqlDriverOf } from '../../src/stores/sql/clients/detect.js'
 import { decode, encode } from '../../src/stores/sql/rows/codec.js'
 import { Connections } from '../../src/stores/sql/connections/connections.js'
-import { FOREVER_MS, type Dialect, type Query } from '../../src/stores/sql/dialects/dialect.js'
-import { mysqlDialect } from '../../src/stores/sql/dialects/mysql.js'
+import { FOREVER_MS } from '../../src/stores/sql/dialects/dialect.js'
 import { newVersion, rowIdOf, escapeName } from '../../src/stores/sql/dialects/names.js'
-import { postgresDialect } from '../../src/stores/sql/dialects/postgres.js'
 import { SqlEngine } from '../../src/stores/sql/engine.js'
+import type { EngineDriver, SqliteDriver } from '../../src/stores/sql/sqlite-driver.js'
 import { Table } from '../../src/stores/sql/table.js'
 import { writeRow } from '../support/databases/write-row.js'
 import { eventually } from '../support/eventually.js'
 import { toStoredEntry, heldValue } from './memory-environment.js'
 import { addCleanup, closeAfterTest, type Environment } from './harness.js'
 
-/** A running database and a way to connect to it. */
-export interface SqlDeployment extends AsyncDisposable {
+/** A database and a way to connect to it. */
+export type SqlDeployment = ServerDeployment | FileDeployment
+
+interface FileDeployment extends AsyncDisposable {
+  readonly url: string
+  openDriver(): Promise<SqliteDriver>
+}
+
+interface ServerDeployment extends AsyncDisposable {
   /** Creates a client library's pool. Holdfast reads only its connection settings. */
   openPool(): { readonly pool: object; readonly end: () => unknown }
 }
@@ -33,12 +38,14 @@ export async function sqlEnvironment(
   defaults: HoldfastOptions = {},
 ): Promise<Environment> {
   const deployment = await start()
-  const admin = new AdminClient(deployment.openPool())
+  const admin = await AdminClient.open(deployment)
   const operationCount = countOperations()
   const env: Environment = {
     server: undefined,
     prepare: () => Promise.resolve(),
     holdfast: async (options) => {
+      if ('url' in deployment)
+        return closeAfterTest(env, await Holdfast.connect(deployment.url, { ...defaults, ...options }))
       const { pool, end } = deployment.openPool()
       addCleanup(async () => {
         await end()
@@ -77,16 +84,19 @@ type Columns = ReturnType<typeof encode>
 /** A separate connection for inspecting and changing rows without Holdfast. */
 class AdminClient {
   readonly #connections: Connections
-  readonly #dialect: Dialect
   readonly #table: Table
   readonly #end: () => unknown
 
-  constructor({ pool, end }: ReturnType<SqlDeployment['openPool']>) {
+  static async open(deployment: SqlDeployment): Promise<AdminClient> {
+    if ('url' in deployment) return new AdminClient(await deployment.openDriver(), () => undefined)
+    const { pool, end } = deployment.openPool()
     const driver = sqlDriverOf(pool)
     if (driver === undefined) throw new Error('the pool is not from a supported SQL client')
+    return new AdminClient(driver, end)
+  }
+
+  private constructor(driver: EngineDriver, end: () => unknown) {
     this.#connections = new Connections(driver, { maxConnections: 1, timeoutMs: 10_000, clock: systemClock })
-    this.#dialect =
-      driver.dialect === 'postgres' ? postgresDialect('"holdfast_locks"') : mysqlDialect('`holdfast_locks`')
     this.#table = new Table(this.#connections, driver, {
       table: { name: 'holdfast_locks' },
       createTable: true,
@@ -95,7 +105,7 @@ class AdminClient {
   }
 
   async read(name: string): Promise<{ state: KeyState; text: string; nowMs: number }> {
-    const { rows, nowMs } = await this.#run(this.#dialect.read([rowIdOf(name)]))
+    const { rows, nowMs } = await this.#table.readRows([rowIdOf(name)])
     const row = rows.get(rowIdOf(name)) ?? { untilMs: 0, doc: '' }
     const alive = row.untilMs > nowMs || row.untilMs === 0
     const state = decode(row)
@@ -108,7 +118,7 @@ class AdminClient {
 
   async store(name: string, columns: (state: KeyState, nowMs: number) => Columns): Promise<void> {
     for (;;) {
-      const { rows, nowMs } = await this.#run(this.#dialect.read([rowIdOf(name)]))
+      const { rows, nowMs } = await this.#table.readRows([rowIdOf(name)])
       const before = rows.get(rowIdOf(name))
       const after = columns(decode(before ?? { untilMs: 0, doc: '' }), nowMs)
       const row = { id: rowIdOf(name), name: escapeName(name), version: newVersion(), ...after }
@@ -119,10 +129,6 @@ class AdminClient {
   async close(): Promise<void> {
     await this.#connections.close()
     await this.#end()
-  }
-
-  #run<R>(query: Query<R>): Promise<R> {
-    return this.#table.run(() => query, { delivery: newDelivery() })
   }
 }
 

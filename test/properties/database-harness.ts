@@ -1,7 +1,7 @@
 /** Runs a history against both the SQL engine on a real database and the model. */
 import { newDelivery, type WakeHint } from '../../src/engine/engine.js'
 import { withoutExpired, FREE, type KeyState } from '../../src/engine/model/state.js'
-import type { SqlDriver } from '../../src/stores/sql/connections/driver.js'
+import type { EngineDriver } from '../../src/stores/sql/sqlite-driver.js'
 import { sqlDriverOf } from '../../src/stores/sql/clients/detect.js'
 import { decode, encode } from '../../src/stores/sql/rows/codec.js'
 import { Connections } from '../../src/stores/sql/connections/connections.js'
@@ -24,7 +24,7 @@ const TIMEOUT_MS = 10_000
 
 /** Compares two engines that share one table, as two processes would, with the model. */
 export class DatabaseHarness implements AsyncDisposable {
-  readonly #server: DatabaseServer
+  readonly #server: Pick<DatabaseServer, 'stop'>
   readonly #time = new TimeShift()
   /** Each engine caches only its own writes, so it must discover those of the other. */
   readonly #engines: readonly [SqlEngine, SqlEngine]
@@ -35,7 +35,7 @@ export class DatabaseHarness implements AsyncDisposable {
   readonly #table: Table
   #historyCount = 0
 
-  private constructor(server: DatabaseServer, baseDriver: SqlDriver) {
+  constructor(server: Pick<DatabaseServer, 'stop'>, baseDriver: EngineDriver) {
     this.#server = server
     const [driver, clock] = [this.#time.on(baseDriver), this.#time.clock]
     const limits = { clock, timeoutMs: TIMEOUT_MS }

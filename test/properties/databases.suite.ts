@@ -59,8 +59,13 @@ export function historiesOnDatabase(
   title: string,
   { start, openPool, numRuns }: DatabaseHistoryOptions,
 ): void {
+  declareHistories(title, () => DatabaseHarness.open(start, openPool), numRuns)
+}
+
+/** Declares the tests on a database server or a SQLite file. */
+export function declareHistories(title: string, open: () => Promise<DatabaseHarness>, numRuns: number): void {
   describe(`${title} the SQL engine matches the model after every step of random histories of`, () => {
-    const harnessTest = testWithHarness(() => DatabaseHarness.open(start, openPool))
+    const harnessTest = testWithHarness(open)
     harnessTest.for(HISTORIES)('%s', ([, histories, view], { harness }) =>
       expectAgreement(histories, (history) => harness.send(history, view), { numRuns }),
     )

@@ -1,6 +1,7 @@
 /** Simulates the passing of time for a database and its clients. */
 import { systemClock, type Clock } from '../../src/util/clock.js'
-import type { SqlConnection, SqlDriver } from '../../src/stores/sql/connections/driver.js'
+import type { DialectName, SqlConnection } from '../../src/stores/sql/connections/driver.js'
+import type { EngineDriver } from '../../src/stores/sql/sqlite-driver.js'
 
 /**
  * For each dialect: the statement that sets a connection's time offset, and the expression that replaces the current
@@ -19,6 +20,13 @@ const SHIFT_SQL = {
     shiftedNow: '(UTC_TIMESTAMP(6) + INTERVAL @passed MICROSECOND)',
     value: (ms: number) => 1_000 * ms,
   },
+  // SQLite has no session variables. The histories store no messages, so their table can hold the offset.
+  sqlite: {
+    setOffset: "REPLACE INTO holdfast_messages VALUES (0, 'passed', ?)",
+    now: "unixepoch('subsec')",
+    shiftedNow: "(unixepoch('subsec') + (SELECT payload FROM holdfast_messages WHERE id = 0))",
+    value: (ms: number) => ms / 1_000,
+  },
 }
 
 /**
@@ -29,22 +37,23 @@ export class TimeShift {
   offsetMs = 0
   readonly clock: Clock = clockOf(() => this.offsetMs)
 
-  on(driver: SqlDriver): SqlDriver {
-    const { name, dialect, address } = driver
-    const connect = async (limitMs?: number) => this.#shifted(await driver.connect(limitMs), dialect)
-    return { name, dialect, address, connect }
+  on(driver: EngineDriver): EngineDriver {
+    const connect = async (limitMs?: number) => this.#shifted(await driver.connect(limitMs), driver.dialect)
+    return withConnect(driver, connect)
   }
 
-  #shifted(connection: SqlConnection, dialect: SqlDriver['dialect']): SqlConnection {
+  #shifted(connection: SqlConnection, dialect: DialectName): SqlConnection {
     const { setOffset, now, shiftedNow, value } = SHIFT_SQL[dialect]
     let sentOffsetMs = -1
     return {
-      run: async (text, values) => {
+      run: async (text, values, script) => {
         if (sentOffsetMs !== this.offsetMs) {
           sentOffsetMs = this.offsetMs
           await connection.run(setOffset, [value(sentOffsetMs)])
         }
-        return connection.run(text.replaceAll(now, shiftedNow), values)
+        const steps = script?.steps.map((step) => ({ ...step, text: step.text.replaceAll(now, shiftedNow) }))
+        // The histories lose no power, so they need no fsync.
+        return connection.run(text.replaceAll(now, shiftedNow), values, steps && { steps, durable: false })
       },
       onClosed: (listener) => {
         connection.onClosed(listener)
@@ -57,6 +66,10 @@ export class TimeShift {
   }
 }
 
+function withConnect(driver: EngineDriver, connect: EngineDriver['connect']): EngineDriver {
+  return Object.create(driver, { connect: { value: connect } }) as EngineDriver
+}
+
 function clockOf(offsetMs: () => number): Clock {
   return {
     now: () => systemClock.now() + offsetMs(),
@@ -67,11 +80,10 @@ function clockOf(offsetMs: () => number): Clock {
 }
 
 /** Returns a driver that reuses one connection, for engines that run one after another. `end` closes the connection. */
-export function reuseConnection(driver: SqlDriver): {
-  readonly driver: SqlDriver
+export function reuseConnection(driver: EngineDriver): {
+  readonly driver: EngineDriver
   readonly end: () => Promise<void>
 } {
-  const { name, dialect, address } = driver
   let opened: Promise<SqlConnection> | undefined
   const open = async (limitMs?: number): Promise<SqlConnection> => {
     const connection = await driver.connect(limitMs)
@@ -86,7 +98,7 @@ export function reuseConnection(driver: SqlDriver): {
       for (const listener of listeners) listener()
     }
     return {
-      run: (text, values) => connection.run(text, values),
+      run: (text, values, script) => connection.run(text, values, script),
       onClosed: (listener) => listeners.push(listener),
       end: () => {
         close()
@@ -95,5 +107,5 @@ export function reuseConnection(driver: SqlDriver): {
       destroy: close,
     }
   }
-  return { driver: { name, dialect, address, connect }, end: async () => (await opened)?.end() }
+  return { driver: withConnect(driver, connect), end: async () => (await opened)?.end() }
 }

@@ -29,6 +29,8 @@ const TEST_FILES_BY_CLIENT_RELEASE = {
   newest: [...COMMON_FILES, ...listSuiteFileFilters('no-connection'), 'test/stores/redis/clients/'],
 }
 const CLIENT_RELEASE_CHOICES = Object.keys(TEST_FILES_BY_CLIENT_RELEASE)
+/** These tests do not load SQLite, and better-sqlite3 may need a compiler. */
+const SQLITE_PACKAGES = ['libsql', 'better-sqlite3']
 const GLIDE = '@valkey/valkey-glide'
 
 function runNpm(args, cwd = root) {
@@ -79,7 +81,7 @@ function install(name, version) {
 /** Installs the oldest or newest release of each client library. Returns the folders by import name. */
 function installClients(oldestOrNewest) {
   const folders = {}
-  for (const name of Object.keys(peerDependencies)) {
+  for (const name of Object.keys(peerDependencies).filter((peer) => !SQLITE_PACKAGES.includes(peer))) {
     for (const [major, versions] of fetchSupportedReleases(name)) {
       const version = oldestOrNewest === 'oldest' ? versions[0] : versions.at(-1)
       folders[importNameOf(name, major)] = install(name, version)

@@ -23,7 +23,7 @@ import { rerunTests, runNode, runVitest } from './vitest.mjs'
 
 /** A vitest filter for the files that only the full run includes. */
 const FULL_ONLY_FILTER = '.full.test.'
-const MAIN_PROJECTS = ['holdfast', 'cli', 'package']
+const MAIN_PROJECTS = ['holdfast', 'sqlite', 'cli', 'package']
 /** Servers with a native compare-and-delete command: DELIFEQ in Valkey 9, and DELEX in Redis 8.6. */
 const NATIVE_SERVERS = ['valkey-9', 'redis-8.6']
 /**
@@ -217,6 +217,15 @@ async function runQuickTests() {
   if (!isCi) tally.leaveOut('the slower tests', 'npm run test:full')
 }
 
+/** Repeats the SQLite tests with the library that this Node does not choose: node:sqlite or libsql. */
+async function runSqliteOnOtherLibrary() {
+  const args = projectFlags(['sqlite'])
+  if (process.allowedNodeEnvironmentFlags.has('--experimental-sqlite'))
+    return runVitestStep('SQLite with libsql', args, { NODE_OPTIONS: '--no-experimental-sqlite' })
+  const node = await tryProvide('the tests on SQLite with Node 24', () => ensureRuntime('node24'))
+  if (node !== undefined) await runVitestStep('SQLite on Node 24', args, { HOLDFAST_TEST_NODE: node })
+}
+
 async function runFullTests(stores) {
   const exclusions = await excludeMissingRuntimes()
   await runVitestStep('full run', [...projectFlags(MAIN_PROJECTS), FULL_ONLY_FILTER, ...exclusions])
@@ -226,6 +235,7 @@ async function runFullTests(stores) {
   // Use one vitest run for all projects. Separate runs would leave workers idle while a project's few long
   // files finish.
   if (args.length > 0) await runVitestStep('other stores, native commands and releases', args, env)
+  await runSqliteOnOtherLibrary()
   await runInteropTests(REDISSON_VERSIONS.slice(0, 1))
   for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
 }
@@ -244,7 +254,11 @@ async function runSafetySteps(stores) {
 async function runCoverage(vitestArgs) {
   if (vitestArgs.length > 0) return runVitestStep('coverage', ['--coverage.enabled', ...vitestArgs])
   const { args, env } = await selectServerProjects(await provideStores(), await unpackEarlierReleases())
-  return runVitestStep('coverage', ['--coverage.enabled', '--project', 'holdfast', ...args], env)
+  return runVitestStep(
+    'coverage',
+    ['--coverage.enabled', ...projectFlags(['holdfast', 'sqlite']), ...args],
+    env,
+  )
 }
 
 const unexpectedArgs = rest.filter(

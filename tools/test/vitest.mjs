@@ -9,9 +9,9 @@ import { patternOf } from './retry.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
-/** Runs Node in the project folder, and resolves with its exit code. */
+/** Runs Node, or the one that `env.HOLDFAST_TEST_NODE` names, in the project folder. Resolves with its exit code. */
 export function runNode(args, env = {}) {
-  const child = spawn(process.execPath, args, {
+  const child = spawn(env.HOLDFAST_TEST_NODE ?? process.execPath, args, {
     cwd: root,
     env: { ...process.env, ...env },
     stdio: 'inherit',

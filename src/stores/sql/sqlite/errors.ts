@@ -16,6 +16,10 @@ const CODE_NAMES: Readonly<Record<number, string>> = {
   26: 'NOTADB',
 }
 
+/** The error text for a file with other content. */
+export const NOT_A_DATABASE_MESSAGE =
+  'The file is not a SQLite database. Name a new file, which Holdfast creates'
+
 type Meaning = readonly [EngineErrorDetails['kind'], string]
 
 const MEANINGS: Readonly<Record<string, Meaning>> = {
@@ -23,7 +27,7 @@ const MEANINGS: Readonly<Record<string, Meaning>> = {
   FULL: ['unavailable', 'The disk of the lock file is full'],
   IOERR: ['unavailable', 'The lock file cannot be read or written, perhaps because the disk is full'],
   READONLY: ['refused', 'The lock file, or its -wal or -shm file, is read-only for this user'],
-  NOTADB: ['refused', 'The file is not a SQLite database. Name a new file: Holdfast creates it'],
+  NOTADB: ['refused', NOT_A_DATABASE_MESSAGE],
   CORRUPT: [
     'refused',
     'The lock file is damaged. Stop its users, and delete it with its -wal and -shm files',

@@ -4,7 +4,7 @@
  */
 import { accessSync, constants, existsSync, realpathSync, statfsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { fileError } from './errors.js'
+import { fileError, NOT_A_DATABASE_MESSAGE } from './errors.js'
 
 /** Linux file systems that several machines can mount, by their number in statfs(2). */
 const NETWORK_FILE_SYSTEMS: Readonly<Record<number, string>> = {
@@ -40,6 +40,8 @@ export function checkPath(path: string): void {
     throw fileError(`The folder ${folder} does not exist. Create it first`)
   if (exists && !statSync(path).isFile())
     throw fileError('The path is not a regular file. Name a file in a folder')
+  // SQLite treats a file of one byte as empty, and would overwrite it.
+  if (exists && statSync(path).size === 1) throw fileError(NOT_A_DATABASE_MESSAGE)
   if (hasLog && !exists)
     throw fileError(
       'The lock file was deleted, but its -wal file remains, so a process may still hold locks in it. Stop its users, and delete the -wal and -shm files too',

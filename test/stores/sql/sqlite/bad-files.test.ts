@@ -1,0 +1,132 @@
+import fs, {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
+import { join, relative } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { Holdfast, UnavailableError } from '../../../../src/index.js'
+import { eventually } from '../../../support/eventually.js'
+import { connect, lockFileForTest, openRaw } from './lock-file.js'
+
+async function expectRefusal(url: string, reason: string): Promise<void> {
+  const error: unknown = await Holdfast.connect(url).catch((cause: unknown) => cause)
+  expect(error).toBeInstanceOf(UnavailableError)
+  expect(String(error)).toContain(`Cannot connect to ${url}: ${reason}`)
+}
+
+describe('connecting', () => {
+  test('reaches one lock through relative paths, URLs and symbolic links, even before the file exists', async () => {
+    const folder = join(lockFileForTest().folder, 'my app')
+    const path = join(folder, 'my locks.db')
+    mkdirSync(folder)
+    symlinkSync(path, `${folder}.db`)
+    symlinkSync(folder, `${folder}-link`)
+    await (await connect(`sqlite:${folder}.db`)).lock('job').acquire()
+    for (const other of [
+      path,
+      relative('.', path),
+      `${folder}-link/my locks.db`,
+      `//${pathToFileURL(path).pathname}`,
+    ])
+      expect(await (await connect(`sqlite:${other}`)).lock('job').tryAcquire(), other).toBeNull()
+  })
+
+  test('refuses a missing folder and a folder in place of the file, and creates nothing', async () => {
+    const { folder } = lockFileForTest()
+    await expectRefusal(`sqlite:${folder}/missing/locks.db`, `The folder ${folder}/missing does not exist`)
+    await expectRefusal(`sqlite:${folder}`, 'The path is not a regular file')
+    expect(readdirSync(folder)).toEqual([])
+  })
+
+  test.for(['x', '{ "token": "secret" }\n'.repeat(500)])(
+    'refuses a file that is not a database, and leaves it unchanged (%#)',
+    async (content) => {
+      const { folder, path, url } = lockFileForTest()
+      writeFileSync(path, content)
+      await expectRefusal(url, 'The file is not a SQLite database')
+      expect([readFileSync(path, 'utf8'), readdirSync(folder)]).toEqual([content, ['locks.db']])
+    },
+  )
+
+  test("refuses another application's database, and leaves it unchanged", async () => {
+    const { path, url } = lockFileForTest()
+    ;(await openRaw(path)).exec('CREATE TABLE orders (id)')
+    const content = readFileSync(path)
+    await expectRefusal(url, 'The file is the database of another application')
+    expect(readFileSync(path).equals(content)).toBe(true)
+  })
+
+  test('refuses a folder that the kernel reports as NFS', async () => {
+    const { folder, path, url } = lockFileForTest()
+    const nfs = Object.assign(fs.statfsSync(folder), { type: 0x6969 })
+    const spy = vi.spyOn(fs, 'statfsSync').mockReturnValue(nfs)
+    syncBuiltinESMExports()
+    onTestFinished(() => {
+      spy.mockRestore()
+      syncBuiltinESMExports()
+    })
+    await expectRefusal(url, 'The folder is on a network file system (NFS)')
+    expect(existsSync(path)).toBe(false)
+  })
+
+  test.for([
+    [{ table: 'main.locks' }, 'table must be a name without a schema'],
+    [{ batching: 'off' }, 'batching applies only to Redis'],
+  ] as const)('refuses the option %j before it creates the file', async ([options, message]) => {
+    const { path, url } = lockFileForTest()
+    await expect(Holdfast.connect(url, options)).rejects.toThrow(message)
+    expect(existsSync(path)).toBe(false)
+  })
+})
+
+describe('a file that disappears while in use', () => {
+  const replace = (path: string): void => {
+    writeFileSync(`${path}.new`, '')
+    renameSync(`${path}.new`, path)
+  }
+  const CHANGES: Readonly<Record<string, (path: string) => void>> = {
+    'deleting the file': (path) => rmSync(path),
+    'replacing the file': replace,
+    'deleting the -wal file': (path) => rmSync(`${path}-wal`),
+    'replacing the -shm file': (path) => replace(`${path}-shm`),
+  }
+
+  test.for(Object.entries(CHANGES))('%s ends its leases, and nothing more is granted', async ([, change]) => {
+    const { path, url } = lockFileForTest()
+    const [holder, other] = [await connect(url), await connect(url)]
+    // Nothing renews this lease, so only the periodic check of the file can end it.
+    const lease = await holder.lock('job').acquire({ leaseTime: 600_000 })
+    await other.lock('free').using(() => undefined)
+    change(path)
+    await expect(other.lock('free').acquire()).rejects.toThrow('was deleted or replaced while in use')
+    await eventually(() => lease.signal.aborted, 'the holder learns of the loss')
+    await expect(holder.lock('job').isLocked()).rejects.toThrow('was deleted or replaced while in use')
+  })
+
+  test('is not created again beside the log of its last users', async () => {
+    const { path, url } = lockFileForTest()
+    await (await connect(url)).lock('job').acquire()
+    rmSync(path)
+    await expectRefusal(url, 'The lock file was deleted, but its -wal file remains')
+    for (const suffix of ['-wal', '-shm']) rmSync(path + suffix)
+    expect(await (await connect(url)).lock('job').tryAcquire()).not.toBeNull()
+  })
+
+  test('fails a waiter instead of leaving it asleep', async () => {
+    const { path, url } = lockFileForTest()
+    const [holder, waiter] = [await connect(url), await connect(url)]
+    await holder.lock('job').acquire({ leaseTime: 600_000 })
+    const waiting = waiter.lock('job').acquire({ pollInterval: 600_000 })
+    await eventually(() => existsSync(`${path}-wake`), 'the waiter subscribes')
+    rmSync(path)
+    await expect(waiting).rejects.toThrow('was deleted or replaced while in use')
+  })
+})

@@ -1,0 +1,32 @@
+/** Prints the errors that a full disk and read-only files cause. It runs in a small tmpfs of its own. */
+import { execFileSync } from 'node:child_process'
+import { rmSync, writeFileSync } from 'node:fs'
+import { Holdfast } from '../../../../src/index.js'
+
+const [folder = ''] = process.argv.slice(2)
+const url = `sqlite:${folder}/locks.db`
+const attempt = (work: Promise<unknown>) => work.then(() => 'ok', String)
+const mount = (...args: string[]) => execFileSync('mount', args)
+
+mount('-t', 'tmpfs', '-o', 'size=512k', 'tmpfs', folder)
+const holdfast = await Holdfast.connect(url, { unavailableAfter: 100, identity: false })
+const lease = await holdfast.fencedLock('job').acquire()
+const findings = (await holdfast.doctor()).findings.map(({ code }) => code)
+try {
+  writeFileSync(`${folder}/filler`, Buffer.alloc(1_024 * 1_024))
+} catch {
+  // The disk is now full.
+}
+const full = await attempt(holdfast.lock('other').acquire())
+const fullAtConnect = await attempt(
+  Holdfast.connect(`${url}.new`, { commandTimeout: 500, unavailableAfter: 100 }),
+)
+rmSync(`${folder}/filler`)
+await lease.release()
+const nextToken = await holdfast.fencedLock('job').using(({ token }) => token)
+
+mount('--bind', '-o', 'ro', `${folder}/locks.db`, `${folder}/locks.db`)
+const readOnlyFile = await attempt(Holdfast.connect(url))
+mount('--bind', '-o', 'ro', folder, folder)
+const readOnlyFolder = await attempt(Holdfast.connect(`${url}.other`))
+console.log(JSON.stringify({ findings, full, fullAtConnect, nextToken, readOnlyFile, readOnlyFolder }))

@@ -1,0 +1,52 @@
+/** Lock files in temporary folders, and ways to reach them. */
+import { mkdtempSync, realpathSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { onTestFinished } from 'vitest'
+import { Holdfast, type HoldfastOptions } from '../../../../src/index.js'
+import { resolveHoldfastOptions } from '../../../../src/options/options.js'
+import { parseAddressOf } from '../../../../src/stores/address/address.js'
+import type { SqliteDriver } from '../../../../src/stores/sql/sqlite-driver.js'
+import { openSqlite } from '../../../../src/stores/sql/sqlite/driver.js'
+import { loadLibrary, type NativeDatabase } from '../../../../src/stores/sql/sqlite/library.js'
+
+/** A lock file that does not exist yet, in a new folder. Disposing it deletes the folder. */
+export class TempLockFile implements AsyncDisposable {
+  readonly folder = realpathSync(mkdtempSync(join(tmpdir(), 'holdfast-sqlite-')))
+  readonly path = join(this.folder, 'locks.db')
+  readonly url = `sqlite:${this.path}`
+
+  openDriver(): Promise<SqliteDriver> {
+    return openSqlite(parseAddressOf(this.url, 'sqlite'), resolveHoldfastOptions({}), 10_000)
+  }
+
+  stop(): Promise<void> {
+    rmSync(this.folder, { recursive: true, force: true })
+    return Promise.resolve()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop()
+  }
+}
+
+/** Returns a lock file that is deleted when the test ends. */
+export function lockFileForTest(): TempLockFile {
+  const file = new TempLockFile()
+  onTestFinished(() => file.stop())
+  return file
+}
+
+/** Connects a Holdfast that is closed when the test ends. */
+export async function connect(url: string, options?: HoldfastOptions): Promise<Holdfast> {
+  const holdfast = await Holdfast.connect(url, options)
+  onTestFinished(() => holdfast.close({ drain: 0 }))
+  return holdfast
+}
+
+/** Opens a plain connection with the library that Holdfast uses, until the test ends. */
+export async function openRaw(path: string): Promise<NativeDatabase> {
+  const database = (await loadLibrary(undefined)).open(path)
+  onTestFinished(() => void database.close())
+  return database
+}

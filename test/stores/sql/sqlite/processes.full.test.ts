@@ -1,0 +1,133 @@
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { copyFileSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import type { Readable, Writable } from 'node:stream'
+import { text } from 'node:stream/consumers'
+import { promisify } from 'node:util'
+import { Worker } from 'node:worker_threads'
+import { build } from 'esbuild'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { MAX_LOG_BYTES } from '../../../../src/stores/sql/sqlite/file.js'
+import { TrackedPromise } from '../../../contract/concurrency.js'
+import { lifetimeTests } from '../../../support/lifetime.suite.js'
+import { connect, lockFileForTest, openRaw, TempLockFile } from './lock-file.js'
+
+const run = promisify(execFile)
+const shared = new TempLockFile()
+const programOf = (name: string) => join(shared.folder, `${name}.program.mjs`)
+
+beforeAll(async () => {
+  symlinkSync(
+    join(createRequire(import.meta.url).resolve('libsql'), '../..'),
+    join(shared.folder, 'node_modules'),
+  )
+  await build({
+    entryPoints: ['contender', 'limits'].map((name) => join(import.meta.dirname, `${name}.program.ts`)),
+    outdir: shared.folder,
+    outExtension: { '.js': '.mjs' },
+    bundle: true,
+    packages: 'external',
+    platform: 'node',
+    target: 'node20',
+    format: 'esm',
+  })
+})
+afterAll(() => shared.stop())
+
+interface Contender {
+  readonly stdin: Writable | null
+  readonly stdout: Readable
+  readonly stderr: Readable
+}
+
+function startProcess(args: readonly string[]): Contender {
+  const child = spawn(process.execPath, [programOf('contender'), ...args])
+  onTestFinished(() => void child.kill('SIGKILL'))
+  return child
+}
+
+/** Lets the contenders start at once, expects silence on stderr, and returns the largest log size. */
+async function race(contenders: readonly Contender[]): Promise<number> {
+  const errors = Promise.all(contenders.map(({ stderr }) => text(stderr)))
+  await Promise.all(contenders.map(({ stdout }) => once(stdout, 'data')))
+  const sizes = Promise.all(contenders.map(({ stdout }) => text(stdout)))
+  for (const { stdin } of contenders) stdin?.end()
+  expect((await errors).join('')).toBe('')
+  return Math.max(...(await sizes).map(Number))
+}
+
+function newCounter(): { path: string; count: () => number } {
+  const { path } = lockFileForTest()
+  writeFileSync(`${path}.count`, '0')
+  return { path, count: () => Number(readFileSync(`${path}.count`, 'utf8')) }
+}
+
+lifetimeTests(() => shared.url, ['lock', 'multiLock', 'semaphore', 'leader', 'campaign'])
+
+test('processes that create, open and close the file together exclude each other, and print no warning', async () => {
+  const { path, count } = newCounter()
+  await race(Array.from({ length: 8 }, () => startProcess([path, '10'])))
+  expect(count()).toBe(80)
+})
+
+test('worker threads exclude each other and another process', async () => {
+  const { path, count } = newCounter()
+  const options = { argv: [path, '10'], stdin: true, stdout: true, stderr: true }
+  const threads = Array.from({ length: 3 }, () => new Worker(programOf('contender'), options))
+  await race([...threads, startProcess([path, '10'])])
+  expect(count()).toBe(40)
+})
+
+test('the log stays small while several processes write without a pause', async () => {
+  const { path } = newCounter()
+  // Each lock adds two pages of 4 KiB, so these would add 48 MiB.
+  const maxLogBytes = await race(Array.from({ length: 3 }, () => startProcess([path, '10', '200'])))
+  expect(maxLogBytes).toBeLessThan(4 * MAX_LOG_BYTES)
+  expect((await openRaw(path)).prepare('PRAGMA integrity_check').all()).toEqual([{ integrity_check: 'ok' }])
+})
+
+test('a process that stops in the middle of a write blocks writers until it is killed, and its write is undone', async () => {
+  const { path, url } = lockFileForTest()
+  const holdfast = await connect(url)
+  await holdfast.lock('held').acquire({ leaseTime: 600_000 })
+  const program = `const Database = process.getBuiltinModule('node:sqlite')?.DatabaseSync ?? require('libsql')
+    globalThis.database = new Database(process.argv[1], { timeout: 30_000 })
+    database.exec('PRAGMA cache_size = 0; BEGIN IMMEDIATE; DELETE FROM holdfast_locks')
+    process.stdout.write('writing', () => process.kill(process.pid, 'SIGSTOP'))`
+  const child = spawn(process.execPath, ['-e', program, path])
+  onTestFinished(() => void child.kill('SIGKILL'))
+  await once(child.stdout, 'data')
+  const acquiring = new TrackedPromise(holdfast.lock('job').acquire())
+  await expect(holdfast.lock('other').tryAcquire({ waitTime: 1_500 })).rejects.toThrow(
+    'stopped in the middle of a write',
+  )
+  expect(acquiring.state).toBe('pending')
+  child.kill('SIGKILL')
+  expect((await acquiring.promise).held).toBe(true)
+  expect(await holdfast.lock('held').isLocked()).toBe(true)
+})
+
+test('a full disk and read-only files cause errors that name them, and damage nothing', async () => {
+  const args = ['--map-root-user', '--mount', process.execPath, programOf('limits'), lockFileForTest().folder]
+  const matching = (pattern: RegExp): unknown => expect.stringMatching(pattern)
+  expect(JSON.parse((await run('unshare', args)).stdout)).toEqual({
+    findings: ['no-persistence'],
+    full: matching(/^UnavailableError.*The disk of the lock file is full/),
+    fullAtConnect: matching(/^UnavailableError.*disk.* is full/),
+    nextToken: 2,
+    readOnlyFile: matching(/The lock file is read-only/),
+    readOnlyFolder: matching(/The folder .* is read-only/),
+  })
+})
+
+test('names the packages to install if Node has no SQLite', async () => {
+  const { path } = newCounter()
+  const program = join(lockFileForTest().folder, 'alone.mjs')
+  copyFileSync(programOf('contender'), program)
+  const flags = process.getBuiltinModule('node:sqlite') === undefined ? [] : ['--no-experimental-sqlite']
+  const running = run(process.execPath, [...flags, program, path, '1'], { env: {} })
+  running.child.stdin?.end()
+  await expect(running).rejects.toThrow(/TypeError: .*Node 22.13 or newer.*'libsql' or 'better-sqlite3'/)
+})
