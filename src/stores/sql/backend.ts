@@ -22,9 +22,10 @@ export function createSqlBackend(
     timeoutMs: commandTimeout,
     listener: selectListenDriver(driver, settings),
   })
-  // With a user-supplied pool, close() leaves the engine running, so that tasks that finish after close() can
-  // still release their locks.
-  return { engine, userSupplied, close: () => (userSupplied ? Promise.resolve() : engine.end()) }
+  // With a user-supplied pool or a SQLite file, close() leaves the engine running, so that tasks that finish
+  // after close() can still release their locks.
+  const staysUsable = userSupplied || driver.dialect === 'sqlite'
+  return { engine, userSupplied, close: () => (staysUsable ? Promise.resolve() : engine.end()) }
 }
 
 /**

@@ -146,8 +146,11 @@ export class Table {
     )
   }
 
-  async #send<R>({ text, values, script, parse }: Query<R>, options: StatementOptions): Promise<R> {
-    return parse(await this.#connections.run({ ...options, text, values, script }))
+  async #send<R>(
+    { text, values, script, parse }: Query<R>,
+    { delivery, urgent, onSend }: StatementOptions,
+  ): Promise<R> {
+    return parse(await this.#connections.run({ text, values, script, delivery, urgent, onSend }))
   }
 
   #readWithFallback<R>(

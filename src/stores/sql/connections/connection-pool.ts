@@ -102,6 +102,9 @@ export class ConnectionPool {
           .finally(() => this.#release(connection))
           .then(resolve, reject)
       }
+      const idleConnection =
+        this.#queue.size > 0 || request.delivery?.abandoned ? undefined : this.#takeIdle()
+      if (idleConnection !== undefined) return take(idleConnection)
       this.#queue.add(request, { take, reject })
       this.#serveWaiters()
     })

@@ -147,7 +147,8 @@ export class Connections {
       timeoutError = new Error(`The database has not answered within ${String(timeoutMs)} ms`)
       connection.destroy()
     }
-    const timer = clock.setTimer(onTimeout, timeoutMs, false)
+    // A SQLite connection limits its own waiting.
+    const timer = this.#dialect === 'sqlite' ? undefined : clock.setTimer(onTimeout, timeoutMs, false)
     try {
       const result = await connection.run(text, values, script)
       this.#pool.clearLastError()
@@ -155,7 +156,7 @@ export class Connections {
     } catch (error) {
       throw this.#handleFailure(connection, timeoutError ?? error, uncommitted)
     } finally {
-      timer.cancel()
+      timer?.cancel()
     }
   }
 

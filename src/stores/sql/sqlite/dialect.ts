@@ -112,11 +112,13 @@ function rowWrites(table: string): Pick<Dialect, 'insert' | 'update' | 'take' | 
       `UPDATE ${table} SET version = ?, until_ms = ?, gone_ms = ?, doc = ? WHERE id = ? AND version = ?`,
       (row) => [row.version, row.untilMs, row.goneMs, row.doc, row.id, row.expected],
     ),
+    // A reservation makes the id NULL, which skips the row. INSERT … SELECT would build a temporary table.
     take: write(
-      `INSERT INTO ${table} ${COLUMNS} SELECT ?, ?, ?, ${LEASE_END}, ${LEASE_END}, ?
-          WHERE NOT EXISTS (SELECT 1 FROM ${table} WHERE id = ? AND gone_ms > ${NOW})
+      `INSERT OR IGNORE INTO ${table} ${COLUMNS}
+          VALUES (iif(EXISTS (SELECT 1 FROM ${table} WHERE id = ? AND gone_ms > ${NOW}), NULL, ?),
+            ?, ?, ${LEASE_END}, ${LEASE_END}, ?)
           ${OVERWRITE} WHERE gone_ms <= ${NOW}`,
-      (row) => [row.id, row.name, row.version, row.leaseMs, row.leaseMs, row.doc, reservationIdOf(row.id)],
+      (row) => [reservationIdOf(row.id), row.id, row.name, row.version, row.leaseMs, row.leaseMs, row.doc],
     ),
     release: write(
       `UPDATE ${table} SET version = ?, until_ms = 0, gone_ms = max(?, ${NOW}), doc = ? ${IF_HELD}`,

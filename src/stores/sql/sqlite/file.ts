@@ -12,7 +12,10 @@ const APPLICATION_ID = 0x486f6c64
 /** The size of the write-ahead log above which it is checkpointed, and to which it is then truncated. */
 export const MAX_LOG_BYTES: number = 4 * 1_024 * 1_024
 const WRITES_PER_LOG_CHECK = 100
-const SETTINGS = `PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${String(MAX_LOG_BYTES)};
+/** The paths are checked at most this often, because a check costs as much as a write. */
+const MOVE_CHECK_INTERVAL_MS = 1
+/** Each commit writes whole pages, and most rows are short, so the pages are small. */
+const SETTINGS = `PRAGMA page_size = 1024; PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${String(MAX_LOG_BYTES)};
   PRAGMA fullfsync = ON`
 const MOVED_MESSAGE =
   'The lock file, or its -wal or -shm file, was deleted or replaced while in use, so its locks are lost. Stop its users, delete all three files, and connect again'
@@ -31,6 +34,7 @@ export class LockFile {
   readonly #identities = new Map<string, bigint | undefined>()
   #isDurable: boolean | undefined
   #writesUntilLogCheck = 1
+  #checkedAtMs = -Infinity
   #interruptedRead: (() => unknown) | undefined
 
   /** Opens or creates the file. Call {@link initialize} before any other method. */
@@ -92,7 +96,7 @@ export class LockFile {
     )
     if (applied.some(({ notifies }) => notifies)) signalWaiters(this.realPath)
     if (--this.#writesUntilLogCheck <= 0) this.#limitLog()
-    return applied.flatMap(({ id }) => id ?? [])
+    return applied.map(({ id }) => id).filter((id) => id !== undefined)
   }
 
   /**
@@ -100,11 +104,14 @@ export class LockFile {
    * processes grant the same locks in the new ones.
    */
   checkNotMoved(): void {
+    const nowMs = performance.now()
+    if (nowMs - this.#checkedAtMs < MOVE_CHECK_INTERVAL_MS) return
     for (const [path, identity] of this.#identities) {
       if (identityOf(path) === identity) continue
       this.#onMoved()
       throw movedError()
     }
+    this.#checkedAtMs = nowMs
   }
 
   /** The size of the write-ahead log. */

@@ -10,6 +10,7 @@ import fs, {
 } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { join, relative } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Holdfast, UnavailableError } from '../../../../src/index.js'
@@ -106,6 +107,8 @@ describe('a file that disappears while in use', () => {
     const lease = await holder.lock('job').acquire({ leaseTime: 600_000 })
     await other.lock('free').using(() => undefined)
     change(path)
+    // The paths are checked once a millisecond.
+    await sleep(3)
     await expect(other.lock('free').acquire()).rejects.toThrow('was deleted or replaced while in use')
     await eventually(() => lease.signal.aborted, 'the holder learns of the loss')
     await expect(holder.lock('job').isLocked()).rejects.toThrow('was deleted or replaced while in use')

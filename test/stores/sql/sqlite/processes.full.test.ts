@@ -82,9 +82,9 @@ test('worker threads exclude each other and another process', async () => {
 
 test('the log stays small while several processes write without a pause', async () => {
   const { path } = newCounter()
-  // Each lock adds two pages of 4 KiB, so these would add 48 MiB.
-  const maxLogBytes = await race(Array.from({ length: 3 }, () => startProcess([path, '10', '200'])))
-  expect(maxLogBytes).toBeLessThan(4 * MAX_LOG_BYTES)
+  // Each lock adds two pages of 1 KiB, so these would add 24 MiB.
+  const maxLogBytes = await race(Array.from({ length: 3 }, () => startProcess([path, '10', '400'])))
+  expect(maxLogBytes).toBeLessThan(2 * MAX_LOG_BYTES)
   expect((await openRaw(path)).prepare('PRAGMA integrity_check').all()).toEqual([{ integrity_check: 'ok' }])
 })
 
