@@ -201,6 +201,8 @@ export interface Engine {
    * session. Returns a function that removes the listener.
    */
   onSessionLost?(listener: () => void): () => void
+  /** Like `onSessionLost`, for a store that has lost all its locks, such as a SQLite file that was deleted. */
+  onDataLost?(listener: () => void): () => void
   /**
    * Checks, inside the user's SQL transaction, that the owner named in `renewal` still holds the lock. Other
    * callers then cannot acquire the lock until that transaction ends. Only SQL engines implement this method.

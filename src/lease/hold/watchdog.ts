@@ -241,13 +241,14 @@ export class Watchdog {
     const unsubscribers = [
       engine.onReconnect?.(this.#renewAll),
       engine.onSessionLost?.(this.#markAllHoldsLost),
+      engine.onDataLost?.(this.#markAllHoldsLost),
     ]
     return () => {
       for (const unsubscribe of unsubscribers) unsubscribe?.()
     }
   }
 
-  /** Marks all holds as lost when the engine reports that its session with the server has ended. */
+  /** Marks all holds as lost when the engine reports that its session has ended or its data is gone. */
   readonly #markAllHoldsLost = (): void => {
     for (const hold of this.#schedule.entries()) hold.lose('expired')
   }

@@ -148,7 +148,7 @@ export class SqlEngine implements Engine {
     return this.#connections.onReconnect(listener)
   }
 
-  onSessionLost(listener: () => void): () => void {
+  onDataLost(listener: () => void): () => void {
     return this.#driver.dialect === 'sqlite' ? this.#driver.onLost(listener) : () => undefined
   }
 

@@ -48,8 +48,8 @@ export interface NewRow extends RowColumns {
   /** The escaped name, for listing locks and for people who inspect the table. */
   readonly name: string
   readonly version: number
-  /** Set if the row stores a fencing token. SQLite commits only such rows synchronously. */
-  readonly hasToken?: boolean
+  /** Set for a fencing token or a job's tick, which must never go back. SQLite syncs only such rows to disk. */
+  readonly mustSync?: boolean
 }
 
 /** A notification for the waiters of a row. */
@@ -78,7 +78,7 @@ export interface CompareAndSet extends RowVersion {
  * The new contents of a row. If a process is waiting for the row's lock, the update also sends
  * `notifications` when it commits.
  */
-export interface Update extends CompareAndSet, RowColumns, Pick<NewRow, 'hasToken'> {
+export interface Update extends CompareAndSet, RowColumns, Pick<NewRow, 'mustSync'> {
   readonly notifications: readonly Notification[]
 }
 

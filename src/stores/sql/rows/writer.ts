@@ -172,7 +172,7 @@ export class RowWriter {
         version: newVersion(),
         ...columns,
         goneMs: Math.max(columns.goneMs, nowMs),
-        hasToken: after.token !== undefined,
+        mustSync: after.token !== undefined || after.value?.kind === 'tick',
       }
       if (row === undefined) return newRow
       const notifications = isReservation

@@ -85,7 +85,7 @@ export function sqliteDialect(table: string): Dialect {
   }
 }
 
-type WrittenRow = RowVersion & Partial<Pick<Update, 'notifications' | 'hasToken'>>
+type WrittenRow = RowVersion & Partial<Pick<Update, 'notifications' | 'mustSync'>>
 
 function rowWrites(table: string): Pick<Dialect, 'insert' | 'update' | 'take' | 'release' | 'renew'> {
   // The new version shows that the preceding step has written the row.
@@ -100,7 +100,7 @@ function rowWrites(table: string): Pick<Dialect, 'insert' | 'update' | 'take' | 
         for (const { channel, payload } of notifications)
           steps.push({ text: notify, values: [channel, payload, id, version], notifies: true })
       }
-      const script = { steps, durable: rows.some(({ hasToken }) => hasToken) }
+      const script = { steps, durable: rows.some(({ mustSync }) => mustSync) }
       return { text, values: [], script, parse: (result) => new Set(result.rows.map(([id]) => String(id))) }
     }
   return {
