@@ -171,7 +171,7 @@ const nodeRedis = defineCase(
   ],
 )
 
-const READ_LOCK = { ...LOCK, name: 'read lock', setting: 'read', holders: Infinity, ownProcess: true }
+const READ_LOCK = { ...LOCK, name: 'read lock', setting: 'read', holders: Infinity }
 const FAIR_LOCK = { ...LOCK, name: 'fair lock', setting: 'fair' }
 
 const freeObjects = defineCase(
@@ -194,14 +194,14 @@ const using = defineCase(
     name: 'using',
     title: 'One caller with a callback',
     description:
-      'One caller runs an empty callback with `using` on a free lock. It has its own process, because its `AsyncLocalStorage` would slow down the promises of the other contenders.',
+      'One caller runs an empty callback with `using` on a free lock. Its `AsyncLocalStorage` is disabled while the other contenders run, because it would slow down their promises too.',
   },
   [
     {
       title: 'one caller',
       aims: [
         {
-          contender: { ...LOCK, name: 'Lock, using', setting: 'using', ownProcess: true },
+          contender: { ...LOCK, name: 'Lock, using', setting: 'using' },
           factor: 0.83,
           references: findContenders('set-nx'),
         },

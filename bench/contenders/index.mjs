@@ -11,7 +11,6 @@
  * @property {number} [retryMs] That delay, if not the library's default.
  * @property {number} [leaseMs] A fixed lease instead of renewals.
  * @property {number} [holders] How many can hold it at once, if more than one.
- * @property {boolean} [ownProcess] Set if it enables an `AsyncLocalStorage`, which slows down its process.
  * @property {'free' | 'waiting'} [only] Restricts it to uncontended or to contended cases.
  */
 

@@ -1,5 +1,5 @@
 // Runs several contenders in one process. Each acquires and releases uncontended locks for a time slice.
-import { commandsSent, connectionsUsed, openContender } from '../contenders/open.mjs'
+import { commandsSent, connectionsUsed, disableAsyncStorages, openContender } from '../contenders/open.mjs'
 
 const openContenders = []
 
@@ -11,14 +11,16 @@ export async function prepare({ contenders, url }) {
  * Measures acquire/release pairs per second, and the client's CPU time and commands per pair. Each caller
  * uses its own lock, unless `sharedName` is set.
  */
-export async function slice({ index, callers, sliceMs, sharedName = false, prefix = 'bench' }) {
+export async function slice({ index, callers, sliceMs, sharedName = false }) {
   const { acquire, pair } = openContenders[index]
   let pairCount = 0
+  // Before Node.js 24, one contender's storage would slow down the promises of all.
+  disableAsyncStorages()
   connectionsUsed()
   const [cpuBefore, sentBefore] = [process.cpuUsage(), commandsSent()]
   const startedAt = performance.now()
   const runCaller = async (_, i) => {
-    const name = `${prefix}:${index}:${sharedName ? 0 : i}`
+    const name = `bench:${index}:${sharedName ? 0 : i}`
     while (performance.now() - startedAt < sliceMs) {
       if (pair === undefined) {
         const release = await acquire(name)

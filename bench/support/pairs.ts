@@ -2,7 +2,7 @@
 import type { Contender } from '../contenders/index.mjs'
 import { interleave, type BenchContext, type Measured } from './case.js'
 import type { NodeBinary } from './nodes.js'
-import { Workers } from './processes.js'
+import { Worker } from './processes.js'
 import { commandsExecuted, cpuTimeMicros } from './server-stats.js'
 
 /** The result of one slice. Costs are per pair. */
@@ -36,8 +36,8 @@ export function inShortSlices(bench: BenchContext): BenchContext {
 }
 
 /**
- * Measures the contenders in one process, because speed differences between processes would distort the
- * comparison. Only those with `ownProcess` run separately.
+ * Measures the contenders in one process. Separate processes would distort the comparison, because one that
+ * shares a core with the server has a much shorter round trip.
  */
 export async function measurePairs(
   contenders: readonly Contender[],
@@ -45,26 +45,17 @@ export async function measurePairs(
   { node, ...workload }: Workload,
 ): Promise<readonly Measured<PairsResult>[]> {
   const { server, rounds, sliceMs } = inShortSlices(bench)
-  const groups = [
-    contenders.filter(({ ownProcess }) => ownProcess !== true),
-    ...contenders.filter(({ ownProcess }) => ownProcess === true).map((contender) => [contender]),
-  ]
-  await using workers = new Workers(groups.length, node.path)
+  await using worker = new Worker([], node.path)
   const runSlice = async (contender: Contender, input: object): Promise<PairsResult> => {
-    const groupIndex = groups.findIndex((group) => group.includes(contender))
-    const names = { index: groups[groupIndex]?.indexOf(contender), prefix: `bench:${groupIndex}` }
     const [microsBefore, executedBefore] = [await cpuTimeMicros(server), await commandsExecuted(server)]
-    const result = (await workers.at(groupIndex).call('pairs', 'slice', { ...input, ...names })) as JobResult
+    const index = contenders.indexOf(contender)
+    const result = (await worker.call('pairs', 'slice', { ...input, index })) as JobResult
     const executed = ((await commandsExecuted(server)) - executedBefore) / result.pairCount
-    return {
-      ...result,
-      executed,
-      serverMicros: ((await cpuTimeMicros(server)) - microsBefore) / result.pairCount,
-    }
+    const serverMicros = ((await cpuTimeMicros(server)) - microsBefore) / result.pairCount
+    return { ...result, executed, serverMicros }
   }
   await server.send('FLUSHALL')
-  for (const [index, group] of groups.entries())
-    await workers.at(index).call('pairs', 'prepare', { contenders: group, url: server.url })
+  await worker.call('pairs', 'prepare', { contenders, url: server.url })
   for (const contender of contenders) {
     await runSlice(contender, WARM_UP_WORKLOAD)
     await runSlice(contender, { ...workload, sliceMs: WARM_UP_WORKLOAD.sliceMs / 2 })

@@ -67,12 +67,6 @@ export class Workers implements Participants, AsyncDisposable {
     this.#workers = Array.from({ length: count }, () => new Worker([], execPath))
   }
 
-  at(index: number): Worker {
-    const worker = this.#workers[index]
-    if (worker === undefined) throw new RangeError(`there is no worker ${index}`)
-    return worker
-  }
-
   /** Runs the same call in the first `count` workers. */
   call(count: number, job: string, name: string, input?: unknown): Promise<unknown[]> {
     return Promise.all(this.#workers.slice(0, count).map((worker) => worker.call(job, name, input)))
