@@ -322,7 +322,7 @@ export class Holdfast implements AsyncDisposable {
    * ```
    */
   async singleFlight<T>(name: string, options: SingleFlightOptions<T>, work: UnderLease<T>): Promise<T> {
-    return await this.#flights.run(this.#createTarget('lock', name), options, work)
+    return await this.#flights.join(this.#createTarget('lock', name), options, work)
   }
 
   /**

@@ -28,7 +28,7 @@ export class SingleFlights {
   }
 
   /** Implements `Holdfast.singleFlight`. */
-  async run<T>(target: Target, givenOptions: SingleFlightOptions<T>, work: UnderLease<T>): Promise<T> {
+  async join<T>(target: Target, givenOptions: SingleFlightOptions<T>, work: UnderLease<T>): Promise<T> {
     const runtime = this.#runtime
     const options = checkSingleFlightArguments(givenOptions, work, runtime.settings)
     const { signal } = options

@@ -36,7 +36,7 @@ const UNKNOWN_SITE = 'an unknown call site'
  * not methods.
  */
 const PUBLIC_METHOD_FRAME_PATTERN =
-  /^\s*at (?:async )?[^\s(]+\.(?:acquire|tryAcquire|adopt|using|tryUsing|campaign|run|wait|tryWait) /
+  /^\s*at (?:async )?[^\s(]+\.(?:acquire|tryAcquire|adopt|using|tryUsing|singleFlight|campaign|run|wait|tryWait) /
 
 /**
  * Returns the path prefix that all of the library's stack frames share, given the file name of one such

@@ -40,3 +40,10 @@ test('the `flights` metric counts each call by its outcome', async () => {
   )
   expect(await Promise.all(totals)).toEqual([1, 2, 3, 1])
 })
+
+test("held() names the caller's source location", async () => {
+  const holdfast = await inMemory()
+  const options = { check: () => undefined, signal: new AbortController().signal }
+  const place = await holdfast.singleFlight('n', options, () => holdfast.held()[0]?.place)
+  expect(place).toContain('single-flight.test.ts')
+})
