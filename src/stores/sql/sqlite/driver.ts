@@ -13,7 +13,7 @@ import { loadLibrary, type SqliteLibrary } from './library.js'
 import { SqliteSubscriber } from './subscriber.js'
 
 /** How soon a holder that sends no statements learns that the file was deleted or replaced. */
-const MOVE_CHECK_MS = 100
+const MOVE_CHECK_MS = 200
 
 /**
  * Creates the driver for a `sqlite:` address, and opens or creates the file.

@@ -34,17 +34,17 @@ export function identityOf(path: string): bigint | undefined {
 export function checkPath(path: string): void {
   // The log is checked first. A process that creates the database creates the log afterwards.
   const hasLog = existsSync(`${path}-wal`)
-  const exists = existsSync(path)
+  const stats = existsSync(path) ? statSync(path) : undefined
+  const exists = stats !== undefined
   const folder = dirname(exists ? realpathSync(path) : path)
   if (!existsSync(folder) || !statSync(folder).isDirectory())
     throw fileError(`The folder ${folder} does not exist. Create it first`)
-  if (exists && !statSync(path).isFile())
-    throw fileError('The path is not a regular file. Name a file in a folder')
+  if (exists && !stats.isFile()) throw fileError('The path is not a regular file. Name a file in a folder')
   // SQLite treats a file of one byte as empty, and would overwrite it.
-  if (exists && statSync(path).size === 1) throw fileError(NOT_A_DATABASE_MESSAGE)
-  if (hasLog && !exists)
+  if (stats?.size === 1) throw fileError(NOT_A_DATABASE_MESSAGE)
+  if (hasLog && (stats?.size ?? 0) === 0)
     throw fileError(
-      'The lock file was deleted, but its -wal file remains, so a process may still hold locks in it. Stop its users, and delete the -wal and -shm files too',
+      'The lock file was deleted or emptied, but its -wal file remains, so a process may still hold locks in it. Stop its users, and delete the -wal and -shm files too',
     )
   const network = folder.startsWith('\\\\') ? 'SMB' : NETWORK_FILE_SYSTEMS[fileSystemOf(folder)]
   if (network !== undefined)

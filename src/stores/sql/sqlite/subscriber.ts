@@ -9,7 +9,7 @@ import { LAST_MESSAGE, MESSAGES_AFTER } from './dialect.js'
 import { watchSignals } from './wake-file.js'
 
 /** How often messages are read without a signal, which is lost if its sender dies just after the commit. */
-const POLL_MS = 250
+const POLL_MS = 1_000
 
 /** Reads the table of messages whenever another connection signals that it has added some. */
 export class SqliteSubscriber implements SubscriberConnection {

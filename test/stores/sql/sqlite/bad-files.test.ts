@@ -118,7 +118,10 @@ describe('a file that disappears while in use', () => {
     const { path, url } = lockFileForTest()
     await (await connect(url)).lock('job').acquire()
     rmSync(path)
-    await expectRefusal(url, 'The lock file was deleted, but its -wal file remains')
+    const reason = 'The lock file was deleted or emptied, but its -wal file remains'
+    await expectRefusal(url, reason)
+    writeFileSync(path, '')
+    await expectRefusal(url, reason)
     for (const suffix of ['-wal', '-shm']) rmSync(path + suffix)
     expect(await (await connect(url)).lock('job').tryAcquire()).not.toBeNull()
   })
