@@ -104,8 +104,8 @@ export class ConnectionPool {
       }
       const idleConnection =
         this.#queue.size > 0 || request.delivery?.abandoned ? undefined : this.#takeIdle()
-      if (idleConnection !== undefined) return take(idleConnection)
-      this.#queue.add(request, { take, reject })
+      if (idleConnection === undefined) this.#queue.add(request, { take, reject })
+      else take(idleConnection)
       this.#serveWaiters()
     })
   }

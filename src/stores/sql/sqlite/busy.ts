@@ -1,4 +1,5 @@
 import { scheduler } from 'node:timers/promises'
+import { systemClock } from '../../../util/clock.js'
 import { fileError, isBusy, translateError } from './errors.js'
 
 /** Most writes end within microseconds, so the first retries wait only for the next turn of the event loop. */
@@ -15,7 +16,7 @@ const BUSY_MESSAGE =
  * @throws EngineError or SqlConflict
  */
 export async function retryWhileBusy<T>(attempt: () => T, timeoutMs: number): Promise<T> {
-  const startedAtMs = performance.now()
+  const startedAtMs = systemClock.now()
   for (let retries = 0; ; retries++) {
     try {
       return attempt()
@@ -23,7 +24,7 @@ export async function retryWhileBusy<T>(attempt: () => T, timeoutMs: number): Pr
       if (!isBusy(error)) throw translateError(error)
     }
     if (retries < IMMEDIATE_RETRIES) await scheduler.yield()
-    else if (performance.now() - startedAtMs >= timeoutMs) throw fileError(BUSY_MESSAGE, 'unavailable')
+    else if (systemClock.now() - startedAtMs >= timeoutMs) throw fileError(BUSY_MESSAGE, 'unavailable')
     else await scheduler.wait(retries < FAST_RETRIES ? 1 : SLOW_RETRY_MS)
   }
 }

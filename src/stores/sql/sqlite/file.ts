@@ -1,4 +1,5 @@
 import { realpathSync, statSync } from 'node:fs'
+import { systemClock } from '../../../util/clock.js'
 import type { SqlValue, WriteScript } from '../connections/driver.js'
 import { SqlConflict } from '../connections/errors.js'
 import { CREATE_MESSAGES } from './dialect.js'
@@ -104,7 +105,7 @@ export class LockFile {
    * processes grant the same locks in the new ones.
    */
   checkNotMoved(): void {
-    const nowMs = performance.now()
+    const nowMs = systemClock.now()
     if (nowMs - this.#checkedAtMs < MOVE_CHECK_INTERVAL_MS) return
     for (const [path, identity] of this.#identities) {
       if (identityOf(path) === identity) continue

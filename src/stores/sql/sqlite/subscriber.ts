@@ -49,7 +49,10 @@ export class SqliteSubscriber implements SubscriberConnection {
   async #start(connection: SqliteConnection): Promise<void> {
     this.#connection = connection
     this.#lastId = Number((await connection.run(LAST_MESSAGE, [])).rows[0]?.[0])
-    if (this.#isClosed) return connection.destroy()
+    if (this.#isClosed) {
+      connection.destroy()
+      return
+    }
     this.#watcher = watchSignals(connection.realPath, (event) => {
       if (event === 'rename') this.#drop(new Error('The -wake file was deleted'))
       else void this.#readMessages()
@@ -67,7 +70,10 @@ export class SqliteSubscriber implements SubscriberConnection {
     for (const [id, channel, payload] of result?.rows ?? []) {
       if (Number(id) <= this.#lastId) continue
       // Old messages are deleted. After a gap, reconnecting makes every waiter try again.
-      if (Number(id) > this.#lastId + 1) return this.#drop(new Error('Messages were missed'))
+      if (Number(id) > this.#lastId + 1) {
+        this.#drop(new Error('Messages were missed'))
+        return
+      }
       this.#lastId = Number(id)
       if (this.#channels.has(String(channel))) this.#handlers.onMessage(String(channel), String(payload))
     }
