@@ -464,11 +464,9 @@ export class Holdfast implements AsyncDisposable {
    */
   permitSemaphore(name: string, options: PermitSemaphoreOptions = {}): PermitSemaphore {
     rejectUnknownKeys(options, PERMIT_SEMAPHORE_KEYS, 'permit semaphore options')
-    const totalPermits = options.permits === undefined ? undefined : checkInteger(options.permits, 'permits')
-    return new PermitSemaphoreImpl(this.#runtime, {
-      ...this.#createTarget('permits', name),
-      total: totalPermits,
-    })
+    const total = options.permits === undefined ? undefined : checkInteger(options.permits, 'permits')
+    const { type, name: storedName } = this.#createTarget('permits', name)
+    return new PermitSemaphoreImpl(this.#runtime, { type, name: storedName, displayName: name, total })
   }
 
   /**

@@ -7,7 +7,7 @@ import { openFixture, type RedisFixture } from './support/fixture.js'
 import { markHandled, OTHER_OWNER } from './support/helpers.js'
 import { sends, loadScripts } from './support/requests.js'
 
-const FAMILIES = ['lock', 'mutex'] as const
+const FAMILIES = ['lock', 'mutex', 'fairLock'] as const
 const NAMES = Array.from({ length: 100 }, (_, index) => `orders:${index}`)
 
 function takeAll(holdfast: Holdfast, family: (typeof FAMILIES)[number]): Promise<Lease[]> {
@@ -39,6 +39,31 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
       expect(await fixture.scriptCount()).toBeLessThanOrEqual(5)
     },
   )
+})
+
+test('100 concurrent permit acquires need at most 6 script calls, and so do their releases', async () => {
+  await using fixture = await openFixture()
+  const semaphore = fixture.holdfast().permitSemaphore('exports', { permits: 200 })
+  await semaphore.using(() => undefined)
+  await fixture.resetCallCounts()
+  const leases = await Promise.all(NAMES.map(() => semaphore.tryAcquire()))
+  expect(await fixture.scriptCount()).toBeLessThanOrEqual(6)
+  expect(await semaphore.available()).toBe(100)
+  await fixture.resetCallCounts()
+  await Promise.all(leases.map(async (lease) => lease?.release()))
+  expect(await fixture.scriptCount()).toBeLessThanOrEqual(6)
+  expect(await semaphore.available()).toBe(200)
+})
+
+test('the first batch of fair lock acquires that a server sees is not overtaken by a later single call', async () => {
+  await using fixture = await openFixture()
+  const lock = fixture.holdfast().fairLock('printer')
+  await lock.using(() => undefined)
+  const order: number[] = []
+  // The first call is sent at once, the next 32 fill a batch, and the last one is sent alone.
+  const callers = Array.from({ length: 34 }, (_, index) => index)
+  await Promise.all(callers.map((index) => lock.using(() => order.push(index))))
+  expect(order).toEqual(callers)
 })
 
 test('each call in a batch gets its own result when other calls hit an ACL error, a busy lock or a key of the wrong type', async () => {
@@ -163,19 +188,26 @@ test('batched releases do not return "stolen" when their script fails part-way',
   expect(ends).not.toContain('stolen')
 })
 
-test('batched acquires reject with the outcome `not-applied` if the client is closed in the same tick', async () => {
-  await using fixture = await openFixture()
-  const client = fixture.ioredis()
-  const holdfast = fixture.holdfast({ commandTimeout: 500 }, client)
-  await holdfast.lock('first').using(() => undefined)
-  const calls = NAMES.map((name) => holdfast.lock(name).acquire())
-  client.disconnect()
-  // The first call was sent before the batch formed.
-  const [, ...others] = await Promise.allSettled(calls)
-  for (const answer of others) {
-    const error: unknown = answer.status === 'rejected' ? answer.reason : undefined
-    expect(error).toBeInstanceOf(UnavailableError)
-    expect(error).toMatchObject({ outcome: 'not-applied' })
-  }
-  expect(await fixture.command('EXISTS', ...NAMES.slice(1))).toBe(0)
-})
+test.each([
+  ['their batch is not yet full', NAMES.slice(0, 20), false],
+  ['the server has not cached their script', NAMES, true],
+])(
+  'batched acquires reject with the outcome `not-applied` if the client is closed in the same tick and %s',
+  async (_, names, flush) => {
+    await using fixture = await openFixture()
+    const client = fixture.ioredis()
+    const holdfast = fixture.holdfast({ commandTimeout: 500 }, client)
+    await holdfast.lock('first').using(() => undefined)
+    if (flush) await fixture.command('SCRIPT', 'FLUSH')
+    const calls = names.map((name) => holdfast.lock(name).acquire())
+    client.disconnect()
+    // The first call was sent before the batch formed.
+    const [, ...others] = await Promise.allSettled(calls)
+    for (const answer of others) {
+      const error: unknown = answer.status === 'rejected' ? answer.reason : undefined
+      expect(error).toBeInstanceOf(UnavailableError)
+      expect(error).toMatchObject({ outcome: 'not-applied' })
+    }
+    expect(await fixture.command('EXISTS', ...NAMES.slice(1))).toBe(0)
+  },
+)

@@ -10,18 +10,18 @@ const MUTANTS: readonly (readonly [what: string, ScriptMutation])[] = [
   [
     'one failing call fails the whole batch',
     {
-      script: 'lock/acquire, many',
+      script: 'lock/acquire',
       from: 'local ok, reply = pcall(run,',
       to: 'local ok, reply = true, run(',
     },
   ],
   [
     'a call reads the arguments of the next call',
-    { script: 'lock/acquire, many', from: 'ARGV[i * 4 - 1],', to: 'ARGV[i * 4 + 3] or ARGV[i * 4 - 1],' },
+    { script: 'lock/acquire', from: 'ARGV[i * 4 - 1],', to: 'ARGV[i * 4 + 3] or ARGV[i * 4 - 1],' },
   ],
   [
     'the last call of a batch is skipped',
-    { script: 'lock/release, many', from: '#KEYS / 2 do', to: '#KEYS / 2 - 1 do' },
+    { script: 'lock/release', from: '#KEYS / 2 do', to: '#KEYS / 2 - 1 do' },
   ],
 ]
 

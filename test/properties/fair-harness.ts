@@ -19,7 +19,7 @@ import {
   type KeySnapshot,
   type StepOutcome,
 } from './script-server.js'
-import { decodeValue } from './redis-harness.js'
+import { batchesOf, decodeValue } from './redis-harness.js'
 
 const QUEUE = `redisson_lock_queue:{${FAIR_NAME}}`
 const DEADLINES = `redisson_lock_timeout:{${FAIR_NAME}}`
@@ -36,14 +36,17 @@ type Keys = Record<string, StoredKey>
 
 /** The observable result of a step, on the server or in the model. */
 interface StepResult {
-  readonly reply: unknown
+  readonly replies: readonly unknown[]
   readonly keys: Keys
   readonly messages: readonly string[]
 }
 
+/** A history whose actions are grouped by the tick in which they are issued. */
+type Ticks = readonly (readonly FairAction[])[]
+
 /** A step in flight, with its expected result. */
 interface PendingStep {
-  readonly act: FairAction
+  readonly actions: readonly FairAction[]
   readonly outcome: Promise<StepOutcome<KeySnapshot>>
   readonly expected: StepResult
 }
@@ -61,16 +64,28 @@ export class FairHarness implements AsyncDisposable {
   }
 
   /** Sends a history. The returned function throws at the first step where the scripts and the model differ. */
-  async send(history: readonly FairAction[], mutation?: ScriptMutation): Promise<() => Promise<void>> {
+  send(history: readonly FairAction[], mutation?: ScriptMutation): Promise<() => Promise<void>> {
+    return this.#send(
+      history.map((act) => [act]),
+      mutation,
+    )
+  }
+
+  /** Like `send`, but issues consecutive operations in the same tick, so that they are batched. */
+  sendBatched(history: readonly FairAction[]): Promise<() => Promise<void>> {
+    return this.#send(batchesOf(history), undefined)
+  }
+
+  async #send(history: Ticks, mutation: ScriptMutation | undefined): Promise<() => Promise<void>> {
     const steps = await this.#sendAll(history, await this.#server.begin(mutation))
     return () => this.#check(steps)
   }
 
   async #check(steps: readonly PendingStep[]): Promise<void> {
-    for (const [i, { act, outcome, expected }] of steps.entries()) {
+    for (const [i, { actions, outcome, expected }] of steps.entries()) {
       const { replies, snapshot, messages } = await outcome
-      const found: StepResult = { reply: roundReplyTimes(replies[0]), keys: keysOf(snapshot), messages }
-      compare(found, expected, { number: i + 1, actions: [act] })
+      const found: StepResult = { replies: replies.map(roundReplyTimes), keys: keysOf(snapshot), messages }
+      compare(found, expected, { number: i + 1, actions })
     }
   }
 
@@ -79,16 +94,23 @@ export class FairHarness implements AsyncDisposable {
   }
 
   /** Pipelines all steps, each followed by a snapshot, and applies the same steps to the model. */
-  async #sendAll(history: readonly FairAction[], adapter: ClientAdapter): Promise<readonly PendingStep[]> {
+  async #sendAll(history: Ticks, adapter: ClientAdapter): Promise<readonly PendingStep[]> {
     const model = new FairModel()
     // The engine shares the model's clock. It only uses it for wall-clock time.
     const scripts = new RedisEngine(adapter, { clock: model.clock, subscriber: undefined, batching: 'on' })
     const steps: PendingStep[] = []
-    for (const act of history) {
-      const outcome = this.#server.after(Promise.all([this.#act(scripts, act).catch(errorAsReply)]))
-      const reply = roundReplyTimes(await model.act(act))
-      await nextTick()
-      steps.push({ act, outcome, expected: { reply, keys: model.keys(), messages: model.takeMessages() } })
+    for (const actions of history) {
+      const pendingReplies = Promise.all(actions.map((act) => this.#act(scripts, act).catch(errorAsReply)))
+      // A call that fails in a batch is resent, which must precede the snapshot.
+      await (actions.length > 1 ? pendingReplies : nextTick())
+      const outcome = this.#server.after(pendingReplies)
+      const replies: unknown[] = []
+      for (const act of actions) replies.push(roundReplyTimes(await model.act(act)))
+      steps.push({
+        actions,
+        outcome,
+        expected: { replies, keys: model.keys(), messages: model.takeMessages() },
+      })
     }
     return steps
   }

@@ -22,6 +22,10 @@ describe('the Lua scripts of the fair lock', () => {
     )
   })
 
+  harnessTest('match the model when operations are batched', ({ harness }) =>
+    expectAgreement(fairHistories, (history) => harness.sendBatched(history), { numRuns: 100 }),
+  )
+
   const mutants: readonly (readonly [what: string, mutation: ScriptMutation])[] = [
     [
       'a late duplicate acquire rejoins the queue',
@@ -73,7 +77,7 @@ describe('the Lua scripts of the fair lock', () => {
     ],
     [
       'the loss of the queue is not reported',
-      { script: 'fair/acquire', from: `if ARGV[9] == '1' and not head then`, to: 'if false then' },
+      { script: 'fair/acquire', from: `if wasQueued == '1' and not head then`, to: 'if false then' },
     ],
     [
       'expired waiters stay in the queue',

@@ -18,7 +18,7 @@ import {
   type KeySnapshot,
   type StepOutcome,
 } from './script-server.js'
-import { reservationText } from './redis-harness.js'
+import { batchesOf, reservationText } from './redis-harness.js'
 
 const LEASES = `{${NAME}}:timeout`
 const CHANNEL = `redisson_sc:{${NAME}}`
@@ -29,7 +29,7 @@ const ENDLESS = model.NEVER_EXPIRES_MS
 
 /** The observable result of a step. Times are remaining milliseconds, and -1 means no TTL. */
 interface StepResult {
-  readonly reply: unknown
+  readonly replies: readonly unknown[]
   readonly keys: Readonly<Record<string, unknown>>
   readonly messages: readonly string[]
 }
@@ -74,9 +74,12 @@ return seen`
 
 type PermitSnapshot = KeySnapshot<readonly [string | readonly string[]]>
 
+/** A history whose actions are grouped by the tick in which they are issued. */
+type Ticks = readonly (readonly PermitAction[])[]
+
 /** A step in flight, with its expected result. */
 interface PendingStep {
-  readonly act: PermitAction
+  readonly actions: readonly PermitAction[]
   readonly outcome: Promise<StepOutcome<PermitSnapshot>>
   readonly expected: StepResult
 }
@@ -94,7 +97,19 @@ export class PermitHarness implements AsyncDisposable {
   }
 
   /** Sends a history. The returned function throws at the first step where the scripts and the model differ. */
-  async send(history: readonly PermitAction[], mutation?: ScriptMutation): Promise<() => Promise<void>> {
+  send(history: readonly PermitAction[], mutation?: ScriptMutation): Promise<() => Promise<void>> {
+    return this.#send(
+      history.map((act) => [act]),
+      mutation,
+    )
+  }
+
+  /** Like `send`, but issues consecutive operations in the same tick, so that they are batched. */
+  sendBatched(history: readonly PermitAction[]): Promise<() => Promise<void>> {
+    return this.#send(batchesOf(history), undefined)
+  }
+
+  async #send(history: Ticks, mutation: ScriptMutation | undefined): Promise<() => Promise<void>> {
     const adapter = await this.#server.begin(mutation)
     const startMs = performance.now()
     const steps = await this.#sendAll(history, adapter)
@@ -102,15 +117,15 @@ export class PermitHarness implements AsyncDisposable {
   }
 
   async #check(steps: readonly PendingStep[], startMs: number): Promise<void> {
-    for (const [i, { act, outcome, expected }] of steps.entries()) {
+    for (const [i, { actions, outcome, expected }] of steps.entries()) {
       const { replies, snapshot, messages } = await outcome
       const slackMs = SLACK_MS + performance.now() - startMs
       const found: StepResult = {
-        reply: normalizeReply(replies[0], slackMs),
+        replies: replies.map((reply) => normalizeReply(reply, slackMs)),
         keys: keysOf(snapshot, slackMs),
         messages,
       }
-      compare(found, expected, { number: i + 1, actions: [act] })
+      compare(found, expected, { number: i + 1, actions })
     }
   }
 
@@ -119,20 +134,24 @@ export class PermitHarness implements AsyncDisposable {
   }
 
   /** Pipelines all steps, each followed by a snapshot, and applies the same steps to the model. */
-  async #sendAll(history: readonly PermitAction[], adapter: ClientAdapter): Promise<readonly PendingStep[]> {
+  async #sendAll(history: Ticks, adapter: ClientAdapter): Promise<readonly PendingStep[]> {
     let skewMs = 0
     const clock = { ...systemClock, wall: () => Date.now() + skewMs }
     const scripts = new RedisEngine(adapter, { clock, subscriber: undefined, batching: 'on' })
     const expected = new PermitModel()
     const steps: PendingStep[] = []
-    for (const act of history) {
-      if (act.op === 'skew') skewMs = act.ms
-      const replies = Promise.all([this.#act(scripts, act).catch(errorAsReply)])
-      // The script rewrites expiry times from the server's clock. Wait for it, or later steps would carry an older
-      // client time.
-      if (act.op === 'time') await replies
-      steps.push({ act, outcome: this.#server.after(replies, SNAPSHOT_SCRIPT), expected: expected.act(act) })
-      await nextTick()
+    for (const actions of history) {
+      const [first] = actions
+      if (first?.op === 'skew') skewMs = first.ms
+      const replies = Promise.all(actions.map((act) => this.#act(scripts, act).catch(errorAsReply)))
+      // The time script rewrites expiry times from the server's clock. Wait for it, or later steps would carry an
+      // older client time. A call that fails in a batch is resent, which must also precede the snapshot.
+      await (first?.op === 'time' || actions.length > 1 ? replies : nextTick())
+      steps.push({
+        actions,
+        outcome: this.#server.after(replies, SNAPSHOT_SCRIPT),
+        expected: expected.act(...actions),
+      })
     }
     return steps
   }
@@ -191,9 +210,13 @@ export class PermitModel {
     return [...(this.state.permits?.values() ?? [])].filter((untilMs) => untilMs <= this.#nowMs).length
   }
 
-  act(act: PermitAction): StepResult {
-    const { reply, messages } = this.#step(act)
-    return { reply: normalizeReply(reply, 0), keys: this.#keys(), messages }
+  act(...actions: readonly PermitAction[]): StepResult {
+    const results = actions.map((act) => this.#step(act))
+    return {
+      replies: results.map(({ reply }) => normalizeReply(reply, 0)),
+      keys: this.#keys(),
+      messages: results.flatMap(({ messages }) => messages),
+    }
   }
 
   #step(act: PermitAction): { readonly reply: unknown; readonly messages: readonly string[] } {

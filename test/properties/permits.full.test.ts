@@ -24,6 +24,10 @@ const MUTANTS: readonly (readonly [what: string, mutation: ScriptMutation])[] = 
       `local earlierNowMs, laterNowMs`,
       `local laterNowMs, earlierNowMs`,
     ],
+    ['takes the fast path without a free permit', `available > 0 and redis.call`, `redis.call`],
+    ['takes the fast path despite a tombstone', `'exists', KEYS[3], KEYS[4]`, `'exists', KEYS[4]`],
+    ['takes the fast path for a duplicate request', `redis.call('zscore', leases, id) or`, ``],
+    ['takes the fast path despite an expired permit', `'-inf', nowMs) > 0`, `'-inf', nowMs) < 0`],
     ['returns the wrong time to wait', `math.max(score - atMs, 0)`, `score`],
   ]),
   ...mutantsOf('release', [
@@ -122,6 +126,10 @@ describe('the Lua scripts of the permit semaphore', () => {
     'match the model (replies, keys, times, messages) after every step: %s',
     ([, seed], { harness }) =>
       expectAgreement(permitHistories, (history) => harness.send(history), { numRuns: 250, ...seed }),
+  )
+
+  harnessTest('match the model when operations are batched', ({ harness }) =>
+    expectAgreement(permitHistories, (history) => harness.sendBatched(history), { numRuns: 100 }),
   )
 
   harnessTest.for(MUTANTS)(

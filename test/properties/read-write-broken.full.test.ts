@@ -10,6 +10,19 @@ type Mutant = readonly [what: string, script: string, from: string, to: string]
 
 const MUTANTS: readonly Mutant[] = [
   ['acquire ignores the tombstone', 'read/acquire', `redis.call('exists', KEYS[2]) == 1`, `false`],
+  [
+    'read acquire takes the fast path despite a tombstone',
+    'read/acquire',
+    `lock, KEYS[2], KEYS[3]`,
+    `lock, KEYS[3]`,
+  ],
+  ['a further reader ignores its tombstone', 'read/acquire', `mode and found == 1`, `mode`],
+  [
+    'read release takes the fast path beside other readers',
+    'read/release',
+    `redis.call('hlen', lock) == 2`,
+    `true`,
+  ],
   ['read acquire succeeds while another owner writes', 'read/acquire', `mode ~= 'read' and`, `false and`],
   [
     "read acquire fails inside the caller's own write",
@@ -20,8 +33,8 @@ const MUTANTS: readonly Mutant[] = [
   [
     'read acquire treats an expired hold as live',
     'read/acquire',
-    `redis.call('exists', holdKey(lock, owner, 1)) == 0`,
-    `false`,
+    `redis.call('exists', holdKey(lock, owner, '1')) == 1`,
+    `true`,
   ],
   [
     "read acquire overwrites the lock's TTL with its own lease",
@@ -54,7 +67,12 @@ const MUTANTS: readonly Mutant[] = [
     `fields[1] == 'read' and updateExpiry(lock, leaverMs)`,
     `redis.call('hlen', lock) == 1 and redis.call('del', lock) == 1`,
   ],
-  ["read release shortens the writer's lease", 'read/release', `fields[1] == 'read' and`, ``],
+  [
+    "read release shortens the writer's lease",
+    'read/release',
+    `endsSoon = fields[1] == 'read' and`,
+    `endsSoon =`,
+  ],
   [
     'every read release publishes a notification',
     'read/release',

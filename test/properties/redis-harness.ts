@@ -179,11 +179,13 @@ function keysOf(snapshot: KeySnapshot, slackMs: number): Keys {
 }
 
 /** Groups consecutive operations into batches. Each time step or write by another program is a batch of its own. */
-function batchesOf(history: readonly Action[]): readonly (readonly Action[])[] {
-  const batches: Action[][] = []
-  let open: Action[] | undefined
+export function batchesOf<A extends { readonly op: string }>(
+  history: readonly A[],
+): readonly (readonly A[])[] {
+  const batches: A[][] = []
+  let open: A[] | undefined
   for (const act of history) {
-    const isExternal = act.op === 'time' || act.op.startsWith('other.')
+    const isExternal = /^(time$|skew$|other\.|queue\.|deadlines\.)/.test(act.op)
     if (open === undefined || isExternal) batches.push((open = []))
     open.push(act)
     if (isExternal) open = undefined

@@ -163,8 +163,11 @@ describe('reservations of permits with leases', () => {
   harnessTest('the Lua scripts match the model on random histories', ({ harness }) =>
     expectAgreement(histories, (history) => harness.send(history), { numRuns: 100 }),
   )
-  harnessTest('the model comparison detects a script that ignores acquired permits', ({ harness }) => {
-    const mutation = { script: 'permits/acquire', from: `redis.call('zcard', leases) == 0`, to: 'true' }
+  harnessTest.for([
+    ['ignores acquired permits', `redis.call('zcard', leases) == 0`, 'true'],
+    ['takes the fast path despite a reservation', `'exists', KEYS[3], KEYS[4]`, `'exists', KEYS[3]`],
+  ] as const)('the model comparison detects a script that %s', ([, from, to], { harness }) => {
+    const mutation = { script: 'permits/acquire', from, to }
     return expectDisagreement(histories, (history) => harness.send(history, mutation), {
       numRuns: 1_000,
       seed: 1,

@@ -4,7 +4,6 @@ import { Redis } from 'ioredis'
 import { expect } from 'vitest'
 import { createAdapter } from '../../src/stores/redis/clients/detect.js'
 import type { ClientAdapter, Script } from '../../src/stores/redis/clients/adapter.js'
-import type { ScriptDefinition } from '../../src/stores/redis/script.js'
 import * as scripts from '../../src/stores/redis/scripts.js'
 import { startRedis, type RedisServer } from '../support/server.js'
 import { withScript, applyMutation, type ScriptMutation } from './script-mutation.js'
@@ -74,10 +73,7 @@ export function compare(
   expect(found, where).toEqual(expected)
 }
 
-const SCRIPTS: readonly Script[] = Object.values(scripts).flatMap(
-  ({ script, batch }: ScriptDefinition<never, unknown>) =>
-    batch === undefined ? [script] : [script, batch.script],
-)
+const SCRIPTS: readonly Script[] = Object.values(scripts).map(({ script }) => script)
 
 export class ScriptServer implements AsyncDisposable {
   readonly redis: Redis

@@ -168,11 +168,7 @@ const HEADERS: readonly (readonly [from: string, to: string, buildError: string]
   ['ttlMs:integer holder', 'outcome:integer holder', 'not a field: outcome:integer'],
   ['-- ARGV', '-- INCLUDE: nowhere\n-- ARGV', 'there is no include/nowhere.lua'],
   ['-- ARGV', '-- BATCH: many\n-- ARGV', 'BATCH must be a positive integer: many'],
-  [
-    '-- ARGV: owner:string, leaseMs:integer',
-    '-- BATCH: 8\n-- ARGV: owner:string, leaseMs:integer...',
-    'a script with variadic keys or arguments cannot use BATCH',
-  ],
+  ['-- KEYS: lock', '-- BATCH: 8\n-- KEYS: lock...', 'a script with variadic keys cannot use BATCH'],
 ]
 
 describe('build-lua with an invalid header', () => {

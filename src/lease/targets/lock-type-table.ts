@@ -1,6 +1,6 @@
-import { randomBytes } from 'node:crypto'
 import { ALL_PERMITS } from '../../engine/operations/reservation.js'
 import type { LockTypeName, LockType } from './lock-type.js'
+import { abbreviatePermitIds, replacementPermitIds } from './permit-ids.js'
 
 /** The queue parameters of an acquire that does not join the engine's queue. */
 const NO_QUEUE_PARAMETERS = { waitMs: 0, join: false, wasQueued: false }
@@ -255,27 +255,4 @@ export const LOCK_TYPES: Readonly<Record<LockTypeName, LockType>> = {
   spin,
   read,
   write,
-}
-
-const PERMIT_ID_BYTES = 16
-
-/**
- * Creates the owner ID for `count` permits. It is a comma-separated list with one new random ID per permit.
- */
-export function newPermitIds(count: number): string {
-  const randomHex = randomBytes(PERMIT_ID_BYTES * count).toString('hex')
-  return (randomHex.match(/.{32}/g) ?? []).join(',')
-}
-
-/** Creates a new owner ID that lists as many fresh permit IDs as `owner` does. */
-function replacementPermitIds(owner: string): string {
-  return newPermitIds(owner.split(',').length)
-}
-
-/**
- * Abbreviates a comma-separated list of permit IDs for messages: the first ID, and how many more there are.
- */
-function abbreviatePermitIds(owner: string): string {
-  const [first = '', ...otherIds] = owner.split(',')
-  return otherIds.length === 0 ? first : `${first}+${String(otherIds.length)}`
 }

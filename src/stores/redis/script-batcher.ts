@@ -6,8 +6,8 @@ import {
   type Delivery,
 } from '../../engine/delivery.js'
 import { AdapterError, type ClientAdapter } from './clients/adapter.js'
-import type { RawReply, ScriptRun, ScriptCall } from './clients/adapter.js'
-import type { BatchScript } from './script.js'
+import type { RawReply, Script, ScriptRun, ScriptCall } from './clients/adapter.js'
+import type { BatchLimits } from './script.js'
 import type { Topology } from './topology.js'
 
 /** Error kinds that concern the server or the connection, not an individual call. */
@@ -37,12 +37,11 @@ export class ScriptBatcher {
   }
 
   /**
-   * Adds a call to the current batch. `script` is the batch variant of the call's script, or undefined if
-   * there is none. Returns undefined if the call was not queued, in which case the caller must send it
-   * immediately.
+   * Adds a call to the current batch. `limits` is undefined if its script cannot be batched. Returns
+   * undefined if the call was not queued, in which case the caller must send it immediately.
    */
-  enqueue<R>(call: ScriptCall, run: ScriptRun<R>, script: BatchScript | undefined): Promise<R> | undefined {
-    if (script === undefined || !this.#topology.mayBeSingleServer) {
+  enqueue<R>(call: ScriptCall, run: ScriptRun<R>, limits: BatchLimits | undefined): Promise<R> | undefined {
+    if (limits?.argCount !== call.args.length || !this.#topology.mayBeSingleServer) {
       this.#flush()
       return undefined
     }
@@ -55,17 +54,18 @@ export class ScriptBatcher {
       if (this.#callCountLastTick < 2) return undefined
     }
     return new Promise((resolve, reject) => {
-      this.#add(script, new BatchedCall(this.#adapter, { call, run, resolve, reject }))
+      this.#add(new BatchedCall(this.#adapter, { call, run, resolve, reject }), limits)
     })
   }
 
-  #add(script: BatchScript, call: AnyBatchedCall): void {
+  #add(call: AnyBatchedCall, { maxCalls }: BatchLimits): void {
+    const { script } = call.call
     if (this.#batch?.script !== script) {
       this.#flush()
       this.#batch = { script, calls: [] }
     }
     this.#batch.calls.push(call)
-    if (this.#batch.calls.length === script.maxCalls) this.#flush()
+    if (this.#batch.calls.length === maxCalls) this.#flush()
   }
 
   readonly #endTick = (): void => {
@@ -90,7 +90,7 @@ export class ScriptBatcher {
     else for (const call of calls) call.sendIndividually()
   }
 
-  #sendBatch({ script: { script }, calls }: Batch): void {
+  #sendBatch({ script, calls }: Batch): void {
     const delivery = new BatchDelivery(calls)
     // A loop is twice as fast as `flatMap` here.
     const [keys, args]: [string[], string[]] = [[], []]
@@ -129,7 +129,7 @@ export class ScriptBatcher {
 }
 
 interface Batch {
-  readonly script: BatchScript
+  readonly script: Script
   readonly calls: AnyBatchedCall[]
 }
 

@@ -32,22 +32,21 @@ export interface EncodedArguments {
 }
 
 /**
- * A variant of a script that runs many calls and returns a list of their replies, with null for a failed
- * call.
+ * The limits of a script that can run several calls in one command. It then returns a list of their replies,
+ * with null for a failed call.
  */
-export interface BatchScript {
-  readonly script: Script
+export interface BatchLimits {
   /** The maximum number of calls in one batch, which bounds how long the server is blocked. */
   readonly maxCalls: number
+  /** The number of arguments of each call in a batch. A call with more variadic arguments is sent alone. */
+  readonly argCount: number
 }
 
 /** A script with the encoder for its arguments `A` and the decoder for its replies `R`. */
 export interface ScriptDefinition<A, R> {
   readonly script: Script
-  /**
-   * A version of the script that handles many calls at once. If undefined, each call is sent individually.
-   */
-  readonly batch?: BatchScript
+  /** If undefined, each call is sent individually. */
+  readonly batch?: BatchLimits
   readonly encode: (args: A) => EncodedArguments
   /**
    * Decodes the script's reply. Throws if the reply is not one of those listed in the header comment of the

@@ -95,8 +95,8 @@ shiftDeadlines(deadlines, scratch, owners, position + 1, lagMs - waitMs)
 local found = redis.call('zrem', deadlines, owner)
 return found + redis.call('lrem', queue, 0, owner) > 0
 end`,
-  fairEnqueue: `local function wakeIfQueueLost(head, channel, publish)
-if ARGV[9] == '1' and not head then
+  fairEnqueue: `local function wakeIfQueueLost(wasQueued, head, channel, publish)
+if wasQueued == '1' and not head then
 notify(nil, channel, publish)
 end
 end
@@ -156,7 +156,7 @@ end
 local function dropExpiredHeads(queue, deadlines, nowMs, caller)
 local headChanged = false
 while true do
-local head = redis.call('lindex', queue, 0)
+local head = redis.call('lindex', queue, '0')
 local remainingMs = head and head ~= caller and msUntilDeadline(deadlines, head, nowMs)
 if not remainingMs or remainingMs > 0 then
 return head, remainingMs or 0, headChanged
@@ -285,6 +285,22 @@ zaddArgs[2 * i - 1] = math.max(expiresAtMs, tonumber(score or 0))
 zaddArgs[2 * i] = id
 end
 return held, zaddArgs
+end
+local function createCounter(counter, leases, total)
+local available = total - redis.call('zcard', leases)
+redis.call('set', counter, available)
+return available
+end
+local function grantOne(counter, leases, available, id, nowMs, expiresAtMs)
+local heldCount = redis.call('zcard', leases)
+if heldCount > 0 and (redis.call('zscore', leases, id) or redis.call('zcount', leases, '-inf', nowMs) > 0) then
+return false
+end
+redis.call('decrby', counter, '1')
+redis.call('zadd', leases, expiresAtMs, id)
+alignExpiry(counter, leases, heldCount == 0)
+local ttlMs = available > 1 and 0 or msUntilNextExpiry(leases, nowMs)
+return {1, formatInteger(available - 1), formatInteger(available + heldCount), ttlMs}
 end`,
   permitsExpiry: `local function reclaim(counter, leases, ids, available)
 local removed = #ids == 0 and 0 or redis.call('zrem', leases, unpack(ids))
@@ -304,30 +320,37 @@ end
 local function busyReply(leases, available, atMs)
 return {0, formatInteger(available), formatInteger(available + redis.call('zcard', leases)), msUntilNextExpiry(leases, atMs)}
 end
-local function alignExpiry(counter, leases)
-local counterMs, leasesMs = redis.call('pttl', counter), redis.call('pttl', leases)
+local function alignExpiry(counter, leases, isNew)
+local counterMs, leasesMs = redis.call('pttl', counter), isNew and -1 or redis.call('pttl', leases)
 if counterMs > leasesMs then
 redis.call('pexpire', leases, counterMs)
 elseif counterMs == -1 and leasesMs >= 0 then
 redis.call('persist', leases)
 end
 end`,
-  permitsIds: `local function idsFromArgs(first)
+  permitsIds: `local function idsFromArgs(args, first)
 local ids = {}
-for i = first, #ARGV do
-ids[i - first + 1] = fromHex(ARGV[i])
+for i = first, #args do
+ids[i - first + 1] = fromHex(args[i])
 end
 return ids
 end`,
   permitsValues: `local NO_EXPIRY_MS = 922337203685477
-local function fromHex(hex)
-return (string.gsub(hex, '%x%x', function(byte)
-return string.char(tonumber(byte, 16))
-end))
+local function fromHexWord(digits)
+local word = tonumber(digits, 16)
+local b4, b34, b234 = word % 0x100, word % 0x10000, word % 0x1000000
+return string.char((word - b234) / 0x1000000, (b234 - b34) / 0x10000, (b34 - b4) / 0x100, b4)
 end
+local function fromHex(hex)
+local w1, w2, w3, w4 = string.match(hex, '(........)(........)(........)(........)')
+return fromHexWord(w1) .. fromHexWord(w2) .. fromHexWord(w3) .. fromHexWord(w4)
+end
+local serverMs
 local function clockBounds(clientMs)
+if not serverMs then
 local time = redis.call('time')
-local serverMs = time[1] * 1000 + math.floor(time[2] / 1000)
+serverMs = time[1] * 1000 + math.floor(time[2] / 1000)
+end
 return math.min(clientMs, serverMs), math.max(clientMs, serverMs)
 end`,
   readWriteIsWriter: `local function isWriter(field)
@@ -432,6 +455,12 @@ if type(remainingMs) ~= 'number' or remainingMs < leaseMs then
 try('set', holdKey(lock, owner, i), '1', 'px', lease)
 end
 end
+end
+local function writeFirstReader(lock, owner, lease)
+redis.call('hset', lock, 'mode', 'read', owner, '1')
+redis.call('set', holdKey(lock, owner, '1'), '1', 'px', lease)
+redis.call('pexpire', lock, lease)
+return 1
 end`,
   readWriteWriters: `local function downgradeOrFree(lock)
 if redis.call('hlen', lock) == 1 then
@@ -653,14 +682,15 @@ ${include.fairQueue}
 ${include.fairDequeue}
 ${include.fairNotify}
 ${include.fairEnqueue}
+local function run(KEYS, ARGV)
 local lock, queue, deadlines, owner = KEYS[1], KEYS[3], KEYS[4], ARGV[1]
-local leaseMs, waitMs, nowMs, pollMs = tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[6])
 if redis.call('exists', lock, KEYS[2], queue, deadlines) == 0 then
-redis.call('hset', lock, owner, 1)
+redis.call('hset', lock, owner, '1')
 redis.call('pexpire', lock, ARGV[2])
-wakeIfQueueLost(nil, ARGV[7], ARGV[8])
+wakeIfQueueLost(ARGV[9], nil, ARGV[7], ARGV[8])
 return 1
 end
+local leaseMs, waitMs, nowMs, pollMs = tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[6])
 local ttlMs = redis.call('pttl', lock)
 if ttlMs ~= -2 and redis.call('hexists', lock, owner) == 1 then
 if ttlMs < leaseMs then
@@ -677,7 +707,7 @@ return -3
 end
 repairQueue(queue, deadlines)
 local head, headRemainingMs, headChanged = dropExpiredHeads(queue, deadlines, nowMs, owner)
-wakeIfQueueLost(head, ARGV[7], ARGV[8])
+wakeIfQueueLost(ARGV[9], head, ARGV[7], ARGV[8])
 if ttlMs == -2 and (not head or head == owner) then
 redis.call('hset', lock, owner, 1)
 redis.call('pexpire', lock, ARGV[2])
@@ -696,8 +726,19 @@ end
 if not estimatedWaitMs then
 return {0, ttlMs, holder}
 end
-return {2, estimatedWaitMs, ttlMs, holder, head or owner, headRemainingMs}`,
+return {2, estimatedWaitMs, ttlMs, holder, head or owner, headRemainingMs}
+end
+if #KEYS == 5 then
+return run(KEYS, ARGV)
+end
+local replies = {}
+for i = 1, #KEYS / 5 do
+local ok, reply = pcall(run, {KEYS[i * 5 - 4], KEYS[i * 5 - 3], KEYS[i * 5 - 2], KEYS[i * 5 - 1], KEYS[i * 5]}, {ARGV[i * 9 - 8], ARGV[i * 9 - 7], ARGV[i * 9 - 6], ARGV[i * 9 - 5], ARGV[i * 9 - 4], ARGV[i * 9 - 3], ARGV[i * 9 - 2], ARGV[i * 9 - 1], ARGV[i * 9]})
+replies[i] = ok and reply
+end
+return replies`,
   ),
+  batch: { maxCalls: 32, argCount: 9 },
   encode: (a) => ({
     keys: [a.lock, a.tombstone, a.queue, a.deadlines, a.scratch],
     args: [
@@ -819,6 +860,7 @@ export const fairRelease: ScriptDefinition<FairReleaseArgs, FairReleaseReply> = 
 ${include.tombstone}
 ${include.fairQueue}
 ${include.fairNotify}
+local function run(KEYS, ARGV)
 local lock = KEYS[1]
 local found, released = releaseOwner(lock, ARGV[1], tonumber(ARGV[4]))
 writeTombstone(KEYS[2], ARGV[5])
@@ -831,8 +873,19 @@ local published = notify(head, ARGV[2], ARGV[3])
 if found == 0 then
 return 0
 end
-return published and 1 or 2`,
+return published and 1 or 2
+end
+if #KEYS == 4 then
+return run(KEYS, ARGV)
+end
+local replies = {}
+for i = 1, #KEYS / 4 do
+local ok, reply = pcall(run, {KEYS[i * 4 - 3], KEYS[i * 4 - 2], KEYS[i * 4 - 1], KEYS[i * 4]}, {ARGV[i * 6 - 5], ARGV[i * 6 - 4], ARGV[i * 6 - 3], ARGV[i * 6 - 2], ARGV[i * 6 - 1], ARGV[i * 6]})
+replies[i] = ok and reply
+end
+return replies`,
   ),
+  batch: { maxCalls: 32, argCount: 6 },
   encode: (a) => ({
     keys: [a.lock, a.tombstone, a.queue, a.deadlines],
     args: [a.owner, a.channel, a.publish, String(a.keepMs), String(a.tombstoneMs), String(a.nowMs)],
@@ -924,7 +977,19 @@ export type FencedAcquireReply =
   | { readonly outcome: 'badToken' }
   | { readonly outcome: 'reserved' }
 
-const fencedAcquireBody = `local lock, owner = KEYS[1], ARGV[1]
+/**
+ * Acquires or re-enters a fenced lock and returns a new fencing token. Safe to retry after a lost reply.
+ * Source: [lua/fenced/acquire.lua](./lua/fenced/acquire.lua)
+ */
+export const fencedAcquire: ScriptDefinition<FencedAcquireArgs, FencedAcquireReply> = {
+  script: new LuaScript(
+    'fenced/acquire',
+    `${include.reservation}
+${include.owners}
+${include.parseToken}
+${include.lastToken}
+local function run(KEYS, ARGV)
+local lock, owner = KEYS[1], ARGV[1]
 local count, leaseMs = tonumber(ARGV[2]), tonumber(ARGV[3])
 local held = redis.call('hget', lock, owner)
 if not held and count > 1 then
@@ -954,31 +1019,10 @@ end
 if redis.call('pttl', lock) < leaseMs then
 redis.call('pexpire', lock, ARGV[3])
 end
-return {1, string.format('%.0f', token)}`
-
-/**
- * Acquires or re-enters a fenced lock and returns a new fencing token. Safe to retry after a lost reply.
- * Source: [lua/fenced/acquire.lua](./lua/fenced/acquire.lua)
- */
-export const fencedAcquire: ScriptDefinition<FencedAcquireArgs, FencedAcquireReply> = {
-  script: new LuaScript(
-    'fenced/acquire',
-    `${include.reservation}
-${include.owners}
-${include.parseToken}
-${include.lastToken}
-${fencedAcquireBody}`,
-  ),
-  batch: {
-    maxCalls: 32,
-    script: new LuaScript(
-      'fenced/acquire, many',
-      `${include.reservation}
-${include.owners}
-${include.parseToken}
-${include.lastToken}
-local function run(KEYS, ARGV)
-${fencedAcquireBody}
+return {1, string.format('%.0f', token)}
+end
+if #KEYS == 4 then
+return run(KEYS, ARGV)
 end
 local replies = {}
 for i = 1, #KEYS / 4 do
@@ -986,8 +1030,8 @@ local ok, reply = pcall(run, {KEYS[i * 4 - 3], KEYS[i * 4 - 2], KEYS[i * 4 - 1],
 replies[i] = ok and reply
 end
 return replies`,
-    ),
-  },
+  ),
+  batch: { maxCalls: 32, argCount: 4 },
   encode: (a) => ({
     keys: [a.lock, a.tombstone, a.token, a.reservation],
     args: [a.owner, String(a.count), String(a.leaseMs), String(a.waitedMs)],
@@ -1559,17 +1603,6 @@ export type ListKindReply =
   | { readonly outcome: 'number' }
   | { readonly outcome: 'other' }
 
-const listKindBody = `local name = KEYS[1]
-local kind = redis.call('type', name).ok
-if kind == 'hash' and firstOwner(name, true) then
-local mode = redis.call('hget', name, 'mode')
-return mode == 'read' and 2 or mode and 3 or 1
-elseif kind == 'string' and redis.call('strlen', name) <= 64 then
-local value = redis.call('get', name)
-return isOwner(value) and 4 or string.find(value, '^%-?%d+$') and 5 or 0
-end
-return 0`
-
 /**
  * Returns the kind of lock stored under a key, if any. Reads as little as possible of unrelated data.
  * Source: [lua/list/kind.lua](./lua/list/kind.lua)
@@ -1578,15 +1611,20 @@ export const listKind: ScriptDefinition<ListKindArgs, ListKindReply> = {
   script: new LuaScript(
     'list/kind',
     `${include.owners}
-${listKindBody}`,
-  ),
-  batch: {
-    maxCalls: 32,
-    script: new LuaScript(
-      'list/kind, many',
-      `${include.owners}
 local function run(KEYS, ARGV)
-${listKindBody}
+local name = KEYS[1]
+local kind = redis.call('type', name).ok
+if kind == 'hash' and firstOwner(name, true) then
+local mode = redis.call('hget', name, 'mode')
+return mode == 'read' and 2 or mode and 3 or 1
+elseif kind == 'string' and redis.call('strlen', name) <= 64 then
+local value = redis.call('get', name)
+return isOwner(value) and 4 or string.find(value, '^%-?%d+$') and 5 or 0
+end
+return 0
+end
+if #KEYS == 1 then
+return run(KEYS, ARGV)
 end
 local replies = {}
 for i = 1, #KEYS do
@@ -1594,8 +1632,8 @@ local ok, reply = pcall(run, {KEYS[i]}, {})
 replies[i] = ok and reply
 end
 return replies`,
-    ),
-  },
+  ),
+  batch: { maxCalls: 32, argCount: 0 },
   encode: (a) => ({
     keys: [a.name],
     args: [],
@@ -1704,7 +1742,17 @@ export type LockAcquireReply =
   | { readonly outcome: 'foreign' }
   | { readonly outcome: 'reserved' }
 
-const lockAcquireBody = `local lock, owner = KEYS[1], ARGV[1]
+/**
+ * Acquires or re-enters a lock. Safe to retry after a lost reply.
+ * Source: [lua/lock/acquire.lua](./lua/lock/acquire.lua)
+ */
+export const lockAcquire: ScriptDefinition<LockAcquireArgs, LockAcquireReply> = {
+  script: new LuaScript(
+    'lock/acquire',
+    `${include.reservation}
+${include.owners}
+local function run(KEYS, ARGV)
+local lock, owner = KEYS[1], ARGV[1]
 local found = ARGV[2] == '1' and redis.call('exists', lock, KEYS[2], KEYS[3])
 local onlyReserved = found == 1 and redis.call('hget', KEYS[3], 'waiter')
 if found == 0 or onlyReserved then
@@ -1736,27 +1784,10 @@ local holder = firstOwner(lock)
 if not holder then
 return -3
 end
-return {0, redis.call('pttl', lock), holder}`
-
-/**
- * Acquires or re-enters a lock. Safe to retry after a lost reply.
- * Source: [lua/lock/acquire.lua](./lua/lock/acquire.lua)
- */
-export const lockAcquire: ScriptDefinition<LockAcquireArgs, LockAcquireReply> = {
-  script: new LuaScript(
-    'lock/acquire',
-    `${include.reservation}
-${include.owners}
-${lockAcquireBody}`,
-  ),
-  batch: {
-    maxCalls: 32,
-    script: new LuaScript(
-      'lock/acquire, many',
-      `${include.reservation}
-${include.owners}
-local function run(KEYS, ARGV)
-${lockAcquireBody}
+return {0, redis.call('pttl', lock), holder}
+end
+if #KEYS == 3 then
+return run(KEYS, ARGV)
 end
 local replies = {}
 for i = 1, #KEYS / 3 do
@@ -1764,8 +1795,8 @@ local ok, reply = pcall(run, {KEYS[i * 3 - 2], KEYS[i * 3 - 1], KEYS[i * 3]}, {A
 replies[i] = ok and reply
 end
 return replies`,
-    ),
-  },
+  ),
+  batch: { maxCalls: 32, argCount: 4 },
   encode: (a) => ({
     keys: [a.lock, a.tombstone, a.reservation],
     args: [a.owner, String(a.count), String(a.leaseMs), String(a.waitedMs)],
@@ -2001,7 +2032,18 @@ export type LockReleaseReply =
   | { readonly outcome: 'gone' }
   | { readonly outcome: 'taken' }
 
-const lockReleaseBody = `local lock = KEYS[1]
+/**
+ * Releases all of an owner's holds on a lock and notifies the waiters. If keepMs > 0, the lock stays held for that long
+ * (the remainder of a minimum hold).
+ * Source: [lua/lock/release.lua](./lua/lock/release.lua)
+ */
+export const lockRelease: ScriptDefinition<LockReleaseArgs, LockReleaseReply> = {
+  script: new LuaScript(
+    'lock/release',
+    `${include.releaseOwner}
+${include.tombstone}
+local function run(KEYS, ARGV)
+local lock = KEYS[1]
 local found, released = releaseOwner(lock, ARGV[1], tonumber(ARGV[4]))
 writeTombstone(KEYS[2], ARGV[5])
 if found == 0 then
@@ -2013,28 +2055,10 @@ if type(published) == 'table' then
 return 2
 end
 end
-return 1`
-
-/**
- * Releases all of an owner's holds on a lock and notifies the waiters. If keepMs > 0, the lock stays held for that long
- * (the remainder of a minimum hold).
- * Source: [lua/lock/release.lua](./lua/lock/release.lua)
- */
-export const lockRelease: ScriptDefinition<LockReleaseArgs, LockReleaseReply> = {
-  script: new LuaScript(
-    'lock/release',
-    `${include.releaseOwner}
-${include.tombstone}
-${lockReleaseBody}`,
-  ),
-  batch: {
-    maxCalls: 32,
-    script: new LuaScript(
-      'lock/release, many',
-      `${include.releaseOwner}
-${include.tombstone}
-local function run(KEYS, ARGV)
-${lockReleaseBody}
+return 1
+end
+if #KEYS == 2 then
+return run(KEYS, ARGV)
 end
 local replies = {}
 for i = 1, #KEYS / 2 do
@@ -2042,8 +2066,8 @@ local ok, reply = pcall(run, {KEYS[i * 2 - 1], KEYS[i * 2]}, {ARGV[i * 5 - 4], A
 replies[i] = ok and reply
 end
 return replies`,
-    ),
-  },
+  ),
+  batch: { maxCalls: 32, argCount: 5 },
   encode: (a) => ({
     keys: [a.lock, a.tombstone],
     args: [a.owner, a.channel, a.publish, String(a.keepMs), String(a.tombstoneMs)],
@@ -2435,7 +2459,16 @@ export type MutexAcquireReply =
   | { readonly outcome: 'dead' }
   | { readonly outcome: 'reserved' }
 
-const mutexAcquireBody = `local mutex, owner = KEYS[1], ARGV[1]
+/**
+ * Acquires a mutex by storing the owner's token, like SET NX PX. Safe to retry after a lost reply.
+ * Source: [lua/mutex/acquire.lua](./lua/mutex/acquire.lua)
+ */
+export const mutexAcquire: ScriptDefinition<MutexAcquireArgs, MutexAcquireReply> = {
+  script: new LuaScript(
+    'mutex/acquire',
+    `${include.reservation}
+local function run(KEYS, ARGV)
+local mutex, owner = KEYS[1], ARGV[1]
 local found = redis.call('exists', mutex, KEYS[2], KEYS[3])
 local onlyReserved = found == 1 and redis.call('get', KEYS[3])
 if found == 0 or onlyReserved then
@@ -2455,25 +2488,10 @@ end
 if redis.call('exists', KEYS[2]) == 1 then
 return -2
 end
-return {0, redis.call('pttl', mutex), holder}`
-
-/**
- * Acquires a mutex by storing the owner's token, like SET NX PX. Safe to retry after a lost reply.
- * Source: [lua/mutex/acquire.lua](./lua/mutex/acquire.lua)
- */
-export const mutexAcquire: ScriptDefinition<MutexAcquireArgs, MutexAcquireReply> = {
-  script: new LuaScript(
-    'mutex/acquire',
-    `${include.reservation}
-${mutexAcquireBody}`,
-  ),
-  batch: {
-    maxCalls: 32,
-    script: new LuaScript(
-      'mutex/acquire, many',
-      `${include.reservation}
-local function run(KEYS, ARGV)
-${mutexAcquireBody}
+return {0, redis.call('pttl', mutex), holder}
+end
+if #KEYS == 3 then
+return run(KEYS, ARGV)
 end
 local replies = {}
 for i = 1, #KEYS / 3 do
@@ -2481,8 +2499,8 @@ local ok, reply = pcall(run, {KEYS[i * 3 - 2], KEYS[i * 3 - 1], KEYS[i * 3]}, {A
 replies[i] = ok and reply
 end
 return replies`,
-    ),
-  },
+  ),
+  batch: { maxCalls: 32, argCount: 3 },
   encode: (a) => ({
     keys: [a.mutex, a.tombstone, a.reservation],
     args: [a.owner, String(a.leaseMs), String(a.waitedMs)],
@@ -2600,7 +2618,17 @@ export type MutexReleaseReply =
   | { readonly outcome: 'gone' }
   | { readonly outcome: 'taken' }
 
-const mutexReleaseBody = `local mutex, keepMs = KEYS[1], tonumber(ARGV[4])
+/**
+ * Releases a mutex if it holds the owner's token (compare-and-delete) and notifies the waiters. If keepMs > 0, the
+ * mutex stays held for that long (the remainder of a minimum hold).
+ * Source: [lua/mutex/release.lua](./lua/mutex/release.lua)
+ */
+export const mutexRelease: ScriptDefinition<MutexReleaseArgs, MutexReleaseReply> = {
+  script: new LuaScript(
+    'mutex/release',
+    `${include.tombstone}
+local function run(KEYS, ARGV)
+local mutex, keepMs = KEYS[1], tonumber(ARGV[4])
 local suffix = ':0'
 local holder = redis.call('get', mutex)
 local ours = holder == ARGV[1] or holder == ARGV[1] .. suffix
@@ -2623,26 +2651,10 @@ if type(published) == 'table' then
 return 2
 end
 end
-return 1`
-
-/**
- * Releases a mutex if it holds the owner's token (compare-and-delete) and notifies the waiters. If keepMs > 0, the
- * mutex stays held for that long (the remainder of a minimum hold).
- * Source: [lua/mutex/release.lua](./lua/mutex/release.lua)
- */
-export const mutexRelease: ScriptDefinition<MutexReleaseArgs, MutexReleaseReply> = {
-  script: new LuaScript(
-    'mutex/release',
-    `${include.tombstone}
-${mutexReleaseBody}`,
-  ),
-  batch: {
-    maxCalls: 32,
-    script: new LuaScript(
-      'mutex/release, many',
-      `${include.tombstone}
-local function run(KEYS, ARGV)
-${mutexReleaseBody}
+return 1
+end
+if #KEYS == 2 then
+return run(KEYS, ARGV)
 end
 local replies = {}
 for i = 1, #KEYS / 2 do
@@ -2650,8 +2662,8 @@ local ok, reply = pcall(run, {KEYS[i * 2 - 1], KEYS[i * 2]}, {ARGV[i * 5 - 4], A
 replies[i] = ok and reply
 end
 return replies`,
-    ),
-  },
+  ),
+  batch: { maxCalls: 32, argCount: 5 },
   encode: (a) => ({
     keys: [a.mutex, a.tombstone],
     args: [a.owner, a.channel, a.publish, String(a.keepMs), String(a.tombstoneMs)],
@@ -2785,14 +2797,17 @@ ${include.permitsCounter}
 ${include.permitsIds}
 ${include.permitsExpiry}
 ${include.permitsEntries}
+local function run(KEYS, ARGV)
 local counter, leases = KEYS[1], KEYS[2]
 local earlierNowMs, laterNowMs = clockBounds(tonumber(ARGV[3]))
-local available = readAvailable(counter)
-local requested, toPublish = #ARGV - 6, nil
-local held, zaddArgs = leaseEntries(leases, idsFromArgs(7), math.min(laterNowMs + tonumber(ARGV[4]), NO_EXPIRY_MS))
-if available == nil then
-return -3
+local available, ids, toPublish = readAvailable(counter), idsFromArgs(ARGV, 7), nil
+local requested, expiresAtMs = #ids, math.min(laterNowMs + ARGV[4], NO_EXPIRY_MS)
+local mayGrantOne = requested == 1 and available and available > 0 and redis.call('exists', KEYS[3], KEYS[4]) == 0
+local granted = mayGrantOne and grantOne(counter, leases, available, ids[1], earlierNowMs, expiresAtMs)
+if granted or available == nil then
+return granted or -3
 end
+local held, zaddArgs = leaseEntries(leases, ids, expiresAtMs)
 if #held == requested then
 redis.call('zadd', leases, unpack(zaddArgs))
 return grantedReply(leases, available or 0, 0)
@@ -2804,18 +2819,16 @@ if not available then
 if ARGV[5] == '-1' then
 return -4
 end
-available = ARGV[5] - redis.call('zcard', leases)
-redis.call('set', counter, available)
+available = createCounter(counter, leases, ARGV[5])
 toPublish = available
 end
 local limit = math.max(requested, math.min(requested - available, 1000))
-for _, ids in ipairs({held, expiredIds(leases, earlierNowMs, limit)}) do
-local afterReclaim = reclaim(counter, leases, ids, available)
+for _, stale in ipairs({held, expiredIds(leases, earlierNowMs, limit)}) do
+local afterReclaim = reclaim(counter, leases, stale, available)
 available, toPublish = afterReclaim or available, afterReclaim or toPublish
 end
 local reply = available < requested and busyReply(leases, available, earlierNowMs)
-local reservation = not reply and redis.call('get', KEYS[4])
-if reservation and mustYield(reservation, ARGV[6], available - requested, redis.call('zcard', leases) == 0) then
+if not reply and mustYield(redis.call('get', KEYS[4]), ARGV[6], available - requested, redis.call('zcard', leases) == 0) then
 reply = -5
 elseif not reply then
 available = redis.call('decrby', counter, requested)
@@ -2826,8 +2839,19 @@ end
 if toPublish and toPublish > 0 then
 publishPermits(ARGV[2], ARGV[1], toPublish)
 end
-return reply`,
+return reply
+end
+if #KEYS == 4 then
+return run(KEYS, ARGV)
+end
+local replies = {}
+for i = 1, #KEYS / 4 do
+local ok, reply = pcall(run, {KEYS[i * 4 - 3], KEYS[i * 4 - 2], KEYS[i * 4 - 1], KEYS[i * 4]}, {ARGV[i * 7 - 6], ARGV[i * 7 - 5], ARGV[i * 7 - 4], ARGV[i * 7 - 3], ARGV[i * 7 - 2], ARGV[i * 7 - 1], ARGV[i * 7]})
+replies[i] = ok and reply
+end
+return replies`,
   ),
+  batch: { maxCalls: 32, argCount: 7 },
   encode: (a) => ({
     keys: [a.counter, a.leases, a.tombstone, a.reservation],
     args: [
@@ -3029,7 +3053,7 @@ if available == nil then
 return -3
 end
 local ids = {}
-for _, id in ipairs(idsFromArgs(5)) do
+for _, id in ipairs(idsFromArgs(ARGV, 5)) do
 local score = redis.call('zscore', leases, id)
 if score and tonumber(score) > earlierNowMs then
 ids[#ids + 1] = id
@@ -3098,12 +3122,13 @@ export const permitsRelease: ScriptDefinition<PermitsReleaseArgs, PermitsRelease
 ${include.parseInteger}
 ${include.permitsCounter}
 ${include.permitsIds}
+local function run(KEYS, ARGV)
 local counter, leases = KEYS[1], KEYS[2]
 local available = readAvailable(counter)
 if available == nil then
 return -3
 end
-local ids = idsFromArgs(4)
+local ids = idsFromArgs(ARGV, 4)
 local removed = redis.call('zrem', leases, unpack(ids))
 if ARGV[3] ~= '0' then
 redis.call('set', KEYS[3], '1', 'px', ARGV[3])
@@ -3115,8 +3140,19 @@ local published = removed == 0 or publishPermits(ARGV[2], ARGV[1], #ids == 1 and
 if removed < #ids then
 return 0
 end
-return published and 1 or 2`,
+return published and 1 or 2
+end
+if #KEYS == 3 then
+return run(KEYS, ARGV)
+end
+local replies = {}
+for i = 1, #KEYS / 3 do
+local ok, reply = pcall(run, {KEYS[i * 3 - 2], KEYS[i * 3 - 1], KEYS[i * 3]}, {ARGV[i * 4 - 3], ARGV[i * 4 - 2], ARGV[i * 4 - 1], ARGV[i * 4]})
+replies[i] = ok and reply
+end
+return replies`,
   ),
+  batch: { maxCalls: 32, argCount: 4 },
   encode: (a) => ({
     keys: [a.counter, a.leases, a.tombstone],
     args: [a.channel, a.publish, String(a.tombstoneMs), ...a.ids],
@@ -3406,30 +3442,45 @@ export type ReadAcquireReply =
   | { readonly outcome: 'foreign' }
   | { readonly outcome: 'reserved' }
 
-const readAcquireBody = `local lock, owner, count, leaseMs = KEYS[1], ARGV[1], tonumber(ARGV[3]), tonumber(ARGV[4])
-local fields = redis.call('hmget', lock, 'mode', owner)
-local mode = fields[1]
-local held = mode and fields[2]
-if held and redis.call('exists', holdKey(lock, owner, 1)) == 0 then
-held = false
+/**
+ * Acquires or re-enters a read lock. Safe to retry. A held write lock blocks the call, unless its holder is
+ * `writer`, the id under which the caller itself holds the write lock.
+ * Source: [lua/read/acquire.lua](./lua/read/acquire.lua)
+ */
+export const readAcquire: ScriptDefinition<ReadAcquireArgs, ReadAcquireReply> = {
+  script: new LuaScript(
+    'read/acquire',
+    `${include.reservation}
+${include.owners}
+${include.readWriteReaders}
+${include.readWriteWriteHolds}
+local function run(KEYS, ARGV)
+local lock, owner = KEYS[1], ARGV[1]
+local found = ARGV[3] == '1' and redis.call('exists', lock, KEYS[2], KEYS[3])
+if found == 0 then
+return writeFirstReader(lock, owner, ARGV[4])
 end
+local count, leaseMs = tonumber(ARGV[3]), tonumber(ARGV[4])
+local mode, held = unpack(redis.call('hmget', lock, 'mode', owner))
+held = mode and held and redis.call('exists', holdKey(lock, owner, '1')) == 1 and held
+local mayBeRefused = not held and not (mode and found == 1)
 if not held and count > 1 then
 return -1
 end
-if not held and redis.call('exists', KEYS[2]) == 1 then
+if mayBeRefused and redis.call('exists', KEYS[2]) == 1 then
 return -2
 end
 if not mode and redis.call('exists', lock) == 1 then
 return -3
 end
-if not held and mode ~= 'write' and mustYield(redis.call('hget', KEYS[3], 'waiter'), ARGV[5], 1, not mode) then
+if mayBeRefused and mode ~= 'write' and mustYield(redis.call('hget', KEYS[3], 'waiter'), ARGV[5], 1, not mode) then
 return -5
 end
 if not mode then
-redis.call('hset', lock, 'mode', 'read')
+return writeFirstReader(lock, owner, ARGV[4])
 end
 local ttlMs = redis.call('pttl', lock)
-if mode and not held then
+if not held then
 local busy = mode ~= 'read' and redis.call('hexists', lock, ARGV[2] .. ':write') == 0
 local holder = (busy or ttlMs == -1) and firstOwner(lock, true)
 if holder == nil then
@@ -3445,32 +3496,10 @@ writeHolds(lock, owner, count, held, ARGV[4])
 if ttlMs < leaseMs then
 redis.call('pexpire', lock, ARGV[4])
 end
-return 1`
-
-/**
- * Acquires or re-enters a read lock. Safe to retry. A held write lock blocks the call, unless its holder is
- * `writer`, the id under which the caller itself holds the write lock.
- * Source: [lua/read/acquire.lua](./lua/read/acquire.lua)
- */
-export const readAcquire: ScriptDefinition<ReadAcquireArgs, ReadAcquireReply> = {
-  script: new LuaScript(
-    'read/acquire',
-    `${include.reservation}
-${include.owners}
-${include.readWriteReaders}
-${include.readWriteWriteHolds}
-${readAcquireBody}`,
-  ),
-  batch: {
-    maxCalls: 32,
-    script: new LuaScript(
-      'read/acquire, many',
-      `${include.reservation}
-${include.owners}
-${include.readWriteReaders}
-${include.readWriteWriteHolds}
-local function run(KEYS, ARGV)
-${readAcquireBody}
+return 1
+end
+if #KEYS == 3 then
+return run(KEYS, ARGV)
 end
 local replies = {}
 for i = 1, #KEYS / 3 do
@@ -3478,8 +3507,8 @@ local ok, reply = pcall(run, {KEYS[i * 3 - 2], KEYS[i * 3 - 1], KEYS[i * 3]}, {A
 replies[i] = ok and reply
 end
 return replies`,
-    ),
-  },
+  ),
+  batch: { maxCalls: 32, argCount: 5 },
   encode: (a) => ({
     keys: [a.lock, a.tombstone, a.reservation],
     args: [a.owner, a.writer, String(a.count), String(a.leaseMs), String(a.waitedMs)],
@@ -3682,7 +3711,20 @@ export type ReadReleaseReply =
   | { readonly outcome: 'gone' }
   | { readonly outcome: 'taken' }
 
-const readReleaseBody = `local lock, field = KEYS[1], ARGV[1]
+/**
+ * Releases all of an owner's read holds, or keeps the lock held for keepMs (the remainder of a minimum hold). Notifies
+ * the waiters if the lock is free or will expire soon.
+ * Source: [lua/read/release.lua](./lua/read/release.lua)
+ */
+export const readRelease: ScriptDefinition<ReadReleaseArgs, ReadReleaseReply> = {
+  script: new LuaScript(
+    'read/release',
+    `${include.tombstone}
+${include.readWriteReaders}
+${include.readWriteMinimumHold}
+${include.readWriteUpdateExpiry}
+local function run(KEYS, ARGV)
+local lock, field = KEYS[1], ARGV[1]
 local keepMs = tonumber(ARGV[4])
 local minHoldField = field .. ':0'
 local shouldNotify, found = false, false
@@ -3694,7 +3736,11 @@ held = redis.call('hget', lock, minHoldField)
 elseif not held then
 found = redis.call('hexists', lock, minHoldField) == 1
 end
-if held then
+local isOnlyHold = held == '1' and keepMs == 0 and fields[1] == 'read' and redis.call('hlen', lock) == 2
+if isOnlyHold and redis.pcall('del', holdKey(lock, field, '1')) == 1 then
+redis.call('del', lock)
+shouldNotify, found = true, true
+elseif held then
 local leaverMs = longestHoldMs(lock, field, held)
 found = leaverMs > 0
 if not found or keepMs == 0 or keepMinimumHold(lock, field, minHoldField, keepMs) then
@@ -3711,32 +3757,10 @@ end
 if type(published) == 'table' then
 return 2
 end
-return 1`
-
-/**
- * Releases all of an owner's read holds, or keeps the lock held for keepMs (the remainder of a minimum hold). Notifies
- * the waiters if the lock is free or will expire soon.
- * Source: [lua/read/release.lua](./lua/read/release.lua)
- */
-export const readRelease: ScriptDefinition<ReadReleaseArgs, ReadReleaseReply> = {
-  script: new LuaScript(
-    'read/release',
-    `${include.tombstone}
-${include.readWriteReaders}
-${include.readWriteMinimumHold}
-${include.readWriteUpdateExpiry}
-${readReleaseBody}`,
-  ),
-  batch: {
-    maxCalls: 32,
-    script: new LuaScript(
-      'read/release, many',
-      `${include.tombstone}
-${include.readWriteReaders}
-${include.readWriteMinimumHold}
-${include.readWriteUpdateExpiry}
-local function run(KEYS, ARGV)
-${readReleaseBody}
+return 1
+end
+if #KEYS == 2 then
+return run(KEYS, ARGV)
 end
 local replies = {}
 for i = 1, #KEYS / 2 do
@@ -3744,8 +3768,8 @@ local ok, reply = pcall(run, {KEYS[i * 2 - 1], KEYS[i * 2]}, {ARGV[i * 5 - 4], A
 replies[i] = ok and reply
 end
 return replies`,
-    ),
-  },
+  ),
+  batch: { maxCalls: 32, argCount: 5 },
   encode: (a) => ({
     keys: [a.lock, a.tombstone],
     args: [a.owner, a.channel, a.publish, String(a.keepMs), String(a.tombstoneMs)],
@@ -4377,14 +4401,6 @@ export interface SpinReleaseArgs {
 export type SpinReleaseReply =
   { readonly outcome: 'released' } | { readonly outcome: 'gone' } | { readonly outcome: 'taken' }
 
-const spinReleaseBody = `local lock = KEYS[1]
-local found = releaseOwner(lock, ARGV[1], tonumber(ARGV[2]))
-writeTombstone(KEYS[2], ARGV[3])
-if found == 0 then
-return redis.call('exists', lock) == 1 and -1 or 0
-end
-return 1`
-
 /**
  * Releases a spin lock without publishing, since the waiters poll. If keepMs > 0, the lock stays held for that long
  * (the remainder of a minimum hold).
@@ -4395,16 +4411,17 @@ export const spinRelease: ScriptDefinition<SpinReleaseArgs, SpinReleaseReply> = 
     'spin/release',
     `${include.releaseOwner}
 ${include.tombstone}
-${spinReleaseBody}`,
-  ),
-  batch: {
-    maxCalls: 32,
-    script: new LuaScript(
-      'spin/release, many',
-      `${include.releaseOwner}
-${include.tombstone}
 local function run(KEYS, ARGV)
-${spinReleaseBody}
+local lock = KEYS[1]
+local found = releaseOwner(lock, ARGV[1], tonumber(ARGV[2]))
+writeTombstone(KEYS[2], ARGV[3])
+if found == 0 then
+return redis.call('exists', lock) == 1 and -1 or 0
+end
+return 1
+end
+if #KEYS == 2 then
+return run(KEYS, ARGV)
 end
 local replies = {}
 for i = 1, #KEYS / 2 do
@@ -4412,8 +4429,8 @@ local ok, reply = pcall(run, {KEYS[i * 2 - 1], KEYS[i * 2]}, {ARGV[i * 3 - 2], A
 replies[i] = ok and reply
 end
 return replies`,
-    ),
-  },
+  ),
+  batch: { maxCalls: 32, argCount: 3 },
   encode: (a) => ({
     keys: [a.lock, a.tombstone],
     args: [a.owner, String(a.keepMs), String(a.tombstoneMs)],
@@ -4709,7 +4726,18 @@ export type WriteAcquireReply =
   | { readonly outcome: 'foreign' }
   | { readonly outcome: 'reserved' }
 
-const writeAcquireBody = `local lock, writer = KEYS[1], ARGV[1] .. ':write'
+/**
+ * Acquires or re-enters a write lock. Safe to retry after a lost reply.
+ * Source: [lua/write/acquire.lua](./lua/write/acquire.lua)
+ */
+export const writeAcquire: ScriptDefinition<WriteAcquireArgs, WriteAcquireReply> = {
+  script: new LuaScript(
+    'write/acquire',
+    `${include.reservation}
+${include.owners}
+${include.readWriteLiveReader}
+local function run(KEYS, ARGV)
+local lock, writer = KEYS[1], ARGV[1] .. ':write'
 local count, leaseMs = tonumber(ARGV[2]), tonumber(ARGV[3])
 local found = count == 1 and redis.call('exists', lock, KEYS[2], KEYS[3])
 local onlyReserved = found == 1 and redis.call('hget', KEYS[3], 'waiter')
@@ -4745,29 +4773,10 @@ end
 if mode == 'read' then
 return {2, redis.call('pttl', lock), liveReader(lock) or holder}
 end
-return {0, redis.call('pttl', lock), (string.gsub(holder, ':write$', ''))}`
-
-/**
- * Acquires or re-enters a write lock. Safe to retry after a lost reply.
- * Source: [lua/write/acquire.lua](./lua/write/acquire.lua)
- */
-export const writeAcquire: ScriptDefinition<WriteAcquireArgs, WriteAcquireReply> = {
-  script: new LuaScript(
-    'write/acquire',
-    `${include.reservation}
-${include.owners}
-${include.readWriteLiveReader}
-${writeAcquireBody}`,
-  ),
-  batch: {
-    maxCalls: 32,
-    script: new LuaScript(
-      'write/acquire, many',
-      `${include.reservation}
-${include.owners}
-${include.readWriteLiveReader}
-local function run(KEYS, ARGV)
-${writeAcquireBody}
+return {0, redis.call('pttl', lock), (string.gsub(holder, ':write$', ''))}
+end
+if #KEYS == 3 then
+return run(KEYS, ARGV)
 end
 local replies = {}
 for i = 1, #KEYS / 3 do
@@ -4775,8 +4784,8 @@ local ok, reply = pcall(run, {KEYS[i * 3 - 2], KEYS[i * 3 - 1], KEYS[i * 3]}, {A
 replies[i] = ok and reply
 end
 return replies`,
-    ),
-  },
+  ),
+  batch: { maxCalls: 32, argCount: 4 },
   encode: (a) => ({
     keys: [a.lock, a.tombstone, a.reservation],
     args: [a.owner, String(a.count), String(a.leaseMs), String(a.waitedMs)],
@@ -4934,7 +4943,20 @@ export type WriteReleaseReply =
   | { readonly outcome: 'gone' }
   | { readonly outcome: 'taken' }
 
-const writeReleaseBody = `local lock, keepMs = KEYS[1], tonumber(ARGV[4])
+/**
+ * Releases a write lock and notifies all waiters. If keepMs > 0, the lock stays taken for that many ms. If
+ * the writer also holds the read lock, the lock switches to read mode at once and admits other readers.
+ * Source: [lua/write/release.lua](./lua/write/release.lua)
+ */
+export const writeRelease: ScriptDefinition<WriteReleaseArgs, WriteReleaseReply> = {
+  script: new LuaScript(
+    'write/release',
+    `${include.tombstone}
+${include.readWriteReaders}
+${include.readWriteUpdateExpiry}
+${include.readWriteWriters}
+local function run(KEYS, ARGV)
+local lock, keepMs = KEYS[1], tonumber(ARGV[4])
 local minHoldField = ARGV[1] .. ':00'
 local found = redis.call('hdel', lock, ARGV[1] .. ':write')
 local released = found
@@ -4967,32 +4989,10 @@ end
 if released == 1 and not notifyAll(ARGV[3], ARGV[2]) then
 return 2
 end
-return 1`
-
-/**
- * Releases a write lock and notifies all waiters. If keepMs > 0, the lock stays taken for that many ms. If
- * the writer also holds the read lock, the lock switches to read mode at once and admits other readers.
- * Source: [lua/write/release.lua](./lua/write/release.lua)
- */
-export const writeRelease: ScriptDefinition<WriteReleaseArgs, WriteReleaseReply> = {
-  script: new LuaScript(
-    'write/release',
-    `${include.tombstone}
-${include.readWriteReaders}
-${include.readWriteUpdateExpiry}
-${include.readWriteWriters}
-${writeReleaseBody}`,
-  ),
-  batch: {
-    maxCalls: 32,
-    script: new LuaScript(
-      'write/release, many',
-      `${include.tombstone}
-${include.readWriteReaders}
-${include.readWriteUpdateExpiry}
-${include.readWriteWriters}
-local function run(KEYS, ARGV)
-${writeReleaseBody}
+return 1
+end
+if #KEYS == 2 then
+return run(KEYS, ARGV)
 end
 local replies = {}
 for i = 1, #KEYS / 2 do
@@ -5000,8 +5000,8 @@ local ok, reply = pcall(run, {KEYS[i * 2 - 1], KEYS[i * 2]}, {ARGV[i * 5 - 4], A
 replies[i] = ok and reply
 end
 return replies`,
-    ),
-  },
+  ),
+  batch: { maxCalls: 32, argCount: 5 },
   encode: (a) => ({
     keys: [a.lock, a.tombstone],
     args: [a.owner, a.channel, a.publish, String(a.keepMs), String(a.tombstoneMs)],

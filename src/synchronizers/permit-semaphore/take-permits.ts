@@ -16,29 +16,36 @@ import {
  * queue for the semaphore.
  * @throws the same errors as `PermitSemaphore.acquire`
  */
-export async function takePermits(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy> {
+export function takePermits(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy> {
   if (call.options.waitTimeMs === 0) return attemptOnce(runtime, call, { attempt: tryAcquirePermits })
-  const lease = await waitForPermits<HeldLease>({
+  return waitForPermits<HeldLease>({
     runtime,
     queue: getPermitQueue(runtime, 'permits', call.target),
     call,
-    attempt: () => attemptFromQueue(runtime, call),
-  })
-  return lease ?? new Busy(undefined)
+    attempt: () =>
+      attempt(runtime, call).then((result) => toQueueResult(call, checkTotal(runtime, call, result))),
+  }).then((lease) => lease ?? new Busy(undefined))
 }
 
-async function attemptFromQueue(
-  runtime: LockRuntime,
-  call: LockCall,
-): Promise<PermitAttemptResult<HeldLease>> {
-  const result = await tryAcquirePermits(runtime, call)
-  const permitCount = call.permitCount ?? { free: 0, nextExpiryMs: undefined }
+type AttemptResult = HeldLease | Busy | 'retry'
+
+function toQueueResult({ permitCount }: LockCall, result: AttemptResult): PermitAttemptResult<HeldLease> {
   const grant = result instanceof Busy ? undefined : result
-  return { grant, releasable: typeof grant === 'object' ? grant.hold : undefined, ...permitCount }
+  return {
+    grant,
+    releasable: typeof grant === 'object' ? grant.hold : undefined,
+    free: permitCount?.free ?? 0,
+    total: permitCount?.total,
+    nextExpiryMs: permitCount?.nextExpiryMs,
+  }
 }
 
-async function tryAcquirePermits(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'retry'> {
-  const result = await attempt(runtime, call)
+async function tryAcquirePermits(runtime: LockRuntime, call: LockCall): Promise<AttemptResult> {
+  return checkTotal(runtime, call, await attempt(runtime, call))
+}
+
+/** Compares the stored total with the `permits` option and with the request, and returns `result`. */
+function checkTotal(runtime: LockRuntime, call: LockCall, result: AttemptResult): AttemptResult {
   const { permits, permitCount, target } = call
   const totalPermits = permitCount?.total
   if (totalPermits === undefined) return result

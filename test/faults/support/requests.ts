@@ -1,6 +1,4 @@
 /** Matchers that identify the lock operation of a request seen by the proxy. */
-import type { Script } from '../../../src/stores/redis/clients/adapter.js'
-import type { ScriptDefinition } from '../../../src/stores/redis/script.js'
 import * as scripts from '../../../src/stores/redis/scripts.js'
 import type { Reply, Request } from '../../support/proxy.js'
 import type { RedisFixture } from './fixture.js'
@@ -30,7 +28,7 @@ export type Step = keyof typeof STEPS
 
 /** Matches a script call for `step`, optionally only on `key`. */
 export function sends(step: Step, key?: string): (request: Request) => boolean {
-  const known = new Set(scriptsOf(STEPS[step]).flatMap(({ sha, source }) => [sha, source]))
+  const known = new Set(STEPS[step].flatMap(({ script }) => [script.sha, script.source]))
   return (request) => {
     if (!request.name.startsWith('EVAL') || !known.has(request.argv[1] ?? '')) return false
     return key === undefined || keysOf(request).includes(key)
@@ -50,11 +48,5 @@ export function keysOf({ argv }: Request): readonly string[] {
 
 /** Loads all lock scripts into the server's cache, so that every step is a single EVALSHA. */
 export async function loadScripts(fixture: RedisFixture): Promise<void> {
-  for (const { source } of scriptsOf(Object.values(STEPS).flat()))
-    await fixture.command('SCRIPT', 'LOAD', source)
-}
-
-/** Returns the single and batch variants of the scripts. */
-function scriptsOf(definitions: readonly ScriptDefinition<never, unknown>[]): readonly Script[] {
-  return definitions.flatMap(({ script, batch }) => (batch === undefined ? [script] : [script, batch.script]))
+  for (const { script } of Object.values(STEPS).flat()) await fixture.command('SCRIPT', 'LOAD', script.source)
 }

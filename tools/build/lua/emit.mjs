@@ -65,8 +65,8 @@ function emitIncludeReferences({ includes }) {
 function emitScript(script) {
   const name = script.name.replace(/[/-]([a-z])/g, (_, letter) => letter.toUpperCase())
   const typeName = name[0].toUpperCase() + name.slice(1)
-  const body = escape(script.texts.at(-1))
-  const source = `\`${emitIncludeReferences(script)}${script.batch ? `\${${name}Body}` : body}\``
+  const body = escape(script.batch ? wrapForBatch(script) : script.texts.at(-1))
+  const source = `\`${emitIncludeReferences(script)}${body}\``
   return [
     `/** The arguments of {@link ${name}}. */`,
     `export interface ${typeName}Args {`,
@@ -76,11 +76,10 @@ function emitScript(script) {
     `/** The reply of {@link ${name}}. */`,
     ...emitReply(typeName, script),
     '',
-    ...(script.batch ? [`const ${name}Body = \`${body}\``, ''] : []),
     ...emitDescription([...script.description, `Source: [lua/${script.name}.lua](./lua/${script.name}.lua)`]),
     `export const ${name}: ScriptDefinition<${typeName}Args, ${typeName}Reply> = {`,
     ...emitScriptText(script.name, source),
-    ...(script.batch ? emitBatch(script, `${name}Body`) : []),
+    ...(script.batch ? [`  batch: { maxCalls: ${script.batch}, argCount: ${script.args.length} },`] : []),
     ...emitEncode(script),
     ...emitDecode(script),
     '}',
@@ -95,32 +94,16 @@ function emitScriptText(name, source) {
 }
 
 /**
- * Generates the batch version of a script, which handles several calls in one Redis command. It runs the
- * script's body once per call. Included Lua files are placed outside the body, so that their functions are
- * created only once per command.
+ * Wraps a script's body so that one command can run several calls, whose keys and arguments follow each other.
+ * The reply is then a list, with null for each call that raised an error. Included Lua files stay outside the
+ * body, so that their functions are created only once per command.
+ *
+ * Single calls and batches use the same script. If the server had cached only one of two scripts, the calls
+ * that are resent after NOSCRIPT would be overtaken by later ones, and lose their place in a fair lock's queue.
  */
-function emitBatch(script, bodyConstantName) {
-  const { name, keys, args, batch, texts } = script
+function wrapForBatch({ name, keys: { length: keyCount }, args: { length: argCount }, texts }) {
   if (texts.slice(0, -1).some((text) => /\b(KEYS|ARGV)\b/.test(text)))
     throw new Error(`${name}: a script with BATCH cannot have an include that reads KEYS or ARGV`)
-  const runFunctionSource = `local function run(KEYS, ARGV)\n\${${bodyConstantName}}\n`
-  const source = emitIncludeReferences(script) + runFunctionSource + emitBatchLoop(keys.length, args.length)
-  return [
-    '  batch: {',
-    `    maxCalls: ${batch},`,
-    '    script: new LuaScript(',
-    `      '${name}, many',`,
-    `      \`${source}\`,`,
-    '    ),',
-    '  },',
-  ]
-}
-
-/**
- * Returns the Lua loop that runs each call in a batch. A call that raises an error gets a null reply and does
- * not affect the other calls.
- */
-function emitBatchLoop(keyCount, argCount) {
   const emitItemsOfCall = (tableName, itemsPerCall) => {
     const items = Array.from({ length: itemsPerCall }, (_, index) => {
       const offsetFromEnd = itemsPerCall - 1 - index
@@ -128,7 +111,12 @@ function emitBatchLoop(keyCount, argCount) {
     })
     return `{${items.join(', ')}}`
   }
-  return `end
+  return `local function run(KEYS, ARGV)
+${texts.at(-1)}
+end
+if #KEYS == ${keyCount} then
+return run(KEYS, ARGV)
+end
 local replies = {}
 for i = 1, #KEYS${keyCount === 1 ? '' : ` / ${keyCount}`} do
 local ok, reply = pcall(run, ${emitItemsOfCall('KEYS', keyCount)}, ${emitItemsOfCall('ARGV', argCount)})

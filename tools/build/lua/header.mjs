@@ -19,8 +19,8 @@ export function readHeader(source, report) {
   header.keys ??= []
   header.args ??= []
   if (header.keys.length === 0) report('a script needs at least one key')
-  if (header.batch && [...header.keys, ...header.args].some(({ variadic }) => variadic))
-    report('a script with variadic keys or arguments cannot use BATCH')
+  if (header.batch && header.keys.some(({ variadic }) => variadic))
+    report('a script with variadic keys cannot use BATCH')
   checkUnique(
     [...header.keys, ...header.args].map(({ name }) => name),
     'the name',

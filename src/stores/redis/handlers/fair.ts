@@ -17,21 +17,22 @@ import type { ScriptRunner } from './script-runner.js'
  */
 export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], true> = {
   'fair.acquire': ({ name, owner, leaseMs, waitMs, join, wasQueued, pollMs }, runner, delivery) => {
-    const options = {
-      leaseMs,
-      waitMs,
-      join: join ? 1 : 0,
-      wasQueued: wasQueued ? 1 : 0,
-      pollMs,
-      nowMs: runner.now(),
-    }
+    // Acquire and release build their arguments without object spread, which is slow.
     const args = {
-      ...keysOf(name),
-      ...publishArgs(name, runner),
+      lock: name,
       tombstone: lockTombstoneKey(name, owner),
+      queue: fairQueueKey(name),
+      deadlines: fairDeadlinesKey(name),
       scratch: scratchKey(name),
       owner,
-      ...options,
+      leaseMs,
+      waitMs,
+      nowMs: runner.now(),
+      join: join ? 1 : 0,
+      pollMs,
+      channel: lockChannel(name),
+      publish: runner.publish,
+      wasQueued: wasQueued ? 1 : 0,
     }
     const inspect = (): Promise<InspectReply> => inspectLock(name, runner)
     return withBusyFallback(runner.send(scripts.fairAcquire, args, delivery), runner, { owner, inspect })
@@ -63,11 +64,15 @@ export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], tru
   'fair.release': ({ name, owner, keepMs, tombstoneMs }, runner, delivery) => {
     const tombstoneArgs = tombstoneArgsFor(name, owner, tombstoneMs)
     const args = {
-      ...keysOf(name),
-      ...publishArgs(name, runner),
-      ...tombstoneArgs,
+      lock: name,
+      tombstone: tombstoneArgs.tombstone,
+      queue: fairQueueKey(name),
+      deadlines: fairDeadlinesKey(name),
       owner,
+      channel: lockChannel(name),
+      publish: runner.publish,
       keepMs,
+      tombstoneMs,
       nowMs: runner.now(),
     }
     const pendingReply = runner.send(scripts.fairRelease, args, delivery)

@@ -26,19 +26,39 @@ export const permitsHandlers: Handlers<PermitsOperation, [ScriptRunner, Delivery
     runner,
     delivery,
   ) => {
-    const args = { ...keysOf(name), tombstone: ownerTombstoneKey(name, owner), ...publishArgs(name, runner) }
-    const reservation = reservationKey('semaphore', name)
-    const options = { reservation, nowMs: runner.now(), leaseMs, total, waitedMs, ids: owner.split(',') }
-    return runner.send(scripts.permitsAcquire, { ...args, ...options }, delivery).then(toAcquireReply)
+    // Acquire and release build their arguments without object spread, which is slow.
+    const ids = owner.split(',')
+    const args = {
+      counter: name,
+      leases: permitLeasesKey(name),
+      tombstone: tombstoneKeyOf(name, ids),
+      reservation: reservationKey('semaphore', name),
+      channel: semaphoreChannel(name),
+      publish: runner.publish,
+      nowMs: runner.now(),
+      leaseMs,
+      total,
+      waitedMs,
+      ids,
+    }
+    return runner.send(scripts.permitsAcquire, args, delivery).then(toAcquireReply)
   },
   'permits.release': ({ name, owner, tombstoneMs }, runner, delivery) => {
-    const args = { ...keysOf(name), ...publishArgs(name, runner), ids: owner.split(',') }
-    const release = (tombstoneArgs: TombstoneArgs): Promise<ReleaseReply> =>
-      runner.send(scripts.permitsRelease, { ...args, ...tombstoneArgs }, delivery)
-    const tombstoneArgs = {
-      tombstone: tombstoneMs === 0 ? name : ownerTombstoneKey(name, owner),
-      tombstoneMs,
+    const ids = owner.split(',')
+    const release = ({ tombstone, tombstoneMs }: TombstoneArgs): Promise<ReleaseReply> => {
+      const { channel, publish } = publishArgs(name, runner)
+      const args = {
+        counter: name,
+        leases: permitLeasesKey(name),
+        tombstone,
+        channel,
+        publish,
+        tombstoneMs,
+        ids,
+      }
+      return runner.send(scripts.permitsRelease, args, delivery)
     }
+    const tombstoneArgs = { tombstone: tombstoneMs === 0 ? name : tombstoneKeyOf(name, ids), tombstoneMs }
     return releaseWithFallback(tombstoneArgs, release, { objectKey: name, runner, delivery })
   },
   'permits.renew': ({ holds, ttlMs }, runner, delivery) => {
@@ -92,12 +112,8 @@ function publishArgs(
   return { channel: semaphoreChannel(name), publish }
 }
 
-/**
- * Returns the key of the tombstone that marks a group of permits as released. For permits, `owner` is the
- * comma-separated list of their ids. The key is named after the first id.
- */
-function ownerTombstoneKey(name: string, owner: string): string {
-  const [firstId = ''] = owner.split(',', 1)
+/** Returns the key of the tombstone that marks a group of permits as released. It is named after the first id. */
+function tombstoneKeyOf(name: string, [firstId = '']: readonly string[]): string {
   return lockTombstoneKey(name, firstId)
 }
 
@@ -105,7 +121,7 @@ function toAcquireReply(reply: scripts.PermitsAcquireReply | WrongTypeReply): Pe
   switch (reply.outcome) {
     case 'granted':
       return {
-        ...reply,
+        outcome: 'granted',
         left: Number(reply.left),
         total: Number(reply.total),
         ttlMs: ttlOrInfinity(reply.ttlMs),

@@ -27,24 +27,24 @@ export const readWriteHandlers: Handlers<ReadWriteOperation, [ScriptRunner, Deli
     runner,
     delivery,
   ) => {
-    const args = { lock: name, owner, writer, count, leaseMs, waitedMs }
-    if (count > 1)
-      return runner.send(scripts.readAcquire, { ...args, tombstone: name, reservation: name }, delivery)
-    const reservation = reservationKey('read-write', name)
-    const firstHoldArgs = { ...args, tombstone: lockTombstoneKey(name, owner), reservation }
+    // Acquire and release build their arguments without object spread, which is slow.
+    const tombstone = count > 1 ? name : lockTombstoneKey(name, owner)
+    const reservation = count > 1 ? name : reservationKey('read-write', name)
+    const args = { lock: name, tombstone, reservation, owner, writer, count, leaseMs, waitedMs }
+    const attempt = runner.send(scripts.readAcquire, args, delivery)
+    if (count > 1) return attempt
     // Only a writer can block a reader, so the fallback for slot migration inspects the write lock.
     const inspect = (): Promise<InspectReply> => inspectWriter(name, runner)
-    return withBusyFallback(runner.send(scripts.readAcquire, firstHoldArgs, delivery), runner, {
-      owner,
-      inspect,
-    })
+    return withBusyFallback(attempt, runner, { owner, inspect })
   },
   'read.leave': ({ name, owner, count }, runner, delivery) =>
     runner.send(scripts.readLeave, { lock: name, owner, count }, delivery),
   'read.release': ({ name, owner, keepMs, tombstoneMs }, runner, delivery) => {
-    const args = { lock: name, owner, ...publishArgs(name, runner), keepMs }
-    const release = (tombstoneArgs: TombstoneArgs): Promise<ReleaseReply> =>
-      runner.send(scripts.readRelease, { ...args, ...tombstoneArgs }, delivery)
+    const release = ({ tombstone, tombstoneMs }: TombstoneArgs): Promise<ReleaseReply> => {
+      const { channel, publish } = publishArgs(name, runner)
+      const args = { lock: name, tombstone, owner, channel, publish, keepMs, tombstoneMs }
+      return runner.send(scripts.readRelease, args, delivery)
+    }
     return releaseWithFallback(tombstoneArgsFor(name, owner, tombstoneMs), release, {
       objectKey: name,
       runner,
@@ -59,29 +59,21 @@ export const readWriteHandlers: Handlers<ReadWriteOperation, [ScriptRunner, Deli
   'read.force': ({ name, owners }, runner, delivery) =>
     runner.send(scripts.readForce, { lock: name, ...publishArgs(name, runner), owners }, delivery),
   'write.acquire': ({ name, owner, count, leaseMs, waitedMs = IGNORE_RESERVATIONS }, runner, delivery) => {
-    const args = { lock: name, owner, count, leaseMs, waitedMs }
-    if (count > 1)
-      return runner
-        .send(scripts.writeAcquire, { ...args, tombstone: name, reservation: name }, delivery)
-        .then(toWriteAcquireReply)
-    const reservation = reservationKey('read-write', name)
-    const firstHoldArgs = { ...args, tombstone: lockTombstoneKey(name, writerField(owner)), reservation }
-    const inspect = (): Promise<InspectReply> => inspectWriterOrReaders(name, runner)
-    return withBusyFallback(
-      runner.send(scripts.writeAcquire, firstHoldArgs, delivery).then(toWriteAcquireReply),
-      runner,
-      {
-        owner,
-        inspect,
-      },
-    )
+    const tombstone = count > 1 ? name : lockTombstoneKey(name, writerField(owner))
+    const reservation = count > 1 ? name : reservationKey('read-write', name)
+    const args = { lock: name, tombstone, reservation, owner, count, leaseMs, waitedMs }
+    const attempt = runner.send(scripts.writeAcquire, args, delivery).then(toWriteAcquireReply)
+    if (count > 1) return attempt
+    return withBusyFallback(attempt, runner, { owner, inspect: () => inspectWriterOrReaders(name, runner) })
   },
   'write.leave': ({ name, owner, count }, runner, delivery) =>
     runner.send(scripts.lockLeave, { lock: name, owner: writerField(owner), count }, delivery),
   'write.release': ({ name, owner, keepMs, tombstoneMs }, runner, delivery) => {
-    const args = { lock: name, owner, ...publishArgs(name, runner), keepMs }
-    const release = (tombstoneArgs: TombstoneArgs): Promise<ReleaseReply> =>
-      runner.send(scripts.writeRelease, { ...args, ...tombstoneArgs }, delivery)
+    const release = ({ tombstone, tombstoneMs }: TombstoneArgs): Promise<ReleaseReply> => {
+      const { channel, publish } = publishArgs(name, runner)
+      const args = { lock: name, tombstone, owner, channel, publish, keepMs, tombstoneMs }
+      return runner.send(scripts.writeRelease, args, delivery)
+    }
     return releaseWithFallback(tombstoneArgsFor(name, writerField(owner), tombstoneMs), release, {
       objectKey: name,
       runner,

@@ -15,7 +15,8 @@ function recordingAdapter(sent: string[]): ClientAdapter {
     query: () => Promise.resolve('redis_mode:standalone\r\nrole:master\r\nconnected_slaves:0\r\n'),
     run: ({ script, keys }, { decode }) => {
       sent.push(script.name)
-      return Promise.resolve(decode(script.name.endsWith('many') ? keys.map(() => 1) : 1))
+      // A single call has at most three keys.
+      return Promise.resolve(decode(keys.length > 3 ? keys.map(() => 1) : 1))
     },
   }
   return adapter as ClientAdapter
@@ -37,5 +38,5 @@ test('an acquire is sent after the releases of the same tick, even while the rep
   await Promise.all([release('a'), release('b'), release('c')])
   sent.length = 0
   await Promise.all([release('a'), release('b'), acquire('b')])
-  expect(sent.map((name) => name.split(',')[0])).toEqual(['lock/release', 'lock/acquire'])
+  expect(sent).toEqual(['lock/release', 'lock/acquire'])
 })

@@ -11,15 +11,15 @@
 -- INCLUDE: fair/dequeue
 -- INCLUDE: fair/notify
 -- INCLUDE: fair/enqueue
+-- BATCH: 32
 local lock, queue, deadlines, owner = KEYS[1], KEYS[3], KEYS[4], ARGV[1]
-local leaseMs, waitMs, nowMs, pollMs = tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[6])
-
 if redis.call('exists', lock, KEYS[2], queue, deadlines) == 0 then
-  redis.call('hset', lock, owner, 1)
+  redis.call('hset', lock, owner, '1')
   redis.call('pexpire', lock, ARGV[2])
-  wakeIfQueueLost(nil, ARGV[7], ARGV[8])
+  wakeIfQueueLost(ARGV[9], nil, ARGV[7], ARGV[8])
   return 1
 end
+local leaseMs, waitMs, nowMs, pollMs = tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[6])
 local ttlMs = redis.call('pttl', lock)
 if ttlMs ~= -2 and redis.call('hexists', lock, owner) == 1 then
   if ttlMs < leaseMs then
@@ -38,7 +38,7 @@ end
 
 repairQueue(queue, deadlines)
 local head, headRemainingMs, headChanged = dropExpiredHeads(queue, deadlines, nowMs, owner)
-wakeIfQueueLost(head, ARGV[7], ARGV[8])
+wakeIfQueueLost(ARGV[9], head, ARGV[7], ARGV[8])
 if ttlMs == -2 and (not head or head == owner) then
   redis.call('hset', lock, owner, 1)
   redis.call('pexpire', lock, ARGV[2])

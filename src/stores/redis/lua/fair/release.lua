@@ -10,6 +10,7 @@
 -- INCLUDE: tombstone
 -- INCLUDE: fair/queue
 -- INCLUDE: fair/notify
+-- BATCH: 32
 local lock = KEYS[1]
 local found, released = releaseOwner(lock, ARGV[1], tonumber(ARGV[4]))
 writeTombstone(KEYS[2], ARGV[5])

@@ -14,14 +14,17 @@
 -- INCLUDE: permits/ids
 -- INCLUDE: permits/expiry
 -- INCLUDE: permits/entries
+-- BATCH: 32
 local counter, leases = KEYS[1], KEYS[2]
 local earlierNowMs, laterNowMs = clockBounds(tonumber(ARGV[3]))
-local available = readAvailable(counter)
-local requested, toPublish = #ARGV - 6, nil
-local held, zaddArgs = leaseEntries(leases, idsFromArgs(7), math.min(laterNowMs + tonumber(ARGV[4]), NO_EXPIRY_MS))
-if available == nil then
-  return -3
+local available, ids, toPublish = readAvailable(counter), idsFromArgs(ARGV, 7), nil
+local requested, expiresAtMs = #ids, math.min(laterNowMs + ARGV[4], NO_EXPIRY_MS)
+local mayGrantOne = requested == 1 and available and available > 0 and redis.call('exists', KEYS[3], KEYS[4]) == 0
+local granted = mayGrantOne and grantOne(counter, leases, available, ids[1], earlierNowMs, expiresAtMs)
+if granted or available == nil then
+  return granted or -3
 end
+local held, zaddArgs = leaseEntries(leases, ids, expiresAtMs)
 if #held == requested then
   redis.call('zadd', leases, unpack(zaddArgs))
   return grantedReply(leases, available or 0, 0)
@@ -33,20 +36,17 @@ if not available then
   if ARGV[5] == '-1' then
     return -4
   end
-  -- Subtract the permits that are still held, in case the counter was deleted while they were in use.
-  available = ARGV[5] - redis.call('zcard', leases)
-  redis.call('set', counter, available)
+  available = createCounter(counter, leases, ARGV[5])
   toPublish = available
 end
 -- Return expired permits to the counter. A retry also returns the permits left from its earlier attempt.
 local limit = math.max(requested, math.min(requested - available, 1000))
-for _, ids in ipairs({held, expiredIds(leases, earlierNowMs, limit)}) do
-  local afterReclaim = reclaim(counter, leases, ids, available)
+for _, stale in ipairs({held, expiredIds(leases, earlierNowMs, limit)}) do
+  local afterReclaim = reclaim(counter, leases, stale, available)
   available, toPublish = afterReclaim or available, afterReclaim or toPublish
 end
 local reply = available < requested and busyReply(leases, available, earlierNowMs)
-local reservation = not reply and redis.call('get', KEYS[4])
-if reservation and mustYield(reservation, ARGV[6], available - requested, redis.call('zcard', leases) == 0) then
+if not reply and mustYield(redis.call('get', KEYS[4]), ARGV[6], available - requested, redis.call('zcard', leases) == 0) then
   reply = -5
 elseif not reply then
   available = redis.call('decrby', counter, requested)

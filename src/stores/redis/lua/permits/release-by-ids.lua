@@ -16,7 +16,7 @@ if available == nil then
   return -3
 end
 local ids = {}
-for _, id in ipairs(idsFromArgs(5)) do
+for _, id in ipairs(idsFromArgs(ARGV, 5)) do
   local score = redis.call('zscore', leases, id)
   -- Expired permits are skipped; the next acquire reclaims them.
   if score and tonumber(score) > earlierNowMs then

@@ -9,12 +9,13 @@
 -- INCLUDE: parse-integer
 -- INCLUDE: permits/counter
 -- INCLUDE: permits/ids
+-- BATCH: 32
 local counter, leases = KEYS[1], KEYS[2]
 local available = readAvailable(counter)
 if available == nil then
   return -3
 end
-local ids = idsFromArgs(4)
+local ids = idsFromArgs(ARGV, 4)
 -- Run ZREM first: a server that is out of memory accepts ZREM, and then accepts all later writes in the script.
 local removed = redis.call('zrem', leases, unpack(ids))
 if ARGV[3] ~= '0' then

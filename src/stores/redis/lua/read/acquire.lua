@@ -13,18 +13,19 @@
 -- INCLUDE: read-write/readers
 -- INCLUDE: read-write/write-holds
 -- BATCH: 32
-local lock, owner, count, leaseMs = KEYS[1], ARGV[1], tonumber(ARGV[3]), tonumber(ARGV[4])
-
-local fields = redis.call('hmget', lock, 'mode', owner)
-local mode = fields[1]
-local held = mode and fields[2]
-if held and redis.call('exists', holdKey(lock, owner, 1)) == 0 then
-  held = false
+local lock, owner = KEYS[1], ARGV[1]
+local found = ARGV[3] == '1' and redis.call('exists', lock, KEYS[2], KEYS[3])
+if found == 0 then
+  return writeFirstReader(lock, owner, ARGV[4])
 end
+local count, leaseMs = tonumber(ARGV[3]), tonumber(ARGV[4])
+local mode, held = unpack(redis.call('hmget', lock, 'mode', owner))
+held = mode and held and redis.call('exists', holdKey(lock, owner, '1')) == 1 and held
+local mayBeRefused = not held and not (mode and found == 1) -- otherwise no tombstone or reservation applies
 if not held and count > 1 then
   return -1
 end
-if not held and redis.call('exists', KEYS[2]) == 1 then
+if mayBeRefused and redis.call('exists', KEYS[2]) == 1 then
   return -2
 end
 if not mode and redis.call('exists', lock) == 1 then
@@ -32,15 +33,14 @@ if not mode and redis.call('exists', lock) == 1 then
 end
 -- Refuse a new reader if a caller that has waited longer has reserved the lock. In write mode only the
 -- current writer can acquire the read lock, and it does not have to yield.
-if not held and mode ~= 'write' and mustYield(redis.call('hget', KEYS[3], 'waiter'), ARGV[5], 1, not mode) then
+if mayBeRefused and mode ~= 'write' and mustYield(redis.call('hget', KEYS[3], 'waiter'), ARGV[5], 1, not mode) then
   return -5
 end
 if not mode then
-  redis.call('hset', lock, 'mode', 'read')
+  return writeFirstReader(lock, owner, ARGV[4])
 end
-
 local ttlMs = redis.call('pttl', lock)
-if mode and not held then
+if not held then
   local busy = mode ~= 'read' and redis.call('hexists', lock, ARGV[2] .. ':write') == 0
   -- A lock in use always has a TTL. A hash without one may be unrelated data, which must not be made to expire.
   local holder = (busy or ttlMs == -1) and firstOwner(lock, true)

@@ -23,7 +23,13 @@ if not held and keepMs == 0 then
 elseif not held then
   found = redis.call('hexists', lock, minHoldField) == 1
 end
-if held then
+-- Fast path for the only reader, with one hold. If its hold key has expired or is on another node, DEL changes
+-- nothing and the general path follows.
+local isOnlyHold = held == '1' and keepMs == 0 and fields[1] == 'read' and redis.call('hlen', lock) == 2
+if isOnlyHold and redis.pcall('del', holdKey(lock, field, '1')) == 1 then
+  redis.call('del', lock)
+  shouldNotify, found = true, true
+elseif held then
   local leaverMs = longestHoldMs(lock, field, held)
   found = leaverMs > 0
   if not found or keepMs == 0 or keepMinimumHold(lock, field, minHoldField, keepMs) then

@@ -1,7 +1,7 @@
 -- Wakes all waiters if the queue has been lost, so that they join it again. The queue counts as lost if it is
--- empty although the caller had already joined it (ARGV[9] is '1').
-local function wakeIfQueueLost(head, channel, publish)
-  if ARGV[9] == '1' and not head then
+-- empty although the caller had already joined it (wasQueued is '1').
+local function wakeIfQueueLost(wasQueued, head, channel, publish)
+  if wasQueued == '1' and not head then
     notify(nil, channel, publish)
   end
 end

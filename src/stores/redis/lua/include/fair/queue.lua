@@ -44,7 +44,7 @@ end
 local function dropExpiredHeads(queue, deadlines, nowMs, caller)
   local headChanged = false
   while true do
-    local head = redis.call('lindex', queue, 0)
+    local head = redis.call('lindex', queue, '0')
     local remainingMs = head and head ~= caller and msUntilDeadline(deadlines, head, nowMs)
     if not remainingMs or remainingMs > 0 then
       return head, remainingMs or 0, headChanged

@@ -25,9 +25,10 @@ local function busyReply(leases, available, atMs)
   return {0, formatInteger(available), formatInteger(available + redis.call('zcard', leases)), msUntilNextExpiry(leases, atMs)}
 end
 
--- Extends the TTL of the set of held permits (`leases`) so that it does not expire before the counter.
-local function alignExpiry(counter, leases)
-  local counterMs, leasesMs = redis.call('pttl', counter), redis.call('pttl', leases)
+-- Extends the TTL of the set of held permits (`leases`) so that it does not expire before the counter. A set
+-- that the script has just created (`isNew`) has no TTL.
+local function alignExpiry(counter, leases, isNew)
+  local counterMs, leasesMs = redis.call('pttl', counter), isNew and -1 or redis.call('pttl', leases)
   if counterMs > leasesMs then
     redis.call('pexpire', leases, counterMs)
   elseif counterMs == -1 and leasesMs >= 0 then

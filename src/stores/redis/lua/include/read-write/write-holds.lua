@@ -14,3 +14,11 @@ local function writeHolds(lock, owner, count, held, lease)
     end
   end
 end
+
+-- Creates the lock with one reader, and returns the status `granted`.
+local function writeFirstReader(lock, owner, lease)
+  redis.call('hset', lock, 'mode', 'read', owner, '1')
+  redis.call('set', holdKey(lock, owner, '1'), '1', 'px', lease)
+  redis.call('pexpire', lock, lease)
+  return 1
+end
