@@ -212,8 +212,8 @@ export interface AcquireOptions {
   readonly within?: AnyLease | undefined
   /**
    * Keeps the lock taken for at least this many milliseconds after it was acquired, even if it is released
-   * earlier. Use it so that a job scheduled on several hosts runs only once: choose a value above the clock
-   * skew between the hosts, and well below the job's period. Range: 0 to 2^53−1, and at most `leaseTime`.
+   * earlier. For a job that is scheduled on several hosts, use `holdfast.once()` instead.
+   * Range: 0 to 2^53−1, and at most `leaseTime`.
    * @defaultValue 0
    */
   readonly minHold?: number | undefined

@@ -15,6 +15,9 @@ const CROSS_SLOT = /CROSSSLOT|same slot/i
  */
 const COMMAND_REFUSED_IN_SCRIPT = /Unknown (Redis )?command called from|can't run this command/i
 
+/** Matches Redis 7.0's ACL error for a key. Later versions name the key themselves. */
+const KEY_REFUSED = /no permissions to access one of the keys/
+
 /** Whether the server refused a command because its keys are in different hash slots. */
 export function isCrossSlot(error: unknown): boolean {
   return CROSS_SLOT.test(String(error))
@@ -69,6 +72,7 @@ export async function withReplyTimeout<T>(timeoutMs: number, reply: Promise<T>):
 function messageWithDetail({ message, call, cause }: AdapterError): string {
   if (call === undefined) return message
   if (isCrossSlot(message)) return withDetail(message, describeUnsafeName(call))
+  if (KEY_REFUSED.test(message)) return withDetail(message, `ACL rules must allow ${call.keys.join(', ')}`)
   return COMMAND_REFUSED_IN_SCRIPT.test(message)
     ? withDetail(message, describeFailedCommand(call, cause))
     : message

@@ -12,6 +12,7 @@ const YEAR_MS = 365 * 86_400_000
 const SWEEP_INTERVAL_MS = 900_000
 
 const job = (): void => undefined
+const canListLocks = (holdfast: object): boolean => 'locks' in holdfast
 let jobCount = 0
 
 /** Declares the tests for one release on one store. */
@@ -20,7 +21,8 @@ export function storedTickSuite(release: Library, store: Store): void {
     await shareJob(await store.holdfast(release), await store.holdfast(CURRENT))
   })
 
-  if (store.kind === 'redis')
+  // The first release cannot list locks, and no later version can open a memory store that it has created.
+  if (store.kind === 'redis' && canListLocks(release.Holdfast.prototype))
     test('a memory store that the release has created keeps the tick', async () => {
       const address = `memory:${crypto.randomUUID()}`
       await using old = await release.Holdfast.connect(address)
@@ -42,8 +44,7 @@ async function shareJob(old: Holdfast, current: Holdfast): Promise<void> {
   await old.lock(name).using(job)
   await old.fencedLock(name).acquire()
   expect(await old.lock(name).forceRelease()).toBe(true)
-  // The first release cannot list locks.
-  if (typeof old.locks === 'function') {
+  if (canListLocks(old)) {
     await old.lock(`${name}:held`).acquire()
     const listed: string[] = []
     for await (const lock of old.locks()) listed.push(lock.name)

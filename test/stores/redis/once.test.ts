@@ -68,14 +68,20 @@ test('a job leaves one key without a TTL, however many ticks have run', async ()
   expect(await server.send('PTTL', 'holdfast_tick:app:stored')).toBe(-1)
 })
 
-test.for(['~holdfast_tick:*', '+get', '+time'])(
+test.for([
+  ['~holdfast_tick:*', '~holdfast_tick:*'],
+  ['+get', '+get'],
+  ['+time', '+time'],
+  ['+hdel', 'HDEL'],
+  ['~redisson_unlock_latch:*', 'redisson_unlock_latch:'],
+] as const)(
   'a user without %s gets an error that names the rule, and leaves the tick to others',
-  async (rule) => {
+  async ([rule, text]) => {
     const rules = rulesFor('once').filter((other) => other !== rule)
     await server.send('ACL', 'SETUSER', 'limited', 'reset', 'on', '>secret', ...rules)
     await using limited = new Holdfast(open({ username: 'limited', password: 'secret' }))
     await using other = new Holdfast(open())
-    await expect(limited.once(`app:${rule}`, { at: 1 }, job)).rejects.toThrow(rule)
+    await expect(limited.once(`app:${rule}`, { at: 1 }, job)).rejects.toThrow(text)
     expect(await other.once(`app:${rule}`, { at: 1 }, job)).toMatchObject({ ran: true })
   },
 )

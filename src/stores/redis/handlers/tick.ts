@@ -16,7 +16,7 @@ export const tickHandlers: Handlers<TickOperation, [ScriptRunner, Delivery], tru
   },
 }
 
-/** Rethrows an error. An ACL denial gets the rules added, because Redis 7.0 does not name the key. */
+/** Rethrows an error. An ACL denial gets the rules added, because users of plain locks do not have them. */
 function withAclRules(error: unknown): never {
   if (!(error instanceof EngineError) || !ACL_DENIAL.test(error.message)) throw error
   const advice = 'Besides those of a lock, once() needs the ACL rules ~holdfast_tick:* +get +time'
