@@ -4523,6 +4523,9 @@ export const tickInspect: ScriptDefinition<TickInspectArgs, TickInspectReply> = 
     'tick/inspect',
     `${include.lastTick}
 local last, owner = lastTick(KEYS[1])
+if redis.acl_check_cmd and not redis.acl_check_cmd('hdel', KEYS[1], '') then
+redis.call('hdel', KEYS[1], '')
+end
 if last then
 return {1, last, owner}
 end
