@@ -7,7 +7,7 @@ import { subscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { appendFileSync, readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Inject, Module } from '@nestjs/common'
+import { Inject, Logger, Module } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
 import { Cron as NestCron, ScheduleModule } from '@nestjs/schedule'
 import { Cron } from 'croner'
@@ -99,7 +99,8 @@ class AppModule {
 }
 const providers = [Jobs, { provide: Holdfast, useValue: holdfast }]
 Module({ imports: [ScheduleModule.forRoot()], providers })(AppModule)
-const app = await NestFactory.createApplicationContext(AppModule, { logger: ['error'] })
+Logger.overrideLogger(['error'])
+const app = await NestFactory.createApplicationContext(AppModule)
 
 await once(process, 'disconnect')
 for (const task of tasks) await task.stop()
