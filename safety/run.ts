@@ -29,6 +29,7 @@ const SHORT_MUTANTS: readonly string[] = [
   'row-overwritten',
   'cancel-believed',
   'look-forgotten',
+  'version-ignored',
   'gap-entered',
 ]
 

@@ -89,4 +89,20 @@ export const DATABASE_MUTANTS: readonly Mutant[] = [
     profile: { longHoldRate: 0.8, singleAttemptRate: 0, fixedLeaseRate: 1, pauseMs: 60 },
     detectedBy: ['overlap', 'server'],
   },
+  {
+    name: 'version-ignored',
+    description: 'a row of a SQLite file is written although another process changed it after it was read',
+    kind: 'read-write',
+    topology: 'sqlite',
+    edits: [
+      {
+        file: 'stores/sql/sqlite/dialect.ts',
+        from: 'doc = ? WHERE id = ? AND version = ?`',
+        to: 'doc = ? WHERE id = ? AND ? IS NOT NULL`',
+      },
+    ],
+    faults: [],
+    profile: MIXED_SQL_PROFILE,
+    detectedBy: ['overlap', 'server'],
+  },
 ]

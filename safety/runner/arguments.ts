@@ -2,7 +2,7 @@
 import { parseArgs } from 'node:util'
 import { MUTANTS } from '../mutants/mutants.js'
 import { ACKS, type Acks } from './deployments.js'
-import { CLIENTS, BUILT_IN_ZOOKEEPER_CLIENT, SQL_CLIENTS, type ClientName } from '../worker/protocol.js'
+import { CLIENTS, BUILT_IN_ZOOKEEPER_CLIENT, SQL_CLIENTS, SQLITE_CLIENTS, type ClientName } from '../worker/protocol.js'
 import { TOPOLOGIES, type TopologyName } from '../topologies/topology.js'
 import { LOCK_KINDS, type LockKind } from '../workloads/lock-specs.js'
 
@@ -37,22 +37,23 @@ const SHORT_TOPOLOGIES: readonly TopologyName[] = ['single', 'replicas']
 const DEFAULT_ACKS: readonly Acks[] = ['all', 'any']
 const SHORT_ACKS: readonly Acks[] = ['any']
 const SHORT_SEED = 'holdfast'
-const ALL_CLIENTS = [...CLIENTS, ...SQL_CLIENTS, BUILT_IN_ZOOKEEPER_CLIENT] as const
+const ALL_CLIENTS = [...CLIENTS, ...SQL_CLIENTS, ...SQLITE_CLIENTS, BUILT_IN_ZOOKEEPER_CLIENT] as const
 
 export const HELP = `usage: npm run test:safety -- [options]
 
   --short              inject each fault once on single and on replicas (default acks, slow faults skipped), and run
                        a few mutants; takes about 3.5 minutes, or 1 to 2 minutes with --shape postgres,
-                       postgres-standby, mariadb or zookeeper
+                       postgres-standby, mariadb, sqlite or zookeeper
   --shape NAME         topology to test (repeatable): ${TOPOLOGIES.join(', ')}
   --seconds N          how long to inject faults for each topology and --acks value (default: ${String(DEFAULT_SECONDS)})
   --at-once N          run N deployments or mutants in parallel; needs a larger machine (default: 1)
   --seed S             random seed; the same seed selects the same faults and plans (default: random, printed)
-  --workers N          number of worker processes (default: 5, or 3 on SQL databases and ZooKeeper)
+  --workers N          number of worker processes (default: 5; 4 on SQLite; 3 on SQL servers and ZooKeeper)
   --object NAME        test only this kind of lock: ${LOCK_KINDS.join(', ')}
   --client NAME        use only this client: ${ALL_CLIENTS.join(', ')}
                        (default: workers take the topology's clients in rotation; valkey-glide is not used
-                       on sentinel or cluster; own is Holdfast's built-in ZooKeeper client)
+                       on sentinel or cluster; own is Holdfast's built-in ZooKeeper client; node:sqlite runs on
+                       Node 24, which is downloaded)
   --acks ${ACKS.join('|')}     replicas that must acknowledge a grant (repeatable): all connected ones, any one if there
                        is one, or that number whether connected or not (default: both all and any)
   --fault WORDS        inject only faults whose names contain WORDS (repeatable)

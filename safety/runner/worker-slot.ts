@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { removeGlideSocket } from '../../test/support/glide-socket.js'
+import { ensureRuntime } from '../../tools/servers/runtimes.mjs'
 import { now } from '../history/journal.js'
 import type { WorkerNetwork } from './worker-network.js'
 import type { Endpoint, WorkerCommand, WorkerMessage, WorkerConfig } from '../worker/protocol.js'
@@ -63,11 +64,12 @@ export class WorkerSlot {
 
   /** Starts the next process, and resolves when it has connected. */
   async start(): Promise<void> {
+    const nodeCommand = await nodeCommandFor(this.#client)
     this.#startCount += 1
     this.#killed = false
     this.clientId = undefined
     this.#stderrTail = ''
-    const child = this.#spawn()
+    const child = this.#spawn(nodeCommand)
     this.#child = child
     await new Promise<void>((resolve, reject) => {
       const timer = setTimeout(() => {
@@ -120,7 +122,7 @@ export class WorkerSlot {
     this.#child?.kill('SIGKILL')
   }
 
-  #spawn(): ChildProcess {
+  #spawn(nodeCommand: readonly string[]): ChildProcess {
     const config: WorkerConfig = {
       ...this.#dependencies.config,
       process: this.process,
@@ -128,7 +130,7 @@ export class WorkerSlot {
       otherPorts: this.#dependencies.otherMemberPorts(this.network.ports),
       client: this.#client,
     }
-    const argv = [process.execPath, '--import', TS_LOADER, WORKER_SCRIPT, JSON.stringify(config)]
+    const argv = [...nodeCommand, '--import', TS_LOADER, WORKER_SCRIPT, JSON.stringify(config)]
     const [command = '', ...args] =
       SETPRIV_PATH === undefined ? argv : [SETPRIV_PATH, '--pdeathsig', 'KILL', '--', ...argv]
     const child = spawn(command, args, { cwd: ROOT, stdio: ['ignore', 'ignore', 'pipe', 'ipc'] })
@@ -148,4 +150,11 @@ export class WorkerSlot {
       how: crashed ? `${exitStatus}: ${this.#stderrTail.trim()}` : exitStatus,
     })
   }
+}
+
+/** Returns the Node.js executable and options for a worker. Holdfast uses libsql only if Node has no node:sqlite. */
+async function nodeCommandFor(client: WorkerConfig['client']): Promise<readonly string[]> {
+  if (client === 'node:sqlite') return [await ensureRuntime('node24')]
+  const hidesBuiltin = client === 'libsql' && process.allowedNodeEnvironmentFlags.has('--experimental-sqlite')
+  return hidesBuiltin ? [process.execPath, '--no-experimental-sqlite'] : [process.execPath]
 }

@@ -7,9 +7,10 @@ import { MASTERS_FAULTS } from '../faults/masters.js'
 import { REPLICAS_FAULTS } from '../faults/replicas.js'
 import { SENTINEL_FAULTS } from '../faults/sentinel.js'
 import { SINGLE_FAULTS } from '../faults/single.js'
+import { SQLITE_FAULTS } from '../faults/sqlite.js'
 import { STANDBY_FAULTS } from '../faults/standby.js'
 import { ZOOKEEPER_FAULTS } from '../faults/zookeeper.js'
-import { CLIENTS, BUILT_IN_ZOOKEEPER_CLIENT, type ClientName, type Replication } from '../worker/protocol.js'
+import { CLIENTS, BUILT_IN_ZOOKEEPER_CLIENT, SQLITE_CLIENTS, type ClientName, type Replication } from '../worker/protocol.js'
 import type { Fault } from '../faults/fault.js'
 import { REPLICA_COUNT, type DatabaseName, type TopologyName, type RecordEvent } from './topology.js'
 import { ClusterTopology } from './cluster.js'
@@ -18,6 +19,7 @@ import { MastersTopology } from './masters.js'
 import { ReplicasTopology } from './replicas.js'
 import { SentinelTopology } from './sentinel.js'
 import { SingleTopology } from './single.js'
+import { SqliteTopology } from './sqlite.js'
 import { StandbyTopology } from './standby.js'
 import { ZookeeperTopology } from './zookeeper.js'
 import { LOCK_KINDS, type LockKind } from '../workloads/lock-specs.js'
@@ -30,6 +32,7 @@ export type AnyTopology =
   | MastersTopology
   | DatabaseTopology
   | StandbyTopology
+  | SqliteTopology
   | ZookeeperTopology
 
 /** The load and timeouts for a topology. */
@@ -224,6 +227,17 @@ export const TOPOLOGY_PLANS: Readonly<Record<TopologyName, TopologyPlan>> = {
     clients: ['pg', 'postgres.js'],
     tuning: { ...SQL_TUNING, pauseMs: 1_000 },
     excludedKinds: ['red'],
+  },
+  sqlite: {
+    description: 'one SQLite file',
+    open: () => SqliteTopology.open(),
+    replicas: 0,
+    own: SQLITE_FAULTS,
+    shared: { ...WORKER_FAULTS, force: COMMAND_FAULTS.force },
+    short: [WORKER_FAULTS.killWorker, WORKER_FAULTS.stopWorker, ...Object.values(SQLITE_FAULTS)],
+    clients: SQLITE_CLIENTS,
+    tuning: { ...SQL_TUNING, workerCount: 4, pauseMs: 500 },
+    excludedKinds: [],
   },
   zookeeper: {
     description: 'a ZooKeeper ensemble of three servers',

@@ -17,6 +17,7 @@ export const TOPOLOGIES = [
   'masters',
   ...DATABASES,
   'postgres-standby',
+  'sqlite',
   'zookeeper',
 ] as const
 
@@ -29,7 +30,7 @@ export type DatabaseName = (typeof DATABASES)[number]
 
 /** Whether the topology's servers speak the Redis protocol. */
 export function speaksRedis(name: TopologyName): boolean {
-  return ![...DATABASES, 'postgres-standby', 'zookeeper'].includes(name)
+  return ![...DATABASES, 'postgres-standby', 'sqlite', 'zookeeper'].includes(name)
 }
 
 /** The type of a client connection: for commands or for notifications. */

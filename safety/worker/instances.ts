@@ -31,11 +31,11 @@ export async function openInstances(library: typeof Library, config: WorkerConfi
     unavailableAfter: UNAVAILABLE_AFTER_MS,
   }
   if (endpoint.kind === 'address') {
-    const connectInstance = (): Promise<Holdfast> => library.Holdfast.connect(endpoint.url, options)
+    const connectInstance = (url: string): Promise<Holdfast> => library.Holdfast.connect(url, options)
     return {
-      holdfast: await connectInstance(),
-      second: await connectInstance(),
-      others: [],
+      holdfast: await connectInstance(endpoint.url),
+      second: await connectInstance(endpoint.url),
+      others: await Promise.all(otherPorts.map((port) => connectInstance(`redis://127.0.0.1:${port}`))),
       close: () => undefined,
     }
   }

@@ -6,11 +6,14 @@ export const CLIENTS = ['ioredis', 'node-redis', 'valkey-glide'] as const
 /** The client libraries for SQL databases. */
 export const SQL_CLIENTS = ['pg', 'postgres.js', 'mysql2'] as const
 
+/** The libraries for a SQLite file. Holdfast chooses between them by what the worker's Node.js has. */
+export const SQLITE_CLIENTS = ['libsql', 'node:sqlite'] as const
+
 /** The client name that selects Holdfast's built-in ZooKeeper client. */
 export const BUILT_IN_ZOOKEEPER_CLIENT = 'own'
 
 export type ClientName =
-  (typeof CLIENTS)[number] | (typeof SQL_CLIENTS)[number] | typeof BUILT_IN_ZOOKEEPER_CLIENT
+  (typeof CLIENTS)[number] | (typeof SQL_CLIENTS)[number] | (typeof SQLITE_CLIENTS)[number] | typeof BUILT_IN_ZOOKEEPER_CLIENT
 
 /** The default request timeout of valkey-glide. The other clients rely on Holdfast's `commandTimeout`. */
 export const GLIDE_TIMEOUT_MS = 250

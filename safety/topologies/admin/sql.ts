@@ -2,7 +2,7 @@
 import { systemClock } from '../../../src/util/clock.js'
 import { newDelivery } from '../../../src/engine/engine.js'
 import { withoutExpired, withoutValue, ttlOf, type KeyState } from '../../../src/engine/model/state.js'
-import type { SqlDriver } from '../../../src/stores/sql/connections/driver.js'
+import type { EngineDriver } from '../../../src/stores/sql/sqlite-driver.js'
 import { decode, encode } from '../../../src/stores/sql/rows/codec.js'
 import { Connections } from '../../../src/stores/sql/connections/connections.js'
 import type { Dialect, Query, RowId } from '../../../src/stores/sql/dialects/dialect.js'
@@ -43,6 +43,14 @@ const KILL_CONNECTIONS_SQL = {
       WHERE id <> CONNECTION_ID() AND user = SUBSTRING_INDEX(CURRENT_USER(), '@', 1)`,
     pubsub: undefined,
   },
+  sqlite: { normal: undefined, pubsub: undefined },
+} as const
+
+const VERSION_SQL = {
+  postgres: `SELECT split_part(version(), ' (', 1)`,
+  mysql: 'SELECT VERSION()',
+  // Each worker has its own copy of SQLite, so there is no one version.
+  sqlite: `SELECT 'SQLite' AS name`,
 } as const
 
 /** The decoded state of a lock's row at the database time `nowMs`. */
@@ -56,18 +64,17 @@ interface LockRow {
 export class SqlAdmin implements AdminClient {
   readonly #connections: Connections
   readonly #dialect: Dialect
-  readonly #dialectName: SqlDriver['dialect']
+  readonly #dialectName: EngineDriver['dialect']
   readonly #table: Table
 
-  constructor(driver: SqlDriver) {
+  constructor(driver: EngineDriver) {
     this.#dialectName = driver.dialect
     this.#connections = new Connections(driver, {
       maxConnections: 1,
       timeoutMs: SNAPSHOT_TIMEOUT_MS,
       clock: systemClock,
     })
-    this.#dialect =
-      driver.dialect === 'postgres' ? postgresDialect('"holdfast_locks"') : mysqlDialect('`holdfast_locks`')
+    this.#dialect = dialectOf(driver)
     // The admin client does not create the lock table, because the workers do.
     this.#table = new Table(this.#connections, driver, {
       table: { name: 'holdfast_locks' },
@@ -76,11 +83,10 @@ export class SqlAdmin implements AdminClient {
   }
 
   async version(): Promise<string> {
-    const sql =
-      this.#dialectName === 'postgres' ? `SELECT split_part(version(), ' (', 1)` : 'SELECT VERSION()'
+    const sql = VERSION_SQL[this.#dialectName]
     const { rows } = await retry(() => this.#connections.run({ text: sql, values: [] }))
     const version = String(rows[0]?.[0])
-    if (this.#dialectName === 'postgres') return version
+    if (this.#dialectName !== 'mysql') return version
     return version.includes('MariaDB') ? `MariaDB ${version.split('-')[0] ?? ''}` : `MySQL ${version}`
   }
 
@@ -167,6 +173,11 @@ export class SqlAdmin implements AdminClient {
   #run<R>(query: Query<R>): Promise<R> {
     return this.#table.run(() => query, { delivery: newDelivery() })
   }
+}
+
+function dialectOf(driver: EngineDriver): Dialect {
+  if (driver.dialect === 'sqlite') return driver.dialectFor('"holdfast_locks"')
+  return driver.dialect === 'postgres' ? postgresDialect('"holdfast_locks"') : mysqlDialect('`holdfast_locks`')
 }
 
 /** Returns the holders that a lock's row records. An expired reader is listed with the hold count 0. */

@@ -1,0 +1,47 @@
+/** Faults that hit a worker while it has the write lock of a SQLite file. They block all other writers. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { now } from '../history/journal.js'
+import type { WorkerSlot } from '../runner/worker-slot.js'
+import type { SqliteTopology } from '../topologies/sqlite.js'
+import { longFaultDurationMs, topologyFault, type FaultContext } from './fault.js'
+
+/** No running worker keeps the write lock for this long. */
+const LONGEST_WRITE_MS = 150
+const CATCH_TIMEOUT_MS = 30_000
+
+const stopWriter = topologyFault('sqlite', 'worker stopped in the middle of a write', async (file, context) => {
+  const writer = await stopDuringWrite(file, context)
+  await sleep(longFaultDurationMs(context))
+  writer.resume()
+})
+
+const killWriter = topologyFault('sqlite', 'worker killed in the middle of a write', async (file, context) => {
+  const writer = await stopDuringWrite(file, context)
+  await writer.kill()
+  await writer.start()
+})
+
+/**
+ * Stops and resumes random workers until one is stopped while it has the write lock, and returns that worker. It
+ * may be anywhere in its transaction, including inside SQLite's commit.
+ */
+async function stopDuringWrite(file: SqliteTopology, { workers, random }: FaultContext): Promise<WorkerSlot> {
+  for (const endAt = now() + CATCH_TIMEOUT_MS; now() < endAt; await sleep(1)) {
+    if (!file.isWriteLocked()) continue
+    const worker = random.pick(workers)
+    worker.stop()
+    if (await staysWriteLocked(file)) return worker
+    worker.resume()
+  }
+  throw new Error('no worker could be stopped in the middle of a write')
+}
+
+async function staysWriteLocked(file: SqliteTopology): Promise<boolean> {
+  for (let probes = 0; probes < LONGEST_WRITE_MS; probes++) {
+    if (!file.isWriteLocked()) return false
+    await sleep(1)
+  }
+  return true
+}
+
+export const SQLITE_FAULTS = { stopWriter, killWriter } as const
