@@ -10,7 +10,13 @@ import { SINGLE_FAULTS } from '../faults/single.js'
 import { SQLITE_FAULTS } from '../faults/sqlite.js'
 import { STANDBY_FAULTS } from '../faults/standby.js'
 import { ZOOKEEPER_FAULTS } from '../faults/zookeeper.js'
-import { CLIENTS, BUILT_IN_ZOOKEEPER_CLIENT, SQLITE_CLIENTS, type ClientName, type Replication } from '../worker/protocol.js'
+import {
+  CLIENTS,
+  BUILT_IN_ZOOKEEPER_CLIENT,
+  SQLITE_CLIENTS,
+  type ClientName,
+  type Replication,
+} from '../worker/protocol.js'
 import type { Fault } from '../faults/fault.js'
 import { REPLICA_COUNT, type DatabaseName, type TopologyName, type RecordEvent } from './topology.js'
 import { ClusterTopology } from './cluster.js'
@@ -234,7 +240,7 @@ export const TOPOLOGY_PLANS: Readonly<Record<TopologyName, TopologyPlan>> = {
     replicas: 0,
     own: SQLITE_FAULTS,
     shared: { ...WORKER_FAULTS, force: COMMAND_FAULTS.force },
-    short: [WORKER_FAULTS.killWorker, WORKER_FAULTS.stopWorker, ...Object.values(SQLITE_FAULTS)],
+    short: [WORKER_FAULTS.stopWorker, ...Object.values(SQLITE_FAULTS)],
     clients: SQLITE_CLIENTS,
     tuning: { ...SQL_TUNING, workerCount: 4, pauseMs: 500 },
     excludedKinds: [],

@@ -244,6 +244,8 @@ async function runFullTests(stores) {
 async function runSafetySteps(stores) {
   for (const topology of stores.flatMap(({ shapes }) => shapes))
     await runSafetyStep(`safety run on ${topology}, short form`, ['--shape', topology])
+  if (await tryProvide('the safety run on SQLite', () => ensureRuntime('node24')))
+    await runSafetyStep('safety run on SQLite, short form', ['--shape', 'sqlite'])
   await runSafetyStep('safety run on Redis, short form')
 }
 

@@ -199,7 +199,7 @@ test('the safety checker lets an owner stay on the server for one TTL after a fa
 
 test('parseArguments() selects topologies, `acks` values and faults, and rejects unknown topologies and `acks` values', () => {
   expect(parseArguments([])).toMatchObject({ topologies: TOPOLOGIES, acks: ['all', 'any'] })
-  const others = ['postgres', 'mariadb', 'mysql', 'postgres-standby', 'zookeeper']
+  const others = ['postgres', 'mariadb', 'mysql', 'postgres-standby', 'sqlite', 'zookeeper']
   expect(TOPOLOGIES).toEqual(['single', 'replicas', 'sentinel', 'cluster', 'masters', ...others])
   expect(parseArguments(['--short'])).toMatchObject({ topologies: ['single', 'replicas'] })
   const chosen = ['--shape', 'cluster', '--shape', 'sentinel', '--acks', '2', '--fault', 'slot']
