@@ -106,7 +106,7 @@ function parseStoreAddress({ url }: StoreOptions): {
       throw new Exit(
         EXIT_CODES.usage,
         'A memory: store exists only inside one process, so other commands would not see its locks. ' +
-          'Use the address of a Redis, Valkey, PostgreSQL, MySQL, MariaDB or ZooKeeper server',
+          'Use sqlite:PATH, or the address of a Redis, Valkey, PostgreSQL, MySQL, MariaDB or ZooKeeper server',
       )
     return { store: store === 'postgres' || store === 'mysql' || store === 'sqlite' ? 'sql' : store, display }
   } catch (error) {

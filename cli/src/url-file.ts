@@ -25,7 +25,8 @@ export function readUrlFile(path: string): string {
   if (lines.length > 1) throw usageError(`must contain one address, but has ${String(lines.length)} lines`)
   // Reject content that is not a URL before the address parser sees it. The file may contain just a password
   // by mistake, and the parser's error message might reveal it.
-  if (!/:\/|memory:/i.test(address)) throw usageError('must contain an address such as redis://host:6379')
+  if (!/:\/|memory:|^\W*sqlite3?:/i.test(address))
+    throw usageError('must contain an address such as redis://host:6379')
   return address
 }
 

@@ -11,7 +11,10 @@ const DEFAULT_URL = 'redis://127.0.0.1:6379'
 export function addGlobalOptions(holdfast: Command): void {
   holdfast
     .addOption(
-      new Option('--url <address>', 'store address: redis://, postgres://, mysql://, zookeeper:// …')
+      new Option(
+        '--url <address>',
+        'store address: redis://, postgres://, mysql://, zookeeper://, sqlite:PATH …',
+      )
         .env('HOLDFAST_URL')
         .default(DEFAULT_URL),
     )

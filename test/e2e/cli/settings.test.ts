@@ -36,6 +36,10 @@ function withEnv(env: NodeJS.ProcessEnv, ...args: readonly string[]) {
 }
 
 describe('--url-file', () => {
+  test('accepts a SQLite address with a relative path', () => {
+    expect(readUrlFile(fileWith('sqlite:./locks.db\n'))).toBe('sqlite:./locks.db')
+  })
+
   test('reads the address in any encoding and line ending that editors save', () => {
     const encodings = [
       (text: string) => Buffer.from(text),

@@ -144,6 +144,18 @@ test.for(Object.entries(DATABASES))(
 )
 
 test(
+  'on SQLite, the inspection subcommands create no table, and `holdfast run` runs a command',
+  { timeout: TIMEOUT_MS },
+  async () => {
+    const url = 'sqlite:locks.db'
+    expect((await inspect(url)).err).toMatch(
+      /\(sqlite:\/.*\/locks\.db, table holdfast_locks \(does not exist\)/,
+    )
+    await expectRuns(url)
+  },
+)
+
+test(
   'on ZooKeeper, the inspection subcommands create no root node, and `holdfast run` runs a command',
   { timeout: TIMEOUT_MS },
   async () => {

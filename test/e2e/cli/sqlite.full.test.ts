@@ -1,0 +1,46 @@
+/** Tests the CLI with a SQLite file as the store. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterEach, beforeEach, expect, test } from 'vitest'
+import { Holdfast } from '../../../src/index.js'
+import { ensureRuntime } from '../../../tools/servers/runtimes.mjs'
+import { holdfast, PROGRAM, startHoldfast, startInNewSession } from './shell.js'
+
+let folder: string
+let url: string
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'holdfast cli '))
+  url = `sqlite:${join(folder, 'locks.db')}`
+})
+afterEach(() => {
+  rmSync(folder, { recursive: true })
+})
+
+test('on SQLite, `holdfast ls` lists the lock that `holdfast run` holds, and `holdfast free` releases it', async () => {
+  const script = 'trap "exit 0" TERM; echo in; while :; do sleep 0.1; done'
+  const holder = startHoldfast(url, 'run', '--lease', '6', 'busy', '--', 'sh', '-c', script)
+  await holder.waitForOutput('in')
+  await using program = await Holdfast.connect(url)
+  expect(await program.lock('busy').tryAcquire()).toBeNull()
+  expect((await holdfast(url, 'ls')).out).toMatch(/^busy\tlock\tsh@\S+, pid \d+\t/)
+  expect(await holdfast(url, 'free', '--yes', 'busy')).toMatchObject({ code: 0 })
+  expect(await holder.ended).toMatchObject({ code: 76 })
+})
+
+test('commands on this Node and on Node 24 create one SQLite file together, and lead one at a time', async () => {
+  const nodes = [process.execPath, await ensureRuntime('node24')]
+  const log = join(folder, 'log')
+  const script = `echo "$HOLDFAST_TOKEN" >> '${log}'; sleep 0.2; echo done >> '${log}'`
+  const args = [PROGRAM, 'elect', '--url', url, 'lead', '-c', script]
+  const results = [...nodes, ...nodes].map((node) => startInNewSession(node, args, 'memory:').ended)
+  for (const result of await Promise.all(results)) expect(result).toMatchObject({ code: 0, err: '' })
+  expect(readFileSync(log, 'utf8')).toBe('1\ndone\n2\ndone\n3\ndone\n4\ndone\n')
+})
+
+test('on SQLite, an unusable file exits with 69 and its cause, and runs no command', async () => {
+  writeFileSync(join(folder, 'locks.db'), 'Some notes')
+  const { code, out, err } = await holdfast(url, 'run', 'a', '--', 'echo', 'ran')
+  expect({ code, out }).toEqual({ code: 69, out: '' })
+  expect(err).toContain('not a SQLite database')
+})
