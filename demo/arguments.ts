@@ -4,8 +4,10 @@ import { describeAddress } from '../src/index.js'
 
 export interface DemoArguments {
   readonly command: 'demo' | 'story' | 'help'
-  /** The address of the store, or undefined to start a private Redis. */
+  /** The address of the store, or undefined to create a private one. */
   readonly url: string | undefined
+  /** Whether the private store is a SQLite file instead of a Redis. */
+  readonly sqlite: boolean
   readonly workMs: number
   readonly increments: number
 }
@@ -22,6 +24,7 @@ export const HELP = `usage: npm run demo [-- [story] [options]]
 
   --url URL        use this Redis, database or ZooKeeper instead of starting a
                    private Redis (default: REDIS_URL). Existing data is not touched
+  --sqlite         use no server, and keep the locks in a temporary SQLite file
   --memory         use no server, and run all workers in this process
   --work-ms N      how long each of the two workers holds the lock (default: 3000)
   --increments N   increments per worker (default: 250)
@@ -32,11 +35,14 @@ Exit codes: 0 success, 1 the lock or the demo failed, 64 invalid arguments,
 
 const OPTIONS = {
   url: { type: 'string' },
+  sqlite: { type: 'boolean', default: false },
   memory: { type: 'boolean', default: false },
   'work-ms': { type: 'string', default: '3000' },
   increments: { type: 'string', default: '250' },
   help: { type: 'boolean', short: 'h', default: false },
 } as const
+
+const STORE_FLAGS = ['memory', 'sqlite', 'url'] as const
 
 /** @throws UsageError */
 export function readArguments(args: readonly string[], env: NodeJS.ProcessEnv): DemoArguments {
@@ -50,17 +56,20 @@ export function readArguments(args: readonly string[], env: NodeJS.ProcessEnv): 
   const command =
     values.help || firstArgument === 'help' ? 'help' : firstArgument === 'story' ? 'story' : 'demo'
 
-  if (values.memory && values.url !== undefined)
-    throw new UsageError('use either --memory or --url, not both')
-  const envUrl = env['REDIS_URL'] === '' ? undefined : env['REDIS_URL']
-  const url = values.memory ? 'memory:demo' : (values.url ?? envUrl)
+  const { memory, sqlite } = values
+  const [storeFlag, secondStoreFlag] = STORE_FLAGS.filter((flag) => (values[flag] ?? false) !== false)
+  if (secondStoreFlag !== undefined)
+    throw new UsageError(`use either --${String(storeFlag)} or --${secondStoreFlag}, not both`)
+  const envUrl = sqlite || env['REDIS_URL'] === '' ? undefined : env['REDIS_URL']
+  const url = memory ? 'memory:demo' : (values.url ?? envUrl)
   if (url !== undefined) asUsageError(() => describeAddress(url))
-  if (command === 'story' && url !== undefined && !/^rediss?:\/\//.test(url))
+  if (command === 'story' && (sqlite || !/^rediss?:\/\//.test(url ?? 'redis://')))
     throw new UsageError('the story needs a redis:// or rediss:// server')
 
   return {
     command,
     url,
+    sqlite,
     workMs: parseInteger('--work-ms', values['work-ms'], 600_000),
     increments: parseInteger('--increments', values.increments, 100_000),
   }

@@ -15,8 +15,8 @@ for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(name, () => inter
 process.stdout.on('error', () => interruption.abort('SIGPIPE'))
 
 /** Returns whether the lock worked in every scene. */
-async function runDemo({ command, url, workMs, increments }: DemoArguments): Promise<boolean> {
-  await using store = await openStore(url)
+async function runDemo({ command, url, sqlite, workMs, increments }: DemoArguments): Promise<boolean> {
+  await using store = await openStore(url, sqlite)
   console.log(`Holdfast ${store.description}`)
   if (command === 'story') return await showStory(store.config, interruption.signal)
 

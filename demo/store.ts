@@ -1,7 +1,12 @@
 /** Prepares the store that the demo runs on, and cleans up afterwards. */
 import { randomBytes } from 'node:crypto'
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { describeAddress, Holdfast, type HoldfastOptions } from '../src/index.js'
-import { openSql } from '../src/stores/sql/clients/connect.js'
+import { resolveHoldfastOptions } from '../src/options/options.js'
+import { parseAddress } from '../src/stores/address/address.js'
+import { openSql, openSqlite } from '../src/stores/sql/index.js'
 import { startRedis } from '../test/support/server.js'
 import { summarize } from './output.js'
 
@@ -31,12 +36,23 @@ const OPTIONS: HoldfastOptions = {
   longWait: 0,
 }
 
-/** Opens the store at `url`, or starts a private Redis. @throws NoServerError */
-export async function openStore(url: string | undefined): Promise<DemoStore> {
+/** Opens the store at `url`, or creates a private SQLite file or Redis. @throws NoServerError */
+export async function openStore(url: string | undefined, sqlite: boolean): Promise<DemoStore> {
   try {
-    return await (url === undefined ? startPrivateRedis() : openExistingStore(url))
+    if (url !== undefined) return await openExistingStore(url)
+    return await (sqlite ? createPrivateFile() : startPrivateRedis())
   } catch (error) {
     throw new NoServerError(summarize(error))
+  }
+}
+
+async function createPrivateFile(): Promise<DemoStore> {
+  const folder = await mkdtemp(join(tmpdir(), 'holdfast-demo-'))
+  const url = `sqlite:${join(folder, 'locks.db')}`
+  return {
+    config: { url, options: OPTIONS },
+    description: `on ${url}, with no server`,
+    [Symbol.asyncDispose]: () => rm(folder, { recursive: true }),
   }
 }
 
@@ -56,7 +72,7 @@ async function startPrivateRedis(): Promise<DemoStore> {
 async function openExistingStore(url: string): Promise<DemoStore> {
   const { store, display } = describeAddress(url)
   const name = `holdfast_demo_${randomBytes(3).toString('hex')}`
-  const isSql = store === 'postgres' || store === 'mysql'
+  const isSql = store === 'postgres' || store === 'mysql' || store === 'sqlite'
   const options = { ...OPTIONS, ...(isSql ? { table: name } : { keyPrefix: `${name}:` }) }
 
   // The first query checks the connection and, in a database, creates the table.
@@ -78,7 +94,10 @@ async function openExistingStore(url: string): Promise<DemoStore> {
 
 async function dropTable(url: string, table: string): Promise<void> {
   try {
-    const driver = await openSql(url, CONNECT_TIMEOUT_MS)
+    const address = parseAddress(url)
+    const driver = await (address.store === 'sqlite'
+      ? openSqlite(address, resolveHoldfastOptions({}), CONNECT_TIMEOUT_MS)
+      : openSql(url, CONNECT_TIMEOUT_MS))
     const connection = await driver.connect(CONNECT_TIMEOUT_MS)
     await connection.run(`DROP TABLE IF EXISTS ${table}`, []).finally(() => connection.end())
   } catch (error) {

@@ -11,7 +11,7 @@ const commands = {
   demo: {
     run: ['demo/main.ts'],
     needsServer: (args) => !canRunWithoutLocalRedis(args),
-    withoutServer: fallBackToMemoryDemo,
+    withoutServer: fallBackToSqliteDemo,
   },
   bench: { run: ['bench/run.ts'], needsServer: (args) => !asksForHelp(args), needsBuild: true },
   sizing: { run: ['bench/sizing.ts'], needsServer: () => true },
@@ -29,16 +29,16 @@ function asksForHelp(args) {
 
 function canRunWithoutLocalRedis(args) {
   if (process.env.REDIS_URL) return true
-  return asksForHelp(args) || args.some((arg) => /^--(memory|url)(=|$)/.test(arg))
+  return asksForHelp(args) || args.some((arg) => /^--(memory|sqlite|url)(=|$)/.test(arg))
 }
 
 // The next two functions are fallbacks for when Redis is unavailable. Each returns the extra arguments that
 // let its command run without Redis, or undefined if that is impossible.
 
-function fallBackToMemoryDemo(args) {
+function fallBackToSqliteDemo(args) {
   if (args.includes('story')) return undefined
-  console.error('holdfast: running the demo on memory: instead')
-  return ['--memory']
+  console.error('holdfast: running the demo on a SQLite file instead')
+  return ['--sqlite']
 }
 
 function fallBackToServerlessTests(args) {

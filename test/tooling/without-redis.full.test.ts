@@ -1,7 +1,10 @@
 /** Runs the demo and the tests on a simulated machine that has no Redis and cannot download it. */
 import { spawnSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { SHORT } from '../e2e/demo/assertions.js'
+import { expectCounts, expectTurns, SHORT } from '../e2e/demo/assertions.js'
+import { workerPids } from '../e2e/demo/run-demo.js'
 
 function run(args: readonly string[], more: NodeJS.ProcessEnv = {}) {
   const env = { PATH: process.env['PATH'], HOLDFAST_MISSING: 'redis-server', ...more }
@@ -11,10 +14,15 @@ function run(args: readonly string[], more: NodeJS.ProcessEnv = {}) {
 describe('without Redis', { timeout: 120_000 }, () => {
   const tests = ['test', '--project', 'holdfast', 'test/tooling/test-tally', 'test/e2e/demo/demo.test']
 
-  test('the demo runs in memory and says so', () => {
+  test('the demo runs separate processes on a SQLite file, says so, and removes the file', () => {
     const { status, stdout, stderr } = run(['demo', ...SHORT])
-    expect(stderr).toMatch(/apt install redis-server.*\n.*running the demo on memory:/)
-    expect(stdout).toContain('Holdfast in memory')
+    expect(stderr).toMatch(/apt install redis-server.*\n.*running the demo on a SQLite file/)
+    const [, path = ''] = /^Holdfast on sqlite:(.*), with no server/.exec(stdout) ?? []
+    expect(path).toMatch(/locks\.db$/)
+    expect(existsSync(dirname(path))).toBe(false)
+    expect(new Set(workerPids(stdout)).size).toBe(2)
+    expectTurns(stdout)
+    expectCounts(stdout, 400)
     expect(status).toBe(0)
   })
 

@@ -4,14 +4,21 @@ import { runDemo } from './run-demo.js'
 
 describe("the demo's command line", () => {
   it('applies the defaults when no argument is given', () => {
-    expect(readArguments([], {})).toEqual({ command: 'demo', url: undefined, workMs: 3_000, increments: 250 })
+    expect(readArguments([], {})).toEqual({
+      command: 'demo',
+      url: undefined,
+      sqlite: false,
+      workMs: 3_000,
+      increments: 250,
+    })
   })
 
-  it('prefers --url and --memory to REDIS_URL, and ignores an empty REDIS_URL', () => {
+  it('prefers --url, --sqlite and --memory to REDIS_URL, and ignores an empty REDIS_URL', () => {
     const env = { REDIS_URL: 'redis://one' }
     expect(readArguments([], env).url).toBe('redis://one')
     expect(readArguments(['--url', 'rediss://other'], env).url).toBe('rediss://other')
     expect(readArguments(['--memory'], env).url).toBe('memory:demo')
+    expect(readArguments(['--sqlite'], env)).toMatchObject({ url: undefined, sqlite: true })
     expect(readArguments(['story'], { REDIS_URL: '' })).toMatchObject({ command: 'story', url: undefined })
   })
 
@@ -21,6 +28,8 @@ describe("the demo's command line", () => {
     [['story', 'again'], "unknown argument 'again'"],
     [['story', '--url', 'mysql://there/test'], 'the story needs a redis:// or rediss:// server'],
     [['--memory', 'story'], 'the story needs a redis:// or rediss:// server'],
+    [['--sqlite', 'story'], 'the story needs a redis:// or rediss:// server'],
+    [['--sqlite', '--url', 'redis://there'], 'use either --sqlite or --url, not both'],
     [['--url'], "Option '--url <value>' argument missing"],
     [['--memory', '--url', 'redis://there'], 'use either --memory or --url, not both'],
     [['--increments', '1e3'], "--increments must be a whole number from 1 to 100000, but is '1e3'"],
