@@ -1,17 +1,14 @@
-// Runs a function while holding a lock, in plain JavaScript.
-import { Redis } from 'ioredis'
+// Runs a function while holding a lock in a SQLite file, with no server. Before Node 22.13, install libsql.
+import { setTimeout } from 'node:timers/promises'
 import { Holdfast } from 'holdfast'
 
-const redis = new Redis(process.env.REDIS_URL ?? 'redis://127.0.0.1:6379')
-const holdfast = new Holdfast(redis)
-
+const holdfast = await Holdfast.connect('sqlite:./locks.db')
 try {
-  const answer = await holdfast.lock('orders:42').using(async (lease) => {
-    console.log(`held by ${lease.owner} for at least ${Math.round(lease.remaining)} ms more`)
-    return 'done'
+  await holdfast.lock('orders:42').using(async (lease) => {
+    // One process at a time runs this. The signal cancels the work if the lock is lost.
+    await setTimeout(500, undefined, { signal: lease.signal })
+    console.log('Order 42 is processed.')
   })
-  console.log(answer)
 } finally {
   await holdfast.close()
-  redis.disconnect()
 }

@@ -1,14 +1,17 @@
-// Runs the examples, each against a fresh server. An example must exit by itself with code 0.
+// Runs the examples, each against a fresh server or SQLite file. An example must exit by itself with code 0.
 import { spawn } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { startPostgres } from '../../test/support/databases/postgres.ts'
 import { startRedis } from '../../test/support/server.ts'
 import { ensureDatabase } from '../servers/databases.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const EXAMPLES_FOLDER = join(root, 'examples')
+const TSX_LOADER = pathToFileURL(createRequire(import.meta.url).resolve('tsx')).href
 const TIMEOUT_MS = 60_000
 
 /**
@@ -46,6 +49,8 @@ async function startDatabase() {
  * @returns {Promise<{ readonly code: number | null, readonly output: string }>}
  */
 export async function runExample(file, folder = EXAMPLES_FOLDER) {
+  if (readFileSync(join(folder, file), 'utf8').includes("connect('sqlite:"))
+    return runWithoutServer(join(folder, file))
   const usesDatabase = needsDatabase(file, folder)
   const server = await (usesDatabase ? startDatabase() : startRedis())
   try {
@@ -55,9 +60,19 @@ export async function runExample(file, folder = EXAMPLES_FOLDER) {
   }
 }
 
-function run(file, serverUrlVariables) {
-  const env = { ...process.env, ...serverUrlVariables }
-  const child = spawn(process.execPath, ['--import', 'tsx', file], { cwd: root, env })
+/** Runs an example in a temporary folder, where it can create its SQLite file. */
+async function runWithoutServer(file) {
+  const cwd = mkdtempSync(join(tmpdir(), 'holdfast-example-'))
+  try {
+    return await run(file, {}, cwd)
+  } finally {
+    rmSync(cwd, { recursive: true })
+  }
+}
+
+function run(file, serverUrlVariables, cwd = root) {
+  const env = { ...process.env, ...serverUrlVariables, TSX_TSCONFIG_PATH: join(root, 'tsconfig.json') }
+  const child = spawn(process.execPath, ['--import', TSX_LOADER, file], { cwd, env })
   let output = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))
   const timer = setTimeout(() => {

@@ -136,6 +136,11 @@ test('the leader election example in the documentation exits cleanly on SIGTERM,
   expect(await server.send('EXISTS', 'scheduler')).toBe(0)
 })
 
+test("the README's first example is examples/first-lock.mjs", () => {
+  const example = examples.find(({ title }) => title === 'examples/first-lock.mjs')
+  expect(example?.text.replace(/^\/\/.*\n/, '')).toBe(codeBlocksOf('README.md')[0]?.text)
+})
+
 test('every documented code block that opens a connection is a complete program', () => {
   expect(programs.length).toBeGreaterThan(3)
   expect(
