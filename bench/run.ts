@@ -17,6 +17,7 @@ import { metrics } from './cases/metrics.js'
 import { objects } from './cases/objects.js'
 import { permits } from './cases/permits.js'
 import { sql } from './cases/sql.js'
+import { sqlite } from './cases/sqlite.js'
 import { startUp } from './cases/start.js'
 import { waiters } from './cases/waiters.js'
 import { zookeeper } from './cases/zookeeper.js'
@@ -40,6 +41,7 @@ const CASES: readonly Case[] = [
   objects,
   sharedHolders,
   sql,
+  sqlite,
   zookeeper,
   growth,
   memory,
@@ -57,7 +59,7 @@ ${CASES.map(({ name, title }) => `  ${name.padEnd(14)}${title}`).join('\n')}
   --rounds N      number of rounds; each contender runs once per round (${FULL_RUN.rounds})
   --slice MS      how long a contender runs in each round (${FULL_RUN.sliceMs})
   --only TEXT     run only contenders whose label contains TEXT; can be repeated
-  --node NODE     measure ${commonCases.map(({ name }) => name).join(', ')} on this Node.js:
+  --node NODE     measure ${commonCases.map(({ name }) => name).join(', ')} and sqlite on this Node.js:
                   current (the default), 24 (downloaded) or an executable; can be repeated
   --quick         a rough run: fewer and shorter rounds, smaller counts, no pipelining
   --report        do not measure; update bench/*.md and docs/benchmarks.md from bench/results/

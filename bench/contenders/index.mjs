@@ -4,7 +4,7 @@
  * @property {string} name
  * @property {'ours' | 'baseline' | 'peer'} kind A baseline does the minimum that such a lock needs.
  * @property {string} file The module in this folder that implements it, without the extension.
- * @property {'ioredis' | 'node-redis' | 'Java' | 'pg' | 'mysql2' | 'ZooKeeper'} client
+ * @property {'ioredis' | 'node-redis' | 'Java' | 'pg' | 'mysql2' | 'ZooKeeper' | 'libsql' | 'node:sqlite' | 'fs'} client
  * @property {string} setting A key of `settings` in the file.
  * @property {boolean} [pipelining] Whether commands go through the automatic pipelining of ioredis.
  * @property {boolean} [polls] Whether its waiters retry after a delay.

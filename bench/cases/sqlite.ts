@@ -1,0 +1,190 @@
+/** Compares locks in a SQLite file with proper-lockfile. */
+import { execFileSync } from 'node:child_process'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { Contender } from '../contenders/index.mjs'
+import { atLeast, atMost, check } from '../support/aims.js'
+import { formatNumber, interleave, labelOf, mergeFindings, ratio } from '../support/case.js'
+import type { BenchContext, Case, Findings, Measured } from '../support/case.js'
+import type { NodeBinary } from '../support/nodes.js'
+import { Workers } from '../support/processes.js'
+import { median, quantile } from '../support/statistics.js'
+import { analyzeRound, verifyExclusion, verifyWaiting, type Timeline } from '../support/timeline.js'
+import { verify } from '../support/verify.mjs'
+
+const JOB = 'lock-file'
+const MIN_RATE_RATIO = 3
+const MAX_HAND_OVER_MS = 10
+const MAX_IDLE_CPU_PERCENT = 1
+const HOLD_MS = 20
+/** The time between two attempts is the retry delay plus the attempt itself, which may take this long. */
+const MAX_ATTEMPT_MS = 2
+
+const PEER: Contender = { name: 'proper-lockfile', kind: 'peer', file: JOB, client: 'fs', setting: 'default' }
+const LEAN_PEER: Contender = { ...PEER, setting: 'realpath: false' }
+/** `lockSync` cannot wait for a lock, so the aim does not apply to it. */
+const SYNC_PEER: Contender = { ...PEER, setting: 'lockSync, realpath: false' }
+const WAITING_PEERS = [1, 5].map((retryMs): Contender => ({ ...LEAN_PEER, retryMs }))
+
+/** Two processes for each contender, and a folder in which they keep one lock. */
+class ProcessPairs implements AsyncDisposable {
+  readonly #node: NodeBinary
+  readonly #folder = mkdtempSync(join(tmpdir(), 'holdfast-bench-'))
+  readonly #pairs = new Map<Contender, Workers>()
+
+  constructor(node: NodeBinary) {
+    this.#node = node
+  }
+
+  /** Returns a contender's processes. On first use, starts them and verifies that they exclude each other. */
+  async of(contender: Contender): Promise<Workers> {
+    const existing = this.#pairs.get(contender)
+    if (existing !== undefined) return existing
+    const workers = new Workers(2, this.#node.path)
+    this.#pairs.set(contender, workers)
+    await workers.call(2, JOB, 'open', { contender, folder: mkdtempSync(join(this.#folder, 'locks-')) })
+    for (const [holder, other] of [[0, 1] as const, [1, 0] as const]) {
+      await workers.at(holder).call(JOB, 'pairs', { ms: 200 })
+      verify((await workers.at(holder).call(JOB, 'tryHold')) === true, 'a released lock is not free')
+      verify((await workers.at(other).call(JOB, 'tryHold')) === false, 'two processes hold the lock')
+      await workers.at(holder).call(JOB, 'release')
+    }
+    return workers
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all([...this.#pairs.values()].map((workers) => workers[Symbol.asyncDispose]()))
+    rmSync(this.#folder, { recursive: true })
+  }
+}
+
+interface Setup {
+  readonly bench: BenchContext
+  readonly pairs: ProcessPairs
+  readonly ours: Contender
+  /** The Node.js version, for titles. */
+  readonly title: string
+}
+
+/** Measures Holdfast and the selected peers. Returns Holdfast's series first. */
+async function measure<Result>(
+  { bench, pairs, ours }: Setup,
+  peers: readonly Contender[],
+  run: (workers: Workers, contender: Contender) => Promise<Result>,
+): Promise<readonly [Measured<Result>, ...Measured<Result>[]]> {
+  const contenders = [ours, ...peers.filter(bench.isSelected)]
+  const [first, ...rest] = await interleave(contenders, bench, async (each) =>
+    run(await pairs.of(each), each),
+  )
+  if (first === undefined) throw new Error('Holdfast was not measured')
+  return [first, ...rest]
+}
+
+async function measureFreeLocks(setup: Setup): Promise<Findings> {
+  const all = await measure(setup, [PEER, LEAN_PEER, SYNC_PEER], async (workers) =>
+    Number(await workers.at(0).call(JOB, 'pairs', { ms: setup.bench.sliceMs })),
+  )
+  const [ours, ...peers] = all
+  const aims = peers
+    .filter(({ contender }) => contender !== SYNC_PEER)
+    .map((peer) => {
+      const aim = `${setup.title}: free locks ≥ ${MIN_RATE_RATIO} × ${labelOf(peer.contender)}`
+      return atLeast(aim, ratio(ours, peer, Number), MIN_RATE_RATIO)
+    })
+  const rows = all.map(({ contender, rounds }) => [labelOf(contender), formatNumber(median(rounds))] as const)
+  const table = { title: `${setup.title}: a free lock, one caller`, columns: ['pairs per second'], rows }
+  return { aims, tables: [table], charts: [], raw: all }
+}
+
+async function takeTurns(workers: Workers, sliceMs: number): Promise<readonly number[]> {
+  const from = Number(process.hrtime.bigint()) / 1e6
+  const to = from + sliceMs
+  const timelines = (await workers.call(2, JOB, 'takeTurns', { endAt: to, holdMs: HOLD_MS })) as Timeline[]
+  const options = { processes: 2, callers: 1, locks: 1, sliceMs, holdMs: HOLD_MS, pauseMs: HOLD_MS / 2 }
+  const result = analyzeRound(timelines, { ...options, from, to, commands: 0, micros: 0 })
+  verifyExclusion(result)
+  verifyWaiting(result, sliceMs)
+  return result.handOvers
+}
+
+async function measureHandOvers(setup: Setup): Promise<Findings> {
+  const all = await measure(setup, WAITING_PEERS, (workers) => takeTurns(workers, 2 * setup.bench.sliceMs))
+  const [oursMs = NaN, ...peersMs] = all.map(({ rounds }) => median(rounds.flat()))
+  const bestPeerMs = peersMs.length > 0 ? Math.min(...peersMs) : NaN
+  const aim = check(
+    `${setup.title}: hand-over p50 < ${MAX_HAND_OVER_MS} ms, or < that of proper-lockfile's best setting`,
+    `${formatNumber(oursMs, 2)} ms and ${formatNumber(bestPeerMs, 2)} ms`,
+    oursMs < MAX_HAND_OVER_MS || oursMs < bestPeerMs,
+  )
+  const rows = all.map(({ contender, rounds }) => {
+    const cells = [0.5, 0.99].map((fraction) => formatNumber(quantile(rounds.flat(), fraction), 2))
+    return [labelOf(contender), ...cells, formatNumber(rounds.flat().length)] as const
+  })
+  const title = `${setup.title}: hand-over between two processes`
+  return {
+    aims: [aim],
+    tables: [{ title, columns: ['p50 ms', 'p99 ms', 'hand-overs'], rows }],
+    charts: [],
+    raw: all,
+  }
+}
+
+/** Returns a waiter's CPU use in percent of a core, and verifies a peer's retry delay. */
+async function waitIdly(workers: Workers, { retryMs }: Contender, sliceMs: number): Promise<number> {
+  verify((await workers.at(0).call(JOB, 'tryHold')) === true, 'a released lock is not free')
+  const { cpuPercent, attemptGaps } = (await workers
+    .at(1)
+    .call(JOB, 'idle', { settleMs: sliceMs, ms: 8 * sliceMs })) as {
+    cpuPercent: number
+    attemptGaps: number[]
+  }
+  await workers.call(2, JOB, 'release')
+  const gapMs = median(attemptGaps)
+  verify(
+    retryMs === undefined || (gapMs > retryMs / 2 && gapMs < retryMs + MAX_ATTEMPT_MS),
+    `the waiter retried every ${formatNumber(gapMs, 1)} ms`,
+  )
+  return cpuPercent
+}
+
+async function measureIdleWaiters(setup: Setup): Promise<Findings> {
+  // One long round includes the waiter's rarer polls, which several short rounds would miss.
+  const bench = { ...setup.bench, rounds: 1 }
+  const all = await measure({ ...setup, bench }, WAITING_PEERS, (workers, contender) =>
+    waitIdly(workers, contender, bench.sliceMs),
+  )
+  const aim = `${setup.title}: an idle waiter uses ≤ ${MAX_IDLE_CPU_PERCENT} % of a core`
+  const rows = all.map(
+    ({ contender, rounds }) => [labelOf(contender), formatNumber(median(rounds), 2)] as const,
+  )
+  return {
+    aims: [atMost(aim, median(all[0].rounds), MAX_IDLE_CPU_PERCENT)],
+    tables: [{ title: `${setup.title}: an idle waiter`, columns: ['% of a core'], rows }],
+    charts: [],
+    raw: all,
+  }
+}
+
+function holdfastOn({ path }: NodeBinary): Contender {
+  const args = ['--no-warnings', '-p', "process.getBuiltinModule('node:sqlite') !== undefined"]
+  const client = execFileSync(path, args, { encoding: 'utf8' }).includes('true') ? 'node:sqlite' : 'libsql'
+  return { name: 'Lock', kind: 'ours', file: JOB, client, setting: 'default' }
+}
+
+export const sqlite: Case = {
+  name: 'sqlite',
+  title: 'A SQLite file, beside proper-lockfile',
+  description:
+    'Both libraries keep their files in the temporary folder. In the hand-over, two processes take turns with holds of 20 to 30 ms. The latency runs from the start of a release until the waiter holds the lock. `lockSync` is shown without an aim, because it cannot wait for a lock.',
+  async run(bench): Promise<Findings> {
+    const parts: Findings[] = []
+    for (const node of bench.nodes) {
+      await using pairs = new ProcessPairs(node)
+      const setup = { bench, pairs, ours: holdfastOn(node), title: `Node ${node.version}` }
+      for (const part of [measureFreeLocks, measureHandOvers, measureIdleWaiters])
+        parts.push(await part(setup))
+    }
+    return mergeFindings(parts)
+  },
+}
