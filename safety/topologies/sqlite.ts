@@ -28,7 +28,7 @@ interface Resources {
 export class SqliteTopology implements Topology {
   readonly name = 'sqlite'
   readonly replication = undefined
-  readonly targets = []
+  readonly targets: readonly number[] = []
   readonly #resources: Resources
 
   private constructor(resources: Resources) {
@@ -39,7 +39,11 @@ export class SqliteTopology implements Topology {
     const folder = new TempFolder('holdfast-safety-sqlite-')
     const path = join(folder.path, 'locks.db')
     const url = `sqlite:${path}`
-    const driver = await openSqlite(parseAddressOf(url, 'sqlite'), resolveHoldfastOptions({}), OPEN_TIMEOUT_MS)
+    const driver = await openSqlite(
+      parseAddressOf(url, 'sqlite'),
+      resolveHoldfastOptions({}),
+      OPEN_TIMEOUT_MS,
+    )
     const probe = (await loadLibrary(undefined)).open(path)
     const redLockServers = await Promise.all([startRedis(), startRedis()])
     return new SqliteTopology({ folder, url, admin: new SqlAdmin(driver), probe, redLockServers })

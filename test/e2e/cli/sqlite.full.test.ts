@@ -34,7 +34,11 @@ test('commands on this Node and on Node 24 create one SQLite file together, and 
   const script = `echo "$HOLDFAST_TOKEN" >> '${log}'; sleep 0.2; echo done >> '${log}'`
   const args = [PROGRAM, 'elect', '--url', url, 'lead', '-c', script]
   const results = [...nodes, ...nodes].map((node) => startInNewSession(node, args, 'memory:').ended)
-  for (const result of await Promise.all(results)) expect(result).toMatchObject({ code: 0, err: '' })
+  for (const result of await Promise.all(results))
+    expect(result).toMatchObject({
+      code: 0,
+      err: expect.stringMatching(/^holdfast: Elected leader.*\n$/) as string,
+    })
   expect(readFileSync(log, 'utf8')).toBe('1\ndone\n2\ndone\n3\ndone\n4\ndone\n')
 })
 
