@@ -8,7 +8,7 @@ import { atLeast, atMost, check } from '../support/aims.js'
 import { formatNumber, interleave, labelOf, mergeFindings, ratio } from '../support/case.js'
 import type { BenchContext, Case, Findings, Measured } from '../support/case.js'
 import type { NodeBinary } from '../support/nodes.js'
-import { Workers } from '../support/processes.js'
+import { Worker } from '../support/processes.js'
 import { median, quantile } from '../support/statistics.js'
 import { analyzeRound, verifyExclusion, verifyWaiting, type Timeline } from '../support/timeline.js'
 import { verify } from '../support/verify.mjs'
@@ -27,34 +27,43 @@ const LEAN_PEER: Contender = { ...PEER, setting: 'realpath: false' }
 const SYNC_PEER: Contender = { ...PEER, setting: 'lockSync, realpath: false' }
 const WAITING_PEERS = [1, 5].map((retryMs): Contender => ({ ...LEAN_PEER, retryMs }))
 
-/** Two processes for each contender, and a folder in which they keep one lock. */
+type Pair = readonly [Worker, Worker]
+
+function callBoth(workers: Pair, name: string, input?: unknown): Promise<unknown[]> {
+  return Promise.all(workers.map((worker) => worker.call(JOB, name, input)))
+}
+
+/**
+ * Two processes for each contender. All contenders use one folder, because the cost of proper-lockfile's `mkdir`
+ * can differ severalfold between the folders of a disk.
+ */
 class ProcessPairs implements AsyncDisposable {
   readonly #node: NodeBinary
   readonly #folder = mkdtempSync(join(tmpdir(), 'holdfast-bench-'))
-  readonly #pairs = new Map<Contender, Workers>()
+  readonly #pairs = new Map<Contender, Pair>()
 
   constructor(node: NodeBinary) {
     this.#node = node
   }
 
   /** Returns a contender's processes. On first use, starts them and verifies that they exclude each other. */
-  async of(contender: Contender): Promise<Workers> {
+  async of(contender: Contender): Promise<Pair> {
     const existing = this.#pairs.get(contender)
     if (existing !== undefined) return existing
-    const workers = new Workers(2, this.#node.path)
+    const workers = [new Worker([], this.#node.path), new Worker([], this.#node.path)] as const
     this.#pairs.set(contender, workers)
-    await workers.call(2, JOB, 'open', { contender, folder: mkdtempSync(join(this.#folder, 'locks-')) })
+    await callBoth(workers, 'open', { contender, folder: this.#folder })
     for (const [holder, other] of [[0, 1] as const, [1, 0] as const]) {
-      await workers.at(holder).call(JOB, 'pairs', { ms: 200 })
-      verify((await workers.at(holder).call(JOB, 'tryHold')) === true, 'a released lock is not free')
-      verify((await workers.at(other).call(JOB, 'tryHold')) === false, 'two processes hold the lock')
-      await workers.at(holder).call(JOB, 'release')
+      await workers[holder].call(JOB, 'pairs', { ms: 200 })
+      verify((await workers[holder].call(JOB, 'tryHold')) === true, 'a released lock is not free')
+      verify((await workers[other].call(JOB, 'tryHold')) === false, 'two processes hold the lock')
+      await workers[holder].call(JOB, 'release')
     }
     return workers
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all([...this.#pairs.values()].map((workers) => workers[Symbol.asyncDispose]()))
+    await Promise.all([...this.#pairs.values()].flat().map((worker) => worker[Symbol.asyncDispose]()))
     rmSync(this.#folder, { recursive: true })
   }
 }
@@ -71,7 +80,7 @@ interface Setup {
 async function measure<Result>(
   { bench, pairs, ours }: Setup,
   peers: readonly Contender[],
-  run: (workers: Workers, contender: Contender) => Promise<Result>,
+  run: (workers: Pair, contender: Contender) => Promise<Result>,
 ): Promise<readonly [Measured<Result>, ...Measured<Result>[]]> {
   const contenders = [ours, ...peers.filter(bench.isSelected)]
   const [first, ...rest] = await interleave(contenders, bench, async (each) =>
@@ -83,7 +92,7 @@ async function measure<Result>(
 
 async function measureFreeLocks(setup: Setup): Promise<Findings> {
   const all = await measure(setup, [PEER, LEAN_PEER, SYNC_PEER], async (workers) =>
-    Number(await workers.at(0).call(JOB, 'pairs', { ms: setup.bench.sliceMs })),
+    Number(await workers[0].call(JOB, 'pairs', { ms: setup.bench.sliceMs })),
   )
   const [ours, ...peers] = all
   const aims = peers
@@ -97,10 +106,10 @@ async function measureFreeLocks(setup: Setup): Promise<Findings> {
   return { aims, tables: [table], charts: [], raw: all }
 }
 
-async function takeTurns(workers: Workers, sliceMs: number): Promise<readonly number[]> {
+async function takeTurns(workers: Pair, sliceMs: number): Promise<readonly number[]> {
   const from = Number(process.hrtime.bigint()) / 1e6
   const to = from + sliceMs
-  const timelines = (await workers.call(2, JOB, 'takeTurns', { endAt: to, holdMs: HOLD_MS })) as Timeline[]
+  const timelines = (await callBoth(workers, 'takeTurns', { endAt: to, holdMs: HOLD_MS })) as Timeline[]
   const options = { processes: 2, callers: 1, locks: 1, sliceMs, holdMs: HOLD_MS, pauseMs: HOLD_MS / 2 }
   const result = analyzeRound(timelines, { ...options, from, to, commands: 0, micros: 0 })
   verifyExclusion(result)
@@ -131,15 +140,16 @@ async function measureHandOvers(setup: Setup): Promise<Findings> {
 }
 
 /** Returns a waiter's CPU use in percent of a core, and verifies a peer's retry delay. */
-async function waitIdly(workers: Workers, { retryMs }: Contender, sliceMs: number): Promise<number> {
-  verify((await workers.at(0).call(JOB, 'tryHold')) === true, 'a released lock is not free')
-  const { cpuPercent, attemptGaps } = (await workers
-    .at(1)
-    .call(JOB, 'idle', { settleMs: sliceMs, ms: 8 * sliceMs })) as {
+async function waitIdly(workers: Pair, { retryMs }: Contender, sliceMs: number): Promise<number> {
+  verify((await workers[0].call(JOB, 'tryHold')) === true, 'a released lock is not free')
+  const { cpuPercent, attemptGaps } = (await workers[1].call(JOB, 'idle', {
+    settleMs: sliceMs,
+    ms: 8 * sliceMs,
+  })) as {
     cpuPercent: number
     attemptGaps: number[]
   }
-  await workers.call(2, JOB, 'release')
+  await callBoth(workers, 'release')
   const gapMs = median(attemptGaps)
   verify(
     retryMs === undefined || (gapMs > retryMs / 2 && gapMs < retryMs + MAX_ATTEMPT_MS),
@@ -176,7 +186,7 @@ export const sqlite: Case = {
   name: 'sqlite',
   title: 'A SQLite file, beside proper-lockfile',
   description:
-    'Both libraries keep their files in the temporary folder. In the hand-over, two processes take turns with holds of 20 to 30 ms. The latency runs from the start of a release until the waiter holds the lock. `lockSync` is shown without an aim, because it cannot wait for a lock.',
+    'Both libraries keep their files in the temporary folder (`TMPDIR`), whose file system largely determines the rate of proper-lockfile. In the hand-over, two processes take turns with holds of 20 to 30 ms. The latency runs from the start of a release until the waiter holds the lock. `lockSync` is shown without an aim, because it cannot wait for a lock.',
   async run(bench): Promise<Findings> {
     const parts: Findings[] = []
     for (const node of bench.nodes) {
