@@ -48,6 +48,11 @@ const nativeProjects = [
 /** Files that the quick run omits: see CONTRIBUTING.md. */
 const fullRunOnlyPatterns = process.env['HOLDFAST_TESTS'] === 'quick' ? ['**/*.full.test.ts'] : []
 
+/** The smoke tests of the runtimes that tools/test/test.mjs could not download, and has reported as left out. */
+const missingRuntimePatterns = (process.env['HOLDFAST_MISSING_RUNTIMES']?.match(/\w+/g) ?? []).map(
+  (name) => `test/e2e/package/${name}.full.test.ts`,
+)
+
 /**
  * Starts long files early, so that all workers stay busy until the end. Vitest guesses the duration from the file size,
  * which is wrong for a file that only calls a shared suite.
@@ -169,7 +174,7 @@ export default defineConfig({
         test: {
           name: 'package',
           include: ['test/e2e/package/**/*.test.ts'],
-          exclude: fullRunOnlyPatterns,
+          exclude: [...fullRunOnlyPatterns, ...missingRuntimePatterns],
           globalSetup: 'test/e2e/package/build.ts',
           testTimeout: 180_000,
         },

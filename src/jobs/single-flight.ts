@@ -169,7 +169,8 @@ function rejectOnAbort<T>(signal: AbortSignal, caller: FlightCaller, execute: ()
     const onAbort = (): void => {
       const reason = abortReason(signal)
       caller.abort(reason)
-      reject(reason as Error)
+      // eslint-disable-next-line @typescript-eslint/prefer-promise-reject-errors -- an abort reason can be any value
+      reject(reason)
     }
     // Programs often share one signal among all calls, so disable Node's listener leak warning.
     if (signal instanceof EventTarget) setMaxListeners(0, signal)

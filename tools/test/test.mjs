@@ -167,13 +167,13 @@ async function selectServerProjects(stores, hasReleases) {
   return { args: args.length === 0 || hasReleases ? args : [...args, '--exclude', '**/releases.*'], env }
 }
 
-/** Downloads Bun and Deno, and returns the vitest arguments that exclude the tests of an unavailable one. */
-async function excludeMissingRuntimes() {
-  const args = []
+/** Downloads Bun and Deno, and returns the variable that makes vitest.config.ts omit an unavailable one. */
+async function provideRuntimes() {
+  const missing = []
   for (const name of ['bun', 'deno'])
     if ((await tryProvide(`the smoke test on ${name}`, () => ensureRuntime(name))) === undefined)
-      args.push('--exclude', `**/package/${name}.full.test.ts`)
-  return args
+      missing.push(name)
+  return { HOLDFAST_MISSING_RUNTIMES: missing.join(' ') }
 }
 
 async function unpackEarlierReleases() {
@@ -227,8 +227,7 @@ async function runSqliteOnOtherLibrary() {
 }
 
 async function runFullTests(stores) {
-  const exclusions = await excludeMissingRuntimes()
-  await runVitestStep('full run', [...projectFlags(MAIN_PROJECTS), FULL_ONLY_FILTER, ...exclusions])
+  await runVitestStep('full run', [...projectFlags(MAIN_PROJECTS), FULL_ONLY_FILTER], await provideRuntimes())
   const hasReleases = await unpackEarlierReleases()
   const { args, env } = await selectServerProjects(stores, hasReleases)
   if (hasReleases) args.push('--project', 'releases')
