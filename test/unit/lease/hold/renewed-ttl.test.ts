@@ -65,7 +65,11 @@ describe('the watchdog', () => {
     for (const name of ['c', 'd']) await lock(name).acquire(renewed(60_000))
     await clock.advance(20_000)
     const batches = requestsOf(engine, 'lock.renew').map(
-      ({ ttlMs, holds }) => `${ttlMs} ${holds.map(({ name }) => name).sort()}`,
+      ({ ttlMs, holds }) =>
+        `${ttlMs} ${holds
+          .map(({ name }) => name)
+          .sort()
+          .join()}`,
     )
     expect(batches.sort()).toEqual(['30000 a,b', '30000 a,b', '60000 c,d'])
   })
