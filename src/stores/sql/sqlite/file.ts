@@ -160,7 +160,7 @@ export class LockFile {
 
   /**
    * Checkpoints a large log while a second connection keeps all writers out. SQLite's automatic checkpoint runs
-   * beside other writers. It then never catches up with them, so the log grows without bound, and before
+   * beside other writers. It may never catch up with them, so that the log keeps growing, and before
    * SQLite 3.51.3 it can lose commits: https://sqlite.org/wal.html#walresetbug
    */
   #limitLog(): void {

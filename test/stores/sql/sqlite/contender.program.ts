@@ -9,7 +9,8 @@ import { Holdfast } from '../../../../src/index.js'
 const [path = '', rounds = '0', freeLocks = '0'] = process.argv.slice(2)
 console.log('ready')
 await once(process.stdin.resume(), 'end')
-const ownName = crypto.randomUUID()
+/** A long name makes each write span several pages. */
+const ownName = crypto.randomUUID().padEnd(1_024, '"')
 let maxLogBytes = 0
 for (let round = 0; round < Number(rounds); round++) {
   await using holdfast = await Holdfast.connect(`sqlite:${path}`)

@@ -1,5 +1,5 @@
 /** Lock files in temporary folders, and ways to reach them. */
-import { mkdtempSync, realpathSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
@@ -10,9 +10,12 @@ import type { SqliteDriver } from '../../../../src/stores/sql/sqlite-driver.js'
 import { openSqlite } from '../../../../src/stores/sql/sqlite/driver.js'
 import { loadLibrary, type NativeDatabase } from '../../../../src/stores/sql/sqlite/library.js'
 
+/** A tmpfs if there is one, because an fsync on a busy disk would stall all tests in this process. */
+const PARENT_FOLDER = existsSync('/dev/shm') ? '/dev/shm' : tmpdir()
+
 /** A lock file that does not exist yet, in a new folder. Disposing it deletes the folder. */
 export class TempLockFile implements AsyncDisposable {
-  readonly folder = realpathSync(mkdtempSync(join(tmpdir(), 'holdfast-sqlite-')))
+  readonly folder = realpathSync(mkdtempSync(join(PARENT_FOLDER, 'holdfast-sqlite-')))
   readonly path = join(this.folder, 'locks.db')
   readonly url = `sqlite:${this.path}`
 

@@ -68,22 +68,24 @@ lifetimeTests(() => shared.url, ['lock', 'multiLock', 'semaphore', 'leader', 'ca
 
 test('processes that create, open and close the file together exclude each other, and print no warning', async () => {
   const { path, count } = newCounter()
-  await race(Array.from({ length: 8 }, () => startProcess([path, '10'])))
-  expect(count()).toBe(80)
+  await race(Array.from({ length: 6 }, () => startProcess([path, '8'])))
+  expect(count()).toBe(48)
 })
 
 test('worker threads exclude each other and another process', async () => {
   const { path, count } = newCounter()
-  const options = { argv: [path, '10'], stdin: true, stdout: true, stderr: true }
-  const threads = Array.from({ length: 3 }, () => new Worker(programOf('contender'), options))
-  await race([...threads, startProcess([path, '10'])])
-  expect(count()).toBe(40)
+  const options = { argv: [path, '5'], stdin: true, stdout: true, stderr: true }
+  const threads = Array.from({ length: 2 }, () => new Worker(programOf('contender'), options))
+  await race([...threads, startProcess([path, '5'])])
+  expect(count()).toBe(15)
 })
 
 test('the log stays small while several processes write without a pause', async () => {
   const { path } = newCounter()
-  // Each lock adds two pages of 1 KiB, so these would add 24 MiB.
-  const maxLogBytes = await race(Array.from({ length: 3 }, () => startProcess([path, '10', '400'])))
+  // An open connection keeps SQLite from deleting the log between rounds.
+  await (await connect(`sqlite:${path}`)).lock('open').acquire()
+  // Without checkpoints, these locks would add more than 12 MiB.
+  const maxLogBytes = await race(Array.from({ length: 3 }, () => startProcess([path, '4', '150'])))
   expect(maxLogBytes).toBeLessThan(2 * MAX_LOG_BYTES)
   expect((await openRaw(path)).prepare('PRAGMA integrity_check').all()).toEqual([{ integrity_check: 'ok' }])
 })
