@@ -18,6 +18,8 @@ const MIN_RATE_RATIO = 3
 const MAX_HAND_OVER_MS = 10
 const MAX_IDLE_CPU_PERCENT = 1
 const HOLD_MS = 20
+/** V8 needs a few thousand pairs to optimise the code. */
+const WARM_UP_SLICES = 3
 /** The time between two attempts is the retry delay plus the attempt itself, which may take this long. */
 const MAX_ATTEMPT_MS = 2
 
@@ -54,7 +56,7 @@ class ProcessPairs implements AsyncDisposable {
     this.#pairs.set(contender, workers)
     await callBoth(workers, 'open', { contender, folder: this.#folder })
     for (const [holder, other] of [[0, 1] as const, [1, 0] as const]) {
-      await workers[holder].call(JOB, 'pairs', { ms: 200 })
+      await workers[holder].call(JOB, 'pairs', { ms: 50 })
       verify((await workers[holder].call(JOB, 'tryHold')) === true, 'a released lock is not free')
       verify((await workers[other].call(JOB, 'tryHold')) === false, 'two processes hold the lock')
       await workers[holder].call(JOB, 'release')
@@ -91,7 +93,11 @@ async function measure<Result>(
 }
 
 async function measureFreeLocks(setup: Setup): Promise<Findings> {
-  const all = await measure(setup, [PEER, LEAN_PEER, SYNC_PEER], async (workers) =>
+  const contenders = [PEER, LEAN_PEER, SYNC_PEER]
+  await measure({ ...setup, bench: { ...setup.bench, rounds: 1 } }, contenders, ([worker]) =>
+    worker.call(JOB, 'pairs', { ms: WARM_UP_SLICES * setup.bench.sliceMs }),
+  )
+  const all = await measure(setup, contenders, async (workers) =>
     Number(await workers[0].call(JOB, 'pairs', { ms: setup.bench.sliceMs })),
   )
   const [ours, ...peers] = all
@@ -118,7 +124,7 @@ async function takeTurns(workers: Pair, sliceMs: number): Promise<readonly numbe
 }
 
 async function measureHandOvers(setup: Setup): Promise<Findings> {
-  const all = await measure(setup, WAITING_PEERS, (workers) => takeTurns(workers, 2 * setup.bench.sliceMs))
+  const all = await measure(setup, WAITING_PEERS, (workers) => takeTurns(workers, setup.bench.sliceMs))
   const [oursMs = NaN, ...peersMs] = all.map(({ rounds }) => median(rounds.flat()))
   const bestPeerMs = peersMs.length > 0 ? Math.min(...peersMs) : NaN
   const aim = check(
