@@ -68,7 +68,7 @@ const tasks = ['short', 'long'].flatMap((length) => {
   const [name, cronerName] = [`node-cron:${length}`, `croner:${length}`]
   return [
     cron.schedule(SCHEDULE, () => work(name), { name, distributed: true }),
-    new Cron(SCHEDULE, async () => {
+    new Cron(SCHEDULE, { catch: console.error }, async () => {
       await holdfast.once(cronerName, { every: PERIOD_MS }, () => work(cronerName))
     }),
   ]

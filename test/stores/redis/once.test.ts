@@ -77,12 +77,13 @@ test.for([
 ] as const)(
   'a user without %s gets an error that names the rule, and leaves the tick to others',
   async ([rule, text]) => {
+    await server.send('FLUSHALL')
     const rules = rulesFor('once').filter((other) => other !== rule)
     await server.send('ACL', 'SETUSER', 'limited', 'reset', 'on', '>secret', ...rules)
     await using limited = new Holdfast(open({ username: 'limited', password: 'secret' }))
     await using other = new Holdfast(open())
-    await expect(limited.once(`app:${rule}`, { at: 1 }, job)).rejects.toThrow(text)
-    expect(await other.once(`app:${rule}`, { at: 1 }, job)).toMatchObject({ ran: true })
+    await expect(limited.once('app:x', { at: 1 }, job)).rejects.toThrow(text)
+    expect(await other.once('app:x', { at: 1 }, job)).toMatchObject({ ran: true })
   },
 )
 
