@@ -9,24 +9,33 @@ import { longFaultDurationMs, topologyFault, type FaultContext } from './fault.j
 const LONGEST_WRITE_MS = 150
 const CATCH_TIMEOUT_MS = 30_000
 
-const stopWriter = topologyFault('sqlite', 'worker stopped in the middle of a write', async (file, context) => {
-  const writer = await stopDuringWrite(file, context)
-  await sleep(longFaultDurationMs(context))
-  writer.resume()
-})
+const stopWriter = topologyFault(
+  'sqlite',
+  'worker stopped in the middle of a write',
+  async (file, context) => {
+    const writer = await stopDuringWrite(file, context)
+    await sleep(longFaultDurationMs(context))
+    writer.resume()
+  },
+)
 
-const killWriter = topologyFault('sqlite', 'worker killed in the middle of a write', async (file, context) => {
-  const writer = await stopDuringWrite(file, context)
-  await writer.kill()
-  await writer.start()
-})
+const killWriter = topologyFault(
+  'sqlite',
+  'worker killed in the middle of a write',
+  async (file, context) => {
+    const writer = await stopDuringWrite(file, context)
+    await writer.kill()
+    await writer.start()
+  },
+)
 
 /**
  * Stops and resumes random workers until one is stopped while it has the write lock, and returns that worker. It
  * may be anywhere in its transaction, including inside SQLite's commit.
  */
 async function stopDuringWrite(file: SqliteTopology, { workers, random }: FaultContext): Promise<WorkerSlot> {
-  for (const endAt = now() + CATCH_TIMEOUT_MS; now() < endAt; await sleep(1)) {
+  for (const endAt = now() + CATCH_TIMEOUT_MS; now() < endAt;) {
+    await sleep(1)
     if (!file.isWriteLocked()) continue
     const worker = random.pick(workers)
     worker.stop()
