@@ -17,7 +17,8 @@ try {
 } catch {
   // The disk is now full.
 }
-const full = await attempt(holdfast.lock('other').acquire())
+// The long name does not fit into the last block of the log.
+const full = await attempt(holdfast.lock('"'.repeat(1_024)).acquire())
 const fullAtConnect = await attempt(
   Holdfast.connect(`${url}.new`, { commandTimeout: 500, unavailableAfter: 100 }),
 )
