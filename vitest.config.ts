@@ -53,6 +53,11 @@ const missingRuntimePatterns = (process.env['HOLDFAST_MISSING_RUNTIMES']?.match(
   (name) => `test/e2e/package/${name}.full.test.ts`,
 )
 
+/** The tests that need the released commits, if tools/test/test.mjs has reported those as left out. */
+const missingReleasePatterns = process.env['HOLDFAST_MISSING_RELEASES']
+  ? withGeneratedTests('test/**/releases.*')
+  : []
+
 /**
  * Starts long files early, so that all workers stay busy until the end. Vitest guesses the duration from the file size,
  * which is wrong for a file that only calls a shared suite.
@@ -121,6 +126,7 @@ export default defineConfig({
         test: {
           name,
           include: withGeneratedTests(`${folder}/**/*.test.ts`),
+          exclude: missingReleasePatterns,
           exclude: fullRunOnlyPatterns,
           testTimeout: 60_000,
           hookTimeout: 120_000,

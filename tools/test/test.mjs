@@ -164,7 +164,8 @@ async function selectServerProjects(stores, hasReleases) {
     ...stores.map(({ project }) => project),
     ...Object.keys(nativeServers).map((name) => `native-${name}`),
   ])
-  return { args: args.length === 0 || hasReleases ? args : [...args, '--exclude', '**/releases.*'], env }
+  if (!hasReleases) env.HOLDFAST_MISSING_RELEASES = '1'
+  return { args, env }
 }
 
 /** Downloads Bun and Deno, and returns the variable that makes vitest.config.ts omit an unavailable one. */
