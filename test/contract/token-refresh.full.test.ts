@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
 import { startRedis } from '../support/server.js'
 import { Gate } from './concurrency.js'
+import { TS_LOADER } from '../support/ts-loader.js'
 
 const program = fileURLToPath(new URL('token-refresh.program.ts', import.meta.url))
 
@@ -33,7 +34,7 @@ async function startTokenServer() {
 }
 
 function startWorker(args: readonly string[]) {
-  const child = fork(program, args, { execArgv: ['--import', 'tsx', '--unhandled-rejections=strict'] })
+  const child = fork(program, args, { execArgv: ['--import', TS_LOADER, '--unhandled-rejections=strict'] })
   const messages = on(child, 'message')
   onTestFinished(() => void child.kill())
   return { child, receive: async () => ((await messages.next()).value as unknown[])[0] }

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { eventually } from '../../support/eventually.js'
 import { startRedis } from '../../support/server.js'
+import { TS_LOADER } from '../../support/ts-loader.js'
 
 const PERIOD_MS = 5_000
 /** Each clock's time when its schedulers start, relative to the first tick. */
@@ -24,7 +25,7 @@ beforeAll(async () => {
   writeFileSync(journal, '')
   const program = new URL('schedulers.program.ts', import.meta.url)
   const hosts = START_TIMES_MS.map(() =>
-    fork(program, [server.url, journal], { execArgv: ['--import', 'tsx'] }),
+    fork(program, [server.url, journal], { execArgv: ['--import', TS_LOADER] }),
   )
   const exits = Promise.all(hosts.map((host) => once(host, 'exit')))
   try {
