@@ -126,8 +126,7 @@ export default defineConfig({
         test: {
           name,
           include: withGeneratedTests(`${folder}/**/*.test.ts`),
-          exclude: missingReleasePatterns,
-          exclude: fullRunOnlyPatterns,
+          exclude: [...fullRunOnlyPatterns, ...missingReleasePatterns],
           testTimeout: 60_000,
           hookTimeout: 120_000,
         },
