@@ -97,7 +97,9 @@ function lockOf({ job, atMs, overlap }: Tick): Target {
 
 /** Never waits: a hand-off can give two callers the same owner, and both would be granted the same tick. */
 function tryLock(runtime: LockRuntime, tick: Tick): Promise<HeldLease | Busy> {
-  const options = resolveAcquireOptions({ maxHold: tick.maxHold }, runtime.settings, true)
+  // A default lease time would end the lease under a long job, and let the next tick overlap it.
+  const settings = { ...runtime.settings, leaseTime: undefined }
+  const options = resolveAcquireOptions({ maxHold: tick.maxHold }, settings, true)
   const request = { target: lockOf(tick), options, reentrant: false, callerPath: runtime.scope.current }
   return acquire(runtime, request, (result) => result)
 }

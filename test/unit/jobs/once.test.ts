@@ -76,6 +76,16 @@ test('`maxHold` frees the later ticks of a cron task that never completes', asyn
   await coordinator.onComplete(second)
 })
 
+test('renews the lock of a job that outlasts `defaults.leaseTime`, so that the next tick cannot overlap it', async () => {
+  const clock = new ManualClock()
+  const coordinator = (await inMemory({ clock, defaults: { leaseTime: 1_000 } })).cronCoordinator()
+  const [first, second] = [`x:${new Date(1).toISOString()}`, `x:${new Date(2).toISOString()}`]
+  expect(await coordinator.shouldRun(first)).toBe(true)
+  await clock.advance(60_000)
+  expect(await coordinator.shouldRun(second)).toBe(false)
+  await coordinator.onComplete(first)
+})
+
 test('close() waits for a running job, and refuses new ticks', async () => {
   const holdfast = await inMemory()
   let closing: Promise<void> | undefined
