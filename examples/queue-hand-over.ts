@@ -14,7 +14,10 @@ const connection = new Redis(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379
   maxRetriesPerRequest: null,
 })
 const holdfast = new Holdfast(connection)
-const queue = new Queue<ExportJob>('exports', { connection })
+const queue = new Queue<ExportJob>('exports', {
+  connection,
+  defaultJobOptions: { attempts: 10, backoff: { type: 'exponential', delay: 5_000 }, removeOnComplete: true },
+})
 
 async function requestExport(account: string): Promise<'accepted' | 'already running'> {
   const lease = await holdfast.fencedLock(`export:${account}`).tryAcquire()
@@ -22,7 +25,7 @@ async function requestExport(account: string): Promise<'accepted' | 'already run
   // The lease time must cover the job's wait in the queue.
   const ticket = await lease.detach({ leaseTime: 600_000 })
   try {
-    await queue.add('export', { account, ticket }, { removeOnComplete: true })
+    await queue.add('export', { account, ticket })
   } catch (error) {
     // Free the lock now instead of in ten minutes.
     await (await holdfast.adopt(ticket))?.release()
@@ -32,8 +35,10 @@ async function requestExport(account: string): Promise<'accepted' | 'already run
 }
 
 async function runExport({ data: { account, ticket } }: Job<ExportJob>): Promise<void> {
-  // The ticket gives null if it has expired, or if an earlier attempt of this job adopted it and crashed.
-  const lease = (await holdfast.adopt(ticket)) ?? (await holdfast.fencedLock(`export:${account}`).acquire())
+  // The ticket gives null if it has expired, or if an earlier attempt of this job adopted it.
+  const adopted = await holdfast.adopt(ticket)
+  // If the lock is busy, fail and let BullMQ retry. A newer ticket may hold it, whose job needs this worker.
+  const lease = adopted ?? (await holdfast.fencedLock(`export:${account}`).acquire({ waitTime: 0 }))
   try {
     console.log(`exporting ${account} with token ${String(lease.token)}`)
   } finally {
