@@ -5,7 +5,8 @@ import { resolveJobOptions, type JobOptions, type OnceOptions } from './once-opt
 export interface CronCoordinator {
   /**
    * Resolves to whether this process must run the tick. If so, the task's lock is held until `onComplete`.
-   * node-cron's `distributedLease` is ignored, because the lock is renewed.
+   * node-cron's `distributedLease` is ignored, because the lock is renewed. Set `maxHold`: node-cron does not
+   * call `onComplete` if a background task's process dies.
    * @param key the task's name, a colon, and the scheduled time in ISO format
    * @throws what `holdfast.once()` throws; node-cron then logs the error and skips the tick
    */
