@@ -153,15 +153,10 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
 
   /** Builds the request for `acquire` and `tryAcquire`, whose caller releases the lease manually. */
   #buildManualRequest(options: AcquireOptions | undefined, isTryCall: boolean): AcquireRequest {
-    const request = this.#buildRequest(options, isTryCall)
-    // Record a read lock in the caller's async context. If the same caller requests the read lock again, it
-    // then skips the waiting writers, which would otherwise deadlock with it.
-    return typeOf(this.#target).isReadLock === true
-      ? { ...request, readStep: this.#runtime.scope.trackRead(this.#target) }
-      : request
+    return this.#buildRequest(options, isTryCall, typeOf(this.#target).isReadLock)
   }
 
-  #buildRequest(options: AcquireOptions | undefined, isTryCall: boolean): AcquireRequest {
+  #buildRequest(options: AcquireOptions | undefined, isTryCall: boolean, tracksRead = false): AcquireRequest {
     const { settings, scope } = this.#runtime
     const { reentrant, backoff, defaults = settings } = this.#config
     const resolvedOptions = resolveAcquireOptions(options, defaults, isTryCall)
@@ -173,6 +168,9 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
       reentrant,
       backoff,
       callerPath: scope.current,
+      // Record a read lock in the caller's async context. If the same caller requests the read lock again, it
+      // then skips the waiting writers, which would otherwise deadlock with it.
+      readStep: tracksRead ? scope.trackRead(this.#target) : undefined,
     }
   }
 }

@@ -109,7 +109,10 @@ export class Scope {
   trackRead(target: Target): PathStep | undefined {
     if (this.#closed) return undefined
     const { entered, reads } = this.current ?? EMPTY_PATH
-    const step = appendStep(reads, { target, lease: undefined, entry: undefined })
+    // Drop the newest reads if they have ended. A loop would otherwise keep several of its leases in memory.
+    let liveReads = reads
+    while (liveReads !== undefined && !mayHaveLiveLease(liveReads)) liveReads = liveReads.previous
+    const step = appendStep(liveReads, { target, lease: undefined, entry: undefined })
     this.#storage.enterWith({ entered, reads: step })
     return step
   }
