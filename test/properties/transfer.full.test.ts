@@ -11,16 +11,16 @@ harnessTest('the Lua scripts match the model for locks that are detached and ado
 )
 
 const MUTANTS = [
-  ['keeps the previous owner', `redis.call('hdel', lock, owner)`, ''],
-  ['wakes no waiter', `redis.pcall(ARGV[7], ARGV[6], '0')`, ''],
-  ["ignores the next owner's tombstone", `redis.call('exists', KEYS[3]) == 1`, 'false'],
-  ['shortens the TTL when repeated', `redis.call('pttl', lock) < tonumber(ARGV[3])`, 'true'],
-  ['repeats the last token', `redis.call('incr', KEYS[4])`, 'last'],
+  ['keeps the previous owner', 'lock/transfer', `redis.call('hdel', lock, owner)`, ''],
+  ['wakes no waiter', 'lock/transfer', `redis.pcall(ARGV[6], ARGV[5], '0')`, ''],
+  ["ignores the next owner's tombstone", 'lock/transfer', `redis.call('exists', KEYS[3]) == 1`, 'false'],
+  ['shortens the TTL when repeated', 'lock/transfer', `redis.call('pttl', lock) < tonumber(ARGV[3])`, 'true'],
+  ['repeats the last token', 'fenced/transfer', `redis.call('incr', KEYS[4])`, 'last'],
 ] as const
 
 describe('the model comparison detects a transfer that', () => {
-  harnessTest.for(MUTANTS)('%s', ([, from, to], { harness }) => {
-    const mutation = { script: 'lock/transfer', from, to }
+  harnessTest.for(MUTANTS)('%s', ([, script, from, to], { harness }) => {
+    const mutation = { script, from, to }
     return expectDisagreement(
       transferHistories,
       (history) => harness.send(history, { view: TOKENS, mutation }),

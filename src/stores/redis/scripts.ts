@@ -533,6 +533,29 @@ redis.call('del', tombstone)
 redis.call('set', tombstone, '1', 'px', ttlMs)
 end
 end`,
+  transfer: `local lock, owner, nextOwner = KEYS[1], ARGV[1], ARGV[2]
+local isDuplicate = redis.call('hexists', lock, nextOwner) == 1
+local function refuseTransfer()
+if isDuplicate then
+return nil
+elseif redis.call('exists', KEYS[3]) == 1 then
+return -2
+elseif redis.call('hexists', lock, owner) == 0 then
+writeTombstone(KEYS[2], ARGV[4])
+return redis.call('exists', lock) == 1 and -1 or 0
+end
+end
+local function transfer()
+writeTombstone(KEYS[2], ARGV[4])
+if not isDuplicate then
+redis.call('hdel', lock, owner)
+redis.call('hset', lock, nextOwner, 1)
+redis.call('pexpire', lock, ARGV[3])
+redis.pcall(ARGV[6], ARGV[5], '0')
+elseif redis.call('pttl', lock) < tonumber(ARGV[3]) then
+redis.call('pexpire', lock, ARGV[3])
+end
+end`,
 }
 
 /** The arguments of {@link doctorProbe}. */
@@ -1217,6 +1240,70 @@ return {1, string.format('%.0f', token)}`,
     }
     if (reply === -4) return constantReplies.badToken
     throw unexpectedReply('fenced/token', reply)
+  },
+}
+
+/** The arguments of {@link fencedTransfer}. */
+export interface FencedTransferArgs {
+  readonly lock: string
+  readonly tombstone: string
+  readonly nextTombstone: string
+  readonly token: string
+  readonly owner: string
+  readonly nextOwner: string
+  readonly leaseMs: number
+  readonly tombstoneMs: number
+  readonly channel: string
+  readonly publish: string
+}
+
+/** The reply of {@link fencedTransfer}. */
+export type FencedTransferReply =
+  | { readonly outcome: 'granted'; readonly token: string }
+  | { readonly outcome: 'gone' }
+  | { readonly outcome: 'taken' }
+  | { readonly outcome: 'dead' }
+  | { readonly outcome: 'badToken' }
+
+/**
+ * Moves a held lock to an owner of another process, with a new TTL and a new fencing token. Safe to retry.
+ * Source: [lua/fenced/transfer.lua](./lua/fenced/transfer.lua)
+ */
+export const fencedTransfer: ScriptDefinition<FencedTransferArgs, FencedTransferReply> = {
+  script: new LuaScript(
+    'fenced/transfer',
+    `${include.tombstone}
+${include.transfer}
+${include.parseToken}
+${include.lastToken}
+local refusal = refuseTransfer()
+if refusal then
+return refusal
+end
+local last = lastToken(KEYS[4])
+if not last or last == 9007199254740991 then
+return -4
+end
+local token = redis.call('incr', KEYS[4])
+transfer()
+return {1, string.format('%.0f', token)}`,
+  ),
+  encode: (a) => ({
+    keys: [a.lock, a.tombstone, a.nextTombstone, a.token],
+    args: [a.owner, a.nextOwner, String(a.leaseMs), String(a.tombstoneMs), a.channel, a.publish],
+  }),
+  decode: (reply) => {
+    if (hasStatus(reply, 1, 2)) {
+      return {
+        outcome: 'granted',
+        token: stringAt('fenced/transfer', reply, 1),
+      }
+    }
+    if (reply === 0) return constantReplies.gone
+    if (reply === -1) return constantReplies.taken
+    if (reply === -2) return constantReplies.dead
+    if (reply === -4) return constantReplies.badToken
+    throw unexpectedReply('fenced/transfer', reply)
   },
 }
 
@@ -2202,86 +2289,46 @@ export interface LockTransferArgs {
   readonly lock: string
   readonly tombstone: string
   readonly nextTombstone: string
-  readonly token: string
   readonly owner: string
   readonly nextOwner: string
   readonly leaseMs: number
   readonly tombstoneMs: number
-  readonly issuesToken: number
   readonly channel: string
   readonly publish: string
 }
 
 /** The reply of {@link lockTransfer}. */
 export type LockTransferReply =
-  | { readonly outcome: 'granted'; readonly token: string }
+  | { readonly outcome: 'granted' }
   | { readonly outcome: 'gone' }
   | { readonly outcome: 'taken' }
   | { readonly outcome: 'dead' }
-  | { readonly outcome: 'badToken' }
 
 /**
- * Moves a held lock to an owner of another process, with a new TTL and, if issuesToken is 1, a new fencing token.
- * Notifies the waiters, which sleep for the TTL that they last saw. Safe to retry.
+ * Moves a held lock to an owner of another process, with a new TTL. Safe to retry.
  * Source: [lua/lock/transfer.lua](./lua/lock/transfer.lua)
  */
 export const lockTransfer: ScriptDefinition<LockTransferArgs, LockTransferReply> = {
   script: new LuaScript(
     'lock/transfer',
     `${include.tombstone}
-${include.parseToken}
-${include.lastToken}
-local lock, owner, nextOwner = KEYS[1], ARGV[1], ARGV[2]
-local isDuplicate = redis.call('hexists', lock, nextOwner) == 1
-if not isDuplicate and redis.call('exists', KEYS[3]) == 1 then
-return -2
+${include.transfer}
+local refusal = refuseTransfer()
+if refusal then
+return refusal
 end
-if not isDuplicate and redis.call('hexists', lock, owner) == 0 then
-writeTombstone(KEYS[2], ARGV[4])
-return redis.call('exists', lock) == 1 and -1 or 0
-end
-local token = 0
-if ARGV[5] == '1' then
-local last = lastToken(KEYS[4])
-if not last or last == 9007199254740991 then
-return -4
-end
-token = redis.call('incr', KEYS[4])
-end
-writeTombstone(KEYS[2], ARGV[4])
-if not isDuplicate then
-redis.call('hdel', lock, owner)
-redis.call('hset', lock, nextOwner, 1)
-redis.call('pexpire', lock, ARGV[3])
-redis.pcall(ARGV[7], ARGV[6], '0')
-elseif redis.call('pttl', lock) < tonumber(ARGV[3]) then
-redis.call('pexpire', lock, ARGV[3])
-end
-return {1, string.format('%.0f', token)}`,
+transfer()
+return 1`,
   ),
   encode: (a) => ({
-    keys: [a.lock, a.tombstone, a.nextTombstone, a.token],
-    args: [
-      a.owner,
-      a.nextOwner,
-      String(a.leaseMs),
-      String(a.tombstoneMs),
-      String(a.issuesToken),
-      a.channel,
-      a.publish,
-    ],
+    keys: [a.lock, a.tombstone, a.nextTombstone],
+    args: [a.owner, a.nextOwner, String(a.leaseMs), String(a.tombstoneMs), a.channel, a.publish],
   }),
   decode: (reply) => {
-    if (hasStatus(reply, 1, 2)) {
-      return {
-        outcome: 'granted',
-        token: stringAt('lock/transfer', reply, 1),
-      }
-    }
+    if (reply === 1) return constantReplies.granted
     if (reply === 0) return constantReplies.gone
     if (reply === -1) return constantReplies.taken
     if (reply === -2) return constantReplies.dead
-    if (reply === -4) return constantReplies.badToken
     throw unexpectedReply('lock/transfer', reply)
   },
 }

@@ -109,20 +109,22 @@ async function transferLock(
   runner: ScriptRunner,
   delivery: Delivery,
 ): Promise<TransferReply> {
-  // Without a token, pass the lock's own key instead: the user may lack the right to the counter's key.
-  const token = issuesToken ? fencingTokenKey(name) : name
-  const keys = { lock: name, nextTombstone: lockTombstoneKey(name, nextOwner), token }
   const args = {
-    ...keys,
+    lock: name,
+    nextTombstone: lockTombstoneKey(name, nextOwner),
     ...tombstoneArgsFor(name, owner, tombstoneMs),
     owner,
     nextOwner,
     leaseMs,
-    issuesToken: Number(issuesToken),
     channel: lockChannel(name),
     publish: runner.publish,
   }
-  const reply = await runner.send(scripts.lockTransfer, args, delivery)
+  if (!issuesToken) {
+    const reply = await runner.send(scripts.lockTransfer, args, delivery)
+    return reply.outcome === 'granted' ? { outcome: 'granted', token: 0 } : reply
+  }
+  const token = fencingTokenKey(name)
+  const reply = await runner.send(scripts.fencedTransfer, { ...args, token }, delivery)
   if (reply.outcome === 'badToken') return { outcome: 'badToken', key: token }
   return reply.outcome === 'granted' ? { outcome: 'granted', token: Number(reply.token) } : reply
 }
