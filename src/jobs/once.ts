@@ -34,7 +34,18 @@ export type SkipReason = 'done' | 'running'
 
 /** The result of `holdfast.once()`: the job's return value, or why this call did not run it. */
 export type OnceResult<T> =
-  { readonly ran: true; readonly value: T } | { readonly ran: false; readonly reason: SkipReason }
+  | {
+      /** This call ran the job. */
+      readonly ran: true
+      /** The job's return value. */
+      readonly value: T
+    }
+  | {
+      /** This call did not run the job. */
+      readonly ran: false
+      /** Why the job was skipped. */
+      readonly reason: SkipReason
+    }
 
 interface Tick extends ResolvedOnceOptions {
   /** The job's lock, after which its tick record is named. */
