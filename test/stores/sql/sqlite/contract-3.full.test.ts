@@ -1,0 +1,3 @@
+import { declareContractShard } from './contracts.js'
+
+declareContractShard(3)

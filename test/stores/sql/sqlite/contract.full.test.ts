@@ -1,4 +1,0 @@
-import { declareContractsOn } from '../../../contract/sql-contracts.js'
-import { TempLockFile } from './lock-file.js'
-
-declareContractsOn('on SQLite', () => Promise.resolve(new TempLockFile()), { messages: true })
