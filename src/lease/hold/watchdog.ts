@@ -240,8 +240,8 @@ export class Watchdog {
     const { engine } = this.#commands
     const unsubscribers = [
       engine.onReconnect?.(this.#renewAll),
-      engine.onSessionLost?.(this.#markAllHoldsLost),
-      engine.onDataLost?.(this.#markAllHoldsLost),
+      engine.onSessionLost?.(() => this.#markAllHoldsLost('expired')),
+      engine.onDataLost?.(() => this.#markAllHoldsLost('stolen')),
     ]
     return () => {
       for (const unsubscribe of unsubscribers) unsubscribe?.()
@@ -249,8 +249,8 @@ export class Watchdog {
   }
 
   /** Marks all holds as lost when the engine reports that its session has ended or its data is gone. */
-  readonly #markAllHoldsLost = (): void => {
-    for (const hold of this.#schedule.entries()) hold.lose('expired')
+  #markAllHoldsLost(reason: 'expired' | 'stolen'): void {
+    for (const hold of this.#schedule.entries()) hold.lose(reason)
   }
 
   #tick(): void {

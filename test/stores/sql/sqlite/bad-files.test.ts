@@ -111,6 +111,7 @@ describe('a file that disappears while in use', () => {
     await sleep(3)
     await expect(other.lock('free').acquire()).rejects.toThrow('was deleted or replaced while in use')
     await eventually(() => lease.signal.aborted, 'the holder learns of the loss')
+    expect(lease.signal.reason).toMatchObject({ reason: 'stolen' })
     await expect(holder.lock('job').isLocked()).rejects.toThrow('was deleted or replaced while in use')
   })
 
