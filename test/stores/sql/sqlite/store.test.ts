@@ -1,10 +1,21 @@
-import { existsSync, linkSync, rmSync, statSync, symlinkSync, truncateSync } from 'node:fs'
+import {
+  chmodSync,
+  existsSync,
+  linkSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { newDelivery } from '../../../../src/engine/engine.js'
 import { Connections } from '../../../../src/stores/sql/connections/connections.js'
 import { channelOf, rowIdOf } from '../../../../src/stores/sql/dialects/names.js'
 import { SqliteConnection } from '../../../../src/stores/sql/sqlite/connection.js'
 import { LockFile } from '../../../../src/stores/sql/sqlite/file.js'
+import { signalWaiters, watchSignals } from '../../../../src/stores/sql/sqlite/wake-file.js'
 import { Sweeper } from '../../../../src/stores/sql/sweeper.js'
 import { Table } from '../../../../src/stores/sql/table.js'
 import { systemClock } from '../../../../src/util/clock.js'
@@ -207,6 +218,27 @@ describe('a waiter', () => {
     await eventually(() => existsSync(`${path}-wake`), 'a new -wake file')
     await lease.release()
     await waiting
+  })
+})
+
+describe('the -wake file', () => {
+  test('gets the mode of the lock file despite the umask, so that other users can signal', () => {
+    const { path } = lockFileForTest()
+    writeFileSync(path, '')
+    chmodSync(path, 0o666)
+    watchSignals(path, () => undefined).close()
+    expect(statSync(`${path}-wake`).mode & 0o777).toBe(0o666)
+  })
+
+  test('never changes the target of a symbolic link in its place', () => {
+    const { folder, path } = lockFileForTest()
+    const target = `${folder}/target`
+    writeFileSync(path, '')
+    writeFileSync(target, 'data', { mode: 0o600 })
+    symlinkSync(target, `${path}-wake`)
+    watchSignals(path, () => undefined).close()
+    signalWaiters(path)
+    expect([readFileSync(target, 'utf8'), statSync(target).mode & 0o777]).toEqual(['data', 0o600])
   })
 })
 
