@@ -92,6 +92,11 @@ beforeAll(async () => {
   server = await startRedis()
   const unused = `127.0.0.1:${String(await freePort())}`
   addProject(undefined, 'memory.cjs')
+  addProject('libsql', 'client.cjs', {
+    good: `sqlite:${parent}/locks.db`,
+    bad: `sqlite:${parent}/missing/locks.db`,
+    cause: 'does not exist',
+  })
   for (const [client, scheme] of Object.entries(SCHEMES)) {
     const addresses =
       scheme === 'redis'
@@ -116,6 +121,6 @@ test.for(Object.entries(RUNNERS))("users' tests pass in %s", { timeout: 600_000 
     return failed.map(({ title, failureMessages }) => `${name}: ${title}: ${failureMessages.join('\n')}`)
   })
   expect(failures).toEqual([])
-  expect(testResults).toHaveLength(Object.keys(SCHEMES).length + 1)
+  expect(testResults).toHaveLength(Object.keys(SCHEMES).length + 2)
   expect(status, stderr).toBe(0)
 })

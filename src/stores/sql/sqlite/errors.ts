@@ -1,19 +1,19 @@
 import { EngineError, type EngineErrorDetails } from '../../../engine/engine.js'
 import { fieldOf } from '../../../util/sql-query.js'
-import { SqlConflict, toReadableError } from '../connections/errors.js'
+import { SqlConflict } from '../connections/errors.js'
 
-/** Primary result codes. https://sqlite.org/rescode.html */
-const CODE_NAMES: Readonly<Record<number, string>> = {
-  1: 'ERROR',
-  5: 'BUSY',
-  6: 'LOCKED',
-  7: 'NOMEM',
-  8: 'READONLY',
-  10: 'IOERR',
-  11: 'CORRUPT',
-  13: 'FULL',
-  15: 'PROTOCOL',
-  26: 'NOTADB',
+/** Primary result codes, each with its name and SQLite's text for it. https://sqlite.org/rescode.html */
+const CODES: Readonly<Record<number, readonly [name: string, text: string]>> = {
+  1: ['ERROR', 'SQL logic error'],
+  5: ['BUSY', 'database is locked'],
+  6: ['LOCKED', 'database table is locked'],
+  7: ['NOMEM', 'out of memory'],
+  8: ['READONLY', 'attempt to write a readonly database'],
+  10: ['IOERR', 'disk I/O error'],
+  11: ['CORRUPT', 'database disk image is malformed'],
+  13: ['FULL', 'database or disk is full'],
+  15: ['PROTOCOL', 'locking protocol'],
+  26: ['NOTADB', 'file is not a database'],
 }
 
 /** The error text for a file with other content. */
@@ -34,11 +34,21 @@ const MEANINGS: Readonly<Record<string, Meaning>> = {
   ],
 }
 
-/** Returns the name of an error's primary result code. node:sqlite reports a number, and the packages a name. */
+/**
+ * Returns the name of an error's primary result code. node:sqlite reports a number, and the packages a name.
+ * In Deno, `exec` reports only the text.
+ */
 function codeNameOf(error: unknown): string {
   const number = fieldOf(error, 'errcode') ?? fieldOf(error, 'rawCode')
-  if (typeof number === 'number') return CODE_NAMES[number & 0xff] ?? ''
-  return /^SQLITE_([A-Z]+)/.exec(String(fieldOf(error, 'code')))?.[1] ?? ''
+  if (typeof number === 'number') return CODES[number & 0xff]?.[0] ?? ''
+  const name = /^SQLITE_([A-Z]+)/.exec(String(fieldOf(error, 'code')))?.[1]
+  return name ?? Object.values(CODES).find(([, text]) => text === messageOf(error))?.[0] ?? ''
+}
+
+/** The packages' errors are not native errors, so under Jest nothing but their properties identifies them. */
+function messageOf(error: unknown): string {
+  const message = fieldOf(error, 'message')
+  return typeof message === 'string' ? message : String(error)
 }
 
 /** Whether a statement had no effect because another connection was using the file. */
@@ -50,7 +60,7 @@ export function isBusy(error: unknown): boolean {
 export function translateError(error: unknown): EngineError | SqlConflict {
   if (error instanceof EngineError || error instanceof SqlConflict) return error
   const code = codeNameOf(error)
-  const { message } = toReadableError(error)
+  const message = messageOf(error)
   if (code === 'ERROR' && message.includes('no such table')) return new SqlConflict('no-table', error)
   const [kind, explanation] = MEANINGS[code] ?? ['refused', 'The lock file cannot be used']
   const cause = new Error(`${explanation} (${message})`, { cause: error })
