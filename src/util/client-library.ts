@@ -92,5 +92,9 @@ export function createPackageLoader(
       `resolveFrom must be an absolute path or a file URL, but is ${JSON.stringify(location)}`,
     )
   const requireFromLocation = process.getBuiltinModule('node:module').createRequire(location)
-  return (name) => Promise.resolve(name).then<unknown>(requireFromLocation).catch(undefinedIfMissing)
+  // Only resolving shows that a package is missing. Loading fails with the same code if its add-on is missing.
+  return (name) =>
+    Promise.resolve(name)
+      .then((id) => requireFromLocation.resolve(id))
+      .then<unknown, unknown>(requireFromLocation, undefinedIfMissing)
 }

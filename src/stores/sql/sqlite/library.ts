@@ -24,10 +24,11 @@ export interface SqliteLibrary {
 
 type DatabaseClass = new (path: string, options: { readonly timeout: number }) => NativeDatabase
 
-const PACKAGES = ['libsql', 'better-sqlite3'] as const
+/** libsql is last: it aborts the process if a worker thread is terminated during a statement. */
+const PACKAGES = ['better-sqlite3', 'libsql'] as const
 
 /**
- * Loads node:sqlite, or else the first installed package. The packages are native add-ons, so they are hidden
+ * Loads node:sqlite, or else the first package that works. The packages are native add-ons, so they are hidden
  * from bundlers and found at run time.
  * @throws TypeError if there is no library, or it cannot be loaded
  */
@@ -35,12 +36,16 @@ export async function loadLibrary(resolveFrom: string | undefined): Promise<Sqli
   const load = createPackageLoader(resolveFrom ?? ownLocation())
   const builtin = loadBuiltin()
   if (builtin !== undefined) return toLibrary('node:sqlite', builtin.DatabaseSync)
+  let loadError: TypeError | undefined
   for (const name of PACKAGES) {
-    const exported = await load?.(name).catch((error: unknown) => {
-      throw createLoadError(name, error)
-    })
-    if (exported !== undefined) return toLibrary(name, exported as DatabaseClass)
+    try {
+      const exported = await load?.(name)
+      if (exported !== undefined) return probe(toLibrary(name, exported as DatabaseClass))
+    } catch (error) {
+      loadError ??= createLoadError(name, error)
+    }
   }
+  if (loadError !== undefined) throw loadError
   throw new TypeError(
     "Holdfast.connect() needs Node 22.13 or newer for a sqlite: address, or the package 'libsql' or 'better-sqlite3', but cannot find either. " +
       'Run: npm install libsql. A bundled app needs the package in a node_modules folder beside the bundle',
@@ -49,6 +54,18 @@ export async function loadLibrary(resolveFrom: string | undefined): Promise<Sqli
 
 function toLibrary(name: SqliteLibrary['name'], Database: DatabaseClass): SqliteLibrary {
   return { name, open: (path) => new Database(path, { timeout: 0 }) }
+}
+
+/** Returns `library` if it works. better-sqlite3 loads its add-on only when a database is opened. */
+function probe(library: SqliteLibrary): SqliteLibrary {
+  const database = library.open(':memory:')
+  try {
+    const [row] = database.prepare("SELECT unixepoch('subsec') AS now").all()
+    if (typeof row?.['now'] !== 'number') throw new Error('its SQLite is older than 3.42')
+    return library
+  } finally {
+    database.close()
+  }
 }
 
 /**
