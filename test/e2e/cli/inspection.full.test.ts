@@ -48,6 +48,12 @@ test('`holdfast ls` shows an election as type "leader" on a terminal, and as typ
   expect(out).toMatch(/^scheduler\tlock\tbilling@host-3, pid \d+\t\d[^\t]+\t\d+ s\t0\n$/)
 })
 
+test('`holdfast ls` and `holdfast show` name a detached lease as the holder', async () => {
+  await holder.lock('export').using((lease) => lease.detach({ leaseTime: 600_000 }))
+  expect((await holdfast(server.url, 'ls', 'export')).out).toMatch(/^export\tlock\ta detached lease\t/)
+  expect((await holdfast(server.url, 'show', 'export')).out).toMatch(/^holds\ta detached lease\t.*:0:d$/m)
+})
+
 test('`holdfast show` prints a term number only while the election has a leader, and its output fits into 80 columns', async () => {
   const screen = await screenOf('holdfast show scheduler; holdfast show former')
   expect(screen).toMatch(/^scheduler \(leader\), term 1, TTL \d+ s unless renewed/m)

@@ -87,6 +87,14 @@ test.for([
   },
 )
 
+test('rejects with ClosedError if close() ends its read of the last tick', async () => {
+  const holdfast = await Holdfast.connect(server.url)
+  // The script is then unknown, so the read needs a second round trip.
+  await server.send('SCRIPT', 'FLUSH')
+  const [run] = await Promise.allSettled([holdfast.once('closed', { at: 1 }, job), holdfast.close()])
+  expect(run).toMatchObject({ reason: { code: 'HOLDFAST_CLOSED' } })
+})
+
 test('runs the tick although the reply to its claim is lost', async () => {
   using proxy = await startProxy({ port: server.port })
   await using holdfast = new Holdfast(open({ port: proxy.port }))
