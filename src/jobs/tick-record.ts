@@ -2,7 +2,7 @@
 import { EngineError } from '../engine/engine.js'
 import type { ReplyOf, TickOperation, TickRecord } from '../engine/operations.js'
 import { tickNameOf } from '../engine/operations/tick.js'
-import { WrongTypeError } from '../errors.js'
+import { ClosedError, WrongTypeError } from '../errors.js'
 import type { CallRuntime } from '../lease/commands/call-runtime.js'
 import { toEngineError, toUnavailableError } from '../lease/commands/failures.js'
 import { RetriedRequest } from '../lease/commands/request.js'
@@ -11,7 +11,7 @@ import type { Target } from '../lease/targets/target.js'
 /** How far a tick may be ahead of the store's clock. A wrong clock can suppress ticks for at most this long. */
 const TOLERANCE_MS = 60_000
 
-/** Fetches the latest tick that has started, if any. @throws UnavailableError, WrongTypeError */
+/** Fetches the latest tick that has started, if any. @throws UnavailableError, WrongTypeError, ClosedError */
 export async function fetchLastTick(runtime: CallRuntime, job: Target): Promise<TickRecord | undefined> {
   const reply = await send(runtime, job, { op: 'tick.inspect', name: tickNameOf(job.name) })
   if (reply.outcome === 'foreign') throw wrongTypeError(job)
@@ -20,7 +20,7 @@ export async function fetchLastTick(runtime: CallRuntime, job: Target): Promise<
 
 /**
  * Records a tick as started. Resolves to false if it or a later tick has started already.
- * @throws RangeError if the tick is too far ahead; UnavailableError, ReplicationError, WrongTypeError
+ * @throws RangeError if the tick is too far ahead; UnavailableError, ReplicationError, WrongTypeError, ClosedError
  */
 export async function claimTick(runtime: CallRuntime, job: Target, tick: TickRecord): Promise<boolean> {
   const name = tickNameOf(job.name)
@@ -49,6 +49,7 @@ async function send<O extends TickOperation>(
     const { message, kind, cause, shortfall } = toEngineError(error)
     // Any attempt may have recorded the tick, even if the last one was never sent.
     const outcome = operation.op === 'tick.claim' && request.outcomeUnknown ? 'unknown' : 'not-applied'
+    if (runtime.closed && outcome === 'not-applied') throw new ClosedError(job.displayName)
     throw toUnavailableError(
       new EngineError(message, { kind, outcome, cause, shortfall }),
       job.displayName,

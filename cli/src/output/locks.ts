@@ -36,7 +36,12 @@ export function acquiredAs({ type, holders }: LockInUse): string {
 }
 
 /** Formats a process as `name@host, pid 412`, or returns the owner if the process is unknown. */
-export function describeProcess({ process, owner }: Pick<Holder | Waiter, 'process' | 'owner'>): string {
+export function describeProcess({
+  process,
+  owner,
+  detached,
+}: Pick<Holder | Waiter, 'process' | 'owner'> & Pick<Holder, 'detached'>): string {
+  if (detached === true) return 'a detached lease'
   if (process === undefined) return owner ?? 'an unknown process'
   const { name, host, pid } = process
   return `${name === undefined ? '' : `${name}@`}${host}, pid ${String(pid)}`
