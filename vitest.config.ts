@@ -95,7 +95,7 @@ export default defineConfig({
     // Never retry a failed test, because a retry could hide a real bug.
     retry: 0,
     allowOnly: false,
-    setupFiles: ['test/support/seed.ts', 'test/support/restore-mocks.ts'],
+    setupFiles: ['test/support/seed.ts', 'test/support/restore-mocks.ts', 'test/support/disable-storages.ts'],
     coverage: {
       provider: 'v8',
       include: ['src/**/*.ts'],
