@@ -35,13 +35,14 @@ export async function resolve(specifier, context, nextResolve) {
 }
 
 /**
- * Returns a path in the entry's package, where the bundle can resolve the same dependencies.
+ * Returns a path in the entry's package, where the bundle can resolve the same dependencies. The bundle of a
+ * temporary program in `.cache` stays beside the program, so that both are deleted together.
  * @param {string} entry
  */
 function bundlePathOf(entry) {
   let root = dirname(entry)
   while (!existsSync(join(root, 'node_modules')) && root !== dirname(root)) root = dirname(root)
-  if (root === dirname(root)) root = dirname(entry)
+  if (root === dirname(root) || entry.startsWith(join(root, '.cache'))) root = dirname(entry)
   const hash = createHash('sha256').update(entry).digest('hex').slice(0, 8)
   return join(root, '.cache/programs', `${basename(entry, '.ts')}-${hash}.mjs`)
 }

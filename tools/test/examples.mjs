@@ -1,17 +1,16 @@
 // Runs the examples, each against a fresh server or SQLite file. An example must exit by itself with code 0.
 import { spawn } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath, pathToFileURL } from 'node:url'
+import { fileURLToPath } from 'node:url'
 import { startPostgres } from '../../test/support/databases/postgres.ts'
 import { startRedis } from '../../test/support/server.ts'
+import { TS_LOADER } from '../../test/support/ts-loader.ts'
 import { ensureDatabase } from '../servers/databases.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const EXAMPLES_FOLDER = join(root, 'examples')
-const TSX_LOADER = pathToFileURL(createRequire(import.meta.url).resolve('tsx')).href
 const TIMEOUT_MS = 60_000
 
 /**
@@ -71,8 +70,8 @@ async function runWithoutServer(file) {
 }
 
 function run(file, serverUrlVariables, cwd = root) {
-  const env = { ...process.env, ...serverUrlVariables, TSX_TSCONFIG_PATH: join(root, 'tsconfig.json') }
-  const child = spawn(process.execPath, ['--import', TSX_LOADER, file], { cwd, env })
+  const env = { ...process.env, ...serverUrlVariables }
+  const child = spawn(process.execPath, ['--import', TS_LOADER, file], { cwd, env })
   let output = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))
   const timer = setTimeout(() => {
