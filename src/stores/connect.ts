@@ -12,7 +12,7 @@ import { PreparedBackend, type Backend, type ConnectedBackend } from '../engine/
 import type { ZooKeeperFacts } from '../engine/facts.js'
 import { memoryBackend } from './memory/backend.js'
 import { createRedisBackend } from './redis/backend.js'
-import { loadSqlStore, loadZooKeeperStore } from './on-demand.js'
+import { loadSqliteStore, loadSqlStore, loadZooKeeperStore } from './on-demand.js'
 import { rejectInapplicableOptions } from '../options/store-options.js'
 
 const noop = (): Promise<void> => Promise.resolve()
@@ -87,9 +87,9 @@ async function openStore(
     case 'postgres':
     case 'mysql': {
       rejectInapplicableOptions(settings, 'database')
-      const { openSql, openSqlite, createSqlBackend } = loadSqlStore()
+      const { openSql, createSqlBackend } = loadSqlStore()
       const driver = await (address.store === 'sqlite'
-        ? openSqlite(address, settings, timeoutMs)
+        ? loadSqliteStore().openSqlite(address, settings, timeoutMs)
         : openSql(url, timeoutMs, createPackageLoader(settings.resolveFrom)))
       return {
         backend: new PreparedBackend((resolvedOptions) => createSqlBackend(driver, resolvedOptions, false)),

@@ -1,6 +1,7 @@
 // The stores that the built package loads on first use, so that users of other stores do not pay for parsing
 // them. The build replaces this file with one that requires a chunk per store: see tools/build/store-chunks.mjs.
 import * as sql from './sql/index.js'
+import * as sqlite from './sql/sqlite/index.js'
 import * as zookeeper from './zookeeper/backend.js'
 
 /**
@@ -8,6 +9,12 @@ import * as zookeeper from './zookeeper/backend.js'
  * @throws TypeError if its file cannot be loaded
  */
 export const loadSqlStore = (): typeof sql => sql
+
+/**
+ * Returns the SQLite store, which builds on the SQL store.
+ * @throws TypeError if its files cannot be loaded
+ */
+export const loadSqliteStore = (): typeof sqlite => sqlite
 
 /**
  * Returns the ZooKeeper store.

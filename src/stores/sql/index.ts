@@ -2,4 +2,3 @@
 export { createSqlBackend } from './backend.js'
 export { openSql } from './clients/connect.js'
 export { sqlDriverOf } from './clients/detect.js'
-export { openSqlite } from './sqlite/driver.js'

@@ -103,7 +103,7 @@ it('the library loads no files after startup, so a deployment can replace them',
   expect(resultOf(body)).toBe(true)
 })
 
-describe('the SQL and ZooKeeper stores', () => {
+describe('the SQL, SQLite and ZooKeeper stores', () => {
   /** Declares functions that use each store, with an address where nothing listens. */
   const prelude = async (): Promise<string> => `const port = ${await freePort()}
     const fs = require('node:fs')
@@ -119,11 +119,15 @@ describe('the SQL and ZooKeeper stores', () => {
       await onSql().close()
       const afterSql = loaded()
       await onZooKeeper()
-      return [before, afterSql, loaded()]`
+      const afterZooKeeper = loaded()
+      // The driver is loaded even if this Node has no SQLite library.
+      await library.Holdfast.connect('sqlite:missing/locks.db').catch(() => undefined)
+      return [before, afterSql, afterZooKeeper, loaded()]`
     expect(resultOf(body)).toEqual([
       ['index', 'holdfast'],
       ['index', 'holdfast', 'sql'],
       ['index', 'holdfast', 'sql', 'zookeeper'],
+      ['index', 'holdfast', 'sql', 'zookeeper', 'sqlite'],
     ])
   })
 
