@@ -11,6 +11,8 @@ export interface SqliteDriver extends SqlDriver<'sqlite'> {
   readonly dialectFor: (table: string) => Dialect
   readonly notifications: NotificationStatements
   readonly openSubscriber: OpenSubscriberConnection
+  /** Resolves when the next batch of statements may run. */
+  readonly beforeBatch: () => Promise<void>
   /** Calls `listener` if the file is deleted or replaced. Returns a function that removes the listener. */
   onLost(listener: () => void): () => void
   /** Collects the facts for the doctor. Never rejects. */

@@ -1,5 +1,6 @@
 import { formatTableName, type TableName } from '../../options/database-options.js'
 import { EngineError, type LockTable } from '../../engine/engine.js'
+import { afterEventLoopTurns } from '../../util/defer.js'
 import { isTableMissing, SqlConflict, ignoreWriteConflict, asNotApplied } from './connections/errors.js'
 import type { Connections, StatementRequest } from './connections/connections.js'
 import type {
@@ -33,6 +34,8 @@ export interface TableOptions {
 export class Table {
   /** Undefined if the database has no notifications. */
   readonly notifications: NotificationStatements | undefined
+  /** Resolves when the next batch of statements may be sent. */
+  readonly beforeBatch: () => Promise<void>
   readonly #connections: Connections
   readonly #locator: TableLocator
   readonly #createTable: boolean
@@ -42,6 +45,7 @@ export class Table {
   constructor(connections: Connections, driver: LocatorDriver, { table, createTable }: TableOptions) {
     if (driver.dialect === 'sqlite') this.notifications = driver.notifications
     else if (driver.dialect === 'postgres') this.notifications = POSTGRES_NOTIFICATIONS
+    this.beforeBatch = driver.dialect === 'sqlite' ? driver.beforeBatch : () => afterEventLoopTurns(1)
     this.#connections = connections
     this.#locator = new TableLocator(connections, driver, table)
     this.#createTable = createTable

@@ -1,4 +1,3 @@
-import { afterEventLoopTurns } from '../../../util/defer.js'
 import { EngineError, abandonedError } from '../../../engine/engine.js'
 import { isContended } from '../connections/errors.js'
 import type { StatementOptions } from '../table.js'
@@ -38,18 +37,20 @@ const MAX_BATCH_BYTES = 128 * 1_024
 
 /**
  * Combines the items that arrive in one turn of the event loop, or while all connections are busy, into shared
- * statements. There is no timer: a lone item is sent in the next turn.
+ * statements. There is no timer: a lone item is sent in the next turn, or sooner on SQLite.
  */
 export class Batcher {
   readonly #waitingBatches: Batch[] = []
   /** The waiting batches that accept more items. */
   readonly #openBatches = new Map<object, Batch>()
+  readonly #beforeBatch: () => Promise<void>
   #freeConnectionCount: number
   #isDispatchScheduled = false
 
   /** `maxConnections` is the maximum number of statements in flight. */
-  constructor(maxConnections: number) {
+  constructor(maxConnections: number, beforeBatch: () => Promise<void>) {
     this.#freeConnectionCount = maxConnections
+    this.#beforeBatch = beforeBatch
   }
 
   /**
@@ -91,7 +92,7 @@ export class Batcher {
     if (this.#isDispatchScheduled || this.#freeConnectionCount === 0 || this.#waitingBatches.length === 0)
       return
     this.#isDispatchScheduled = true
-    void afterEventLoopTurns(1).then(() => {
+    void this.#beforeBatch().then(() => {
       this.#isDispatchScheduled = false
       this.#dispatch()
     })

@@ -46,7 +46,7 @@ export class RowStatements {
   constructor(table: Table, clock: Clock, maxConnections: number) {
     this.#table = table
     this.#clock = clock
-    this.#batcher = new Batcher(maxConnections)
+    this.#batcher = new Batcher(maxConnections, table.beforeBatch)
     this.#batchedRead = {
       send: (items, options) => {
         const rows = items.flat()

@@ -23,8 +23,9 @@ export async function retryWhileBusy<T>(attempt: () => T, timeoutMs: number): Pr
     } catch (error) {
       if (!isBusy(error)) throw translateError(error)
     }
+    // Even the first attempt can take 10 s: SQLite itself waits if a stopped process has locked the log's index.
+    if (systemClock.now() - startedAtMs >= timeoutMs) throw fileError(BUSY_MESSAGE, 'unavailable')
     if (retries < IMMEDIATE_RETRIES) await scheduler.yield()
-    else if (systemClock.now() - startedAtMs >= timeoutMs) throw fileError(BUSY_MESSAGE, 'unavailable')
     else await scheduler.wait(retries < FAST_RETRIES ? 1 : SLOW_RETRY_MS)
   }
 }

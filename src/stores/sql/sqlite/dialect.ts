@@ -90,19 +90,25 @@ type WrittenRow = RowVersion & Partial<Pick<Update, 'notifications' | 'mustSync'
 function rowWrites(table: string): Pick<Dialect, 'insert' | 'update' | 'take' | 'release' | 'renew'> {
   // The new version shows that the preceding step has written the row.
   const notify = `${ADD_MESSAGE} FROM ${table} WHERE id = ? AND version = ? AND wait_ms > ${NOW}`
-  const write =
-    <R extends WrittenRow>(text: string, valuesOf: (row: R) => readonly SqlValue[]): Write<R> =>
-    (rows) => {
-      const steps: WriteStep[] = []
-      for (const row of rows) {
-        const { id, version, notifications = [] } = row
-        steps.push({ text, values: valuesOf(row), id })
-        for (const { channel, payload } of notifications)
-          steps.push({ text: notify, values: [channel, payload, id, version], notifies: true })
-      }
-      const script = { steps, durable: rows.some(({ mustSync }) => mustSync) }
+  const write = <R extends WrittenRow>(text: string, valuesOf: (row: R) => readonly SqlValue[]): Write<R> => {
+    // Most rows have no waiter, and need only this statement. Writes that notify all end with a WHERE clause.
+    const unawaitedText = `${text} AND wait_ms <= ${NOW}`
+    const toStep = (row: R): WriteStep => {
+      const { id, version, notifications = [] } = row
+      const step = { text, values: valuesOf(row), id }
+      if (notifications.length === 0) return step
+      const messages = notifications.map(({ channel, payload }): WriteStep => ({
+        text: notify,
+        values: [channel, payload, id, version],
+        notifies: true,
+      }))
+      return { text: unawaitedText, values: step.values, id, otherwise: [step, ...messages] }
+    }
+    return (rows) => {
+      const script = { steps: rows.map(toStep), durable: rows.some(({ mustSync }) => mustSync) }
       return { text, values: [], script, parse: (result) => new Set(result.rows.map(([id]) => String(id))) }
     }
+  }
   return {
     insert: write(
       `INSERT INTO ${table} ${COLUMNS} VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT (id) DO NOTHING`,

@@ -10,6 +10,7 @@ import { SQLITE_NOTIFICATIONS, sqliteDialect } from './dialect.js'
 import { collectFileFacts } from './facts.js'
 import { LockFile, movedError } from './file.js'
 import { loadLibrary, type SqliteLibrary } from './library.js'
+import { createPacer } from './pacer.js'
 import { SqliteSubscriber } from './subscriber.js'
 
 /** How soon a holder that sends no statements learns that the file was deleted or replaced. */
@@ -36,6 +37,7 @@ class FileDriver implements SqliteDriver {
   readonly dialect = 'sqlite'
   readonly dialectFor = sqliteDialect
   readonly notifications = SQLITE_NOTIFICATIONS
+  readonly beforeBatch = createPacer()
   readonly name: SqliteLibrary['name']
   readonly address: string
   readonly #library: SqliteLibrary

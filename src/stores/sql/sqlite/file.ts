@@ -1,6 +1,6 @@
 import { realpathSync, statSync } from 'node:fs'
 import { systemClock } from '../../../util/clock.js'
-import type { SqlValue, WriteScript } from '../connections/driver.js'
+import type { SqlValue, WriteScript, WriteStep } from '../connections/driver.js'
 import { SqlConflict } from '../connections/errors.js'
 import { CREATE_MESSAGES } from './dialect.js'
 import { fileError, isBusy } from './errors.js'
@@ -87,14 +87,7 @@ export class LockFile {
    * @throws SqlConflict if `allOrNothing` is set and a row was not written
    */
   write({ steps, durable }: WriteScript, allOrNothing = false): readonly string[] {
-    const applied = this.#transaction(durable, () =>
-      steps.filter(({ text, values, id }) => {
-        const hasChanged = this.#prepare(text).run(...values).changes > 0
-        if (allOrNothing && id !== undefined && !hasChanged)
-          throw new SqlConflict('write-conflict', undefined)
-        return hasChanged
-      }),
-    )
+    const applied = this.#transaction(durable, () => this.#runSteps(steps, allOrNothing))
     if (applied.some(({ notifies }) => notifies)) signalWaiters(this.realPath)
     if (--this.#writesUntilLogCheck <= 0) this.#limitLog()
     return applied.map(({ id }) => id).filter((id) => id !== undefined)
@@ -123,6 +116,17 @@ export class LockFile {
   close(): void {
     this.#statements.clear()
     this.#database.close()
+  }
+
+  /** Returns the steps that have changed a row. */
+  #runSteps(steps: readonly WriteStep[], allOrNothing: boolean): readonly WriteStep[] {
+    const applied: WriteStep[] = []
+    for (const step of steps) {
+      if (this.#library.run(this.#prepare(step.text), step.values)) applied.push(step)
+      else if (step.otherwise !== undefined) applied.push(...this.#runSteps(step.otherwise, allOrNothing))
+      else if (allOrNothing && step.id !== undefined) throw new SqlConflict('write-conflict', undefined)
+    }
+    return applied
   }
 
   #prepare(text: string): NativeStatement {

@@ -4,7 +4,7 @@ import type { SqlValue } from '../connections/driver.js'
 
 /** A prepared statement. */
 export interface NativeStatement {
-  run(...values: readonly SqlValue[]): { readonly changes: number | bigint }
+  run(...values: readonly (SqlValue | readonly SqlValue[])[]): { readonly changes: number | bigint }
   all(...values: readonly SqlValue[]): readonly Readonly<Record<string, unknown>>[]
 }
 
@@ -20,6 +20,8 @@ export interface SqliteLibrary {
   readonly name: 'node:sqlite' | (typeof PACKAGES)[number]
   /** Opens a connection that has no busy timeout, because SQLite would wait by blocking the thread. */
   open(path: string): NativeDatabase
+  /** Runs a write, and returns whether it has changed a row. */
+  run(statement: NativeStatement, values: readonly SqlValue[]): boolean
 }
 
 type DatabaseClass = new (path: string, options: { readonly timeout: number }) => NativeDatabase
@@ -53,7 +55,13 @@ export async function loadLibrary(resolveFrom: string | undefined): Promise<Sqli
 }
 
 function toLibrary(name: SqliteLibrary['name'], Database: DatabaseClass): SqliteLibrary {
-  return { name, open: (path) => new Database(path, { timeout: 0 }) }
+  return {
+    name,
+    open: (path) => new Database(path, { timeout: 0 }),
+    // libsql is slow to flatten separate arguments, and node:sqlite does not accept an array.
+    run: (statement, values) =>
+      (name === 'libsql' ? statement.run(values) : statement.run(...values)).changes > 0,
+  }
 }
 
 /** Returns `library` if it works. better-sqlite3 loads its add-on only when a database is opened. */

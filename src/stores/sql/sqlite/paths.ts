@@ -2,10 +2,11 @@
  * Checks of the lock file that do not open it. Closing any descriptor of a file drops all POSIX locks that the
  * process has on it, including SQLite's.
  */
-import { accessSync, constants, existsSync, realpathSync, statfsSync, statSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { accessSync, constants, existsSync, readlinkSync, realpathSync, statfsSync, statSync } from 'node:fs'
+import { dirname, resolve } from 'node:path'
 import { fileError, NOT_A_DATABASE_MESSAGE } from './errors.js'
 
+const MAX_LINKS = 40
 /** Linux file systems that several machines can mount, by their number in statfs(2). */
 const NETWORK_FILE_SYSTEMS: Readonly<Record<number, string>> = {
   0x6969: 'NFS',
@@ -31,7 +32,8 @@ export function identityOf(path: string): bigint | undefined {
 }
 
 /** Checks that SQLite can share a database at `path` between processes. @throws EngineError */
-export function checkPath(path: string): void {
+export function checkPath(givenPath: string): void {
+  const path = followLinks(givenPath)
   // The log is checked first. A process that creates the database creates the log afterwards.
   const hasLog = existsSync(`${path}-wal`)
   const stats = existsSync(path) ? statSync(path) : undefined
@@ -54,6 +56,16 @@ export function checkPath(path: string): void {
   if (exists && !isWritable(path)) throw fileError('The lock file is read-only for this user')
   if (!isWritable(folder))
     throw fileError(`The folder ${folder} is read-only for this user, but SQLite creates files in it`)
+}
+
+/** Follows symbolic links as SQLite does. Unlike `realpath`, it also works if the target does not exist. */
+function followLinks(path: string, remainingLinks = MAX_LINKS): string {
+  try {
+    const target = resolve(realpathSync(dirname(path)), readlinkSync(path))
+    return remainingLinks > 0 ? followLinks(target, remainingLinks - 1) : target
+  } catch {
+    return path
+  }
 }
 
 function isWritable(path: string): boolean {

@@ -121,6 +121,8 @@ describe('a file that disappears while in use', () => {
     rmSync(path)
     const reason = 'The lock file was deleted or emptied, but its -wal file remains'
     await expectRefusal(url, reason)
+    symlinkSync('locks.db', `${path}.link`)
+    await expectRefusal(`${url}.link`, reason)
     writeFileSync(path, '')
     await expectRefusal(url, reason)
     for (const suffix of ['-wal', '-shm']) rmSync(path + suffix)

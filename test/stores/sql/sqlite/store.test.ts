@@ -13,6 +13,7 @@ import { afterEach, describe, expect, test, vi } from 'vitest'
 import { newDelivery } from '../../../../src/engine/engine.js'
 import { Connections } from '../../../../src/stores/sql/connections/connections.js'
 import { channelOf, rowIdOf } from '../../../../src/stores/sql/dialects/names.js'
+import { retryWhileBusy } from '../../../../src/stores/sql/sqlite/busy.js'
 import { SqliteConnection } from '../../../../src/stores/sql/sqlite/connection.js'
 import { LockFile } from '../../../../src/stores/sql/sqlite/file.js'
 import { signalWaiters, watchSignals } from '../../../../src/stores/sql/sqlite/wake-file.js'
@@ -93,6 +94,26 @@ test('sweeps only rows that have been empty for an hour and have no waiter', asy
   await connections.close()
 })
 
+test.for([
+  ['stands still', 0, 16],
+  ['shows that statements are slow', 1, 1],
+] as const)('a loop of locks lets the event loop run if the clock %s', async ([, stepMs, writesPerTurn]) => {
+  const lock = (await connect(lockFileForTest().url, { identity: false })).lock('job')
+  await lock.using(() => undefined)
+  let nowMs = Math.ceil(systemClock.now())
+  vi.spyOn(systemClock, 'now').mockImplementation(() => nowMs)
+  const write = Reflect.get(LockFile.prototype, 'write')
+  let [writes, maxWrites] = [0, 0]
+  vi.spyOn(LockFile.prototype, 'write').mockImplementation(function (this: LockFile, ...args) {
+    nowMs += stepMs
+    if (writes === 0) setImmediate(() => (writes = 0))
+    maxWrites = Math.max(maxWrites, ++writes)
+    return write.apply(this, args)
+  })
+  for (let i = 0; i < 50; i++) await (await lock.acquire()).release()
+  expect(maxWrites).toBe(writesPerTurn)
+})
+
 describe("SQLite's write lock", () => {
   test('is never held while other code runs, even for a multi-lock', async () => {
     const { path, url } = lockFileForTest()
@@ -146,6 +167,16 @@ describe("SQLite's write lock", () => {
     expect(report.findings).toMatchObject([
       { severity: 'error', what: expect.stringContaining(reason) as unknown },
     ])
+  })
+
+  test('is not tried again after an attempt in which SQLite itself has waited beyond the timeout', async () => {
+    const now = vi.spyOn(systemClock, 'now').mockReturnValue(0)
+    const attempt = vi.fn(() => {
+      now.mockReturnValue(10_000)
+      throw Object.assign(new Error('locking protocol'), { code: 'SQLITE_PROTOCOL' })
+    })
+    await expect(retryWhileBusy(attempt, 1_000)).rejects.toThrow('stopped in the middle of a write')
+    expect(attempt).toHaveBeenCalledOnce()
   })
 
   test('delays the creation of the file while another connection holds it', async () => {
