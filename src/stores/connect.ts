@@ -87,10 +87,10 @@ async function openStore(
     case 'postgres':
     case 'mysql': {
       rejectInapplicableOptions(settings, 'database')
-      const { openSql, createSqlBackend } = loadSqlStore()
+      const { createSqlBackend } = address.store === 'sqlite' ? loadSqliteStore() : loadSqlStore()
       const driver = await (address.store === 'sqlite'
         ? loadSqliteStore().openSqlite(address, settings, timeoutMs)
-        : openSql(url, timeoutMs, createPackageLoader(settings.resolveFrom)))
+        : loadSqlStore().openSql(url, timeoutMs, createPackageLoader(settings.resolveFrom)))
       return {
         backend: new PreparedBackend((resolvedOptions) => createSqlBackend(driver, resolvedOptions, false)),
         abandon: noop,
