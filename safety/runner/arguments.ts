@@ -2,7 +2,13 @@
 import { parseArgs } from 'node:util'
 import { MUTANTS } from '../mutants/mutants.js'
 import { ACKS, type Acks } from './deployments.js'
-import { CLIENTS, BUILT_IN_ZOOKEEPER_CLIENT, SQL_CLIENTS, SQLITE_CLIENTS, type ClientName } from '../worker/protocol.js'
+import {
+  CLIENTS,
+  BUILT_IN_ZOOKEEPER_CLIENT,
+  SQL_CLIENTS,
+  SQLITE_CLIENTS,
+  type ClientName,
+} from '../worker/protocol.js'
 import { TOPOLOGIES, type TopologyName } from '../topologies/topology.js'
 import { LOCK_KINDS, type LockKind } from '../workloads/lock-specs.js'
 

@@ -13,7 +13,10 @@ export const SQLITE_CLIENTS = ['libsql', 'node:sqlite'] as const
 export const BUILT_IN_ZOOKEEPER_CLIENT = 'own'
 
 export type ClientName =
-  (typeof CLIENTS)[number] | (typeof SQL_CLIENTS)[number] | (typeof SQLITE_CLIENTS)[number] | typeof BUILT_IN_ZOOKEEPER_CLIENT
+  | (typeof CLIENTS)[number]
+  | (typeof SQL_CLIENTS)[number]
+  | (typeof SQLITE_CLIENTS)[number]
+  | typeof BUILT_IN_ZOOKEEPER_CLIENT
 
 /** The default request timeout of valkey-glide. The other clients rely on Holdfast's `commandTimeout`. */
 export const GLIDE_TIMEOUT_MS = 250

@@ -177,7 +177,9 @@ export class SqlAdmin implements AdminClient {
 
 function dialectOf(driver: EngineDriver): Dialect {
   if (driver.dialect === 'sqlite') return driver.dialectFor('"holdfast_locks"')
-  return driver.dialect === 'postgres' ? postgresDialect('"holdfast_locks"') : mysqlDialect('`holdfast_locks`')
+  return driver.dialect === 'postgres'
+    ? postgresDialect('"holdfast_locks"')
+    : mysqlDialect('`holdfast_locks`')
 }
 
 /** Returns the holders that a lock's row records. An expired reader is listed with the hold count 0. */

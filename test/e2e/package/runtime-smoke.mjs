@@ -43,7 +43,8 @@ const STEPS = {
   async singleFlight(one, other) {
     let stored
     let runs = 0
-    const call = (holdfast) => holdfast.singleFlight('value', { check: () => stored }, () => (stored = ++runs))
+    const call = (holdfast) =>
+      holdfast.singleFlight('value', { check: () => stored }, () => (stored = ++runs))
     assert.deepEqual(await Promise.all([one, other, one, other].map(call)), [1, 1, 1, 1])
   },
 }
