@@ -58,8 +58,8 @@ test.for(['ioredis', 'node-redis'])(
     const client =
       library === 'ioredis' ? fixture.ioredis({ port: proxy.port }) : await fixture.nodeRedis(proxy.port)
     const holdfast = fixture.holdfast({}, client)
-    // Load the script, so that the dropped reply is not NOSCRIPT.
-    await holdfast.lock('other').using((lease) => lease.detach(LONG))
+    // Load both scripts, so that no dropped reply is NOSCRIPT.
+    await holdfast.adopt(await holdfast.fencedLock('other').using((lease) => lease.detach(LONG)))
     let lostReplies = 0
     const loseNextTransferReply = () =>
       proxy.dropReply(({ request }: Reply) => {
