@@ -28,7 +28,8 @@ function packageFolder(name) {
 const checks = {
   build: () => ['tools/build/build.mjs', '--if-stale'],
   weight: () => ['tools/check/weight.mjs'],
-  lint: () => [executablePathOf('eslint'), '--max-warnings', '0'],
+  // Typed linting keeps the whole program in memory, which comes close to Node's default limit of 4 GB.
+  lint: () => ['--max-old-space-size=6144', executablePathOf('eslint'), '--max-warnings', '0'],
   types: () => [executablePathOf('typescript', 'tsc'), '-p', 'tsconfig.json', '--noEmit'],
   format: () => [executablePathOf('prettier'), '--check', '--log-level', 'warn', '.'],
   generated: () => ['tools/build/build-lua.mjs', '--check'],
