@@ -67,9 +67,9 @@ class LongFilesFirst extends BaseSequencer {
     const sortedFiles = await super.sort(files)
     // Keep each project's files together, because a worker restarts whenever the project changes. The
     // `holdfast` project runs last, because its many short files keep all workers busy until the end.
+    // This also staggers the databases' contract suites, which together would starve their own short leases.
     const projects = [...new Set(sortedFiles.map(({ project }) => project.name))]
     const sortKeyOf = ({ moduleId, project: { name } }: TestSpecification): number => {
-      if (/\/sql\/\w+\/contract\./.test(moduleId)) return -1
       const projectIndex = name === 'holdfast' ? projects.length : projects.indexOf(name)
       return (
         2 * projectIndex + (/\/\.cache\/test\/|contract[^/]*$|\/contract\/memory\./.test(moduleId) ? 0 : 1)
