@@ -42,14 +42,11 @@ export function aborting({ harness, newLock }: LockHarness): void {
     })
   })
 
-  // Every ordering of abort and grant on a free lock (fault I7).
+  // Every ordering of abort and grant on a free lock (fault I7). Only the memory store can reply within microtasks.
+  const microtaskCounts = harness.realTime ? [1, 4, 16] : [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 16]
   test.for<[string, number, number]>([
     ['in the same tick as the call', 0, 0],
-    ...[1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 16].map((n): [string, number, number] => [
-      `${n} microtasks after the call`,
-      n,
-      0,
-    ]),
+    ...microtaskCounts.map((n): [string, number, number] => [`${n} microtasks after the call`, n, 0]),
     ...[1, 2, 3, 5].map((n): [string, number, number] => [`${n} event loop turns after the call`, 0, n]),
   ])(
     'when the signal aborts %s, acquire() rejects unless the lock was already granted',

@@ -89,14 +89,16 @@ export function badOptions({ harness, kind, newLock }: LockHarness): void {
     test('tryUsing() rejects invalid options before any I/O', () =>
       expectRejections((mine, options) => mine.tryUsing(options, () => 0)))
 
-    test.for(INVALID_HOLDFAST_OPTIONS)(
-      'creating a Holdfast with %s = %s fails',
-      async ([option, value, error, message]) => {
-        const matcher = expect.stringContaining(message) as string
-        const created = harness.env.holdfast({ [option]: value })
-        await expect(created).rejects.toMatchObject({ name: error, message: matcher })
-      },
-    )
+    // These do not depend on the type of lock.
+    if (kind === 'lock')
+      test.for(INVALID_HOLDFAST_OPTIONS)(
+        'creating a Holdfast with %s = %s fails',
+        async ([option, value, error, message]) => {
+          const matcher = expect.stringContaining(message) as string
+          const created = harness.env.holdfast({ [option]: value })
+          await expect(created).rejects.toMatchObject({ name: error, message: matcher })
+        },
+      )
   })
 
   test('acquire() rejects a minHold greater than leaseTime', async () => {

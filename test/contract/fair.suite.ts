@@ -2,37 +2,14 @@ import { describe, expect, test } from 'vitest'
 import type { FairLock, FairLockOptions, Lease } from '../../src/index.js'
 import { collectEvents, untilAsleep, startWaiting } from './events.js'
 import { eventLoopTurns, type TrackedPromise } from './concurrency.js'
-import { aborting } from './aborting.suite.js'
-import { acquiring } from './acquiring.suite.js'
-import { badOptions } from './bad-options.suite.js'
-import { closing, closingNested } from './closing.suite.js'
-import { leases } from './leases.suite.js'
-import { names } from './names.suite.js'
-import { events } from './events.suite.js'
-import { reentry } from './reentry.suite.js'
-import { outages } from './outages.suite.js'
-import { using } from './using.suite.js'
-import { waiting } from './waiting.suite.js'
-import { wrongType } from './wrong-type.suite.js'
-import { lockHarness, OTHER_OWNER, type Harness } from './harness.js'
+import { commonLockTests } from './common-lock.suite.js'
+import { lockHarness, OTHER_OWNER, type Depth, type Harness } from './harness.js'
 
 /** Declares the contract of the fair lock. */
-export function fairSuite(harness: Harness): void {
+export function fairSuite(harness: Harness, depth: Depth = 'complete'): void {
   describe('FairLock', () => {
     const locks = lockHarness(harness, 'fair')
-    acquiring(locks)
-    using(locks)
-    aborting(locks)
-    leases(locks)
-    waiting(locks)
-    closing(locks)
-    names(locks)
-    wrongType(locks)
-    badOptions(locks)
-    events(locks)
-    outages(locks)
-    closingNested(locks)
-    reentry(harness, 'fair')
+    commonLockTests(locks, depth)
     order(harness)
     leaving(harness)
     longWaits(harness)
@@ -315,46 +292,50 @@ function optionsAndInterop(harness: Harness): void {
 function channels(harness: Harness): void {
   const channelsOf = (name: string) => harness.server.channels(`redisson_lock__channel:{${name}}*`)
 
-  harness.slow('each fair lock waiter subscribes to its own channel until it gets the lock', async () => {
-    if (harness.env.server === undefined) return
-    const name = harness.uniqueName()
-    const [holder, ...others] = await locksOf(harness, name, 3)
-    const lease = await holder?.acquire()
-    const waiters = await enqueueInOrder(
-      harness,
-      name,
-      others.map((lock) => () => lock.acquire()),
-    )
-    await harness.env.until(async () => (await channelsOf(name)).length === 3, 'both waiters are subscribed')
-    const subscribed = await channelsOf(name)
-    await lease?.release()
-    const leases = (await Promise.all([
-      waiters[0]?.promise,
-      waiters[0]?.promise.then(async (first) => {
-        await (first as Lease).release()
-        return waiters[1]?.promise
-      }),
-    ])) as Lease[]
-    const common = `redisson_lock__channel:{${name}}`
-    const expected = leases.map(({ owner }) => `${common}:${owner}`)
-    // The shared channel wakes all waiters if the queue is lost.
-    expect(subscribed).toEqual([common, ...expected.sort()])
-    await leases[1]?.release()
-    await harness.env.until(async () => (await channelsOf(name)).length === 0, 'no channel is subscribed')
-  })
+  if (harness.redis)
+    harness.slow('each fair lock waiter subscribes to its own channel until it gets the lock', async () => {
+      const name = harness.uniqueName()
+      const [holder, ...others] = await locksOf(harness, name, 3)
+      const lease = await holder?.acquire()
+      const waiters = await enqueueInOrder(
+        harness,
+        name,
+        others.map((lock) => () => lock.acquire()),
+      )
+      await harness.env.until(
+        async () => (await channelsOf(name)).length === 3,
+        'both waiters are subscribed',
+      )
+      const subscribed = await channelsOf(name)
+      await lease?.release()
+      const leases = (await Promise.all([
+        waiters[0]?.promise,
+        waiters[0]?.promise.then(async (first) => {
+          await (first as Lease).release()
+          return waiters[1]?.promise
+        }),
+      ])) as Lease[]
+      const common = `redisson_lock__channel:{${name}}`
+      const expected = leases.map(({ owner }) => `${common}:${owner}`)
+      // The shared channel wakes all waiters if the queue is lost.
+      expect(subscribed).toEqual([common, ...expected.sort()])
+      await leases[1]?.release()
+      await harness.env.until(async () => (await channelsOf(name)).length === 0, 'no channel is subscribed')
+    })
 
-  test('acquiring and releasing an uncontended fair lock costs two commands and no subscription', async () => {
-    if (harness.env.server === undefined) return
-    const name = harness.uniqueName()
-    const lock = (await harness.env.holdfast()).fairLock(name)
-    const before = await harness.env.operationCount()
-    for (let i = 0; i < 5; i++) await lock.using(() => eventLoopTurns())
-    expect(await channelsOf(name)).toEqual([])
-    expect(await harness.env.operationCount()).toBe(before + 10)
-  })
+  harness.testOnRedis(
+    'acquiring and releasing an uncontended fair lock costs two commands and no subscription',
+    async () => {
+      const name = harness.uniqueName()
+      const lock = (await harness.env.holdfast()).fairLock(name)
+      const before = await harness.env.operationCount()
+      for (let i = 0; i < 5; i++) await lock.using(() => eventLoopTurns())
+      expect(await channelsOf(name)).toEqual([])
+      expect(await harness.env.operationCount()).toBe(before + 10)
+    },
+  )
 
-  test("fair lock waiters are served in order with subscriber: 'off'", async () => {
-    if (harness.env.server === undefined) return
+  harness.testOnRedis("fair lock waiters are served in order with subscriber: 'off'", async () => {
     const name = harness.uniqueName()
     const [holder] = await locksOf(harness, name, 1)
     const lease = await holder?.acquire()

@@ -1,37 +1,14 @@
 import { describe, expect, test } from 'vitest'
 import { TokenFloor, type FencedLease, type StaleTokenError } from '../../src/index.js'
-import { aborting } from './aborting.suite.js'
-import { acquiring } from './acquiring.suite.js'
-import { badOptions } from './bad-options.suite.js'
-import { closing } from './closing.suite.js'
 import { detaching } from './detach.suite.js'
-import { leases } from './leases.suite.js'
-import { names } from './names.suite.js'
-import { events } from './events.suite.js'
-import { reentry } from './reentry.suite.js'
-import { outages } from './outages.suite.js'
-import { using } from './using.suite.js'
-import { subscribing, waiting } from './waiting.suite.js'
-import { wrongType } from './wrong-type.suite.js'
-import { SHORT_LEASE_MS, lockHarness, type Harness } from './harness.js'
+import { commonLockTests } from './common-lock.suite.js'
+import { SHORT_LEASE_MS, lockHarness, type Depth, type Harness } from './harness.js'
 
 /** Declares the contract of the fenced lock: the common lock tests, plus fencing tokens. */
-export function fencedSuite(harness: Harness): void {
+export function fencedSuite(harness: Harness, depth: Depth = 'complete'): void {
   describe('FencedLock', () => {
     const locks = lockHarness(harness, 'fenced')
-    acquiring(locks)
-    using(locks)
-    aborting(locks)
-    leases(locks)
-    waiting(locks)
-    subscribing(locks)
-    closing(locks)
-    names(locks)
-    wrongType(locks)
-    badOptions(locks)
-    events(locks)
-    outages(locks)
-    reentry(harness, 'fenced')
+    commonLockTests(locks, depth)
     tokens(harness)
     detaching(harness)
     harness.declareSlowTests()
@@ -198,41 +175,43 @@ function tokens(harness: Harness): void {
     await plain.release()
   })
 
-  test.for([
-    ['a list', ['RPUSH', 'theirs']],
-    ['a non-numeric string', ['SET', 'theirs']],
-    ['the maximum safe integer', ['SET', '9007199254740991']],
-    ['an unsafe integer', ['SET', '9007199254740993']],
-    ['a negative number', ['SET', '-1']],
-  ] as const)(
-    'acquire() rejects with WrongTypeError if the token key holds %s, and leaves the key unchanged',
-    async ([, [command, value]]) => {
-      if (harness.env.server === undefined) return
+  if (harness.redis)
+    test.for([
+      ['a list', ['RPUSH', 'theirs']],
+      ['a non-numeric string', ['SET', 'theirs']],
+      ['the maximum safe integer', ['SET', '9007199254740991']],
+      ['an unsafe integer', ['SET', '9007199254740993']],
+      ['a negative number', ['SET', '-1']],
+    ] as const)(
+      'acquire() rejects with WrongTypeError if the token key holds %s, and leaves the key unchanged',
+      async ([, [command, value]]) => {
+        const { name, lock } = await make()
+        const key = `redisson_lock_token:{${name}}`
+        await harness.server.command(command, key, value)
+        const before = await harness.server.command('DUMP', key)
+        const wrong = { code: 'HOLDFAST_WRONG_TYPE', lock: name, key }
+        await expect(lock.acquire()).rejects.toMatchObject(wrong)
+        await expect(lock.tryAcquire({ waitTime: 1_000 })).rejects.toMatchObject(wrong)
+        if (value === '9007199254740991') expect(await lock.token()).toBe(Number.MAX_SAFE_INTEGER)
+        else await expect(lock.token()).rejects.toMatchObject(wrong)
+        expect(await harness.env.read(name)).toBeUndefined()
+        expect(await harness.server.command('DUMP', key)).toEqual(before)
+      },
+    )
+
+  harness.testOnRedis(
+    "a nested acquire fails when the fencing token's key is corrupted, but the outer lease stays held",
+    async () => {
       const { name, lock } = await make()
-      const key = `redisson_lock_token:{${name}}`
-      await harness.server.command(command, key, value)
-      const before = await harness.server.command('DUMP', key)
-      const wrong = { code: 'HOLDFAST_WRONG_TYPE', lock: name, key }
-      await expect(lock.acquire()).rejects.toMatchObject(wrong)
-      await expect(lock.tryAcquire({ waitTime: 1_000 })).rejects.toMatchObject(wrong)
-      if (value === '9007199254740991') expect(await lock.token()).toBe(Number.MAX_SAFE_INTEGER)
-      else await expect(lock.token()).rejects.toMatchObject(wrong)
-      expect(await harness.env.read(name)).toBeUndefined()
-      expect(await harness.server.command('DUMP', key)).toEqual(before)
+      await lock.using(async (outer) => {
+        await harness.server.command('SET', `redisson_lock_token:{${name}}`, 'theirs')
+        await expect(lock.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_WRONG_TYPE' })
+        expect([outer.held, outer.holdCount]).toEqual([true, 1])
+        await harness.server.command('SET', `redisson_lock_token:{${name}}`, 7)
+        expect(await lock.using((inner) => inner.token)).toBe(8)
+      })
     },
   )
-
-  test("a nested acquire fails when the fencing token's key is corrupted, but the outer lease stays held", async () => {
-    if (harness.env.server === undefined) return
-    const { name, lock } = await make()
-    await lock.using(async (outer) => {
-      await harness.server.command('SET', `redisson_lock_token:{${name}}`, 'theirs')
-      await expect(lock.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_WRONG_TYPE' })
-      expect([outer.held, outer.holdCount]).toEqual([true, 1])
-      await harness.server.command('SET', `redisson_lock_token:{${name}}`, 7)
-      expect(await lock.using((inner) => inner.token)).toBe(8)
-    })
-  })
 }
 
 /**

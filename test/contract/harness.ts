@@ -17,6 +17,12 @@ export type GroupKind = 'multi' | 'red'
 /** The re-entrant lock types that have a `holdCount` method. */
 export type CountingKind = Exclude<LockKind, 'mutex' | GroupKind>
 
+/**
+ * How much of a lock's contract to run. `store` keeps the tests of what the lock sends and stores. It omits those of
+ * callbacks, signals, nesting, events, outages and `close()`, which are the same code on every client and server.
+ */
+export type Depth = 'complete' | 'store'
+
 /** The differences between lock types that affect the tests. */
 export interface LockTraits {
   /** The key is a hash of owners and counts. */
@@ -149,6 +155,8 @@ const MAX_CONCURRENT_TESTS = 16
 /** The properties of an environment that are needed to declare tests, before it is opened. */
 interface HarnessOptions {
   readonly realTime: boolean
+  /** Whether the store is Redis. @defaultValue true */
+  readonly redis?: boolean | undefined
   readonly cluster?: boolean | undefined
   /** Whether the store delivers release messages. @defaultValue true */
   readonly messages?: boolean | undefined
@@ -167,6 +175,8 @@ export class Harness {
   #slow: [name: string, body: () => Promise<void>][] = []
   /** Whether the environment uses the system clock, so that timings are inexact. */
   readonly realTime: boolean
+  /** Whether the store is Redis, so that {@link server} is available. */
+  readonly redis: boolean
   /** Whether the store is a Redis Cluster. */
   readonly cluster: boolean
   /** Whether the store delivers release messages. If not, waiters poll. */
@@ -178,10 +188,11 @@ export class Harness {
   readonly sessions: boolean
 
   constructor(open: () => Promise<Environment>, options: HarnessOptions) {
-    const { realTime, cluster = false, messages = true, sessions = false } = options
+    const { realTime, redis = true, cluster = false, messages = true, sessions = false } = options
     this.messages = messages
     this.sessions = sessions
     this.realTime = realTime
+    this.redis = redis
     this.cluster = cluster
     beforeAll(async () => {
       this.#env = await open()
@@ -210,6 +221,11 @@ export class Harness {
    */
   guaranteedMs(ms: number): number {
     return this.sessions ? Math.min(ms, 18_000) : ms
+  }
+
+  /** Declares a test only if the store is Redis. */
+  testOnRedis(name: string, body: () => Promise<void>): void {
+    if (this.redis) test(name, body)
   }
 
   /** Declares a test only if the store delivers release messages. */
@@ -319,6 +335,9 @@ export function countingLockOf(kind: CountingKind, holdfast: Holdfast, name: str
 
 /** A lease that is short enough to wait for, but outlasts the grant's round trip on a busy machine. */
 export const SHORT_LEASE_MS = 600
+
+/** A `lockWatchdogTimeout` that is short enough to wait for, but leaves a renewal 1.4 s on a busy machine. */
+export const SHORT_TTL_MS = 2_100
 
 /** An owner id that belongs to no Holdfast in the test. */
 export const OTHER_OWNER = '1c6e9b0a-0d7c-4f55-8a56-0f6c1f1f2f3f:57'

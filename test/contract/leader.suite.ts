@@ -72,11 +72,11 @@ function terms(harness: Harness): void {
     ])
   })
 
-  test('campaign() rejects after waitTime or when its signal aborts', async () => {
+  harness.slow('campaign() rejects after waitTime or when its signal aborts', async () => {
     const { name, leader } = await make()
     const other = await make(name)
     await leader.campaign()
-    await expect(harness.env.settled(other.leader.campaign({ waitTime: 30 }))).rejects.toMatchObject({
+    await expect(harness.env.settled(other.leader.campaign({ waitTime: 2_000 }))).rejects.toMatchObject({
       code: 'HOLDFAST_WAIT_TIMEOUT',
     })
     const controller = new AbortController()

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import type { ExclusiveLock, Holdfast, Lease } from '../../src/index.js'
 import { collectEvents } from './events.js'
 import { ConcurrencyGauge, eventLoopTurns, TrackedPromise } from './concurrency.js'
-import { OTHER_OWNER, type Harness } from './harness.js'
+import { SHORT_TTL_MS, OTHER_OWNER, type Harness } from './harness.js'
 
 type LockFactory = (holdfast: Holdfast, name: string) => ExclusiveLock
 
@@ -59,14 +59,16 @@ export function multiLockSuite(harness: Harness): void {
       expect(await stored(lockNames)).toEqual([undefined, undefined, undefined])
     })
 
-    test('acquiring and releasing a multi-lock takes two scripts in total if its members are known to share a hash slot, and otherwise two per member', async () => {
-      if (harness.env.server === undefined) return
-      const tag = harness.uniqueName()
-      const { multi } = await newMultiLock([`{${tag}}:1`, `{${tag}}:2`, `{${tag}}:3`])
-      const before = await harness.env.operationCount()
-      await multi.using(() => eventLoopTurns())
-      expect(await harness.env.operationCount()).toBe(before + (harness.env.server.hidesInfo ? 6 : 2))
-    })
+    harness.testOnRedis(
+      'acquiring and releasing a multi-lock takes two scripts in total if its members are known to share a hash slot, and otherwise two per member',
+      async () => {
+        const tag = harness.uniqueName()
+        const { multi } = await newMultiLock([`{${tag}}:1`, `{${tag}}:2`, `{${tag}}:3`])
+        const before = await harness.env.operationCount()
+        await multi.using(() => eventLoopTurns())
+        expect(await harness.env.operationCount()).toBe(before + (harness.server.hidesInfo ? 6 : 2))
+      },
+    )
 
     for (const busy of [0, 1, 2])
       test(`a multi-lock acquires no member if member ${busy} is held by another owner`, async () => {
@@ -290,7 +292,7 @@ export function multiLockSuite(harness: Harness): void {
 
     harness.slow('a multi-lock stops renewing its other members after one member is lost', async () => {
       const lockNames = threeNames()
-      const holdfast = await harness.env.holdfast({ lockWatchdogTimeout: 1_000 })
+      const holdfast = await harness.env.holdfast({ lockWatchdogTimeout: SHORT_TTL_MS })
       const multi = holdfast.multiLock(lockNames.map((name) => holdfast.lock(name)))
       const lease = await multi.acquire()
       await harness.env.remove(lockNames[0])
@@ -303,10 +305,10 @@ export function multiLockSuite(harness: Harness): void {
 
     harness.slow('all members of a multi-lock are renewed if leaseTime is not set', async () => {
       const lockNames = threeNames()
-      const holdfast = await harness.env.holdfast({ lockWatchdogTimeout: 1_000 })
+      const holdfast = await harness.env.holdfast({ lockWatchdogTimeout: SHORT_TTL_MS })
       const multi = holdfast.multiLock(lockNames.map((name) => holdfast.lock(name)))
       const lease = await multi.acquire()
-      await harness.env.advance(1_500)
+      await harness.env.advance(SHORT_TTL_MS + 500)
       expect(lease.held).toBe(true)
       expect((await stored(lockNames)).every((one) => one !== undefined)).toBe(true)
     })

@@ -1,35 +1,14 @@
 import { describe, expect, test } from 'vitest'
 import { collectEvents } from './events.js'
 import { expectAllToReject } from './concurrency.js'
-import { aborting } from './aborting.suite.js'
-import { acquiring } from './acquiring.suite.js'
-import { badOptions } from './bad-options.suite.js'
-import { closing } from './closing.suite.js'
-import { leases } from './leases.suite.js'
-import { names } from './names.suite.js'
-import { events } from './events.suite.js'
-import { outages } from './outages.suite.js'
-import { using } from './using.suite.js'
-import { subscribing, waiting } from './waiting.suite.js'
-import { wrongType } from './wrong-type.suite.js'
-import { lockHarness, type Harness } from './harness.js'
+import { commonLockTests } from './common-lock.suite.js'
+import { lockHarness, type Depth, type Harness } from './harness.js'
 
 /** Declares the contract of the mutex. */
-export function mutexSuite(harness: Harness): void {
+export function mutexSuite(harness: Harness, depth: Depth = 'complete'): void {
   describe('Mutex', () => {
     const mutexes = lockHarness(harness, 'mutex')
-    acquiring(mutexes)
-    using(mutexes)
-    aborting(mutexes)
-    leases(mutexes)
-    waiting(mutexes)
-    subscribing(mutexes)
-    closing(mutexes)
-    names(mutexes)
-    wrongType(mutexes)
-    badOptions(mutexes)
-    events(mutexes)
-    outages(mutexes)
+    commonLockTests(mutexes, depth)
     mutexSpecifics(harness)
     harness.declareSlowTests()
   })

@@ -3,8 +3,9 @@ import { collectEvents } from './events.js'
 import { expectAllToReject, Gate } from './concurrency.js'
 import { lockOf, type LockHarness } from './harness.js'
 
-/** Tests an unresponsive server and a destroyed client. The tests return early unless the store is Redis. */
+/** Tests an unresponsive server and a destroyed client. Only on Redis. */
 export function outages({ harness, kind, newLock }: LockHarness): void {
+  if (!harness.redis) return
   /** Blocks scripts and writes until `resume`. Plain reads still work. */
   const pause = async () => {
     onTestFinished(() => resume())
@@ -18,7 +19,6 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
 
   describe('when the server does not answer', () => {
     test("release() returns 'unknown' after commandTimeout and completes in the background", async () => {
-      if (harness.env.server === undefined) return
       const name = harness.uniqueName()
       const holdfast = await harness.env.holdfast({ commandTimeout: 100 })
       const lease = await lockOf(kind, holdfast, name).acquire()
@@ -36,7 +36,6 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
     })
 
     test("using() still returns the callback's value or error", async () => {
-      if (harness.env.server === undefined) return
       const name = harness.uniqueName()
       const mine = await newLock(name, { commandTimeout: 100 })
       const value = mine.using(async () => {
@@ -56,7 +55,6 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
     })
 
     test('acquire() rejects with UnavailableError, and a late grant is released', async () => {
-      if (harness.env.server === undefined) return
       const name = harness.uniqueName()
       // The timeouts let even a busy machine send the attempts. An unsent attempt would not have an unknown
       // outcome.
@@ -83,7 +81,6 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
     })
 
     test('isLocked(), remainingTime() and forceRelease() reject with UnavailableError', async () => {
-      if (harness.env.server === undefined) return
       const mine = await newLock(harness.uniqueName(), { commandTimeout: 60 })
       await pause()
       const queries = [mine.isLocked(), mine.remainingTime(), mine.forceRelease()]
@@ -91,7 +88,6 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
     })
 
     test('a lease publishes renew:failed and then expires at its deadline', async () => {
-      if (harness.env.server === undefined) return
       const name = harness.uniqueName()
       const failed = collectEvents('holdfast:renew:failed', name)
       const lease = await (await newLock(name, { lockWatchdogTimeout: 1_500 })).acquire()
@@ -107,7 +103,6 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
     })
 
     test('extend() rejects with UnavailableError and the lease stays held', async () => {
-      if (harness.env.server === undefined) return
       const lease = await (
         await newLock(harness.uniqueName(), { commandTimeout: 60 })
       ).acquire({ leaseTime: 60_000 })
@@ -117,7 +112,6 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
     })
 
     test('an abort rejects pending calls without waiting for the server', async () => {
-      if (harness.env.server === undefined) return
       const name = harness.uniqueName()
       const mine = await newLock(name)
       await pause()
@@ -141,7 +135,6 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
   })
 
   test('after the client is destroyed, new calls reject but a running using() call still returns its value', async () => {
-    if (harness.env.server === undefined) return
     const name = harness.uniqueName()
     const holdfast = await harness.env.holdfast({ commandTimeout: 100 })
     const mine = lockOf(kind, holdfast, name)
@@ -159,7 +152,6 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
   })
 
   test('after the client is destroyed, close() does not wait for releases that cannot be sent', async () => {
-    if (harness.env.server === undefined) return
     const holdfast = await harness.env.holdfast({ commandTimeout: 600_000 })
     const lease = await lockOf(kind, holdfast, harness.uniqueName()).acquire()
     harness.server.destroyClient(holdfast)

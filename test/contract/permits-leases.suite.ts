@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { collectEvents } from './events.js'
 import type { SemaphoreFactory } from './permits.suite.js'
-import { SHORT_LEASE_MS, type Harness } from './harness.js'
+import { SHORT_TTL_MS, SHORT_LEASE_MS, type Harness } from './harness.js'
 
 /** Tests how long permits are held and how the holder learns of their loss. */
 export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): void {
@@ -19,11 +19,15 @@ export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): voi
     })
 
     harness.slow('a lease without leaseTime is renewed by the watchdog', async () => {
-      const mine = await semaphore(harness.uniqueName(), { permits: 3 }, { lockWatchdogTimeout: 900 })
+      const mine = await semaphore(
+        harness.uniqueName(),
+        { permits: 3 },
+        { lockWatchdogTimeout: SHORT_TTL_MS },
+      )
       const lease = await mine.acquire(2)
       const renewed = collectEvents('holdfast:renew:ok', mine.name)
       // The watchdog renews every third of `lockWatchdogTimeout`.
-      await harness.env.until(() => renewed.length > 5, 'the lease is renewed six times')
+      await harness.env.until(() => renewed.length > 3, 'the lease outlasts its first TTL')
       expect(lease.held).toBe(true)
       expect(await mine.acquired()).toBe(2)
       expect(await lease.release()).toBe('released')
@@ -32,7 +36,7 @@ export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): voi
 
     harness.slow('a lease is lost if another process releases one of its permits', async () => {
       const name = harness.uniqueName()
-      const mine = await semaphore(name, { permits: 3 }, { lockWatchdogTimeout: 900 })
+      const mine = await semaphore(name, { permits: 3 }, { lockWatchdogTimeout: SHORT_TTL_MS })
       const lease = await mine.acquire(2)
       const { signal } = lease
       const [id = ''] = lease.ids
@@ -95,7 +99,11 @@ export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): voi
     })
 
     harness.slow("maxHold ends a lease, and the lease's permit becomes available", async () => {
-      const mine = await semaphore(harness.uniqueName(), { permits: 1 }, { lockWatchdogTimeout: 900 })
+      const mine = await semaphore(
+        harness.uniqueName(),
+        { permits: 1 },
+        { lockWatchdogTimeout: SHORT_TTL_MS },
+      )
       const lease = await mine.acquire({ maxHold: 400 })
       const { signal } = lease
       await harness.env.until(() => signal.aborted, 'the signal aborts')

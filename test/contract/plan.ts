@@ -2,6 +2,7 @@
  * Assigns a topology to each pair of object and Redis client. `plan.test.ts` checks that every pair is
  * covered.
  */
+import type { Depth } from './harness.js'
 
 /** The Redis topologies. Red lock tests start their own independent servers. */
 export const TOPOLOGY_NAMES = ['single', 'replicas', 'sentinel', 'cluster', 'secure'] as const
@@ -114,6 +115,14 @@ export const FULL_RUN: Readonly<Record<ObjectName, readonly ClientName[]>> = {
   semaphore: CLIENT_NAMES.filter((name) => name !== SAMPLE.semaphore),
   latch: ['ioredis 5', 'node-redis 6', 'valkey-glide 2'],
   once: ['node-redis 6', 'valkey-glide 2'],
+}
+
+/** With HOLDFAST_MATRIX=full, which `npm run test:matrix` sets, no combination is left out. */
+export const IS_FULL_MATRIX = process.env['HOLDFAST_MATRIX'] === 'full'
+
+/** The plain lock runs its complete suite on every client, and the other objects on the first of {@link FULL_RUN}. */
+export function depthOf(object: ObjectName, client: ClientName): Depth {
+  return object === 'lock' || FULL_RUN[object][0] === client ? 'complete' : 'store'
 }
 
 /** The client that runs the red lock on independent servers in the quick run. */

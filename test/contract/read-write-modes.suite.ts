@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import type { Holdfast, HoldfastOptions, ReadWriteLock } from '../../src/index.js'
 import { collectEvents } from './events.js'
 import { expectAllToReject, Gate, TrackedPromise } from './concurrency.js'
-import { OTHER_OWNER, type Harness } from './harness.js'
+import { SHORT_TTL_MS, OTHER_OWNER, type Harness } from './harness.js'
 
 /** Tests nested reads and writes, and the methods whose result depends on the mode. */
 export function readWriteModes(harness: Harness): void {
@@ -174,11 +174,11 @@ export function readWriteModes(harness: Harness): void {
     })
 
     harness.slow('is still renewed after the write lock is released', async () => {
-      const { name, read, write } = await make(undefined, { lockWatchdogTimeout: 900 })
+      const { name, read, write } = await make(undefined, { lockWatchdogTimeout: SHORT_TTL_MS })
       await write.using(async (writing) => {
         const reading = await read.acquire()
         await writing.release()
-        await harness.env.advance(1_500)
+        await harness.env.advance(SHORT_TTL_MS + 500)
         expect(reading.held).toBe(true)
         expect(await valueOf(name)).toEqual({ mode: 'read', [reading.owner]: 1 })
         await reading.release()
@@ -433,7 +433,7 @@ export function readWriteModes(harness: Harness): void {
   })
 
   harness.slow('the next renewal reports a read lease as stolen if the key was deleted', async () => {
-    const { name, read } = await make(undefined, { lockWatchdogTimeout: 900 })
+    const { name, read } = await make(undefined, { lockWatchdogTimeout: SHORT_TTL_MS })
     const lease = await read.acquire()
     const { signal } = lease
     await harness.env.remove(name)

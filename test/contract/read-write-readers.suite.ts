@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import type { HoldfastOptions, Lease, ReadWriteLock } from '../../src/index.js'
 import { wakeupCauseIgnoringPolls, collectEvents, untilAsleep, startWaiting } from './events.js'
 import { Gate, ConcurrencyGauge, eventLoopTurns, TrackedPromise } from './concurrency.js'
-import { SHORT_LEASE_MS, OTHER_OWNER, type Harness } from './harness.js'
+import { SHORT_TTL_MS, SHORT_LEASE_MS, OTHER_OWNER, type Harness } from './harness.js'
 
 /** Tests concurrent readers, the key's TTL, and the order of readers and writers within a process. */
 export function concurrentReaders(harness: Harness): void {
@@ -179,21 +179,21 @@ export function concurrentReaders(harness: Harness): void {
       'a read lease with a long leaseTime is renewed periodically, and lease.remaining stays below lockWatchdogTimeout',
       async () => {
         const name = harness.uniqueName()
-        const { read } = await make(name, { lockWatchdogTimeout: 900 })
+        const { read } = await make(name, { lockWatchdogTimeout: SHORT_TTL_MS })
         const renewals = collectEvents('holdfast:renew:ok', name)
         const lease = await read.acquire({ leaseTime: 60_000 })
-        expect(lease.remaining).toBeLessThan(900)
+        expect(lease.remaining).toBeLessThan(SHORT_TTL_MS)
         await harness.env.until(() => renewals.length > 3, 'the lease is confirmed four times')
         expect(lease.held).toBe(true)
-        expect(lease.remaining).toBeLessThan(900)
+        expect(lease.remaining).toBeLessThan(SHORT_TTL_MS)
         expect(await ttlOf(name)).toBeGreaterThan(40_000)
         await lease.release()
       },
     )
 
     harness.slow('a read lease expires after its leaseTime', async () => {
-      const { read } = await make(harness.uniqueName(), { lockWatchdogTimeout: 900 })
-      const lease = await read.acquire({ leaseTime: 1_500 })
+      const { read } = await make(harness.uniqueName(), { lockWatchdogTimeout: SHORT_TTL_MS })
+      const lease = await read.acquire({ leaseTime: SHORT_TTL_MS + 600 })
       const { signal } = lease
       await harness.env.until(() => signal.aborted, 'the lease expires')
       expect(signal.reason).toMatchObject({ reason: 'expired' })
@@ -202,12 +202,12 @@ export function concurrentReaders(harness: Harness): void {
 
     harness.slow('extend() can lengthen a read lease beyond lockWatchdogTimeout', async () => {
       const name = harness.uniqueName()
-      const { read } = await make(name, { lockWatchdogTimeout: 900 })
+      const { read } = await make(name, { lockWatchdogTimeout: SHORT_TTL_MS })
       const lease = await read.acquire()
       await lease.extend(60_000)
       expect(await ttlOf(name)).toBeGreaterThan(50_000)
-      expect(lease.remaining).toBeLessThan(900)
-      await harness.env.advance(1_200)
+      expect(lease.remaining).toBeLessThan(SHORT_TTL_MS)
+      await harness.env.advance(SHORT_TTL_MS + 300)
       expect(lease.held).toBe(true)
     })
 

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { RedLockEnvironment } from './red-lock-environment.js'
-import { LONG_MEMBER_TIMEOUT, OTHER_OWNER } from './harness.js'
+import { SHORT_TTL_MS, LONG_MEMBER_TIMEOUT, OTHER_OWNER } from './harness.js'
 
 const MINORITY = [0, 3]
 const THIRD_SERVER = 4
@@ -14,7 +14,7 @@ export function redLockFiveServersSuite(openEnvironment: () => Promise<RedLockEn
   afterAll(() => env.end())
 
   const newRedLock = async (name: string) => {
-    const members = await env.newProcess({ lockWatchdogTimeout: 900 })
+    const members = await env.newProcess({ lockWatchdogTimeout: SHORT_TTL_MS })
     const [first] = members
     if (first === undefined) throw new Error('there is no server')
     return first.redLock(name, members, LONG_MEMBER_TIMEOUT)
@@ -36,7 +36,7 @@ export function redLockFiveServersSuite(openEnvironment: () => Promise<RedLockEn
         (await env.read('five:lost')).every((counts) => counts !== undefined)
       await env.until(isEverywhere, 'all servers hold the lock')
       for (const serverIndex of MINORITY) await env.steal(serverIndex, 'five:lost', OTHER_OWNER)
-      await env.advance(1_100)
+      await env.advance(SHORT_TTL_MS + 200)
       expect(lease.held).toBe(true)
       await env.steal(THIRD_SERVER, 'five:lost', OTHER_OWNER)
       await env.until(() => !lease.held, 'the lease is lost')

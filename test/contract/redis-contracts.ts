@@ -3,7 +3,9 @@ import { describe } from 'vitest'
 import { CLIENTS, type ClientKind } from './clients.js'
 import {
   CLIENT_NAMES,
+  depthOf,
   FULL_RUN,
+  IS_FULL_MATRIX,
   OBJECT_NAMES,
   PLAN,
   REACH,
@@ -20,10 +22,8 @@ import { SUITES } from './suites.js'
 import { TOPOLOGIES } from './topologies.js'
 import { Harness, type Environment } from './harness.js'
 
-/** With HOLDFAST_MATRIX=full, every object runs on every topology that the client supports. */
-const isFull = process.env['HOLDFAST_MATRIX'] === 'full'
 /** `npm run test:matrix` and `npm run test:clients` run every object on each client; CI runs a selection. */
-const runsEveryObject = isFull || process.env['HOLDFAST_CLIENTS'] !== undefined
+const runsEveryObject = IS_FULL_MATRIX || process.env['HOLDFAST_CLIENTS'] !== undefined
 
 /** Selects the tests of the quick run (`sample`) or the remaining ones (`rest`). */
 export type Share = 'sample' | 'rest'
@@ -37,7 +37,7 @@ export function declareRedisContracts(name: ClientName, share: Share): void {
 export function declareContractsFor(client: ClientKind, share: Share): void {
   const { name } = client
   for (const topology of REACH[name]) {
-    const planned = isFull ? OBJECT_NAMES : plannedFor(name, topology)
+    const planned = IS_FULL_MATRIX ? OBJECT_NAMES : plannedFor(name, topology)
     const objects = planned.filter((object) =>
       isSampled(object, name, topology)
         ? share === 'sample'
@@ -47,7 +47,8 @@ export function declareContractsFor(client: ClientKind, share: Share): void {
     describe(`${topology} topology with ${name}`, () => {
       const open = (): Promise<Environment> => redisEnvironment(client, TOPOLOGIES[topology])
       const harness = new Harness(open, { realTime: true, cluster: topology === 'cluster' })
-      for (const object of objects) SUITES[object](harness)
+      for (const object of objects)
+        SUITES[object](harness, runsEveryObject ? 'complete' : depthOf(object, name))
     })
   }
   if ((name === RED_SAMPLE) !== (share === 'sample')) return

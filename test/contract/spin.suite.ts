@@ -1,37 +1,15 @@
 import { describe, expect, test } from 'vitest'
 import { constantBackoff, exponentialBackoff, type BackoffPolicy } from '../../src/index.js'
-import { aborting } from './aborting.suite.js'
-import { acquiring } from './acquiring.suite.js'
-import { badOptions } from './bad-options.suite.js'
-import { closing } from './closing.suite.js'
 import { collectEvents } from './events.js'
-import { leases } from './leases.suite.js'
-import { names } from './names.suite.js'
-import { events } from './events.suite.js'
-import { reentry } from './reentry.suite.js'
 import { eventLoopTurns, TrackedPromise } from './concurrency.js'
-import { outages } from './outages.suite.js'
-import { using } from './using.suite.js'
-import { waiting } from './waiting.suite.js'
-import { wrongType } from './wrong-type.suite.js'
-import { lockHarness, type Harness } from './harness.js'
+import { commonLockTests } from './common-lock.suite.js'
+import { lockHarness, type Depth, type Harness } from './harness.js'
 
 /** Declares the contract of the spin lock: the common lock tests without pub/sub, plus backoff. */
-export function spinSuite(harness: Harness): void {
+export function spinSuite(harness: Harness, depth: Depth = 'complete'): void {
   describe('SpinLock', () => {
     const locks = lockHarness(harness, 'spin')
-    acquiring(locks)
-    using(locks)
-    aborting(locks)
-    leases(locks)
-    waiting(locks)
-    closing(locks)
-    names(locks)
-    wrongType(locks)
-    badOptions(locks)
-    events(locks)
-    outages(locks)
-    reentry(harness, 'spin')
+    commonLockTests(locks, depth)
     noPubSub(harness)
     backoff(harness)
     harness.declareSlowTests()
@@ -56,21 +34,23 @@ class RecordingPolicy implements BackoffPolicy {
 
 /** Tests that a spin lock neither publishes nor subscribes. */
 function noPubSub(harness: Harness): void {
-  test('a spin lock neither subscribes while waiting nor publishes on release() or forceRelease()', async () => {
-    if (harness.env.server === undefined) return
-    const name = harness.uniqueName()
-    const lock = (await harness.env.holdfast()).spinLock(name)
-    const other = (await harness.env.holdfast()).spinLock(name)
-    const before = await pubSubCallCounts()
-    const lease = await lock.acquire()
-    const waiter = other.acquire()
-    await harness.env.advance(40)
-    await lease.release()
-    await waiter
-    expect(await lock.forceRelease()).toBe(true)
-    expect(await (await lock.acquire({ minHold: 5_000 })).release()).toBe('released')
-    expect(await pubSubCallCounts()).toEqual(before)
-  })
+  harness.testOnRedis(
+    'a spin lock neither subscribes while waiting nor publishes on release() or forceRelease()',
+    async () => {
+      const name = harness.uniqueName()
+      const lock = (await harness.env.holdfast()).spinLock(name)
+      const other = (await harness.env.holdfast()).spinLock(name)
+      const before = await pubSubCallCounts()
+      const lease = await lock.acquire()
+      const waiter = other.acquire()
+      await harness.env.advance(40)
+      await lease.release()
+      await waiter
+      expect(await lock.forceRelease()).toBe(true)
+      expect(await (await lock.acquire({ minHold: 5_000 })).release()).toBe('released')
+      expect(await pubSubCallCounts()).toEqual(before)
+    },
+  )
 
   const pubSubCallCounts = async () => {
     const { server } = harness

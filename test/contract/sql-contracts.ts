@@ -3,10 +3,10 @@ import { createPool } from 'mysql2'
 import pg from 'pg'
 import { describe } from 'vitest'
 import type { DatabaseServer } from '../support/databases/server.js'
-import { OBJECT_NAMES, type ObjectName } from './plan.js'
+import { IS_FULL_MATRIX, OBJECT_NAMES, type ObjectName } from './plan.js'
 import { sqlEnvironment, type SqlDeployment } from './sql-environment.js'
 import { SUITES } from './suites.js'
-import { Harness } from './harness.js'
+import { Harness, type Depth } from './harness.js'
 
 /** Creates a client library's pool. Holdfast reads only its connection settings. */
 export type OpenPool = (url: string) => { readonly pool: object; readonly end: () => unknown }
@@ -32,11 +32,13 @@ export interface SqlContractOptions {
   readonly openPool: OpenPool
   /** Whether the database notifies waiters of releases. */
   readonly messages: boolean
-  readonly objects?: readonly ObjectName[]
+  readonly objects: readonly ObjectName[]
+  /** The depth for the objects other than the plain lock, which always runs its complete suite. */
+  readonly depth: Depth
 }
 
 /** `watch` is not supported on SQL databases. */
-const OBJECTS = OBJECT_NAMES.filter((name) => name !== 'watch')
+export const SQL_OBJECTS = OBJECT_NAMES.filter((name) => name !== 'watch')
 
 /** Declares the contract suites. Each Holdfast opens its own connections. */
 export function declareSqlContracts(
@@ -55,10 +57,11 @@ export function declareSqlContracts(
 export function declareContractsOn(
   title: string,
   deploy: () => Promise<SqlDeployment>,
-  { messages, objects = OBJECTS }: Omit<SqlContractOptions, 'openPool'>,
+  { messages, objects, depth }: Omit<SqlContractOptions, 'openPool'>,
 ): void {
   describe(title, () => {
-    const harness = new Harness(() => sqlEnvironment(deploy), { realTime: true, messages })
-    for (const object of objects) SUITES[object](harness)
+    const harness = new Harness(() => sqlEnvironment(deploy), { realTime: true, redis: false, messages })
+    for (const object of objects)
+      SUITES[object](harness, object === 'lock' || IS_FULL_MATRIX ? 'complete' : depth)
   })
 }

@@ -50,7 +50,11 @@ export async function sqlEnvironment(
       addCleanup(async () => {
         await end()
       })
-      return closeAfterTest(env, new Holdfast(pool, { ...defaults, ...options }))
+      const holdfast = closeAfterTest(env, new Holdfast(pool, { ...defaults, ...options }))
+      // Connect now, so that logging in does not use up a test's `waitTime` or lease. If the test's options make
+      // this call fail, the test's own call connects.
+      await Promise.allSettled([(async () => holdfast.lock('warm-up').isLocked())()])
+      return holdfast
     },
     now: () => performance.now(),
     advance: async (ms) => {

@@ -14,10 +14,10 @@ import { semaphoreSuite } from './semaphore.suite.js'
 import { singleFlightSuite } from './single-flight.suite.js'
 import { spinSuite } from './spin.suite.js'
 import { watchSuite } from './watch.suite.js'
-import type { Harness } from './harness.js'
+import type { Depth, Harness } from './harness.js'
 
 /** The contract suite of each object. */
-export const SUITES: Readonly<Record<ObjectName, (harness: Harness) => void>> = {
+export const SUITES: Readonly<Record<ObjectName, (harness: Harness, depth?: Depth) => void>> = {
   lock: lockSuite,
   mutex: mutexSuite,
   'read-write': readWriteSuite,

@@ -342,12 +342,12 @@ export function waiting(locks: LockHarness): void {
 
 /** Tests the subscriptions of waiters on a Redis server, and waiting without a subscriber. */
 export function subscribing(locks: LockHarness): void {
+  if (!locks.harness.redis) return
   const { harness, kind, newLock } = locks
   const channelOf = (name: string) => `${TRAITS[kind].channelPrefix}:{${name}}`
   const subscribers = (name: string) => harness.server.subscriberCount(channelOf(name))
 
   harness.slow('waiters in one process share one subscription, which ends with the last waiter', async () => {
-    if (harness.env.server === undefined) return
     const name = harness.uniqueName()
     const lease = await (await newLock(name)).acquire()
     const mine = await newLock(name)
@@ -361,7 +361,6 @@ export function subscribing(locks: LockHarness): void {
   })
 
   test('acquiring and releasing an uncontended lock costs two commands and no subscription', async () => {
-    if (harness.env.server === undefined) return
     const name = harness.uniqueName()
     const mine = await newLock(name)
     const before = await harness.env.operationCount()
@@ -371,7 +370,6 @@ export function subscribing(locks: LockHarness): void {
   })
 
   test('a user-supplied subscriber delivers release messages and stays open after close()', async () => {
-    if (harness.env.server === undefined) return
     const name = harness.uniqueName()
     const subscriber = await harness.server.openSubscriber()
     if (subscriber === undefined) return
@@ -395,7 +393,6 @@ export function subscribing(locks: LockHarness): void {
   })
 
   test("waiters poll with subscriber: 'off'", async () => {
-    if (harness.env.server === undefined) return
     const name = harness.uniqueName()
     const lease = await (await newLock(name)).acquire()
     const wakeups = collectEvents('holdfast:wakeup', name)

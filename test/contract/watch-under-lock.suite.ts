@@ -2,13 +2,14 @@ import { describe, expect, test } from 'vitest'
 import type { Change, WatchOptions } from '../../src/index.js'
 import { Gate } from './concurrency.js'
 import type { LoggedWatch, WatchFixture } from './watch.suite.js'
+import { SHORT_TTL_MS } from './harness.js'
 
 /** Tests the `under` option, which runs callbacks only in the process that holds a lock. */
 export function watchUnder(fixture: WatchFixture): void {
   const { harness } = fixture
   /** Starts a watch under the named lock on a new Holdfast. */
   const member = async (key: string, lockName: string, options: WatchOptions = {}): Promise<LoggedWatch> => {
-    const holdfast = await harness.env.holdfast({ lockWatchdogTimeout: 900 })
+    const holdfast = await harness.env.holdfast({ lockWatchdogTimeout: SHORT_TTL_MS })
     return fixture.watch(key, { under: holdfast.lock(lockName), ...options }, holdfast)
   }
 

@@ -4,7 +4,7 @@ import { collectEvents } from './events.js'
 import { Gate } from './concurrency.js'
 import { watchInput } from './watch-input.suite.js'
 import { watchUnder } from './watch-under-lock.suite.js'
-import { addCleanup, type Harness } from './harness.js'
+import { SHORT_TTL_MS, addCleanup, type Harness } from './harness.js'
 
 /** Records the changes and errors that a watch reports. */
 export class ChangeLog {
@@ -186,11 +186,11 @@ function reporting(fixture: WatchFixture): void {
 
   test("a watch reports a lock's acquire and release but not its renewals", async () => {
     const name = harness.uniqueName()
-    const holdfast = await harness.env.holdfast({ lockWatchdogTimeout: 900 })
+    const holdfast = await harness.env.holdfast({ lockWatchdogTimeout: SHORT_TTL_MS })
     const { log } = await fixture.watch(name, {}, holdfast)
     const lease = await holdfast.lock(name).acquire()
     await fixture.expectLog(log, `create ${name}`)
-    await harness.env.advance(700)
+    await harness.env.advance(SHORT_TTL_MS / 2)
     await harness.env.settled(lease.release())
     await fixture.expectLog(log, `create ${name}`, `delete ${name}`)
   })

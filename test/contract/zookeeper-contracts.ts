@@ -10,7 +10,11 @@ import { zookeeperEnvironment } from './zookeeper-environment.js'
 export function declareZookeeperContracts(version: string, objects: readonly ObjectName[]): void {
   const start = () => startZookeeper({ version, properties: { 'zookeeper.forceSync': 'no' } })
   describe(`ZooKeeper ${version}`, () => {
-    const harness = new Harness(() => zookeeperEnvironment(start), { realTime: true, sessions: true })
+    const harness = new Harness(() => zookeeperEnvironment(start), {
+      realTime: true,
+      redis: false,
+      sessions: true,
+    })
     for (const object of objects) SUITES[object](harness)
   })
 }

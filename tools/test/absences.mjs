@@ -2,7 +2,7 @@
 
 /** Suites that are too slow for CI, with the command that runs each. */
 export const RUN_SEPARATELY = {
-  'other versions of Redis and Valkey, and every combination of object, client and topology':
+  'other versions of Redis and Valkey, and every combination of object, client, topology and database':
     'npm run test:matrix',
   'other versions of the clients': 'npm run test:clients',
   'older versions of Redisson': 'npm run test:interop',

@@ -3,7 +3,8 @@
 //   --full [--no-safety | --only-safety] everything that the quick run omits
 //   --coverage [vitest arguments]        branch coverage of src/
 //   --interop                            the extended interoperability tests, on every Redisson version
-//   --matrix [server …]                  each lock type, client and topology on other Redis/Valkey versions
+//   --matrix [server …]                  each lock type, client and topology on other Redis/Valkey versions;
+//                                        without a server, also the complete contracts on the SQL servers
 // Any other arguments are passed to vitest, to select tests.
 import { relative } from 'node:path'
 import { ensureDatabase } from '../servers/databases.mjs'
@@ -213,6 +214,14 @@ async function runMatrixTests(names) {
   }
 }
 
+/** Runs the complete contract suite of every object on each SQL server. */
+async function runSqlMatrixTests() {
+  const projects = (await provideStores())
+    .map(({ project }) => project)
+    .filter((name) => name !== 'zookeeper')
+  await runVitestStep('complete contracts on SQL servers', [...projectFlags(projects), '/contract.full.'])
+}
+
 async function runQuickTests() {
   await runVitestStep('quick run', projectFlags(MAIN_PROJECTS), { HOLDFAST_TESTS: 'quick' })
   if (!isCi) tally.leaveOut('the slower tests', 'npm run test:full')
@@ -289,6 +298,7 @@ switch (mode) {
     break
   case '--matrix':
     await runMatrixTests(rest.length === 0 ? SERVER_NAMES : rest)
+    if (rest.length === 0) await runSqlMatrixTests()
     break
   default:
     await runVitestStep('selected tests', [mode, ...rest])

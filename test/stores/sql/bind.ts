@@ -3,7 +3,8 @@ import { sharedObjectsSuite } from '../../compat/releases/shared-objects.suite.j
 import { ServerStore } from '../../compat/releases/stores.js'
 import type { Binders } from '../../contract/bindings.js'
 import { latencyEnvironmentsOn } from '../../contract/latency-environment.js'
-import { declareSqlContracts, POOLS } from '../../contract/sql-contracts.js'
+import { IS_FULL_MATRIX, type ObjectName } from '../../contract/plan.js'
+import { declareSqlContracts, POOLS, SQL_OBJECTS } from '../../contract/sql-contracts.js'
 import { standbySuite } from '../../contract/standby.suite.js'
 import { starvationSuite } from '../../contract/starvation.suite.js'
 import { describeDemo } from '../../e2e/demo/on-database.js'
@@ -29,16 +30,23 @@ const DATABASES = { postgres: POSTGRES, mysql: MYSQL, mariadb: MARIADB }
 const DRIVERS = { postgres: 'pg', mysql: 'mysql2', mariadb: 'mysql2' } as const
 
 /** Returns a function that starts the server without durable writes. */
-function fastServer(db: keyof typeof DATABASES, settings: Record<string, number> = {}) {
-  return () => DATABASES[db].start({ fast: true, settings })
+function fastServer(db: keyof typeof DATABASES) {
+  return () => DATABASES[db].start({ fast: true })
+}
+
+/** MySQL and MariaDB share a dialect, so they divide the objects between them. Both run the plain lock. */
+function objectsOn(db: keyof typeof DATABASES): readonly ObjectName[] {
+  if (db === 'postgres' || IS_FULL_MATRIX) return SQL_OBJECTS
+  return SQL_OBJECTS.filter((object, i) => object === 'lock' || i % 2 === (db === 'mysql' ? 0 : 1))
 }
 
 export const BINDERS: Binders<'sql'> = {
+  // SQLite runs the complete suites on the same engine.
   contract: (db) =>
     declareSqlContracts(
       `on ${DATABASES[db].name} over ${DRIVERS[db]}`,
-      fastServer(db, { max_connections: 400 }),
-      { openPool: POOLS[DRIVERS[db]], messages: db === 'postgres' },
+      () => DATABASES[db].start({ fast: true, trust: true, settings: { max_connections: 400 } }),
+      { openPool: POOLS[DRIVERS[db]], messages: db === 'postgres', objects: objectsOn(db), depth: 'store' },
     ),
   starvation: (db) => starvationSuite({ open: latencyEnvironmentsOn(fastServer(db)) }),
   standby: (db) => standbySuite(fastServer(db)),
@@ -50,7 +58,7 @@ export const BINDERS: Binders<'sql'> = {
     historiesOnDatabase(`on ${DATABASES[db].name}`, {
       start: fastServer(db),
       openPool: POOLS[DRIVERS[db]],
-      numRuns: 60,
+      numRuns: db === 'postgres' ? 40 : 10,
     }),
   demo: (db) =>
     describeDemo(

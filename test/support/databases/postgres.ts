@@ -1,3 +1,4 @@
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
 import { PASSWORD, binDirectoryOf, urlOf, USER } from './access.js'
@@ -20,7 +21,11 @@ export function startPostgres(options: PostgresOptions = {}): Promise<DatabaseSe
   const given = Object.entries(settings).flatMap(([name, value]) => ['-c', `${name}=${value}`])
   const spec = {
     name: 'postgres',
-    prepare: options.prepare ?? ((dir: string) => copyInitialData(dir, initCommand(programs))),
+    prepare: async (dir: string) => {
+      await (options.prepare?.(dir) ?? copyInitialData(dir, initCommand(programs)))
+      if (options.trust === true)
+        writeFileSync(join(dir, 'data/pg_hba.conf'), 'host all all 127.0.0.1/32 trust\n')
+    },
     program: join(programs, 'postgres'),
     args: (dir: string, port: number) => ['-D', join(dir, 'data'), '-p', String(port), ...given],
     url: (port: number) => urlOf('postgres', port, 'postgres'),

@@ -24,6 +24,8 @@ export interface DatabaseOptions extends ServerOptions {
    * production.
    */
   readonly fast?: boolean | undefined
+  /** Makes PostgreSQL accept any password, for tests that would otherwise spend most of their time in SCRAM. */
+  readonly trust?: boolean | undefined
 }
 
 /** Describes how to run one kind of server. */
