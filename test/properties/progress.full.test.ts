@@ -3,7 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import fc from 'fast-check'
 import { Redis } from 'ioredis'
 import { expect, test } from 'vitest'
-import { Holdfast, ManualClock, type ExclusiveLock } from '../../src/index.js'
+import { Holdfast, ManualClock, UnavailableError, type ExclusiveLock } from '../../src/index.js'
+import { eventually } from '../support/eventually.js'
 import { startRedis } from '../support/server.js'
 
 const NAMES = ['locks:0', 'locks:1', 'locks:2', 'locks:3'] as const
@@ -70,7 +71,9 @@ class Trial {
     held: readonly number[],
   ): Promise<void> {
     const lock = this.#lock(caller, take)
+    let isGranted = false
     const work = async (): Promise<void> => {
+      isGranted = true
       this.taken += 1
       for (const index of take) this.#enter(index, caller)
       await this.#all(inside, caller, [...held, ...take])
@@ -79,8 +82,11 @@ class Trial {
     // Acquiring a lock that does not sort after all held locks can deadlock through no fault of Holdfast, so that
     // wait is limited. A caller that holds nothing may request any locks in any order.
     const isOrdered = Math.min(...take) > Math.max(-1, ...held)
-    if (isOrdered) await lock.using(work)
-    else await lock.tryUsing({ waitTime: UNSAFE_WAIT_MS }, work)
+    if (isOrdered) return lock.using(work)
+    await lock.tryUsing({ waitTime: UNSAFE_WAIT_MS }, work).catch((error: unknown) => {
+      // On a busy machine, the wait may end before the first reply arrives.
+      if (isGranted || !(error instanceof UnavailableError)) throw error
+    })
   }
 
   #lock(caller: number, take: readonly number[]): ExclusiveLock {
@@ -155,6 +161,10 @@ test(
       expect(end, JSON.stringify(callers)).toBeUndefined()
     })
     await Promise.all(running)
+    await eventually(
+      () => holdfasts.every((holdfast) => holdfast.stats().compensating === 0),
+      'every unanswered attempt has been undone',
+    )
     expect(await clients[0]?.keys('trial:*')).toEqual([])
     for (const holdfast of holdfasts) await holdfast.close({ drain: 0 })
     for (const client of clients) client.disconnect()

@@ -3,7 +3,9 @@
  * guard tests if PostgreSQL is available.
  */
 import { findPostgres } from '../../../tools/servers/postgres.mjs'
+import { countOperationsAfterSubscriptions } from './settled-counts.js'
 import { suiteOfRelease } from './suites-of-release.js'
 
+countOperationsAfterSubscriptions()
 suiteOfRelease('contract/ioredis6')
 if (findPostgres() !== undefined) suiteOfRelease('postgres/sql-guard')

@@ -8,7 +8,12 @@ test('a busy process reconnects when the database address starts pointing to a n
   const { cable, url } = await old.cable()
   const lock = old.holdfast({}, url, { maxLifetimeSeconds: 1 }).lock('stock')
   await promoted.holdfast().lock('stock').acquire()
-  const isGranted = async () => (await lock.tryUsing(() => undefined)).acquired
+  // Not `tryUsing()`, which rightly throws if the old primary grants the lock and the new one gets the release.
+  const isGranted = async () => {
+    const lease = await lock.tryAcquire()
+    await lease?.release()
+    return lease !== null
+  }
 
   expect(await isGranted()).toBe(true)
   cable.retarget(promoted.server.port)
