@@ -45,6 +45,20 @@ describe.each([
     expect(log).toEqual([1, 2, 3, 4])
   })
 
+  test('does not let the reply to a single call overtake a delayed reply', async () => {
+    const { adapter, batch } = await open()
+    const log: unknown[] = []
+    const replies = [batch(), batch(), run(adapter, INCR, BATCH_KEYS.slice(0, 1))]
+    await Promise.all(replies.map(async (reply) => log.push(await reply)))
+    expect(log).toEqual([1, 2, 3])
+  })
+
+  test('resends a batch and a later single call in order after NOSCRIPT', async () => {
+    const { client, adapter, batch } = await open()
+    await client.scriptFlush()
+    expect(await Promise.all([batch(), run(adapter, INCR, BATCH_KEYS.slice(0, 1))])).toEqual([1, 2])
+  })
+
   test('delivers a reply that had arrived before the client was closed', async () => {
     const { client, batch } = await open()
     const first = batch().then(() => client.destroy())
