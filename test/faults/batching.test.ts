@@ -211,3 +211,30 @@ test.each([
     expect(await fixture.command('EXISTS', ...NAMES.slice(1))).toBe(0)
   },
 )
+
+test.each([
+  // ioredis still writes what it was given, and reads the replies. node-redis discards unwritten commands.
+  { variant: IOREDIS_6, expected: 'held' },
+  { variant: NODE_REDIS_6, expected: 'unknown' },
+])(
+  'when $variant.name is closed in the same tick, the acquires of a full batch end as $expected, and later ones as `not-applied`',
+  async ({ variant, expected }) => {
+    await using fixture = await openFixture()
+    const client = await open(variant, fixture.port)
+    const holdfast = fixture.holdfast({ commandTimeout: 500 }, client.raw as object)
+    await holdfast.lock('first').using(() => undefined)
+    // The first call is sent at once, the next 32 fill a batch, and the rest wait for the end of the tick.
+    const calls = NAMES.slice(0, 40).map((name) => holdfast.lock(name).acquire())
+    client.destroy()
+    const outcomes = await Promise.all(
+      calls.map((call) =>
+        call.then(
+          () => 'held',
+          (error: unknown) => (error instanceof UnavailableError ? error.outcome : error),
+        ),
+      ),
+    )
+    expect(outcomes).toEqual(calls.map((_, index) => (index <= 32 ? expected : 'not-applied')))
+    expect(await held(fixture)).toBe(expected === 'held' ? 33 : 0)
+  },
+)
