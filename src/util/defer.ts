@@ -12,6 +12,15 @@ export function defer(callback: () => void): void {
 }
 
 /**
+ * Runs the callback at the end of the current tick. If Jest's fake timers have replaced `process.nextTick`, it
+ * runs later in this event-loop iteration instead, because restoring the real timers discards pending callbacks.
+ */
+export function afterTick(callback: () => void): void {
+  if (Object.hasOwn(process.nextTick, 'clock')) void scheduler.yield().then(callback)
+  else process.nextTick(callback)
+}
+
+/**
  * Resolves after `count` event-loop iterations. It uses `scheduler.yield` because fake timers in tests
  * replace `setImmediate`.
  */

@@ -5,6 +5,7 @@ import {
   recordSendTimes,
   type Delivery,
 } from '../../engine/delivery.js'
+import { afterTick } from '../../util/defer.js'
 import { AdapterError, type ClientAdapter } from './clients/adapter.js'
 import type { RawReply, Script, ScriptRun, ScriptCall } from './clients/adapter.js'
 import type { BatchLimits } from './script.js'
@@ -15,8 +16,9 @@ const CONNECTION_WIDE_ERRORS: ReadonlySet<string> = new Set(['connection', 'unav
 
 /**
  * Combines calls to the same script that are made in one tick into a single command, because starting a
- * script costs the server more than running most of them. Calls are executed in the order in which they are
- * made.
+ * script costs the server more than running most of them. Calls are sent in the order in which they are
+ * made. If the server refuses a batch, its calls are resent, and later calls may overtake them. That is safe,
+ * because an owner's release either follows the reply to its acquire or leaves a tombstone.
  */
 export class ScriptBatcher {
   readonly #adapter: ClientAdapter
@@ -47,7 +49,7 @@ export class ScriptBatcher {
     }
     this.#callCountThisTick += 1
     if (this.#callCountThisTick === 1) {
-      process.nextTick(this.#endTick)
+      afterTick(this.#endTick)
       // This is the first call of the current event loop tick. It is usually the only one, so it is sent at
       // once. Under load (the last tick with any calls had several), hold it for a batch instead: the server
       // is probably still busy, so the delay costs nothing.

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
 import type { Clock, Timer } from '../../../util/clock.js'
+import { afterTick } from '../../../util/defer.js'
 import { HandshakeDroppedError } from './connect-failures.js'
 import { dial, isConnectionReset, type Endpoint } from './endpoints.js'
 import { serverError, ZooKeeperError } from './errors.js'
@@ -204,7 +205,7 @@ export class Connection {
   #write(frame: Buffer): void {
     if (this.#socket.writableCorked === 0) {
       this.#socket.cork()
-      process.nextTick(() => this.#socket.uncork())
+      afterTick(() => this.#socket.uncork())
     }
     this.#socket.write(frame)
   }

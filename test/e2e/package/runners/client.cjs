@@ -9,6 +9,21 @@ module.exports = ({ test, expect, afterEach, timers, selfAdvancing, Holdfast }, 
   // The clients themselves need their timers to fire, so the fake clock follows the real one.
   const MODES = { real: () => undefined, fake: () => timers.useFakeTimers(selfAdvancing) }
 
+  // Only Jest replaces `process.nextTick`, with which Holdfast batches its commands.
+  if (good?.startsWith('redis:') && selfAdvancing.advanceTimers)
+    test('an instance keeps working after fake timers are removed with callbacks pending', async () => {
+      const holdfast = await Holdfast.connect(good, { commandTimeout: 30_000 })
+      const lease = await holdfast.lock('a').acquire()
+      await new Promise((resolve) => setImmediate(resolve))
+      // node-redis writes in `setImmediate`, and would itself stop if that callback were discarded.
+      timers.useFakeTimers({ ...selfAdvancing, doNotFake: ['setImmediate'] })
+      const released = lease.release()
+      timers.useRealTimers()
+      expect(await released).toBe('released')
+      expect(await holdfast.lock('a').using((next) => next.held)).toBe(true)
+      await holdfast.close()
+    })
+
   for (const [mode, install] of Object.entries(MODES)) {
     if (good !== undefined)
       test(`connects and locks with ${mode} timers`, async () => {

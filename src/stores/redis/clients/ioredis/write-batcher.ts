@@ -1,3 +1,4 @@
+import { afterTick } from '../../../../util/defer.js'
 import type { IoredisClient } from './client.js'
 
 /**
@@ -27,7 +28,7 @@ export class WriteBatcher {
   /** Call before sending a command. Corks the socket from the second command of a tick onwards. */
   beforeSend(client: IoredisClient): void {
     const earlierCommandCount = this.#commandCountThisTick++
-    if (earlierCommandCount === 0) process.nextTick(this.#flush)
+    if (earlierCommandCount === 0) afterTick(this.#flush)
     else if (earlierCommandCount === 1) this.#cork(client.stream)
   }
 

@@ -1,5 +1,6 @@
 import { connect as connectPlain, type Socket } from 'node:net'
 import { encodeCommand, ReplyError, ReplyReader, type RespReply } from './resp.js'
+import { afterTick } from '../../../../util/defer.js'
 import { nodeTls } from '../../../../util/tls.js'
 
 /** The server to which a {@link RespConnection} connects. */
@@ -106,7 +107,7 @@ export class RespConnection {
     if (!this.#isCorked) {
       this.#isCorked = true
       this.#socket.cork()
-      process.nextTick(() => {
+      afterTick(() => {
         this.#isCorked = false
         this.#socket.uncork()
       })
