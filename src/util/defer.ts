@@ -16,7 +16,7 @@ export function defer(callback: () => void): void {
  * runs later in this event-loop iteration instead, because restoring the real timers discards pending callbacks.
  */
 export function afterTick(callback: () => void): void {
-  if (Object.hasOwn(process.nextTick, 'clock')) void scheduler.yield().then(callback)
+  if ('clock' in Reflect.get(process, 'nextTick')) void scheduler.yield().then(callback)
   else process.nextTick(callback)
 }
 

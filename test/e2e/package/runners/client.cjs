@@ -14,7 +14,7 @@ module.exports = ({ test, expect, afterEach, timers, selfAdvancing, Holdfast }, 
     test('an instance keeps working after fake timers are removed with callbacks pending', async () => {
       const holdfast = await Holdfast.connect(good, { commandTimeout: 30_000 })
       const lease = await holdfast.lock('a').acquire()
-      await new Promise((resolve) => setImmediate(resolve))
+      await new Promise((resolve) => globalThis.setImmediate(resolve))
       // node-redis writes in `setImmediate`, and would itself stop if that callback were discarded.
       timers.useFakeTimers({ ...selfAdvancing, doNotFake: ['setImmediate'] })
       const released = lease.release()
