@@ -95,6 +95,8 @@ export default defineConfig({
     // Never retry a failed test, because a retry could hide a real bug.
     retry: 0,
     allowOnly: false,
+    // Without this cache, every project and every run compiles src/ again.
+    experimental: { fsModuleCache: true },
     setupFiles: ['test/support/seed.ts', 'test/support/restore-mocks.ts', 'test/support/disable-storages.ts'],
     coverage: {
       provider: 'v8',
