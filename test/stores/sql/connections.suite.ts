@@ -15,7 +15,7 @@ export interface UserClient {
 /** The database-specific parts of the suite. */
 export interface DatabaseProfile {
   readonly start: (settings: Readonly<Record<string, string | number>>) => Promise<DatabaseServer>
-  /** Client factories by name. The first is the default. */
+  /** Client factories by name. The first is the default, and the last uses the other library. */
   readonly clients: Readonly<Record<string, (url: string) => UserClient | Promise<UserClient>>>
   /** Opens an independent connection to the database. */
   readonly openOtherClient: (url: string) => Promise<OtherClient>
@@ -72,6 +72,8 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
     return user
   }
   const [defaultClient = ''] = Object.keys(clients)
+  // The other clients differ only in where the connection settings come from.
+  const oneClientPerLibrary = [defaultClient, ...Object.keys(clients).slice(-1)]
   const query = (connections: Connections, text: string, values: readonly SqlValue[] = []) =>
     connections.run({ text, values })
 
@@ -119,26 +121,6 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
       await expect(query(connections, 'SELECT 1; SELECT 2')).rejects.toMatchObject(refused)
     })
 
-    it('recover after a statement times out (fault S4)', async () => {
-      const connections = await open(name, server.url)
-      const lost = query(connections, sleep(10))
-      await expect(lost).rejects.toMatchObject({ kind: 'unavailable', outcome: 'unknown' })
-      await expect(query(connections, 'SELECT 1')).resolves.toMatchObject({ count: 1 })
-    })
-
-    it('recover from a server restart, during a statement or between statements (fault S5)', async () => {
-      const connections = await open(name, server.url)
-      await query(connections, 'SELECT 1')
-      const running = query(connections, sleep(10)).catch((error: unknown) => error)
-      await server.restart()
-      const lost = await running
-      // MySQL reports an interrupted sleep as a normal result.
-      if (lost instanceof Error) expect(lost).toMatchObject({ kind: 'unavailable' })
-      await expect(query(connections, 'SELECT 1')).resolves.toMatchObject({ count: 1 })
-      await server.restart()
-      await expect(query(connections, 'SELECT 1')).resolves.toMatchObject({ count: 1 })
-    })
-
     it('do not keep the process alive while idle, even if never used', async () => {
       const client = await clients[name]?.(server.url)
       const before = activeSockets()
@@ -180,7 +162,29 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
     })
   })
 
-  it.each(Object.keys(clients))(
+  describe.each(oneClientPerLibrary)('SQL connections using %s', (name) => {
+    it('recover after a statement times out (fault S4)', async () => {
+      const connections = await open(name, server.url)
+      const lost = query(connections, sleep(10))
+      await expect(lost).rejects.toMatchObject({ kind: 'unavailable', outcome: 'unknown' })
+      await expect(query(connections, 'SELECT 1')).resolves.toMatchObject({ count: 1 })
+    })
+
+    it('recover from a server restart, during a statement or between statements (fault S5)', async () => {
+      const connections = await open(name, server.url)
+      await query(connections, 'SELECT 1')
+      const running = query(connections, sleep(10)).catch((error: unknown) => error)
+      await server.restart()
+      const lost = await running
+      // MySQL reports an interrupted sleep as a normal result.
+      if (lost instanceof Error) expect(lost).toMatchObject({ kind: 'unavailable' })
+      await expect(query(connections, 'SELECT 1')).resolves.toMatchObject({ count: 1 })
+      await server.restart()
+      await expect(query(connections, 'SELECT 1')).resolves.toMatchObject({ count: 1 })
+    })
+  })
+
+  it.each(oneClientPerLibrary)(
     'with %s, no server session keeps waiting for a locked row after a timeout and close()',
     async (name) => {
       const connections = await open(name, server.url)
