@@ -1,15 +1,10 @@
 // Builds the library and the CLI: the bundles of rolldown.config.mjs, and one declaration file per entry
 // point. With `--if-stale`, does nothing if the build is up to date.
-import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync } from 'node:fs'
 import { renameSync, rmSync, writeFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { build as bundle } from 'rolldown'
-import bundles from '../../rolldown.config.mjs'
-import { rollUp } from './declarations.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const inputHashFile = join(root, '.cache', 'built-from')
@@ -48,26 +43,22 @@ function isBuildUpToDate(inputHash) {
   return existsSync(inputHashFile) && readFileSync(inputHashFile, 'utf8') === inputHash
 }
 
-/** Emits the type declarations into `folder`. Resolves to whether the compiler succeeded. */
-function emitDeclarations(folder) {
-  const tsc = createRequire(import.meta.url).resolve('typescript/bin/tsc')
-  const args = [tsc, '-p', 'tsconfig.build.json', '--outDir', folder]
-  const child = spawn(process.execPath, args, { cwd: root, stdio: 'inherit' })
-  return new Promise((resolve) => child.once('exit', (code) => resolve(code === 0)))
-}
-
 /**
- * Writes one bundle into the temporary `folder`. The source map paths are relative to the bundle's final
+ * Writes the bundles into the temporary `folder`. The source map paths are relative to a bundle's final
  * location in the repository.
- * @param {import('rolldown').BuildOptions} options
  * @param {string} folder
  */
-async function compile(options, folder) {
-  const { output } = await bundle({ ...options, write: false })
-  const target = join(folder, options.output.dir)
-  mkdirSync(target, { recursive: true })
-  for (const file of output)
-    writeFileSync(join(target, file.fileName), file.type === 'chunk' ? file.code : file.source)
+async function writeBundles(folder) {
+  const { build: bundle } = await import('rolldown')
+  const { default: bundles } = await import('../../rolldown.config.mjs')
+  for (const options of bundles) {
+    const { output } = await bundle({ ...options, write: false })
+    const target = join(folder, options.output.dir)
+    mkdirSync(target, { recursive: true })
+    for (const file of output)
+      writeFileSync(join(target, file.fileName), file.type === 'chunk' ? file.code : file.source)
+  }
+  chmodSync(join(folder, 'cli/dist/holdfast.js'), 0o755)
 }
 
 /** Builds in a temporary folder first, so that concurrent builds do not mix their output. */
@@ -75,18 +66,18 @@ async function build(inputHash) {
   mkdirSync(join(root, '.cache'), { recursive: true })
   const folder = mkdtempSync(join(root, '.cache', 'build-'))
   try {
-    const [declarationFolder, distFolder] = [join(folder, 'declared'), join(folder, 'dist')]
+    const distFolder = join(folder, 'dist')
     mkdirSync(distFolder)
-    if (!(await emitDeclarations(declarationFolder))) return false
-    rollUp(join(declarationFolder, 'index.d.ts'), join(distFolder, 'index.d.cts'))
-    rollUp(join(declarationFolder, 'otel/index.d.ts'), join(distFolder, 'otel.d.cts'))
-    for (const options of bundles) await compile(options, folder)
-    chmodSync(join(folder, 'cli/dist/holdfast.js'), 0o755)
+    // The compilers are imported only here, because loading them takes longer than `--if-stale` itself.
+    const { writeDeclarations } = await import('./declarations.mjs')
+    // Both steps must end before the folder is removed, even if one fails.
+    const steps = [writeDeclarations(join(folder, 'declared'), distFolder), writeBundles(folder)]
+    await Promise.allSettled(steps)
+    await Promise.all(steps)
     rmSync(inputHashFile, { force: true })
     replaceFolder(join(root, 'dist'), distFolder)
     replaceFolder(join(root, 'cli/dist'), join(folder, 'cli/dist'))
     writeFileSync(inputHashFile, inputHash)
-    return true
   } finally {
     rmSync(folder, { recursive: true, force: true })
   }
@@ -99,4 +90,4 @@ function replaceFolder(target, source) {
 
 const inputHash = hashInputs()
 const shouldSkipBuild = process.argv.includes('--if-stale') && isBuildUpToDate(inputHash)
-if (!shouldSkipBuild && !(await build(inputHash))) process.exitCode = 1
+if (!shouldSkipBuild) await build(inputHash)
