@@ -182,7 +182,7 @@ export default defineConfig({
           name: 'package',
           include: ['test/e2e/package/**/*.test.ts'],
           exclude: [...fullRunOnlyPatterns, ...missingRuntimePatterns],
-          globalSetup: 'test/e2e/package/build.ts',
+          globalSetup: ['test/e2e/package/build.ts', 'test/e2e/package/pack.ts'],
           testTimeout: 180_000,
         },
       },

@@ -1,4 +1,4 @@
-/** Sixty shells increment a number in a file non-atomically under `holdfast run`, and some are killed midway. */
+/** Many shells increment a number in a file non-atomically under `holdfast run`, and some are killed midway. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest'
 import { startRedis, type RedisServer } from '../../support/server.js'
 import { startHoldfast } from './shell.js'
 
-const SHELLS = 60
+const SHELLS = process.env['HOLDFAST_MATRIX'] === 'full' ? 60 : 24
 const KILL_EVERY = 7
 const CONCURRENCY = 12
 const TIMEOUT_MS = 200_000

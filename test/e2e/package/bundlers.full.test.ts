@@ -1,4 +1,16 @@
-import { ROLLUP, VITE, WEBPACK } from './bundlers.js'
-import { casesOf, testBundles } from './bundlers.suite.js'
+import { ESBUILD_CJS, ESBUILD_ESM, ROLLUP, VITE, WEBPACK } from './bundlers.js'
+import { minified, plain, testBundles } from './bundlers.suite.js'
 
-testBundles([WEBPACK, ROLLUP, VITE].flatMap(casesOf))
+// webpack and Rollup are slow and both minify with Terser, so each gets one of the two cases by default.
+const slowCases = process.env['HOLDFAST_MATRIX'] === 'full' ? [plain(WEBPACK), minified(ROLLUP)] : []
+
+testBundles([
+  plain(ESBUILD_CJS),
+  plain(ESBUILD_ESM),
+  minified(ESBUILD_CJS),
+  minified(WEBPACK),
+  plain(ROLLUP),
+  plain(VITE),
+  minified(VITE),
+  ...slowCases,
+])

@@ -6,7 +6,8 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { freePort } from '../../support/ports.js'
 import { startRedis } from '../../support/server.js'
 import type { Bundler } from './bundlers.js'
-import { PackedPackage, run } from './consumer.js'
+import { PackedPackage } from './consumer.js'
+import { run } from './run.js'
 
 const OWN_CLIENT = {
   ioredis: `import { Redis } from 'ioredis'
@@ -45,16 +46,11 @@ export interface Case {
   readonly minify: boolean
 }
 
-/**
- * Returns two cases: unminified with node-redis, which `connect()` tries only if ioredis is missing, and minified
- * with the smaller ioredis.
- */
-export function casesOf(bundler: Bundler): Case[] {
-  return [
-    { bundler, client: 'redis', minify: false },
-    { bundler, client: 'ioredis', minify: true },
-  ]
-}
+/** Unminified with node-redis, which `connect()` tries only if ioredis is missing. */
+export const plain = (bundler: Bundler): Case => ({ bundler, client: 'redis', minify: false })
+
+/** Minified with the smaller ioredis. */
+export const minified = (bundler: Bundler): Case => ({ bundler, client: 'ioredis', minify: true })
 
 export function testBundles(cases: readonly Case[]): void {
   let packed: PackedPackage

@@ -1,4 +1,4 @@
-import { ESBUILD } from './bundlers.js'
-import { casesOf, testBundles } from './bundlers.suite.js'
+import { ESBUILD_ESM } from './bundlers.js'
+import { minified, testBundles } from './bundlers.suite.js'
 
-testBundles(ESBUILD.flatMap(casesOf))
+testBundles([minified(ESBUILD_ESM)])

@@ -41,7 +41,8 @@ function esbuildAs(format: 'cjs' | 'esm'): Bundler {
   }
 }
 
-export const ESBUILD = [esbuildAs('cjs'), esbuildAs('esm')]
+export const ESBUILD_CJS = esbuildAs('cjs')
+export const ESBUILD_ESM = esbuildAs('esm')
 
 export const WEBPACK: Bundler = {
   name: 'webpack',

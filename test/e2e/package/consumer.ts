@@ -1,67 +1,26 @@
 /** Creates temporary projects that depend on the packed package and, optionally, a client library. */
-import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { inject } from 'vitest'
 import { compilerOptionsFor, type Compilation } from './compiler.js'
+import { run, type Result } from './run.js'
 
 export const root = fileURLToPath(new URL('../../..', import.meta.url))
 const modules = join(root, 'node_modules')
 const tsc = createRequire(import.meta.url).resolve('typescript/bin/tsc')
 
-export interface Result {
-  readonly status: number | null
-  readonly stdout: string
-  readonly stderr: string
-}
-
-export function run(command: string, args: readonly string[], cwd: string): Result {
-  const { status, stdout, stderr, error } = spawnSync(command, args, {
-    cwd,
-    encoding: 'utf8',
-    env: bareEnv(),
-  })
-  if (error !== undefined) throw error
-  return { status, stdout, stderr }
-}
-
-/** Returns the environment without the variables that npm and the test runner set. */
-function bareEnv(): NodeJS.ProcessEnv {
-  const ours = /^(npm_|NODE_|VITEST|INIT_CWD)/
-  return Object.fromEntries(
-    Object.entries(process.env).filter(([name]) => !ours.test(name) || name === 'NODE_EXTRA_CA_CERTS'),
-  )
-}
-
-function requireSuccess(result: Result): Result {
-  if (result.status !== 0) throw new Error(`${result.stdout}\n${result.stderr}`)
-  return result
-}
-
-/** The package as users receive it: packed, then installed offline into an empty project. */
+/** Gives projects the package as users receive it, which pack.ts has installed. */
 export class PackedPackage implements Disposable {
-  readonly files: readonly string[]
+  readonly files: readonly string[] = inject('installation').files
+  readonly #modules = inject('installation').modules
   readonly #folder = mkdtempSync(join(tmpdir(), 'holdfast-package-'))
-
-  constructor() {
-    const pack = ['pack', '--ignore-scripts', '--json', '--pack-destination', this.#folder]
-    const [report] = JSON.parse(requireSuccess(run('npm', pack, root)).stdout) as [
-      { files: { path: string }[] },
-    ]
-    this.files = report.files.map(({ path }) => path)
-    const tarball = readdirSync(this.#folder).find((name) => name.endsWith('.tgz'))
-    const installed = this.#emptyProject('installed')
-    const install = ['install', `../${String(tarball)}`, '--offline', '--no-audit', '--no-fund']
-    requireSuccess(run('npm', install, installed))
-  }
 
   /** The names of the packages that npm installed. */
   get installed(): readonly string[] {
-    return readdirSync(join(this.#folder, 'installed', 'node_modules')).filter(
-      (name) => !name.startsWith('.'),
-    )
+    return readdirSync(this.#modules).filter((name) => !name.startsWith('.'))
   }
 
   /**
@@ -69,10 +28,12 @@ export class PackedPackage implements Disposable {
    * dependencies.
    */
   project(name: string, packages: Readonly<Record<string, string>> = {}): Project {
-    const folder = this.#emptyProject(name)
+    const folder = join(this.#folder, name)
+    mkdirSync(folder, { recursive: true })
+    writeFileSync(join(folder, 'package.json'), JSON.stringify({ name: 'consumer', private: true }))
     const target = join(folder, 'node_modules', 'holdfast')
     // Copy the package: through a symlink, Node would resolve dependencies from the link's target.
-    cpSync(join(this.#folder, 'installed', 'node_modules', 'holdfast'), target, { recursive: true })
+    cpSync(join(this.#modules, 'holdfast'), target, { recursive: true })
     for (const [as, from] of Object.entries({ '@types/node': '@types/node', ...packages })) {
       const link = join(folder, 'node_modules', as)
       mkdirSync(dirname(link), { recursive: true })
@@ -83,13 +44,6 @@ export class PackedPackage implements Disposable {
 
   [Symbol.dispose](): void {
     rmSync(this.#folder, { recursive: true, force: true })
-  }
-
-  #emptyProject(name: string): string {
-    const folder = join(this.#folder, name)
-    mkdirSync(folder, { recursive: true })
-    writeFileSync(join(folder, 'package.json'), JSON.stringify({ name: 'consumer', private: true }))
-    return folder
   }
 }
 

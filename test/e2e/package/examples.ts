@@ -3,14 +3,7 @@ import { describe, test } from 'vitest'
 import { EXAMPLES, needsDatabase, runExample } from '../../../tools/test/examples.mjs'
 
 /** A representative sample for the quick test run. */
-const SAMPLE = [
-  'cache-rebuild.ts',
-  'cron-job-once.ts',
-  'fan-out.ts',
-  'first-lock.mjs',
-  'leader-over-three.ts',
-  'parallel-downloads.ts',
-]
+const SAMPLE = ['cache-rebuild.ts', 'cron-job-once.ts', 'first-lock.mjs']
 
 /** Declares the tests for the sample or for the remaining examples. */
 export function examples(share: 'sample' | 'rest'): void {

@@ -5,7 +5,8 @@ import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { freePort } from '../../support/ports.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { PackedPackage, root, run } from './consumer.js'
+import { PackedPackage, root } from './consumer.js'
+import { run } from './run.js'
 
 const SCHEMES = {
   ioredis: 'redis',

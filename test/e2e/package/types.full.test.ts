@@ -8,7 +8,7 @@ let packed: PackedPackage
 
 beforeAll(() => {
   packed = new PackedPackage()
-}, 180_000)
+})
 afterAll(() => {
   packed[Symbol.dispose]()
 })
@@ -66,7 +66,6 @@ const clients: readonly Client[] = [
   { title: 'node-redis 5', packages: { redis: 'redis5' }, text: nodeRedis },
   { title: 'node-redis 6', packages: { redis: 'redis' }, text: nodeRedis },
   { title: 'valkey-glide 2', packages: { '@valkey/valkey-glide': '@valkey/valkey-glide' }, text: glide },
-  { title: 'no client library', packages: {}, text: withoutClient },
 ]
 
 interface CompilationCase extends Compilation {
@@ -80,16 +79,25 @@ const compilations: readonly CompilationCase[] = [
   { module: 'commonjs', moduleResolution: 'bundler', files: ['consumer.cts'] },
 ]
 
-describe.each(clients)('the type declarations with $title installed', ({ title, packages, text }) => {
-  it.each(compilations)('compile for $module with resolution $moduleResolution', ({ files, ...options }) => {
-    const project = packed.project(`${title} ${options.module}`, packages)
+describe('the type declarations', () => {
+  const options = { module: 'nodenext', moduleResolution: 'nodenext' }
+
+  it.each(compilations)(
+    'compile without a client library for $module with resolution $moduleResolution',
+    ({ files, ...compilation }) => {
+      const project = packed.project(compilation.module)
+      for (const file of files) project.write(file, withoutClient)
+      expect(compileErrors(project.folder, files, compilation)).toEqual([])
+    },
+  )
+
+  // The declarations import no client library, so one module setting is enough for each.
+  it.each(clients)('accept the clients of $title', ({ title, packages, text }) => {
+    const project = packed.project(title, packages)
+    const files = ['consumer.mts', 'consumer.cts']
     for (const file of files) project.write(file, text)
     expect(compileErrors(project.folder, files, options)).toEqual([])
   })
-})
-
-describe('the type declarations', () => {
-  const options = { module: 'nodenext', moduleResolution: 'nodenext' }
 
   it('compile with the tsc command', () => {
     const project = packed.project('by tsc')

@@ -641,12 +641,12 @@ test('parseArguments() accepts valid options and throws a TypeError for invalid 
     expect(() => parseArguments(wrong)).toThrow(TypeError)
 })
 
-test.for(MUTANTS.map(({ name }) => name))(
-  'the patch of the safety mutant %s applies to the current source',
-  (name) => {
-    const mutant = MUTANTS.find((candidate) => candidate.name === name)
-    if (mutant === undefined) throw new Error(`there is no mutant ${name}`)
-    using copy = new MutatedSource(mutant)
-    expect(readdirSync(new URL('.', copy.source))).toContain('index.ts')
-  },
-)
+// mutants.test.ts checks that every patch applies. A Lua patch must also pass the checks of the generator.
+test.for(
+  MUTANTS.filter(({ edits }) => edits.some(({ file }) => file.endsWith('.lua'))).map(({ name }) => name),
+)('the Lua scripts of the safety mutant %s can be generated', (name) => {
+  const mutant = MUTANTS.find((candidate) => candidate.name === name)
+  if (mutant === undefined) throw new Error(`there is no mutant ${name}`)
+  using copy = new MutatedSource(mutant)
+  expect(readdirSync(new URL('.', copy.source))).toContain('index.ts')
+})

@@ -10,7 +10,7 @@ let projects = 0
 
 beforeAll(() => {
   packed = new PackedPackage()
-}, 180_000)
+})
 afterAll(() => {
   packed[Symbol.dispose]()
 })

@@ -1,0 +1,37 @@
+/** Global setup: packs the package, and installs it offline into an empty project, once for all test files. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { TestProject } from 'vitest/node'
+import { run } from './run.js'
+
+declare module 'vitest' {
+  interface ProvidedContext {
+    /** The paths in the tarball, and the node_modules folder of the project that installed it. */
+    installation: { readonly files: readonly string[]; readonly modules: string }
+  }
+}
+
+function npm(args: readonly string[], cwd: string): string {
+  const { status, stdout, stderr } = run('npm', args, cwd)
+  if (status !== 0) throw new Error(`${stdout}\n${stderr}`)
+  return stdout
+}
+
+export default function pack(project: TestProject): () => void {
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-installed-'))
+  const report = npm(
+    ['pack', '--ignore-scripts', '--json', '--pack-destination', folder],
+    project.config.root,
+  )
+  const [{ filename, files }] = JSON.parse(report) as [{ filename: string; files: { path: string }[] }]
+  writeFileSync(join(folder, 'package.json'), JSON.stringify({ name: 'consumer', private: true }))
+  npm(['install', `./${filename}`, '--offline', '--no-audit', '--no-fund'], folder)
+  project.provide('installation', {
+    files: files.map(({ path }) => path),
+    modules: join(folder, 'node_modules'),
+  })
+  return () => {
+    rmSync(folder, { recursive: true, force: true })
+  }
+}
