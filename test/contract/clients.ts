@@ -4,8 +4,8 @@ import { Cluster as Cluster6, Redis as Redis6 } from 'ioredis'
 import { Cluster as Cluster5, Redis as Redis5 } from 'ioredis5'
 import * as iovalkey from 'iovalkey'
 import * as nodeRedis6 from 'redis'
-import * as nodeRedis5 from 'redis5'
 import { GlideClient, GlideClusterClient, NodeDiscoveryMode } from '../support/glide.js'
+import { nodeRedis5 } from '../support/node-redis-5.js'
 import type { ClientName } from './plan.js'
 import type { Endpoint, Credentials } from './topologies.js'
 
@@ -32,9 +32,9 @@ export const CLIENTS: Readonly<Record<ClientName, ClientKind>> = {
     Cluster: Cluster5 as unknown as typeof Cluster6,
   }),
   'ioredis 6': ioredis('ioredis 6', { Redis: Redis6, Cluster: Cluster6 }),
-  'node-redis 5': nodeRedis('node-redis 5', nodeRedis5 as unknown as typeof nodeRedis6),
+  'node-redis 5': nodeRedis('node-redis 5', nodeRedis5),
   'node-redis 6': nodeRedis('node-redis 6', nodeRedis6),
-  'node-redis 5 pool': nodeRedis('node-redis 5 pool', nodeRedis5 as unknown as typeof nodeRedis6),
+  'node-redis 5 pool': nodeRedis('node-redis 5 pool', nodeRedis5),
   'node-redis 6 pool': nodeRedis('node-redis 6 pool', nodeRedis6),
   'valkey-glide 2': glide(),
 }

@@ -25,15 +25,24 @@ function packageFolder(name) {
   return installedFolder
 }
 
+/** A larger young generation makes V8 collect garbage less often in the tools that load all sources. */
+const FEWER_COLLECTIONS = '--max-semi-space-size=128'
+
 const checks = {
   build: () => ['tools/build/build.mjs', '--if-stale'],
   weight: () => ['tools/check/weight.mjs'],
   // Typed linting keeps the whole program in memory, which comes close to Node's default limit of 4 GB.
-  lint: () => ['--max-old-space-size=6144', executablePathOf('eslint'), '--max-warnings', '0'],
-  types: () => [executablePathOf('typescript', 'tsc'), '-p', 'tsconfig.json', '--noEmit'],
-  format: () => [executablePathOf('prettier'), '--check', '--log-level', 'warn', '.'],
+  lint: () => [
+    FEWER_COLLECTIONS,
+    '--max-old-space-size=6144',
+    executablePathOf('eslint'),
+    '--max-warnings',
+    '0',
+  ],
+  types: () => [FEWER_COLLECTIONS, executablePathOf('typescript', 'tsc'), '-p', 'tsconfig.json', '--noEmit'],
+  format: () => [FEWER_COLLECTIONS, executablePathOf('prettier'), '--check', '--log-level', 'warn', '.'],
   generated: () => ['tools/build/build-lua.mjs', '--check'],
-  docs: () => ['tools/check/api-reference.mjs'],
+  docs: () => [FEWER_COLLECTIONS, 'tools/check/api-reference.mjs'],
   manual: () => ['tools/check/manual.mjs'],
   unused: () => [executablePathOf('knip')],
   package: () => [executablePathOf('publint'), '--strict'],

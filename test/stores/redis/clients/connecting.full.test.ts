@@ -3,10 +3,10 @@
  * promptly.
  */
 import { createCluster } from 'redis'
-import { createCluster as createCluster5 } from 'redis5'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
+import { nodeRedis5 } from '../../../support/node-redis-5.js'
 
 const SETUP_TIMEOUT_MS = 60_000
 /** A call that missed the readiness change would wait this long. */
@@ -19,7 +19,7 @@ beforeAll(async () => {
 afterAll(() => cluster[Symbol.asyncDispose]())
 
 test.each([
-  ['node-redis 5', createCluster5 as unknown as typeof createCluster],
+  ['node-redis 5', nodeRedis5.createCluster],
   ['node-redis 6', createCluster],
 ])('Holdfast acquires a lock through a %s cluster client that is still connecting', async (_name, create) => {
   const client = create({ rootNodes: [{ socket: { host: '127.0.0.1', port: cluster.port } }] })

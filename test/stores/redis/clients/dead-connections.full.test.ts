@@ -5,10 +5,10 @@
 import { Redis as Redis6 } from 'ioredis'
 import { Redis as Redis5 } from 'ioredis5'
 import { createClient as createClient6 } from 'redis'
-import { createClient as createClient5 } from 'redis5'
 import { expect, test } from 'vitest'
 import { Holdfast, UnavailableError } from '../../../../src/index.js'
 import { eventually } from '../../../support/eventually.js'
+import { nodeRedis5 } from '../../../support/node-redis-5.js'
 import { startProxy, type Proxy } from '../../../support/proxy.js'
 import { startRedis } from '../../../support/server.js'
 
@@ -17,7 +17,7 @@ const IOREDIS = [
   ['ioredis 6', Redis6],
 ] as const
 const NODE_REDIS = [
-  ['node-redis 5', createClient5 as unknown as typeof createClient6],
+  ['node-redis 5', nodeRedis5.createClient],
   ['node-redis 6', createClient6],
 ] as const
 

@@ -3,13 +3,13 @@
  * may not state.
  */
 import { createClient as createClient6 } from 'redis'
-import { createClient as createClient5 } from 'redis5'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
+import { nodeRedis5 } from '../../../support/node-redis-5.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 
 const VERSIONS = [
-  ['5', createClient5 as unknown as typeof createClient6],
+  ['5', nodeRedis5.createClient],
   ['6', createClient6],
 ] as const
 

@@ -2,9 +2,9 @@
 import { Redis as Redis6 } from 'ioredis'
 import { Redis as Redis5 } from 'ioredis5'
 import { createClient as createClient6 } from 'redis'
-import { createClient as createClient5 } from 'redis5'
 import { eventually } from '../../../support/eventually.js'
 import { Decoder, GlideClient, ProtocolVersion } from '../../../support/glide.js'
+import { nodeRedis5 } from '../../../support/node-redis-5.js'
 
 /** Library-independent client options. */
 export interface Settings {
@@ -214,11 +214,7 @@ function glideClient(port: number, settings: Settings, lazyConnect = false): Ope
 
 export const IOREDIS_5: Variant = ioredis('ioredis 5', 'ioredis5', Redis5 as unknown as typeof Redis6)
 export const IOREDIS_6: Variant = ioredis('ioredis 6', 'ioredis', Redis6)
-export const NODE_REDIS_5: Variant = nodeRedis(
-  'node-redis 5',
-  'redis5',
-  createClient5 as unknown as typeof createClient6,
-)
+export const NODE_REDIS_5: Variant = nodeRedis('node-redis 5', 'redis5', nodeRedis5.createClient)
 export const NODE_REDIS_6: Variant = nodeRedis('node-redis 6', 'redis', createClient6)
 export const VALKEY_GLIDE_2: Variant = glide()
 

@@ -3,9 +3,9 @@
  * it.
  */
 import { createClient } from 'redis'
-import { createClient as createClient5 } from 'redis5'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
+import { nodeRedis5 } from '../../../support/node-redis-5.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { INCR, run } from './calls.js'
 
@@ -49,7 +49,7 @@ function forwarder(current: () => Client): object {
 }
 
 describe.each([
-  ['5', createClient5 as unknown as typeof createClient],
+  ['5', nodeRedis5.createClient],
   ['6', createClient],
 ])('the node-redis %s adapter', (_, create) => {
   let server: RedisServer

@@ -2,9 +2,9 @@
 import { Cluster as Cluster6 } from 'ioredis'
 import { Cluster as Cluster5 } from 'ioredis5'
 import { createCluster as createCluster6 } from 'redis'
-import { createCluster as createCluster5 } from 'redis5'
 import { Holdfast, type HoldfastOptions } from 'holdfast'
 import { GlideClusterClient } from '../../../support/glide.js'
+import { nodeRedis5 } from '../../../support/node-redis-5.js'
 
 /** A connected cluster client. */
 export interface ClusterClient {
@@ -16,7 +16,7 @@ export interface ClusterClient {
 export const CLUSTER_CLIENTS: Readonly<Record<string, (port: number) => Promise<ClusterClient>>> = {
   'ioredis 5': (port) => ioredis(new Cluster5([{ host: '127.0.0.1', port }]) as unknown as Cluster6),
   'ioredis 6': (port) => ioredis(new Cluster6([{ host: '127.0.0.1', port }])),
-  'node-redis 5': (port) => nodeRedis(createCluster5 as unknown as typeof createCluster6, port),
+  'node-redis 5': (port) => nodeRedis(nodeRedis5.createCluster, port),
   'node-redis 6': (port) => nodeRedis(createCluster6, port),
   'valkey-glide 2': glide,
 }

@@ -2,11 +2,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis as Redis6 } from 'ioredis'
 import { Redis as Redis5 } from 'ioredis5'
 import { createSentinel as createSentinel6 } from 'redis'
-import { createSentinel as createSentinel5 } from 'redis5'
 import { Holdfast, type HoldfastOptions } from 'holdfast'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { commandCount, waitForBothReplicas } from '../replication/fixture.js'
 import { eventually } from '../../../support/eventually.js'
+import { nodeRedis5 } from '../../../support/node-redis-5.js'
 import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 
 const POLL_INTERVAL_MS = 25_000
@@ -50,7 +50,7 @@ async function nodeRedis(createSentinel: typeof createSentinel6): Promise<Opened
 const CLIENTS: Readonly<Record<string, () => Promise<Opened>>> = {
   'ioredis 5': () => ioredis(Redis5 as unknown as typeof Redis6),
   'ioredis 6': () => ioredis(Redis6),
-  'node-redis 5': () => nodeRedis(createSentinel5 as unknown as typeof createSentinel6),
+  'node-redis 5': () => nodeRedis(nodeRedis5.createSentinel),
   'node-redis 6': () => nodeRedis(createSentinel6),
 }
 

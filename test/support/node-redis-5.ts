@@ -1,0 +1,8 @@
+/** node-redis 5 with the types of node-redis 6, so that one test can use both. */
+import type * as nodeRedis6 from 'redis'
+import * as library from 'redis5'
+
+// With `as unknown as`, ESLint would compare the types of the two versions, which takes it many seconds.
+const untyped: unknown = library
+
+export const nodeRedis5 = untyped as typeof nodeRedis6
