@@ -57,12 +57,12 @@ describe('while holdfast run is starting its command', () => {
   })
 
   test('losing the lock prevents the command from running', async () => {
+    await using other = await Holdfast.connect(server.url)
     const running = onTerminal(
       server.url,
       `${SLOW_START}\nholdfast run lost --lease 2 -- echo begun; echo "code $?"`,
     )
     await running.waitForOutput('starting')
-    await using other = await Holdfast.connect(server.url)
     await other.lock('lost').forceRelease()
     const { out } = await running.ended
     expect(out).toContain('code 76')

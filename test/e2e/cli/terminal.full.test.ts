@@ -1,7 +1,6 @@
 /** Tests the CLI on a pseudo-terminal: interactive commands, Ctrl-C, Ctrl-Z, `top` and prompts. */
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
-import { eventually } from '../../support/eventually.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 import { onTerminal } from './shell.js'
 
@@ -78,9 +77,11 @@ test("the shells that holdfast uses to start the command do not overwrite the co
 })
 
 test('a pager later in the pipeline can still read from the terminal', async () => {
-  const pager = '{ read -r page; read -r key </dev/tty; echo "$page $key"; }'
-  const running = onTerminal(server.url, `holdfast run pipe -- sh -c 'echo page; sleep 1' | ${pager}`)
-  await eventually(async () => (await server.send('EXISTS', 'pipe')) === 1, 'the command runs')
+  const pager = '{ read -r page; echo paging; read -r key </dev/tty; echo "$page $key"; }'
+  // The command runs until the pager has exited.
+  const command = 'while echo page; do sleep 0.1; done'
+  const running = onTerminal(server.url, `holdfast run pipe -- sh -c '${command}' | ${pager}`)
+  await running.waitForOutput('paging')
   running.type('key\n')
   expect((await running.ended).out).toContain('page key')
 })
@@ -105,10 +106,12 @@ test('a command that handles Ctrl-C keeps running', async () => {
 test('Ctrl-Z does not leave the command suspended while it holds the lock', async () => {
   const running = onTerminal(
     server.url,
-    `holdfast run z -- sh -c 'echo begun; sleep 1; echo done'; echo "code $?"`,
+    `holdfast run z -- sh -c 'echo begun; read -r line; echo done'; echo "code $?"`,
   )
   await running.waitForOutput('begun')
   running.type(CTRL_Z)
+  await running.waitForOutput('^Z')
+  running.type('\n')
   const { out } = await running.ended
   expect(out).toMatch(/done\s+code 0/)
 })
