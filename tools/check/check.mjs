@@ -26,7 +26,7 @@ function packageFolder(name) {
 }
 
 /** A larger young generation makes V8 collect garbage less often in the tools that load all sources. */
-const FEWER_COLLECTIONS = '--max-semi-space-size=128'
+const FEWER_COLLECTIONS = '--max-semi-space-size=64'
 
 const checks = {
   build: () => ['tools/build/build.mjs', '--if-stale'],
