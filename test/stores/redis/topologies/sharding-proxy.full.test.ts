@@ -8,6 +8,7 @@ import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
 import { Holdfast, ManualClock, type ExclusiveLock, type HoldfastOptions } from '../../../../src/index.js'
 import { CLIENTS } from '../../../contract/clients.js'
 import { openFixture } from '../../../faults/support/fixture.js'
+import { untilSettled } from '../../../faults/support/helpers.js'
 import { onlyInstalled } from '../../../support/addresses.js'
 import { eventually } from '../../../support/eventually.js'
 import { freePort } from '../../../support/ports.js'
@@ -305,6 +306,9 @@ test.each([
     const clock = new ManualClock()
     const holdfast = fixture.holdfast({ clock, replication: { acks: 0 } }, opened.raw)
     await holdfast.lock('first').using(() => undefined)
+    // A pool adds clients in the background. If node-redis 5 is cut off during its handshake, it reports the dead
+    // connection as ready, and a command sent to it is never answered.
+    await eventually(() => (Reflect.get(opened.raw, 'clientsInUse') ?? 0) === 0, 'the pool is idle')
     address.retarget(node.port)
     address.cutAll()
     const send = (raw: Record<string, (words: string[]) => Promise<unknown>>) =>
@@ -319,7 +323,10 @@ test.each([
       'the node is up',
     )
     await clock.advance(client.idleMs)
-    await Promise.all(NAMES.map((name) => holdfast.lock(name).using(() => undefined)))
+    const uses = Promise.all(NAMES.map((name) => holdfast.lock(name).using(() => undefined)))
+    // Timeouts and retries need the clock to move.
+    await untilSettled(clock, uses)
+    await uses
     expect(await node.send('INFO', 'errorstats')).not.toMatch(/CROSSSLOT/)
   },
 )
