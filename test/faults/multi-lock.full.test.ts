@@ -4,7 +4,7 @@ import { multiAcquire } from '../../src/stores/redis/scripts.js'
 import { eventually } from '../support/eventually.js'
 import type { Request } from '../support/proxy.js'
 import { openFixture } from './support/fixture.js'
-import { IDLE, OTHER_OWNER } from './support/helpers.js'
+import { IDLE, OTHER_OWNER, SHORT_LEASE_MS } from './support/helpers.js'
 import { redLockOn, openServers } from './support/servers.js'
 
 const NAMES = ['accounts:1', 'accounts:2', 'accounts:3'] as const
@@ -16,8 +16,8 @@ describe.each(['ioredis', 'node-redis'] as const)('with %s', (library) => {
     const client = () => (library === 'ioredis' ? Promise.resolve(fixture.ioredis()) : fixture.nodeRedis())
     // Separate clients force the members to be acquired one at a time.
     const holdfasts = [
-      fixture.holdfast({ lockWatchdogTimeout: 900 }, await client()),
-      fixture.holdfast({ lockWatchdogTimeout: 900 }, await client()),
+      fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS }, await client()),
+      fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS }, await client()),
       fixture.holdfast({}, await client()),
     ]
     const [first] = holdfasts

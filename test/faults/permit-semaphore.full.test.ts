@@ -8,7 +8,7 @@ import { eventually } from '../support/eventually.js'
 import { raw } from '../support/raw.js'
 import { Child } from './child.js'
 import { openFixture, type RedisFixture } from './support/fixture.js'
-import { markHandled, IDLE } from './support/helpers.js'
+import { markHandled, IDLE, SHORT_LEASE_MS } from './support/helpers.js'
 
 const NAME = 'downloads'
 const LEASES = '{downloads}:timeout'
@@ -240,7 +240,9 @@ describe.each([60_000, -60_000])('a permit semaphore client whose clock is off b
 describe.each([NAME, LEASES])('when the key %s is deleted', (key) => {
   test('fault 90: a deleted counter is restored, and deleted permits are reported as lost', async () => {
     await using fixture = await openFixture()
-    const semaphore = fixture.holdfast({ lockWatchdogTimeout: 600 }).permitSemaphore(NAME, { permits: 3 })
+    const semaphore = fixture
+      .holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS })
+      .permitSemaphore(NAME, { permits: 3 })
     const lease = await semaphore.acquire(2)
     await fixture.command('DEL', key)
     if (key === NAME) {

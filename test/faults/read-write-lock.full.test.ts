@@ -5,17 +5,23 @@ import type { Lease, ReadWriteLock } from '../../src/index.js'
 import { eventually } from '../support/eventually.js'
 import { Child } from './child.js'
 import { openFixture, trackSettled, type RedisFixture } from './support/fixture.js'
-import { untilMoreEvents, ttl, untilSubscribed } from './support/helpers.js'
+import { untilMoreEvents, ttl, untilSubscribed, SHORT_LEASE_MS, untilRenewed } from './support/helpers.js'
 import { answers, sends, loadScripts, type Step } from './support/requests.js'
 
 const NAME = 'catalogue'
 const CHANNEL = 'redisson_rwlock:{catalogue}'
-const WATCHDOG = { lockWatchdogTimeout: 600 }
+const WATCHDOG = { lockWatchdogTimeout: SHORT_LEASE_MS }
+/** A lease is renewed three times per timeout, so this many periods outlast it. */
+const PERIODS_BEYOND_LEASE = 4
 
 const holdOf = (owner: string, i = 1) => `{catalogue}:${owner}:rwlock_timeout:${i}`
 
 function lockOf(fixture: RedisFixture, options = {}) {
   return fixture.holdfast(options).readWriteLock(NAME)
+}
+
+async function untilRenewedBeyondLease(): Promise<void> {
+  for (let period = 0; period < PERIODS_BEYOND_LEASE; period++) await untilRenewed([NAME])
 }
 
 /** Returns the smallest TTL among the hold keys of these readers. */
@@ -31,7 +37,7 @@ test('fault 73: the leases of all 20 readers are renewed while a writer waits', 
   const readers = await Promise.all(Array.from({ length: 20 }, () => read.acquire()))
   const writer = lockOf(fixture).write.acquire()
   const waiting = trackSettled(writer)
-  for (let period = 0; period < 9; period++) {
+  for (let period = 0; period < PERIODS_BEYOND_LEASE; period++) {
     await untilMoreEvents(renewed, NAME, 20)
     expect(await shortest(fixture, readers)).toBeGreaterThan(200)
   }
@@ -53,8 +59,8 @@ test('fault 74: the lease of a killed reader expires although another reader kee
   await program.ended
   await fixture.untilGone(holdOf(dead))
   const writer = lockOf(fixture).write.acquire()
-  // After three lease times the live reader still holds the lock, and the dead reader's key has not returned.
-  await sleep(1_800)
+  // After a whole lease time the live reader still holds the lock, and the dead reader's key has not returned.
+  await untilRenewedBeyondLease()
   expect(await fixture.command('EXISTS', holdOf(dead))).toBe(0)
   expect([alive.held, await read.isHeldBy(dead)]).toEqual([true, false])
   expect(await write.tryAcquire()).toBeNull()
@@ -68,10 +74,10 @@ test('fault 75: renewal stops after nested read locks are released', async () =>
   const proxy = await fixture.proxy()
   const holdfast = fixture.holdfast(WATCHDOG, fixture.ioredis({ port: proxy.port }))
   const { read } = holdfast.readWriteLock(NAME)
-  await read.using(() => read.using(() => read.using(() => sleep(300))))
+  await read.using(() => read.using(() => read.using(() => untilRenewed([NAME]))))
   expect(proxy.requests.filter(sends('renew')).length).toBeGreaterThan(0)
   const before = proxy.requests.length
-  await sleep(700)
+  await sleep(SHORT_LEASE_MS)
   expect(proxy.requests.length).toBe(before)
   expect(holdfast.stats().held).toBe(0)
 })
@@ -86,7 +92,7 @@ test('fault 76: after a write lock is downgraded to a read lock, the lock is sti
     expect(await writing.release()).toBe('released')
     return inside
   })
-  await sleep(1_800)
+  await untilRenewedBeyondLease()
   expect([reading.held, lost.length]).toEqual([true, 0])
   expect(await ttl(fixture, holdOf(reading.owner))).toBeGreaterThan(200)
   const beside = await others.read.tryAcquire()
@@ -101,7 +107,7 @@ test('fault 76: a write lock is still renewed after a nested read lock is releas
   const { read, write } = lockOf(fixture, WATCHDOG)
   await write.using(async (writing) => {
     await read.using(() => 0)
-    await sleep(1_800)
+    await untilRenewedBeyondLease()
     expect(writing.held).toBe(true)
     expect(await ttl(fixture, NAME)).toBeGreaterThan(200)
   })

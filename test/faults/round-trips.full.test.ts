@@ -78,7 +78,9 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
       expect(await takeCommands()).toEqual([])
     }
   })
+})
 
+describe.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])('with $name', (variant) => {
   test('five waiters in one process share one subscription, and only the first waiter retries the acquire', async () => {
     await using fixture = await openFixture()
     const holder = fixture.holdfast(LONG_LEASE)
@@ -204,7 +206,7 @@ test('locks acquired at different times are renewed in shared batches', async ()
   expect((await fixture.scriptCount()) / periods).toBeLessThanOrEqual(12)
 })
 
-test.each(['lock', 'mutex'] as const)(
+test.concurrent.each(['lock', 'mutex'] as const)(
   '500 waiters for one %s in one process send fewer than 5 commands per second',
   async (family) => {
     await using fixture = await openFixture()

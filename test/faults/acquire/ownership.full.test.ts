@@ -4,6 +4,7 @@ import { expect, test } from 'vitest'
 import { Holdfast, ManualClock, SelfHeldError, WaitTimeoutError } from '../../../src/index.js'
 import { Child } from '../child.js'
 import { Gate, openFixture, trackSettled, type RedisFixture } from '../support/fixture.js'
+import { SHORT_LEASE_MS } from '../support/helpers.js'
 
 const NAME = 'orders:42'
 
@@ -153,7 +154,7 @@ async function expectTtls(fixture: RedisFixture, keys: number): Promise<void> {
 test('fault 38: every key has a TTL after each lock and mutex operation', async () => {
   await using fixture = await openFixture()
   const renewed = fixture.record('holdfast:renew:ok')
-  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 600 })
+  const holdfast = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS })
   const lock = holdfast.lock(NAME)
   const mutex = holdfast.mutex('a mutex')
   const lease = await lock.acquire()

@@ -14,6 +14,7 @@ import {
 import { eventually } from '../../support/eventually.js'
 import { raw } from '../../support/raw.js'
 import { openFixture } from '../support/fixture.js'
+import { SHORT_LEASE_MS } from '../support/helpers.js'
 
 const NAME = 'orders:42'
 const VARIANTS = [IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
@@ -60,9 +61,9 @@ describe.each(VARIANTS)('with $name', (variant) => {
       const client = await open(variant, fixture.port, { resp, unusualReplyTypes: true })
       fixture.defer(() => client.destroy())
       const renewed = fixture.record('holdfast:renew:ok')
-      const holdfast = fixture.holdfast({ lockWatchdogTimeout: 900 }, client.raw as object)
+      const holdfast = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS }, client.raw as object)
       const other = fixture.holdfast()
-      for (const lock of [holdfast.lock(NAME), holdfast.mutex('a mutex')]) {
+      const uses = [holdfast.lock(NAME), holdfast.mutex('a mutex')].map(async (lock) => {
         const lease = await lock.acquire()
         expect(await lock.isHeldBy(lease.owner)).toBe(true)
         expect(await lock.remainingTime()).toBeGreaterThan(0)
@@ -71,7 +72,8 @@ describe.each(VARIANTS)('with $name', (variant) => {
         expect(lease.held).toBe(true)
         expect(await lease.release()).toBe('released')
         expect(await lock.isLocked()).toBe(false)
-      }
+      })
+      await Promise.all(uses)
       const counted = await holdfast
         .lock(NAME)
         .using((outer) =>
@@ -143,7 +145,7 @@ describe.each([IOREDIS_5, IOREDIS_6])('with $name', (variant) => {
 test("fault 111: the caller's AsyncLocalStorage context is kept in the callback, after each call and in the abort listener", async () => {
   await using fixture = await openFixture()
   const context = new AsyncLocalStorage<string>()
-  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 300 })
+  const holdfast = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS })
   const other = await fixture.holdfast().lock(NAME).acquire()
   const seen: Record<string, string | undefined> = {}
   const inContext = context.run('request 1', async () => {
@@ -178,7 +180,7 @@ test("fault 111: the caller's AsyncLocalStorage context is kept in the callback,
 test('fault 115: close() rejects waiters, releases held locks and closes only its own connection', async () => {
   await using fixture = await openFixture()
   const client = fixture.ioredis()
-  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 300 }, client)
+  const holdfast = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS }, client)
   const failed = fixture.record('holdfast:renew:failed')
   await using watcher = await raw(fixture.port)
   const messages = await watcher.subscribe('*')
@@ -235,7 +237,7 @@ test('fault 115: close() resolves even if the client was closed first', async ()
 
 test('fault 115: close() waits for a running callback and keeps renewing its lease', async () => {
   await using fixture = await openFixture()
-  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 300 })
+  const holdfast = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS })
   const renewed = fixture.record('holdfast:renew:ok')
   let finish = (): void => undefined
   const work = holdfast.lock(NAME).using(async (lease) => {

@@ -15,6 +15,7 @@ import {
 import { eventually } from '../../support/eventually.js'
 import { Child } from '../child.js'
 import { openFixture, type RedisFixture } from '../support/fixture.js'
+import { SHORT_LEASE_MS, untilRenewed } from '../support/helpers.js'
 
 const NAME = 'orders:42'
 
@@ -306,16 +307,15 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
     for (const resp of [2, 3] as const) {
       const client = await open(variant, fixture.port, { resp, unusualReplyTypes: true })
       fixture.defer(() => client.destroy())
-      const holdfast = fixture.holdfast({ lockWatchdogTimeout: 300 }, client.raw as object)
-      const renewed = fixture.record('holdfast:renew:ok')
-      for (const object of [holdfast.lock(NAME), holdfast.mutex('a mutex')]) {
-        const before = renewed.length
+      const holdfast = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS }, client.raw as object)
+      const uses = [holdfast.lock(NAME), holdfast.mutex('a mutex')].map(async (object) => {
         const lease = await object.acquire()
-        await eventually(() => renewed.length > before, 'the lease is renewed')
+        await untilRenewed([object.name])
         expect(await object.tryAcquire()).toBeNull()
         expect(lease.held).toBe(true)
         expect(await lease.release()).toBe('released')
-      }
+      })
+      await Promise.all(uses)
     }
   })
 })

@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { eventually } from '../../support/eventually.js'
 import { Child } from '../child.js'
 import { openFixture, type RedisFixture } from '../support/fixture.js'
+import { SHORT_LEASE_MS } from '../support/helpers.js'
 
 const NAME = 'orders:42'
 const QUEUE = `redisson_lock_queue:{${NAME}}`
@@ -17,7 +18,7 @@ const keys = async (fixture: RedisFixture): Promise<readonly string[]> => {
 
 test('fault 69: the fair lock queue entries of a killed process expire and leave no keys', async () => {
   await using fixture = await openFixture()
-  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 600 })
+  const holdfast = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS })
   const lease = await holdfast.fairLock(NAME).acquire()
   await using dying = new Child('fair-waiters', [String(fixture.port), '20', '40'])
   await dying.printed('queued')
@@ -34,7 +35,7 @@ test('fault 69: the fair lock queue entries of a killed process expire and leave
 
 test('fault 69: the next waiter gets a fair lock when the process at the head of the queue is killed', async () => {
   await using fixture = await openFixture()
-  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 1_000 })
+  const holdfast = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS })
   const lease = await holdfast.fairLock(NAME).acquire()
   await using dying = new Child('fair-waiters', [String(fixture.port), '1', '200'])
   await dying.printed('queued')

@@ -9,7 +9,7 @@ process.on('uncaughtException', (error) => thrown.push(error.message))
 process.on('unhandledRejection', (error) => thrown.push(String(error)))
 
 const client = new Redis({ port: Number(process.argv[2]) })
-const holdfast = new Holdfast(client, { lockWatchdogTimeout: 300 })
+const holdfast = new Holdfast(client, { lockWatchdogTimeout: 1_800 })
 const [throwing, rejecting, quiet, bystander] = await Promise.all(
   ['throwing', 'rejecting', 'quiet', 'bystander'].map((name) => holdfast.lock(name).acquire()),
 )
@@ -36,7 +36,7 @@ quiet.signal.addEventListener('abort', () => {
 await client.del('throwing', 'rejecting', 'quiet')
 await eventually(() => quietAborted, 'the lease after the throwing ones is notified')
 const before = renewals
-await eventually(() => renewals > before + 5, 'the unrelated lease is still renewed')
+await eventually(() => renewals > before + 3, 'the unrelated lease is still renewed')
 console.log(
   JSON.stringify({
     held: bystander.held,

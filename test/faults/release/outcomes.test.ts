@@ -14,7 +14,7 @@ import {
 } from '../../stores/redis/clients/variants.js'
 import { eventually } from '../../support/eventually.js'
 import { openFixture, type RedisFixture } from '../support/fixture.js'
-import { IDLE, OTHER_OWNER, ttl, untilCompensated } from '../support/helpers.js'
+import { IDLE, OTHER_OWNER, ttl, untilCompensated, SHORT_LEASE_MS } from '../support/helpers.js'
 import { answers, sends, loadScripts } from '../support/requests.js'
 
 const NAME = 'orders:42'
@@ -78,7 +78,7 @@ test.each(FAMILIES)(
     const stolen = await lock.acquire()
     await takeOver(fixture, family)
     expect(await stolen.release()).toBe('stolen')
-    const robbed = fixture.holdfast({ lockWatchdogTimeout: 120 })[family]('another')
+    const robbed = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS })[family]('another')
     const lease = await robbed.acquire()
     await fixture.command('DEL', 'another')
     await eventually(() => !lease.held, 'the loss is noticed')

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { LeaseLostError, type Lease } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import { Gate, openFixture } from '../support/fixture.js'
-import { IDLE, OTHER_OWNER, ttl, untilCompensated } from '../support/helpers.js'
+import { IDLE, OTHER_OWNER, ttl, untilCompensated, SHORT_LEASE_MS } from '../support/helpers.js'
 
 const NAME = 'orders:42'
 const FAMILIES = ['lock', 'mutex'] as const
@@ -127,7 +127,7 @@ test("fault 27: using() keeps the callback's error or value when the release tim
 
 test('fault 27: after the lease is lost, using() rejects with LeaseLostError unless the callback threw its own error', async () => {
   await using fixture = await openFixture()
-  const lock = fixture.holdfast({ lockWatchdogTimeout: 150 }).lock(NAME)
+  const lock = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS }).lock(NAME)
   const error = new Error('the work failed')
   const untilLost = async (lease: Lease): Promise<void> => {
     await fixture.command('DEL', NAME)
@@ -150,7 +150,7 @@ test('fault 27: after the lease is lost, using() rejects with LeaseLostError unl
 
 test('fault 27: using() waits for the callback to finish after the lease is lost', async () => {
   await using fixture = await openFixture()
-  const lock = fixture.holdfast({ lockWatchdogTimeout: 150 }).lock(NAME)
+  const lock = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS }).lock(NAME)
   const over = new Gate()
   const lost = fixture.record('holdfast:lost')
   let ended = false

@@ -11,6 +11,7 @@ import {
   ttl,
   untilSettled,
   untilCompensated,
+  SHORT_LEASE_MS,
 } from '../support/helpers.js'
 import { answers, sends, loadScripts } from '../support/requests.js'
 
@@ -84,7 +85,10 @@ test.each(['lock', 'mutex'] as const)(
     await using fixture = await openFixture()
     await loadScripts(fixture)
     const proxy = await fixture.proxy()
-    const holdfast = fixture.holdfast({ lockWatchdogTimeout: 300 }, fixture.ioredis({ port: proxy.port }))
+    const holdfast = fixture.holdfast(
+      { lockWatchdogTimeout: SHORT_LEASE_MS },
+      fixture.ioredis({ port: proxy.port }),
+    )
     const granted = fixture.record('holdfast:acquire:granted')
     const gate = proxy.holdReplies(answers('acquire'))
     const controller = new AbortController()

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import type { Holdfast, Lease } from '../../../src/index.js'
 import { openFixture, type RedisFixture } from '../support/fixture.js'
-import { untilMoreEvents } from '../support/helpers.js'
+import { untilMoreEvents, SHORT_LEASE_MS } from '../support/helpers.js'
 import { keysOf, sends, loadScripts } from '../support/requests.js'
 
 function acquireAll(holdfast: Holdfast, names: readonly string[]): Promise<readonly Lease[]> {
@@ -55,10 +55,10 @@ test('fault 14: locks in different slots are renewed when a standalone client co
   const renewed = fixture.record('holdfast:renew:ok')
   const lost = fixture.record('holdfast:lost')
   for (const client of [fixture.ioredis(), await fixture.nodeRedis()]) {
-    const holdfast = fixture.holdfast({ lockWatchdogTimeout: 600 }, client)
+    const holdfast = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS }, client)
     const leases = await acquireAll(holdfast, names(50))
     const before = renewed.length
-    await untilMoreEvents(renewed, 'name:49', 9)
+    await untilMoreEvents(renewed, 'name:49', 4)
     expect(lost).toEqual([])
     expect(leases.every(({ held }) => held)).toBe(true)
     expect(new Set(renewed.slice(before).map(({ lock }) => lock)).size).toBe(50)

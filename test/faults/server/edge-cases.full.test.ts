@@ -10,12 +10,13 @@ import {
 } from '../../stores/redis/clients/variants.js'
 import { eventually } from '../../support/eventually.js'
 import { channelOf, openFixture } from '../support/fixture.js'
+import { SHORT_LEASE_MS } from '../support/helpers.js'
 
 const NAME = 'orders:42'
 
 test('fault I13: a holder is notified that its lease is lost after SWAPDB, MOVE or RENAME of its key', async () => {
   await using fixture = await openFixture()
-  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 600 })
+  const holdfast = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS })
   const moves = [
     ['SWAPDB', 0, 1],
     ['MOVE', NAME, 2],

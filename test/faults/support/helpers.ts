@@ -1,5 +1,6 @@
 /** Constants and waiting helpers shared by the Redis fault tests. */
-import type { Holdfast, HoldfastStats, ManualClock } from '../../../src/index.js'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import type { Holdfast, HoldfastEvents, HoldfastStats, ManualClock } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import { trackSettled, type RecordedEvents, type RedisFixture } from './fixture.js'
 
@@ -12,6 +13,9 @@ export const IDLE: HoldfastStats = {
   pending: 0,
   compensating: 0,
 }
+
+/** The shortest watchdog timeout with which a lease survives a pause of one second on a busy machine. */
+export const SHORT_LEASE_MS = 1_800
 
 /** The owner id of another client, in Redisson's format. */
 export const OTHER_OWNER = '0a1b2c3d-0001-4000-8000-00000000e15e:7'
@@ -50,6 +54,20 @@ export function untilMoreEvents<N extends 'holdfast:renew:ok' | 'holdfast:renew:
   const count = (): number => eventsFor<{ readonly lock: string }>(events, lock).length
   const before = count()
   return eventually(() => count() >= before + times, `${times} more renewals of ${lock}`)
+}
+
+/** Resolves once each of the named locks has been renewed since this call. */
+export async function untilRenewed(names: readonly string[]): Promise<void> {
+  const pending = new Set(names)
+  const listener = (event: unknown): void => {
+    pending.delete((event as HoldfastEvents['holdfast:renew:ok']).lock)
+  }
+  subscribe('holdfast:renew:ok', listener)
+  try {
+    await eventually(() => pending.size === 0, `a renewal of ${names.join(', ')}`)
+  } finally {
+    unsubscribe('holdfast:renew:ok', listener)
+  }
 }
 
 /** Resolves once all background compensation has finished. */

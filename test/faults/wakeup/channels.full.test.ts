@@ -12,6 +12,7 @@ import { eventually } from '../../support/eventually.js'
 import { raw } from '../../support/raw.js'
 import { Child } from '../child.js'
 import { channelOf, openFixture, type RedisFixture } from '../support/fixture.js'
+import { SHORT_LEASE_MS } from '../support/helpers.js'
 
 const NAME = 'orders:42'
 const LONG_LEASE = { lockWatchdogTimeout: 3_600_000 }
@@ -143,7 +144,7 @@ test('fault 55: only the outermost release of a re-entered lock publishes a mess
   await using watcher = await raw(fixture.port)
   const messages = await watcher.subscribe('*')
   const renewed = fixture.record('holdfast:renew:ok')
-  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 300 })
+  const holdfast = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS })
   const lock = holdfast.lock(NAME)
 
   const lease = await lock.acquire()
