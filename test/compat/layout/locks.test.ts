@@ -76,26 +76,30 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
   const published = (name: string) =>
     publishes ? [{ channel: prefixed('redisson_lock__channel', name), payload: '0' }] : []
 
-  test.each(NAMES)('uses the same keys and channel as Redisson for the name %s', async (name) => {
-    const lock = create(await openHoldfast(fixture), name)
-    const taken = await act(() => lock.acquire({ leaseTime: 20_000 }))
-    const { owner } = taken.reply
-    expect(taken).toMatchObject({
-      keys: { [name]: hash({ [owner]: 1 }, 20_000), ...extraKeys(name, 1) },
-      messages: [],
-    })
-    expect(Object.keys(taken.keys)).toHaveLength(1 + Object.keys(extraKeys(name, 1)).length)
-    const freed = await act(() => taken.reply.release())
-    expect(freed).toEqual({ reply: 'released', keys: extraKeys(name, 1), messages: published(name) })
-    const peer = new Peer(fixture.raw, name, A)
-    const theirs = await act(() => peer.tryAcquire(20_000))
-    expect(theirs.keys).toEqual({ [name]: hash({ [A]: 1 }, 20_000), ...extraKeys(name, 2) })
-    expect(await act(() => peer.unlock('1'))).toEqual({
-      reply: 1,
-      keys: extraKeys(name, 2),
-      messages: published(name),
-    })
-  })
+  // The non-reentrant lock derives its keys in the same way as the plain lock.
+  test.each(reentrant ? NAMES : ['n'])(
+    'uses the same keys and channel as Redisson for the name %s',
+    async (name) => {
+      const lock = create(await openHoldfast(fixture), name)
+      const taken = await act(() => lock.acquire({ leaseTime: 20_000 }))
+      const { owner } = taken.reply
+      expect(taken).toMatchObject({
+        keys: { [name]: hash({ [owner]: 1 }, 20_000), ...extraKeys(name, 1) },
+        messages: [],
+      })
+      expect(Object.keys(taken.keys)).toHaveLength(1 + Object.keys(extraKeys(name, 1)).length)
+      const freed = await act(() => taken.reply.release())
+      expect(freed).toEqual({ reply: 'released', keys: extraKeys(name, 1), messages: published(name) })
+      const peer = new Peer(fixture.raw, name, A)
+      const theirs = await act(() => peer.tryAcquire(20_000))
+      expect(theirs.keys).toEqual({ [name]: hash({ [A]: 1 }, 20_000), ...extraKeys(name, 2) })
+      expect(await act(() => peer.unlock('1'))).toEqual({
+        reply: 1,
+        keys: extraKeys(name, 2),
+        messages: published(name),
+      })
+    },
+  )
 
   test('formats the owner ID as a UUID, a colon and a number', async () => {
     const { owner } = await create(await openHoldfast(fixture), 'n').acquire({ leaseTime: LONG_MS })
@@ -162,19 +166,6 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
     expect(await act(() => lease.release())).toEqual({ reply: 'stolen', keys, messages: [] })
   })
 
-  test('extends the TTL over three renewals without the key ever expiring', async () => {
-    const lease = await create(await openHoldfast(fixture, { lockWatchdogTimeout: 1_800 }), 'n').acquire()
-    let [raised, last] = [0, 1_800]
-    await eventually(async () => {
-      const ttl = Number(await fixture.raw.command('PTTL', 'n'))
-      expect(ttl).toBeGreaterThan(0)
-      if (ttl > last) raised += 1
-      last = ttl
-      return raised === 3
-    }, 'the third renewal')
-    expect(lease.held).toBe(true)
-  })
-
   test(`never lets Holdfast and Redisson clients hold the ${title} at the same time`, async () => {
     const locks = [create(await openHoldfast(fixture), 'n'), create(await openHoldfast(fixture), 'n')]
     let [inside, maxInside] = [0, 0]
@@ -203,6 +194,34 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
   if (publishes) testReleaseMessages(kind)
 })
 
+// All these kinds share the renewal script and the handling of messages.
+test('a lock extends the TTL over three renewals without the key ever expiring', async () => {
+  const lease = await (await openHoldfast(fixture, { lockWatchdogTimeout: 1_800 })).lock('n').acquire()
+  let [raised, last] = [0, 1_800]
+  await eventually(async () => {
+    const ttl = Number(await fixture.raw.command('PTTL', 'n'))
+    expect(ttl).toBeGreaterThan(0)
+    if (ttl > last) raised += 1
+    last = ttl
+    return raised === 3
+  }, 'the third renewal')
+  expect(lease.held).toBe(true)
+})
+
+test.each(['1', '7', '-3', '', 'no number', '\u0000\u00ff'])(
+  'a waiter still gets the lock after receiving the unexpected message %j',
+  async (payload) => {
+    const lock = (await openHoldfast(fixture)).lock('n')
+    const peer = new PeerLock(fixture.raw, 'n', A)
+    await peer.tryAcquire(LONG_MS)
+    const waiting = lock.acquire({ pollInterval: LONG_MS })
+    await untilSubscribed(1)
+    await fixture.raw.command('PUBLISH', peer.channel, payload)
+    await peer.unlock('1')
+    expect((await waiting).held).toBe(true)
+  },
+)
+
 function testReleaseMessages({ Peer, create }: Kind): void {
   test("Redisson's unlock wakes one Holdfast waiter long before the lease would expire", async () => {
     const lock = create(await openHoldfast(fixture), 'n')
@@ -222,20 +241,6 @@ function testReleaseMessages({ Peer, create }: Kind): void {
     }
     await Promise.all(waiting)
   })
-
-  test.each(['1', '7', '-3', '', 'no number', '\u0000\u00ff'])(
-    'a waiter still gets the lock after receiving the unexpected message %j',
-    async (payload) => {
-      const lock = create(await openHoldfast(fixture), 'n')
-      const peer = new Peer(fixture.raw, 'n', A)
-      await peer.tryAcquire(LONG_MS)
-      const waiting = lock.acquire({ pollInterval: LONG_MS })
-      await untilSubscribed(1)
-      await fixture.raw.command('PUBLISH', peer.channel, payload)
-      await peer.unlock('1')
-      expect((await waiting).held).toBe(true)
-    },
-  )
 
   test('a lock publishes one message on release, and none on acquire or on a repeated release', async () => {
     const lock = create(await openHoldfast(fixture), 'n')

@@ -1,4 +1,5 @@
 /** Faults that need a Redis Cluster. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Cluster } from 'ioredis'
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
 import { slotOf } from '../../../src/stores/redis/clients/slot.js'
@@ -7,7 +8,7 @@ import type { ClientName } from '../../contract/plan.js'
 import { startCluster, type TestCluster } from '../../support/cluster.js'
 import { eventually } from '../../support/eventually.js'
 import { HoldfastGroup, LIBRARIES } from '../support/clients.js'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { untilRenewed } from '../support/helpers.js'
 
 const TEST_TIMEOUT_MS = 180_000
 /** Waiters poll only every 25 s, so an earlier wake-up must have come from a message. */
@@ -16,7 +17,7 @@ const SLOW_POLL = { waitTime: 60_000, pollInterval: 25_000 } as const
 let cluster: TestCluster
 let group = new HoldfastGroup()
 beforeAll(async () => {
-  cluster = await startCluster()
+  cluster = await startCluster({ noFailover: true })
 }, TEST_TIMEOUT_MS)
 afterEach(async () => {
   await group[Symbol.asyncDispose]()
@@ -52,10 +53,10 @@ async function untilSubscribed(name: string): Promise<void> {
 test.each(LIBRARIES)(
   'fault 14: with %s, locks in many slots are renewed without CROSSSLOT errors',
   async (library) => {
-    const holdfast = await openHoldfast(library, { lockWatchdogTimeout: 900 })
+    const holdfast = await openHoldfast(library, { lockWatchdogTimeout: 3_000 })
     const names = Array.from({ length: 60 }, (_, i) => `renewed:${String(i)}`)
     const leases = await Promise.all(names.map((name) => holdfast.lock(name).acquire()))
-    await sleep(2_500)
+    await untilRenewed(names)
     expect(leases.filter(({ held }) => !held)).toEqual([])
     expect(new Set(await Promise.all(leases.map((lease) => lease.release())))).toEqual(new Set(['released']))
     expect(await errors('CROSSSLOT')).toBe(0)
@@ -184,7 +185,7 @@ test.each(LIBRARIES)(
   async (library) => {
     const name = `flushed ${library}`
     const [one, other] = [
-      await openHoldfast(library, { lockWatchdogTimeout: 900 }),
+      await openHoldfast(library, { lockWatchdogTimeout: 3_000 }),
       await openHoldfast(library),
     ]
     const flush = (): Promise<void> => sendToAllNodes('SCRIPT', 'FLUSH')
@@ -193,7 +194,7 @@ test.each(LIBRARIES)(
     const waiting = other.lock(name).acquire({ waitTime: 60_000 })
     await untilSubscribed(name)
     await flush()
-    await sleep(1_500)
+    await untilRenewed([name])
     expect(lease.held).toBe(true)
     await flush()
     expect(await lease.release()).toBe('released')

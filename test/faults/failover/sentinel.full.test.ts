@@ -1,4 +1,5 @@
 /** Failovers managed by Redis Sentinel. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Redis } from 'ioredis'
 import { Redis as Redis5 } from 'ioredis5'
@@ -11,6 +12,8 @@ import { HoldfastGroup, LIBRARIES } from '../support/clients.js'
 
 const TEST_TIMEOUT_MS = 120_000
 const HOST = '127.0.0.1'
+/** How long a looping worker holds its lock, so that it does not occupy a CPU core during a failover. */
+const WORK_MS = 5
 
 let servers: SentinelGroup
 beforeAll(async () => {
@@ -22,45 +25,59 @@ function entry(): Endpoint {
   return { kind: 'sentinel', ports: servers.sentinels.map(({ port }) => port), name: PRIMARY_NAME }
 }
 
-test.each(LIBRARIES)(
-  'fault 62: with %s, held and new locks keep working across a planned Sentinel failover',
-  async (library) => {
+test(
+  'fault 62: with each library, held and new locks keep working across a planned Sentinel failover',
+  async () => {
     await using group = new HoldfastGroup()
-    const holdfast = await group.open(library, entry(), { lockWatchdogTimeout: 20_000 })
-    const lease = await holdfast.lock(`kept ${library}`).acquire()
+    const holders = await Promise.all(
+      LIBRARIES.map(async (library) => {
+        const holdfast = await group.open(library, entry(), { lockWatchdogTimeout: 20_000 })
+        return { library, holdfast, lease: await holdfast.lock(`kept ${library}`).acquire() }
+      }),
+    )
     const before = await servers.primary()
     let switching = true
-    const work = async (name: string): Promise<void> => {
+    const work = async (holdfast: Holdfast, name: string): Promise<void> => {
       while (switching) {
         try {
-          await holdfast.lock(name).using({ waitTime: 60_000 }, () => undefined)
+          await holdfast.lock(name).using({ waitTime: 60_000 }, () => sleep(WORK_MS))
         } catch (error) {
           // The old primary's last grants may not have reached the new one.
           if (!(error instanceof LeaseLostError)) throw error
         }
       }
     }
-    const workers = Promise.all([work(`a ${library}`), work(`b ${library}`)])
+    const workers = Promise.all(
+      holders.flatMap(({ library, holdfast }) => ['a', 'b'].map((id) => work(holdfast, `${id} ${library}`))),
+    )
     const after = await servers.failover()
     expect(after).not.toBe(before)
     switching = false
     await workers
-    await holdfast.lock(`new ${library}`).using({ waitTime: 60_000 }, async (inside) => {
-      expect(await after.send('HKEYS', `new ${library}`)).toEqual([inside.owner])
-    })
-    expect(lease.held).toBe(true)
-    expect(await lease.release()).toBe('released')
-    expect(await after.send('EXISTS', `kept ${library}`)).toBe(0)
+    for (const { library, holdfast, lease } of holders) {
+      await holdfast.lock(`new ${library}`).using({ waitTime: 60_000 }, async (inside) => {
+        expect(await after.send('HKEYS', `new ${library}`), library).toEqual([inside.owner])
+      })
+      expect(lease.held, library).toBe(true)
+      expect(await lease.release(), library).toBe('released')
+      expect(await after.send('EXISTS', `kept ${library}`), library).toBe(0)
+    }
   },
   TEST_TIMEOUT_MS,
 )
 
-test.each(LIBRARIES)(
-  'fault 62: with %s, a lock can be acquired while the replaced primary still reports itself as master',
-  async (library) => {
+test(
+  'fault 62: with each library, a lock can be acquired while the replaced primary still reports itself as master',
+  async () => {
     await using group = new HoldfastGroup()
-    const holdfast = await group.open(library, entry())
-    await holdfast.lock(`warm ${library}`).using(() => undefined)
+    const instances = await Promise.all(LIBRARIES.map((library) => group.open(library, entry())))
+    const useLocks = (prefix: string): Promise<unknown> =>
+      Promise.all(
+        instances.map((holdfast, i) =>
+          holdfast.lock(`${prefix} ${i}`).using({ waitTime: 60_000 }, () => undefined),
+        ),
+      )
+    await useLocks('warm')
     const old = await servers.primary()
     old.pause()
     try {
@@ -68,7 +85,7 @@ test.each(LIBRARIES)(
     } finally {
       old.resume()
     }
-    await holdfast.lock(`free ${library}`).using({ waitTime: 60_000 }, () => undefined)
+    await useLocks('free')
     // The Sentinels demote the old primary about 10 s later, and its connections stay open until then.
     expect(await old.send('ROLE')).toContain('master')
     await servers.waitForDemotion(old)
@@ -107,6 +124,7 @@ test(
   TEST_TIMEOUT_MS,
 )
 
+// Runs last, because it leaves a server down.
 test(
   "fault 108: locks are still written to the client's selected Redis database after the primary is killed under load",
   async () => {
@@ -132,8 +150,6 @@ test(
       const doneBefore = done
       await eventually(() => done > doneBefore + 20, 'callbacks run again', TEST_TIMEOUT_MS)
       expect(await after.send('INFO', 'keyspace')).not.toMatch(/db0:/)
-      await before.start()
-      await servers.waitForDemotion(before)
     } finally {
       going = false
       await Promise.all(workers)

@@ -22,6 +22,7 @@ const FAST_POLL = { pollInterval: 1_000 }
 
 interface WaitCase {
   readonly what: string
+  readonly variant: Variant
   /** Blocks waiters, and returns a function that unblocks them. */
   hold(holder: Holdfast): Promise<() => Promise<unknown>>
   /** Waits, then releases anything it acquired. */
@@ -35,6 +36,7 @@ interface WaitCase {
 const WAIT_CASES: readonly WaitCase[] = [
   {
     what: 'lock',
+    variant: IOREDIS_6,
     hold: async (holder) => {
       const lease = await holder.lock(NAME).acquire()
       return () => lease.release()
@@ -43,6 +45,7 @@ const WAIT_CASES: readonly WaitCase[] = [
   },
   {
     what: 'write lock',
+    variant: NODE_REDIS_6,
     hold: async (holder) => {
       const lease = await holder.readWriteLock(NAME).read.acquire()
       return () => lease.release()
@@ -51,6 +54,7 @@ const WAIT_CASES: readonly WaitCase[] = [
   },
   {
     what: 'permit',
+    variant: VALKEY_GLIDE_2,
     hold: async (holder) => {
       const lease = await holder.permitSemaphore(NAME, { permits: 1 }).acquire()
       return () => lease.release()
@@ -60,6 +64,7 @@ const WAIT_CASES: readonly WaitCase[] = [
   },
   {
     what: 'plain semaphore permit',
+    variant: IOREDIS_5,
     hold: async (holder) => {
       const permit = await holder.semaphore(NAME, { permits: 1 }).acquire()
       return () => permit.release()
@@ -68,6 +73,7 @@ const WAIT_CASES: readonly WaitCase[] = [
   },
   {
     what: 'latch',
+    variant: NODE_REDIS_5,
     hold: async (holder) => {
       await holder.countDownLatch(NAME).trySetCount(1)
       return () => holder.countDownLatch(NAME).countDown()
@@ -84,11 +90,11 @@ function silenceMessages(proxy: Proxy): void {
   proxy.holdReplies(({ connection }) => connections.has(connection))
 }
 
-async function expectReplacement(variant: Variant, waiting: WaitCase): Promise<void> {
+async function expectReplacement(waiting: WaitCase): Promise<void> {
   await using fixture = await openFixture()
   const holder = fixture.holdfast(LONG_LEASE)
   const proxy = await fixture.proxy()
-  const client = await open(variant, proxy.port)
+  const client = await open(waiting.variant, proxy.port)
   fixture.defer(() => client.destroy())
   const waiter = fixture.holdfast(LONG_LEASE, client.raw as object)
   const woken = fixture.record('holdfast:wakeup')
@@ -120,16 +126,8 @@ async function expectReplacement(variant: Variant, waiting: WaitCase): Promise<v
   expect(silent()).toBe(1)
 }
 
-test.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2])(
-  'fault 45: with $name, a silent subscriber connection is replaced after the first missed release',
-  async (variant) => {
-    await expectReplacement(variant, WAIT_CASES[0] as WaitCase)
-  },
-)
-
-test.each(WAIT_CASES.slice(1))(
-  'fault 45: a waiter for a $what detects and replaces a silent subscriber connection',
-  async (waiting) => {
-    await expectReplacement(IOREDIS_6, waiting)
-  },
+// Detection depends on what is waited for, and replacement on the client, so each is paired with one of the other.
+test.each(WAIT_CASES)(
+  'fault 45: a waiter for a $what replaces a silent subscriber connection of $variant.name after the first missed release',
+  expectReplacement,
 )

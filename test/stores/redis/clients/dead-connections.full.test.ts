@@ -60,7 +60,7 @@ async function silenceOpenConnections(proxy: Proxy): Promise<void> {
   await proxy.pass()
 }
 
-test.each(IOREDIS)(
+test.concurrent.each(IOREDIS)(
   '%s replaces a silently dead connection after `socketTimeout`, and locks keep working',
   async (_name, Redis) => {
     await using fixture = await startFixture()
@@ -72,7 +72,7 @@ test.each(IOREDIS)(
   },
 )
 
-test('the client from `connect()` replaces a silently dead connection', async () => {
+test.concurrent('the client from `connect()` replaces a silently dead connection', async () => {
   await using fixture = await startFixture()
   const locks = await Holdfast.connect(fixture.proxy.url)
   fixture.atEnd(() => locks.close({ drain: 0 }))
@@ -82,7 +82,7 @@ test('the client from `connect()` replaces a silently dead connection', async ()
   expect(await held.release()).toBe('released')
 })
 
-test.each(NODE_REDIS)(
+test.concurrent.each(NODE_REDIS)(
   '%s replaces an idle dead connection given `socketTimeout`, `pingInterval` and `reconnectStrategy`',
   async (_name, createClient) => {
     await using fixture = await startFixture()
@@ -106,7 +106,7 @@ test.each(NODE_REDIS)(
   },
 )
 
-test.each(NODE_REDIS)(
+test.concurrent.each(NODE_REDIS)(
   '%s recovers from a dead connection when the user reconnects it',
   async (_name, createClient) => {
     await using fixture = await startFixture()
@@ -132,7 +132,7 @@ test.each(NODE_REDIS)(
   },
 )
 
-test.each(IOREDIS)(
+test.concurrent.each(IOREDIS)(
   'Holdfast replaces its own extra connection if that connection silently dies (%s client with `keyPrefix`)',
   async (_name, Redis) => {
     await using fixture = await startFixture()

@@ -1,17 +1,20 @@
-/** Runs the lock contract over clients that hide the internals that Holdfast uses. */
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+/** Runs locks over clients that hide the internals that Holdfast uses. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import { passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
-import { Holdfast } from '../../../../src/index.js'
+import { Holdfast, type HoldfastEvents } from '../../../../src/index.js'
 import { CLIENTS, type ClientKind } from '../../../contract/clients.js'
 import { redisEnvironment } from '../../../contract/redis-environment.js'
 import { SUITES } from '../../../contract/suites.js'
-import { TOPOLOGIES } from '../../../contract/topologies.js'
+import { TOPOLOGIES, type Deployment } from '../../../contract/topologies.js'
 import { Harness } from '../../../contract/harness.js'
+import { untilRenewed } from '../../../faults/support/helpers.js'
 import { eventually } from '../../../support/eventually.js'
 import { withoutMembers, CLIENT_INTERNALS } from '../../../support/client-internals.js'
 import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 import { INCR, delivery, run } from './calls.js'
+import { inMatrixRun } from '../matrix.js'
 
 const SETUP_TIMEOUT_MS = 60_000
 
@@ -25,7 +28,48 @@ function hidden(name: 'ioredis 6' | 'node-redis 6'): ClientKind {
   return { ...kind, open }
 }
 
-describe.each(['ioredis 6', 'node-redis 6'] as const)('%s with its internals hidden', (name) => {
+const CLIENT_NAMES = ['ioredis 6', 'node-redis 6'] as const
+
+describe.each(['replicas', 'cluster'] as const)('a client with its internals hidden (%s)', (topology) => {
+  let deployment: Deployment
+  beforeAll(async () => {
+    deployment = await TOPOLOGIES[topology]()
+  }, SETUP_TIMEOUT_MS)
+  afterAll(() => deployment[Symbol.asyncDispose]())
+
+  it.each(CLIENT_NAMES)('acquires, lists, renews and hands over locks with %s', async (name) => {
+    const client = await hidden(name).open(deployment.entry)
+    onTestFinished(() => client.destroy())
+    await using one = new Holdfast(client.raw, { lockWatchdogTimeout: 6_000 })
+    await using other = new Holdfast(client.raw)
+    // In a cluster, these names are spread over all primaries.
+    const names = ['a', 'b', 'c', 'd', 'e', 'f']
+    const leases = await Promise.all(names.map((each) => one.lock(each).acquire()))
+    for (const each of names) expect(await other.lock(each).tryAcquire()).toBeNull()
+    const waiting = names.map((each) => other.lock(each).using({ pollInterval: 600_000 }, () => each))
+    const listed: string[] = []
+    for await (const lock of other.locks()) listed.push(lock.name)
+    expect(listed.sort()).toEqual(names)
+    await untilRenewed(names)
+    const causes = collectWakeups()
+    expect(await Promise.all(leases.map((lease) => lease.release()))).toEqual(names.map(() => 'released'))
+    expect(await Promise.all(waiting)).toEqual(names)
+    expect(causes).toContain('message')
+  })
+})
+
+/** Collects the causes of wake-ups until the test finishes. */
+function collectWakeups(): readonly string[] {
+  const causes: string[] = []
+  const listener = (event: unknown): void => {
+    causes.push((event as HoldfastEvents['holdfast:wakeup']).cause)
+  }
+  subscribe('holdfast:wakeup', listener)
+  onTestFinished(() => void unsubscribe('holdfast:wakeup', listener))
+  return causes
+}
+
+describe.each(inMatrixRun(...CLIENT_NAMES))('%s with its internals hidden', (name) => {
   describe.each(['single', 'cluster'] as const)('%s', (topology) => {
     const open = () => redisEnvironment(hidden(name), TOPOLOGIES[topology])
     SUITES.lock(new Harness(open, { realTime: true, cluster: topology === 'cluster' }))

@@ -7,7 +7,8 @@ import { eventually } from '../../../support/eventually.js'
 import { startReplicas, type Replicas } from '../../../support/replicas.js'
 import { IOREDIS_6, NODE_REDIS_6, open, VALKEY_GLIDE_2, type Variant } from './variants.js'
 
-describe.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
+// The tests are idle most of the time, and each has its own servers.
+describe.concurrent.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
   'subscriber connections with $name',
   (variant: Variant) => {
     let servers: Replicas

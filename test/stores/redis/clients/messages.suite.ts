@@ -9,6 +9,7 @@ import { startProxy, type Proxy } from '../../../support/proxy.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { open, type OpenClient, type Settings, type Variant } from './variants.js'
 import { TS_LOADER } from '../../../support/ts-loader.js'
+import { IS_MATRIX_RUN } from '../matrix.js'
 
 /** Records the events of a subscriber in order. */
 class EventLog implements SubscriberEvents {
@@ -40,6 +41,8 @@ class EventLog implements SubscriberEvents {
 
 export function describeMessages(variant: Variant): void {
   describe(`the ${variant.name} subscriber`, () => {
+    // Both major versions of a library share one subscriber, so CI waits for its timeouts only with the newer one.
+    const runsSlowTests = IS_MATRIX_RUN || !variant.name.endsWith(' 5')
     let server: RedisServer
     let proxy: Proxy
     let client: OpenClient
@@ -238,11 +241,12 @@ export function describeMessages(variant: Variant): void {
       expect(await channels()).toEqual(['b'])
     })
 
-    it('subscribes to thousands of channels at once (fault 48)', async () => {
-      await Promise.all(Array.from({ length: 2_000 }, (_, i) => subscriber.subscribe(`c${String(i)}`)))
-      expect(await channels()).toHaveLength(2_000)
-      expect(proxy.accepted).toBe(2)
-    })
+    if (runsSlowTests)
+      it('subscribes to thousands of channels at once (fault 48)', async () => {
+        await Promise.all(Array.from({ length: 2_000 }, (_, i) => subscriber.subscribe(`c${String(i)}`)))
+        expect(await channels()).toHaveLength(2_000)
+        expect(proxy.accepted).toBe(2)
+      })
 
     it('emits `down` and then `resync` when the server kills the connection (fault 45)', async () => {
       await subscriber.subscribe('a')
@@ -281,45 +285,48 @@ export function describeMessages(variant: Variant): void {
       expect(log.count('down')).toBe(1)
     })
 
-    it('replaces a new connection that never replies', async () => {
-      await subscriber.subscribe('a')
-      const before = proxy.accepted
-      proxy.blackHole()
-      proxy.cutAll()
-      await eventually(() => proxy.accepted > before, 'a new connection is opened')
-      // The connection that was just opened stays silent.
-      await proxy.pass()
-      await log.until('resync')
-      await publish('a', '0')
-      await log.until('a: 0')
-    })
-
-    it('keeps its connection if a reply is late only because the event loop was blocked', async () => {
-      await subscriber.subscribe('a')
-      const gate = proxy.holdReplies(/SUBSCRIBE.* b/i)
-      const pending = subscriber.subscribe('b')
-      await gate.caught()
-      // Block just before the timers phase, so that the timeout fires before the socket is read.
-      setImmediate(() => {
-        gate.release()
-        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3_100)
+    if (runsSlowTests)
+      it('replaces a new connection that never replies', async () => {
+        await subscriber.subscribe('a')
+        const before = proxy.accepted
+        proxy.blackHole()
+        proxy.cutAll()
+        await eventually(() => proxy.accepted > before, 'a new connection is opened')
+        // The connection that was just opened stays silent.
+        await proxy.pass()
+        await log.until('resync')
+        await publish('a', '0')
+        await log.until('a: 0')
       })
-      await pending
-      expect(log.lines).toEqual([])
-      expect(await channels()).toEqual(['a', 'b'])
-    })
 
-    it('detects a silently dead connection in `check()` and replaces it (fault 45)', async () => {
-      await subscriber.subscribe('a')
-      proxy.blackHole()
-      // Open connections stay silent, as if a firewall had dropped their state.
-      await proxy.pass()
-      expect(await subscriber.check('a')).toBe(false)
-      await log.until('resync')
-      await publish('a', '0')
-      await log.until('a: 0')
-      expect(log.lines).toEqual(['down', 'resync', 'a: 0'])
-    })
+    if (runsSlowTests)
+      it('keeps its connection if a reply is late only because the event loop was blocked', async () => {
+        await subscriber.subscribe('a')
+        const gate = proxy.holdReplies(/SUBSCRIBE.* b/i)
+        const pending = subscriber.subscribe('b')
+        await gate.caught()
+        // Block just before the timers phase, so that the timeout fires before the socket is read.
+        setImmediate(() => {
+          gate.release()
+          Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3_100)
+        })
+        await pending
+        expect(log.lines).toEqual([])
+        expect(await channels()).toEqual(['a', 'b'])
+      })
+
+    if (runsSlowTests)
+      it('detects a silently dead connection in `check()` and replaces it (fault 45)', async () => {
+        await subscriber.subscribe('a')
+        proxy.blackHole()
+        // Open connections stay silent, as if a firewall had dropped their state.
+        await proxy.pass()
+        expect(await subscriber.check('a')).toBe(false)
+        await log.until('resync')
+        await publish('a', '0')
+        await log.until('a: 0')
+        expect(log.lines).toEqual(['down', 'resync', 'a: 0'])
+      })
 
     it.each(SETTINGS)(
       'keeps a healthy connection and shares one PING between concurrent checks, with %o',

@@ -5,9 +5,11 @@ import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2 } from '../clients/variants.js'
 import { openInstance as memberOfOne } from '../doctor/fixture.js'
 import { commandCount } from '../replication/fixture.js'
+import { untilRenewed } from '../../../faults/support/helpers.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import { eventually } from '../../../support/eventually.js'
 import { CLUSTER_CLIENTS, connectToCluster, type ClusterInstance } from './clients.js'
+import { inMatrixRun } from '../matrix.js'
 
 /** The poll interval of waiters. An earlier hand-over must have been triggered by a message. */
 const POLL_INTERVAL_MS = 25_000
@@ -95,16 +97,6 @@ describe.each(NAMES)('Redis Cluster with %s', (client) => {
     expect(await handOver(lease, waiting)).toBeLessThan(POLL_INTERVAL_MS / 2)
   })
 
-  it('acquires and renews a multiLock whose members are in different slots', async () => {
-    const holdfast = await start(client, { lockWatchdogTimeout: 900 })
-    const locks = ['m1', 'm2', 'm3', 'm4'].map((name) => holdfast.lock(name))
-    const lease = await holdfast.multiLock(locks).acquire()
-    await sleep(1_500)
-    expect(lease.held).toBe(true)
-    expect(await lease.release()).toBe('released')
-    expect(await Promise.all(locks.map((lock) => lock.isLocked()))).toEqual([false, false, false, false])
-  })
-
   it('supports the other lock types, semaphores and latches', async () => {
     const holdfast = await start(client)
     const done: string[] = []
@@ -135,7 +127,7 @@ describe.each(NAMES)('Redis Cluster with %s', (client) => {
   it('keeps a lease and its waiter while their slot migrates', async () => {
     const name = `moves:${client}`
     const slot = slotOf(name)
-    const [one, other] = [await start(client, { lockWatchdogTimeout: 900 }), await start(client)]
+    const [one, other] = [await start(client, { lockWatchdogTimeout: 3_000 }), await start(client)]
     const lease = await one.lock(name).acquire()
     const waiting = other.lock(name).acquire(SLOW_POLLING)
     await untilSubscribed(name)
@@ -143,16 +135,29 @@ describe.each(NAMES)('Redis Cluster with %s', (client) => {
     await migration.moveKeys()
     // A key in the same slot that does not exist on either node yet.
     const fresh = one.lock(`{${name}}:fresh`).acquire({ waitTime: 20_000 })
-    await sleep(1_200)
+    await untilRenewed([name])
     expect(lease.held).toBe(true)
     await migration.end()
     await (await fresh).release()
-    await sleep(1_200)
+    await untilRenewed([name])
     expect(lease.held).toBe(true)
     await untilSubscribed(name)
     expect(await handOver(lease, waiting)).toBeLessThan(POLL_INTERVAL_MS / 2)
   }, 60_000)
 })
+
+it.each(['ioredis 6', ...inMatrixRun(...NAMES.filter((name) => name !== 'ioredis 6'))])(
+  '%s acquires and renews a multiLock whose members are in different slots',
+  async (client) => {
+    const holdfast = await start(client, { lockWatchdogTimeout: 3_000 })
+    const locks = ['m1', 'm2', 'm3', 'm4'].map((name) => holdfast.lock(name))
+    const lease = await holdfast.multiLock(locks).acquire()
+    await untilRenewed(locks.map(({ name }) => name))
+    expect(lease.held).toBe(true)
+    expect(await lease.release()).toBe('released')
+    expect(await Promise.all(locks.map((lock) => lock.isLocked()))).toEqual([false, false, false, false])
+  },
+)
 
 it.each(NAMES.filter((name) => name.startsWith('ioredis')))(
   'the error names the missing permission when the ACL denies the CLUSTER command to %s',

@@ -6,6 +6,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import {
   ClosedError,
   Holdfast,
+  ManualClock,
   UnavailableError,
   type DiagnosisEvent,
   type HoldfastOptions,
@@ -270,11 +271,23 @@ describe('holder information on Redis', () => {
 describe('inspecting locks on Redis', () => {
   it('Holdfast does not rewrite its process information while the set of held locks is unchanged', async () => {
     const open = STORES['redis']?.() as Open
-    const holdfast = await open(BILLING)
-    await holdfast.lock('steady').acquire()
-    await new Promise((resolve) => setTimeout(resolve, 2_500))
+    const clock = new ManualClock()
+    const holdfast = await open({ ...BILLING, clock })
+    const lock = holdfast.lock('steady')
+    await lock.acquire()
+    const advance = async (seconds: number): Promise<void> => {
+      for (let second = 0; second < seconds; second++) {
+        await clock.advance(1_000)
+        // The reply follows those to any writes on the same connection.
+        await lock.isLocked()
+      }
+    }
+    await advance(3)
+    expect(
+      String(await server.send('GET', String(await server.send('KEYS', 'holdfast_process:*')))),
+    ).toContain('steady')
     await server.send('CONFIG', 'RESETSTAT')
-    await new Promise((resolve) => setTimeout(resolve, 3_500))
+    await advance(4)
     expect(String(await server.send('INFO', 'commandstats'))).not.toContain('cmdstat_set:')
   })
 
@@ -322,7 +335,8 @@ describe('inspecting locks on Redis', () => {
     await expect(listing).rejects.toThrow(ClosedError)
     const other = await open({ commandTimeout: 60_000 })
     await other.lock('x').using(() => undefined)
-    await server.send('CLIENT', 'PAUSE', '4000', 'ALL')
+    server.pause()
+    cleanups.push(() => server.resume())
     const closed = other.close().then(() => 'closed')
     const late = new Promise((resolve) => setTimeout(resolve, 3_000, 'late'))
     expect(await Promise.race([closed, late])).toBe('closed')

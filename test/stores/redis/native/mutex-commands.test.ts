@@ -8,6 +8,7 @@ import type { Mutex } from '../../../../src/index.js'
 import { openFixture, type RedisFixture } from '../../../faults/support/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 import { findCompareAndDelete } from '../../../support/native-commands.js'
+import { open, VALKEY_GLIDE_2 } from '../clients/variants.js'
 
 /** Returns a mutex whose Holdfast has already detected the native commands. */
 async function nativeMutex(fixture: RedisFixture, name: string, client?: object): Promise<Mutex> {
@@ -67,6 +68,25 @@ test('a native mutex forceRelease() reads the holder by script and deletes it wi
   expect(await mutex.forceRelease()).toBe(true)
   expect(await commandCounts(fixture)).toEqual({ deletes: 1, sets: 0, scripts: 1 })
   expect(await fixture.command('EXISTS', 'm')).toBe(0)
+})
+
+test('valkey-glide sends the native commands and decodes their replies', async () => {
+  await using fixture = await openFixture()
+  const client = await open(VALKEY_GLIDE_2, fixture.port)
+  fixture.defer(() => client.destroy())
+  const mutex = await nativeMutex(fixture, 'm', client.raw as object)
+  const stolen = await mutex.acquire()
+  await fixture.command('DEL', 'm')
+  expect(await stolen.release()).toBe('stolen')
+  for (const [options, counts] of [
+    [{}, { deletes: 1, sets: 0, scripts: 0 }],
+    [{ minHold: 60_000 }, { deletes: 0, sets: 1, scripts: 0 }],
+  ] as const) {
+    const lease = await mutex.acquire(options)
+    await fixture.resetCallCounts()
+    expect(await lease.release()).toBe('released')
+    expect(await commandCounts(fixture)).toEqual(counts)
+  }
 })
 
 describe('a native mutex release', () => {

@@ -6,11 +6,12 @@ import { redisEnvironment } from '../../../contract/redis-environment.js'
 import { SUITES } from '../../../contract/suites.js'
 import { TOPOLOGIES } from '../../../contract/topologies.js'
 import { Harness } from '../../../contract/harness.js'
+import { inMatrixRun } from '../matrix.js'
 
+/** mutex-commands.test.ts covers ioredis and valkey-glide on a single server. */
 const PAIRS: readonly (readonly [ClientName, TopologyName])[] = [
-  ['ioredis 6', 'single'],
   ['node-redis 6', 'cluster'],
-  ['valkey-glide 2', 'single'],
+  ...inMatrixRun(['ioredis 6', 'single'], ['valkey-glide 2', 'single']),
 ]
 
 describe.each(PAIRS)('native mutex commands over %s (%s)', (client, topology) => {

@@ -19,6 +19,7 @@ import {
   type ConnectedInstance,
   type Replicated,
 } from './fixture.js'
+import { IS_MATRIX_RUN } from '../matrix.js'
 
 type Take = (holdfast: Holdfast, name: string) => Promise<{ release(): Promise<unknown> } | null>
 
@@ -40,6 +41,8 @@ const OBJECTS: Readonly<Record<string, Take>> = {
 describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2])(
   'replication over $name',
   (variant: Variant) => {
+    // Every object's script reaches WAIT through the same adapter method.
+    const kinds = IS_MATRIX_RUN || variant === IOREDIS_6 ? Object.keys(OBJECTS) : ['lock']
     let servers: Replicated
     const open: ConnectedInstance[] = []
 
@@ -59,7 +62,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
       return made
     }
 
-    it.each(Object.keys(OBJECTS))(
+    it.each(kinds)(
       '%s: an acquire resolves only after every replica has acknowledged the grant',
       async (kind) => {
         const { holdfast } = await start({
@@ -79,7 +82,7 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
       },
     )
 
-    it.each(Object.keys(OBJECTS))(
+    it.each(kinds)(
       '%s: an acquire fails and is undone if the replicas do not acknowledge the grant',
       async (kind) => {
         const { holdfast } = await start({ replication: { timeout: 150 } })

@@ -84,23 +84,27 @@ describe.each(Object.keys(CLIENTS))('Redis Sentinel with %s', (name) => {
     expect(performance.now() - releasedAt).toBeLessThan(POLL_INTERVAL_MS / 2)
     await next.release()
   })
+})
 
-  it('keeps a lease and its waiter across a failover', async () => {
-    const [one, other] = [await start(name, { lockWatchdogTimeout: 20_000 }), await start(name)]
-    const lease = await one.lock('b').acquire()
-    const waiting = other.lock('b').acquire({ waitTime: 60_000 })
-    await sleep(200)
-    // Until it is demoted, the old primary accepts writes that are later discarded, which no client can
-    // detect.
-    await servers.failover()
+it('every client keeps a lease and its waiter across a Sentinel failover', async () => {
+  const pairs = await Promise.all(
+    Object.keys(CLIENTS).map(async (name) => {
+      const [one, other] = [await start(name, { lockWatchdogTimeout: 20_000 }), await start(name)]
+      const lease = await one.lock(name).acquire()
+      return { name, one, lease, waiting: other.lock(name).acquire({ waitTime: 60_000 }) }
+    }),
+  )
+  await sleep(200)
+  // Until it is demoted, the old primary accepts writes that are later discarded, which no client can detect.
+  const after = await servers.failover()
+  for (const { name, one, lease, waiting } of pairs) {
     // New calls reach the new primary.
     await one.lock('c').using({ waitTime: 60_000 }, () => undefined)
-    expect(lease.held).toBe(true)
-    const after = await servers.primary()
-    expect(await after.send('HKEYS', 'b')).toEqual([lease.owner])
+    expect(lease.held, name).toBe(true)
+    expect(await after.send('HKEYS', name), name).toEqual([lease.owner])
     await lease.release()
     const next = await waiting
-    expect(await after.send('HKEYS', 'b')).toEqual([next.owner])
+    expect(await after.send('HKEYS', name), name).toEqual([next.owner])
     await next.release()
-  }, 90_000)
-})
+  }
+}, 90_000)

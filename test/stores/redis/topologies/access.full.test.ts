@@ -5,6 +5,7 @@ import { startCluster } from '../../../support/cluster.js'
 import { RespConnection } from '../../../support/resp-connection.js'
 import { startSentinelGroup } from '../../../support/sentinel.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
+import { IS_MATRIX_RUN } from '../matrix.js'
 
 const TIMEOUT_MS = 120_000
 let access: Access & { readonly password: string }
@@ -45,29 +46,31 @@ describe('a test server with TLS, a password and users', () => {
   })
 })
 
-describe('test topologies with TLS and a password', () => {
-  it(
-    'support a Sentinel failover',
-    async () => {
-      await using servers = await startSentinelGroup({ access })
-      const after = await servers.failover()
-      expect(await after.send('SET', 'a', 1)).toBe('OK')
-    },
-    TIMEOUT_MS,
-  )
+// In CI, connect.full.test.ts starts both topologies with TLS and a password.
+if (IS_MATRIX_RUN)
+  describe('test topologies with TLS and a password', () => {
+    it(
+      'support a Sentinel failover',
+      async () => {
+        await using servers = await startSentinelGroup({ access })
+        const after = await servers.failover()
+        expect(await after.send('SET', 'a', 1)).toBe('OK')
+      },
+      TIMEOUT_MS,
+    )
 
-  it(
-    'support a cluster slot migration and failover',
-    async () => {
-      await using cluster = await startCluster({ access })
-      const slot = slotOf('a')
-      await (await cluster.primaryOf(slot)).send('SET', 'a', 1)
-      const migration = await cluster.migrate(slot)
-      await migration.end()
-      await cluster.waitForReplica(slot)
-      const after = await cluster.failover(slot)
-      expect(await after.send('GET', 'a')).toBe('1')
-    },
-    TIMEOUT_MS,
-  )
-})
+    it(
+      'support a cluster slot migration and failover',
+      async () => {
+        await using cluster = await startCluster({ access })
+        const slot = slotOf('a')
+        await (await cluster.primaryOf(slot)).send('SET', 'a', 1)
+        const migration = await cluster.migrate(slot)
+        await migration.end()
+        await cluster.waitForReplica(slot)
+        const after = await cluster.failover(slot)
+        expect(await after.send('GET', 'a')).toBe('1')
+      },
+      TIMEOUT_MS,
+    )
+  })

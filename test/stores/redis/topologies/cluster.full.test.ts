@@ -2,6 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import { writeThrough } from '../../../support/replicas.js'
+import { inMatrixRun, IS_MATRIX_RUN } from '../matrix.js'
 
 const TIMEOUT_MS = 120_000
 const SLOT = slotOf('a')
@@ -40,11 +41,7 @@ describe('the test cluster', () => {
     expect(await migration.to.send('MGET', '{a}1', '{a}2', '{a}3')).toEqual(['1', '1', '1'])
   })
 
-  it.each([
-    ['agreed', 8_000],
-    ['FORCE', 16_383],
-    ['TAKEOVER', 8_000],
-  ] as const)(
+  it.each([['agreed', 8_000], ...inMatrixRun(['FORCE', 16_383], ['TAKEOVER', 8_000])] as const)(
     'fails over to a replica (%s)',
     async (how, slot) => {
       const before = await cluster.primaryOf(slot)
@@ -72,35 +69,38 @@ describe('the test cluster', () => {
   )
 })
 
-describe('the test cluster with a proxy in front of each node', () => {
-  it(
-    'announces the addresses of the proxies',
-    async () => {
-      await using cluster = await startCluster({ proxied: true })
-      const rows = (await cluster.nodes[0]?.send('CLUSTER', 'SLOTS')) as unknown[][]
-      const ports = rows.flatMap((row) => row.slice(2).map((node) => (node as unknown[])[1]))
-      expect(ports.sort()).toEqual(cluster.nodes.map((node) => cluster.portOf(node)).sort())
-      const primary = await cluster.primaryOf(SLOT)
-      const [wrong] = cluster.nodes.filter((node) => node !== primary)
-      await expect(wrong?.send('GET', 'a')).rejects.toThrow(`127.0.0.1:${String(cluster.portOf(primary))}`)
-      const migration = await cluster.migrate(SLOT)
-      await migration.end()
-      expect(await cluster.primaryOf(SLOT)).toBe(migration.to)
-    },
-    TIMEOUT_MS,
-  )
-})
+// In CI, other tests start such clusters and depend on the result.
+if (IS_MATRIX_RUN)
+  describe('the test cluster with a proxy in front of each node', () => {
+    it(
+      'announces the addresses of the proxies',
+      async () => {
+        await using cluster = await startCluster({ proxied: true })
+        const rows = (await cluster.nodes[0]?.send('CLUSTER', 'SLOTS')) as unknown[][]
+        const ports = rows.flatMap((row) => row.slice(2).map((node) => (node as unknown[])[1]))
+        expect(ports.sort()).toEqual(cluster.nodes.map((node) => cluster.portOf(node)).sort())
+        const primary = await cluster.primaryOf(SLOT)
+        const [wrong] = cluster.nodes.filter((node) => node !== primary)
+        await expect(wrong?.send('GET', 'a')).rejects.toThrow(`127.0.0.1:${String(cluster.portOf(primary))}`)
+        const migration = await cluster.migrate(SLOT)
+        await migration.end()
+        expect(await cluster.primaryOf(SLOT)).toBe(migration.to)
+      },
+      TIMEOUT_MS,
+    )
+  })
 
-describe('a test cluster of a custom size', () => {
-  it.each([1, 6])(
-    'divides the slots evenly among %i primaries',
-    async (primaries) => {
-      await using cluster = await startCluster({ primaries, replicas: 0 })
-      const ranges = await cluster.ranges()
-      expect(new Set(ranges.map(({ primary }) => primary)).size).toBe(primaries)
-      for (const { from, to } of ranges)
-        expect(Math.abs(to + 1 - from - 16_384 / primaries)).toBeLessThanOrEqual(1)
-    },
-    TIMEOUT_MS,
-  )
-})
+if (IS_MATRIX_RUN)
+  describe('a test cluster of a custom size', () => {
+    it.each([1, 6])(
+      'divides the slots evenly among %i primaries',
+      async (primaries) => {
+        await using cluster = await startCluster({ primaries, replicas: 0 })
+        const ranges = await cluster.ranges()
+        expect(new Set(ranges.map(({ primary }) => primary)).size).toBe(primaries)
+        for (const { from, to } of ranges)
+          expect(Math.abs(to + 1 - from - 16_384 / primaries)).toBeLessThanOrEqual(1)
+      },
+      TIMEOUT_MS,
+    )
+  })

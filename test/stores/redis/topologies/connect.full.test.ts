@@ -51,8 +51,10 @@ describe('connecting by URL with TLS and a password', () => {
     }
     const run = <T extends AsyncDisposable>(one: T): T => (started.push(one), one)
     server = run(await startRedis({ access }))
-    sentinel = run(await startSentinelGroup({ access, noFailover: true }))
-    cluster = run(await startCluster({ access, noFailover: true }))
+    ;[sentinel, cluster] = await Promise.all([
+      startSentinelGroup({ access, noFailover: true }).then(run),
+      startCluster({ access, noFailover: true }).then(run),
+    ])
     const ca = join(server.dir, 'authority.pem')
     writeFileSync(ca, access.tls.ca)
     env = { NODE_EXTRA_CA_CERTS: ca, SSL_CERT_FILE: ca }

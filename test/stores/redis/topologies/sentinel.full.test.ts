@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { writeThrough } from '../../../support/replicas.js'
 import { startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
+import { IS_MATRIX_RUN } from '../matrix.js'
 
 const TIMEOUT_MS = 120_000
 
@@ -18,17 +19,19 @@ describe('the Sentinel test group', () => {
     await writeThrough(primary, 2, 'SET', 'kept', 1)
   })
 
-  it(
-    'fails over on demand',
-    async () => {
-      const before = await servers.primary()
-      const after = await servers.failover()
-      expect(after).not.toBe(before)
-      expect(await after.send('GET', 'kept')).toBe('1')
-      await expect(before.send('SET', 'a', 1)).rejects.toThrow(/^READONLY/)
-    },
-    TIMEOUT_MS,
-  )
+  // In CI, test/faults/failover checks this.
+  if (IS_MATRIX_RUN)
+    it(
+      'fails over on demand',
+      async () => {
+        const before = await servers.primary()
+        const after = await servers.failover()
+        expect(after).not.toBe(before)
+        expect(await after.send('GET', 'kept')).toBe('1')
+        await expect(before.send('SET', 'a', 1)).rejects.toThrow(/^READONLY/)
+      },
+      TIMEOUT_MS,
+    )
 
   it(
     'loses unreplicated writes when the primary dies, and readmits it as a replica',
@@ -46,23 +49,25 @@ describe('the Sentinel test group', () => {
 })
 
 describe('the Sentinel test group with a proxy in front of each server', () => {
-  it(
-    'announces the addresses of the proxies',
-    async () => {
-      await using servers = await startSentinelGroup({ proxied: true })
-      const ports = (reply: unknown): number[] =>
-        (reply as string[][]).map((words) => Number(words[words.indexOf('port') + 1])).sort()
-      const proxyPorts = (list: SentinelGroup['data']): number[] =>
-        list.map((one) => servers.portOf(one)).sort()
-      const [first, ...others] = servers.sentinels
-      expect(ports(await first?.send('SENTINEL', 'REPLICAS', 'orders'))).toEqual(
-        proxyPorts(servers.data.slice(1)),
-      )
-      expect(ports(await first?.send('SENTINEL', 'SENTINELS', 'orders'))).toEqual(proxyPorts(others))
-      expect(await servers.primary()).toBe(servers.data[0])
-    },
-    TIMEOUT_MS,
-  )
+  // In CI, the tests that drop replies through these proxies check this.
+  if (IS_MATRIX_RUN)
+    it(
+      'announces the addresses of the proxies',
+      async () => {
+        await using servers = await startSentinelGroup({ proxied: true })
+        const ports = (reply: unknown): number[] =>
+          (reply as string[][]).map((words) => Number(words[words.indexOf('port') + 1])).sort()
+        const proxyPorts = (list: SentinelGroup['data']): number[] =>
+          list.map((one) => servers.portOf(one)).sort()
+        const [first, ...others] = servers.sentinels
+        expect(ports(await first?.send('SENTINEL', 'REPLICAS', 'orders'))).toEqual(
+          proxyPorts(servers.data.slice(1)),
+        )
+        expect(ports(await first?.send('SENTINEL', 'SENTINELS', 'orders'))).toEqual(proxyPorts(others))
+        expect(await servers.primary()).toBe(servers.data[0])
+      },
+      TIMEOUT_MS,
+    )
 
   it(
     'replaces a primary that is partitioned but still running',

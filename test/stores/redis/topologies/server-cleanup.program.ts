@@ -1,7 +1,7 @@
 /** Starts servers, prints their pids, and runs until it is killed. */
-import { startSentinelGroup } from '../../../support/sentinel.js'
+import { startRedis } from '../../../support/server.js'
 
-const { data, sentinels } = await startSentinelGroup()
-data[1]?.pause()
-console.log(JSON.stringify([...data, ...sentinels].map(({ pid }) => pid)))
+const servers = await Promise.all([startRedis(), startRedis(), startRedis({ sentinel: [] })])
+servers[1].pause()
+console.log(JSON.stringify(servers.map(({ pid }) => pid)))
 setInterval(() => undefined, 60_000)

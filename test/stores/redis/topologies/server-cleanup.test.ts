@@ -26,7 +26,7 @@ it.each(['SIGKILL', 'SIGTERM'] as const)(
     })
     const [line] = (await once(createInterface(child.stdout), 'line')) as [string]
     const pids = JSON.parse(line) as number[]
-    expect(pids).toHaveLength(6)
+    expect(pids).toHaveLength(3)
     expect(pids.every(isAlive)).toBe(true)
     child.kill(signal)
     await eventually(() => !pids.some(isAlive), 'all servers have exited')

@@ -16,6 +16,7 @@ import { startProxy } from '../../../support/proxy.js'
 import { startReplicas, type Replicas } from '../../../support/replicas.js'
 import { startRedis } from '../../../support/server.js'
 import { startTwemproxy, type Twemproxy } from '../../../support/twemproxy.js'
+import { IS_MATRIX_RUN } from '../matrix.js'
 
 const host = '127.0.0.1'
 const NAMES = Array.from({ length: 12 }, (_, index) => `order:${index}`)
@@ -83,7 +84,11 @@ async function freeAmong(holdfast: Holdfast, lockOf = (name: string): ExclusiveL
 }
 
 describe.each(Object.keys(LIBRARIES) as Library[])('behind twemproxy with %s', (library) => {
-  test.each(Object.entries(LOCKS))(
+  // The lock type decides which keys a script has, and the client only passes them on.
+  const locks = Object.entries(LOCKS).filter(
+    ([kind]) => IS_MATRIX_RUN || library === 'ioredis 6' || kind === 'lock',
+  )
+  test.each(locks)(
     'each %s excludes other instances when many are acquired in the same tick',
     async (_, lockOf) => {
       const [{ holdfast }, { holdfast: other }] = [await join(library), await join(library)]

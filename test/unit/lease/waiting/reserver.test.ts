@@ -2,35 +2,15 @@
  * Reservations by waiters that other processes overtake: when they are made, their effect, and how they end.
  * A "distant" process has a higher latency than its competitors, so it loses every race.
  */
-import { AsyncLocalStorage } from 'node:async_hooks'
-import { describe, expect, it, onTestFinished } from 'vitest'
-import { ManualClock } from '../../../../src/util/clock.js'
-import { MemoryStore } from '../../../../src/stores/memory/store.js'
-import { constantBackoff, Holdfast } from '../../../../src/index.js'
-import { PreparedBackend } from '../../../../src/engine/backend.js'
+import { describe, expect, it } from 'vitest'
+import { constantBackoff, type Holdfast } from '../../../../src/index.js'
 import {
+  type InterceptingEngine,
   noConnection,
-  InterceptingEngine,
   unavailable,
   trackPromise,
 } from '../../../support/intercepting-engine.js'
-
-interface Held {
-  release(): Promise<unknown>
-}
-type Acquire = (holdfast: Holdfast, options?: { waitTime?: number; signal?: AbortSignal }) => Promise<Held>
-
-const lock: Acquire = (holdfast, options) => holdfast.lock('x').acquire(options)
-const read: Acquire = (holdfast, options) => holdfast.readWriteLock('x').read.acquire(options)
-const write: Acquire = (holdfast, options) => holdfast.readWriteLock('x').write.acquire(options)
-const unleased =
-  (permits: number): Acquire =>
-  (holdfast, options) =>
-    holdfast.semaphore('x', { permits: 4 }).acquire(permits, options)
-const leased =
-  (permits: number): Acquire =>
-  (holdfast, options) =>
-    holdfast.permitSemaphore('x', { permits: 4 }).acquire(permits, options)
+import { createFixture, leased, lock, read, unleased, write, type Acquire } from './reserver-fixture.js'
 
 const EXCLUSIVE: Readonly<Record<string, Acquire>> = {
   lock,
@@ -47,56 +27,6 @@ const SHARED: Readonly<Record<string, readonly [Acquire, Acquire]>> = {
   'a writer competing with readers': [read, write],
   'a large semaphore request competing with small ones': [unleased(1), unleased(4)],
   'a large permit semaphore request competing with small ones': [leased(1), leased(4)],
-}
-
-function createFixture() {
-  const clock = new ManualClock()
-  const store = new MemoryStore(clock)
-  const inUnrelatedContext = AsyncLocalStorage.snapshot()
-  const pause = (ms: number) => new Promise<void>((resolve) => clock.setTimer(resolve, ms))
-  const state = { running: true, iterations: 0 }
-  onTestFinished(() => {
-    state.running = false
-  })
-  /** Starts a simulated process whose commands take `delayMs` to arrive. */
-  const start = (delayMs = 0, { messages = true } = {}) => {
-    const engine = new InterceptingEngine(store)
-    if (delayMs > 0) engine.interceptor = (_, run) => pause(delayMs).then(run)
-    if (!messages) engine.subscribe = () => ({ live: Promise.resolve(false), close: () => undefined })
-    const backend = new PreparedBackend(() => ({
-      engine,
-      userSupplied: false,
-      close: () => Promise.resolve(),
-    }))
-    return { engine, holdfast: new Holdfast(backend, { clock, identity: false }) }
-  }
-  /** Acquires again directly after each release. */
-  const loop = (acquire: Acquire, holdMs: number, holdfast = start().holdfast): void => {
-    void inUnrelatedContext(async () => {
-      while (state.running) {
-        const held = await acquire(holdfast)
-        state.iterations += 1
-        await pause(holdMs)
-        await held.release()
-      }
-    })
-  }
-  /** Starts three loops whose holds overlap. */
-  const startOverlappingLoops = async (acquire: Acquire, holdMs: number): Promise<void> => {
-    for (let i = 0; i < 3; i++) {
-      loop(acquire, holdMs)
-      await clock.advance(holdMs / 3)
-    }
-  }
-  /** Advances the clock until the call has settled, and returns how long that took. */
-  const timeToSettle = async (call: Promise<unknown>, limitMs = 20_000): Promise<number> => {
-    const [seen, startMs] = [trackPromise(call), clock.now()]
-    while (!seen.settled && clock.now() - startMs < limitMs) await clock.advance(limitMs / 400)
-    expect(seen.error).toBeUndefined()
-    return clock.now() - startMs
-  }
-  const reservation = () => store.read('x').reservation
-  return { clock, state, start, loop, startOverlappingLoops, timeToSettle, reservation, inUnrelatedContext }
 }
 
 /** Sets up a distant waiter that has reserved the lock after the current holder overtook it. */
@@ -356,129 +286,6 @@ describe.each(Object.entries(SHARED))('the anti-starvation reservation of %s', (
     expect(fixture.reservation()).toBeDefined()
     await small(other, { waitTime: 0 })
   })
-})
-
-describe.each([
-  ['semaphore', unleased],
-  ['permit semaphore', leased],
-])('when a long job blocks a request for all permits of a %s', (_, permits) => {
-  async function blocked() {
-    const fixture = createFixture()
-    await permits(1)(fixture.start().holdfast)
-    await fixture.startOverlappingLoops(permits(1), 300)
-    trackPromise(permits(4)(fixture.start().holdfast))
-    await fixture.clock.advance(2_000)
-    return fixture
-  }
-
-  it('a smaller request on a slow connection is granted if enough permits are free', async () => {
-    const fixture = await blocked()
-    // Low-latency callers take each permit as soon as it is released.
-    for (let i = 0; i < 3; i++) fixture.loop(permits(1), 300)
-    expect(await fixture.timeToSettle(permits(3)(fixture.start(10).holdfast))).toBeLessThan(10_000)
-  })
-
-  it('additional blocked requests do not starve a small request', async () => {
-    const fixture = await blocked()
-    fixture.state.running = false
-    await fixture.clock.advance(6_000)
-    await fixture.timeToSettle(permits(1)(fixture.start().holdfast))
-    for (const requested of [3, 3, 4]) trackPromise(permits(requested)(fixture.start().holdfast))
-    await fixture.clock.advance(30_000)
-    const { holdfast } = fixture.start(10, { messages: false })
-    for (let i = 0; i < 4; i++) {
-      const use = permits(1)(holdfast).then((held) => held.release())
-      expect(await fixture.timeToSettle(use)).toBeLessThan(12_000)
-      await fixture.clock.advance(3_000)
-    }
-  })
-})
-
-describe.each([
-  ['semaphore', unleased],
-  ['permit semaphore', leased],
-])('small requests on a %s, while a large request from the same process is waiting,', (_, permits) => {
-  /** A long job holds one permit, and a request for all four competes with local loops. */
-  async function blocked({ loops = 1, ownJob = false, messages = true, delayMs = 0 } = {}) {
-    const fixture = createFixture()
-    const { holdfast } = fixture.start(delayMs, { messages })
-    const job = trackPromise(permits(1)(ownJob ? holdfast : fixture.start().holdfast))
-    await fixture.clock.advance(100)
-    const large = trackPromise(permits(4)(holdfast))
-    for (let i = 0; i < loops; i++) fixture.loop(permits(1), 10 + i, holdfast)
-    /** Advances by `seconds` and returns the lowest number of loop iterations in any one second. */
-    const slowestSecond = async (seconds: number): Promise<number> => {
-      const counts: number[] = []
-      while (counts.length < seconds) {
-        const before = fixture.state.iterations
-        await fixture.clock.advance(1_000)
-        counts.push(fixture.state.iterations - before)
-      }
-      return Math.min(...counts)
-    }
-    return { ...fixture, holdfast, job, large, slowestSecond }
-  }
-
-  it.each([{ ownJob: true }, { ownJob: false }, { loops: 3 }, { delayMs: 1 }, { messages: false }])(
-    'are granted without starving the large request (%o)',
-    async (options) => {
-      const fixture = await blocked(options)
-      expect(await fixture.slowestSecond(16)).toBeGreaterThan(50)
-      for (let i = 0; i < 60 && fixture.reservation()?.permits !== 4; i++) await fixture.clock.advance(100)
-      await fixture.clock.advance(100)
-      expect([fixture.large.settled, fixture.reservation()?.permits]).toEqual([false, 4])
-      await fixture.job.value?.release()
-      await fixture.clock.advance(30)
-      expect(fixture.large.value).toBeDefined()
-    },
-  )
-
-  it.each([1, 3])(
-    'keep other processes blocked until the reservation is suspended (%i loops)',
-    async (loops) => {
-      const fixture = await blocked({ loops, delayMs: 1 })
-      await fixture.clock.advance(1_200)
-      const waitedMs = await fixture.timeToSettle(permits(1)(fixture.start().holdfast))
-      expect(waitedMs).toBeGreaterThan(500)
-      expect(waitedMs).toBeLessThan(1_500)
-    },
-  )
-
-  it("resume when the large request's reservation is suspended, even if one keeps its permit", async () => {
-    const fixture = await blocked()
-    await fixture.clock.advance(1_200)
-    expect(await fixture.timeToSettle(permits(1)(fixture.holdfast))).toBeLessThan(100)
-    await fixture.clock.advance(1_000)
-    expect(await fixture.slowestSecond(8)).toBeGreaterThan(50)
-  })
-
-  it('are blocked by the reservation of an older waiter in another process', async () => {
-    const fixture = createFixture()
-    await permits(1)(fixture.start().holdfast)
-    trackPromise(permits(4)(fixture.start().holdfast))
-    await fixture.clock.advance(600)
-    const { holdfast } = fixture.start()
-    trackPromise(permits(4)(holdfast))
-    fixture.loop(permits(1), 10, holdfast)
-    await fixture.clock.advance(500)
-    const iterations = fixture.state.iterations
-    await fixture.clock.advance(800)
-    expect(fixture.state.iterations).toBe(iterations)
-  })
-
-  it.each([300, 4_500])(
-    'do not starve the large request when all processes hold permits for %i ms',
-    async (holdMs) => {
-      const fixture = createFixture()
-      const { holdfast } = fixture.start(1)
-      for (const each of [holdfast, undefined, holdfast, undefined]) {
-        fixture.loop(permits(1), holdMs, each)
-        await fixture.clock.advance(holdMs / 4)
-      }
-      const boundMs = Math.max(1_000, holdMs) + 2 * holdMs + 250 + (holdMs > 1_000 ? 5 * holdMs : 0)
-      expect(await fixture.timeToSettle(permits(4)(holdfast), 60_000)).toBeLessThan(boundMs)
-    },
-  )
 })
 
 it("a waiter's reservation is suspended on time even while other permit leases keep expiring", async () => {

@@ -6,7 +6,7 @@ import { HeldQuorumLease } from '../../../src/lease/groups/quorum/quorum-lease.j
 import { eventually } from '../../support/eventually.js'
 import type { RedisFixture } from '../support/fixture.js'
 import { trackSettled } from '../support/fixture.js'
-import { OTHER_OWNER } from '../support/helpers.js'
+import { OTHER_OWNER, SHORT_LEASE_MS } from '../support/helpers.js'
 import { answers, loadScripts } from '../support/requests.js'
 import { openServers, redLockOn, type Servers } from '../support/servers.js'
 
@@ -128,12 +128,12 @@ test('fault 98: a red lock on five servers works with two down, and rejects with
 
 test('fault 98: a red lock lease stays held until a majority of its servers is lost', async () => {
   await using servers = await openServers(5)
-  const red = await servers.redLock(NAME, { lockWatchdogTimeout: 900 })
+  const red = await servers.redLock(NAME, { lockWatchdogTimeout: SHORT_LEASE_MS })
   const lease = await red.acquire()
   await eventually(async () => (await servers.count(NAME)) === 5, 'all have granted')
   await servers.at(0).server.kill()
   servers.at(1).server.pause()
-  const endMs = performance.now() + 1_800
+  const endMs = performance.now() + 2 * SHORT_LEASE_MS
   await eventually(() => performance.now() > endMs, 'two watchdog time-outs have passed')
   expect(lease.held).toBe(true)
   expect(await servers.count(NAME, [2, 3, 4])).toBe(3)

@@ -55,8 +55,10 @@ describe('a script whose reply is lost', () => {
   let group: SentinelGroup
   let cluster: TestCluster
   beforeAll(async () => {
-    group = await startSentinelGroup({ proxied: true, noFailover: true })
-    cluster = await startCluster({ proxied: true, replicas: 0, noFailover: true })
+    ;[group, cluster] = await Promise.all([
+      startSentinelGroup({ proxied: true, noFailover: true }),
+      startCluster({ proxied: true, replicas: 0, noFailover: true }),
+    ])
   }, TIMEOUT_MS)
   afterAll(async () => {
     await group[Symbol.asyncDispose]()

@@ -5,8 +5,8 @@ import { CLIENTS } from '../../../contract/clients.js'
 import { CLIENT_NAMES, REACH } from '../../../contract/plan.js'
 import { TOPOLOGIES, type Deployment } from '../../../contract/topologies.js'
 
-/** More than the 10 listeners above which Node warns of a leak. */
-const INSTANCES = 12
+/** The first instance may add listeners that all instances on the client share. */
+const INSTANCES = 3
 
 function listenersOf(client: object): number {
   // A valkey-glide client is not an event emitter.

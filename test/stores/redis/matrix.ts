@@ -1,0 +1,10 @@
+/** Selects the repetitions that CI omits, such as one code path on a second version of a client. */
+
+/** Whether this is `npm run test:matrix` or `npm run test:clients`, which run those repetitions too. */
+export const IS_MATRIX_RUN =
+  process.env['HOLDFAST_MATRIX'] === 'full' || process.env['HOLDFAST_CLIENTS'] !== undefined
+
+/** Returns the cases in a matrix run, and none in any other run. */
+export function inMatrixRun<const T>(...cases: readonly T[]): readonly T[] {
+  return IS_MATRIX_RUN ? cases : []
+}
