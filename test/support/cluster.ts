@@ -1,5 +1,5 @@
 /** Starts a Redis Cluster for tests, using only server commands. */
-import { eventually } from './eventually.js'
+import { eventually, eventuallySlow } from './eventually.js'
 import {
   buildTopology,
   NO_FAILOVER_TIMEOUT_MS,
@@ -64,22 +64,23 @@ async function join(nodes: readonly RedisServer[], group: ServerGroup, primaries
     await first.send('CLUSTER', 'MEET', '127.0.0.1', group.portOf(node), bus)
   }
   const known = `cluster_known_nodes:${String(nodes.length)}`
-  await eventually(() => allNodesReport(nodes, known), 'all nodes have discovered each other')
+  await eventuallySlow(() => allNodesReport(nodes, known), 'all nodes have discovered each other')
   for (const [index, node] of nodes.entries())
     if (index >= primaries) await replicate(node, nodes[index % primaries])
   // If full coverage is not required, a node reports `cluster_state:ok` before it knows the other nodes'
   // slots.
   for (const status of [`cluster_slots_ok:${String(SLOTS)}`, 'cluster_state:ok'])
-    await eventually(() => allNodesReport(nodes, status), 'the cluster is healthy')
+    await eventuallySlow(() => allNodesReport(nodes, status), 'the cluster is healthy')
   const isInSync = async (node: RedisServer): Promise<boolean> =>
     String(await node.send('INFO', 'replication')).includes('master_link_status:up')
-  for (const node of nodes.slice(primaries)) await eventually(() => isInSync(node), 'the replica is in sync')
+  for (const node of nodes.slice(primaries))
+    await eventuallySlow(() => isInSync(node), 'the replica is in sync')
   // CLUSTER SLOTS lists a replica only after it has replicated a write.
   for (const node of nodes.slice(0, primaries)) await node.send('FLUSHALL')
   const perSlot = nodes.length / primaries
   const listsAll = async (node: RedisServer): Promise<boolean> =>
     (await slotRows(node)).every((row) => row.length === 2 + perSlot)
-  for (const node of nodes) await eventually(() => listsAll(node), 'CLUSTER SLOTS lists every replica')
+  for (const node of nodes) await eventuallySlow(() => listsAll(node), 'CLUSTER SLOTS lists every replica')
 }
 
 async function allNodesReport(nodes: readonly RedisServer[], text: string): Promise<boolean> {
@@ -95,7 +96,7 @@ async function replicate(node: RedisServer, primary: RedisServer | undefined): P
       () => true,
       () => false,
     )
-  await eventually(tried, 'CLUSTER REPLICATE succeeds')
+  await eventuallySlow(tried, 'CLUSTER REPLICATE succeeds')
 }
 
 /** The CLUSTER FAILOVER mode. `agreed` is the default mode, which is coordinated with the primary. */
@@ -184,7 +185,7 @@ export class TestCluster implements AsyncDisposable {
     const followed = async (): Promise<boolean> =>
       String(await (await this.primaryOf(slot)).send('INFO', 'replication')).includes('state=online') &&
       (await this.#allNodesAgree(slot, (servers) => servers.length > 1))
-    await eventually(followed, `a replica of slot ${String(slot)} is in sync`, FAILOVER_TIMEOUT_MS)
+    await eventuallySlow(followed, `a replica of slot ${String(slot)} is in sync`, FAILOVER_TIMEOUT_MS)
   }
 
   /** Resolves to the slot's new primary once no responsive node names `before` any more. */

@@ -1,5 +1,5 @@
 /** A primary with two replicas, monitored by three Sentinels. */
-import { eventually } from './eventually.js'
+import { eventually, eventuallySlow } from './eventually.js'
 import {
   buildTopology,
   NO_FAILOVER_TIMEOUT_MS,
@@ -36,7 +36,7 @@ export function startSentinelGroup(options: TopologyOptions = {}): Promise<Senti
     ]
     const sentinels = await Promise.all([1, 2, 3].map(() => group.start({ sentinel: config }, announce)))
     for (const sentinel of sentinels) {
-      await eventually(
+      await eventuallySlow(
         () => hasDiscoveredAll(sentinel),
         'the Sentinel has discovered its peers and the replicas',
       )
@@ -111,7 +111,7 @@ export class SentinelGroup implements AsyncDisposable {
     // Sentinel closes all client connections of a server that it demotes, including this one.
     const info = (): Promise<unknown> => before.send('INFO', 'replication').catch(() => '')
     const isReplicating = async (): Promise<boolean> => String(await info()).includes('master_link_status:up')
-    await eventually(isReplicating, 'the old primary replicates the new one', FAILOVER_TIMEOUT_MS)
+    await eventuallySlow(isReplicating, 'the old primary replicates the new one', FAILOVER_TIMEOUT_MS)
   }
 
   /**
