@@ -1,7 +1,7 @@
 /** The client libraries and versions on which the adapter tests run. */
 import { Redis as Redis6 } from 'ioredis'
 import { Redis as Redis5 } from 'ioredis5'
-import { createClient as createClient6 } from 'redis'
+import { createClient as createClient6, type RedisClientOptions } from 'redis'
 import { eventually } from '../../../support/eventually.js'
 import { Decoder, GlideClient, ProtocolVersion } from '../../../support/glide.js'
 import { nodeRedis5 } from '../../../support/node-redis-5.js'
@@ -110,6 +110,25 @@ function ioredis(name: 'ioredis 5' | 'ioredis 6', module: string, Redis: typeof 
   }
 }
 
+/**
+ * Returns a faster `createClient`. The original builds a new client class for each set of options, which takes about
+ * 50 ms, although only the RESP version affects the class here.
+ */
+function withCachedClasses(createClient: typeof createClient6): typeof createClient6 {
+  type Create = (options: RedisClientOptions) => unknown
+  const factories = new Map<unknown, Create>()
+  const create: Create = (options) => {
+    let factory = factories.get(options.RESP)
+    if (factory === undefined) {
+      const clientClass = createClient().constructor as unknown as { factory(config: object): Create }
+      factory = clientClass.factory({ RESP: options.RESP })
+      factories.set(options.RESP, factory)
+    }
+    return factory(options)
+  }
+  return create as typeof createClient6
+}
+
 function nodeRedis(
   name: 'node-redis 5' | 'node-redis 6',
   module: string,
@@ -214,8 +233,12 @@ function glideClient(port: number, settings: Settings, lazyConnect = false): Ope
 
 export const IOREDIS_5: Variant = ioredis('ioredis 5', 'ioredis5', Redis5 as unknown as typeof Redis6)
 export const IOREDIS_6: Variant = ioredis('ioredis 6', 'ioredis', Redis6)
-export const NODE_REDIS_5: Variant = nodeRedis('node-redis 5', 'redis5', nodeRedis5.createClient)
-export const NODE_REDIS_6: Variant = nodeRedis('node-redis 6', 'redis', createClient6)
+export const NODE_REDIS_5: Variant = nodeRedis(
+  'node-redis 5',
+  'redis5',
+  withCachedClasses(nodeRedis5.createClient),
+)
+export const NODE_REDIS_6: Variant = nodeRedis('node-redis 6', 'redis', withCachedClasses(createClient6))
 export const VALKEY_GLIDE_2: Variant = glide()
 
 /** Waits for the client's `epoch`-th connection, or for any connection if the library does not count them. */

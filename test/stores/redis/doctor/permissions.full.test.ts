@@ -61,13 +61,12 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('doctor() over $name', (variant) => {
   })
 })
 
-// These tests open hundreds of clients, and ioredis clients are much cheaper to create.
 describe.each(OBJECT_KINDS)('doctor() checking the permissions for %s', (object) => {
   const { commands, keys, channels } = ACL_REQUIREMENTS[object]
 
   test('reports exactly the denied command, for each required command', async () => {
     for (const command of commands) {
-      const report = await runDoctorAs([...everything, `-${command}`], { objects: [object] }, IOREDIS_6)
+      const report = await runDoctorAs([...everything, `-${command}`], { objects: [object] })
       const [finding, ...more] = findingsWithCode(report, 'acl-object')
       expect(more).toEqual([])
       // A command that creates a key is probed only if the user may also delete the key.
@@ -86,14 +85,14 @@ describe.each(OBJECT_KINDS)('doctor() checking the permissions for %s', (object)
     const patterns = ['app:*', ...keys.map(({ pattern }) => pattern)]
     for (const missing of patterns) {
       const rest = patterns.filter((pattern) => pattern !== missing).map((pattern) => `~${pattern}`)
-      const report = await runDoctorAs(['+@all', '&*', ...rest], { objects: [object] }, IOREDIS_6)
+      const report = await runDoctorAs(['+@all', '&*', ...rest], { objects: [object] })
       const [finding] = findingsWithCode(report, 'acl-object')
       expect(finding?.what).toContain(`keys ${missing === 'app:*' ? '<your names>' : missing}`)
     }
   })
 
   test('reports a denied pub/sub channel if the lock type needs a channel', async () => {
-    const report = await runDoctorAs(['+@all', '~*', 'resetchannels'], { objects: [object] }, IOREDIS_6)
+    const report = await runDoctorAs(['+@all', '~*', 'resetchannels'], { objects: [object] })
     const [channel] = channels
     if (channel === undefined) {
       expect(permissionCodes(report)).toEqual([])
@@ -104,7 +103,7 @@ describe.each(OBJECT_KINDS)('doctor() checking the permissions for %s', (object)
       `app${String(users)} may not publish on the channels for ${object}: ${pattern}.`,
     ])
     expect(permissionCodes(report)).toEqual(['acl-channel', 'subscriber-fails'])
-    const allowed = await runDoctorAs(['+@all', '~*', `&${pattern}`], { objects: [object] }, IOREDIS_6)
+    const allowed = await runDoctorAs(['+@all', '~*', `&${pattern}`], { objects: [object] })
     expect(permissionCodes(allowed)).toEqual([])
   })
 })
