@@ -218,14 +218,14 @@ describe.each([60_000, -60_000])('a permit semaphore client whose clock is off b
   test('fault 89: neither expires the permits of other clients nor loses its own', async () => {
     await using fixture = await openFixture()
     const mine = fixture
-      .holdfast({ clock: wrong, lockWatchdogTimeout: 1_000 })
+      .holdfast({ clock: wrong, lockWatchdogTimeout: SHORT_LEASE_MS })
       .permitSemaphore(NAME, { permits: 2 })
     const right = fixture.holdfast().permitSemaphore(NAME)
     const leases = [await mine.acquire(), await right.acquire({ leaseTime: 30_000 })]
     const peer = new PeerPermits(await connection(fixture), NAME)
     // In total this outlasts the first lease, which is renewed meanwhile.
     for (let i = 0; i < 8; i++) {
-      await sleep(150)
+      await sleep(SHORT_LEASE_MS / 7)
       expect(await mine.tryAcquire()).toBeNull()
       expect(await right.tryAcquire()).toBeNull()
       expect(await peer.tryAcquire()).toMatchObject({ ids: undefined })

@@ -287,7 +287,7 @@ test('fault I10: a lease that the application never releases ends after maxHold'
   const collect = runInNewContext('gc') as () => void
   const renewed = fixture.record('holdfast:renew:ok')
   const lost = fixture.record('holdfast:lost')
-  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 300, maxHold: 900 })
+  const holdfast = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS, maxHold: 2_400 })
   const drop = async (): Promise<WeakRef<Lease>> => {
     const lease = await holdfast.lock(NAME).acquire()
     return new WeakRef(lease)

@@ -63,21 +63,26 @@ test.each(LIBRARIES)(
   },
 )
 
-test.each(LIBRARIES)(
-  'fault 47: with %s, a message wakes a waiter after the slot of its lock has migrated',
-  async (library) => {
-    const name = `moved ${library}`
-    const [one, other] = [await openHoldfast(library), await openHoldfast(library)]
-    const lease = await one.lock(name).acquire()
-    const waiting = other.lock(name).acquire(SLOW_POLL)
-    await untilSubscribed(name)
-    const migration = await cluster.migrate(slotOf(name))
-    await migration.end()
-    await untilSubscribed(name)
-    const releasedAt = performance.now()
-    expect(await lease.release()).toBe('released')
-    await (await waiting).release()
-    expect(performance.now() - releasedAt).toBeLessThan(SLOW_POLL.pollInterval / 2)
+test(
+  'fault 47: with each library, a message wakes a waiter after the slot of its lock has migrated',
+  async () => {
+    const moved = []
+    for (const library of LIBRARIES) {
+      const name = `moved ${library}`
+      const [one, other] = [await openHoldfast(library), await openHoldfast(library)]
+      const lease = await one.lock(name).acquire()
+      const waiting = other.lock(name).acquire(SLOW_POLL)
+      await untilSubscribed(name)
+      await (await cluster.migrate(slotOf(name))).end()
+      moved.push({ name, lease, waiting })
+    }
+    for (const { name, lease, waiting } of moved) {
+      await untilSubscribed(name)
+      const releasedAt = performance.now()
+      expect(await lease.release(), name).toBe('released')
+      await (await waiting).release()
+      expect(performance.now() - releasedAt, name).toBeLessThan(SLOW_POLL.pollInterval / 2)
+    }
   },
   TEST_TIMEOUT_MS,
 )

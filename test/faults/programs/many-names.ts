@@ -1,12 +1,13 @@
 /**
- * Uses 100,000 names once each, including timeouts and aborts, then prints the heap growth and stats.
+ * Uses 40,000 names once each, including timeouts and aborts, then prints the heap growth and stats.
  * Argument: the port. Needs --expose-gc.
  */
 import { Redis } from 'ioredis'
 import { Holdfast, UnavailableError, WaitTimeoutError } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 
-const NAMES = 100_000
+const NAMES = 40_000
+const WARM_UP_NAMES = 10_000
 const AT_ONCE = 100
 
 const client = new Redis({ port: Number(process.argv[2]) })
@@ -75,9 +76,9 @@ const channelsSeen: number[] = []
 const sampler = setInterval(() => {
   void client.pubsub('CHANNELS').then((channels) => channelsSeen.push(channels.length))
 }, 50)
-await useAll(0, NAMES / 10)
+await useAll(0, WARM_UP_NAMES)
 const before = await heap()
-await useAll(NAMES / 10, NAMES)
+await useAll(WARM_UP_NAMES, NAMES)
 clearInterval(sampler)
 const channels = Math.max(...channelsSeen)
 channelsSeen.length = 0

@@ -9,6 +9,7 @@ import { resolveHoldfastOptions } from '../../../src/options/options.js'
 import { eventually } from '../../support/eventually.js'
 import { InterceptingEngine, trackPromise } from '../../support/intercepting-engine.js'
 import { openServers, redLockOn } from '../support/servers.js'
+import { SHORT_LEASE_MS } from '../support/helpers.js'
 
 const NAME = 'orders:42'
 
@@ -44,18 +45,21 @@ test('fault 95: a red lock attempt releases its members if the lease has expired
 
 test('fault 96: a red lock acquired after a long wait is renewed', async () => {
   await using servers = await openServers(3)
-  const settings = { lockWatchdogTimeout: 1_000 }
+  const settings = { lockWatchdogTimeout: SHORT_LEASE_MS }
   const [holder, waiter] = [await servers.redLock(NAME, settings), await servers.redLock(NAME, settings)]
   const held = await holder.acquire()
   const aborted: unknown[] = []
   const work = waiter.using(async (lease) => {
     lease.signal.addEventListener('abort', () => aborted.push(lease.signal.reason))
     const startMs = performance.now()
-    await eventually(() => performance.now() - startMs > 2_500, 'the callback has run for 2.5 s')
+    await eventually(
+      () => performance.now() - startMs > 1.5 * SHORT_LEASE_MS,
+      'the callback has outlasted a lease',
+    )
     return lease.held
   })
   const startMs = performance.now()
-  await eventually(() => performance.now() - startMs > 1_200, 'the waiter has waited for 1.2 s')
+  await eventually(() => performance.now() - startMs > SHORT_LEASE_MS, 'the wait has outlasted a lease')
   await held.release()
   expect(await work).toBe(true)
   expect(aborted).toEqual([])

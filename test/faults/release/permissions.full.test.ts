@@ -5,7 +5,7 @@ import { IOREDIS_6, NODE_REDIS_6, open, type Variant } from '../../stores/redis/
 import { eventually } from '../../support/eventually.js'
 import { documentedAclRules } from '../../support/acl-rules.js'
 import { openFixture, type RedisFixture } from '../support/fixture.js'
-import { untilMoreEvents, untilCompensated } from '../support/helpers.js'
+import { untilMoreEvents, untilCompensated, SHORT_LEASE_MS } from '../support/helpers.js'
 
 const NAME = 'app:42'
 const FAMILIES = ['lock', 'mutex'] as const
@@ -31,7 +31,10 @@ async function holdfastOf(
   )
   const client = await open(variant, fixture.port, { username: 'app', password: 'secret' })
   fixture.defer(() => client.destroy())
-  return fixture.holdfast({ lockWatchdogTimeout: 900, commandTimeout: 1_000 }, client.raw as object)
+  return fixture.holdfast(
+    { lockWatchdogTimeout: SHORT_LEASE_MS, commandTimeout: 1_000 },
+    client.raw as object,
+  )
 }
 
 describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {

@@ -4,7 +4,14 @@ import type { Holdfast, Lease, LostEvent } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import type { Proxy } from '../../support/proxy.js'
 import { openFixture, type RedisFixture } from '../support/fixture.js'
-import { eventsFor, untilMoreEvents, OTHER_OWNER, ttl } from '../support/helpers.js'
+import {
+  eventsFor,
+  untilMoreEvents,
+  OTHER_OWNER,
+  ttl,
+  SHORT_LEASE_MS,
+  untilRenewed,
+} from '../support/helpers.js'
 import { answers, sends, loadScripts } from '../support/requests.js'
 import { stolenEvent } from '../../contract/event-fields.js'
 
@@ -101,7 +108,7 @@ test.concurrent(
     const name = 'taken again'
     const renewed = fixture.record('holdfast:renew:ok')
     const lost = fixture.record('holdfast:lost')
-    const lock = fixture.holdfast({ lockWatchdogTimeout: 900 }).lock(name)
+    const lock = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS }).lock(name)
     const first = await lock.acquire()
     expect(first.held).toBe(true)
     await fixture.command('DEL', name)
@@ -137,7 +144,10 @@ async function holdWithWitness(
   const proxy = await fixture.proxy()
   const renewed = fixture.record('holdfast:renew:ok')
   const lost = fixture.record('holdfast:lost')
-  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 900 }, fixture.ioredis({ port: proxy.port }))
+  const holdfast = fixture.holdfast(
+    { lockWatchdogTimeout: SHORT_LEASE_MS },
+    fixture.ioredis({ port: proxy.port }),
+  )
   const witness = `witness of ${name}`
   await holdfast.lock(witness).acquire()
   const lease = await holdfast[family](name).acquire()
@@ -170,7 +180,8 @@ test.concurrent.each(REPLACEMENTS)(
     const { signal } = lease
     const aborts: unknown[] = []
     signal.addEventListener('abort', () => aborts.push(signal.reason))
-    await periods(1)
+    // The first renewal also loads the script, so it counts as two requests.
+    await untilRenewed([name])
     await fixture.command('DEL', name)
     if (write !== undefined) await fixture.command(...write(name))
     const before = proxy.count(sends('renew', name))

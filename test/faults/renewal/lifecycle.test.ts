@@ -270,13 +270,16 @@ test('fault 15: a nested acquire or release never shortens the TTL of the lock',
 test('fault 17: maxHold stops renewing a lease whose callback hangs', async () => {
   await using fixture = await openFixture()
   const proxy = await fixture.proxy()
-  const holdfast = fixture.holdfast({ lockWatchdogTimeout: 600 }, fixture.ioredis({ port: proxy.port }))
+  const holdfast = fixture.holdfast(
+    { lockWatchdogTimeout: SHORT_LEASE_MS },
+    fixture.ioredis({ port: proxy.port }),
+  )
   const renewed = fixture.record('holdfast:renew:ok')
   const lost = fixture.record('holdfast:lost')
   const hanging = new Gate()
   const aborts: unknown[] = []
   const used = markHandled(
-    holdfast.lock(NAME).using({ maxHold: 500 }, (lease) => {
+    holdfast.lock(NAME).using({ maxHold: 1_700 }, (lease) => {
       lease.signal.addEventListener('abort', () => aborts.push(lease.signal.reason))
       return hanging.opened
     }),

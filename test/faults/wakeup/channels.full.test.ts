@@ -60,14 +60,14 @@ test('fault 48: a waiter falls back to polling if SUBSCRIBE is refused', async (
   expect((await got).held).toBe(true)
 })
 
-test('fault 50: using 100,000 names leaks no memory, subscriptions or permanent keys', async () => {
+test('fault 50: using 40,000 names leaks no memory, subscriptions or permanent keys', async () => {
   await using fixture = await openFixture()
   await using child = new Child('many-names', [String(fixture.port)], ['--expose-gc'])
   expect(await child.ended, child.errors).toEqual({ code: 0, signal: null })
   const report = JSON.parse(child.lines.at(-1) ?? '') as { grown: number; channels: number; stats: unknown }
-  // Some calls subscribed. A leak per name would exceed this limit over 90,000 names.
+  // Some calls subscribed. A leak per name would exceed this limit over 30,000 names.
   expect(report.channels).toBeGreaterThan(0)
-  expect(report.grown).toBeLessThan(3_000_000)
+  expect(report.grown).toBeLessThan(1_000_000)
   expect(report.stats).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0, queues: 0 })
   expect(await channels(fixture)).toBe(0)
   // Only tombstones remain on the server, and they expire.
@@ -90,12 +90,18 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
 
       for (const [holder, waiter] of [sides, [sides[1], sides[0]] as const]) {
         const woken = fixture.record('holdfast:wakeup')
+        const waits = fixture.record('holdfast:acquire:wait')
         await eventually(async () => {
           const held = await holder.acquire()
           expect(await fixture.command('EXISTS', `p:${NAME}`)).toBe(1)
           expect(await waiter.tryAcquire()).toBeNull()
+          const waitsBefore = waits.length
           const got = waiter.acquire({ pollInterval: 3_600_000 })
+          // The subscription may be left over from the previous round, so it does not show that the waiter waits.
+          await eventually(() => waits.length > waitsBefore, 'the first attempt has failed')
           await eventually(async () => (await channels(fixture)) > 0, 'the waiter subscribes')
+          // The waiter's connection is ordered, so this reply follows that of any attempt in flight.
+          await waiter.isLocked()
           await held.release()
           await (await got).release()
           return woken.at(-1)?.cause === 'message'

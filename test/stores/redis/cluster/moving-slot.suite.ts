@@ -15,7 +15,6 @@ import type { LockTypeName } from '../../../../src/lease/targets/lock-type.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import type { Migration } from '../../../support/migration.js'
 import { CLUSTER_CLIENTS, type ClusterClient } from './clients.js'
-import { IS_MATRIX_RUN } from '../matrix.js'
 
 interface Held {
   release(): Promise<string>
@@ -206,8 +205,6 @@ export function describeSlotMigration(clients: readonly string[]): void {
       expect(await executeWithRetry(engine, renewal)).toEqual({ results: ['renewed'] })
     })
 
-    // cluster.full.test.ts also renews a lock during a migration, with every client.
-    if (client.endsWith(' 5') && !IS_MATRIX_RUN) return
     it('all leases are renewed, except a read lease whose keys are split between two nodes', async () => {
       const holdfast = new Holdfast((await connect(client)).raw, {
         ...LONG_TIMEOUT,

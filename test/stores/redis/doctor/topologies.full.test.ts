@@ -155,8 +155,9 @@ describe('doctor() with red lock members', () => {
   })
 })
 
-test('doctor() checks the current primary through Sentinel, before and after a failover', async () => {
-  await using servers = await startSentinelGroup()
+// sentinel.full.test.ts runs the doctor after a failover.
+test('doctor() checks the current primary through Sentinel', async () => {
+  await using servers = await startSentinelGroup({ noFailover: true })
   const addresses = servers.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }))
   const ioredis = new Redis({ sentinels: addresses, name: PRIMARY_NAME, failoverDetector: true })
   const nodeRedis = createSentinel({ name: PRIMARY_NAME, sentinelRootNodes: addresses })
@@ -185,7 +186,6 @@ test('doctor() checks the current primary through Sentinel, before and after a f
   expect(codesIn(await two.holdfast.doctor()).filter((code) => code.startsWith('client-'))).toEqual([
     'client-untold',
   ])
-  await untilChecked((await servers.failover()).port)
 }, 120_000)
 
 describe('doctor() on a cluster', () => {
@@ -294,7 +294,9 @@ describe('doctor() on a cluster', () => {
           expect(findingsWithCode(report, 'no-persistence').map(({ subject }) => subject)).toContain(place)
       })
       await Promise.all(all)
-      const [live] = cluster.nodes.filter(({ running }) => running)
+      const survivors = cluster.nodes.filter(({ running }) => running)
+      for (const node of survivors) await node.send('CONFIG', 'SET', 'cluster-node-timeout', 3_000)
+      const [live] = survivors
       await eventually(
         async () => String(await live?.send('CLUSTER', 'INFO')).includes('cluster_slots_fail:5'),
         'the other nodes have marked the primary as failed',

@@ -9,6 +9,7 @@ import {
   VALKEY_GLIDE_2,
   type Variant,
 } from '../clients/variants.js'
+import { SHORT_LEASE_MS } from '../../../faults/support/helpers.js'
 import { eventually } from '../../../support/eventually.js'
 import { startProxy, type Request } from '../../../support/proxy.js'
 import { startRedis } from '../../../support/server.js'
@@ -165,8 +166,13 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
       await lease.release()
     })
 
+    // Both major versions of a library share the code that pools WAIT connections.
+    if (variant.name.endsWith(' 5') && !IS_MATRIX_RUN) return
     it("an unresponsive replica delays neither the user's commands nor renewals", async () => {
-      const { holdfast, client } = await start({ lockWatchdogTimeout: 900, replication: { timeout: 900 } })
+      const { holdfast, client } = await start({
+        lockWatchdogTimeout: SHORT_LEASE_MS,
+        replication: { timeout: 900 },
+      })
       const held = await holdfast.lock('held').acquire()
       for (const replica of servers.replicas) replica.pause()
       const names = Array.from({ length: 12 }, (_, index) => `busy:${String(index)}`)

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { createSentinel } from 'redis'
 import { Holdfast } from 'holdfast'
-import { expect, it } from 'vitest'
+import { it } from 'vitest'
 import { eventually } from '../../../support/eventually.js'
 import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 
@@ -42,9 +42,10 @@ async function work(holdfast: Holdfast, granted: Granted, prefix: string, end: A
   }
 }
 
-it.each(Object.keys(CLIENTS))(
+it.concurrent.for(Object.keys(CLIENTS))(
   'a planned failover loses no grant if writes to the old primary are paused, with %s',
-  async (library) => {
+  { timeout: TIMEOUT_MS },
+  async (library, { expect }) => {
     await using servers = await startSentinelGroup({ noFailover: true })
     const client = await CLIENTS[library]?.(servers)
     const holdfast = new Holdfast(client?.raw as object)
@@ -73,5 +74,4 @@ it.each(Object.keys(CLIENTS))(
     await holdfast.close({ drain: 0 })
     await client?.destroy()
   },
-  TIMEOUT_MS,
 )

@@ -4,6 +4,7 @@ import { Redis as Redis5 } from 'ioredis5'
 import { createSentinel as createSentinel6 } from 'redis'
 import { Holdfast, type HoldfastOptions } from 'holdfast'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { codesIn } from '../doctor/fixture.js'
 import { commandCount, waitForBothReplicas } from '../replication/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 import { nodeRedis5 } from '../../../support/node-redis-5.js'
@@ -86,7 +87,7 @@ describe.each(Object.keys(CLIENTS))('Redis Sentinel with %s', (name) => {
   })
 })
 
-it('every client keeps a lease and its waiter across a Sentinel failover', async () => {
+it('every client keeps a lease and its waiter across a Sentinel failover, and doctor() checks the new primary', async () => {
   const pairs = await Promise.all(
     Object.keys(CLIENTS).map(async (name) => {
       const [one, other] = [await start(name, { lockWatchdogTimeout: 20_000 }), await start(name)]
@@ -106,5 +107,10 @@ it('every client keeps a lease and its waiter across a Sentinel failover', async
     const next = await waiting
     expect(await after.send('HKEYS', name), name).toEqual([next.owner])
     await next.release()
+    await eventually(async () => {
+      const report = await one.doctor({ objects: ['lock'] })
+      const isReached = !codesIn(report).some((code) => code === 'unreachable' || code === 'not-primary')
+      return isReached && report.places[0] === `127.0.0.1:${String(after.port)}`
+    }, `the doctor checks the new primary with ${name}`)
   }
 }, 90_000)

@@ -13,6 +13,7 @@ import { startCluster } from '../../../support/cluster.js'
 import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { TS_LOADER } from '../../../support/ts-loader.js'
+import { inMatrixRun } from '../matrix.js'
 
 const PROGRAM = fileURLToPath(new URL('connect.program.ts', import.meta.url))
 const PASSWORD = 'open: sesame/@'
@@ -105,7 +106,7 @@ describe('connecting by URL with TLS and a password', () => {
 })
 
 describe('a URL that does not match the server', () => {
-  it.each(['ioredis', 'ioredis5', 'redis'])(
+  it.each(['ioredis', 'redis', ...inMatrixRun('ioredis5')])(
     "fails with the server's own error message, with %s",
     async (library) => {
       await using server = await startRedis()

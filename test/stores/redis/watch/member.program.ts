@@ -3,7 +3,7 @@ import { Redis } from 'ioredis'
 import { Holdfast } from '../../../../src/index.js'
 
 const [port, name = '', pace] = process.argv.slice(2)
-const holdfast = new Holdfast(new Redis(Number(port)), { lockWatchdogTimeout: 1_000 })
+const holdfast = new Holdfast(new Redis(Number(port)), { lockWatchdogTimeout: 1_800 })
 const watch = holdfast.watch('config', {
   under: holdfast.lock('config:handler'),
   interval: 50,
