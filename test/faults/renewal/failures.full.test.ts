@@ -16,7 +16,8 @@ import { answers, sends, loadScripts } from '../support/requests.js'
 import { stolenEvent } from '../../contract/event-fields.js'
 
 // These tests run concurrently and share diagnostics channels, so each uses its own lock names.
-const LEASE_MS = 1_800
+/** Long enough for two failed renewals and a pause of one second. */
+const LEASE_MS = 3_600
 
 interface Outage {
   readonly outage: string

@@ -6,7 +6,7 @@ import { redisEnvironment } from '../../../contract/redis-environment.js'
 import { SUITES } from '../../../contract/suites.js'
 import { TOPOLOGIES } from '../../../contract/topologies.js'
 import { Harness } from '../../../contract/harness.js'
-import { inMatrixRun } from '../matrix.js'
+import { inMatrixRun, IS_MATRIX_RUN } from '../matrix.js'
 
 /** mutex-commands.test.ts covers ioredis and valkey-glide on a single server. */
 const PAIRS: readonly (readonly [ClientName, TopologyName])[] = [
@@ -19,7 +19,7 @@ describe.each(PAIRS)('native mutex commands over %s (%s)', (client, topology) =>
     realTime: true,
     cluster: topology === 'cluster',
   })
-  SUITES.mutex(harness)
+  SUITES.mutex(harness, IS_MATRIX_RUN ? 'complete' : 'store')
 
   it('are used to release mutexes while the contract suite runs', async () => {
     const infos = await harness.server.onAllPrimaries('INFO', 'commandstats')
