@@ -3,10 +3,12 @@ import { eventually } from '../../test/support/eventually.js'
 import type { RedisServer } from '../../test/support/server.js'
 
 /**
- * How long a deliberately slowed full sync takes. It is longer than any lease. If the library wrongly waits
+ * How long a slowed full sync waits before its snapshot. It is longer than any lease. If the library wrongly waits
  * for a syncing replica, locks stay unavailable for long enough to fail the `regrant` check.
  */
-const FULL_SYNC_MS = 8_000
+const SNAPSHOT_DELAY_SECONDS = 8
+/** Lets writes arrive during the snapshot. Kept short, because the number of keys varies widely. */
+const DELAY_PER_KEY_MICROSECONDS = 1_000
 const FULL_SYNC_TIMEOUT_MS = 90_000
 
 /**
@@ -32,11 +34,10 @@ export async function waitForFullSync(primary: RedisServer, replicaCount: number
   await restoreFullSyncSpeed(primary)
 }
 
-/** Configures a primary so that each later full sync takes about `FULL_SYNC_MS`. */
+/** Configures a primary so that each later full sync takes more than `SNAPSHOT_DELAY_SECONDS`. */
 export async function slowDownFullSync(primary: RedisServer): Promise<void> {
-  const keyCount = Math.max(1, Number(await primary.send('DBSIZE')))
-  await primary.send('CONFIG', 'SET', 'repl-diskless-sync-delay', 1)
-  await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', Math.ceil((FULL_SYNC_MS * 1_000) / keyCount))
+  await primary.send('CONFIG', 'SET', 'repl-diskless-sync-delay', SNAPSHOT_DELAY_SECONDS)
+  await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', DELAY_PER_KEY_MICROSECONDS)
 }
 
 /** Restores the normal sync speed, and resolves when the replicas also have the writes made during the sync. */
