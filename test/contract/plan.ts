@@ -117,9 +117,6 @@ export const FULL_RUN: Readonly<Record<ObjectName, readonly ClientName[]>> = {
   once: ['node-redis 6', 'valkey-glide 2'],
 }
 
-/** With HOLDFAST_MATRIX=full, which `npm run test:matrix` sets, no combination is left out. */
-export const IS_FULL_MATRIX = process.env['HOLDFAST_MATRIX'] === 'full'
-
 /** The plain lock runs its complete suite on every client, and the other objects on the first of {@link FULL_RUN}. */
 export function depthOf(object: ObjectName, client: ClientName): Depth {
   return object === 'lock' || FULL_RUN[object][0] === client ? 'complete' : 'store'

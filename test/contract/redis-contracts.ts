@@ -1,11 +1,11 @@
 /** Runs the contract suites on one Redis client, on the planned topologies or on all of them. */
 import { describe } from 'vitest'
+import { IS_FULL_MATRIX, IS_MATRIX_RUN } from '../support/matrix.js'
 import { CLIENTS, type ClientKind } from './clients.js'
 import {
   CLIENT_NAMES,
   depthOf,
   FULL_RUN,
-  IS_FULL_MATRIX,
   OBJECT_NAMES,
   PLAN,
   REACH,
@@ -21,9 +21,6 @@ import { redisEnvironment } from './redis-environment.js'
 import { SUITES } from './suites.js'
 import { TOPOLOGIES } from './topologies.js'
 import { Harness, type Environment } from './harness.js'
-
-/** `npm run test:matrix` and `npm run test:clients` run every object on each client; CI runs a selection. */
-const runsEveryObject = IS_FULL_MATRIX || process.env['HOLDFAST_CLIENTS'] !== undefined
 
 /** Selects the tests of the quick run (`sample`) or the remaining ones (`rest`). */
 export type Share = 'sample' | 'rest'
@@ -41,18 +38,18 @@ export function declareContractsFor(client: ClientKind, share: Share): void {
     const objects = planned.filter((object) =>
       isSampled(object, name, topology)
         ? share === 'sample'
-        : share === 'rest' && (runsEveryObject || FULL_RUN[object].includes(name)),
+        : share === 'rest' && (IS_MATRIX_RUN || FULL_RUN[object].includes(name)),
     )
     if (objects.length === 0) continue
     describe(`${topology} topology with ${name}`, () => {
       const open = (): Promise<Environment> => redisEnvironment(client, TOPOLOGIES[topology])
       const harness = new Harness(open, { realTime: true, cluster: topology === 'cluster' })
       for (const object of objects)
-        SUITES[object](harness, runsEveryObject ? 'complete' : depthOf(object, name))
+        SUITES[object](harness, IS_MATRIX_RUN ? 'complete' : depthOf(object, name))
     })
   }
   if ((name === RED_SAMPLE) !== (share === 'sample')) return
-  if (share === 'rest' && !runsEveryObject && !RED_FULL_RUN.includes(name)) return
+  if (share === 'rest' && !IS_MATRIX_RUN && !RED_FULL_RUN.includes(name)) return
   describe(`independent servers with ${name}`, () => {
     redLockSuite(() => redLockRedisEnvironment(client, 3))
     redLockFiveServersSuite(() => redLockRedisEnvironment(client, 5))

@@ -4,7 +4,7 @@
 //   --coverage [vitest arguments]        branch coverage of src/
 //   --interop                            the extended interoperability tests, on every Redisson version
 //   --matrix [server …]                  each lock type, client and topology on other Redis/Valkey versions;
-//                                        without a server, also the complete contracts on the SQL servers
+//                                        without a server, also the repetitions on SQL servers, bundlers and the CLI
 // Any other arguments are passed to vitest, to select tests.
 import { relative } from 'node:path'
 import { ensureDatabase } from '../servers/databases.mjs'
@@ -214,12 +214,13 @@ async function runMatrixTests(names) {
   }
 }
 
-/** Runs the complete contract suite of every object on each SQL server. */
-async function runSqlMatrixTests() {
+/** Runs the repetitions that do not depend on the version of Redis. */
+async function runOtherMatrixTests() {
   const projects = (await provideStores())
     .map(({ project }) => project)
     .filter((name) => name !== 'zookeeper')
   await runVitestStep('complete contracts on SQL servers', [...projectFlags(projects), '/contract.full.'])
+  await runVitestStep('the package and the CLI', projectFlags(['package', 'cli']), await provideRuntimes())
 }
 
 async function runQuickTests() {
@@ -255,7 +256,7 @@ async function runSafetySteps(stores) {
     await runSafetyStep(`safety run on ${topology}, short form`, ['--shape', topology])
   if (await tryProvide('the safety run on SQLite', () => ensureRuntime('node24')))
     await runSafetyStep('safety run on SQLite, short form', ['--shape', 'sqlite'])
-  await runSafetyStep('safety run on Redis, short form')
+  await runSafetyStep('safety run on Redis, short form', ['--at-once', '2'])
 }
 
 /**
@@ -298,7 +299,7 @@ switch (mode) {
     break
   case '--matrix':
     await runMatrixTests(rest.length === 0 ? SERVER_NAMES : rest)
-    if (rest.length === 0) await runSqlMatrixTests()
+    if (rest.length === 0) await runOtherMatrixTests()
     break
   default:
     await runVitestStep('selected tests', [mode, ...rest])

@@ -4,9 +4,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { startRedis, type RedisServer } from '../../support/server.js'
+import { IS_FULL_MATRIX } from '../../support/matrix.js'
 import { startHoldfast } from './shell.js'
 
-const SHELLS = process.env['HOLDFAST_MATRIX'] === 'full' ? 60 : 24
+const SHELLS = IS_FULL_MATRIX ? 60 : 24
 const KILL_EVERY = 7
 const CONCURRENCY = 12
 const TIMEOUT_MS = 200_000

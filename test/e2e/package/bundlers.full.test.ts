@@ -1,8 +1,9 @@
+import { IS_FULL_MATRIX } from '../../support/matrix.js'
 import { ESBUILD_CJS, ESBUILD_ESM, ROLLUP, VITE, WEBPACK } from './bundlers.js'
 import { minified, plain, testBundles } from './bundlers.suite.js'
 
 // webpack and Rollup are slow and both minify with Terser, so each gets one of the two cases by default.
-const slowCases = process.env['HOLDFAST_MATRIX'] === 'full' ? [plain(WEBPACK), minified(ROLLUP)] : []
+const slowCases = IS_FULL_MATRIX ? [plain(WEBPACK), minified(ROLLUP)] : []
 
 testBundles([
   plain(ESBUILD_CJS),

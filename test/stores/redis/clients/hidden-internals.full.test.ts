@@ -14,7 +14,7 @@ import { eventually } from '../../../support/eventually.js'
 import { withoutMembers, CLIENT_INTERNALS } from '../../../support/client-internals.js'
 import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 import { INCR, delivery, run } from './calls.js'
-import { inMatrixRun } from '../matrix.js'
+import { inMatrixRun } from '../../../support/matrix.js'
 
 const SETUP_TIMEOUT_MS = 60_000
 

@@ -9,7 +9,7 @@ import { startProxy, type Proxy } from '../../../support/proxy.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { open, type OpenClient, type Settings, type Variant } from './variants.js'
 import { TS_LOADER } from '../../../support/ts-loader.js'
-import { IS_MATRIX_RUN } from '../matrix.js'
+import { IS_MATRIX_RUN } from '../../../support/matrix.js'
 
 /** Records the events of a subscriber in order. */
 class EventLog implements SubscriberEvents {

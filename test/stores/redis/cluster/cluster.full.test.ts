@@ -9,7 +9,7 @@ import { untilRenewed } from '../../../faults/support/helpers.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import { eventually } from '../../../support/eventually.js'
 import { CLUSTER_CLIENTS, connectToCluster, type ClusterInstance } from './clients.js'
-import { inMatrixRun } from '../matrix.js'
+import { inMatrixRun } from '../../../support/matrix.js'
 
 /** The poll interval of waiters. An earlier hand-over must have been triggered by a message. */
 const POLL_INTERVAL_MS = 25_000

@@ -6,7 +6,7 @@ import { redisEnvironment } from '../../../contract/redis-environment.js'
 import { SUITES } from '../../../contract/suites.js'
 import { TOPOLOGIES } from '../../../contract/topologies.js'
 import { Harness } from '../../../contract/harness.js'
-import { inMatrixRun, IS_MATRIX_RUN } from '../matrix.js'
+import { inMatrixRun, IS_MATRIX_RUN } from '../../../support/matrix.js'
 
 /** mutex-commands.test.ts covers ioredis and valkey-glide on a single server. */
 const PAIRS: readonly (readonly [ClientName, TopologyName])[] = [

@@ -20,7 +20,7 @@ import {
   type ConnectedInstance,
   type Replicated,
 } from './fixture.js'
-import { IS_MATRIX_RUN } from '../matrix.js'
+import { IS_MATRIX_RUN } from '../../../support/matrix.js'
 
 type Take = (holdfast: Holdfast, name: string) => Promise<{ release(): Promise<unknown> } | null>
 

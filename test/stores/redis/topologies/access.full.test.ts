@@ -5,7 +5,7 @@ import { startCluster } from '../../../support/cluster.js'
 import { RespConnection } from '../../../support/resp-connection.js'
 import { startSentinelGroup } from '../../../support/sentinel.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
-import { IS_MATRIX_RUN } from '../matrix.js'
+import { IS_MATRIX_RUN } from '../../../support/matrix.js'
 
 const TIMEOUT_MS = 120_000
 let access: Access & { readonly password: string }

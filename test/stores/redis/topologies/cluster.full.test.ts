@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import { writeThrough } from '../../../support/replicas.js'
-import { inMatrixRun, IS_MATRIX_RUN } from '../matrix.js'
+import { inMatrixRun, IS_MATRIX_RUN } from '../../../support/matrix.js'
 
 const TIMEOUT_MS = 120_000
 const SLOT = slotOf('a')

@@ -13,7 +13,7 @@ import { startCluster } from '../../../support/cluster.js'
 import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { TS_LOADER } from '../../../support/ts-loader.js'
-import { inMatrixRun } from '../matrix.js'
+import { inMatrixRun } from '../../../support/matrix.js'
 
 const PROGRAM = fileURLToPath(new URL('connect.program.ts', import.meta.url))
 const PASSWORD = 'open: sesame/@'

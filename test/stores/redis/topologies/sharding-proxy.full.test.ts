@@ -16,7 +16,7 @@ import { startProxy } from '../../../support/proxy.js'
 import { startReplicas, type Replicas } from '../../../support/replicas.js'
 import { startRedis } from '../../../support/server.js'
 import { startTwemproxy, type Twemproxy } from '../../../support/twemproxy.js'
-import { IS_MATRIX_RUN } from '../matrix.js'
+import { IS_MATRIX_RUN } from '../../../support/matrix.js'
 
 const host = '127.0.0.1'
 const NAMES = Array.from({ length: 12 }, (_, index) => `order:${index}`)

@@ -1,7 +1,9 @@
 /** Selects the repetitions that CI omits, such as one code path on a second version of a client. */
-import { IS_FULL_MATRIX } from '../../contract/plan.js'
 
-/** Whether this is `npm run test:matrix` or `npm run test:clients`, which run those repetitions too. */
+/** Whether this is `npm run test:matrix`, which leaves out no combination. */
+export const IS_FULL_MATRIX = process.env['HOLDFAST_MATRIX'] === 'full'
+
+/** Whether this is `npm run test:matrix` or `npm run test:clients`, which both run every object on each client. */
 export const IS_MATRIX_RUN = IS_FULL_MATRIX || process.env['HOLDFAST_CLIENTS'] !== undefined
 
 /** Returns the cases in a matrix run, and none in any other run. */
