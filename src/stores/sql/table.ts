@@ -150,11 +150,11 @@ export class Table {
     )
   }
 
-  async #send<R>(
+  #send<R>(
     { text, values, script, parse }: Query<R>,
     { delivery, urgent, onSend }: StatementOptions,
   ): Promise<R> {
-    return parse(await this.#connections.run({ text, values, script, delivery, urgent, onSend }))
+    return this.#connections.run({ text, values, script, delivery, urgent, onSend }).then(parse)
   }
 
   #readWithFallback<R>(

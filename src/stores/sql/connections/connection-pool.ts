@@ -8,10 +8,10 @@ import {
   type SqlDriver,
 } from './driver.js'
 import { ConnectionQueue, type ConnectionRequest } from './connection-queue.js'
+import { IdleConnections } from './idle-connections.js'
 import { toPermanentConnectError, toReadableError } from './errors.js'
 import { backoffMs } from '../../../util/timeouts.js'
 
-const IDLE_TIMEOUT_MS = 10_000
 const MIN_BACKOFF_MS = 50
 const MAX_BACKOFF_MS = 1_000
 
@@ -39,11 +39,7 @@ export class ConnectionPool {
   /** All open connections, each with the timer that ends its lifetime. */
   readonly #openConnections = new Map<SqlConnection, Timer>()
   readonly #expiredConnections = new Set<SqlConnection>()
-  /**
-   * The idle connections, each with its idle timer. The pool reuses the most recently used connection first,
-   * so that surplus connections time out.
-   */
-  readonly #idleConnections = new Map<SqlConnection, Timer>()
+  readonly #idleConnections: IdleConnections
   readonly #queue: ConnectionQueue
   readonly #reconnectListeners = new Set<() => void>()
   readonly #connectAttempts = new Set<AbortController>()
@@ -59,6 +55,7 @@ export class ConnectionPool {
     this.#ping = ping
     this.#driver = driver
     this.#options = options
+    this.#idleConnections = new IdleConnections(options.clock, (connection) => this.#onIdle(connection))
     this.#queue = new ConnectionQueue({ ...options, timeoutError: () => this.#acquireTimeoutError() })
   }
 
@@ -96,16 +93,14 @@ export class ConnectionPool {
   /** Runs `work` on a connection: synchronously if one is idle, and otherwise as soon as one is available. */
   use<T>(request: ConnectionRequest, work: (connection: SqlConnection) => Promise<T>): Promise<T> {
     if (this.#state === 'closed') return Promise.reject(closedError())
+    const idleConnection =
+      this.#queue.size > 0 || request.delivery?.abandoned ? undefined : this.#idleConnections.take()
+    if (idleConnection !== undefined) return this.#runOn(idleConnection, work)
     return new Promise((resolve, reject) => {
       const take = (connection: SqlConnection): void => {
-        work(connection)
-          .finally(() => this.#release(connection))
-          .then(resolve, reject)
+        this.#runOn(connection, work).then(resolve, reject)
       }
-      const idleConnection =
-        this.#queue.size > 0 || request.delivery?.abandoned ? undefined : this.#takeIdle()
-      if (idleConnection === undefined) this.#queue.add(request, { take, reject })
-      else take(idleConnection)
+      this.#queue.add(request, { take, reject })
       this.#serveWaiters()
     })
   }
@@ -134,26 +129,27 @@ export class ConnectionPool {
     const closePromises = [...this.#openConnections.keys()].map(
       (openConnection) => new Promise<void>((resolve) => openConnection.onClosed(resolve)),
     )
-    for (const connection of this.#idleConnections.keys()) this.#retire(connection)
+    for (const connection of this.#idleConnections.list()) this.#retire(connection)
     await Promise.all(closePromises)
+  }
+
+  async #runOn<T>(connection: SqlConnection, work: (connection: SqlConnection) => Promise<T>): Promise<T> {
+    try {
+      return await work(connection)
+    } finally {
+      this.#release(connection)
+    }
   }
 
   #serveWaiters(): void {
     for (let { next } = this.#queue; next !== undefined; next = this.#queue.next) {
-      const connection = this.#takeIdle()
+      const connection = this.#idleConnections.take()
       if (connection === undefined) {
         this.#openForWaiters()
         return
       }
       next.take(connection)
     }
-  }
-
-  #takeIdle(): SqlConnection | undefined {
-    const [connection, timer] = [...this.#idleConnections].at(-1) ?? []
-    timer?.cancel()
-    if (connection !== undefined) this.#idleConnections.delete(connection)
-    return connection
   }
 
   /**
@@ -217,13 +213,10 @@ export class ConnectionPool {
       return
     }
     if (this.#expiredConnections.has(connection) && this.#openConnections.size > 1) this.#retire(connection)
-    if (this.#openConnections.has(connection)) {
-      const timer = this.#options.clock.setTimer(() => this.#onIdle(connection), IDLE_TIMEOUT_MS, false)
-      this.#idleConnections.set(connection, timer)
-    }
+    if (this.#openConnections.has(connection)) this.#idleConnections.add(connection)
     this.#serveWaiters()
     if (this.#draining)
-      for (const idleConnection of this.#idleConnections.keys()) this.#retire(idleConnection)
+      for (const idleConnection of this.#idleConnections.list()) this.#retire(idleConnection)
   }
 
   /**
@@ -259,7 +252,6 @@ export class ConnectionPool {
   }
 
   #removeFromPool(connection: SqlConnection): void {
-    this.#idleConnections.get(connection)?.cancel()
     this.#idleConnections.delete(connection)
     this.#openConnections.get(connection)?.cancel()
     this.#openConnections.delete(connection)

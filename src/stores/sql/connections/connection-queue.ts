@@ -41,6 +41,7 @@ export class ConnectionQueue {
 
   /** The first waiter. Calling its `take` or `reject` removes it from the queue. */
   get next(): ConnectionWaiter | undefined {
+    if (this.size === 0) return undefined
     const [next] = this.#urgentWaiters.size > 0 ? this.#urgentWaiters : this.#normalWaiters
     return next
   }

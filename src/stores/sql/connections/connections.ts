@@ -69,7 +69,7 @@ export class Connections {
   }
 
   run(request: StatementRequest): Promise<StatementResult> {
-    return this.#pool.use(request, async (connection) => {
+    return this.#pool.use(request, (connection) => {
       request.onSend?.()
       return this.#send(connection, request)
     })

@@ -24,6 +24,8 @@ interface Batch {
   readonly jobs: Job[]
   bytes: number
   urgent: boolean
+  /** Whether the batch accepts more items. A batch that is sent again does not. */
+  isOpen: boolean
 }
 
 const MAX_BATCH_ITEMS = 100
@@ -41,8 +43,6 @@ const MAX_BATCH_BYTES = 128 * 1_024
  */
 export class Batcher {
   readonly #waitingBatches: Batch[] = []
-  /** The waiting batches that accept more items. */
-  readonly #openBatches = new Map<object, Batch>()
   readonly #beforeBatch: () => Promise<void>
   #freeConnectionCount: number
   #isDispatchScheduled = false
@@ -74,14 +74,13 @@ export class Batcher {
   }
 
   #getOrCreateBatch(statement: Batch['statement'], bytes: number): Batch {
-    let batch = this.#openBatches.get(statement)
+    let batch = this.#waitingBatches.findLast((waiting) => waiting.statement === statement)
     if (
-      batch === undefined ||
+      batch?.isOpen !== true ||
       batch.jobs.length === MAX_BATCH_ITEMS ||
       batch.bytes + bytes > MAX_BATCH_BYTES
     ) {
-      batch = { statement, jobs: [], bytes: 0, urgent: false }
-      this.#openBatches.set(statement, batch)
+      batch = { statement, jobs: [], bytes: 0, urgent: false, isOpen: true }
       this.#waitingBatches.push(batch)
     }
     batch.bytes += bytes
@@ -101,9 +100,10 @@ export class Batcher {
   #dispatch(): void {
     while (this.#freeConnectionCount > 0) {
       const urgentIndex = this.#waitingBatches.findIndex((batch) => batch.urgent)
-      const [batch] = this.#waitingBatches.splice(Math.max(0, urgentIndex), 1)
+      const batch =
+        urgentIndex > 0 ? this.#waitingBatches.splice(urgentIndex, 1)[0] : this.#waitingBatches.shift()
       if (batch === undefined) return
-      if (this.#openBatches.get(batch.statement) === batch) this.#openBatches.delete(batch.statement)
+      batch.isOpen = false
       void this.#send(batch)
     }
   }

@@ -12,7 +12,7 @@ import { FOREVER_MS, type RowColumns } from '../dialects/dialect.js'
 import { newVersion, escapeName } from '../dialects/names.js'
 import { encode } from './codec.js'
 import type { CachedRow, RowCache } from './row-cache.js'
-import { notificationsFor, SnapshotStore, type WakeUp } from './snapshot-store.js'
+import { SnapshotStore, toNotification, type WakeUp } from './snapshot-store.js'
 import type { RowRequest, RowKey } from './request.js'
 import { StatementTracker } from './send-tracker.js'
 import type { RowStatements } from './statements.js'
@@ -107,7 +107,7 @@ export class FastPaths {
       version: newVersion(),
       goneMs: columns.goneMs,
       doc: columns.doc,
-      notifications: wakeUp !== undefined && statements.notifies ? notificationsFor([wakeUp]) : [],
+      notifications: wakeUp !== undefined && statements.notifies ? [toNotification(wakeUp)] : [],
       durable: cachedRow.expiresAtMs > clock.now() + MAX_ASYNC_RELEASE_MS,
     }
     if (!(await statements.write('release', row, new StatementTracker([request], 'both')))) return
@@ -130,9 +130,9 @@ export class FastPaths {
 
 function dryRun(request: RowRequest, key: RowKey, presumedState: KeyState): DryRun | undefined {
   if (!hasNoTimestamps(presumedState)) return undefined
-  const store = new SnapshotStore(0, new Map([[key.name, presumedState]]))
+  const store = new SnapshotStore(0, new Map<string, KeyState>().set(key.name, presumedState))
   const reply = request.run(store)
-  const [change] = store.changes
+  const change = store.changeOf(key.name)
   if (change === undefined || !hasNoTimestamps(change.after)) return undefined
   return { request, key, reply, state: change.after, columns: encode(change.after), wakeUp: change.wakeUp }
 }

@@ -13,6 +13,7 @@ const MAX_GROUP_SIZE = 1_000
 /** A group of requests for the same rows. The whole group is served with one read and one write. */
 export class RequestGroup {
   readonly rows: readonly RowKey[]
+  isRunning = false
   #requests: RowRequest[]
   #contention: Contention | undefined
 
@@ -74,7 +75,6 @@ export class RowQueues {
   readonly #clock: Clock
   readonly #processGroup: ProcessRequestGroup
   readonly #queues = new Map<RowId, RequestGroup[]>()
-  readonly #runningGroups = new Set<RequestGroup>()
   /**
    * The groups that are waiting to retry a locked row, by row id. If new requests for that row arrive first,
    * the paused requests are put in front of them, so that the order is preserved.
@@ -89,11 +89,7 @@ export class RowQueues {
   add(request: RowRequest): void {
     const id = singleRowIdOf(request)
     const lastGroup = id === undefined ? undefined : this.#queues.get(id)?.at(-1)
-    if (
-      lastGroup?.rows.length === 1 &&
-      lastGroup.size < MAX_GROUP_SIZE &&
-      !this.#runningGroups.has(lastGroup)
-    )
+    if (lastGroup?.rows.length === 1 && lastGroup.size < MAX_GROUP_SIZE && !lastGroup.isRunning)
       lastGroup.add(request)
     else this.#enqueue(new RequestGroup(request.rows, [request]))
   }
@@ -108,9 +104,8 @@ export class RowQueues {
   }
 
   #startIfAtQueueHead(group: RequestGroup): void {
-    if (this.#runningGroups.has(group) || group.rows.some(({ id }) => this.#queues.get(id)?.[0] !== group))
-      return
-    this.#runningGroups.add(group)
+    if (group.isRunning || group.rows.some(({ id }) => this.#queues.get(id)?.[0] !== group)) return
+    group.isRunning = true
     const id = singleRowIdOf(group)
     const pausedEntry = id === undefined ? undefined : this.#pausedGroups.get(id)
     if (id !== undefined && pausedEntry !== undefined) {
@@ -125,7 +120,7 @@ export class RowQueues {
   }
 
   #dequeue(group: RequestGroup): void {
-    this.#runningGroups.delete(group)
+    group.isRunning = false
     for (const { id } of group.rows) {
       const queue = this.#queues.get(id)
       queue?.shift()

@@ -64,6 +64,12 @@ export class SnapshotStore implements StateStore {
     return this.#waiterAlive ? 1 : 0
   }
 
+  /** The new state of one object, if the operation has written it. Cheaper than {@link changes}. */
+  changeOf(name: string): Pick<StateChange, 'after' | 'wakeUp'> | undefined {
+    const after = this.#changedStates.get(name)
+    return after && { after, wakeUp: this.#wakeUps.get(name) }
+  }
+
   /** The old and new state of each lock, semaphore or latch that the operation has written. */
   get changes(): readonly StateChange[] {
     return [...this.#changedStates].map(([name, after]) => ({
@@ -77,11 +83,12 @@ export class SnapshotStore implements StateStore {
 
 /** Converts wake-ups to notifications, without duplicates. */
 export function notificationsFor(wakeUps: readonly WakeUp[]): readonly Notification[] {
-  const notifications = new Map<string, Notification>()
-  for (const { topic, wake } of wakeUps) {
-    const channel = channelOf(wake.owner === undefined ? topic : { ...topic, owner: wake.owner })
-    const payload = wake.hint === 'all' ? '1' : '0'
-    notifications.set(channel + payload, { channel, payload })
-  }
-  return [...notifications.values()]
+  const all = wakeUps.map(toNotification)
+  return [...new Map(all.map((each) => [each.channel + each.payload, each])).values()]
+}
+
+/** Converts a wake-up to a notification. */
+export function toNotification({ topic, wake }: WakeUp): Notification {
+  const channel = channelOf(wake.owner === undefined ? topic : { ...topic, owner: wake.owner })
+  return { channel, payload: wake.hint === 'all' ? '1' : '0' }
 }

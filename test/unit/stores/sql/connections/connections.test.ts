@@ -143,6 +143,20 @@ describe('SQL connections', () => {
     expect(connections.connected).toBe(true)
   })
 
+  it('each close 10 s after their own last use', async () => {
+    for (const text of ['a', 'b']) send(text)
+    await clock.advance(4_000)
+    send('c')
+    await clock.advance(5_999)
+    expect(driver.open).toHaveLength(2)
+    await clock.advance(1)
+    expect(driver.open.map(({ statements }) => statements.at(-1)?.text)).toEqual(['c'])
+    await clock.advance(3_999)
+    expect(driver.open).toHaveLength(1)
+    await clock.advance(1)
+    expect(driver.open).toHaveLength(0)
+  })
+
   it('send a statement synchronously if a connection is idle', async () => {
     send('one')
     await clock.advance(0)
