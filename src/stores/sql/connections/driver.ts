@@ -28,8 +28,8 @@ export interface WriteStep {
   readonly id?: string
   /** Set if the statement may add a wake-up message. */
   readonly notifies?: true
-  /** The steps to run instead if the statement changes no row. */
-  readonly otherwise?: readonly WriteStep[]
+  /** Returns the steps to run instead if the statement changes no row. */
+  readonly otherwise?: () => readonly WriteStep[]
 }
 
 /** SQLite only: statements that run in one transaction. The result lists the ids of the rows written. */

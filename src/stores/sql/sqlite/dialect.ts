@@ -7,6 +7,7 @@ import {
   parseNames,
   parseSnapshot,
   type Dialect,
+  type Notification,
   type NotificationStatements,
   type Query,
   type RowId,
@@ -97,12 +98,17 @@ function rowWrites(table: string): Pick<Dialect, 'insert' | 'update' | 'take' | 
       const { id, version, notifications = [] } = row
       const step = { text, values: valuesOf(row), id }
       if (notifications.length === 0) return step
-      const messages = notifications.map(({ channel, payload }): WriteStep => ({
+      const toMessage = ({ channel, payload }: Notification): WriteStep => ({
         text: notify,
         values: [channel, payload, id, version],
         notifies: true,
-      }))
-      return { text: unawaitedText, values: step.values, id, otherwise: [step, ...messages] }
+      })
+      return {
+        text: unawaitedText,
+        values: step.values,
+        id,
+        otherwise: () => [step, ...notifications.map(toMessage)],
+      }
     }
     return (rows) => {
       const script = { steps: rows.map(toStep), durable: rows.some(({ mustSync }) => mustSync) }

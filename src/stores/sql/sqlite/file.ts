@@ -15,6 +15,8 @@ export const MAX_LOG_BYTES: number = 4 * 1_024 * 1_024
 const WRITES_PER_LOG_CHECK = 100
 /** The paths are checked at most this often, because a check costs as much as a write. */
 const MOVE_CHECK_INTERVAL_MS = 1
+/** How long writes avoid autocommit after it has found the file busy, because recovering from that is slow. */
+const AUTOCOMMIT_PAUSE_MS = 100
 /** Each commit writes whole pages, and most rows are short, so the pages are small. */
 const SETTINGS = `PRAGMA page_size = 1024; PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${String(MAX_LOG_BYTES)};
   PRAGMA fullfsync = ON`
@@ -33,9 +35,10 @@ export class LockFile {
   readonly #onMoved: () => void
   readonly #statements = new Map<string, NativeStatement>()
   readonly #identities = new Map<string, bigint | undefined>()
-  #isDurable: boolean | undefined
+  #isDurable = false
   #writesUntilLogCheck = 1
   #checkedAtMs = -Infinity
+  #autocommitFromMs = -Infinity
   #interruptedRead: (() => unknown) | undefined
 
   /** Opens or creates the file. Call {@link initialize} before any other method. */
@@ -57,11 +60,11 @@ export class LockFile {
     const isNew = applicationId === 0 && tableCount === 0
     if (!isNew && applicationId !== APPLICATION_ID)
       throw fileError('The file is the database of another application. Give Holdfast a file of its own')
-    this.#database.exec(`${SETTINGS}; PRAGMA journal_mode = WAL`)
+    this.#database.exec(`${SETTINGS}; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL`)
     if (this.read('SELECT journal_mode FROM pragma_journal_mode')[0]?.[0] !== 'wal')
       throw fileError("The file system does not support SQLite's write-ahead log. Use a local disk")
     if (isNew)
-      this.#transaction(false, () =>
+      this.#transaction(() =>
         this.#database.exec(`PRAGMA application_id = ${String(APPLICATION_ID)}; ${CREATE_MESSAGES}`),
       )
     for (const path of [`${this.realPath}-wal`, `${this.realPath}-shm`])
@@ -87,7 +90,11 @@ export class LockFile {
    * @throws SqlConflict if `allOrNothing` is set and a row was not written
    */
   write({ steps, durable }: WriteScript, allOrNothing = false): readonly string[] {
-    const applied = this.#transaction(durable, () => this.#runSteps(steps, allOrNothing))
+    this.#finishInterruptedRead()
+    if (durable !== this.#isDurable)
+      this.#database.exec(`PRAGMA synchronous = ${durable ? 'FULL' : 'NORMAL'}`)
+    this.#isDurable = durable
+    const applied = this.#commit(steps, allOrNothing)
     if (applied.some(({ notifies }) => notifies)) signalWaiters(this.realPath)
     if (--this.#writesUntilLogCheck <= 0) this.#limitLog()
     return applied.map(({ id }) => id).filter((id) => id !== undefined)
@@ -118,12 +125,27 @@ export class LockFile {
     this.#database.close()
   }
 
-  /** Returns the steps that have changed a row. */
+  /** Returns the steps that have changed a row. A lone step needs no BEGIN and COMMIT, which are slow in libsql. */
+  #commit(steps: readonly WriteStep[], allOrNothing: boolean): readonly WriteStep[] {
+    const [step] = steps
+    if (step === undefined || steps.length > 1 || allOrNothing || systemClock.now() < this.#autocommitFromMs)
+      return this.#transaction(() => this.#runSteps(steps, allOrNothing))
+    this.checkNotMoved()
+    const statement = this.#prepare(step.text)
+    try {
+      if (this.#library.run(statement, step.values)) return steps
+    } catch (error) {
+      if (isBusy(error)) this.#endInterruptedWrite(statement, step.values)
+      throw error
+    }
+    return step.otherwise === undefined ? [] : this.#commit(step.otherwise(), false)
+  }
+
   #runSteps(steps: readonly WriteStep[], allOrNothing: boolean): readonly WriteStep[] {
     const applied: WriteStep[] = []
     for (const step of steps) {
       if (this.#library.run(this.#prepare(step.text), step.values)) applied.push(step)
-      else if (step.otherwise !== undefined) applied.push(...this.#runSteps(step.otherwise, allOrNothing))
+      else if (step.otherwise !== undefined) applied.push(...this.#runSteps(step.otherwise(), allOrNothing))
       else if (allOrNothing && step.id !== undefined) throw new SqlConflict('write-conflict', undefined)
     }
     return applied
@@ -141,11 +163,19 @@ export class LockFile {
     this.#interruptedRead = undefined
   }
 
-  #transaction<T>(durable: boolean, work: () => T): T {
-    this.#finishInterruptedRead()
-    if (durable !== this.#isDurable)
-      this.#database.exec(`PRAGMA synchronous = ${durable ? 'FULL' : 'NORMAL'}`)
-    this.#isDurable = durable
+  /** An interrupted write would also keep later ones from committing. libsql has no reset, so it is made to fail. */
+  #endInterruptedWrite(statement: NativeStatement, values: readonly SqlValue[]): void {
+    this.#autocommitFromMs = systemClock.now() + AUTOCOMMIT_PAUSE_MS
+    this.#database.exec('PRAGMA query_only = ON')
+    try {
+      this.#library.run(statement, values)
+    } catch {
+      // SQLITE_READONLY has ended the statement before it took any lock.
+    }
+    this.#database.exec('PRAGMA query_only = OFF')
+  }
+
+  #transaction<T>(work: () => T): T {
     this.#database.exec('BEGIN IMMEDIATE')
     try {
       const result = work()

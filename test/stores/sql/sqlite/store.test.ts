@@ -9,13 +9,14 @@ import {
   truncateSync,
   writeFileSync,
 } from 'node:fs'
-import { afterEach, describe, expect, test, vi } from 'vitest'
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { newDelivery } from '../../../../src/engine/engine.js'
 import { Connections } from '../../../../src/stores/sql/connections/connections.js'
 import { channelOf, rowIdOf } from '../../../../src/stores/sql/dialects/names.js'
 import { retryWhileBusy } from '../../../../src/stores/sql/sqlite/busy.js'
 import { SqliteConnection } from '../../../../src/stores/sql/sqlite/connection.js'
 import { LockFile } from '../../../../src/stores/sql/sqlite/file.js'
+import { loadLibrary } from '../../../../src/stores/sql/sqlite/library.js'
 import { signalWaiters, watchSignals } from '../../../../src/stores/sql/sqlite/wake-file.js'
 import { Sweeper } from '../../../../src/stores/sql/sweeper.js'
 import { Table } from '../../../../src/stores/sql/table.js'
@@ -144,6 +145,34 @@ describe("SQLite's write lock", () => {
     expect(acquiring.state).toBe('pending')
     raw.exec('ROLLBACK')
     expect((await acquiring.promise).held).toBe(true)
+  })
+
+  test('leaves neither a snapshot nor an open transaction behind after a write has found it held', async () => {
+    const { path, url } = lockFileForTest()
+    await (await connect(url)).lock('job').isLocked()
+    const [file, raw] = [
+      new LockFile(await loadLibrary(undefined), path, () => undefined),
+      await openRaw(path),
+    ]
+    onTestFinished(() => file.close())
+    file.initialize()
+    const add = (channel: string) =>
+      `INSERT INTO holdfast_messages (channel, payload) VALUES ('${channel}', '')`
+    const write = (channel: string) =>
+      file.write({ steps: [{ text: add(channel), values: [] }], durable: false })
+    const query = 'SELECT channel FROM holdfast_messages'
+    raw.exec(`BEGIN IMMEDIATE; ${add('other')}`)
+    expect(() => write('busy')).toThrow('database is locked')
+    expect(file.read(query)).toEqual([])
+    raw.exec('COMMIT')
+    expect(file.read(query)).toEqual([['other']])
+    write('next')
+    expect(
+      raw
+        .prepare(query)
+        .all()
+        .map((row) => row['channel']),
+    ).toEqual(['other', 'next'])
   })
 
   test('is named by the error and by the doctor if it stays held', async () => {
