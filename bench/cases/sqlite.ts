@@ -18,8 +18,8 @@ const MIN_RATE_RATIO = 3
 const MAX_HAND_OVER_MS = 10
 const MAX_IDLE_CPU_PERCENT = 1
 const HOLD_MS = 20
-/** V8 needs a few thousand pairs to optimise the code. */
-const WARM_UP_SLICES = 3
+/** V8 needs about 15,000 pairs to optimise Holdfast's code. */
+const WARM_UP_ROUNDS = 10
 /** The time between two attempts is the retry delay plus the attempt itself, which may take this long. */
 const MAX_ATTEMPT_MS = 2
 
@@ -54,7 +54,7 @@ class ProcessPairs implements AsyncDisposable {
     if (existing !== undefined) return existing
     const workers = [new Worker([], this.#node.path), new Worker([], this.#node.path)] as const
     this.#pairs.set(contender, workers)
-    await callBoth(workers, 'open', { contender, folder: this.#folder })
+    for (const worker of workers) await worker.call(JOB, 'open', { contender, folder: this.#folder })
     for (const [holder, other] of [[0, 1] as const, [1, 0] as const]) {
       await workers[holder].call(JOB, 'pairs', { ms: 50 })
       verify((await workers[holder].call(JOB, 'tryHold')) === true, 'a released lock is not free')
@@ -93,22 +93,28 @@ async function measure<Result>(
 }
 
 async function measureFreeLocks(setup: Setup): Promise<Findings> {
-  const contenders = [PEER, LEAN_PEER, SYNC_PEER]
-  await measure({ ...setup, bench: { ...setup.bench, rounds: 1 } }, contenders, ([worker]) =>
-    worker.call(JOB, 'pairs', { ms: WARM_UP_SLICES * setup.bench.sliceMs }),
+  const floor: Contender = { ...setup.ours, name: 'bare statements', kind: 'baseline' }
+  const contenders = [floor, PEER, LEAN_PEER, SYNC_PEER]
+  const run = async ([worker]: Pair) => Number(await worker.call(JOB, 'pairs', { ms: setup.bench.sliceMs }))
+  const warmUp = await measure(
+    { ...setup, bench: { ...setup.bench, rounds: WARM_UP_ROUNDS } },
+    contenders,
+    run,
   )
-  const all = await measure(setup, contenders, async (workers) =>
-    Number(await workers[0].call(JOB, 'pairs', { ms: setup.bench.sliceMs })),
-  )
+  const all = await measure(setup, contenders, run)
   const [ours, ...peers] = all
   const aims = peers
-    .filter(({ contender }) => contender !== SYNC_PEER)
+    .filter(({ contender }) => contender === PEER || contender === LEAN_PEER)
     .map((peer) => {
       const aim = `${setup.title}: free locks ≥ ${MIN_RATE_RATIO} × ${labelOf(peer.contender)}`
       return atLeast(aim, ratio(ours, peer, Number), MIN_RATE_RATIO)
     })
-  const rows = all.map(({ contender, rounds }) => [labelOf(contender), formatNumber(median(rounds))] as const)
-  const table = { title: `${setup.title}: a free lock, one caller`, columns: ['pairs per second'], rows }
+  const rows = all.map(({ contender, rounds }, i) => {
+    const rates = [median(rounds), warmUp[i]?.rounds[0] ?? NaN]
+    return [labelOf(contender), ...rates.map((rate) => formatNumber(rate))] as const
+  })
+  const columns = ['pairs per second', 'before the warm-up']
+  const table = { title: `${setup.title}: a free lock, one caller`, columns, rows }
   return { aims, tables: [table], charts: [], raw: all }
 }
 
@@ -192,7 +198,7 @@ export const sqlite: Case = {
   name: 'sqlite',
   title: 'A SQLite file, beside proper-lockfile',
   description:
-    'Both libraries keep their files in the temporary folder (`TMPDIR`), whose file system largely determines the rate of proper-lockfile. In the hand-over, two processes take turns with holds of 20 to 30 ms. The latency runs from the start of a release until the waiter holds the lock. `lockSync` is shown without an aim, because it cannot wait for a lock.',
+    'Both libraries keep their files in the temporary folder (`TMPDIR`), whose file system largely determines the rate of proper-lockfile. The bare statements are one upsert and one update on the same library, in WAL mode with `synchronous=NORMAL`. In the hand-over, two processes take turns with holds of 20 to 30 ms. The latency runs from the start of a release until the waiter holds the lock. `lockSync` is shown without an aim, because it cannot wait for a lock.',
   async run(bench): Promise<Findings> {
     const parts: Findings[] = []
     for (const node of bench.nodes) {

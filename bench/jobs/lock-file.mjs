@@ -1,4 +1,5 @@
-// Measures locks that are kept in local files: Holdfast on SQLite, and proper-lockfile.
+// Measures locks that are kept in local files: Holdfast on SQLite, bare statements on SQLite, and proper-lockfile.
+import { randomUUID } from 'node:crypto'
 import fs from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
@@ -15,7 +16,8 @@ let releaseHeld
 let attemptTimes = []
 
 export async function open({ contender, folder }) {
-  lock = await (contender.kind === 'ours' ? openHoldfast : openProperLockfile)(contender, folder)
+  const openers = { ours: openHoldfast, baseline: openBareStatements, peer: openProperLockfile }
+  lock = await openers[contender.kind](contender, folder)
 }
 
 async function openHoldfast({ client }, folder) {
@@ -29,6 +31,26 @@ async function openHoldfast({ client }, folder) {
     acquire: async () => releaserOf(await plainLock.acquire()),
     tryAcquire: async () => releaserOf(await plainLock.tryAcquire()),
   }
+}
+
+/** The least that a lock with an expiry needs: one statement to acquire, and one to release. It cannot wait. */
+async function openBareStatements({ client }, folder) {
+  const Database = client === 'libsql' ? require('libsql') : require('node:sqlite').DatabaseSync
+  const database = new Database(join(folder, 'bare.db'))
+  // The page size and the size of the log are Holdfast's.
+  database.exec(`PRAGMA page_size = 1024; PRAGMA wal_autocheckpoint = 4000; PRAGMA journal_mode = WAL;
+    PRAGMA synchronous = NORMAL;
+    CREATE TABLE IF NOT EXISTS locks (name TEXT PRIMARY KEY, owner TEXT, until_ms INTEGER) WITHOUT ROWID`)
+  const [settings] = database.prepare('SELECT * FROM pragma_journal_mode, pragma_synchronous').all()
+  verify(settings.journal_mode === 'wal' && settings.synchronous === 1, 'not WAL with synchronous=NORMAL')
+  const take = database.prepare(`INSERT INTO locks VALUES ('bench', ?, ? + 30000) ON CONFLICT DO
+    UPDATE SET owner = excluded.owner, until_ms = excluded.until_ms WHERE until_ms <= excluded.until_ms - 30000`)
+  const free = database.prepare("UPDATE locks SET until_ms = 0 WHERE name = 'bench' AND owner = ?")
+  const run = (statement, values) => (client === 'libsql' ? statement.run(values) : statement.run(...values))
+  const owner = randomUUID()
+  const tryAcquire = async () =>
+    run(take, [owner, Date.now()]).changes > 0 ? () => run(free, [owner]) : null
+  return { acquire: tryAcquire, tryAcquire }
 }
 
 async function openProperLockfile({ setting, retryMs }, folder) {
