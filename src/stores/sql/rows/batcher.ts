@@ -24,8 +24,6 @@ interface Batch {
   readonly jobs: Job[]
   bytes: number
   urgent: boolean
-  /** Whether the batch accepts more items. A batch that is sent again does not. */
-  isOpen: boolean
 }
 
 const MAX_BATCH_ITEMS = 100
@@ -43,6 +41,8 @@ const MAX_BATCH_BYTES = 128 * 1_024
  */
 export class Batcher {
   readonly #waitingBatches: Batch[] = []
+  /** The waiting batches that accept more items. Keys are never deleted, because that makes V8 rehash the map. */
+  readonly #openBatches = new Map<object, Batch | undefined>()
   readonly #beforeBatch: () => Promise<void>
   #freeConnectionCount: number
   #isDispatchScheduled = false
@@ -74,13 +74,14 @@ export class Batcher {
   }
 
   #getOrCreateBatch(statement: Batch['statement'], bytes: number): Batch {
-    let batch = this.#waitingBatches.findLast((waiting) => waiting.statement === statement)
+    let batch = this.#openBatches.get(statement)
     if (
-      batch?.isOpen !== true ||
+      batch === undefined ||
       batch.jobs.length === MAX_BATCH_ITEMS ||
       batch.bytes + bytes > MAX_BATCH_BYTES
     ) {
-      batch = { statement, jobs: [], bytes: 0, urgent: false, isOpen: true }
+      batch = { statement, jobs: [], bytes: 0, urgent: false }
+      this.#openBatches.set(statement, batch)
       this.#waitingBatches.push(batch)
     }
     batch.bytes += bytes
@@ -103,7 +104,7 @@ export class Batcher {
       const batch =
         urgentIndex > 0 ? this.#waitingBatches.splice(urgentIndex, 1)[0] : this.#waitingBatches.shift()
       if (batch === undefined) return
-      batch.isOpen = false
+      if (this.#openBatches.get(batch.statement) === batch) this.#openBatches.set(batch.statement, undefined)
       void this.#send(batch)
     }
   }

@@ -134,5 +134,5 @@ export class RowStatements {
 
 /** Sorts rows by id. All statements lock in this order, so that they do not deadlock with each other. */
 export function sortInLockOrder<Row extends Pick<RowVersion, 'id'>>(rows: readonly Row[]): readonly Row[] {
-  return rows.length === 1 ? rows : rows.toSorted((left, right) => (left.id < right.id ? -1 : 1))
+  return rows.length === 1 ? rows : [...rows].sort((left, right) => (left.id < right.id ? -1 : 1))
 }

@@ -144,6 +144,8 @@ describe('SQL connections', () => {
   })
 
   it('each close 10 s after their own last use', async () => {
+    send('first')
+    await clock.advance(1_000)
     for (const text of ['a', 'b']) send(text)
     await clock.advance(4_000)
     send('c')
