@@ -48,6 +48,7 @@ export function sqliteDialect(table: string): Dialect {
   })
   return {
     table,
+    // Not WITHOUT ROWID: a lookup would then read the overflow pages of every long row that it passes.
     create: `CREATE TABLE IF NOT EXISTS ${table} (
   id       TEXT    NOT NULL PRIMARY KEY,
   name     TEXT    NOT NULL,
@@ -56,7 +57,7 @@ export function sqliteDialect(table: string): Dialect {
   gone_ms  INTEGER NOT NULL,
   wait_ms  INTEGER NOT NULL DEFAULT 0,
   doc      TEXT    NOT NULL
-) WITHOUT ROWID`,
+)`,
     read,
     // Rows cannot be locked. The transaction commits in the same turn of the event loop, or reports a conflict.
     lock: read,
