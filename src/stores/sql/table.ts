@@ -1,3 +1,4 @@
+import { afterTick } from '../../util/defer.js'
 import { formatTableName, type TableName } from '../../options/database-options.js'
 import { EngineError, type LockTable } from '../../engine/engine.js'
 import { afterEventLoopTurns } from '../../util/defer.js'
@@ -238,9 +239,7 @@ class ReadCoalescer {
   }
 
   async #flush(): Promise<RowsSnapshot> {
-    await new Promise((resolve) => {
-      process.nextTick(resolve)
-    })
+    await new Promise<void>(afterTick)
     const ids = [...this.#ids]
     this.#ids.clear()
     this.#pendingBatchRead = undefined
