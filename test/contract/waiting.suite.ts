@@ -258,18 +258,18 @@ export function waiting(locks: LockHarness): void {
       if (!harness.sessions) expect(wakeups.at(-1)?.cause).toBe('poll')
     })
 
-    test('detects a deleted key within five seconds without any message', async () => {
-      // Skipped on Redis to save five seconds: the poll schedule is the same for every store.
-      if (harness.env.server !== undefined) return
-      const name = harness.uniqueName()
-      const startMs = harness.env.now()
-      await (await newLock(name)).acquire()
-      const waiter = (await newLock(name)).acquire()
-      await harness.env.advance(40)
-      await harness.env.remove(name)
-      await harness.env.settled(waiter)
-      expect(harness.env.now() - startMs).toBeLessThanOrEqual(5_100)
-    })
+    // The limit needs the manual clock. The poll schedule is the same for every store.
+    if (!harness.realTime)
+      test('detects a deleted key within five seconds without any message', async () => {
+        const name = harness.uniqueName()
+        const startMs = harness.env.now()
+        await (await newLock(name)).acquire()
+        const waiter = (await newLock(name)).acquire()
+        await harness.env.advance(40)
+        await harness.env.remove(name)
+        await harness.env.settled(waiter)
+        expect(harness.env.now() - startMs).toBeLessThanOrEqual(5_100)
+      })
   })
 
   harness.slow(
