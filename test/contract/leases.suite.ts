@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { LeaseLostError, type Lease } from '../../src/index.js'
 import { collectEvents, collectWarnings } from './events.js'
 import { eventLoopTurns } from './concurrency.js'
-import { SHORT_LEASE_MS, OTHER_OWNER, valueWhenStolen, type LockHarness } from './harness.js'
+import { SHORT_LEASE_MS, SHORT_TTL_MS, OTHER_OWNER, valueWhenStolen, type LockHarness } from './harness.js'
 import { stolenEvent } from './event-fields.js'
 
 /** Tests a lease from its grant to its release or loss. */
@@ -198,9 +198,10 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
 
     harness.slow('extend() stops automatic renewal', async () => {
       const name = harness.uniqueName()
-      const lease = await (await newLock(name, { lockWatchdogTimeout: 1_500 })).acquire()
+      const lease = await (await newLock(name, { lockWatchdogTimeout: SHORT_TTL_MS })).acquire()
+      await lease.extend(SHORT_TTL_MS + 100)
+      // Renewals before `extend()` has resolved are allowed.
       const renewed = collectEvents('holdfast:renew:ok', name)
-      await lease.extend(1_600)
       await harness.env.until(() => lease.signal.aborted, 'the lease expires')
       expect(lease.signal.reason).toMatchObject({ reason: 'expired' })
       if (!harness.sessions) expect(renewed).toEqual([])
