@@ -74,7 +74,7 @@ function clusterNodeFinding(server: MemberServer): Finding {
   return findingFactory(`member ${formatServer(server)}`)('error', 'member-in-cluster', {
     what: 'This member is a single node of a Redis cluster.',
     consequence:
-      'the node serves only its own hash slots and answers MOVED otherwise, so this member refuses most lock names, and they may never be granted by a majority.',
+      'the node answers MOVED for keys outside its hash slots, so this member refuses most lock names. Those locks may never reach a majority.',
     remedy: 'give each member its own server, outside any cluster.',
   })
 }
@@ -83,7 +83,7 @@ function unidentifiedMemberFinding({ member, address }: MemberServer): Finding {
   return findingFactory(`member ${String(member)} (${address})`)('note', 'member-unknown', {
     what: 'This member did not report its identity (run_id in INFO).',
     consequence: 'the doctor cannot verify that it is independent of the other members.',
-    remedy: 'grant the user +info, or check that it is neither another member’s server nor a replica of one.',
+    remedy: 'grant the user +info, or check that this server is neither another member nor a replica of one.',
   })
 }
 

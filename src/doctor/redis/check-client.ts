@@ -16,7 +16,7 @@ const CLIENT_PROBLEMS: Readonly<Record<ClientProblem, readonly [FindingSeverity,
   ],
   'key-prefix': [
     'note',
-    "Holdfast opens another connection without the prefix and prefixes its names itself. Programs with other clients, including Java's, share these locks only if they use the same prefix.",
+    'Holdfast adds this prefix to every lock name. With ioredis, that takes an extra connection. Other programs, including Java ones, must use the same prefix to share these locks.',
   ],
   'no-reconnect': [
     'warning',

@@ -28,7 +28,7 @@ function selectDeniedFinding(reason: string, finding: FindingFactory): Finding {
   return finding('error', 'acl-database', {
     what: `The client cannot select its database: ${reason}`,
     consequence:
-      'some clients silently stay in database 0: they take locks there, while other processes hold the same locks in the intended database.',
+      'some clients silently stay in database 0: they can acquire locks there that other processes hold in the intended database.',
     remedy: 'grant the user +select.',
   })
 }
@@ -42,7 +42,7 @@ function scriptsDeniedFinding(reason: string, finding: FindingFactory): Finding 
 }
 
 const NAME_OPTION_ADVICE =
-  '; or, if your ACL allows only certain names, set the name option of the doctor to one of them'
+  '; or, if your ACL allows only certain names, set the name option of the doctor to an allowed name'
 
 function missingPermissionsFinding(
   { object, commands, keys }: MissingPermissions,

@@ -78,7 +78,7 @@ function checkProxy(shardCount: number | undefined, finding: FindingFactory): re
     finding('error', 'sharding-proxy', {
       what: `This address is a sharding proxy: scripts with different keys ran on ${String(shardCount)} servers.`,
       consequence:
-        'two callers can hold the same lock if the proxy remaps its key to another server, or if any program batches locks in one script. Waiters may have to poll, and grants may not wait for replicas.',
+        'two callers can hold the same lock if the proxy remaps the lock’s key to another server, or if any program batches locks in one script. Waiters may have to poll, and grants may not wait for replicas.',
       remedy:
         "connect to one server, or to a cluster with a cluster client. Until then set batching: 'off' in every program, and keep the proxy's list of servers fixed.",
     }),
@@ -160,7 +160,7 @@ function checkClock(
     finding('warning', 'clock-offset', {
       what: `The server's clock is ${formatMs(Math.abs(offsetMs))} ms ${direction} the local clock (±${formatMs(uncertaintyMs)} ms); clockTolerance is ${formatMs(toleranceMs)} ms.`,
       consequence:
-        'semaphore permits and entries in the queue of a fair lock expire at a time set by clients. With clock skew, they can expire too late, or too early while they are still in use. Other locks do not use client clocks.',
+        'semaphore permits and entries in the queue of a fair lock expire at a time set by clients. Clock skew can make them expire late, or while still in use. Other locks do not use client clocks.',
       remedy: 'use NTP or chrony to sync the clocks of servers and clients.',
     }),
   ]

@@ -60,7 +60,7 @@ function shardedSupportUnknownFinding(reason: string, finding: FindingFactory): 
   return finding('warning', 'sharded-differs', {
     what: `PUBSUB SHARDNUMSUB is refused: ${reason}`,
     consequence:
-      'Holdfast falls back to non-sharded pub/sub. Redisson clients that may run this command use sharded pub/sub, so they and Holdfast miss each other’s release notifications.',
+      'Holdfast falls back to non-sharded pub/sub. Redisson clients with permission for this command use sharded pub/sub, so they and Holdfast miss each other’s release notifications.',
     remedy: "grant the user +pubsub, or set shardedPubSub to match Redisson ('on' with Redis 7.0 or later).",
   })
 }

@@ -74,7 +74,7 @@ function minReplicasOffFinding(finding: FindingFactory): Finding {
     consequence:
       'a primary that is cut off from its replicas keeps granting locks to clients that still reach it, while a promoted replica grants the same locks.',
     remedy:
-      'CONFIG SET min-replicas-to-write 1 and min-replicas-max-lag 10. An isolated primary then rejects writes after 10 seconds, but so does a primary whose replicas are all down.',
+      'CONFIG SET min-replicas-to-write 1 and min-replicas-max-lag 10. A primary then rejects writes after 10 seconds without a replica, even if the replicas are merely down.',
   })
 }
 
@@ -110,7 +110,7 @@ function checkAcks(
         what: `The replication option asks for ${String(acks)} replicas, and ${String(onlineCount)} are in sync.`,
         consequence: 'no lock can be acquired: every attempt fails with a ReplicationError.',
         remedy:
-          "bring the replicas back, lower acks, or use 'majority' or 'all', which count the available replicas.",
+          "bring the replicas back, lower acks, or use 'majority' or 'all', which adapt to the number of available replicas.",
       }),
     ]
   if (onlineCount === 1 && syncing.length === 0)

@@ -17,15 +17,15 @@ export function checkDatabaseClock(
     finding('warning', 'clock-offset', {
       what: `The database's clock is ${formatMs(Math.abs(offsetMs))} ms ${offsetMs > 0 ? 'ahead of' : 'behind'} the local clock (±${formatMs(uncertaintyMs)} ms); clockTolerance is ${formatMs(toleranceMs)} ms.`,
       consequence:
-        'leases are timed by the database’s clock. If that clock is wrong, held leases can expire early when the clock is set forward, or when a replica with the correct time is promoted.',
+        'leases are timed by the database’s clock. If that clock is wrong, correcting it or promoting a replica can move the time forward and end leases early.',
       remedy: 'use NTP or chrony to sync the clocks of all servers.',
     }),
   ]
 }
 
 const NO_LISTENER_CONSEQUENCE =
-  'waiters are not notified of releases: they poll, can be up to half a second late, and cost the database up to 50 reads a second each.'
-const DIRECT_POOL_REMEDY = 'pass a pool that connects directly to the database as the subscriber option'
+  'waiters are not notified of releases: they poll, and can be up to half a second late. Each waiter makes up to 50 reads a second.'
+const DIRECT_POOL_REMEDY = 'set the subscriber option to a pool that connects directly to the database'
 
 /** Checks that a test notification arrived. */
 export function checkNotifications(

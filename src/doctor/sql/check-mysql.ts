@@ -131,11 +131,11 @@ function checkSemiSyncFallback(
   const fallsBackImmediately = settings.get(`${prefix}_${waitSuffix}`) === 'OFF'
   if (!fallsBackImmediately && timeoutMs >= SAFE_SEMI_SYNC_TIMEOUT_MS) return []
   const fallbackTimeText = fallsBackImmediately
-    ? 'as soon as it disconnects'
+    ? 'as soon as no replica is connected'
     : `after ${String(timeoutMs / 1_000)} s`
   return [
     finding('note', 'replication-fallback', {
-      what: `Semi-synchronous replication continues without its replica ${fallbackTimeText}.`,
+      what: `Semi-synchronous replication stops waiting for replicas ${fallbackTimeText}.`,
       consequence:
         'once the server stops waiting for replicas, a failover can lose locks and reuse fencing tokens.',
       remedy: `set ${prefix}_timeout longer than any expected outage, and ${prefix}_${waitSuffix} = ON. Writes then stop while no replica answers.`,

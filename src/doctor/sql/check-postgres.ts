@@ -68,7 +68,7 @@ function checkStandbys(
   if (synchronous >= requiredCount) return []
   return [
     finding('error', 'replication-unmet', {
-      what: `synchronous_standby_names is ${standbyNames}, which requires ${String(requiredCount)}, but ${String(synchronous)} of the connected replicas can confirm commits.`,
+      what: `synchronous_standby_names is ${standbyNames}, so ${String(requiredCount)} of the replicas must confirm each commit, but ${String(synchronous)} can.`,
       consequence: 'every commit waits for a missing replica, so no lock can be acquired.',
       remedy: 'bring the replicas back, or remove them from synchronous_standby_names and reload.',
     }),

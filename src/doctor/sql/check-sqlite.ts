@@ -30,7 +30,7 @@ export function checkSqlite(facts: SqliteFacts, finding: FindingFactory): readon
     logBytes > LARGE_LOG_BYTES &&
       finding('warning', 'table-grown', {
         what: `The -wal file has grown to ${String(Math.round(logBytes / 1_024 / 1_024))} MiB.`,
-        consequence: 'it grows with every write until the disk is full.',
+        consequence: 'the file grows with every write until the disk is full.',
         remedy: 'end the program that keeps a read transaction open on the lock file.',
       }),
     fileSystem === 'tmpfs' &&

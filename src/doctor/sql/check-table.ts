@@ -57,7 +57,7 @@ function ambiguousTableFinding({ name, sameNameTables }: TableFacts, finding: Fi
     what: `The table option does not name a schema. This program uses ${name}, but the database also has ${tableList}.`,
     consequence:
       'programs with another user or search_path may use another table, and hold the same locks at the same time.',
-    remedy: `to share one table, stop the programs that use the other tables, grant them access to the shared table, and give every program the same qualified name. To keep the tables apart, set table: '${name}' here.`,
+    remedy: `to share one table, stop the programs that use the other tables, grant them access to the shared table, and set the same schema-qualified table in every program. To keep the tables apart, set table: '${name}' here.`,
   })
 }
 
@@ -77,7 +77,7 @@ function missingTableFinding(
   return finding('error', 'table-missing', {
     what: `There is no table ${name}, and it will not be created: ${reason.replace(/\.$/, '')}.`,
     consequence: 'no lock can be acquired.',
-    remedy: `create it once, as a user with that privilege: ${createStatement.replace(/\s+/g, ' ')}`,
+    remedy: `create it once, as a user who may create tables: ${createStatement.replace(/\s+/g, ' ')}`,
   })
 }
 
@@ -125,7 +125,7 @@ function checkStorage(name: string, storage: TableStorage, finding: FindingFacto
 
 function extraColumnsFinding(name: string, columns: readonly string[], finding: FindingFactory): Finding {
   return finding('error', 'table-unfit', {
-    what: `${name} has NOT NULL columns without a default, which Holdfast does not set: ${columns.join(', ')}.`,
+    what: `${name} has NOT NULL columns that have no default and that Holdfast does not set: ${columns.join(', ')}.`,
     consequence: 'no lock with a new name can be acquired.',
     remedy: 'give these columns a default, allow NULL in them, or drop them.',
   })

@@ -45,7 +45,7 @@ function checkServer(server: EnsembleServer | UnavailableServer, hasSession: boo
   const finding = findingFactory(server.address)
   const severity = hasSession ? 'warning' : 'error'
   const consequence = hasSession
-    ? 'the other servers still work. If more go down, no lock can be acquired, and held locks are lost when their leases expire.'
+    ? 'the other servers still work. If more servers go down, no lock can be acquired, and held locks are lost when their leases expire.'
     : 'no lock can be acquired, and held locks are lost when their leases expire.'
   if ('down' in server)
     return [
@@ -63,7 +63,7 @@ function checkServer(server: EnsembleServer | UnavailableServer, hasSession: boo
         consequence:
           'existing connections keep working, but this host cannot connect or reconnect to this server.',
         remedy:
-          'look for "Too many connections" in its log, and raise maxClientCnxns or maxCnxns. Otherwise check that both sides use TLS or neither does, and any proxy between them.',
+          'look for "Too many connections" in its log, and raise maxClientCnxns or maxCnxns. Otherwise check any proxy, and that client and server agree on TLS.',
       }),
     ]
   return [

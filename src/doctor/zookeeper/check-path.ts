@@ -80,7 +80,7 @@ function tooManyNodesFinding(path: string, finding: FindingFactory): Finding {
     consequence:
       'holdfast.locks() fails, and so do Java clients that list this path with the default jute.maxbuffer. Locks still work.',
     remedy:
-      'use fewer distinct lock names, or raise znode.container.maxPerMinute so that the servers remove unused ones faster.',
+      'use fewer distinct lock names, or raise znode.container.maxPerMinute so that the servers remove unused nodes faster.',
   })
 }
 
@@ -96,8 +96,8 @@ function unrelatedNodesFinding(path: string, names: readonly string[], finding: 
   return finding('warning', 'path-foreign', {
     what: `These nodes below ${path} are not locks: ${formatNames(names)}.`,
     consequence:
-      'locks with these names cannot be acquired, and the program that created these nodes may mistake lock nodes for its own.',
-    remedy: 'use a dedicated path for locks in the address, such as /locks.',
+      'locks with these names cannot be acquired, and the program that created these nodes may treat Holdfast’s nodes as its own.',
+    remedy: 'end the address with a path that only locks use, such as /locks.',
   })
 }
 

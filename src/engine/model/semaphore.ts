@@ -7,8 +7,10 @@
  *
  * - Each request records the amount that it added, or its outcome, so a duplicate gets the same reply and changes
  *   nothing.
- * - `end` undoes an earlier request exactly once; this is how acquired permits are released. It marks that
- *   request's record as `ended` or `gone`, so delayed copies of the request are rejected.
+ * - The operation `end` undoes an earlier request exactly once; this is how acquired permits are released.
+ * - `end` then sets that request's record to `ended` (undone, or nothing to undo) or to `gone` (not undone,
+ *   because the counter is missing, is not a number or would overflow). Either value makes the model reject
+ *   delayed copies of the request.
  * - A wake-up carries the number of free permits, as in Redisson.
  */
 import type {

@@ -39,7 +39,7 @@ const SUPPORTED_SCHEMES_TEXT =
 const COMMON_MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/^$/, 'is empty'],
   [/^["'`\u201C\u2018].*\s#/s, 'ends with a comment: put the comment on a line of its own'],
-  [/^["'`\u201C\u2018]/, 'has a quote without a matching one at its end'],
+  [/^["'`\u201C\u2018]/, 'begins with a quote that is not closed at the end'],
   [/^(\$|%\w+%)/, 'is a reference to a variable that was not expanded'],
   [/^prisma[+:]/i, "is for Prisma's own protocol: use the direct address of the database, postgres://…"],
   [
@@ -103,6 +103,6 @@ function parseMemoryAddress(name: string): MemoryAddress {
   const looksLikePath = /[/\\]|^[.~]|\.(db|sqlite3?|json|lock|pid)$/i.test(name)
   const message =
     'The name after memory: looks like a path, but no file is used and other processes do not see these locks. ' +
-    'To share locks, use sqlite: and the path, or connect to Redis, a database or ZooKeeper'
+    'To share locks, use sqlite:<path>, or connect to Redis, a database or ZooKeeper'
   return { store: 'memory', display: `memory:${name}`, name, warnings: looksLikePath ? [{ message }] : [] }
 }

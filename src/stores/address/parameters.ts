@@ -39,13 +39,13 @@ export interface AddressWarning {
 
 const IGNORED_EFFECT = 'is ignored'
 const describeSingleDriverEffect = (driver: string): string =>
-  `is read only by ${driver}, so other clients may use other locks`
+  `is ignored by every driver except ${driver}, so programs with different drivers may not share locks`
 const HOST_CAVEAT = { selects: 'host', remedy: 'write the host after the //' } as const
 const PORT_CAVEAT = { selects: 'port', remedy: 'write host:port' } as const
 const DATABASE_CAVEAT = { selects: 'database', remedy: 'write the database after the slash' } as const
 const SCHEMA_CAVEAT = {
   selects: 'schema',
-  remedy: "name the schema in the option table: 'schema.holdfast_locks'",
+  remedy: "set the table option to 'schema.holdfast_locks'",
 } as const
 const MYSQL_SOCKET_CAVEAT = {
   selects: 'host',
@@ -55,15 +55,15 @@ const MYSQL_SOCKET_CAVEAT = {
 const TABLE_CAVEAT = {
   selects: 'table',
   effect: IGNORED_EFFECT,
-  remedy: 'use the option table, or --table in the shell',
+  remedy: 'use the table option, or --table in the CLI',
 } as const
 
 /** The recognised parameters of Redis and Valkey addresses. */
 export const REDIS_PARAMETERS: ParameterTable = {
   consumed: ['username', 'password', 'family'],
   caveats: {
-    host: { ...HOST_CAVEAT, effect: 'is read only by ioredis, and only if the address has no host' },
-    port: { ...PORT_CAVEAT, effect: 'is read only by ioredis, and only if the address has no port' },
+    host: { ...HOST_CAVEAT, effect: 'is ignored unless the driver is ioredis and the address has no host' },
+    port: { ...PORT_CAVEAT, effect: 'is ignored unless the driver is ioredis and the address has no port' },
     path: {
       selects: 'host',
       effect: describeSingleDriverEffect('ioredis'),

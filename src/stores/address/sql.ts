@@ -170,12 +170,12 @@ function driverMismatchWarnings(parts: AddressParts, env: Environment): AddressW
     })
   if (/search_path|role/i.test(env['PGOPTIONS'] ?? '') && parameterValue(parameters, 'options') === undefined)
     warnings.push({
-      message: `PGOPTIONS is read only by pg, ${consequence}: write ?options=…`,
+      message: `Only pg reads PGOPTIONS, ${consequence}: write ?options=…`,
       aboutSchema: true,
     })
   const user = parameterValue(parameters, 'user') ?? nonEmpty(credentialsOf(parts).user)
   if (user === undefined && (nonEmpty(env['PGUSERNAME']) ?? env['PGUSER']) !== env['PGUSER'])
-    warnings.push({ message: `PGUSERNAME is read only by postgres.js, ${consequence}: use PGUSER` })
+    warnings.push({ message: `Only postgres.js reads PGUSERNAME, ${consequence}: use PGUSER` })
   return warnings
 }
 

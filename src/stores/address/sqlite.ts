@@ -14,8 +14,8 @@ export interface SqliteAddress {
 const MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/^\/*$/, 'has no path: write sqlite:./locks.db'],
   [/^(file:|\/*):memory:|[?&]mode=memory/i, 'names a database that other processes cannot see: use memory:'],
-  [/^file:/i, 'has file: after sqlite:, but must have only the path: write sqlite:./locks.db'],
-  [/^\/\/[^/]/, 'has two slashes: write sqlite:./locks.db or sqlite:/absolute/locks.db'],
+  [/^file:/i, 'must not have "file:" before its path: write sqlite:./locks.db'],
+  [/^\/\/[^/]/, 'has two slashes before its path: write sqlite:./locks.db or sqlite:/absolute/locks.db'],
   [/\?/, 'has parameters, but sqlite: takes only a path'],
   [/\s#/, 'ends with a comment: put the comment on a line of its own'],
   [/^~[^/\\]/, "begins with another user's home folder: write the absolute path"],

@@ -50,7 +50,7 @@ const QUOTES = ['""', "''", '``', '\u201C\u201D', '\u2018\u2019']
 const MAY_CONTAIN_AT_SIGN = /user|pass|pwd|name$|^options$|ssl|tls|socket|^host$|^path$/i
 /** Matches settings in the host list, as in .NET connection strings: `host:6380,password=…`. */
 const SETTING_IN_HOST_LIST = new RegExp(`,\\w*(${SECRET_NAME.source})\\w*=|,ssl=`, 'i')
-const ENCODING_HINT = 'In a user or password write %23 for #, %2F for /, %3F for ? and %40 for @'
+const ENCODING_HINT = 'In a user name or password, write %23 for #, %2F for /, %3F for ? and %40 for @'
 
 /** Creates the error for a malformed address. `problem` completes the sentence "The address …". */
 export function invalidAddress(problem: string): TypeError {

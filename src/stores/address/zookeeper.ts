@@ -38,7 +38,7 @@ export function parseEnsembleAddress(parts: AddressParts): ZooKeeperAddress {
   rejectMisplacedParameters(parts)
   if (parts.parameters.length > 0)
     throw invalidAddress(
-      'of ZooKeeper takes no parameters: write zookeepers:// for TLS, and use the option zookeeper',
+      'of ZooKeeper takes no parameters: write zookeepers:// for TLS, and put other settings in the zookeeper option',
     )
   const tls = parts.scheme === 'zookeepers'
   const servers = hostsOf(parts).map(({ host, port }, i) => {
@@ -84,5 +84,7 @@ function rootOf({ path, pathWasTrimmed }: AddressParts): string {
 
 function rootWarnings(path: string): AddressWarning[] {
   if (/,|:\d+\//.test(path)) return [{ message: `The root seems to contain a server: ${SINGLE_PATH_HINT}` }]
-  return /["';]$/.test(path) ? [{ message: 'The final quote or semicolon is part of the root' }] : []
+  return /["';]$/.test(path)
+    ? [{ message: 'The final quote or semicolon is treated as part of the root path' }]
+    : []
 }

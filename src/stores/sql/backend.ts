@@ -41,6 +41,6 @@ function selectListenDriver(
   const subscriberDriver = sqlDriverOf(subscriber)
   if (subscriberDriver?.dialect === 'postgres' && driver.dialect === 'postgres') return subscriberDriver
   throw new TypeError(
-    "subscriber must be 'auto', 'off' or a PostgreSQL pool. A pool is allowed only if the locks are on PostgreSQL too, because only PostgreSQL sends notifications to a pool",
+    "subscriber must be 'auto', 'off' or a PostgreSQL pool. A pool can be the subscriber only if the locks are also stored in PostgreSQL",
   )
 }

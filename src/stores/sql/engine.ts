@@ -51,7 +51,7 @@ export interface SqlEngineOptions extends TableOptions {
 
 const ZERO_ID = '0'.repeat(64)
 const NO_CONFIRM_MESSAGE =
-  "confirm needs a lock in the database that the transaction writes to, but a SQLite lock file is Holdfast's alone: a transaction on it would block every lock. Use a fenced lock and check its token"
+  'confirm is not supported on SQLite: your transaction would have to run on the lock file, and would block every lock. Use a fenced lock and check its token'
 
 /**
  * Stores locks in a table of PostgreSQL, MySQL, MariaDB or SQLite. A lock is a row whose lease expires by the

@@ -185,8 +185,8 @@ function ambiguousTableMessage(tableName: string, otherTables: readonly string[]
     otherTables.slice(0, MAX_LISTED_TABLES).join(', ') +
     (omittedCount > 0 ? ` and ${String(omittedCount)} more` : '')
   return (
-    `This program uses the lock table ${tableName}, but the database also has ${tableList}. Programs with different tables do not exclude each other. ` +
-    `To share one table, stop the programs that must move, grant them access, and give all the same qualified name, such as table: '${otherTables[0] ?? tableName}'. ` +
+    `This program uses the lock table ${tableName}, but the database also has ${tableList}. Programs with different tables can hold the same lock at once. ` +
+    `To share one table, stop the programs that use the other tables and grant them access to the shared one. Then set the same schema and table in every program, such as table: '${otherTables[0] ?? tableName}'. ` +
     `To keep the tables apart, set table: '${tableName}' here.`
   )
 }

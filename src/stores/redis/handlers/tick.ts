@@ -19,6 +19,6 @@ export const tickHandlers: Handlers<TickOperation, [ScriptRunner, Delivery], tru
 /** Rethrows an error. An ACL denial gets the rules added, because users of plain locks do not have them. */
 function withAclRules(error: unknown): never {
   if (!(error instanceof EngineError) || !ACL_DENIAL.test(error.message)) throw error
-  const advice = 'Besides those of a lock, once() needs the ACL rules ~holdfast_tick:* +get +time'
+  const advice = 'once() needs the ACL rules ~holdfast_tick:* +get +time in addition to the rules for locks'
   throw new EngineError(`${error.message}. ${advice}`, error)
 }

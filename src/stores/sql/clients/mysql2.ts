@@ -47,9 +47,9 @@ const COPIED_SETTINGS = [
 ]
 
 const UNSUPPORTED_CLUSTER =
-  'A mysql2 PoolCluster spans several servers, but locks must be stored on one. Pass a pool for the primary, or use its address'
+  'A mysql2 PoolCluster spans several servers, but locks must be stored on one. Pass a pool or an address for the primary'
 const UNSUPPORTED_STREAM =
-  'Holdfast opens its own connections and cannot reuse the custom stream of this mysql2 client. Set its option stream to a function that creates streams, or use an address'
+  'Holdfast opens its own connections and cannot reuse the custom stream of this mysql2 client. Set its stream option to a function that creates streams, or use an address'
 const PACKAGE_MISSING =
   "The package 'mysql2' cannot be resolved from Holdfast's location. Install it alongside Holdfast"
 

@@ -44,7 +44,7 @@ export interface PgModule {
 const PG_NATIVE_UNSUPPORTED_MESSAGE =
   'pg.native cannot be used for locks. Pass a pool from the JavaScript pg client, or use an address'
 const UNSUPPORTED_STREAM =
-  'Holdfast opens its own connections and cannot reuse the custom stream of this pg client. Pass a pg.Pool whose option stream is a function'
+  'Holdfast opens its own connections and cannot reuse the custom stream of this pg client. Pass a pg.Pool whose stream option is a function'
 const BOOL_OID = 16
 const BYTEA_OID = 17
 

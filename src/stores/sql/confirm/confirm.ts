@@ -22,7 +22,7 @@ const OPERATION_HANDLERS: Readonly<Record<string, unknown>> = objectHandlers
 const NO_TRANSACTION_MESSAGE =
   "confirm must run inside the transaction that it protects, but here no transaction is open. Call it after BEGIN, and query the transaction's connection instead of the pool"
 const ROW_INVISIBLE_MESSAGE =
-  "confirm cannot see the lock's row in this transaction. At REPEATABLE READ or SERIALIZABLE, acquire the lock before BEGIN; under row-level security, give the transaction's role access to all rows of the lock table"
+  "confirm cannot see the lock's row in this transaction. At REPEATABLE READ or SERIALIZABLE, acquire the lock before BEGIN. With row-level security, give the transaction's role access to all rows of the lock table"
 
 /**
  * Locks the lock's table row inside the caller's transaction, and resolves to whether the owner still holds
@@ -45,7 +45,7 @@ export async function confirm(
   const { database } = table
   if (database !== undefined && lockedRow.database !== database)
     throw new TypeError(
-      `confirm needs a transaction on the database that has the locks, ${JSON.stringify(database)}, but this one is on ${JSON.stringify(lockedRow.database)}`,
+      `confirm needs a transaction on the database that has the locks, ${JSON.stringify(database)}, but this transaction is on ${JSON.stringify(lockedRow.database)}`,
     )
   if (lockedRow.row === undefined && lockedRow.filtered === true) throw new TypeError(ROW_INVISIBLE_MESSAGE)
   return isHeld(renewal, hold.name, lockedRow)

@@ -70,7 +70,7 @@ async function select(query: SqlQuery, expressions: readonly string[]): Promise<
   if (typeof value === 'string' && value.startsWith(`${RESULT_MARKER} `)) return value.split(' ').slice(1)
   const resultDescription = value === undefined ? 'no row' : describeValue(value)
   throw new TypeError(
-    `confirm needs a function that runs its statement on the database that has the locks and returns the rows, but it returned ${resultDescription}`,
+    `The function passed to confirm returned ${resultDescription}. It must run the given statement on the database that has the locks, and return the rows`,
   )
 }
 

@@ -51,7 +51,7 @@ const MAX_LOCKED_MS = 1_000
 const DEFERRED_RENEWAL_REPLY: RenewReply = { results: ['deferred'] }
 const TABLE_LOCKED_MESSAGE = 'Another session keeps the whole lock table locked'
 const ROW_LOCKED_MESSAGE =
-  'Another transaction keeps the row in the lock table locked, as one does from confirm() until its COMMIT'
+  'Another transaction keeps the row in the lock table locked. It may have called confirm() and not yet committed'
 
 /**
  * Executes lock operations on the rows of the lock table. Operations on the same row are queued and applied

@@ -8,7 +8,7 @@ const IMMEDIATE_RETRIES = 3
 const FAST_RETRIES = 100
 const SLOW_RETRY_MS = 10
 const BUSY_MESSAGE =
-  'Another process keeps the lock file locked. It may have been stopped in the middle of a write: continue or kill it'
+  'Another process keeps the lock file locked. That process may have been stopped in the middle of a write: resume or kill it'
 
 /**
  * Calls `attempt` until SQLite no longer reports that the file is busy, for about `timeoutMs`. The event loop

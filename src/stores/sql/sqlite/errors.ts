@@ -18,7 +18,7 @@ const CODES: Readonly<Record<number, readonly [name: string, text: string]>> = {
 
 /** The error text for a file with other content. */
 export const NOT_A_DATABASE_MESSAGE =
-  'The file is not a SQLite database. Name a new file, which Holdfast creates'
+  'The file is not a SQLite database. Give the path of a new file, and Holdfast will create it'
 
 type Meaning = readonly [EngineErrorDetails['kind'], string]
 
@@ -30,7 +30,7 @@ const MEANINGS: Readonly<Record<string, Meaning>> = {
   NOTADB: ['refused', NOT_A_DATABASE_MESSAGE],
   CORRUPT: [
     'refused',
-    'The lock file is damaged. Stop its users, and delete it with its -wal and -shm files',
+    'The lock file is damaged. Stop the processes that use it, then delete it and its -wal and -shm files',
   ],
 }
 

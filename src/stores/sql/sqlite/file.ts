@@ -21,7 +21,7 @@ const AUTOCOMMIT_PAUSE_MS = 100
 const SETTINGS = `PRAGMA page_size = 1024; PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${String(MAX_LOG_BYTES)};
   PRAGMA fullfsync = ON`
 const MOVED_MESSAGE =
-  'The lock file, or its -wal or -shm file, was deleted or replaced while in use, so its locks are lost. Stop its users, delete all three files, and connect again'
+  'The lock file, or its -wal or -shm file, was deleted or replaced while in use, so its locks are lost. Stop the processes that use it, delete all three files, and connect again'
 
 /**
  * An open lock file. All methods are synchronous, so no other code runs while SQLite's write lock is held.
@@ -157,13 +157,19 @@ export class LockFile {
     return statement
   }
 
-  /** libsql does not reset a statement that found the file busy, which would keep the next snapshot open. */
+  /**
+   * Finishes a read that failed with SQLITE_BUSY. libsql leaves such a statement active. While it is active, the
+   * connection keeps the snapshot of its next read open, so later reads would return stale rows.
+   */
   #finishInterruptedRead(): void {
     this.#interruptedRead?.()
     this.#interruptedRead = undefined
   }
 
-  /** An interrupted write would also keep later ones from committing. libsql has no reset, so it is made to fail. */
+  /**
+   * Ends a write that failed with SQLITE_BUSY. libsql leaves the statement active, which keeps later writes from
+   * committing. libsql cannot reset a statement, so this reruns it in read-only mode, where it fails and ends.
+   */
   #endInterruptedWrite(statement: NativeStatement, values: readonly SqlValue[]): void {
     this.#autocommitFromMs = systemClock.now() + AUTOCOMMIT_PAUSE_MS
     this.#database.exec('PRAGMA query_only = ON')

@@ -41,21 +41,21 @@ export function checkPath(givenPath: string): void {
   const folder = dirname(exists ? realpathSync(path) : path)
   if (!existsSync(folder) || !statSync(folder).isDirectory())
     throw fileError(`The folder ${folder} does not exist. Create it first`)
-  if (exists && !stats.isFile()) throw fileError('The path is not a regular file. Name a file in a folder')
+  if (exists && !stats.isFile()) throw fileError('The path is not a regular file. Give the path of a file')
   // SQLite treats a file of one byte as empty, and would overwrite it.
   if (stats?.size === 1) throw fileError(NOT_A_DATABASE_MESSAGE)
   if (hasLog && (stats?.size ?? 0) === 0)
     throw fileError(
-      'The lock file was deleted or emptied, but its -wal file remains, so a process may still hold locks in it. Stop its users, and delete the -wal and -shm files too',
+      'The lock file was deleted or emptied, but its -wal file remains, so a process may still hold locks in it. Stop the processes that use it, then delete the -wal and -shm files too',
     )
   const network = folder.startsWith('\\\\') ? 'SMB' : NETWORK_FILE_SYSTEMS[fileSystemOf(folder)]
   if (network !== undefined)
     throw fileError(
-      `The folder is on a network file system (${network}), where SQLite cannot keep two machines apart. Use a local disk, or a server such as Redis`,
+      `The folder is on a network file system (${network}), where SQLite's file locks are unreliable. Use a local disk, or a server such as Redis`,
     )
   if (exists && !isWritable(path)) throw fileError('The lock file is read-only for this user')
   if (!isWritable(folder))
-    throw fileError(`The folder ${folder} is read-only for this user, but SQLite creates files in it`)
+    throw fileError(`The folder ${folder} is read-only for this user, but SQLite needs to create files in it`)
 }
 
 /** Follows symbolic links as SQLite does. Unlike `realpath`, it also works if the target does not exist. */

@@ -34,7 +34,7 @@ export class HandshakeDroppedError extends Error {
 }
 
 function describeTlsMismatch(tls: ConnectionOptions | undefined): string {
-  return tls === undefined ? 'expect TLS (zookeepers://)' : 'have other TLS settings'
+  return tls === undefined ? 'expect TLS (zookeepers://)' : 'use different TLS settings'
 }
 
 /** Collects the errors of recent connection attempts, because the last error alone may hide the real cause. */

@@ -348,7 +348,8 @@ function requestTooLargeError({ description }: Request<unknown>, size: number): 
 
 function replyTooLargeError({ description }: Request<unknown>, size: number): ZooKeeperError {
   const reason = `${size} bytes, and Holdfast reads at most ${MAX_FRAME_BYTES}`
-  const hint = 'Unused lock nodes pile up if new names appear faster than znode.container.maxPerMinute'
+  const hint =
+    'Unused lock nodes pile up if new lock names appear faster than the servers remove old ones (znode.container.maxPerMinute)'
   return new ZooKeeperError(
     'TooLarge',
     `ZooKeeper's reply is too large to ${description}: ${reason}. ${hint}`,

@@ -183,7 +183,7 @@ export class FrameSplitter {
     if (bytes.length < 4) return 4
     const size = bytes.readInt32BE()
     if (size < 0 || (size > MAX_FRAME_BYTES && this.#isFirstFrame))
-      throw new Error('the reply is not from ZooKeeper: check the port, and whether it expects TLS')
+      throw new Error('the reply is not from ZooKeeper: check the port, and whether the server expects TLS')
     return 4 + (size > MAX_FRAME_BYTES ? REPLY_HEADER_BYTES : size)
   }
 }

@@ -210,7 +210,7 @@ export class LocalEntries {
     warn(
       'HOLDFAST_RELEASE_REFUSED',
       `The node of lock '${name}' cannot be deleted, and blocks the lock: ${message}. ` +
-        'Holdfast keeps retrying, and replaces its session to remove the node once it holds no other lock',
+        'Holdfast keeps retrying. Once it holds no other lock, it replaces its session, which removes the node',
       name,
     )
   }

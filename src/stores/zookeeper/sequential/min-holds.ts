@@ -50,7 +50,7 @@ export class MinHoldTracker {
   warnOfExit(emitWarning: typeof warn = warn): void {
     this.#warnAboutPendingEntries(
       emitWarning,
-      'If the process exits before minHold ends, the lock is freed when its ZooKeeper session ends, which may be earlier or later. ' +
+      'If the process exits before minHold ends, the lock is freed when its ZooKeeper session ends, which may be before or after minHold ends. ' +
         'Keep the process running until minHold is over',
     )
   }

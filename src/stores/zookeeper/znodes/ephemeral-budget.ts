@@ -34,7 +34,7 @@ export class EphemeralBudget {
       throw new EngineError(
         `The paths of this session's ephemeral nodes take ${String(this.#usedBytes)} bytes, and ${String(bytes)} more would exceed ` +
           `zookeeper.maxEphemeralBytes (${String(this.#limitBytes)}), which protects the ZooKeeper servers. ` +
-          'Hold and wait for fewer locks at once, shorten their names, or spread them over several Holdfast instances',
+          'Use fewer locks at once (waiting counts too), shorten their names, or spread them over several Holdfast instances',
         { kind: 'refused', outcome: 'not-applied' },
       )
     this.#usedBytes += bytes

@@ -227,7 +227,7 @@ export class ZnodeSession implements SessionAdapter {
       await ignoreCodes(['NoNode', 'NotEmpty'], this.#session.delete(path))
     } catch (error) {
       if (!(error instanceof EngineError) || error.kind !== 'refused') throw error
-      const reason = `The sequence numbers of ${this.#root}${path} are used up. Delete that node to restart them`
+      const reason = `The sequence numbers of ${this.#root}${path} are used up. Delete that node to reset its counter`
       throw new EngineError(`${reason}: ${error.message}`, error)
     }
   }

@@ -14,7 +14,7 @@ test('the doctor warns that PgBouncer drops notifications, unless the `subscribe
     'message-lost (warning)',
     ...HEALTHY_FINDINGS.slice(1),
   ])
-  expect(findingText(report, 'message-lost')).toMatch(/PgBouncer.*as the subscriber option/)
+  expect(findingText(report, 'message-lost')).toMatch(/PgBouncer.*set the subscriber option/)
   const subscriber = new pg.Pool({ connectionString: server.url })
   expect(findingCodes(await runDoctor(POOLS.pg, pooler.url, { subscriber }))).toEqual(HEALTHY_FINDINGS)
 })

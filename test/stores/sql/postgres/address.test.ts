@@ -179,7 +179,7 @@ it('Holdfast warns about search_path in the URL, unless the `table` option names
   expect(emitted).not.toHaveBeenCalled()
   await (await Holdfast.connect(url)).close()
   expect(emitted).toHaveBeenCalledExactlyOnceWith(
-    expect.stringMatching(/search_path is read only by postgres.js/),
+    expect.stringMatching(/search_path is ignored by every driver except postgres.js/),
     {
       type: 'HoldfastWarning',
       code: 'HOLDFAST_ADDRESS',

@@ -37,7 +37,7 @@ describe("`lease.confirm` in a transaction that cannot see the lock's row", () =
       const query = await session(url)
       await query('BEGIN')
       await expect(lease.confirm(query)).rejects.toThrow(
-        `locks, "postgres", but this one is on "${database}"`,
+        `locks, "postgres", but this transaction is on "${database}"`,
       )
       expect(await lease.release()).toBe('released')
     },

@@ -189,7 +189,9 @@ test('the doctor warns about an unlogged table', async () => {
 test('the doctor reports missing synchronous standbys without blocking on them', async () => {
   const report = await withGlobalSetting('synchronous_standby_names', 'FIRST 2 (a, b, c)', () => diagnose())
   expect(findingCodes(report)).toEqual(['database-table (note)', 'replication-unmet (error)'])
-  expect(findingText(report, 'replication-unmet')).toMatch(/which requires 2, but 0 /)
+  expect(findingText(report, 'replication-unmet')).toMatch(
+    /so 2 of the replicas must confirm each commit, but 0 /,
+  )
 })
 
 test('the doctor reports default_transaction_read_only', async () => {

@@ -56,7 +56,7 @@ test('lists locks and their holders for another instance, and reports metrics', 
 test('refuses confirm with the reason, and keeps the lease', async () => {
   const lease = await (await connect(lockFileForTest().url)).lock('job').acquire()
   const query = vi.fn()
-  await expect(lease.confirm(query)).rejects.toThrow(/SQLite lock file is Holdfast's alone.*fenced lock/)
+  await expect(lease.confirm(query)).rejects.toThrow(/confirm is not supported on SQLite.*fenced lock/)
   expect([query.mock.calls, lease.held, await lease.release()]).toEqual([[], true, 'released'])
 })
 

@@ -23,7 +23,7 @@ test.for([
   ['sqlite::memory:', 'use memory:'],
   ['sqlite:///:memory:', 'use memory:'],
   ['sqlite:file:locks?mode=memory', 'use memory:'],
-  ['sqlite:file:locks.db', 'has file: after sqlite:'],
+  ['sqlite:file:locks.db', 'must not have "file:" before its path'],
   ['sqlite://locks.db', 'has two slashes'],
   ['sqlite:locks.db?timeout=5', 'has parameters'],
   ['sqlite:locks.db # local', 'ends with a comment'],

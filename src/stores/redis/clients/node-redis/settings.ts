@@ -51,7 +51,7 @@ const NO_RECONNECT_SETTING: HarmfulClientSetting = {
 
 const UNKNOWN_SETTINGS: HarmfulClientSetting = {
   problem: 'untold',
-  setting: 'settings that cannot be read, because it is a pool or a Sentinel client',
+  setting: 'settings that cannot be read, because the client is a pool or uses Sentinel',
   recommended:
     'disableOfflineQueue: true and commandOptions: { timeout: 5000 }, and leave socket.reconnectStrategy as it is',
 }

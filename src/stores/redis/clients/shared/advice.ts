@@ -11,7 +11,7 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/ETIMEDOUT|(HOST|NET)UNREACH/, 'check the address and any firewalls'],
   [
     /no answer within|handshake timed out/,
-    'check the address, any firewalls, and that both sides use TLS or neither does',
+    'check the address and any firewalls, and that both sides use TLS or neither does',
   ],
   [/connected, but silent/, 'check whether the server hangs, or expects TLS (rediss://)'],
   [/wrong version number/, 'the server does not use TLS on this port'],
@@ -21,7 +21,7 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/certificate has expired/, "renew the server's certificate"],
   [
     /certificate/,
-    'name the CA that issued the certificate in NODE_EXTRA_CA_CERTS, in ?sslrootcert=, or for ZooKeeper in zookeeper.tls.ca',
+    'to trust the CA that issued the certificate, set NODE_EXTRA_CA_CERTS, ?sslrootcert= or, for ZooKeeper, zookeeper.tls.ca',
   ],
   [
     /ECONNRESET|EPIPE|Connection is closed|closed the connection|Socket closed|unexpectedly terminated/,

@@ -86,7 +86,10 @@ function causeOf(error: unknown): unknown {
 export interface PendingClient {
   /** Resolves with the client once the server has answered a PING. */
   readonly client: Promise<object>
-  /** The client's `error` events. Undefined if the rejection of `client` already gives the full reason. */
+  /**
+   * The client's `error` events, which explain why connecting failed. Undefined if the `client` promise above
+   * already rejects with that explanation.
+   */
   readonly errors?: ConnectErrors | undefined
   /** Closes the client, whether or not it has connected. Never rejects. */
   close(): Promise<void>

@@ -173,7 +173,7 @@ function withScriptCall(call: ScriptCall, error: AdapterError): AdapterError {
 function notReadyError(sameConnection: boolean, cause: unknown): AdapterError {
   const outcome = sameConnection ? 'not-applied' : 'unknown'
   return new AdapterError(
-    'The connection was lost before the script could be resent with EVAL after NOSCRIPT',
+    'The server answered NOSCRIPT, and the connection was lost before the script could be resent with EVAL',
     {
       kind: 'connection',
       outcome,
