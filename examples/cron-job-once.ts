@@ -1,5 +1,6 @@
-// Runs each tick of a cron job once although several hosts start it. The job is over before the late host gets to
-// the same tick, so a lock alone would let it run again. docs/jobs.md shows node-cron, croner and crontabs.
+// Three hosts start the same scheduled run of a cron job, and only one executes it. The third host starts
+// after the job has finished, when a plain lock would be free again. That host still skips the job, because
+// once() has recorded the run. docs/jobs.md has examples for node-cron, croner and crontab.
 import { Holdfast } from 'holdfast'
 
 const url = process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379'

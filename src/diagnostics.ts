@@ -210,20 +210,20 @@ export interface TickEvent extends ObjectEvent {
   readonly error: unknown
 }
 
-/** Published on `holdfast:diagnosis` for a problem that does not fail a call, such as degraded operation. */
+/** Published on `holdfast:diagnosis` to report a non-fatal problem, such as a fallback to polling. */
 export interface DiagnosisEvent extends NamedEvent {
   /**
    * The type of problem:
    * - `no-ttl`: a holder's key has no TTL.
-   * - `unannounced`: the server refused to publish a release.
+   * - `unannounced`: the server refused to publish the notification that wakes waiters.
    * - `subscribe-failed`: waiters fall back to polling.
    * - `link-silent`: the subscriber connection died silently and is being replaced.
-   * - `self-wait`: a call waits for a lock that its own async context holds, or calls wait for each other.
-   * - `long-wait`: a call has waited for `longWait`.
-   * - `left-open`: a result of `acquire()` has not been released or checked for a long time.
+   * - `self-wait`: a call may be deadlocked, with its own caller or with another call in this process.
+   * - `long-wait`: a call has been waiting for at least `longWait` milliseconds.
+   * - `left-open`: a lease or permit from `acquire()` has not been released or checked for a long time.
    * - `renewal-late`: a lease was renewed with less than half its time left.
    * - `compensating`: a call of unknown outcome is being undone in the background.
-   * - `members`: a red lock's members are not independent, or their number adds no safety.
+   * - `members`: a red lock has one member, an even number of members, or members that are not independent.
    * - `term-lost`: a leader lost its term and campaigns again.
    * - `permits`: a semaphore's count differs from its `permits` option.
    * - `watch-callback`: a watch's callback failed.
@@ -231,7 +231,7 @@ export interface DiagnosisEvent extends NamedEvent {
    * - `watch-polling`: a watch polls because it gets no notifications.
    * - `watch-missed`: a watch found a change it was not notified of.
    * - `watch-sampled`: a value is too large to compare in full.
-   * - `watch-pattern`: a missing key's name looks like a pattern.
+   * - `watch-pattern`: a watched key does not exist, and its name looks like a pattern.
    */
   readonly kind:
     | 'no-ttl'

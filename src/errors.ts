@@ -143,7 +143,7 @@ export class LeaseLostError extends HoldfastError {
   ) {
     const { reason, leaseMs } = typeof loss === 'string' ? { reason: loss, leaseMs: undefined } : loss
     const hasLeaseTime = reason === 'expired' && leaseMs !== undefined
-    const advice = reason === 'unknown' ? '' : '. Stop its work: another holder may be running'
+    const advice = reason === 'unknown' ? '' : '. Stop the protected work: another holder may be running'
     super(
       `The lease of '${lock}' is ${hasLeaseTime ? describeExpiry(leaseMs) : LOSS_REASON_TEXTS[reason]}${advice}`,
       lock,
@@ -316,8 +316,8 @@ export class WrongTypeError extends HoldfastError {
   constructor(lock: string, key: string, expected: string | Readonly<Record<'found', string>>) {
     super(
       typeof expected === 'string'
-        ? `Key '${printable(key)}' does not hold ${expected}, but other data; it was not touched. Choose another name, or a keyPrefix`
-        : `${printable(expected.found)}; it was not touched. All programs must use a name for the same type of object`,
+        ? `Key '${printable(key)}' does not hold ${expected}. It holds other data, which was not touched. Choose another name, or set a keyPrefix`
+        : `${printable(expected.found)}; it was not touched. Use a different name for each type of object`,
       lock,
     )
     this.key = key

@@ -36,7 +36,7 @@ export function prefixWarning(prefix: string, fromEnv: boolean): string | undefi
   if (strayText === undefined) return undefined
   return (
     `${fromEnv ? 'HOLDFAST_PREFIX' : '--prefix'} contains ${strayText}: ${quoted(prefix)}. It is used unchanged, ` +
-    'so these locks do not exclude programs with the clean prefix. Correct it on all hosts at once'
+    'so programs with the intended prefix do not see these locks. Correct it on all hosts at once'
   )
 }
 

@@ -56,7 +56,7 @@ export function notHeldError(name: string, storeDescription: string): Exit {
  */
 async function wrongTypeError(holdfast: Holdfast, name: string): Promise<Exit> {
   const ttl = await ttlOfString(holdfast, name)
-  const messageStart = `${quoted(name)} does not hold a Holdfast lock, but`
+  const messageStart = `${quoted(name)} does not hold a Holdfast lock. It holds`
   if (ttl === undefined)
     return new Exit(EXIT_CODES.unavailable, `${messageStart} other data. Check the name and --prefix`)
   const expiry = ttl === Infinity ? 'never expires' : `expires in ${formatDuration(ttl)}`

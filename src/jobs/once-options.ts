@@ -59,7 +59,9 @@ export function resolveOnceOptions(options: OnceOptions, wallMs: number): Resolv
   rejectUnknownKeys(options, ONCE_KEYS, 'once options')
   const { at, every } = options
   if ((at === undefined) === (every === undefined))
-    throw new TypeError(`once needs either at or every, but has ${at === undefined ? 'neither' : 'both'}`)
+    throw new TypeError(
+      `once() needs either the at or the every option, but got ${at === undefined ? 'neither' : 'both'}`,
+    )
   const atMs = at === undefined ? windowStart(wallMs, checkInteger(every, 'every')) : checkTime(at)
   return { ...checkJobOptions(options), atMs }
 }

@@ -50,8 +50,8 @@ export function checkLazyResult(
   const sourceCode = Function.prototype.toString.call(callback)
   const singleLineSource = sourceCode.replace(/\s+/g, ' ')
   const message =
-    `The callback holding '${displayName}' returned ${lazyKind}, whose work starts only when it is consumed: after the release, ` +
-    `without the lock. Consume it inside the callback: ${REMEDY_BY_LAZY_KIND[lazyKind]}. The callback: ` +
+    `The callback holding '${displayName}' returned ${lazyKind}, whose work starts only when it is consumed. That work would run ` +
+    `after the lock is released. Consume it inside the callback: ${REMEDY_BY_LAZY_KIND[lazyKind]}. The callback: ` +
     (singleLineSource.length > MAX_QUOTED_LENGTH
       ? `${singleLineSource.slice(0, MAX_QUOTED_LENGTH)}…`
       : singleLineSource)

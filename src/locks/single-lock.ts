@@ -195,7 +195,7 @@ function asPlainLease(lease: HeldLease): Lease {
 export function checkOwnTtlIsRenewable(target: Target): void {
   if (typeOf(target).isReadLock === true)
     throw new TypeError(
-      `The read lock '${printable(target.displayName)}' cannot renew its own leaseTime, because all readers share the TTL of one key. Omit renew, or omit leaseTime and set lockWatchdogTimeout`,
+      `The read lock '${printable(target.displayName)}' cannot combine renew with leaseTime, because all readers share the TTL of one key. Omit renew, or omit leaseTime and set lockWatchdogTimeout`,
     )
 }
 

@@ -124,10 +124,10 @@ export interface HoldfastOptions extends DatabaseOptions {
    */
   readonly replication?: ReplicationOptions | undefined
   /**
-   * Whether a released lock passes directly to the next waiter in this process, without a round trip to the
-   * server. Each local waiter gets the lock once before other processes can compete for it. To avoid starving
-   * other processes, the lock is no longer passed on once 10 ms have elapsed since the server granted it. A
-   * lease with a `leaseTime` that is passed on may be shorter by up to 10 ms or 1 %, whichever is less.
+   * Whether a released lock is handed directly to the next waiter in this process, without a round trip to
+   * the server. Hand-offs stop when each local waiter has had the lock once, or 10 ms after the server
+   * granted it, so that other processes are not starved. After a hand-off, the new lease may be shorter than
+   * its `leaseTime` by up to 10 ms or 1 %, whichever is less.
    * @defaultValue true
    */
   readonly handOff?: boolean | undefined

@@ -1,9 +1,7 @@
 import { describeValue } from '../util/errors.js'
 import { checkDuration, checkInteger, MAX_DURATION_MS, rejectUnknownKeys } from './option-checks.js'
 
-/**
- * Options for how long, and for how many Redis replicas, Holdfast waits before it treats a lock as acquired.
- */
+/** Sets how many Redis replicas must acknowledge an acquired lock, and how long Holdfast waits for them. */
 export interface ReplicationOptions {
   /**
    * How many replicas must acknowledge a grant before the caller receives it:

@@ -86,8 +86,8 @@ export function warnIfPermitsMissing(
     runtime,
     displayName,
     () =>
-      `A call waits for ${String(permits)} permits of semaphore '${displayName}', and ${String(freePermits)} are free. If nobody holds the ` +
-      `others, there are fewer than the ${String(configuredPermits)} given in the permits option, ${PERMITS_OPTION_EXPLANATION}: call add() to raise the total`,
+      `A call is waiting for ${String(permits)} permits of semaphore '${displayName}', which has only ${String(freePermits)} free. The total may be ` +
+      `less than the ${String(configuredPermits)} given in the permits option, ${PERMITS_OPTION_EXPLANATION}. If no permits are held, call add() to raise the total`,
   )
 }
 
@@ -96,7 +96,7 @@ const PERMITS_OPTION_EXPLANATION = 'which applies only if no total has been set 
 function describeMismatch(displayName: string, totalText: string, configuredPermits: number): string {
   return (
     `Semaphore '${displayName}' has ${totalText} permits in all, not the ${String(configuredPermits)} given in the permits option, ${PERMITS_OPTION_EXPLANATION}. ` +
-    'Another semaphore, a latch or a counter may have the same name. If not,'
+    'Another semaphore, a latch or a counter may be using the same name. If none is,'
   )
 }
 

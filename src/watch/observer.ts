@@ -256,7 +256,7 @@ export class KeyObserver {
       diagnose(
         displayName,
         'watch-polling',
-        `The watch of ${displayName} uses polling because keyspace notifications are not available for all writes`,
+        `The watch of ${displayName} uses polling because keyspace notifications do not cover every write`,
       )
     this.#config.onCheck()
   }

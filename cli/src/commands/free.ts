@@ -38,7 +38,7 @@ async function confirm({ name, holders, queue }: LockInUse): Promise<void> {
     )
   }
   log('A running holder notices the release only at its next renewal, so it may overlap with the next holder')
-  const waiterCountText = `${String(queue.length)} ${queue.length === 1 ? 'is' : 'are'} waiting`
+  const waiterCountText = `${String(queue.length)} ${queue.length === 1 ? 'caller is' : 'callers are'} waiting`
   const terminal = createInterface({ input: process.stdin, output: process.stderr })
   // If the user presses Ctrl-C or Ctrl-D at the prompt, treat the answer as "no".
   const answer = await terminal

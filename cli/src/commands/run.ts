@@ -80,7 +80,7 @@ function stayUntil(endMs: number): Promise<void> {
 
 function suggestStay({ code }: NodeJS.ErrnoException): void {
   if (code === 'HOLDFAST_MIN_HOLD')
-    log('--min-hold may end early when this process exits: add --stay to wait until it is over')
+    log('Exiting may release the lock early: add --stay to keep running until --min-hold ends')
 }
 
 async function acquire(holdfast: Holdfast, name: string, request: AcquireRequest): Promise<AnyLease> {

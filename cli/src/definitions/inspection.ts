@@ -20,7 +20,7 @@ export function addInspection(holdfast: Command): void {
       return (_: undefined, options: DoctorCommandOptions) => doctor(options)
     },
   })
-    .option('--objects <kinds>', 'check only for these object kinds, e.g. lock,mutex', (kinds) =>
+    .option('--objects <kinds>', 'run only the checks for these kinds, e.g. lock,mutex', (kinds) =>
       kinds.split(','),
     )
     .option('--name <text>', 'name prefix for probe keys; must match your ACL')

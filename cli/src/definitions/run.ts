@@ -33,7 +33,7 @@ Exit codes:
 
 const ELECT_HELP = `
 ${DURATIONS_HELP}
-A leader that loses its term ends the command and campaigns again.
+If leadership is lost, holdfast stops the command and campaigns again.
 
 Example:
   holdfast elect scheduler -- node scheduler.js
@@ -75,7 +75,7 @@ export function addRun(holdfast: Command): void {
       EXIT_CODES.busy,
     )
     .addOption(
-      new Option('--every <seconds>', 'run at most once in each window of this length, on all hosts')
+      new Option('--every <seconds>', 'run at most once per window of this length, across all hosts')
         .argParser(parseEvery)
         .conflicts(['wait', 'minHold', 'stay', 'fair', 'read', 'write', 'fenced', 'permits']),
     )
@@ -147,7 +147,7 @@ function addHolderOptions(command: Command): void {
     .option('--lease <seconds>', 'how long the lock outlives a crashed holder', parseSeconds, DEFAULT_LEASE_S)
     .option(
       '--grace <seconds>',
-      'time from TERM to KILL when the command must end (default: 5, or a quarter of the lease)',
+      'time from TERM to KILL when the command must end (default: 5, or --lease / 4 if that is less)',
       parseSeconds,
     )
 }

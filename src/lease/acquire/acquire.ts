@@ -18,7 +18,7 @@ import { attemptOnce, EXCLUSIVE_STRATEGY, awaitFirstAttempt, waitInQueue } from 
 import { checkCallMayStart } from '../commands/run-call.js'
 
 const NOT_REENTRANT_ADVICE =
-  "this lock is not re-entrant. Pass the existing lease to the nested code, or set nesting: 'within' if this is unrelated work that inherited the async context from a queue or server"
+  "this lock is not re-entrant. Pass the existing lease to the nested code. If this call is unrelated and only inherited the async context from a queue or server, set nesting: 'within'"
 
 /** Links the call for one member of a multi-lock or quorum lock to the call for the whole group. */
 export interface SubCall {

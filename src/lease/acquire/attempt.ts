@@ -222,7 +222,7 @@ export function throwIfLeaseTooShort(
   const leaseMs = ownTtlOf(call.options)
   if (leaseMs === undefined || call.countLateGrant() < maxLateGrants) return
   const message =
-    `the leaseTime of ${String(leaseMs)} ms had already expired when the grant arrived after ` +
+    `the leaseTime of ${String(leaseMs)} ms expired before the grant arrived. The server replied after ` +
     `${latencyMs.toFixed(0)} ms; times are in milliseconds. Use a longer leaseTime`
   throw new EngineError(message, { kind: 'refused', outcome: 'unknown' })
 }

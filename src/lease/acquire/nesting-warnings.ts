@@ -45,7 +45,7 @@ const NO_ASYNC_TRACE_EXPLANATION =
   'one file, its async functions are transpiled, or Node.js runs with --no-async-stack-traces'
 
 const NOT_AWAITED_ADVICE =
-  "If the call is part of the holder's work, wrap it in lease.run(). If it inherited the context from a queue or " +
+  "If the call is part of the holder's work, wrap it in lease.run(). If it only inherited the context from a queue or " +
   "timer, bind the job with AsyncResource.bind() or set nesting: 'within'"
 
 /**

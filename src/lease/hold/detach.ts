@@ -135,7 +135,7 @@ function checkDetachable(lease: DetachableLease, engine: Engine): TicketContents
   lease.assertLive()
   if (hold.leases.length > 1)
     refuse(
-      `${String(hold.leases.length)} nested leases share the lock, and the others would lose it. Release them first`,
+      `${String(hold.leases.length)} nested leases share the lock, and would all lose it. Release the other leases first`,
     )
   if (hold.keepMs > 0) refuse('its minHold has not elapsed, and the adopter could free the lock before then')
   return { type, name, displayName }

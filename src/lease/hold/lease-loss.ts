@@ -160,8 +160,8 @@ class LossSignal {
 
 /** Warns about a lost lease that its holder never checked. */
 function warnOfLoss(lock: string, { reason, leaseMs }: Loss, origin: Origin): void {
-  const durationText = reason === 'expired' && leaseMs !== undefined ? ` after its ${String(leaseMs)} ms` : ''
-  const siteText = origin === undefined ? '' : `. It was acquired at ${String(origin)}`
+  const durationText = reason === 'expired' && leaseMs !== undefined ? ` after ${String(leaseMs)} ms` : ''
+  const siteText = origin === undefined ? '' : `. The lease was acquired at ${String(origin)}`
   warn(
     'HOLDFAST_LEASE_LOST',
     `The lease of '${lock}' was lost (${reason}${durationText}), and its holder never checked signal, held or assertHeld(). ` +

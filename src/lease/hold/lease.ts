@@ -186,7 +186,7 @@ export interface QuorumHold {
 }
 
 const NO_TRANSACTIONS_MESSAGE =
-  'confirm needs a lock in the database that the transaction writes to. With other stores, use a fenced lock and a guard'
+  'confirm needs a lock that is stored in the SQL database of the transaction. With other stores, use a fenced lock and a guard'
 const EXTEND_RANGE = { min: 1, max: Number.MAX_SAFE_INTEGER }
 
 /** Implements {@link Lease} for one lock in one store. */

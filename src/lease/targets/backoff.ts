@@ -41,9 +41,9 @@ const EXPONENTIAL_OPTION_KEYS: ReadonlySet<string> = new Set<keyof ExponentialBa
 ])
 
 /**
- * Creates a backoff policy with growing delays and jitter, which spreads out competing waiters. Each delay is
- * the previous one times `factor`, plus random jitter, and is capped at `max`. The jitter in milliseconds is
- * less than the number of delays so far. The defaults match Redisson's.
+ * Creates an exponential backoff policy. The first delay is `initial`. Each later delay is the previous one
+ * times `factor`, plus random jitter, up to `max`. The jitter spreads out competing waiters: after n delays,
+ * it is 0 to n − 1 ms. The defaults match Redisson's.
  * @throws TypeError or RangeError if an option is unknown or invalid
  * @example
  * ```ts

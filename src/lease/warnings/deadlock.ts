@@ -118,11 +118,11 @@ function warnOfCycle(cycle: readonly WaitEdge[]): void {
     // Each call in the cycle was made while holding the lock that the previous call is waiting for.
     const callersHold = cycle.at(i - 1)?.holder ?? hold
     return printable(
-      `'${call.displayName}' at ${String(call.site ?? SITE_NOT_CAPTURED)} while holding '${callersHold.target.displayName}'`,
+      `the call at ${String(call.site ?? SITE_NOT_CAPTURED)} holds '${callersHold.target.displayName}' and waits for '${call.displayName}'`,
     )
   })
   const message =
-    `Calls wait for each other's locks: ${descriptions.join(', and ')}. If the holders await these calls, they are deadlocked. ` +
+    `Calls wait for each other's locks: ${descriptions.join('; ')}. If the holders await these calls, they are deadlocked. ` +
     'Acquire locks in the same order everywhere, or together with multiLock()'
   const displayName = cycle[0]?.call.displayName ?? ''
   diagnose(displayName, 'self-wait', message)

@@ -115,7 +115,7 @@ export class WaitMonitor {
     const callCountSuffix = group.length > 1 ? ` (${String(group.length)} calls in this process)` : ''
     const waitedSeconds = String(Math.round(first.waitedMs / 1_000))
     const message =
-      `Waiting for ${objectKind} '${displayName}' for ${waitedSeconds} s at ${sites.slice(0, MAX_LISTED_SITES).join(', ')}${callCountSuffix}: it ${blockerDescription}. ` +
+      `Waiting for ${objectKind} '${displayName}' for ${waitedSeconds} s at ${sites.slice(0, MAX_LISTED_SITES).join(', ')}${callCountSuffix}. The ${objectKind} ${blockerDescription}. ` +
       lockOrderAdvice(first) +
       'If such waits are expected, raise the longWait option, or set it to 0 to turn this warning off'
     diagnose(displayName, 'long-wait', message)
@@ -144,7 +144,7 @@ function lockOrderAdvice(call: Call): string {
       : []
   return heldLockNames.length === 0
     ? ''
-    : `The caller holds ${heldLockNames.join(', ')}. If the holder of '${call.displayName}' is waiting for that, this is a deadlock: ` +
+    : `The caller holds ${heldLockNames.join(', ')}. If the holder of '${call.displayName}' is waiting for the caller, this is a deadlock: ` +
         'acquire locks in the same order everywhere, or together with multiLock(). '
 }
 

@@ -49,7 +49,7 @@ export function warnOfSelfWait(call: Call, holder: Pick<HeldLease, 'running' | '
   const { displayName, objectKind } = call
   const acquiredText = holder.running ? 'acquired' : 'taken by acquire()'
   const message =
-    `Waiting for ${objectKind} '${displayName}' at ${String(call.site ?? SITE_NOT_CAPTURED)}, which this process already holds, ${acquiredText} at ${String(holder.origin)}. ` +
+    `Waiting for ${objectKind} '${displayName}' at ${String(call.site ?? SITE_NOT_CAPTURED)}. This process already holds the ${objectKind}, ${acquiredText} at ${String(holder.origin)}. ` +
     `If the holder awaits this call, ${REMEDY_BY_KIND[objectKind === 'semaphore' ? objectKind : 'lock']}`
   diagnose(displayName, 'self-wait', message)
   warn('HOLDFAST_SELF_WAIT', message, displayName)

@@ -155,9 +155,9 @@ export interface PermitSemaphore {
    */
   releaseAll(ids: readonly string[]): Promise<void>
   /**
-   * Releases each of the given permits (at most 1 000) that is still held, and resolves to the number
-   * released. That number may be too low if the connection dropped during the call. The leases that own these
-   * permits are lost, as with `release`.
+   * Releases the given permits, and skips any that are no longer held. Accepts at most 1 000 ids. Resolves to
+   * the number of permits released, which may be too low if the connection dropped during the call. As with
+   * `release`, a lease is lost if one of its permits is released this way.
    * @throws UnavailableError, WrongTypeError, ClosedError
    * @example
    * ```ts

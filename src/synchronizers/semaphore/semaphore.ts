@@ -280,7 +280,7 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
     const initialPermits = this.#initialPermits
     if (initialPermits !== undefined && permits > initialPermits)
       throw new RangeError(
-        `permits must not be more than the semaphore's own (${String(initialPermits)}), but is ${String(permits)}`,
+        `Semaphore '${this.name}' was created with { permits: ${String(initialPermits)} }. A call's permits must not be more than the semaphore's own (${String(initialPermits)}), but is ${String(permits)}`,
       )
     return acquirePermits(this.#runtime, {
       subject: this.#requestTarget,
@@ -320,6 +320,6 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
   }
 
   #reportIfPublishFailed(outcome: string): void {
-    reportIfPublishRefused(this.name, 'the permits', outcome)
+    reportIfPublishRefused(this.name, 'the change in permits', outcome)
   }
 }

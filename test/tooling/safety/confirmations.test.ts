@@ -90,7 +90,7 @@ describe('when a lock has two holders after a failover, the safety checker', () 
     expect(withFailover(replicated('any', 0)).failedChecks).toEqual([])
   })
 
-  test('tolerates them if the worker still had a cached replica count of zero', () => {
+  test('tolerates the overlap if the first holder skipped WAIT because its cached replica count was zero', () => {
     const scenario = replicated('any', 0)
       .grant(110, '1.1#1', A)
       .coordinator(200, { is: 'rolled-back', from: 200, why: 'renewals' })

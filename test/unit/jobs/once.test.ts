@@ -23,8 +23,8 @@ test.for([
 })
 
 test.for([
-  [{}, /either at or every, but has neither/],
-  [{ at: 1, every: 1 }, /either at or every, but has both/],
+  [{}, /either the at or the every option, but got neither/],
+  [{ at: 1, every: 1 }, /either the at or the every option, but got both/],
   [{ at: '2030-01-01' }, /at must be a Date or epoch milliseconds, but is the string/],
   [{ at: new Date(NaN) }, /at is an invalid Date/],
   [{ at: -1 }, /at must be a whole number from 0/],

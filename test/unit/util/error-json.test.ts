@@ -73,7 +73,7 @@ describe('a Holdfast error serialised as JSON', () => {
     expect(JSON.stringify(causedBy(cause))).not.toContain('hunter2')
   })
 
-  test('keeps a lock name that looks like an address', () => {
+  test('does not redact a lock name that looks like a URL or an email address', () => {
     const error = new LeaseLostError('ann@example.com https://example.com/@ann', 'stolen')
     expect(logged(error)['message']).toBe(error.message)
   })
@@ -85,7 +85,7 @@ describe('a Holdfast error serialised as JSON', () => {
     expect(logged(error)['cause']).toEqual({ name: 'Error', message: 'inner', cause: '[Circular]' })
   })
 
-  test("includes the callback's return value in a serialisable form when JSON.stringify would throw on that value", () => {
+  test('serialises a callback result that contains a BigInt, a socket, a throwing getter or a cycle', () => {
     const broken = {
       get field(): never {
         throw new Error('no')

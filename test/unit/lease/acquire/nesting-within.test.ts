@@ -57,7 +57,7 @@ describe("with nesting: 'within', a call re-enters the lock", () => {
     expect(await child).toEqual({ acquired: true, value: 2 })
   })
 
-  it('when the call passes the `within` option, which calls in its callback do not inherit', async () => {
+  it('if it passes the `within` option, but a further call inside its callback does not', async () => {
     const lock = (await open()).lock('x')
     await lock.using(async (lease) => {
       const inner = await lock.tryUsing({ within: lease }, async ({ owner }) => [

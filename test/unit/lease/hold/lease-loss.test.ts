@@ -39,13 +39,13 @@ it.each(locks)('%s: the errors and warning for an expired lease state its leaseT
   await clock.advance(6_000)
   expect(() => {
     lease.assertHeld()
-  }).toThrow(/its time of 5000 ms ran out before it was released\. Stop its work/)
+  }).toThrow(/its time of 5000 ms ran out before it was released\. Stop the protected work/)
   expect(String(signal.reason)).toMatch(/its time of 5000 ms ran out/)
   await make(holdfast).acquire({ leaseTime: 30 })
   await clock.advance(100)
   expect(warnings.map(({ message }) => message)).toContainEqual(
     expect.stringMatching(
-      /was lost \(expired after its 30 ms\), and its holder never checked.*It was acquired at .*lease-loss\.test\.ts:\d+/,
+      /was lost \(expired after 30 ms\), and its holder never checked.*The lease was acquired at .*lease-loss\.test\.ts:\d+/,
     ),
   )
   await holdfast.close({ drain: 0 })

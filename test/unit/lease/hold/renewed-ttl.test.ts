@@ -158,7 +158,9 @@ describe('the option renew', () => {
     const holdfast = await connect(new ManualClock())
     const { read } = holdfast.readWriteLock('x')
     for (const lock of [read, holdfast.multiLock([holdfast.lock('a'), read])])
-      await expect(lock.acquire(renewed(900))).rejects.toThrow(/read lock 'x' cannot renew its own leaseTime/)
+      await expect(lock.acquire(renewed(900))).rejects.toThrow(
+        /read lock 'x' cannot combine renew with leaseTime/,
+      )
     expect(holdfast.held()).toEqual([])
   })
 })

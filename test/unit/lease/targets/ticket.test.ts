@@ -19,7 +19,7 @@ function withChecksum(json: string): string {
   return `holdfast1.${payload}.${createHash('sha256').update(payload).digest('hex').slice(-8)}`
 }
 
-test('a ticket is URL-safe, keeps any name, and has an owner of its own', () => {
+test('a ticket is URL-safe, round-trips any lock name, and has a unique owner id', () => {
   fc.assert(
     fc.property(contents, (original) => {
       const { text, owner } = issueTicket(original)

@@ -208,7 +208,7 @@ describe('hand-off between callers with the same leaseTime', () => {
     expect(await (await handOff()).release()).toBe('stolen')
   })
 
-  it('does not pass on an owner whose acquire was repeated, and the late copy is refused', async () => {
+  it('gives the next waiter a new owner id if the acquire was resent, and refuses the late duplicate', async () => {
     const fixture = runtimeFixture()
     let runAgain = (): Promise<unknown> => Promise.resolve()
     fixture.engine.interceptor = async (_operation, run, delivery) => {

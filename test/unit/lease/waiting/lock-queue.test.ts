@@ -43,7 +43,7 @@ it("only the first waiter in a process's lock queue polls, however many callers 
   expect(runtime.stats()).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 })
 })
 
-it("a waiter backs off when the lock's key repeatedly still exists after its reported TTL has passed", async () => {
+it('a waiter backs off if the lock keeps outliving its reported TTL', async () => {
   const fixture = runtimeFixture()
   const { clock, engine, lock, store } = fixture
   await lockInOtherProcess(fixture).acquire({ leaseTime: 1_000 })

@@ -193,7 +193,7 @@ it('a blocked request publishes a diagnostic event only while some permits are f
   await all.release()
   await fixture.clock.advance(60_000)
   expect(messages()).toEqual([
-    expect.stringContaining("waits for 12 permits of semaphore 'x', and 8 are free"),
+    expect.stringContaining("is waiting for 12 permits of semaphore 'x', which has only 8 free"),
   ])
   abort.abort(new Error('enough'))
   await fixture.clock.advance(0)

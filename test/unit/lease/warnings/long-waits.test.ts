@@ -48,67 +48,67 @@ const objects: readonly (readonly [string, Call, Call, RegExp])[] = [
     'lock',
     (h) => h.lock('a').using(forever),
     (h) => h.lock('a').acquire(),
-    /lock 'a' .* it is held by \S+:\d+, .*\(TTL \d+ ms\)/,
+    /lock 'a' .*\. The lock is held by \S+:\d+, .*\(TTL \d+ ms\)/,
   ],
   [
     'mutex',
     (h) => h.mutex('b').using(forever),
     (h) => h.mutex('b').using(() => 0),
-    /lock 'b' .* it is held by/,
+    /lock 'b' .*\. The lock is held by/,
   ],
   [
     'fair lock',
     (h) => h.fairLock('c').using(forever),
     (h) => h.fairLock('c').acquire(),
-    /lock 'c' .* it is held by/,
+    /lock 'c' .*\. The lock is held by/,
   ],
   [
     'spin lock',
     (h) => h.spinLock('d').using(forever),
     (h) => h.spinLock('d').acquire(),
-    /lock 'd' .* it is held by/,
+    /lock 'd' .*\. The lock is held by/,
   ],
   [
     'reader',
     (h) => h.readWriteLock('e').write.using(forever),
     (h) => h.readWriteLock('e').read.acquire(),
-    /lock 'e' .* it is held by (?!nobody)/,
+    /lock 'e' .*\. The lock is held by (?!nobody)/,
   ],
   [
     'writer',
     (h) => h.readWriteLock('f').read.using(forever),
     (h) => h.readWriteLock('f').write.acquire(),
-    /lock 'f' .* it is held by (?!nobody)/,
+    /lock 'f' .*\. The lock is held by (?!nobody)/,
   ],
   [
     'multi-lock',
     (h) => h.multiLock([h.lock('g'), h.lock('h')]).using(forever),
     (h) => h.multiLock([h.lock('g'), h.lock('h'), h.lock('free')]).acquire(),
-    /lock 'g \+ h \+ free' .*: it needs 'g', which is held by \S+:\d+, .*\(TTL \d+ ms\); and 'h', which is held by \S+:\d+, .*\(TTL \d+ ms\)\. /,
+    /lock 'g \+ h \+ free' .*\. The lock needs 'g', which is held by \S+:\d+, .*\(TTL \d+ ms\); and 'h', which is held by \S+:\d+, .*\(TTL \d+ ms\)\. /,
   ],
   [
     'red lock',
     (h) => h.redLock('i', [h]).using(forever),
     (h) => h.redLock('i', [h]).acquire(),
-    /lock 'i' .*: it needs 'i', which is held by \S+:\d+, .*\(TTL \d+ ms\)\. /,
+    /lock 'i' .*\. The lock needs 'i', which is held by \S+:\d+, .*\(TTL \d+ ms\)\. /,
   ],
   [
     'permit semaphore',
     (h) => h.permitSemaphore('j', { permits: 1 }).using(forever),
     (h) => h.permitSemaphore('j').acquire(),
-    /semaphore 'j' .* it has 0 permits available and 1 acquired \(holdfast.locks\(\) lists the holders\), and the call needs 1/,
+    /semaphore 'j' .*\. The semaphore has 0 permits available and 1 acquired \(holdfast.locks\(\) lists the holders\), and the call needs 1/,
   ],
   [
     'semaphore',
     (h) => h.semaphore('k', { permits: 3 }).using(forever),
     (h) => h.semaphore('k').acquire(3),
-    /semaphore 'k' .* it has 2 permits available, and the call needs 3/,
+    /semaphore 'k' .*\. The semaphore has 2 permits available, and the call needs 3/,
   ],
   [
     'latch',
     (h) => h.countDownLatch('l').trySetCount(3),
     (h) => h.countDownLatch('l').wait(),
-    /latch 'l' .* it still has a count of 3/,
+    /latch 'l' .*\. The latch still has a count of 3/,
   ],
 ]
 
@@ -149,7 +149,7 @@ describe('a call that has waited for 30 s', () => {
     const longWaits = warnings.filter(({ code }) => code === 'HOLDFAST_LONG_WAIT')
     expect(longWaits).toHaveLength(1)
     expect(longWaits[0]?.message).toContain(
-      "The caller holds 'first'. If the holder of 'second' is waiting for that",
+      "The caller holds 'first'. If the holder of 'second' is waiting for the caller",
     )
   })
 
@@ -237,8 +237,8 @@ describe('the warning that a caller is waiting for itself', () => {
     expect([one.settled, other.settled]).toEqual([false, false])
     expect(warnings).toMatchObject([{ code: 'HOLDFAST_SELF_WAIT' }])
     const message = warnings[0]?.message ?? ''
-    expect(message).toMatch(/'stock' at .* while holding 'order'/)
-    expect(message).toMatch(/'order' at .* while holding 'stock'/)
+    expect(message).toMatch(/the call at .* holds 'order' and waits for 'stock'/)
+    expect(message).toMatch(/the call at .* holds 'stock' and waits for 'order'/)
     expect(new Set(message.match(CALL_SITE)).size).toBe(2)
     expect(diagnoses).toContainEqual(expect.objectContaining({ kind: 'self-wait', message }))
     await clock.advance(60_000)
@@ -270,7 +270,7 @@ describe('the warning that a caller is waiting for itself', () => {
     nest(z, x)
     await clock.advance(5_000)
     expect(warnings).toMatchObject([{ code: 'HOLDFAST_SELF_WAIT' }])
-    expect(warnings[0]?.message.match(/ while holding '/g)).toHaveLength(3)
+    expect(warnings[0]?.message.match(/ and waits for '/g)).toHaveLength(3)
   })
 
   it('is emitted when multiLock.acquire() is called twice', async () => {
