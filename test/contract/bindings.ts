@@ -22,7 +22,7 @@ export const BINDINGS = {
   redis: {
     // plan.ts chooses the objects and topologies for each client and run.
     contract: { quick: REDIS_CLIENTS, full: REDIS_CLIENTS },
-    adapter: { quick: ['ioredis6'], full: ['ioredis5', 'node-redis5', 'node-redis6', 'glide'] },
+    adapter: { full: ['ioredis5', 'ioredis6', 'node-redis5', 'node-redis6', 'glide'] },
     'moving-slot': { full: ['ioredis5', 'ioredis6', 'node-redis5', 'node-redis6', 'glide'] },
     'no-connection': { quick: ['ioredis6'], full: ['ioredis5', 'node-redis5', 'node-redis6', 'glide'] },
     // The quick run covers waiters for a plain lock, the full run all other waiters.

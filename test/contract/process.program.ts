@@ -1,4 +1,4 @@
-/** The child process of process.test.ts. It runs one scenario and must then exit on its own. */
+/** The child process of process.full.test.ts. It runs one scenario and must then exit on its own. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { Holdfast } from '../../src/index.js'

@@ -203,7 +203,7 @@ it("held() lists an instance's holds and waits with their call sites", async () 
     ['busy', 'lock', 'waiting', 0],
   ])
   for (const { place, duration } of held) {
-    expect(place).toContain('holders.test.ts')
+    expect(place).toContain('holders.full.test.ts')
     expect(duration).toBeGreaterThanOrEqual(0)
   }
 })
