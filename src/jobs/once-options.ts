@@ -2,7 +2,7 @@ import { isDate } from 'node:util/types'
 import { checkDuration, checkInteger, rejectUnknownKeys } from '../options/option-checks.js'
 import { describeValue } from '../util/errors.js'
 
-/** How the ticks of a job run. These are the options of `holdfast.cronCoordinator()`. */
+/** The options for each scheduled run (tick) of a job, as taken by `holdfast.cronCoordinator()`. */
 export interface JobOptions {
   /**
    * Whether a tick may start while an earlier one is still running.

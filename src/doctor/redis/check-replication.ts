@@ -119,7 +119,7 @@ function checkAcks(
         what: 'There is one replica, and every grant waits for it.',
         consequence:
           'if the replica hangs or is cut off, no lock can be acquired until the primary drops it (repl-timeout).',
-        remedy: "add a second replica and use 'any' or 'majority'; or lower repl-timeout.",
+        remedy: "add a second replica and set acks to 'any' or 'majority'; or lower repl-timeout.",
       }),
     ]
   // The primary counts towards the majority.

@@ -27,7 +27,7 @@ function timeoutCappedFinding(requestedMs: number, negotiatedMs: number, finding
     what: `lockWatchdogTimeout is ${String(requestedMs)} ms, but the servers limit the session timeout to ${String(negotiatedMs)} ms.`,
     consequence: `a process that is paused or disconnected for ${String(Math.floor((negotiatedMs * 2) / 3))} ms loses all its locks.`,
     remedy:
-      'raise maxSessionTimeout on the servers (20 ticks, if it is not set), or lower lockWatchdogTimeout to their limit.',
+      'raise maxSessionTimeout on the servers (the default is 20 ticks), or lower lockWatchdogTimeout to that value.',
   })
 }
 

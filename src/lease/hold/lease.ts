@@ -114,8 +114,8 @@ export interface Lease extends AsyncDisposable {
    * Ends this lease without freeing the lock, and resolves to a ticket with which another process can
    * `adopt` it. The lock stays taken for `leaseTime` milliseconds. `signal` does not abort, and a later
    * `release()` or `close()` leaves the lock alone.
-   * @throws TypeError, and the lease continues, unless it is the only lease of a `lock` or `fencedLock`; also
-   * on ZooKeeper, and during a `minHold`
+   * @throws TypeError if the lock is not a `lock` or `fencedLock`, has nested leases, is on ZooKeeper or is
+   * within its `minHold`. The lease then continues.
    * @throws TypeError or RangeError for an invalid option
    * @throws LeaseLostError if the lease is lost; NotHeldError if it was released or detached
    * @throws UnavailableError or ReplicationError; the lease has then ended, and Holdfast releases the lock
