@@ -89,7 +89,8 @@ export default defineConfig({
     sequence: { sequencer: LongFilesFirst },
     // Suppress the output of passing tests, so that the progress lines stay visible.
     silent: 'passed-only',
-    execArgv: ['--no-warnings'],
+    // A larger young generation makes V8 collect garbage less often.
+    execArgv: ['--no-warnings', '--max-semi-space-size=64'],
     testTimeout: 30_000,
     hookTimeout: 30_000,
     // Never retry a failed test, because a retry could hide a real bug.
@@ -97,7 +98,12 @@ export default defineConfig({
     allowOnly: false,
     // Without this cache, every project and every run compiles src/ again.
     experimental: { fsModuleCache: true },
-    setupFiles: ['test/support/seed.ts', 'test/support/restore-mocks.ts', 'test/support/disable-storages.ts'],
+    setupFiles: [
+      'test/support/seed.ts',
+      'test/support/restore-mocks.ts',
+      'test/support/disable-storages.ts',
+      'test/support/drop-extra-certificates.ts',
+    ],
     coverage: {
       provider: 'v8',
       include: ['src/**/*.ts'],

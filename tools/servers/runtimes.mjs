@@ -65,10 +65,16 @@ async function download({ version, packageName, program }, target, errorContext)
   }
 }
 
+/** Returns the environment in which npm can reach its registry: see test/support/drop-extra-certificates.ts. */
+export function npmEnv() {
+  return { NODE_EXTRA_CA_CERTS: process.env.NPM_EXTRA_CA_CERTS, ...process.env }
+}
+
 async function install(spec, folder, { displayName, advice }) {
   const flags = ['--ignore-scripts', '--no-save', '--no-audit', '--no-fund', '--loglevel=error']
   try {
     await promisify(execFile)('npm', ['install', spec, '--prefix', folder, ...flags], {
+      env: npmEnv(),
       timeout: NPM_TIMEOUT_MS,
     })
   } catch (cause) {

@@ -8,6 +8,7 @@ import pg from 'pg'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
 import { ensureDatabase } from '../../../tools/servers/databases.mjs'
+import { npmEnv } from '../../../tools/servers/runtimes.mjs'
 import { ensureZookeeper } from '../../../tools/servers/zookeeper.mjs'
 import { root } from '../package/consumer.js'
 import { PASSWORD } from '../../support/databases/access.js'
@@ -34,7 +35,7 @@ let folder: string
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'holdfast-global-'))
   const npm = async (cwd: string, ...args: readonly string[]) => {
-    const { code, err } = await new RunningProcess(spawn('npm', args, { cwd })).ended
+    const { code, err } = await new RunningProcess(spawn('npm', args, { cwd, env: npmEnv() })).ended
     expect(code, err).toBe(0)
   }
   for (const cwd of [root, join(root, 'cli')])
