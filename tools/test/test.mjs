@@ -4,7 +4,7 @@
 //   --coverage [vitest arguments]        branch coverage of src/
 //   --interop                            the extended interoperability tests, on every Redisson version
 //   --matrix [server …]                  each lock type, client and topology on other Redis/Valkey versions;
-//                                        without a server, also the repetitions on SQL servers, bundlers and the CLI
+//                                        without a server, also the repetitions on other stores, bundlers and the CLI
 // Any other arguments are passed to vitest, to select tests.
 import { relative } from 'node:path'
 import { ensureDatabase } from '../servers/databases.mjs'
@@ -61,15 +61,6 @@ const stallMonitor = new StallMonitor()
 
 function projectFlags(projects) {
   return projects.flatMap((name) => ['--project', name])
-}
-
-/** Runs a short version of the safety suite in safety/, and counts its result as one test. */
-async function runSafetyStep(title, args = []) {
-  console.log(`\n== ${title}`)
-  const code = await stepTimes.time(title, () =>
-    runNode(['--import', 'tsx', 'safety/run.ts', '--short', ...args]),
-  )
-  tally.addStep(title, code === 0)
 }
 
 async function runVitestStep(title, args, env = {}) {
@@ -216,10 +207,8 @@ async function runMatrixTests(names) {
 
 /** Runs the repetitions that do not depend on the version of Redis. */
 async function runOtherMatrixTests() {
-  const projects = (await provideStores())
-    .map(({ project }) => project)
-    .filter((name) => name !== 'zookeeper')
-  await runVitestStep('complete contracts on SQL servers', [...projectFlags(projects), '/contract.full.'])
+  const projects = (await provideStores()).map(({ project }) => project)
+  await runVitestStep('complete contracts on the other stores', [...projectFlags(projects), '/contract'])
   await runVitestStep('the package and the CLI', projectFlags(['package', 'cli']), await provideRuntimes())
 }
 
@@ -250,13 +239,15 @@ async function runFullTests(stores) {
   for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
 }
 
-/** Runs the short fault-injection test on each store, one at a time, because the test depends on timing. */
-async function runSafetySteps(stores) {
-  for (const topology of stores.flatMap(({ shapes }) => shapes))
-    await runSafetyStep(`safety run on ${topology}, short form`, ['--shape', topology])
-  if (await tryProvide('the safety run on SQLite', () => ensureRuntime('node24')))
-    await runSafetyStep('safety run on SQLite, short form', ['--shape', 'sqlite'])
-  await runSafetyStep('safety run on Redis, short form', ['--at-once', '2'])
+/** Runs the short form of the safety run on each store, two jobs at a time, and counts its result as one test. */
+async function runSafetyStep(stores) {
+  const title = 'safety run, short form'
+  const shapes = ['single', 'replicas', ...stores.flatMap((store) => store.shapes)]
+  if (await tryProvide('the safety run on SQLite', () => ensureRuntime('node24'))) shapes.push('sqlite')
+  const args = ['--short', '--at-once', '2', ...shapes.flatMap((shape) => ['--shape', shape])]
+  console.log(`\n== ${title}`)
+  const code = await stepTimes.time(title, () => runNode(['--import', 'tsx', 'safety/run.ts', ...args]))
+  tally.addStep(title, code === 0)
 }
 
 /**
@@ -287,7 +278,7 @@ switch (mode) {
   case '--full': {
     const stores = await provideStores()
     if (!rest.includes('--only-safety')) await runFullTests(stores)
-    if (!rest.includes('--no-safety')) await runSafetySteps(stores)
+    if (!rest.includes('--no-safety')) await runSafetyStep(stores)
     break
   }
   case '--coverage':
