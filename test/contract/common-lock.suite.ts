@@ -20,7 +20,8 @@ export function commonLockTests(locks: LockHarness, depth: Depth): void {
   waiting(locks)
   // A fair lock has a channel for each waiter, and a spin lock has none. Their own suites test that.
   if (kind !== 'fair' && kind !== 'spin') subscribing(locks)
-  names(locks)
+  // Only in a cluster does the treatment of a name depend on the keys that a type of lock derives from it.
+  if (depth === 'complete' || harness.cluster) names(locks)
   wrongType(locks)
   if (depth === 'store') return
   using(locks)

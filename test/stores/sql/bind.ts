@@ -37,7 +37,9 @@ function fastServer(db: keyof typeof DATABASES) {
 
 /** MySQL and MariaDB share a dialect, so they divide the objects between them. Both run the plain lock. */
 function objectsOn(db: keyof typeof DATABASES): readonly ObjectName[] {
-  if (db === 'postgres' || IS_FULL_MATRIX) return SQL_OBJECTS
+  if (IS_FULL_MATRIX) return SQL_OBJECTS
+  // A spin lock and a group of one lock send the plain lock's operations. MariaDB runs them.
+  if (db === 'postgres') return SQL_OBJECTS.filter((object) => object !== 'spin' && object !== 'group')
   return SQL_OBJECTS.filter((object, i) => object === 'lock' || i % 2 === (db === 'mysql' ? 0 : 1))
 }
 
