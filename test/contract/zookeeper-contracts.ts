@@ -8,7 +8,7 @@ import { Harness } from './harness.js'
 import { zookeeperEnvironment } from './zookeeper-environment.js'
 
 /** The objects that queue and release exactly as the plain lock does. */
-const SAME_QUEUE_AS_LOCK: readonly ObjectName[] = ['fenced', 'spin', 'group']
+const SAME_QUEUE_AS_LOCK: readonly ObjectName[] = ['fenced', 'group']
 
 /** Declares the contract suites for these objects. Each Holdfast has its own session. */
 export function declareZookeeperContracts(version: string, objects: readonly ObjectName[]): void {
