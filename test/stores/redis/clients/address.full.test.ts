@@ -91,6 +91,27 @@ it.each(['ioredis', 'redis', GLIDE])(
   },
 )
 
+it.each(LIBRARIES)(
+  '%s throws nothing if a TLS handshake fails after connecting has timed out',
+  async (library) => {
+    const uncaught: unknown[] = []
+    const record = (error: unknown) => uncaught.push(error)
+    process.on('uncaughtExceptionMonitor', record)
+    onTestFinished(() => void process.off('uncaughtExceptionMonitor', record))
+    const sockets = () => process.getActiveResourcesInfo().filter((type) => type === 'TCPSocketWrap').length
+    const before = sockets()
+    const url = `rediss://127.0.0.1:${secure.port}`
+    secure.pause()
+    const outcomes = await Promise.allSettled(
+      [url, `${url}?sslrootcert=${files.ca}`].map((each) => connectTo(each, 100, onlyInstalled(library))),
+    )
+    secure.resume()
+    expect(outcomes.map(({ status }) => status)).toEqual(['rejected', 'rejected'])
+    await eventually(() => sockets() <= before, 'the sockets have closed')
+    expect(uncaught).toEqual([])
+  },
+)
+
 it.each(['ioredis', 'redis'])(
   '%s uses TLS for every supported spelling of the TLS parameter',
   async (library) => {

@@ -40,6 +40,7 @@ import { ReadyWatcher } from '../shared/ready-watcher.js'
 import { normalise, normaliseStringNumbers } from '../replies.js'
 import { runCommand, runScript, type CommandConnection } from '../shared/run-script.js'
 import { backoffMs } from '../../../../util/timeouts.js'
+import { disconnect } from './disconnect.js'
 
 const MAX_BACKOFF_MS = 2_000
 /** If the client has not connected after this time, the adapter opens a test connection to find out why. */
@@ -293,7 +294,7 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
   onReadonly(): void {
     if (this.cluster || !(this.#reconnectLimiter.owned || reconnectMayFindPrimary(this.#client.options)))
       return
-    if (this.#reconnectLimiter.tryBegin()) this.#sender?.disconnect(true)
+    if (this.#reconnectLimiter.tryBegin()) disconnect(this.#sender, true)
   }
 
   createSubscriber(events: SubscriberEvents, sharded: boolean): SubscriberAdapter {
@@ -305,7 +306,7 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
   }
 
   reopen(): void {
-    if (this.#sender !== this.#client) this.#sender?.disconnect(true)
+    if (this.#sender !== this.#client) disconnect(this.#sender, true)
   }
 
   close(): Promise<void> {
@@ -341,7 +342,7 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
 
   readonly #closeSender = (): void => {
     this.#client.off('end', this.#closeSender)
-    this.#sender?.disconnect()
+    disconnect(this.#sender)
     this.#sender = undefined
   }
 

@@ -43,6 +43,8 @@ export interface IoredisClient {
         readonly writable?: boolean
         readonly remoteAddress?: string | undefined
         readonly remotePort?: number | undefined
+        on?(event: 'error', listener: () => void): unknown
+        listeners?(event: 'error'): readonly unknown[]
         unref?(): unknown
         cork?(): void
         uncork?(): void

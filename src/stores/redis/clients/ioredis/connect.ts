@@ -10,13 +10,13 @@ import {
 } from '../shared/connecting.js'
 import { hostAndPort } from '../replies.js'
 import { nodeTls } from '../../../../util/tls.js'
+import { disconnect, type Disconnectable } from './disconnect.js'
 
-interface ConnectableIoredis {
+interface ConnectableIoredis extends Disconnectable {
   connect(): Promise<unknown>
   ping(): Promise<unknown>
   select(database: number): Promise<unknown>
   on(event: 'error' | 'ready', listener: (error: unknown) => void): unknown
-  disconnect(): void
 }
 
 /** The exports of `ioredis` that Holdfast uses. */
@@ -40,7 +40,7 @@ export function openIoredis(
   const client = createClient(library, address, handshake)
   const errors = watchConnectErrors(client, address)
   const close = (): Promise<void> => {
-    client.disconnect()
+    disconnect(client)
     return Promise.resolve()
   }
   return { client: connectAndPing(client, address), errors, close }

@@ -2,6 +2,7 @@ import { systemClock } from '../../../../util/clock.js'
 import type { IoredisClient, IoredisOptions } from './client.js'
 import { NO_RECONNECT_OPTIONS } from './dedicated-connection.js'
 import type { LastErrorTracker } from '../shared/last-error.js'
+import { disconnect } from './disconnect.js'
 
 const MIN_DIAGNOSIS_INTERVAL_MS = 1_000
 
@@ -41,7 +42,7 @@ function tryConnectOnce(testClient: IoredisClient, record: (error: unknown) => v
     .connect()
     .catch(record)
     .finally(() => {
-      testClient.disconnect()
+      disconnect(testClient)
     })
 }
 

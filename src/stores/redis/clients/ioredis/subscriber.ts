@@ -8,6 +8,7 @@ import type {
   SubscriberConnection,
 } from '../../../../engine/subscriptions/subscriber.js'
 import { redisSubscriber, withHangUpDetection } from '../shared/subscriber.js'
+import { disconnect } from './disconnect.js'
 
 /**
  * Creates a subscriber on dedicated connections with the settings of the user's client. In a cluster it
@@ -82,7 +83,7 @@ class IoredisDedicatedSubscriber implements SubscriberConnection {
   }
 
   close(): void {
-    this.#client.disconnect()
+    disconnect(this.#client)
   }
 
   async #open(handlers: SubscriberConnectionHandlers): Promise<void> {

@@ -4,6 +4,7 @@ import type { WaitConnection, WaitConnectionSource } from '../shared/wait-pool.j
 import type { IoredisClient } from './client.js'
 import { duplicateForAddress, NO_RECONNECT_OPTIONS, connectDedicated } from './dedicated-connection.js'
 import { ioredisPrimaryLocator } from './topology.js'
+import { disconnect } from './disconnect.js'
 
 /**
  * Returns the connection factory for a `WaitPool`. Its connections use the settings of the ioredis client.
@@ -64,7 +65,7 @@ class IoredisWaitConnection implements WaitConnection {
   }
 
   close(): void {
-    this.#client.disconnect()
+    disconnect(this.#client)
   }
 }
 
