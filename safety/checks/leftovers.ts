@@ -304,8 +304,8 @@ function holderFieldsOf(history: History, { hold, parent, lock, side }: Attempt)
 /**
  * Returns the highest re-entry count that the server may show for an owner. Normally that is the number of
  * the owner's active calls. After a fault or a timeout, the library may not know whether a re-entrant command
- * ran, and stops updating the count until the last release. The limit is then the deepest nesting that the
- * owner reached.
+ * ran, and stops updating the count until the last release. A lost lease is not counted down either, but
+ * removed as a whole in the background. The limit is then the deepest nesting that the owner reached.
  */
 function maxHoldCount(history: History, ownerCalls: OwnerCalls, snapshot: Snapshot): number {
   const { process, calls } = ownerCalls
@@ -313,7 +313,8 @@ function maxHoldCount(history: History, ownerCalls: OwnerCalls, snapshot: Snapsh
   const disruptions = [...history.faultsOn(process), ...history.stalls(process).filter(isLongStall)]
   const wasDisrupted =
     disruptions.some(({ from, to }) => from <= snapshot.to && to + RECOVERY_MS >= firstInvokedAt) ||
-    timedOutCommands(history, ownerCalls).some(({ from }) => from <= snapshot.to)
+    timedOutCommands(history, ownerCalls).some(({ from }) => from <= snapshot.to) ||
+    calls.some(({ hold }) => hold?.lost !== undefined && hold.lost.at <= snapshot.to)
   const countActiveCalls = (span: Span): number =>
     calls.filter((call) => intersects(callSpan(call), span)).length
   if (!wasDisrupted) return countActiveCalls(snapshot)

@@ -461,6 +461,18 @@ describe('checking for leftovers', () => {
     expect(nested().fault(38, 45).seen(50, A, 2).failedChecks).toEqual([])
   })
 
+  test('tolerates the count of a nested acquire that the server applied after the lease had expired', () => {
+    const expired = () =>
+      newScenario()
+        .grant(10, '1.1#1', A)
+        .call(20, '1.1#2', { is: 'invoke', lock: LOCK, waitMs: null, parent: '1.1#1' })
+        .call(30, '1.1#1', { is: 'lost', reason: 'expired' })
+        .call(40, '1.1#2', { is: 'refused', why: 'HOLDFAST_LEASE_LOST' })
+        .release(50, '1.1#1', 'expired')
+    expect(expired().seen(60, A, 2).failedChecks).not.toContain('count')
+    expect(expired().seen(60, A, 3).failedChecks).toContain('count')
+  })
+
   describe('a re-entry count that is too high after a nested acquire or release', () => {
     /** A nested hold takes `enterMs` to acquire and `leaveMs` to release. Its owner keeps the lock until 2,000. */
     const nested = (client: string, { enterMs = 5, leaveMs = 1 }) =>
