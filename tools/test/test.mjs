@@ -239,15 +239,22 @@ async function runFullTests(stores) {
   for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
 }
 
-/** Runs the short form of the safety run on each store, two jobs at a time, and counts its result as one test. */
-async function runSafetyStep(stores) {
-  const title = 'safety run, short form'
-  const shapes = ['single', 'replicas', ...stores.flatMap((store) => store.shapes)]
-  if (await tryProvide('the safety run on SQLite', () => ensureRuntime('node24'))) shapes.push('sqlite')
-  const args = ['--short', '--at-once', '2', ...shapes.flatMap((shape) => ['--shape', shape])]
+/** Runs the short form of the safety run in safety/, and counts its result as one test. */
+async function runSafetyStep(title, args) {
   console.log(`\n== ${title}`)
-  const code = await stepTimes.time(title, () => runNode(['--import', 'tsx', 'safety/run.ts', ...args]))
+  const code = await stepTimes.time(title, () =>
+    runNode(['--import', 'tsx', 'safety/run.ts', '--short', ...args]),
+  )
   tally.addStep(title, code === 0)
+}
+
+/** The databases and ZooKeeper run one at a time, because together their replies take longer than a lease. */
+async function runSafetySteps(stores) {
+  const shapes = stores.flatMap((store) => store.shapes)
+  if (await tryProvide('the safety run on SQLite', () => ensureRuntime('node24'))) shapes.push('sqlite')
+  const shapeFlags = shapes.flatMap((shape) => ['--shape', shape])
+  if (shapes.length > 0) await runSafetyStep('safety run on the other stores, short form', shapeFlags)
+  await runSafetyStep('safety run on Redis, short form', ['--at-once', '2'])
 }
 
 /**
@@ -278,7 +285,7 @@ switch (mode) {
   case '--full': {
     const stores = await provideStores()
     if (!rest.includes('--only-safety')) await runFullTests(stores)
-    if (!rest.includes('--no-safety')) await runSafetyStep(stores)
+    if (!rest.includes('--no-safety')) await runSafetySteps(stores)
     break
   }
   case '--coverage':
