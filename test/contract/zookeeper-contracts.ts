@@ -1,14 +1,10 @@
 /** Runs the contract suites on ZooKeeper. */
 import { describe } from 'vitest'
-import { IS_FULL_MATRIX } from '../support/matrix.js'
 import { startZookeeper } from '../support/zookeeper/server.js'
 import type { ObjectName } from './plan.js'
 import { SUITES } from './suites.js'
 import { Harness } from './harness.js'
 import { zookeeperEnvironment } from './zookeeper-environment.js'
-
-/** The objects that queue and release exactly as the plain lock does. */
-const SAME_QUEUE_AS_LOCK: readonly ObjectName[] = ['fenced', 'group']
 
 /** Declares the contract suites for these objects. Each Holdfast has its own session. */
 export function declareZookeeperContracts(version: string, objects: readonly ObjectName[]): void {
@@ -19,7 +15,6 @@ export function declareZookeeperContracts(version: string, objects: readonly Obj
       redis: false,
       sessions: true,
     })
-    for (const object of objects)
-      SUITES[object](harness, IS_FULL_MATRIX || !SAME_QUEUE_AS_LOCK.includes(object) ? 'complete' : 'store')
+    for (const object of objects) SUITES[object](harness)
   })
 }
