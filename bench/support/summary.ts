@@ -47,12 +47,13 @@ const MAX_PEERS_SHOWN = 3
  * The names of the peers to show: other libraries and the databases' built-in locks. Baselines that are not
  * usable locks are left out.
  */
-const PEER_NAMES = new Set(
-  [
-    ...onRedis.filter(({ kind }) => kind === 'peer'),
-    ...onDatabases.filter(({ kind, file }) => kind !== 'ours' && file !== 'bare-statements'),
-  ].map(({ name }) => name),
-)
+const PEER_NAMES = new Set([
+  ...onRedis.filter(({ kind }) => kind === 'peer').map(({ name }) => name),
+  ...onDatabases
+    .filter(({ kind, file }) => kind !== 'ours' && file !== 'bare-statements')
+    .map(({ name }) => name),
+  'proper-lockfile',
+])
 
 const RATE_COLUMN: Column = { heading: 'ops/s', source: 'pairs/s' }
 
@@ -93,6 +94,18 @@ function databaseGroup(database: string, client: string): RowGroup {
       meanLatencyColumn(1),
       { ...RATE_COLUMN, heading: 'ops/s, 16 callers', table: `${database}, 16 callers` },
       handOverLatencyColumn(`${database}, 2 processes`),
+    ],
+  }
+}
+
+function sqliteGroup(node: string, library: string): RowGroup {
+  return {
+    table: node,
+    labelPrefix: `${node}: `,
+    holdfast: [`Lock (${library})`],
+    columns: [
+      { heading: 'ops/s', source: 'pairs per second' },
+      { heading: 'ops/s before the warm-up', source: 'before the warm-up' },
     ],
   }
 }
@@ -146,6 +159,12 @@ const SECTIONS: readonly Section[] = [
     description:
       'PostgreSQL (pg) and MariaDB (mysql2) with default durability, and one caller unless noted. The built-in locks occupy a connection and end with it.',
     groups: [databaseGroup('PostgreSQL', 'pg'), databaseGroup('MariaDB', 'mysql2')],
+  },
+  {
+    heading: 'SQLite',
+    source: 'A SQLite file, beside proper-lockfile',
+    description: 'One caller uses an uncontended lock.',
+    groups: [sqliteGroup('Node 20', 'libsql'), sqliteGroup('Node 24', 'node:sqlite')],
   },
   {
     heading: 'ZooKeeper',
