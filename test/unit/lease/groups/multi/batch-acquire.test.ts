@@ -55,7 +55,7 @@ it('tryAcquire() on a multi-lock rejects and frees the locks when the lease expi
   // The drift allowance ends the lease after 988 ms, while the server still has the locks.
   interceptOnce(engine, 'multi.acquire', blockBeforeReply(clock, 995))
   await expect(multi.tryAcquire({ leaseTime: 1_000 })).rejects.toThrow(
-    /leaseTime of 1000 ms had already expired/,
+    /leaseTime of 1000 ms expired before the grant arrived/,
   )
   await clock.advance(0)
   expect(await multi.isLocked()).toBe(false)

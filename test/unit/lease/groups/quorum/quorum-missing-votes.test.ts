@@ -89,3 +89,28 @@ it('a red lock acquires a missing server only once, even if a renewal on another
   await clock.advance(0)
   expect(await third.isLocked()).toBe(false)
 })
+
+it.for([
+  ['close()', { code: 'HOLDFAST_CLOSED' }],
+  ['an abort', 'a reason that is not an Error'],
+] as const)(
+  '%s ends a red lock attempt that no server has answered, and frees every server',
+  async ([cause, error]) => {
+    const fixture = quorumFixture({ separateServers: true })
+    const { clock, engines, red, runtime } = fixture
+    for (const engine of engines)
+      interceptOnce(engine, 'lock.acquire', async (operation, run, delivery) => {
+        await run()
+        return neverReply(operation, run, delivery)
+      })
+    const controller = new AbortController()
+    const acquiring = trackPromise(red.acquire({ signal: controller.signal }))
+    await clock.advance(0)
+    if (cause === 'close()') trackPromise(runtime.close(0))
+    else controller.abort(error)
+    await clock.advance(0)
+    expect(acquiring).toMatchObject({ error })
+    await clock.advance(1_000)
+    expect(await fixture.lockInOtherProcess().tryAcquire()).not.toBeNull()
+  },
+)
