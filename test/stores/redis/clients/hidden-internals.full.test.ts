@@ -1,8 +1,10 @@
 /** Runs locks over clients that hide the internals that Holdfast uses. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import { passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
+import type { NodeRedisCluster } from '../../../../src/stores/redis/clients/node-redis/client.js'
+import { refreshTopology } from '../../../../src/stores/redis/clients/node-redis/topology.js'
 import { Holdfast, type HoldfastEvents } from '../../../../src/index.js'
 import { CLIENTS, type ClientKind } from '../../../contract/clients.js'
 import { redisEnvironment } from '../../../contract/redis-environment.js'
@@ -56,6 +58,17 @@ describe.each(['replicas', 'cluster'] as const)('a client with its internals hid
     expect(await Promise.all(waiting)).toEqual(names)
     expect(causes).toContain('message')
   })
+
+  if (topology === 'cluster')
+    it('makes node-redis reload its slot map by provoking a MOVED reply', async () => {
+      const client = await CLIENTS['node-redis 6'].open(deployment.entry)
+      onTestFinished(() => client.destroy())
+      const slots = Reflect.get(client.raw, '_slots') as { rediscover(): Promise<void> }
+      const rediscover = vi.spyOn(slots, 'rediscover')
+      refreshTopology(withoutMembers(client.raw as NodeRedisCluster, CLIENT_INTERNALS['node-redis']))
+      expect(rediscover).not.toHaveBeenCalled()
+      await eventually(() => rediscover.mock.calls.length > 0, 'the client reloads its slot map')
+    })
 })
 
 /** Collects the causes of wake-ups until the test finishes. */

@@ -21,3 +21,24 @@ it('adding a listener after Subscriptions.close() does not open a connection', a
   late.close()
   expect({ opened, size: subscriptions.size }).toEqual({ opened: 0, size: 0 })
 })
+
+it('a new listener repeats a failed subscription, but only a second after the failure', async () => {
+  const clock = new ManualClock()
+  let attempts = 0
+  const done = Promise.resolve()
+  const subscriptions = new Subscriptions(
+    () => ({
+      subscribe: () => (++attempts === 1 ? Promise.reject(new Error('refused')) : done),
+      unsubscribe: () => done,
+      check: () => Promise.resolve(true),
+      close: () => done,
+    }),
+    clock,
+  )
+  const isLive = () => subscriptions.add('channel', () => undefined).live
+  expect(await isLive()).toBe(false)
+  await clock.advance(999)
+  expect([await isLive(), attempts]).toEqual([false, 1])
+  await clock.advance(1)
+  expect([await isLive(), attempts]).toEqual([true, 2])
+})
