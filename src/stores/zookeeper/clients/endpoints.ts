@@ -3,6 +3,7 @@ import type { ConnectionOptions } from 'node:tls'
 import type { LookupAddress } from 'node:dns'
 import { systemClock } from '../../../util/clock.js'
 import { formatHost, type Host } from '../../address/syntax.js'
+import { afterTick } from '../../../util/defer.js'
 import { nodeTls } from '../../../util/tls.js'
 
 const KEEP_ALIVE_MS = 10_000
@@ -49,7 +50,7 @@ export function describeEndpoint(endpoint: Endpoint): string {
 
 /** Opens a socket to the endpoint's IP address. TLS verifies the certificate against the host name. */
 export function dial({ host, port, ip }: Endpoint, tls: ConnectionOptions | undefined): Socket {
-  const lookup: LookupFunction = (_host, _options, done) => process.nextTick(done, null, ip, isIP(ip))
+  const lookup: LookupFunction = (_host, _options, done) => afterTick(() => done(null, ip, isIP(ip)))
   const keepAliveOptions = { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
   const options = { host, port, lookup, autoSelectFamily: false, noDelay: true, ...keepAliveOptions }
   return tls === undefined ? connectPlain(options) : nodeTls().connect({ ...tls, ...options })
