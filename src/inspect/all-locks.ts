@@ -39,7 +39,7 @@ export interface LockInUse {
   readonly name: string
   /**
    * The type of lock, inferred from the stored data. A spin lock, and a fair lock without waiters, cannot be
-   * told from a plain lock and are reported as `lock`.
+   * distinguished from a plain lock and are reported as `lock`.
    */
   readonly type: ObjectType
   /** The current holders. For a permit semaphore, at most 100 are listed. */

@@ -59,7 +59,7 @@ function printCount(name: string, count: number, options: OutputOptions): void {
 }
 
 /**
- * Tells the user that the latch does not exist. A missing latch counts as open, so without this message the
+ * Reports that the latch does not exist. A missing latch counts as open, so without this message the
  * user would not notice a typo in the latch's name.
  */
 function reportMissingLatch(name: string): void {

@@ -20,8 +20,8 @@ const INHERITED_AT_START = findInherited()
 
 /**
  * Returns the file descriptors above 2 that this process inherited. Returns an empty list without Linux's
- * /proc. Descriptors opened by a preloaded module or the debugger cannot be told from inherited ones, so the
- * result includes them if they are still open.
+ * /proc. Descriptors opened by a preloaded module or the debugger are indistinguishable from inherited ones,
+ * so the result includes them if they are still open.
  */
 export function inheritedDescriptors(): readonly number[] {
   const isUnchanged = ({ fd, target }: Descriptor): boolean =>
