@@ -3784,9 +3784,9 @@ elseif not held then
 found = redis.call('hexists', lock, minHoldField) == 1
 end
 local isOnlyHold = held == '1' and keepMs == 0 and fields[1] == 'read' and redis.call('hlen', lock) == 2
-if isOnlyHold and redis.pcall('del', holdKey(lock, field, '1')) == 1 then
-redis.call('del', lock)
-shouldNotify, found = true, true
+local deleted = isOnlyHold and redis.pcall('del', lock, holdKey(lock, field, '1'))
+if type(deleted) == 'number' then
+shouldNotify, found = true, deleted == 2
 elseif held then
 local leaverMs = longestHoldMs(lock, field, held)
 found = leaverMs > 0

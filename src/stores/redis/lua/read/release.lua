@@ -23,12 +23,12 @@ if not held and keepMs == 0 then
 elseif not held then
   found = redis.call('hexists', lock, minHoldField) == 1
 end
--- Fast path for the only reader, with one hold. If its hold key has expired or is on another node, DEL changes
--- nothing and the general path follows.
+-- Fast path for the only reader, with one hold. DEL counts the hold key only if it has not expired. If slot
+-- migration has separated the two keys, DEL fails and the general path follows.
 local isOnlyHold = held == '1' and keepMs == 0 and fields[1] == 'read' and redis.call('hlen', lock) == 2
-if isOnlyHold and redis.pcall('del', holdKey(lock, field, '1')) == 1 then
-  redis.call('del', lock)
-  shouldNotify, found = true, true
+local deleted = isOnlyHold and redis.pcall('del', lock, holdKey(lock, field, '1'))
+if type(deleted) == 'number' then
+  shouldNotify, found = true, deleted == 2
 elseif held then
   local leaverMs = longestHoldMs(lock, field, held)
   found = leaverMs > 0
