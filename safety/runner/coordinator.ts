@@ -234,7 +234,7 @@ export class Coordinator implements AsyncDisposable {
   /** Starts a worker's proxies. With Redis replicas, they also record WAIT replies and replica counts. */
   #openNetwork(workerNumber: number): Promise<WorkerNetwork> {
     const { targets, name } = this.#topology
-    if (this.#options.acks === undefined) return WorkerNetwork.open(targets, { foreign: !speaksRedis(name) })
+    if (this.#options.acks === undefined) return WorkerNetwork.open(targets, { opaque: !speaksRedis(name) })
     const createReplyListener = (proxyIndex: number) => {
       const observer = new ReplicationObserver({ seat: workerNumber, way: proxyIndex }, (event) => {
         this.#record(event)

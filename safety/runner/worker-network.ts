@@ -9,16 +9,14 @@ export class WorkerNetwork implements Disposable {
   }
 
   /**
-   * Starts a proxy for each port in `targets`. `listen` creates a reply observer for each proxy. Set `foreign`
+   * Starts a proxy for each port in `targets`. `listen` creates a reply observer for each proxy. Set `opaque`
    * if the servers do not speak the Redis protocol.
    */
   static async open(
     targets: readonly number[],
-    { listen, foreign }: { listen?: (index: number) => (reply: Reply) => void; foreign?: boolean } = {},
+    { listen, opaque }: { listen?: (index: number) => (reply: Reply) => void; opaque?: boolean } = {},
   ): Promise<WorkerNetwork> {
-    const proxies = targets.map((port, index) =>
-      startProxy({ port, opaque: foreign, onReply: listen?.(index) }),
-    )
+    const proxies = targets.map((port, index) => startProxy({ port, opaque, onReply: listen?.(index) }))
     return new WorkerNetwork(await Promise.all(proxies))
   }
 

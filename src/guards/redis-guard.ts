@@ -128,7 +128,7 @@ export class RedisGuard implements AsyncDisposable {
         return reply
       case 'stale':
         throw new StaleTokenError(key, token, Number(reply.floor))
-      case 'foreign':
+      case 'wrongType':
         throw new WrongTypeError(key, prefixedKey, 'a guarded value')
     }
   }
@@ -200,7 +200,7 @@ function outcomeOf({ sends }: Delivery): 'unknown' | 'not-applied' {
 /** Turns a wrong-type error into a reply. @throws UnavailableError for any other adapter error */
 function translateFailure(error: unknown): GuardAccessReply {
   if (!(error instanceof AdapterError)) throw error
-  if (error.kind === 'wrong-type') return { outcome: 'foreign' }
+  if (error.kind === 'wrong-type') return { outcome: 'wrongType' }
   const { message, outcome, cause = error } = error
   throw new UnavailableError(`RedisGuard command failed: ${message}`, undefined, { outcome, cause })
 }

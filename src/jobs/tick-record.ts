@@ -14,7 +14,7 @@ const TOLERANCE_MS = 60_000
 /** Fetches the latest tick that has started, if any. @throws UnavailableError, WrongTypeError, ClosedError */
 export async function fetchLastTick(runtime: CallRuntime, job: Target): Promise<TickRecord | undefined> {
   const reply = await send(runtime, job, { op: 'tick.inspect', name: tickNameOf(job.name) })
-  if (reply.outcome === 'foreign') throw wrongTypeError(job)
+  if (reply.outcome === 'wrongType') throw wrongTypeError(job)
   return reply.outcome === 'known' ? reply : undefined
 }
 
@@ -25,7 +25,7 @@ export async function fetchLastTick(runtime: CallRuntime, job: Target): Promise<
 export async function claimTick(runtime: CallRuntime, job: Target, tick: TickRecord): Promise<boolean> {
   const name = tickNameOf(job.name)
   const reply = await send(runtime, job, { op: 'tick.claim', name, ...tick, toleranceMs: TOLERANCE_MS })
-  if (reply.outcome === 'foreign') throw wrongTypeError(job)
+  if (reply.outcome === 'wrongType') throw wrongTypeError(job)
   if (reply.outcome !== 'ahead') return reply.outcome === 'granted'
   throw new RangeError(
     `The tick of '${job.displayName}' is ${String(reply.aheadMs)} ms ahead of the store's clock, but may be at most ${String(TOLERANCE_MS)} ms ahead. Check the clocks of this host and of the store`,

@@ -187,7 +187,7 @@ export class CountDownLatchImpl implements CountDownLatch {
   #applyChange<Reply extends { readonly outcome: string }>(
     requestIdentity: RequestIdentity,
     send: Send<Reply>,
-  ): Promise<Exclude<Reply, { readonly outcome: 'foreign' | 'dead' }>> {
+  ): Promise<Exclude<Reply, { readonly outcome: 'wrongType' | 'dead' }>> {
     return requestChange(this.#runtime, this.#requestTarget, {
       send,
       undo: (delivery, sendOptions) =>

@@ -12,7 +12,7 @@ import { addIfNew } from '../util/objects.js'
 export function deleteCounter(
   runtime: LockRuntime,
   requestTarget: RequestTarget,
-): Promise<Exclude<SemaphoreDeleteReply, { readonly outcome: 'foreign' | 'dead' }>> {
+): Promise<Exclude<SemaphoreDeleteReply, { readonly outcome: 'wrongType' | 'dead' }>> {
   const operation = { op: 'semaphore.delete', ...newRequest(runtime, requestTarget) } as const
   return requestChange(runtime, requestTarget, {
     send: (delivery, sendOptions) => runtime.commands.send(operation, delivery, sendOptions),

@@ -61,7 +61,7 @@ export class Checkpoints {
   async read(): Promise<Baseline> {
     const { name, displayName } = this.#config
     const reply = await this.#runtime.commands.query({ op: 'watch.readCheckpoints', name }, displayName)
-    if (reply.outcome === 'foreign')
+    if (reply.outcome === 'wrongType')
       throw new WrongTypeError(displayName, reply.key, 'the checkpoints of a watch')
     const observationsByKey = new Map<string, Observation>()
     for (const [field, value] of reply.checkpoints)
@@ -120,7 +120,7 @@ export class Checkpoints {
         { op: 'watch.writeCheckpoints', name, ttlMs, entries: batch },
         displayName,
       )
-      if (reply.outcome === 'foreign')
+      if (reply.outcome === 'wrongType')
         throw new WrongTypeError(displayName, reply.key, 'the checkpoints of a watch')
     }
   }

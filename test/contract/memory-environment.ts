@@ -47,7 +47,7 @@ export function memoryEnvironment(defaults: HoldfastOptions = {}): Promise<Envir
     operationCount: () => Promise.resolve(operationCount()),
     read: (key) => Promise.resolve(toStoredEntry(store.read(key), clock.now())),
     writeUnrelatedData: (key, type) =>
-      change(key, { value: { kind: 'foreign', hash: type === 'hash' }, expiresAtMs: Infinity }),
+      change(key, { value: { kind: 'unrelated', hash: type === 'hash' }, expiresAtMs: Infinity }),
     steal: (key, owner, { kind, ttlMs }) =>
       change(key, {
         value: heldValue(kind, owner),
@@ -92,7 +92,7 @@ export function toStoredEntry({ value, expiresAtMs }: KeyState, nowMs: number): 
       return { value: encodeTick(value), ttlMs }
     case 'count':
       return { value: String(value.count), ttlMs }
-    case 'foreign':
+    case 'unrelated':
       return { value: value.hash ? { 'item:42': '3' } : ['theirs'], ttlMs }
   }
 }

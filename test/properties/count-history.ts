@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import type { LatchRound } from '../../src/engine/model/state.js'
 import type { Operation } from '../../src/engine/operations.js'
-import { TIME_UNIT_MS, NAMES, type Action, type ForeignValue } from './history.js'
+import { TIME_UNIT_MS, NAMES, type Action, type UnrelatedValueType } from './history.js'
 import { LOCKS, toRedisValue, type KeyEntry, type StateView } from './redis-harness.js'
 
 /** Few request IDs, so that duplicates are as frequent as first requests. */
@@ -93,7 +93,7 @@ const externalActions: fc.WeightedArbitrary<Action>[] = [
     arbitrary: fc.record({
       op: op('other.write'),
       name,
-      value: fc.constantFrom<ForeignValue>('list', 'hash', 'string'),
+      value: fc.constantFrom<UnrelatedValueType>('list', 'hash', 'string'),
       ttlMs,
     }),
   },

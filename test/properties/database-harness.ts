@@ -15,7 +15,15 @@ import { writeRow } from '../support/databases/write-row.js'
 import type { Action } from './history.js'
 import { reuseConnection, TimeShift } from './time-shift.js'
 import { errorAsReply, compare } from './script-server.js'
-import { normalizeReply, foreign, LOCKS, Model, rounded, type Keys, type StateView } from './redis-harness.js'
+import {
+  normalizeReply,
+  unrelatedValue,
+  LOCKS,
+  Model,
+  rounded,
+  type Keys,
+  type StateView,
+} from './redis-harness.js'
 
 const TABLE = 'holdfast_locks'
 /** Tolerance for TTLs, in addition to the time that the test has taken. */
@@ -144,7 +152,7 @@ export class DatabaseHarness implements AsyncDisposable {
         return Promise.resolve(null)
       case 'other.write':
         return this.#updateRow(act.name, (nowMs) => ({
-          value: foreign(act.value),
+          value: unrelatedValue(act.value),
           expiresAtMs: act.ttlMs === 0 ? Infinity : nowMs + act.ttlMs,
         }))
       case 'other.delete':

@@ -182,7 +182,7 @@ export class FairModel {
       case 'other.persist':
         return this.#write({ expiresAtMs: Infinity })
       case 'other.write':
-        return this.#write({ value: { kind: 'foreign', hash: act.type === 'hash' }, expiresAtMs: Infinity })
+        return this.#write({ value: { kind: 'unrelated', hash: act.type === 'hash' }, expiresAtMs: Infinity })
       case 'queue.delete':
         return this.#write({ fair: { owners: [], deadlines } })
       case 'deadlines.delete':
@@ -243,7 +243,7 @@ function toRedisValue(value: NonNullable<KeyState['value']>): {
     const counts = [...value.counts].map(([owner, count]) => [owner, String(count)])
     return { type: 'hash', value: Object.fromEntries(counts) }
   }
-  return value.kind === 'foreign' && value.hash
+  return value.kind === 'unrelated' && value.hash
     ? { type: 'hash', value: { colour: 'red' } }
     : { type: 'list', value: ['theirs'] }
 }

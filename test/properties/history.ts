@@ -6,7 +6,7 @@ import type { HoldId, Operation } from '../../src/engine/operations.js'
 export const TIME_UNIT_MS = 10_000
 
 /** What another program writes under a lock's name. `transaction` is a write lock inside a Redisson transaction. */
-export type ForeignValue = 'list' | 'hash' | 'string' | 'transaction'
+export type UnrelatedValueType = 'list' | 'hash' | 'string' | 'transaction'
 
 /** One step of a history. */
 export type Action =
@@ -17,7 +17,7 @@ export type Action =
   | {
       readonly op: 'other.write'
       readonly name: string
-      readonly value: ForeignValue
+      readonly value: UnrelatedValueType
       readonly ttlMs: number
     }
   | { readonly op: 'other.delete'; readonly name: string }
@@ -194,7 +194,7 @@ const otherProgramActions: fc.WeightedArbitrary<Action>[] = [
     arbitrary: fc.record({
       op: fc.constant('other.write' as const),
       name,
-      value: fc.constantFrom<ForeignValue>('list', 'hash', 'string'),
+      value: fc.constantFrom<UnrelatedValueType>('list', 'hash', 'string'),
       ttlMs: ttlMsOrZero,
     }),
   },

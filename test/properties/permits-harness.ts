@@ -292,7 +292,7 @@ export class PermitModel {
 const NO_RESULT = { reply: null, messages: [] }
 
 function toRedisValue(value: string): KeyState['value'] {
-  if (value === 'list') return { kind: 'foreign', hash: false }
+  if (value === 'list') return { kind: 'unrelated', hash: false }
   const whole = /^(0|-?[1-9]\d*)$/.test(value) && Number.isSafeInteger(Number(value))
   return whole ? { kind: 'count', count: Number(value) } : { kind: 'mutex', owner: value }
 }

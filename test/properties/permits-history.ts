@@ -22,12 +22,12 @@ export type PermitAction =
   /** Sets how far the client's clock is ahead of the server's. */
   | { readonly op: 'skew'; readonly ms: number }
   /** Another program replaces the counter with a list or a string. */
-  | { readonly op: 'other.write'; readonly value: (typeof FOREIGN_VALUES)[number] }
+  | { readonly op: 'other.write'; readonly value: (typeof UNRELATED_VALUES)[number] }
   | { readonly op: 'other.delete'; readonly key: 'count' | 'leases' }
 
 const MAX_SAFE = '9007199254740991'
 /** A list, a non-numeric string, non-canonical and unsafe integers, and valid counts. */
-const FOREIGN_VALUES = [
+const UNRELATED_VALUES = [
   'list',
   'somebody',
   '007',
@@ -112,7 +112,7 @@ const disturbances: fc.WeightedArbitrary<PermitAction>[] = [
     weight: 1,
     arbitrary: fc.record({
       op: op('other.write'),
-      value: fc.constantFrom(...FOREIGN_VALUES),
+      value: fc.constantFrom(...UNRELATED_VALUES),
     }),
   },
   {

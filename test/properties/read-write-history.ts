@@ -1,7 +1,7 @@
 /** Random histories of read/write locks, and the mapping from their model state to Redis keys and messages. */
 import fc from 'fast-check'
 import type { Operation } from '../../src/engine/operations.js'
-import { TIME_UNIT_MS, TRANSACTION_OWNER, NAMES, type Action, type ForeignValue } from './history.js'
+import { TIME_UNIT_MS, TRANSACTION_OWNER, NAMES, type Action, type UnrelatedValueType } from './history.js'
 import { toRedisValue, type KeyEntry, type StateView } from './redis-harness.js'
 
 const CLIENT = '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d'
@@ -94,7 +94,7 @@ const externalActions: fc.WeightedArbitrary<Action>[] = [
     arbitrary: fc.record({
       op: op('other.write'),
       name,
-      value: fc.constantFrom<ForeignValue>('list', 'hash', 'string', 'transaction', 'transaction'),
+      value: fc.constantFrom<UnrelatedValueType>('list', 'hash', 'string', 'transaction', 'transaction'),
       ttlMs: ttlMsOrZero,
     }),
   },

@@ -10,7 +10,14 @@ import type { Operation, Replies } from '../../src/engine/operations.js'
 import { RedisEngine } from '../../src/stores/redis/engine.js'
 import { findCompareAndDelete } from '../support/native-commands.js'
 import type { ScriptMutation } from './script-mutation.js'
-import { TIME_UNIT_MS, TRANSACTION_OWNER, isToken, NAMES, type Action, type ForeignValue } from './history.js'
+import {
+  TIME_UNIT_MS,
+  TRANSACTION_OWNER,
+  isToken,
+  NAMES,
+  type Action,
+  type UnrelatedValueType,
+} from './history.js'
 import {
   errorAsReply,
   compare,
@@ -48,7 +55,7 @@ export interface StateView {
 /** Tolerance for TTLs and expiry times, in addition to the time that the test has taken. */
 const SLACK_MS = 1_000
 
-const FOREIGN_WRITERS: Record<ForeignValue, (redis: Redis, name: string) => Promise<unknown>> = {
+const UNRELATED_WRITERS: Record<UnrelatedValueType, (redis: Redis, name: string) => Promise<unknown>> = {
   list: (redis, name) => redis.rpush(name, 'theirs'),
   hash: (redis, name) => redis.hset(name, 'colour', 'red'),
   string: (redis, name) => redis.set(name, 'somebody'),
@@ -157,7 +164,7 @@ export class RedisHarness implements AsyncDisposable {
       case 'other.write':
         return Promise.all([
           redis.del(act.name),
-          FOREIGN_WRITERS[act.value](redis, act.name),
+          UNRELATED_WRITERS[act.value](redis, act.name),
           ...(act.ttlMs > 0 ? [redis.pexpire(act.name, act.ttlMs)] : []),
         ]).then(() => null)
       case 'other.delete':
@@ -220,7 +227,7 @@ export class Model {
         this.clock.block(act.ms)
         return null
       case 'other.write':
-        this.#write(act.name, { value: foreign(act.value), expiresAtMs: this.#endOf(act.ttlMs) })
+        this.#write(act.name, { value: unrelatedValue(act.value), expiresAtMs: this.#endOf(act.ttlMs) })
         return null
       case 'other.delete':
         this.#write(act.name, { value: undefined })
@@ -288,7 +295,7 @@ export const TOKENS: StateView = {
 }
 
 /** Returns the model value for data written by another program. */
-export function foreign(value: ForeignValue): KeyState['value'] {
+export function unrelatedValue(value: UnrelatedValueType): KeyState['value'] {
   switch (value) {
     case 'string':
       // A mutex treats any string as another holder's token.
@@ -296,7 +303,7 @@ export function foreign(value: ForeignValue): KeyState['value'] {
     case 'transaction':
       return { kind: 'read-write', mode: 'write', counts: new Map([[TRANSACTION_OWNER, 1]]) }
     default:
-      return { kind: 'foreign', hash: value === 'hash' }
+      return { kind: 'unrelated', hash: value === 'hash' }
   }
 }
 
@@ -316,7 +323,7 @@ export function toRedisValue(value: NonNullable<KeyState['value']>): {
       return { type: 'string', value: encodeTick(value) }
     case 'count':
       return { type: 'string', value: String(value.count) }
-    case 'foreign':
+    case 'unrelated':
       return value.hash ? { type: 'hash', value: { colour: 'red' } } : { type: 'list', value: ['theirs'] }
   }
 }

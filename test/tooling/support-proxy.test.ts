@@ -42,11 +42,11 @@ const get = (key: string): Promise<unknown> => server.send('GET', key)
 
 describe('the test proxy in front of a non-RESP server', () => {
   it('treats each chunk from the client as a request, and the next data from the server as its reply', async () => {
-    using foreign = await startProxy({ port: server.port, opaque: true })
-    const connection = await open(foreign.port)
+    using opaqueProxy = await startProxy({ port: server.port, opaque: true })
+    const connection = await open(opaqueProxy.port)
     expect(await connection.send('SET', 'a', '1')).toBe('OK')
-    expect(foreign.count(/SET[^]*a/)).toBe(1)
-    foreign.dropReply(/INCR/)
+    expect(opaqueProxy.count(/SET[^]*a/)).toBe(1)
+    opaqueProxy.dropReply(/INCR/)
     await expect(connection.send('INCR', 'a')).rejects.toThrow()
     expect(await get('a')).toBe('2')
   })

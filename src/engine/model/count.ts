@@ -7,7 +7,7 @@ import { RequestRecords } from './request-records.js'
 import { withoutExpired, withoutWake, type KeyState, type Transition } from './state.js'
 
 /** The reply when the name holds another type of object or unrelated data. */
-export const WRONG_TYPE: WrongTypeReply = { outcome: 'foreign' }
+export const WRONG_TYPE: WrongTypeReply = { outcome: 'wrongType' }
 /** The reply to a late copy of a request that was already released or cancelled. */
 export const ALREADY_ENDED: AlreadyEndedReply = { outcome: 'dead' }
 

@@ -80,7 +80,7 @@ export function transfer(
   const { op, name, owner, nextOwner, leaseMs, issuesToken } = operation
   const isDuplicate = lock.countsOf(withoutExpired(storedState, nowMs)).has(nextOwner)
   const { state, reply } = lock.pass(storedState, { op, name, owner, nextOwner, leaseMs }, nowMs)
-  if (reply.outcome === 'foreign' || reply.outcome === 'dead') return { state, reply, wake: false }
+  if (reply.outcome === 'wrongType' || reply.outcome === 'dead') return { state, reply, wake: false }
   const nextState = withTombstone(state, operation, nowMs)
   if (reply.outcome !== 'granted')
     return { state: nextState, reply: { outcome: reply.outcome === 'gone' ? 'gone' : 'taken' }, wake: false }
@@ -99,7 +99,7 @@ function withToken<Refusal extends { readonly outcome: string }>(
 ): Transition<Refusal | (GrantWithoutToken & { readonly token: number }) | Omit<BadTokenReply, 'key'>> {
   if (!isGranted(reply)) return { state, reply, wake }
   const lastToken = state.token ?? 0
-  if (lastToken === 'foreign' || lastToken >= MAX_TOKEN)
+  if (lastToken === 'unrelated' || lastToken >= MAX_TOKEN)
     return withoutWake(withoutExpired(storedState, nowMs), { outcome: 'badToken' })
   const token = lastToken + 1
   return { state: { ...state, token }, reply: { outcome: 'granted', token }, wake }
@@ -117,7 +117,7 @@ function isGranted(reply: { readonly outcome: string }): reply is GrantWithoutTo
 export function raise(storedState: KeyState, { floor }: FencedRaise, nowMs: number): Transition<TokenReply> {
   const state = withoutExpired(storedState, nowMs)
   const lastToken = state.token ?? 0
-  if (lastToken === 'foreign') return withoutWake(state, { outcome: 'badToken' })
+  if (lastToken === 'unrelated') return withoutWake(state, { outcome: 'badToken' })
   const token = Math.max(lastToken, floor)
   return withoutWake(token > lastToken ? { ...state, token } : state, { outcome: 'known', token })
 }
@@ -126,6 +126,6 @@ export function raise(storedState: KeyState, { floor }: FencedRaise, nowMs: numb
 export function token(storedState: KeyState, _operation: FencedToken, nowMs: number): Transition<TokenReply> {
   const state = withoutExpired(storedState, nowMs)
   const lastToken = state.token ?? 0
-  if (lastToken === 'foreign') return withoutWake(state, { outcome: 'badToken' })
+  if (lastToken === 'unrelated') return withoutWake(state, { outcome: 'badToken' })
   return withoutWake(state, { outcome: 'known', token: lastToken })
 }

@@ -44,7 +44,7 @@ import {
   type Transition,
 } from './state.js'
 
-const WRONG_TYPE: WrongTypeReply = { outcome: 'foreign' }
+const WRONG_TYPE: WrongTypeReply = { outcome: 'wrongType' }
 
 /** Acquires or re-enters the lock. A duplicate of a granted attempt is granted again. */
 export function acquire(

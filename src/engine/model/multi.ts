@@ -40,7 +40,7 @@ function toRefusalReply(
       return undefined
     case 'busy':
       return { ...reply, index }
-    case 'foreign':
+    case 'wrongType':
     case 'reserved':
       return { outcome: reply.outcome, index }
     default:

@@ -32,7 +32,7 @@ import {
   type Transition,
 } from './state.js'
 
-const WRONG_TYPE: WrongTypeReply = { outcome: 'foreign' }
+const WRONG_TYPE: WrongTypeReply = { outcome: 'wrongType' }
 
 /** Acquires the mutex. A duplicate of a granted attempt is granted again. */
 export function acquire(

@@ -44,7 +44,7 @@ import {
   type Transition,
 } from './state.js'
 
-const WRONG_TYPE: WrongTypeReply = { outcome: 'foreign' }
+const WRONG_TYPE: WrongTypeReply = { outcome: 'wrongType' }
 const WAKE_ALL = { hint: 'all' } as const
 /**
  * Waiters poll the lock at least this often. A release that shortens the lock's TTL therefore has to wake

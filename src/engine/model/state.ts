@@ -22,8 +22,8 @@ export interface KeyState {
    * acquire request from that owner is rejected.
    */
   readonly tombstones: ReadonlyMap<string, number>
-  /** The highest fencing token issued. It never expires. `foreign` means that the token key holds unrelated data. */
-  readonly token?: number | 'foreign'
+  /** The highest fencing token issued. It never expires. `unrelated` means that the token key holds unrelated data. */
+  readonly token?: number | 'unrelated'
   /**
    * The expiry times of a read/write lock's readers, by Redis key. A reader has one key for each time that it
    * has entered the lock: `<owner>:rwlock_timeout:1`, `<owner>:rwlock_timeout:2`, and so on.
@@ -115,7 +115,7 @@ export interface ReadWriteValue {
  * reply.
  */
 export interface UnrelatedValue {
-  readonly kind: 'foreign'
+  readonly kind: 'unrelated'
   readonly hash: boolean
 }
 
@@ -214,7 +214,7 @@ export function isNonHash({ value }: KeyState): boolean {
     case 'lock':
     case 'read-write':
       return false
-    case 'foreign':
+    case 'unrelated':
       return !value.hash
     default:
       return true

@@ -16,7 +16,7 @@ export function claim(
   wallMs: number,
 ): Transition<TickReplies['tick.claim']> {
   const last = inspect(state).reply
-  if (last.outcome === 'foreign') return withoutWake(state, last)
+  if (last.outcome === 'wrongType') return withoutWake(state, last)
   if (last.outcome === 'known' && atMs <= last.atMs)
     return withoutWake(state, { outcome: atMs === last.atMs && owner === last.owner ? 'granted' : 'taken' })
   const aheadMs = atMs - Math.floor(wallMs)
@@ -28,7 +28,7 @@ export function claim(
 export function inspect(state: KeyState): Transition<TickReplies['tick.inspect']> {
   const { value } = state
   if (value === undefined) return withoutWake(state, { outcome: 'none' })
-  if (value.kind !== 'tick') return withoutWake(state, { outcome: 'foreign' })
+  if (value.kind !== 'tick') return withoutWake(state, { outcome: 'wrongType' })
   return withoutWake(state, { outcome: 'known', atMs: value.atMs, owner: value.owner })
 }
 
@@ -40,6 +40,6 @@ export function encodeTick({ atMs, owner }: TickRecord): string {
 /** Reverses {@link encodeTick}. Any other text is unrelated data. */
 export function decodeTick(text: string): KeyState {
   const [, digits, owner] = RECORD_PATTERN.exec(text) ?? []
-  if (owner === undefined) return { ...FREE, value: { kind: 'foreign', hash: false } }
+  if (owner === undefined) return { ...FREE, value: { kind: 'unrelated', hash: false } }
   return { ...FREE, value: { kind: 'tick', atMs: Number(digits), owner } }
 }

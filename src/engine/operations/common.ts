@@ -75,7 +75,7 @@ export interface ForceReleaseRequest<Op extends string> {
 
 /** The reply when the name is used by another type of lock or by unrelated data. Nothing was changed. */
 export interface WrongTypeReply {
-  readonly outcome: 'foreign'
+  readonly outcome: 'wrongType'
   /**
    * A description of the data that was found under the name. Only stores without Redis-style key types set
    * it.

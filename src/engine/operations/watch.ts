@@ -96,7 +96,7 @@ export interface WatchWriteCheckpointsReply {
 
 /** The reply when the key that should store a watch's checkpoints holds unrelated data. */
 export interface WatchWrongTypeReply {
-  readonly outcome: 'foreign'
+  readonly outcome: 'wrongType'
   readonly key: string
 }
 

@@ -105,7 +105,7 @@ async function takeOver(runtime: LockRuntime, call: LockCall, ticket: Ticket): P
       throw error
     },
   )
-  if (reply.outcome === 'foreign') throw wrongLockTypeError(target, reply)
+  if (reply.outcome === 'wrongType') throw wrongLockTypeError(target, reply)
   if (reply.outcome === 'badToken') throw invalidTokenError(target, reply.key)
   if (reply.outcome !== 'granted') return null
   if (call.fired) {

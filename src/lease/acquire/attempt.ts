@@ -178,7 +178,7 @@ function interpretReply(
     case 'taken':
       // The hand-off failed because the local holder had already lost the lock. Retry with a normal acquire.
       return 'retry'
-    case 'foreign':
+    case 'wrongType':
       throw wrongLockTypeError(call.target, reply)
     case 'uninitialised':
       throw new NotInitialisedError(call.target.displayName)

@@ -163,7 +163,7 @@ async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Ho
     }
     if (reply.outcome === 'badToken') throw invalidTokenError(target, reply.key)
     hold.markOwnerMissing()
-    if (reply.outcome === 'foreign') throw wrongLockTypeError(target, reply)
+    if (reply.outcome === 'wrongType') throw wrongLockTypeError(target, reply)
     throw new LeaseLostError(target.displayName, hold.loss ?? 'unknown')
   } catch (error) {
     if (error instanceof LeaseLostError || error instanceof WrongTypeError) throw error

@@ -20,7 +20,7 @@ export async function inspectHolders(runtime: CallRuntime, target: Target): Prom
   const operation = typeOf(target).inspect(target)
   if (operation === undefined) return undefined
   const reply = await runtime.commands.query(operation, target.displayName)
-  if (reply.outcome === 'foreign') throw wrongLockTypeError(target, reply)
+  if (reply.outcome === 'wrongType') throw wrongLockTypeError(target, reply)
   return reply.outcome === 'held' ? reply : undefined
 }
 
@@ -35,7 +35,7 @@ export async function forceRelease(runtime: CallRuntime, target: Target): Promis
   const operation = typeOf(target).force(target, [...currentHolders.holders.keys()])
   if (operation === undefined) return false
   const reply = await runtime.commands.query(operation, target.displayName)
-  if (reply.outcome === 'foreign') throw wrongLockTypeError(target, reply)
+  if (reply.outcome === 'wrongType') throw wrongLockTypeError(target, reply)
   return reply.outcome !== 'none'
 }
 

@@ -116,7 +116,7 @@ export async function requestChange<R extends { readonly outcome: string }>(
   runtime: CallRuntime,
   target: RequestTarget,
   request: { readonly send: Send<R>; readonly undo: Send<unknown> },
-): Promise<Exclude<R, { readonly outcome: 'foreign' | 'dead' }>> {
+): Promise<Exclude<R, { readonly outcome: 'wrongType' | 'dead' }>> {
   const { clock, commands } = runtime
   if (runtime.closed) throw new ClosedError(target.displayName)
   const retriedRequest = new RetriedRequest(runtime, request.send)
@@ -153,7 +153,7 @@ export async function queryTarget<R extends { readonly outcome: string }>(
   runtime: CallRuntime,
   target: RequestTarget,
   send: Send<R>,
-): Promise<Exclude<R, { readonly outcome: 'foreign' | 'dead' }>> {
+): Promise<Exclude<R, { readonly outcome: 'wrongType' | 'dead' }>> {
   if (runtime.closed) throw new ClosedError(target.displayName)
   return checkReply(target, await runtime.commands.untilAnswered(send, target.displayName, target.noun))
 }
@@ -182,12 +182,12 @@ export function createWrongTypeError(
 function checkReply<R extends { readonly outcome: string }>(
   target: RequestTarget,
   reply: R,
-): Exclude<R, { readonly outcome: 'foreign' | 'dead' }> {
-  if (reply.outcome === 'foreign') throw createWrongTypeError(target, reply as WrongTypeReply)
+): Exclude<R, { readonly outcome: 'wrongType' | 'dead' }> {
+  if (reply.outcome === 'wrongType') throw createWrongTypeError(target, reply as WrongTypeReply)
   if (reply.outcome === 'dead')
     throw new EngineError('The request had already been cancelled', {
       kind: 'refused',
       outcome: 'not-applied',
     })
-  return reply as Exclude<R, { readonly outcome: 'foreign' | 'dead' }>
+  return reply as Exclude<R, { readonly outcome: 'wrongType' | 'dead' }>
 }

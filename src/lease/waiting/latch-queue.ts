@@ -169,7 +169,7 @@ export class LatchQueue {
     this.#pollTimer.recordReply(undefined)
     const count = reply.outcome === 'counted' ? reply.count : 0
     for (const waiter of waiters) {
-      if (reply.outcome === 'foreign')
+      if (reply.outcome === 'wrongType')
         this.#sleepers.wake(waiter, createWrongTypeError(this.#config.subject, reply))
       else if (count <= 0) this.#sleepers.wake(waiter, 'open')
       else this.#onLatchStillClosed(waiter, count)

@@ -119,7 +119,7 @@ function snapshotOf(state: KeyState, nowMs: number): KeySnapshot {
 
 /** Returns the type that the value would have in Redis. */
 function redisTypeOf(value: NonNullable<KeyState['value']>): string {
-  if (value.kind === 'foreign') return value.hash ? 'hash' : 'list'
+  if (value.kind === 'unrelated') return value.hash ? 'hash' : 'list'
   return 'counts' in value ? 'hash' : 'string'
 }
 

@@ -5,7 +5,7 @@ import { withTimeout } from '../../util/timeouts.js'
 import { AdapterError, type ScriptCall } from './clients/adapter.js'
 import { clusterNameProblem } from './names.js'
 
-const WRONG_TYPE_REPLY: WrongTypeReply = { outcome: 'foreign' }
+const WRONG_TYPE_REPLY: WrongTypeReply = { outcome: 'wrongType' }
 
 /** Matches the server's CROSSSLOT error and the equivalent messages of proxies. */
 const CROSS_SLOT = /CROSSSLOT|same slot/i

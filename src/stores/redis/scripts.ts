@@ -18,7 +18,6 @@ const constantReplies = {
   deleted: Object.freeze({ outcome: 'deleted' }),
   ended: Object.freeze({ outcome: 'ended' }),
   exists: Object.freeze({ outcome: 'exists' }),
-  foreign: Object.freeze({ outcome: 'foreign' }),
   free: Object.freeze({ outcome: 'free' }),
   freed: Object.freeze({ outcome: 'freed' }),
   gone: Object.freeze({ outcome: 'gone' }),
@@ -48,6 +47,7 @@ const constantReplies = {
   updated: Object.freeze({ outcome: 'updated' }),
   write: Object.freeze({ outcome: 'write' }),
   written: Object.freeze({ outcome: 'written' }),
+  wrongType: Object.freeze({ outcome: 'wrongType' }),
 }
 
 const include = {
@@ -691,7 +691,7 @@ export type FairAcquireReply =
   | { readonly outcome: 'queued'; readonly untilMs: number; readonly ttlMs: number; readonly holder: string; readonly head: string; readonly headMs: number }
   | { readonly outcome: 'busy'; readonly ttlMs: number; readonly holder: string }
   | { readonly outcome: 'dead' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Acquires a fair lock or adds the owner to its queue. Safe to retry after a lost reply.
@@ -796,7 +796,7 @@ return replies`,
       }
     }
     if (reply === -2) return constantReplies.dead
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('fair/acquire', reply)
   },
 }
@@ -996,7 +996,7 @@ export type FencedAcquireReply =
   | { readonly outcome: 'busy'; readonly ttlMs: number; readonly holder: string }
   | { readonly outcome: 'lost' }
   | { readonly outcome: 'dead' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
   | { readonly outcome: 'badToken' }
   | { readonly outcome: 'reserved' }
 
@@ -1075,7 +1075,7 @@ return replies`,
     }
     if (reply === -1) return constantReplies.lost
     if (reply === -2) return constantReplies.dead
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     if (reply === -4) return constantReplies.badToken
     if (reply === -5) return constantReplies.reserved
     throw unexpectedReply('fenced/acquire', reply)
@@ -1319,7 +1319,7 @@ export interface GuardAccessArgs {
 export type GuardAccessReply =
   | { readonly outcome: 'passed'; readonly values: readonly string[] }
   | { readonly outcome: 'stale'; readonly floor: string }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Reads, writes or removes a guarded value, unless the fencing token is lower than the highest one seen.
@@ -1372,7 +1372,7 @@ return reply`,
         floor: stringAt('guard/access', reply, 1),
       }
     }
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('guard/access', reply)
   },
 }
@@ -1441,7 +1441,7 @@ export type LatchCountDownReply =
   | { readonly outcome: 'counted'; readonly left: string }
   | { readonly outcome: 'unannounced' }
   | { readonly outcome: 'dead' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Decrements a latch. When the count reaches zero, deletes the key and notifies the waiters that the latch is open.
@@ -1497,7 +1497,7 @@ return {1, '0'}`,
     }
     if (reply === 2) return constantReplies.unannounced
     if (reply === -2) return constantReplies.dead
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('latch/count-down', reply)
   },
 }
@@ -1518,7 +1518,7 @@ export type LatchDeleteReply =
   | { readonly outcome: 'unannounced' }
   | { readonly outcome: 'missing' }
   | { readonly outcome: 'dead' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Deletes a latch, which opens it, and notifies the waiters.
@@ -1551,7 +1551,7 @@ return 1`,
     if (reply === 2) return constantReplies.unannounced
     if (reply === 0) return constantReplies.missing
     if (reply === -2) return constantReplies.dead
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('latch/delete', reply)
   },
 }
@@ -1565,7 +1565,7 @@ export interface LatchInspectArgs {
 export type LatchInspectReply =
   | { readonly outcome: 'counted'; readonly count: string }
   | { readonly outcome: 'missing' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Returns the remaining count of a latch.
@@ -1596,7 +1596,7 @@ return {1, value}`,
       }
     }
     if (reply === 0) return constantReplies.missing
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('latch/inspect', reply)
   },
 }
@@ -1619,7 +1619,7 @@ export type LatchSetReply =
   | { readonly outcome: 'unannounced' }
   | { readonly outcome: 'kept' }
   | { readonly outcome: 'dead' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Sets the count of an open latch and notifies subscribers that it is closed. Leaves a closed latch unchanged.
@@ -1671,7 +1671,7 @@ return 1`,
     if (reply === 2) return constantReplies.unannounced
     if (reply === 0) return constantReplies.kept
     if (reply === -2) return constantReplies.dead
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('latch/set', reply)
   },
 }
@@ -1826,7 +1826,7 @@ export type LockAcquireReply =
   | { readonly outcome: 'busy'; readonly ttlMs: number; readonly holder: string }
   | { readonly outcome: 'lost' }
   | { readonly outcome: 'dead' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
   | { readonly outcome: 'reserved' }
 
 /**
@@ -1899,7 +1899,7 @@ return replies`,
     }
     if (reply === -1) return constantReplies.lost
     if (reply === -2) return constantReplies.dead
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     if (reply === -5) return constantReplies.reserved
     throw unexpectedReply('lock/acquire', reply)
   },
@@ -1958,7 +1958,7 @@ export interface LockInspectArgs {
 export type LockInspectReply =
   | { readonly outcome: 'held'; readonly ttlMs: number; readonly holders: readonly string[] }
   | { readonly outcome: 'free' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Returns a lock's TTL and its holders, as alternating owners and hold counts.
@@ -1994,7 +1994,7 @@ return reply`,
       }
     }
     if (reply === 0) return constantReplies.free
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('lock/inspect', reply)
   },
 }
@@ -2346,7 +2346,7 @@ export type MultiAcquireReply =
   | { readonly outcome: 'granted' }
   | { readonly outcome: 'busy'; readonly index: number; readonly ttlMs: number; readonly holder: string }
   | { readonly outcome: 'dead'; readonly index: number }
-  | { readonly outcome: 'foreign'; readonly index: number }
+  | { readonly outcome: 'wrongType'; readonly index: number }
   | { readonly outcome: 'reserved'; readonly index: number }
 
 /**
@@ -2413,7 +2413,7 @@ return 1`,
     }
     if (hasStatus(reply, -3, 2)) {
       return {
-        outcome: 'foreign',
+        outcome: 'wrongType',
         index: integerAt('multi/acquire', reply, 1),
       }
     }
@@ -2826,7 +2826,7 @@ export type PermitsAcquireReply =
   | { readonly outcome: 'granted'; readonly left: string; readonly total: string; readonly ttlMs: number }
   | { readonly outcome: 'busy'; readonly available: string; readonly total: string; readonly ttlMs: number }
   | { readonly outcome: 'dead' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
   | { readonly outcome: 'uninitialised' }
   | { readonly outcome: 'reserved' }
 
@@ -2929,7 +2929,7 @@ return replies`,
       }
     }
     if (reply === -2) return constantReplies.dead
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     if (reply === -4) return constantReplies.uninitialised
     if (reply === -5) return constantReplies.reserved
     throw unexpectedReply('permits/acquire', reply)
@@ -2953,7 +2953,7 @@ export type PermitsAddReply =
   | { readonly outcome: 'set' }
   | { readonly outcome: 'unannounced' }
   | { readonly outcome: 'overflow' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Adds to the total number of permits, or subtracts from it if `permits` is negative.
@@ -2993,7 +2993,7 @@ return published and 1 or 2`,
     if (reply === 1) return constantReplies.set
     if (reply === 2) return constantReplies.unannounced
     if (reply === -1) return constantReplies.overflow
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('permits/add', reply)
   },
 }
@@ -3011,7 +3011,7 @@ export interface PermitsCountArgs {
 export type PermitsCountReply =
   | { readonly outcome: 'counted'; readonly available: string; readonly acquired: number }
   | { readonly outcome: 'uninitialised'; readonly acquired: number }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Returns the numbers of available and held permits, and reclaims expired ones.
@@ -3059,7 +3059,7 @@ return {1, formatInteger(available), acquired}`,
         acquired: integerAt('permits/count', reply, 1),
       }
     }
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('permits/count', reply)
   },
 }
@@ -3080,7 +3080,7 @@ export type PermitsReleaseByIdsReply =
   | { readonly outcome: 'released'; readonly number: number }
   | { readonly outcome: 'unannounced'; readonly number: number }
   | { readonly outcome: 'none' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Releases permits by id, regardless of which client acquired them. If `all` is 1, releases none unless all are held.
@@ -3135,7 +3135,7 @@ return {published and 1 or 2, released}`,
       }
     }
     if (reply === 0) return constantReplies.none
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('permits/release-by-ids', reply)
   },
 }
@@ -3156,7 +3156,7 @@ export type PermitsReleaseReply =
   | { readonly outcome: 'released' }
   | { readonly outcome: 'unannounced' }
   | { readonly outcome: 'gone' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Releases those of the given permits that are still held, and notifies the waiters.
@@ -3208,7 +3208,7 @@ return replies`,
     if (reply === 1) return constantReplies.released
     if (reply === 2) return constantReplies.unannounced
     if (reply === 0) return constantReplies.gone
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('permits/release', reply)
   },
 }
@@ -3280,7 +3280,7 @@ export interface PermitsSetArgs {
 
 /** The reply of {@link permitsSet}. */
 export type PermitsSetReply =
-  { readonly outcome: 'set' } | { readonly outcome: 'unannounced' } | { readonly outcome: 'foreign' }
+  { readonly outcome: 'set' } | { readonly outcome: 'unannounced' } | { readonly outcome: 'wrongType' }
 
 /**
  * Sets the total number of permits, including those that are held.
@@ -3317,7 +3317,7 @@ return publishPermits(ARGV[2], ARGV[1], tonumber(ARGV[3])) and 1 or 2`,
   decode: (reply) => {
     if (reply === 1) return constantReplies.set
     if (reply === 2) return constantReplies.unannounced
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('permits/set', reply)
   },
 }
@@ -3338,7 +3338,7 @@ export type PermitsTrySetReply =
   | { readonly outcome: 'set' }
   | { readonly outcome: 'unannounced' }
   | { readonly outcome: 'exists' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Sets the total number of permits, unless the counter already exists.
@@ -3374,7 +3374,7 @@ return publishPermits(ARGV[2], ARGV[1], tonumber(ARGV[3])) and 1 or 2`,
     if (reply === 1) return constantReplies.set
     if (reply === 2) return constantReplies.unannounced
     if (reply === 0) return constantReplies.exists
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('permits/try-set', reply)
   },
 }
@@ -3486,7 +3486,7 @@ export type ReadAcquireReply =
   | { readonly outcome: 'busy'; readonly ttlMs: number; readonly holder: string }
   | { readonly outcome: 'lost' }
   | { readonly outcome: 'dead' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
   | { readonly outcome: 'reserved' }
 
 /**
@@ -3571,7 +3571,7 @@ return replies`,
     }
     if (reply === -1) return constantReplies.lost
     if (reply === -2) return constantReplies.dead
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     if (reply === -5) return constantReplies.reserved
     throw unexpectedReply('read/acquire', reply)
   },
@@ -3641,7 +3641,7 @@ export interface ReadInspectArgs {
 export type ReadInspectReply =
   | { readonly outcome: 'held'; readonly ttlMs: number; readonly holders: readonly string[] }
   | { readonly outcome: 'free' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Returns a read/write lock's TTL and its readers, as alternating owners and hold counts. A reader whose hold has
@@ -3689,7 +3689,7 @@ return reply`,
       }
     }
     if (reply === 0) return constantReplies.free
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('read/inspect', reply)
   },
 }
@@ -3904,7 +3904,7 @@ export type SemaphoreAcquireReply =
   | { readonly outcome: 'busy'; readonly available: string }
   | { readonly outcome: 'uninitialised' }
   | { readonly outcome: 'dead' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
   | { readonly outcome: 'reserved' }
 
 /**
@@ -3985,7 +3985,7 @@ return {0, available}`,
     }
     if (reply === -1) return constantReplies.uninitialised
     if (reply === -2) return constantReplies.dead
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     if (reply === -5) return constantReplies.reserved
     throw unexpectedReply('semaphore/acquire', reply)
   },
@@ -4009,7 +4009,7 @@ export type SemaphoreAddReply =
   | { readonly outcome: 'missing' }
   | { readonly outcome: 'overflow' }
   | { readonly outcome: 'dead' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Adds permits, or removes some if `permits` is negative. A missing counter starts at `initial`, or stays missing if
@@ -4064,7 +4064,7 @@ return 1`,
     if (reply === 0) return constantReplies.missing
     if (reply === -1) return constantReplies.overflow
     if (reply === -2) return constantReplies.dead
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('semaphore/add', reply)
   },
 }
@@ -4084,7 +4084,7 @@ export type SemaphoreDeleteReply =
   | { readonly outcome: 'unannounced' }
   | { readonly outcome: 'missing' }
   | { readonly outcome: 'dead' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Deletes a semaphore's counter and notifies the waiters.
@@ -4110,7 +4110,7 @@ return type(redis.pcall(ARGV[3], ARGV[2], '0')) == 'table' and 2 or 1`,
     if (reply === 2) return constantReplies.unannounced
     if (reply === 0) return constantReplies.missing
     if (reply === -2) return constantReplies.dead
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('semaphore/delete', reply)
   },
 }
@@ -4127,7 +4127,7 @@ export interface SemaphoreDrainArgs {
 export type SemaphoreDrainReply =
   | { readonly outcome: 'drained'; readonly permits: string }
   | { readonly outcome: 'dead' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Acquires all available permits and returns their number. A missing counter is treated as having `initial` permits.
@@ -4176,7 +4176,7 @@ return {1, permits}`,
       }
     }
     if (reply === -2) return constantReplies.dead
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('semaphore/drain', reply)
   },
 }
@@ -4262,7 +4262,7 @@ export interface SemaphoreInspectArgs {
 export type SemaphoreInspectReply =
   | { readonly outcome: 'counted'; readonly count: string }
   | { readonly outcome: 'missing' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Returns the number of available permits.
@@ -4293,7 +4293,7 @@ return {1, value}`,
       }
     }
     if (reply === 0) return constantReplies.missing
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('semaphore/inspect', reply)
   },
 }
@@ -4315,7 +4315,7 @@ export type SemaphoreSetReply =
   | { readonly outcome: 'unannounced' }
   | { readonly outcome: 'kept' }
   | { readonly outcome: 'dead' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Sets the number of permits, unless the counter already exists.
@@ -4360,7 +4360,7 @@ return 1`,
     if (reply === 2) return constantReplies.unannounced
     if (reply === 0) return constantReplies.kept
     if (reply === -2) return constantReplies.dead
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('semaphore/set', reply)
   },
 }
@@ -4503,7 +4503,7 @@ export type TickClaimReply =
   | { readonly outcome: 'granted' }
   | { readonly outcome: 'taken' }
   | { readonly outcome: 'ahead'; readonly aheadMs: number }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Records a tick as started, unless it or a later tick has started, or it is too far ahead of the server's clock.
@@ -4545,7 +4545,7 @@ return 1`,
         aheadMs: integerAt('tick/claim', reply, 1),
       }
     }
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('tick/claim', reply)
   },
 }
@@ -4559,7 +4559,7 @@ export interface TickInspectArgs {
 export type TickInspectReply =
   | { readonly outcome: 'known'; readonly atMs: string; readonly owner: string }
   | { readonly outcome: 'none' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Returns the last tick of a job, and the owner that ran it.
@@ -4591,7 +4591,7 @@ return last == nil and 0 or -3`,
       }
     }
     if (reply === 0) return constantReplies.none
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('tick/inspect', reply)
   },
 }
@@ -4773,7 +4773,7 @@ export type WriteAcquireReply =
   | { readonly outcome: 'reading'; readonly ttlMs: number; readonly holder: string }
   | { readonly outcome: 'lost' }
   | { readonly outcome: 'dead' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
   | { readonly outcome: 'reserved' }
 
 /**
@@ -4858,7 +4858,7 @@ return replies`,
     }
     if (reply === -1) return constantReplies.lost
     if (reply === -2) return constantReplies.dead
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     if (reply === -5) return constantReplies.reserved
     throw unexpectedReply('write/acquire', reply)
   },
@@ -4924,7 +4924,7 @@ export interface WriteInspectArgs {
 export type WriteInspectReply =
   | { readonly outcome: 'held'; readonly ttlMs: number; readonly holders: readonly string[] }
   | { readonly outcome: 'free' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * Returns a read/write lock's TTL and its writers, as alternating owners and hold counts.
@@ -4970,7 +4970,7 @@ return reply`,
       }
     }
     if (reply === 0) return constantReplies.free
-    if (reply === -3) return constantReplies.foreign
+    if (reply === -3) return constantReplies.wrongType
     throw unexpectedReply('write/inspect', reply)
   },
 }

@@ -76,7 +76,7 @@ const NAMES_PER_PAGE = 50
 type IndexedWrongTypeReply = WrongTypeReply & { readonly index?: number }
 
 function isWrongTypeReply(reply: unknown): reply is IndexedWrongTypeReply {
-  return typeof reply === 'object' && reply !== null && 'outcome' in reply && reply.outcome === 'foreign'
+  return typeof reply === 'object' && reply !== null && 'outcome' in reply && reply.outcome === 'wrongType'
 }
 
 /** The clock and timeout of a {@link ZooKeeperEngine}. */

@@ -422,13 +422,13 @@ export class PermitSemaphoreImpl
     }
   }
 
-  #countPermits(): Promise<Exclude<PermitsCountReply, { readonly outcome: 'foreign' }>> {
+  #countPermits(): Promise<Exclude<PermitsCountReply, { readonly outcome: 'wrongType' }>> {
     return this.#query({ op: 'permits.count', name: this.#target.name })
   }
 
   #query<Query extends PermitQuery>(
     operation: Query,
-  ): Promise<Exclude<ReplyOf<Query>, { readonly outcome: 'foreign' | 'dead' }>> {
+  ): Promise<Exclude<ReplyOf<Query>, { readonly outcome: 'wrongType' | 'dead' }>> {
     return queryTarget(this.#runtime, this.#requestTarget, (delivery, sendOptions) =>
       this.#runtime.commands.send(operation, delivery, sendOptions),
     )
@@ -440,7 +440,7 @@ export class PermitSemaphoreImpl
    */
   #applyChange<Change extends PermitChange>(
     operation: Change,
-  ): Promise<Exclude<ReplyOf<Change>, { readonly outcome: 'foreign' | 'dead' }>> {
+  ): Promise<Exclude<ReplyOf<Change>, { readonly outcome: 'wrongType' | 'dead' }>> {
     const { request } = operation
     return requestChange(this.#runtime, this.#requestTarget, {
       send: (delivery, sendOptions) => this.#runtime.commands.send(operation, delivery, sendOptions),

@@ -195,7 +195,7 @@ async function attemptAcquire(
       return { heldBack: true }
     case 'uninitialised':
       throw new NotInitialisedError(call.displayName)
-    case 'foreign':
+    case 'wrongType':
       throw createWrongTypeError(call.subject, reply)
     case 'dead':
       call.request = runtime.newOwner()

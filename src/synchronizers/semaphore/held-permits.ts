@@ -202,5 +202,5 @@ export function buildReleaseCommand(
 
 function toReleaseOutcome(displayName: string, { outcome }: SemaphoreEndReply): GiveBackOutcome {
   reportIfPublishRefused(displayName, 'the release', outcome)
-  return outcome === 'gone' || outcome === 'foreign' ? 'gone' : 'released'
+  return outcome === 'gone' || outcome === 'wrongType' ? 'gone' : 'released'
 }

@@ -314,7 +314,7 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
   #applyChange<Reply extends { readonly outcome: string }>(
     { request }: RequestIdentity,
     send: Send<Reply>,
-  ): Promise<Exclude<Reply, { readonly outcome: 'foreign' | 'dead' }>> {
+  ): Promise<Exclude<Reply, { readonly outcome: 'wrongType' | 'dead' }>> {
     const undo = buildReleaseCommand(this.#runtime, { subject: this.#requestTarget, request, permits: 0 })
     return requestChange(this.#runtime, this.#requestTarget, { send, undo })
   }

@@ -83,6 +83,6 @@ it('a fenced acquire fails and holds nothing if the token counter is at its maxi
   const plainLease = await fixture.lock().acquire()
   await expect(lock.acquire({ within: plainLease })).rejects.toMatchObject(wrongType)
   expect([plainLease.held, plainLease.holdCount]).toEqual([true, 1])
-  fixture.store.write('x', { ...fixture.store.read('x'), token: 'foreign' })
+  fixture.store.write('x', { ...fixture.store.read('x'), token: 'unrelated' })
   await expect(lock.token()).rejects.toMatchObject(wrongType)
 })

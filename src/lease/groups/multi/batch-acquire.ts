@@ -109,7 +109,7 @@ function toBusyResult(
   members: readonly GroupMember[],
 ): BatchResult {
   const member = members[reply.index]
-  if (reply.outcome === 'foreign' && member !== undefined) throw wrongLockTypeError(member.target, reply)
+  if (reply.outcome === 'wrongType' && member !== undefined) throw wrongLockTypeError(member.target, reply)
   return { busy: new Busy(reply.outcome === 'busy' ? reply : undefined), index: reply.index }
 }
 

@@ -49,7 +49,7 @@ export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], tru
     }
     return runner.send(scripts.fairAbandon, args, delivery).then((reply) =>
       // If the queue key holds unrelated data, the owner has no queue entry to remove.
-      reply.outcome === 'foreign' ? { outcome: 'none' } : reply,
+      reply.outcome === 'wrongType' ? { outcome: 'none' } : reply,
     )
   },
   'fair.skip': ({ name, owner }, runner, delivery) => {
@@ -59,7 +59,7 @@ export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], tru
     const args = { ...keysOf(name), ...publishArgs(name, runner), owner, nowMs: runner.now() }
     return runner
       .send(scripts.fairSkip, args, delivery)
-      .then((reply) => (reply.outcome === 'foreign' ? { outcome: 'kept' } : reply))
+      .then((reply) => (reply.outcome === 'wrongType' ? { outcome: 'kept' } : reply))
   },
   'fair.release': ({ name, owner, keepMs, tombstoneMs }, runner, delivery) => {
     const tombstoneArgs = tombstoneArgsFor(name, owner, tombstoneMs)

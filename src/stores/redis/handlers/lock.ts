@@ -99,7 +99,7 @@ export const reservationHandlers: Handlers<ReservationSet, [ScriptRunner, Delive
     const reply = await runner
       .routedTo(name)
       .send(script, { ...keyAndChannel, ...options, publish: runner.publish }, delivery)
-    return reply.outcome === 'foreign' ? { outcome: 'theirs' } : reply
+    return reply.outcome === 'wrongType' ? { outcome: 'theirs' } : reply
   },
 }
 

@@ -20,7 +20,7 @@ export const multiHandlers: Handlers<MultiOperation, [ScriptRunner, Delivery], t
     return runner
       .send(scripts.multiAcquire, { keys, owner, leaseMs, waitedMs }, delivery)
       .then((reply) =>
-        reply.outcome === 'foreign' && !('index' in reply) ? throwUnexpectedWrongType() : reply,
+        reply.outcome === 'wrongType' && !('index' in reply) ? throwUnexpectedWrongType() : reply,
       )
   },
   'multi.release': ({ names, owner, tombstoneMs }, runner, delivery) => {
@@ -48,7 +48,7 @@ function keysOf(names: readonly string[], owner: string): readonly string[] {
 }
 
 function resultOf(result: number): ReleaseResult {
-  return RELEASE_RESULTS[result] ?? 'foreign'
+  return RELEASE_RESULTS[result] ?? 'wrongType'
 }
 
 /**

@@ -80,7 +80,7 @@ function parsePairs(values: readonly string[]): ReadonlyMap<string, string> {
 }
 
 function wrongTypeReply(name: string): WatchWrongTypeReply {
-  return { outcome: 'foreign', key: watchCheckpointsKey(name) }
+  return { outcome: 'wrongType', key: watchCheckpointsKey(name) }
 }
 
 /**

@@ -57,7 +57,7 @@ interface Doc {
  * The state used for a row whose `doc` cannot be parsed, because another program or a newer Holdfast wrote
  * it. Holdfast does not overwrite such a row before the time in its `gone_ms` column.
  */
-const UNRELATED_DATA: KeyState = { ...FREE, value: { kind: 'foreign', hash: false } }
+const UNRELATED_DATA: KeyState = { ...FREE, value: { kind: 'unrelated', hash: false } }
 
 /** Starts the `doc` of a tick record. Earlier versions cannot parse it, so they leave the row alone. */
 const TICK_FORMAT = '2 '

@@ -125,7 +125,7 @@ function needsWrite(
   { before, after }: Pick<RowOutcome, 'before' | 'after'>,
   isWriteForced: boolean,
 ): boolean {
-  if (before.value?.kind === 'foreign') return false
+  if (before.value?.kind === 'unrelated') return false
   if (isWriteForced) return true
   const [oldColumns, newColumns] = [encode(before), encode(after)]
   return oldColumns.doc !== newColumns.doc || oldColumns.untilMs !== newColumns.untilMs

@@ -39,7 +39,7 @@ const WRITE_OPTIONAL_OP_PATTERN =
  */
 const UNSUCCESSFUL_OUTCOMES: ReadonlySet<unknown> = new Set([
   ...['busy', 'queued', 'reserved', 'lost', 'dead', 'gone', 'taken', 'none'],
-  ...['foreign', 'badToken', 'uninitialised', 'ahead'],
+  ...['wrongType', 'badToken', 'uninitialised', 'ahead'],
 ])
 
 /**

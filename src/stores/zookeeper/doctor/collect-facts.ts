@@ -82,9 +82,9 @@ async function inspectChildren(
       async (znodeName) => [znodeName, await classifyZnode(session, root, znodeName)] as const,
     ),
   )
-  const namesOfKind = (kind: 'foreign' | 'unreadable'): readonly string[] =>
+  const namesOfKind = (kind: 'unrelated' | 'unreadable'): readonly string[] =>
     kinds.flatMap(([znodeName, actualKind]) => (actualKind === kind ? [znodeName] : []))
-  return { unrelated: namesOfKind('foreign'), denied: namesOfKind('unreadable') }
+  return { unrelated: namesOfKind('unrelated'), denied: namesOfKind('unreadable') }
 }
 
 /** Classifies a child of the root as a Holdfast object, as unrelated data, or as unreadable under its ACL. */
@@ -92,18 +92,20 @@ async function classifyZnode(
   session: Session,
   root: string,
   znodeName: string,
-): Promise<'holdfast' | 'foreign' | 'unreadable'> {
+): Promise<'holdfast' | 'unrelated' | 'unreadable'> {
   try {
     const children = await session.children(`${root}/${znodeName}`)
     const isKnownChild = (name: string): boolean =>
       KNOWN_CHILDREN.has(name) || parseQueueNode(`/${name}`) !== undefined
-    return decodeName(znodeName) !== undefined && children.names.every(isKnownChild) ? 'holdfast' : 'foreign'
+    return decodeName(znodeName) !== undefined && children.names.every(isKnownChild)
+      ? 'holdfast'
+      : 'unrelated'
   } catch (error) {
     // The node was deleted after we listed it. ZooKeeper deletes only childless nodes, so this one had no
     // unrelated children. Count it as one of Holdfast's.
     if (hasCode(error, 'NoNode')) return 'holdfast'
     if (hasCode(error, 'NoAuth')) return 'unreadable'
-    if (hasCode(error, 'TooLarge')) return 'foreign'
+    if (hasCode(error, 'TooLarge')) return 'unrelated'
     throw error
   }
 }

@@ -56,7 +56,7 @@ interface CounterJson {
   readonly round?: readonly [id: string | null, undone: number, endMs: number]
 }
 
-const UNRELATED_DATA_STATE: KeyState = { ...FREE, value: { kind: 'foreign', hash: false } }
+const UNRELATED_DATA_STATE: KeyState = { ...FREE, value: { kind: 'unrelated', hash: false } }
 
 /** Converts a counter as stored in ZooKeeper to its in-memory state. */
 export function decodeCounter({ json, hasUnrelatedData }: StoredCounter): KeyState {

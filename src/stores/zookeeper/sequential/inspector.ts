@@ -33,7 +33,7 @@ export class QueueInspector {
   async inspect(name: string, kind: QueueEntryKind, delivery: Delivery): Promise<InspectReply> {
     const session = await this.#sessions.ready(delivery)
     const queue = await session.listQueue(name)
-    if (isWrongType(queue, kind)) return { outcome: 'foreign' }
+    if (isWrongType(queue, kind)) return { outcome: 'wrongType' }
     const holderNodes = holdersAndWaiters(queue.nodes).holding.filter((node) => node.kind === kind)
     const owners = await Promise.all(holderNodes.map((node) => session.readOwner(node)))
     const holders = new Map<string, number>()
@@ -59,10 +59,10 @@ export class QueueInspector {
     name: string,
     { kind, owners }: { readonly kind: QueueEntryKind; readonly owners: readonly string[] },
     delivery: Delivery,
-  ): Promise<'freed' | 'none' | 'foreign'> {
+  ): Promise<'freed' | 'none' | 'wrongType'> {
     const session = await this.#sessions.ready(delivery)
     const queue = await session.listQueue(name)
-    if (isWrongType(queue, kind)) return 'foreign'
+    if (isWrongType(queue, kind)) return 'wrongType'
     const { holding: holderNodes } = holdersAndWaiters(queue.nodes)
     // Do not force-release the read lock while the write lock is held. Any read lock then belongs to the
     // writer itself.

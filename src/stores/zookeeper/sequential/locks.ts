@@ -39,7 +39,7 @@ export type AcquireResult =
   | QueuedReply
   | { readonly outcome: 'busy'; readonly ttlMs: number; readonly holder: string }
   | { readonly outcome: 'lost' }
-  | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'wrongType' }
 
 /**
  * One attempt to acquire a lock. `delivery` records when the request was sent, and whether the caller has
@@ -66,7 +66,7 @@ interface BlockedWaiter {
  * which a write keeps the session alive (`validityMs`).
  */
 const MAX_CONFIRMATION_AGE_RATIO = 1 / 20
-const WRONG_TYPE_REPLY = { outcome: 'foreign' } as const
+const WRONG_TYPE_REPLY = { outcome: 'wrongType' } as const
 const NO_OVERTAKE_DECISION = { recheckAfterMs: Infinity } as const
 const LOCK_LOST_REPLY = { outcome: 'lost' } as const
 const BUSY_WITH_UNKNOWN_HOLDER_REPLY = { outcome: 'busy', ttlMs: UNKNOWN_TTL_MS, holder: '' } as const

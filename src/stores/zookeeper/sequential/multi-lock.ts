@@ -53,7 +53,7 @@ async function acquireAll(
   )
   if (firstFailure.status === 'rejected') throw firstFailure.reason
   const { value } = firstFailure
-  if (value.outcome === 'foreign') return { outcome: 'foreign', index }
+  if (value.outcome === 'wrongType') return { outcome: 'wrongType', index }
   const { ttlMs, holder } = 'holder' in value ? value : { ttlMs: -1, holder: '' }
   return { outcome: 'busy', index, ttlMs, holder }
 }

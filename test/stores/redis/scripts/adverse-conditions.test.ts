@@ -85,13 +85,13 @@ describe('when the lock key is a hash of unrelated data', () => {
     expect(step.messages).toEqual([])
   })
 
-  test('`acquire` and `inspect` report a hash of 2,000 fields as unrelated data (`foreign`)', async () => {
+  test('`acquire` and `inspect` report a hash of 2,000 fields as unrelated data (`wrongType`)', async () => {
     const fields = Array.from({ length: 2_000 }, (_, index) => [`field${index}`, 'x'.repeat(100)])
     await fixture.raw.command('HSET', lock, ...fields.flat())
     const acquired = await fixture.run(scripts.lockAcquire, locks.acquire())
-    expect(acquired.reply).toEqual({ outcome: 'foreign' })
+    expect(acquired.reply).toEqual({ outcome: 'wrongType' })
     const seen = await fixture.run(scripts.lockInspect, { lock })
-    expect(seen.reply).toEqual({ outcome: 'foreign' })
+    expect(seen.reply).toEqual({ outcome: 'wrongType' })
     expect(await fixture.raw.command('HLEN', lock)).toBe(2_000)
   })
 })

@@ -63,7 +63,7 @@ describe('decode() of a Lua script', () => {
       'granted',
       'lost',
       'dead',
-      'foreign',
+      'wrongType',
     ])
   })
 

@@ -264,10 +264,10 @@ describe('the fair/acquire script', () => {
     expect((await acquire(B)).reply).toEqual({ outcome: 'dead' })
   })
 
-  test('returns `foreign` for a hash of unrelated data and does not queue the caller', async () => {
+  test('returns `wrongType` for a hash of unrelated data and does not queue the caller', async () => {
     await fixture.raw.command('HSET', lock, 'item:42', '3')
     const { reply, keys: left } = await acquire(A)
-    expect(reply).toEqual({ outcome: 'foreign' })
+    expect(reply).toEqual({ outcome: 'wrongType' })
     expect(Object.keys(left)).toEqual([lock])
   })
 

@@ -88,10 +88,10 @@ describe('the fenced/acquire script', () => {
     expect(step.keys).toEqual({ [lock]: hash({ [OTHER]: '1' }, 'none') })
   })
 
-  test('returns `foreign` for a hash of unrelated data, leaves it intact and issues no token', async () => {
+  test('returns `wrongType` for a hash of unrelated data, leaves it intact and issues no token', async () => {
     await fixture.raw.command('HSET', lock, 'name', 'Ada')
     const step = await acquire()
-    expect(step.reply).toEqual({ outcome: 'foreign' })
+    expect(step.reply).toEqual({ outcome: 'wrongType' })
     expect(step.keys).toEqual({ [lock]: hash({ name: 'Ada' }, 'none') })
   })
 

@@ -267,10 +267,10 @@ describe('latch scripts under adverse conditions', () => {
     ['inspect', () => inspect()],
   ] as const
 
-  test.each(CALLS)('%s returns `foreign` for a non-integer value and leaves it intact', async (_, step) => {
+  test.each(CALLS)('%s returns `wrongType` for a non-integer value and leaves it intact', async (_, step) => {
     await seed('1.5')
     expect(await step()).toEqual({
-      reply: { outcome: 'foreign' },
+      reply: { outcome: 'wrongType' },
       keys: { [LATCH]: text('1.5', 'none') },
       messages: [],
     })

@@ -74,12 +74,12 @@ describe('the lock/acquire script', () => {
   })
 
   test.each(['read', 'write'] as const)(
-    'returns `foreign` for a read/write lock held in %s mode',
+    'returns `wrongType` for a read/write lock held in %s mode',
     async (mode) => {
       const holder = `0a1b2c3d-0003-4000-8000-0000000012c1:7${mode === 'write' ? ':write' : ''}`
       await fixture.raw.command('HSET', lock, 'mode', mode, holder, '1')
       const { reply, keys } = await fixture.run(scripts.lockAcquire, locks.acquire())
-      expect(reply).toEqual({ outcome: 'foreign' })
+      expect(reply).toEqual({ outcome: 'wrongType' })
       expect(keys).toEqual({ [lock]: hash({ mode, [holder]: '1' }, 'none') })
     },
   )
@@ -115,10 +115,10 @@ describe('the lock/acquire script', () => {
     ['a field with no number after its colon', { 'user:ada': '1' }],
     ['a field with nothing before its colon', { ':7': '1' }],
     ['a field whose third part is neither hexadecimal nor "write"', { 'user:7:read': '1' }],
-  ])('returns `foreign` for a hash with %s, and leaves it intact', async (_, fields) => {
+  ])('returns `wrongType` for a hash with %s, and leaves it intact', async (_, fields) => {
     await fixture.raw.command('HSET', lock, ...Object.entries(fields).flat())
     const step = await fixture.run(scripts.lockAcquire, locks.acquire())
-    expect(step.reply).toEqual({ outcome: 'foreign' })
+    expect(step.reply).toEqual({ outcome: 'wrongType' })
     expect(step.keys).toEqual({ [lock]: hash(fields, 'none') })
   })
 })
@@ -294,7 +294,7 @@ describe('the lock/inspect script', () => {
     expect(both.reply).toEqual({ outcome: 'held', ttlMs: -1, holders: [OWNER, '2', OTHER, '7'] })
   })
 
-  test('returns `free` for a missing key and `foreign` for unrelated data', async () => {
+  test('returns `free` for a missing key and `wrongType` for unrelated data', async () => {
     expect(await fixture.run(scripts.lockInspect, { lock })).toEqual({
       reply: { outcome: 'free' },
       keys: {},
@@ -302,7 +302,7 @@ describe('the lock/inspect script', () => {
     })
     await fixture.raw.command('HSET', lock, 'name', 'Ada')
     const { reply } = await fixture.run(scripts.lockInspect, { lock })
-    expect(reply).toEqual({ outcome: 'foreign' })
+    expect(reply).toEqual({ outcome: 'wrongType' })
   })
 })
 

@@ -71,7 +71,7 @@ describe('the multi/acquire script', () => {
       await fixture.clear()
       await fixture.raw.command(...command)
       const step = await fixture.run(scripts.multiAcquire, acquireArgs)
-      expect(step.reply).toEqual({ outcome: 'foreign', index: 2 })
+      expect(step.reply).toEqual({ outcome: 'wrongType', index: 2 })
       expect(Object.keys(step.keys)).toEqual([NAMES[2]])
     }
   })

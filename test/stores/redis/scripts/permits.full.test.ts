@@ -446,13 +446,13 @@ describe('permit semaphore scripts under adverse conditions', () => {
   ]
 
   test.each(['12 monkeys', '007', '-0', '+1', '1.0', '9007199254740992', '9223372036854775807', ''])(
-    'return `foreign` and change nothing if the counter holds %j',
+    'return `wrongType` and change nothing if the counter holds %j',
     async (data) => {
       await connection.command('SET', COUNTER, data)
       await seedPermit(D, FUTURE_MS)
       for (const step of everything()) {
         const { reply, keys } = await step()
-        expect(reply).toEqual({ outcome: 'foreign' })
+        expect(reply).toEqual({ outcome: 'wrongType' })
         expect(keys).toEqual({ [COUNTER]: text(data, 'none'), [LEASES]: zset({ [D]: FUTURE_MS }) })
       }
     },

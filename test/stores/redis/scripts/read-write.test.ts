@@ -165,10 +165,10 @@ describe('the read/acquire script', () => {
     ['with a mode and unrelated fields', { mode: 'read', size: 'A4' }],
     ['with an unknown mode', { mode: 'dark', colour: 'red' }],
     ['with only a mode field', { mode: 'read' }],
-  ])('returns `foreign` for a hash %s and leaves it intact, as does write/acquire', async (_, fields) => {
+  ])('returns `wrongType` for a hash %s and leaves it intact, as does write/acquire', async (_, fields) => {
     await fixture.raw.command('HSET', lock, ...Object.entries(fields).flat())
     for (const step of [await read(OWNER), await write(OWNER)])
-      expect(step).toMatchObject({ reply: { outcome: 'foreign' }, keys: { [lock]: hash(fields, 'none') } })
+      expect(step).toMatchObject({ reply: { outcome: 'wrongType' }, keys: { [lock]: hash(fields, 'none') } })
   })
 
   test('adds a reader to a read lock that has no TTL, and sets a TTL on the lock', async () => {
@@ -388,14 +388,14 @@ describe('the read/inspect and write/inspect scripts', () => {
     expect(await inspectBoth()).toEqual([heldBy(OWNER, '1'), free])
   })
 
-  test('report hold count 0 for an expired reader, and `foreign` for a plain lock', async () => {
+  test('report hold count 0 for an expired reader, and `wrongType` for a plain lock', async () => {
     await read(OWNER)
     await read(OTHER)
     await fixture.raw.command('DEL', holdOf(OWNER))
     expect(await inspectBoth()).toEqual([heldBy(OWNER, '0', OTHER, '1'), free])
     await fixture.clear()
     await fixture.raw.command('HSET', lock, OTHER, '1')
-    expect(await inspectBoth()).toEqual([{ outcome: 'foreign' }, { outcome: 'foreign' }])
+    expect(await inspectBoth()).toEqual([{ outcome: 'wrongType' }, { outcome: 'wrongType' }])
   })
 
   test('report a released lock as held in its previous mode until its minimum hold time ends', async () => {

@@ -340,13 +340,13 @@ describe('semaphore scripts under adverse conditions', () => {
   ] as const
 
   test.each(CALLS)(
-    '%s returns `foreign` for a value that is not a plain safe integer, and leaves it intact',
+    '%s returns `wrongType` for a value that is not a plain safe integer, and leaves it intact',
     async (_, step) => {
       for (const value of ['', 'x', '1.5', '1e3', ' 1', '+1', '01', '-0', '9007199254740992', '12 ']) {
         await recorder.clear()
         await seed(value)
         expect(await step()).toEqual({
-          reply: { outcome: 'foreign' },
+          reply: { outcome: 'wrongType' },
           keys: { [COUNTER]: text(value, 'none') },
           messages: [],
         })

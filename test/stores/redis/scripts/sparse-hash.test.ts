@@ -84,10 +84,10 @@ test('the last of 4,000 holders in a sparsely filled Redis hash blocks another o
   expect(await reply(scripts.lockAcquire, locks.acquire({ owner: 'another' }))).toEqual(busy)
 })
 
-test('write/acquire returns `foreign` for an unrelated field in a sparsely filled Redis hash', async () => {
+test('write/acquire returns `wrongType` for an unrelated field in a sparsely filled Redis hash', async () => {
   const last = await makeSparseHash('mode', 'read')
   await connection.command('HDEL', LOCK, last)
   await connection.command('HSET', LOCK, 'colour', 'red')
   const args = { lock: LOCK, tombstone: 'none', owner: OWNER, count: 1, leaseMs: 30_000 }
-  expect(await reply(scripts.writeAcquire, { ...UNRESERVED, ...args })).toEqual({ outcome: 'foreign' })
+  expect(await reply(scripts.writeAcquire, { ...UNRESERVED, ...args })).toEqual({ outcome: 'wrongType' })
 })

@@ -56,7 +56,7 @@ describe('the fenced lock model', () => {
     }
   })
 
-  test.each(['foreign', Number.MAX_SAFE_INTEGER] as const)(
+  test.each(['unrelated', Number.MAX_SAFE_INTEGER] as const)(
     'refuses with badToken if the stored token is %s',
     (last) => {
       const free: KeyState = { ...FREE, token: last }
@@ -68,7 +68,7 @@ describe('the fenced lock model', () => {
         wake: false,
       })
       expect(token(free)).toEqual(
-        last === 'foreign' ? { outcome: 'badToken' } : { outcome: 'known', token: last },
+        last === 'unrelated' ? { outcome: 'badToken' } : { outcome: 'known', token: last },
       )
     },
   )

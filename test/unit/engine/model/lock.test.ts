@@ -13,7 +13,7 @@ const held = (counts: Record<string, number>, expiresAtMs = 10_000): KeyState =>
   tombstones: new Map(),
 })
 const unrelatedData = (hash: boolean): KeyState => ({
-  value: { kind: 'foreign', hash },
+  value: { kind: 'unrelated', hash },
   expiresAtMs: Infinity,
   tombstones: new Map(),
 })
@@ -75,7 +75,7 @@ describe('lock.acquire', () => {
   test.each([true, false])('leaves unrelated data unchanged (hash: %s)', (hash) => {
     expect(acquire(unrelatedData(hash))).toEqual({
       state: unrelatedData(hash),
-      reply: { outcome: 'foreign' },
+      reply: { outcome: 'wrongType' },
       wake: false,
     })
   })
@@ -92,12 +92,12 @@ describe('lock.leave', () => {
     expect(leave(held({ [A]: 1 }), 2).state).toEqual(held({ [A]: 1 }))
   })
 
-  test("reports 'gone' for a free lock, 'taken' for another holder, and 'foreign' for a wrong type", () => {
+  test("reports 'gone' for a free lock, 'taken' for another holder, and 'wrongType' for a wrong type", () => {
     expect(leave(FREE, 1).reply).toEqual({ outcome: 'gone' })
     expect(leave(held({ [A]: 2 }), 1, 10_000).reply).toEqual({ outcome: 'gone' })
     expect(leave(held({ [B]: 1 }), 1).reply).toEqual({ outcome: 'taken' })
     expect(leave(unrelatedData(true), 1).reply).toEqual({ outcome: 'taken' })
-    expect(leave(unrelatedData(false), 1).reply).toEqual({ outcome: 'foreign' })
+    expect(leave(unrelatedData(false), 1).reply).toEqual({ outcome: 'wrongType' })
   })
 })
 
@@ -163,7 +163,7 @@ describe('the lock model', () => {
       holders: new Map([[A, 2]]),
     })
     expect(inspect(held({ [A]: 2 }), 10_000)).toEqual({ outcome: 'free' })
-    expect(inspect(unrelatedData(true))).toEqual({ outcome: 'foreign' })
+    expect(inspect(unrelatedData(true))).toEqual({ outcome: 'wrongType' })
   })
 
   test('removes only the owners named in the request on a forced release', () => {
@@ -174,7 +174,7 @@ describe('the lock model', () => {
     expect(force(held({ [A]: 1, [B]: 1 }), [A]).state).toEqual(held({ [B]: 1 }))
     expect(force(unrelatedData(false), [A])).toEqual({
       state: unrelatedData(false),
-      reply: { outcome: 'foreign' },
+      reply: { outcome: 'wrongType' },
       wake: false,
     })
   })

@@ -12,8 +12,8 @@ const held = (owner: string, expiresAtMs = 10_000): KeyState => ({
   tombstones: new Map(),
 })
 const tombstoned: KeyState = { ...FREE, tombstones: new Map([[A, 60_000]]) }
-const unrelatedHash: KeyState = { ...FREE, value: { kind: 'foreign', hash: true } }
-const unrelatedList: KeyState = { ...FREE, value: { kind: 'foreign', hash: false } }
+const unrelatedHash: KeyState = { ...FREE, value: { kind: 'unrelated', hash: true } }
+const unrelatedList: KeyState = { ...FREE, value: { kind: 'unrelated', hash: false } }
 
 const acquire = (states: readonly KeyState[], nowMs = 0) =>
   multi.acquire(states, { op: 'multi.acquire', names, owner: A, leaseMs: 5_000 }, nowMs)
@@ -45,8 +45,8 @@ describe('multi.acquire', () => {
 
   test('is refused when any of the locks has a tombstone for the owner or holds unrelated data', () => {
     expect(acquire([FREE, tombstoned, FREE]).reply).toEqual({ outcome: 'dead', index: 1 })
-    expect(acquire([FREE, FREE, unrelatedHash]).reply).toEqual({ outcome: 'foreign', index: 2 })
-    expect(acquire([unrelatedList, FREE, FREE]).reply).toEqual({ outcome: 'foreign', index: 0 })
+    expect(acquire([FREE, FREE, unrelatedHash]).reply).toEqual({ outcome: 'wrongType', index: 2 })
+    expect(acquire([unrelatedList, FREE, FREE]).reply).toEqual({ outcome: 'wrongType', index: 0 })
     expect(acquire([unrelatedList, FREE, FREE]).states).toEqual([unrelatedList, FREE, FREE])
   })
 })
@@ -67,6 +67,6 @@ describe('multi.release', () => {
   test('releases the remaining locks when one key holds unrelated data', () => {
     const { states, reply } = release([unrelatedList, held(A), FREE])
     expect(states[1]).toEqual(FREE)
-    expect(reply).toEqual({ results: ['foreign', 'released', 'gone'] })
+    expect(reply).toEqual({ results: ['wrongType', 'released', 'gone'] })
   })
 })

@@ -13,7 +13,7 @@ const held = (owner: string, expiresAtMs = 10_000): KeyState => ({
   tombstones: new Map(),
 })
 const unrelatedData: KeyState = {
-  value: { kind: 'foreign', hash: true },
+  value: { kind: 'unrelated', hash: true },
   expiresAtMs: 500,
   tombstones: new Map(),
 }
@@ -49,7 +49,7 @@ describe('mutex.acquire', () => {
   test('leaves data of another type unchanged', () => {
     expect(acquire(unrelatedData)).toEqual({
       state: unrelatedData,
-      reply: { outcome: 'foreign' },
+      reply: { outcome: 'wrongType' },
       wake: false,
     })
     expect(acquire(unrelatedData, {}, 500).reply).toEqual({ outcome: 'granted' })
@@ -61,7 +61,7 @@ describe('mutex.release', () => {
     expect(release(held(A))).toEqual({ state: FREE, reply: { outcome: 'released' }, wake: true })
     expect(release(held(B))).toEqual({ state: held(B), reply: { outcome: 'taken' }, wake: false })
     expect(release(held(A), {}, 10_000)).toEqual({ state: FREE, reply: { outcome: 'gone' }, wake: false })
-    expect(release(unrelatedData).reply).toEqual({ outcome: 'foreign' })
+    expect(release(unrelatedData).reply).toEqual({ outcome: 'wrongType' })
   })
 
   test('keeps the key for the minimum hold time only when the caller owns the mutex', () => {
@@ -93,7 +93,7 @@ test('mutex.inspect reports the holder and the TTL', () => {
   const inspect = (state: KeyState) => mutex.inspect(state, { op: 'mutex.inspect', name }, 0).reply
   expect(inspect(held(B))).toEqual({ outcome: 'held', ttlMs: 10_000, holders: new Map([[B, 1]]) })
   expect(inspect(FREE)).toEqual({ outcome: 'free' })
-  expect(inspect(unrelatedData)).toEqual({ outcome: 'foreign' })
+  expect(inspect(unrelatedData)).toEqual({ outcome: 'wrongType' })
 })
 
 test('mutex.force frees the mutex only when the request names its current holder', () => {
@@ -103,7 +103,7 @@ test('mutex.force frees the mutex only when the request names its current holder
   expect(force(held(B), [A])).toEqual({ state: held(B), reply: { outcome: 'none' }, wake: false })
   expect(force(unrelatedData, [B])).toEqual({
     state: unrelatedData,
-    reply: { outcome: 'foreign' },
+    reply: { outcome: 'wrongType' },
     wake: false,
   })
 })

@@ -95,8 +95,8 @@ describe('permits.acquire', () => {
   })
 
   test('leaves unrelated data unchanged', () => {
-    const data: KeyState = { ...FREE, value: { kind: 'foreign', hash: false } }
-    expect(acquire(data, { total: 3 })).toEqual({ state: data, reply: { outcome: 'foreign' }, wake: false })
+    const data: KeyState = { ...FREE, value: { kind: 'unrelated', hash: false } }
+    expect(acquire(data, { total: 3 })).toEqual({ state: data, reply: { outcome: 'wrongType' }, wake: false })
   })
 })
 
@@ -230,7 +230,7 @@ describe('the permit counter', () => {
     }
     expect(add(holding(max - 2, { [A]: 5_000 }), 1).reply).toEqual({ outcome: 'set' })
     expect(release(holding(max, { [A]: 5_000 })).state).toEqual(holding(max))
-    expect(acquire(holding(2 ** 53)).reply).toEqual({ outcome: 'foreign' })
+    expect(acquire(holding(2 ** 53)).reply).toEqual({ outcome: 'wrongType' })
   })
 
   test('does not count as an empty state while a permit is held', () => {

@@ -162,7 +162,7 @@ describe('a forced release of a read/write lock', () => {
 })
 
 test.each([true, false])('read and write acquisitions leave unrelated data unchanged (hash: %s)', (hash) => {
-  const data: KeyState = { ...FREE, value: { kind: 'foreign', hash } }
+  const data: KeyState = { ...FREE, value: { kind: 'unrelated', hash } }
   for (const step of [read(data), write(data)])
-    expect(step).toEqual({ state: data, reply: { outcome: 'foreign' }, wake: false })
+    expect(step).toEqual({ state: data, reply: { outcome: 'wrongType' }, wake: false })
 })

@@ -22,7 +22,7 @@ it("a nested call that finds unrelated data rejects with WrongTypeError, and the
   const { engine, lock } = runtimeFixture()
   const outer = await lock().acquire()
   const { signal } = outer
-  interceptOnce(engine, 'lock.acquire', replyWith({ outcome: 'foreign' }))
+  interceptOnce(engine, 'lock.acquire', replyWith({ outcome: 'wrongType' }))
   await expect(lock().acquire({ within: outer })).rejects.toBeInstanceOf(WrongTypeError)
   expect(signal.reason).toMatchObject({ reason: 'stolen' })
 })

@@ -114,10 +114,10 @@ describe('MemoryEngine operations', () => {
     const { run } = make()
     await run(acquire('a'))
     expect(await run({ op: 'mutex.acquire', name: 'a', owner: B, leaseMs: 1 })).toEqual({
-      outcome: 'foreign',
+      outcome: 'wrongType',
     })
     expect(await run({ op: 'mutex.release', name: 'a', owner: A, keepMs: 0, tombstoneMs: 0 })).toEqual({
-      outcome: 'foreign',
+      outcome: 'wrongType',
     })
     expect(await run({ op: 'mutex.renew', ttlMs: 1, holds: [{ name: 'a', owner: A }] })).toEqual({
       results: ['taken'],

@@ -5,7 +5,7 @@
 -- RETURNS 2: queued untilMs:integer ttlMs:integer holder:string head:string headMs:integer
 -- RETURNS 0: busy ttlMs:integer holder:string
 -- RETURNS -2: dead
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- INCLUDE: owners
 -- INCLUDE: fair/queue
 -- INCLUDE: fair/dequeue

@@ -4,7 +4,7 @@
 -- ARGV: token:integer, step:string, value:string
 -- RETURNS 1: passed values:string...
 -- RETURNS 0: stale floor:string
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- INCLUDE: parse-token
 local guarded, step = KEYS[1], ARGV[2]
 local storedToken = redis.call('hget', guarded, 'token')

@@ -4,7 +4,7 @@
 -- RETURNS 1: counted left:string
 -- RETURNS 2: unannounced
 -- RETURNS -2: dead
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- INCLUDE: parse-integer
 -- INCLUDE: round
 local latch, request, round = KEYS[1], KEYS[2], KEYS[3]

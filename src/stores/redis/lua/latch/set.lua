@@ -5,7 +5,7 @@
 -- RETURNS 2: unannounced
 -- RETURNS 0: kept
 -- RETURNS -2: dead
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- INCLUDE: parse-integer
 -- INCLUDE: round
 local latch, request, round = KEYS[1], KEYS[2], KEYS[3]

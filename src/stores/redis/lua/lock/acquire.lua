@@ -5,7 +5,7 @@
 -- RETURNS 0: busy ttlMs:integer holder:string
 -- RETURNS -1: lost
 -- RETURNS -2: dead
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- RETURNS -5: reserved
 -- INCLUDE: reservation
 -- INCLUDE: owners

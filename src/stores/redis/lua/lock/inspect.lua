@@ -3,7 +3,7 @@
 -- ARGV:
 -- RETURNS 1: held ttlMs:integer holders:string...
 -- RETURNS 0: free
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- INCLUDE: owners
 local lock = KEYS[1]
 if redis.call('exists', lock) == 0 then

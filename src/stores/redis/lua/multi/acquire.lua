@@ -4,7 +4,7 @@
 -- RETURNS 1: granted
 -- RETURNS 0: busy index:integer ttlMs:integer holder:string
 -- RETURNS -2: dead index:integer
--- RETURNS -3: foreign index:integer
+-- RETURNS -3: wrongType index:integer
 -- RETURNS -5: reserved index:integer
 -- INCLUDE: reservation
 -- INCLUDE: owners

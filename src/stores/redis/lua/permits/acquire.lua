@@ -4,7 +4,7 @@
 -- RETURNS 1: granted left:string total:string ttlMs:integer
 -- RETURNS 0: busy available:string total:string ttlMs:integer
 -- RETURNS -2: dead
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- RETURNS -4: uninitialised
 -- RETURNS -5: reserved
 -- INCLUDE: reservation

@@ -4,7 +4,7 @@
 -- RETURNS 1: set
 -- RETURNS 2: unannounced
 -- RETURNS -1: overflow
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- INCLUDE: parse-integer
 -- INCLUDE: permits/counter
 local counter, request = KEYS[1], KEYS[3]

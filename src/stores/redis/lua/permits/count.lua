@@ -3,7 +3,7 @@
 -- ARGV: channel:string, publish:string, nowMs:integer
 -- RETURNS 1: counted available:string acquired:integer
 -- RETURNS 0: uninitialised acquired:integer
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- INCLUDE: permits/values
 -- INCLUDE: parse-integer
 -- INCLUDE: permits/counter

@@ -4,7 +4,7 @@
 -- RETURNS 1: released number:integer
 -- RETURNS 2: unannounced number:integer
 -- RETURNS 0: none
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- INCLUDE: permits/values
 -- INCLUDE: parse-integer
 -- INCLUDE: permits/counter

@@ -4,7 +4,7 @@
 -- RETURNS 1: released
 -- RETURNS 2: unannounced
 -- RETURNS 0: gone
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- INCLUDE: permits/values
 -- INCLUDE: parse-integer
 -- INCLUDE: permits/counter

@@ -3,7 +3,7 @@
 -- ARGV: channel:string, publish:string, permits:integer, recordTtlMs:integer
 -- RETURNS 1: set
 -- RETURNS 2: unannounced
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- INCLUDE: parse-integer
 -- INCLUDE: permits/counter
 local counter, request = KEYS[1], KEYS[3]

@@ -4,7 +4,7 @@
 -- ARGV:
 -- RETURNS 1: held ttlMs:integer holders:string...
 -- RETURNS 0: free
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- INCLUDE: owners
 -- INCLUDE: read-write/is-writer
 -- INCLUDE: read-write/readers

@@ -5,7 +5,7 @@
 -- RETURNS 0: busy available:string
 -- RETURNS -1: uninitialised
 -- RETURNS -2: dead
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- RETURNS -5: reserved
 -- INCLUDE: reservation
 -- INCLUDE: parse-integer

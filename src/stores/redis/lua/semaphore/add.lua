@@ -7,7 +7,7 @@
 -- RETURNS 0: missing
 -- RETURNS -1: overflow
 -- RETURNS -2: dead
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- INCLUDE: parse-integer
 local semaphore, request = KEYS[1], KEYS[2]
 local record = redis.call('get', request)

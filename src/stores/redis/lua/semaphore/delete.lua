@@ -5,7 +5,7 @@
 -- RETURNS 2: unannounced
 -- RETURNS 0: missing
 -- RETURNS -2: dead
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- INCLUDE: parse-integer
 -- INCLUDE: delete-counter
 local status = deleteCounter(KEYS[1], KEYS[2], ARGV[1])

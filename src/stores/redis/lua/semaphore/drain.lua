@@ -3,7 +3,7 @@
 -- ARGV: initial:integer, requestMs:integer
 -- RETURNS 1: drained permits:string
 -- RETURNS -2: dead
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- INCLUDE: parse-integer
 local semaphore, request = KEYS[1], KEYS[2]
 local record = redis.call('get', request)

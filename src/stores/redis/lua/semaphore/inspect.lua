@@ -3,7 +3,7 @@
 -- ARGV:
 -- RETURNS 1: counted count:string
 -- RETURNS 0: missing
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- INCLUDE: parse-integer
 local value = redis.call('get', KEYS[1])
 if not value then

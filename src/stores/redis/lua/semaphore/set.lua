@@ -5,7 +5,7 @@
 -- RETURNS 2: unannounced
 -- RETURNS 0: kept
 -- RETURNS -2: dead
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- INCLUDE: parse-integer
 local semaphore, request = KEYS[1], KEYS[2]
 local record = redis.call('get', request)

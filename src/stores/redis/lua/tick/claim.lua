@@ -4,7 +4,7 @@
 -- RETURNS 1: granted
 -- RETURNS 0: taken
 -- RETURNS 2: ahead aheadMs:integer
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- INCLUDE: last-tick
 local at = tonumber(ARGV[1])
 local last, owner = lastTick(KEYS[1])

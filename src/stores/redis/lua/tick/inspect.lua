@@ -3,7 +3,7 @@
 -- ARGV:
 -- RETURNS 1: known atMs:string owner:string
 -- RETURNS 0: none
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- INCLUDE: last-tick
 local last, owner = lastTick(KEYS[1])
 -- A user without HDEL could take the job's lock but not release it, and later ticks would be skipped without an

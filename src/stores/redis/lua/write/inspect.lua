@@ -3,7 +3,7 @@
 -- ARGV:
 -- RETURNS 1: held ttlMs:integer holders:string...
 -- RETURNS 0: free
--- RETURNS -3: foreign
+-- RETURNS -3: wrongType
 -- INCLUDE: owners
 -- INCLUDE: read-write/is-writer
 local lock = KEYS[1]

@@ -121,7 +121,8 @@ export class Permits {
   ): Promise<PermitsReleaseByIdsReply> {
     const session = await this.#sessions.ready(delivery)
     const existingNodes = (await session.permits.list(name)).filter(({ id }) => ids.includes(id))
-    if (existingNodes.length === 0 && (await this.#isWrongType(name, delivery))) return { outcome: 'foreign' }
+    if (existingNodes.length === 0 && (await this.#isWrongType(name, delivery)))
+      return { outcome: 'wrongType' }
     if (existingNodes.length === 0 || (all && existingNodes.length < ids.length)) return { outcome: 'none' }
     recordSend(delivery, this.#clock.now())
     const releasedCount = all
@@ -156,7 +157,7 @@ export class Permits {
     const permitExists = (await session.permits.list(name)).some((permit) => permit.id === id)
     const [entry] = this.#findPermitEntries(name, id)
     if (!permitExists)
-      return (await this.#isWrongType(name, delivery)) ? { outcome: 'foreign' } : PERMIT_GONE_REPLY
+      return (await this.#isWrongType(name, delivery)) ? { outcome: 'wrongType' } : PERMIT_GONE_REPLY
     return { outcome: 'held', ttlMs: entry === undefined ? Infinity : remainingMs(entry, this.#clock.now()) }
   }
 
@@ -166,7 +167,7 @@ export class Permits {
       readTotal(this.#counters, { name, initial: undefined }, delivery),
       session.permits.list(name),
     ])
-    if (total === 'foreign') return { outcome: 'foreign' }
+    if (total === 'wrongType') return { outcome: 'wrongType' }
     if (total === undefined) return { outcome: 'uninitialised', acquired: nodeCount }
     // In Apache Curator's semaphore, the first waiter creates its permit node while it is still waiting. Do
     // not count that node as an acquired permit.
@@ -214,7 +215,7 @@ export class Permits {
     const [{ session }] = entries as readonly [LocalQueueEntry]
     for (const entry of entries) if (entry.state === 'unknown') await this.#entries.recoverNode(entry)
     const { total, hasQueue } = await readTotal(this.#counters, { name, initial }, delivery)
-    if (total === 'foreign') return { outcome: 'foreign' } satisfies WrongTypeReply
+    if (total === 'wrongType') return { outcome: 'wrongType' } satisfies WrongTypeReply
     if (total === undefined) return { outcome: 'uninitialised' }
     const watch = this.#wakeUps.watchFor({ family: 'semaphore', name }, 'leases')
     const existingNodes = await session.permits.list(name, watch?.onChange)
@@ -257,7 +258,7 @@ export class Permits {
   }
 
   async #isWrongType(name: string, delivery: Delivery): Promise<boolean> {
-    return (await readTotal(this.#counters, { name, initial: undefined }, delivery)).total === 'foreign'
+    return (await readTotal(this.#counters, { name, initial: undefined }, delivery)).total === 'wrongType'
   }
 
   #findPermitEntries(name: string, owner: string): readonly LocalQueueEntry[] {

@@ -28,10 +28,10 @@ const IDEMPOTENCY_RECORD_TTL_MS = 60_000
 /** The result of reading a semaphore's total. */
 export interface TotalSnapshot {
   /**
-   * The total number of permits. It is undefined if no total is set, and `'foreign'` if the semaphore's znode
+   * The total number of permits. It is undefined if no total is set, and `'wrongType'` if the semaphore's znode
    * contains unrelated data, such as a lock.
    */
-  readonly total: number | undefined | 'foreign'
+  readonly total: number | undefined | 'wrongType'
   /**
    * Whether the semaphore has a queue znode, which contains reservations and the waiters of other client
    * libraries. If it has none, callers skip the request that lists the queue.
@@ -46,7 +46,7 @@ export function readTotal(
   delivery: Delivery,
 ): Promise<TotalSnapshot> {
   const step: CounterUpdate<TotalSnapshot>['step'] = (state, _, { hasQueue }) => {
-    if (isWrongType(state)) return withoutWake(state, { total: 'foreign', hasQueue })
+    if (isWrongType(state)) return withoutWake(state, { total: 'wrongType', hasQueue })
     const total = countOf(state)
     if (total !== undefined || initial === undefined) return withoutWake(state, { total, hasQueue })
     return withoutWake(withCounter(state, initial), { total: initial, hasQueue })

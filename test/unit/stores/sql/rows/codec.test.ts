@@ -90,6 +90,9 @@ describe('the SQL row codec', () => {
 
   test('decodes a document that Holdfast did not write as unrelated data', () => {
     for (const unrelated of ['x', '[]', '2', 'null', '"lock"'])
-      expect(decode({ untilMs: FOREVER_MS, doc: unrelated }).value).toEqual({ kind: 'foreign', hash: false })
+      expect(decode({ untilMs: FOREVER_MS, doc: unrelated }).value).toEqual({
+        kind: 'unrelated',
+        hash: false,
+      })
   })
 })
