@@ -144,7 +144,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'lease/waiting/wakeup-subscription.ts',
-        from: `if (live) this.#onHint('resync')`,
+        from: `if (live) this.#onNotification('resync')`,
         to: `if (live) this.#live = true`,
       },
       // A waiter also polls until its subscription is confirmed. Disable that polling too, because it would

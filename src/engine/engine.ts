@@ -85,7 +85,7 @@ export interface Topic {
  * - `resync`: the subscription was restored, and messages may have been missed.
  * - `down`: no messages arrive until the next `resync`.
  */
-export type WakeHint = 'one' | 'all' | 'resync' | 'down'
+export type WakeNotification = 'one' | 'all' | 'resync' | 'down'
 
 /**
  * A listener's subscription to a notification channel. Several listeners may subscribe to the same channel.
@@ -210,7 +210,7 @@ export interface Engine {
    */
   confirm?(renewal: RenewRequest<string>, query: SqlQuery): Promise<boolean>
   /** Subscribes to the wake-ups of a lock or synchronizer. */
-  subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription
+  subscribe(topic: Topic, listener: (notification: WakeNotification) => void): Subscription
   /** Returns the number of connections subscribed to a topic, or undefined if that is unknown. Never rejects. */
   subscriberCount?(topic: Topic): Promise<number | undefined>
   /** Subscribes to keyspace notifications, which report writes by any client. */

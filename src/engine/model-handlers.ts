@@ -39,7 +39,7 @@ export interface StateStore {
   read(name: string): KeyState
   /** Runs a model function on the state of a name, stores the new state and publishes the wake-up, if any. */
   apply<Reply>(topic: Topic, step: (state: KeyState, nowMs: number) => Transition<Reply>): Reply
-  /** Returns the number of subscribers to a topic. */
+  /** Returns the number of subscribers to a topic. Do not rename it: different releases can share a `MemoryStore`. */
   audience(topic: Topic): number
 }
 

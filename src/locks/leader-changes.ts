@@ -103,7 +103,7 @@ class LeaderObserver {
       displayName: target.displayName,
       topic: typeOf(target).topic(target),
       about: 'releases',
-      onHint: () => {
+      onNotification: () => {
         this.#wasNotified = true
         this.#wakeFromSleep?.()
       },

@@ -179,7 +179,8 @@ function addLatency(engine: Engine, clock: Clock): () => void {
     await travel()
     return reply
   }
-  engine.subscribe = (topic, listener) => subscribe(topic, (hint) => void travel().then(() => listener(hint)))
+  engine.subscribe = (topic, listener) =>
+    subscribe(topic, (notification) => void travel().then(() => listener(notification)))
   return () => {
     failed = true
   }

@@ -1,5 +1,5 @@
 /** Runs a history against both the SQL engine on a real database and the model. */
-import { newDelivery, type WakeHint } from '../../src/engine/engine.js'
+import { newDelivery, type WakeNotification } from '../../src/engine/engine.js'
 import { withoutExpired, FREE, type KeyState } from '../../src/engine/model/state.js'
 import type { EngineDriver } from '../../src/stores/sql/sqlite-driver.js'
 import { sqlDriverOf } from '../../src/stores/sql/clients/detect.js'
@@ -239,8 +239,8 @@ interface ListenOptions {
 function listenTo(engine: SqlEngine, { view, prefix, messages }: ListenOptions): () => void {
   const subscriptions = view.names.flatMap((name) =>
     view.topics(name).map(([topic, message]) =>
-      engine.subscribe({ ...topic, name: prefix + name }, (hint: WakeHint) => {
-        if (hint !== 'down') messages.push(...[message(hint)].flat())
+      engine.subscribe({ ...topic, name: prefix + name }, (notification: WakeNotification) => {
+        if (notification !== 'down') messages.push(...[message(notification)].flat())
       }),
     ),
   )

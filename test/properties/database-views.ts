@@ -8,8 +8,8 @@ import { TIME_UNIT_MS } from './history.js'
 import { NAME as PERMITS_NAME } from './permits-history.js'
 import { LOCKS, type KeyEntry, type StateView } from './redis-harness.js'
 
-/** Semaphores and latches. Only the wake-up hint of a message is compared, because the SQL engine has no payloads. */
-export const DATABASE_COUNTS: StateView = { ...COUNTS, topics: hintsOf(COUNTS) }
+/** Semaphores and latches. Only the notification type of a message is compared, because the SQL engine has no payloads. */
+export const DATABASE_COUNTS: StateView = { ...COUNTS, topics: notificationsOf(COUNTS) }
 
 /** A fair lock, its queue, and the remaining time of each queue entry. */
 export const FAIR: StateView = {
@@ -17,7 +17,7 @@ export const FAIR: StateView = {
   topics: (name) =>
     [undefined, ...FAIR_OWNERS].map((owner) => [
       { family: 'lock', name, ...(owner === undefined ? {} : { owner }) },
-      (hint) => `${owner ?? 'everybody'} ${hint}`,
+      (notification) => `${owner ?? 'everybody'} ${notification}`,
     ]),
   reply: roundReplyTimes,
   entries: (name, state, nowMs) => {
@@ -33,7 +33,7 @@ export const FAIR: StateView = {
 /** The counter of a permit semaphore, and the remaining time of each acquired permit. */
 export const PERMITS: StateView = {
   names: [PERMITS_NAME],
-  topics: hintsOf(COUNTS),
+  topics: notificationsOf(COUNTS),
   entries: (name, state, nowMs) => [
     ...COUNTS.entries(name, state, nowMs),
     ...tombstonesOf(state, nowMs),
@@ -41,8 +41,9 @@ export const PERMITS: StateView = {
   ],
 }
 
-function hintsOf(view: StateView): StateView['topics'] {
-  return (name) => view.topics(name).map(([topic]) => [topic, (hint) => `${topic.family} ${name} ${hint}`])
+function notificationsOf(view: StateView): StateView['topics'] {
+  return (name) =>
+    view.topics(name).map(([topic]) => [topic, (notification) => `${topic.family} ${name} ${notification}`])
 }
 
 function tombstonesOf({ tombstones }: KeyState, nowMs: number): [string, KeyEntry][] {

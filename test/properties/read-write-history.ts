@@ -126,8 +126,10 @@ export const READ_WRITE: StateView = {
     [{ family: 'lock', name: each }, () => `redisson_lock__channel:{${each}} 0`],
     [
       { family: 'read-write', name: each },
-      (hint) =>
-        (hint === 'all' ? ['1', '0'] : ['0']).map((payload) => `redisson_rwlock:{${each}} ${payload}`),
+      (notification) =>
+        (notification === 'all' ? ['1', '0'] : ['0']).map(
+          (payload) => `redisson_rwlock:{${each}} ${payload}`,
+        ),
     ],
   ],
   entries: (each, { value, expiresAtMs, tombstones, holds = new Map<string, number>() }, nowMs) => {

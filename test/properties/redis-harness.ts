@@ -1,7 +1,7 @@
 /** Runs a history against both the Lua scripts on a real server and the model. */
 import type { Redis } from 'ioredis'
 import { ManualClock, systemClock } from '../../src/util/clock.js'
-import { newDelivery, type WakeHint, type Topic } from '../../src/engine/engine.js'
+import { newDelivery, type WakeNotification, type Topic } from '../../src/engine/engine.js'
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { MemoryStore } from '../../src/stores/memory/store.js'
 import type { KeyState, Reservation } from '../../src/engine/model/state.js'
@@ -45,7 +45,10 @@ export interface StateView {
   /** The topics of an object, each with a function that formats a notification as its Redis channel and payload. */
   readonly topics: (
     name: string,
-  ) => readonly (readonly [Topic, (hint: WakeHint, payload?: string) => string | readonly string[]])[]
+  ) => readonly (readonly [
+    Topic,
+    (notification: WakeNotification, payload?: string) => string | readonly string[],
+  ])[]
   /** Returns the Redis keys that represent a model state. */
   readonly entries: (name: string, state: KeyState, nowMs: number) => (readonly [string, KeyEntry])[]
   /** Normalises a reply that contains times other than `ttlMs`. */
@@ -118,9 +121,10 @@ export class RedisHarness implements AsyncDisposable {
       const slackMs = SLACK_MS + performance.now() - startMs
       const expectedMessages = expected.messages
       // With native commands, every release attempt publishes a message, even one that releases nothing.
-      const mayHint = this.#native && actions.some(({ op }) => op === 'mutex.release' || op === 'mutex.force')
+      const mayNotify =
+        this.#native && actions.some(({ op }) => op === 'mutex.release' || op === 'mutex.force')
       const received =
-        mayHint && messages.length === expectedMessages.length + 1 ? messages.slice(1) : messages
+        mayNotify && messages.length === expectedMessages.length + 1 ? messages.slice(1) : messages
       const found: StepResult = {
         replies: replies.map((reply) => normalizeReply(reply, slackMs)),
         keys: keysOf(snapshot, slackMs),
@@ -215,8 +219,8 @@ export class Model {
       const { family, name, owner } = topic
       // A waiter with its own channel also listens on the shared one.
       for (const received of owner === undefined ? [topic] : [topic, { family, name }])
-        this.#store.listen(received, (hint, payload) =>
-          this.#messages.push(...[message(hint, payload)].flat()),
+        this.#store.listen(received, (notification, payload) =>
+          this.#messages.push(...[message(notification, payload)].flat()),
         )
     }
   }

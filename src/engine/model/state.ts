@@ -124,6 +124,7 @@ export interface UnrelatedValue {
  * notification is published on that waiter's private channel.
  */
 export interface WakeMessage {
+  /** Do not rename this field: a `MemoryStore` of another release may read it. */
   readonly hint: 'one' | 'all'
   /**
    * The text of the pub/sub message. If it is omitted, the engine publishes its standard message for waking

@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../util/clock.js'
-import type { WakeHint, Subscription } from '../engine.js'
+import type { WakeNotification, Subscription } from '../engine.js'
 import { IdleTimer } from './idle-timer.js'
 import type { ChannelKind, SubscriberEvents, SubscriberAdapter } from './subscriber-adapter.js'
 
@@ -16,7 +16,7 @@ const RESUBSCRIBE_DELAY_MS = 1_000
  * published message, rather than by a change in the connection.
  */
 export type ChannelListener = (
-  hint: WakeHint,
+  notification: WakeNotification,
   message?: { readonly channel: string; readonly payload: string },
 ) => void
 
@@ -94,8 +94,8 @@ export class Subscriptions {
   addWithShared(ownChannel: string, sharedChannel: string, listener: ChannelListener): Subscription {
     const ownSubscription = this.add(ownChannel, listener)
     // Forward only published messages. The listener already gets connection events from its private channel.
-    const sharedSubscription = this.add(sharedChannel, (hint, message) => {
-      if (message !== undefined) listener(hint, message)
+    const sharedSubscription = this.add(sharedChannel, (notification, message) => {
+      if (message !== undefined) listener(notification, message)
     })
     return {
       ...ownSubscription,

@@ -6,7 +6,7 @@ import {
   newDelivery,
   type Delivery,
   type Engine,
-  type WakeHint,
+  type WakeNotification,
   type Subscription,
   type Topic,
 } from '../../engine/engine.js'
@@ -81,7 +81,7 @@ export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
    * Subscribes to release notifications. Also registers this `Holdfast` instance as a waiter, so that
    * instances in the same process take turns at the lock.
    */
-  subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
+  subscribe(topic: Topic, listener: (notification: WakeNotification) => void): Subscription {
     return registerSibling({ name: topic.name, instance: this }, this.engine.subscribe(topic, listener))
   }
 

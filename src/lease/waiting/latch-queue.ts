@@ -1,4 +1,4 @@
-import { EngineError, newDelivery, type WakeHint, type Topic } from '../../engine/engine.js'
+import { EngineError, newDelivery, type WakeNotification, type Topic } from '../../engine/engine.js'
 import type { CountReply } from '../../engine/operations.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
 import { beginWait, publishWakeup } from '../commands/call-events.js'
@@ -79,8 +79,8 @@ export class LatchQueue {
       displayName: subject.displayName,
       topic,
       about: 'the count',
-      onHint: (hint) => {
-        this.#onHint(hint)
+      onNotification: (notification) => {
+        this.#onNotification(notification)
       },
     })
     this.#sleepers = new Sleepers(runtime.clock, () => this.#closeIfEmpty())
@@ -195,8 +195,8 @@ export class LatchQueue {
     this.#readOrSchedulePoll()
   }
 
-  #onHint(hint: WakeHint): void {
-    this.#pollTimer.recordHint(hint)
+  #onNotification(notification: WakeNotification): void {
+    this.#pollTimer.recordNotification(notification)
     this.#readOrSchedulePoll()
   }
 }

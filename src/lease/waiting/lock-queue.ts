@@ -1,5 +1,5 @@
 import { diagnose, type WakeupEvent } from '../../diagnostics.js'
-import type { Engine, WakeHint, Topic } from '../../engine/engine.js'
+import type { Engine, WakeNotification, Topic } from '../../engine/engine.js'
 import { publishWakeup } from '../commands/call-events.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
 import { sleep, Sleepers } from '../commands/sleep.js'
@@ -98,8 +98,8 @@ export class LockQueue {
       displayName: target.displayName,
       topic,
       about: 'releases',
-      onHint: (hint) => {
-        this.#onNotification(hint)
+      onNotification: (notification) => {
+        this.#onNotification(notification)
       },
     })
     this.#pollSchedule = new PollSchedule(() => this.#subscription.live && !typeOf(target).polls)
@@ -447,18 +447,18 @@ export class LockQueue {
     this.#head = next
   }
 
-  #onNotification(hint: WakeHint): void {
+  #onNotification(notification: WakeNotification): void {
     this.#missedReleaseDetector.reset()
-    if (hint === 'down') {
+    if (notification === 'down') {
       this.#pollSchedule.recordSubscriptionDown()
       this.#wakeHead?.('poll')
       return
     }
-    if (hint === 'resync') this.#cooldown?.end()
+    if (notification === 'resync') this.#cooldown?.end()
     else if (this.#cooldown?.skipsRelease() === true) return
     this.#attemptDue = true
     this.#pollSchedule.recordMessage()
-    const cause = hint === 'resync' ? 'resync' : 'message'
+    const cause = notification === 'resync' ? 'resync' : 'message'
     if (this.#wakeHead === undefined) this.#pendingWakeup = cause
     else this.#wakeHead(cause)
   }

@@ -1,4 +1,4 @@
-import type { WakeHint, Topic } from '../../engine/engine.js'
+import type { WakeNotification, Topic } from '../../engine/engine.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
 import { defer } from '../../util/defer.js'
 import { publishWakeup } from '../commands/call-events.js'
@@ -108,8 +108,8 @@ export class PermitQueue {
       displayName,
       topic,
       about: 'permits',
-      onHint: (hint) => {
-        this.#onNotification(hint)
+      onNotification: (notification) => {
+        this.#onNotification(notification)
       },
     })
     this.#sleepingCallers = new Sleepers(runtime.clock)
@@ -398,10 +398,10 @@ export class PermitQueue {
     else this.#pollTimer.start(nowMs)
   }
 
-  #onNotification(hint: WakeHint): void {
+  #onNotification(notification: WakeNotification): void {
     this.#callerPollingWhileSubscribed = undefined
-    this.#wasReleaseNotified ||= hint === 'one' || hint === 'all'
-    this.#pollTimer.recordHint(hint)
+    this.#wasReleaseNotified ||= notification === 'one' || notification === 'all'
+    this.#pollTimer.recordNotification(notification)
     this.#wakeCallersAndUpdateTimer()
   }
 }

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../util/clock.js'
 import type { WakeupEvent } from '../../diagnostics.js'
-import type { WakeHint } from '../../engine/engine.js'
+import type { WakeNotification } from '../../engine/engine.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
 import type { Call } from '../commands/call.js'
 import { DEFAULT_MAX_POLL_MS, PollSchedule, type ScheduledPoll } from './poll-schedule.js'
@@ -59,9 +59,9 @@ export class PollTimer {
    * Handles an event of the subscription. A notification requests a poll. If the subscription has gone down,
    * the queue switches to frequent polling.
    */
-  recordHint(hint: WakeHint): void {
-    if (hint === 'down') this.#schedule.recordSubscriptionDown()
-    else this.#dueCause = hint === 'resync' ? 'resync' : 'message'
+  recordNotification(notification: WakeNotification): void {
+    if (notification === 'down') this.#schedule.recordSubscriptionDown()
+    else this.#dueCause = notification === 'resync' ? 'resync' : 'message'
   }
 
   /** Marks the start of a poll, and clears any pending request for one. */

@@ -1,5 +1,5 @@
 import { diagnose } from '../../diagnostics.js'
-import type { Engine, WakeHint, Subscription, Topic } from '../../engine/engine.js'
+import type { Engine, WakeNotification, Subscription, Topic } from '../../engine/engine.js'
 
 /** The topic and callback of a {@link WakeupSubscription}. */
 export interface WakeupSubscriptionConfig {
@@ -13,7 +13,7 @@ export interface WakeupSubscriptionConfig {
    */
   readonly about: 'releases' | 'permits' | 'the count'
   /** Called for each message, and when the subscription goes down or becomes live. */
-  readonly onHint: (hint: WakeHint) => void
+  readonly onNotification: (notification: WakeNotification) => void
 }
 
 /**
@@ -44,11 +44,11 @@ export class WakeupSubscription {
     const topic = this.#topic
     if (this.#subscription !== undefined || topic === undefined) return
     const { pubSub, displayName, about } = this.#config
-    const subscription = pubSub.subscribe(topic, this.#onHint)
+    const subscription = pubSub.subscribe(topic, this.#onNotification)
     this.#subscription = subscription
     void subscription.live.then((live) => {
       if (this.#subscription !== subscription) return
-      if (live) this.#onHint('resync')
+      if (live) this.#onNotification('resync')
       else if (subscription.silent !== true)
         diagnose(
           displayName,
@@ -98,8 +98,8 @@ export class WakeupSubscription {
     this.#live = false
   }
 
-  readonly #onHint = (hint: WakeHint): void => {
-    this.#live = hint !== 'down'
-    this.#config.onHint(hint)
+  readonly #onNotification = (notification: WakeNotification): void => {
+    this.#live = notification !== 'down'
+    this.#config.onNotification(notification)
   }
 }

@@ -5,7 +5,7 @@ import type {
   KeyEventListener,
   KeyTopic,
   Engine,
-  WakeHint,
+  WakeNotification,
   Subscription,
   Topic,
 } from '../../engine/engine.js'
@@ -54,7 +54,7 @@ export class MemoryEngine implements Engine {
     })
   }
 
-  subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
+  subscribe(topic: Topic, listener: (notification: WakeNotification) => void): Subscription {
     const { family, name, owner } = topic
     const close = this.#store.listen(topic, listener)
     const closeSharedListener =

@@ -1,6 +1,6 @@
 import { systemClock, type Clock, type Timer } from '../../util/clock.js'
 import { defer } from '../../util/defer.js'
-import type { WakeHint, KeyEvent, Topic } from '../../engine/engine.js'
+import type { WakeNotification, KeyEvent, Topic } from '../../engine/engine.js'
 import type { StateStore } from '../../engine/model-handlers.js'
 import {
   withoutExpired,
@@ -19,7 +19,7 @@ const SWEEP_INTERVAL_MS = 10_000
  * A listener for wake-up notifications. `payload` is the pub/sub message that the Redis store would publish
  * for the same event, if the operation defines one.
  */
-type WakeListener = (hint: WakeHint, payload?: string) => void
+type WakeListener = (notification: WakeNotification, payload?: string) => void
 
 /**
  * The in-memory state of locks and synchronizers. Engines in one process share a `MemoryStore` if they use

@@ -6,7 +6,7 @@ import {
   type KeyEventListener,
   type KeyTopic,
   type Engine,
-  type WakeHint,
+  type WakeNotification,
   type Subscription,
   type Topic,
 } from '../../engine/engine.js'
@@ -203,7 +203,7 @@ export class RedisEngine implements Engine {
     return this.#adapter.onReconnect(listener)
   }
 
-  subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
+  subscribe(topic: Topic, listener: (notification: WakeNotification) => void): Subscription {
     if (this.#subscriptions === undefined) return POLLING_SUBSCRIPTION
     // The choice between SUBSCRIBE and SSUBSCRIBE is made during the first operation. Until then, the caller
     // gets an inactive subscription. That is rare, because a waiter subscribes only after an acquire attempt.
@@ -237,10 +237,10 @@ export class RedisEngine implements Engine {
     // In a cluster, keyspace notifications reach only the subscribers of the node that has the key.
     if (this.#adapter.cluster) return INACTIVE_SUBSCRIPTION
     const prefix = keyspaceChannelPrefix(this.#adapter.database)
-    const onMessage: ChannelListener = (hint, message) => {
+    const onMessage: ChannelListener = (notification, message) => {
       if (message !== undefined)
         listener({ key: message.channel.slice(prefix.length), event: message.payload })
-      else if (hint === 'resync' || hint === 'down') listener(hint)
+      else if (notification === 'resync' || notification === 'down') listener(notification)
     }
     return (
       this.#subscriptions?.add(prefix + name, onMessage, kind === 'pattern' ? 'pattern' : 'channel') ??

@@ -5,7 +5,7 @@ import { objectHandlers, type ObjectOperation } from '../../engine/model-handler
 import {
   EngineError,
   type Engine,
-  type WakeHint,
+  type WakeNotification,
   type LockTable,
   type Subscription,
   type Topic,
@@ -171,7 +171,7 @@ export class SqlEngine implements Engine {
     return confirm(renewal, query, { table: this.#table, dialect })
   }
 
-  subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
+  subscribe(topic: Topic, listener: (notification: WakeNotification) => void): Subscription {
     const subscription = this.#listeners.add(topic, listener)
     if (topic.owner === undefined) return subscription
     const stopHeartbeat = this.#heartbeat.keepAlive(topic.owner)

@@ -5,7 +5,7 @@ import { abandon, newDelivery, recordReply, recordSend, type Delivery } from '..
 import {
   EngineError,
   type Engine,
-  type WakeHint,
+  type WakeNotification,
   type Subscription,
   type Topic,
 } from '../../engine/engine.js'
@@ -204,7 +204,7 @@ export class ZooKeeperEngine implements Engine {
     return { ...reply, found: await this.#sessions.current.describe(name).catch(() => undefined) }
   }
 
-  subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
+  subscribe(topic: Topic, listener: (notification: WakeNotification) => void): Subscription {
     return this.#wakeUps.add(topic, listener)
   }
 

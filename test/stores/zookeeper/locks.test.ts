@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { Holdfast, type HoldfastOptions } from '../../../src/index.js'
 import { systemClock } from '../../../src/util/clock.js'
-import { newDelivery, type WakeHint } from '../../../src/engine/engine.js'
+import { newDelivery, type WakeNotification } from '../../../src/engine/engine.js'
 import { ZooKeeperEngine } from '../../../src/stores/zookeeper/engine.js'
 import { parseZooKeeperAddress } from '../../../src/stores/zookeeper/clients/open-session.js'
 import type { Session } from '../../../src/stores/zookeeper/clients/session.js'
@@ -235,8 +235,8 @@ test('releasing a permit wakes a waiter only once, however many failed attempts 
     listTimeoutMs: 3_000,
   })
   onTestFinished(() => engine.close())
-  const hints: WakeHint[] = []
-  engine.subscribe({ family: 'semaphore', name }, (hint) => hints.push(hint))
+  const notifications: WakeNotification[] = []
+  engine.subscribe({ family: 'semaphore', name }, (notification) => notifications.push(notification))
   const operation = { op: 'permits.acquire', name, total: undefined, leaseMs: 30_000 } as const
   for (let attempt = 1; attempt <= 5; attempt++) {
     const owner = crypto.randomUUID().replaceAll('-', '')
@@ -244,8 +244,8 @@ test('releasing a permit wakes a waiter only once, however many failed attempts 
     expect(reply.outcome).toBe('busy')
   }
   await permit.release()
-  await expect.poll(() => hints.length).toBeGreaterThan(0)
-  expect(hints).toEqual(['one'])
+  await expect.poll(() => notifications.length).toBeGreaterThan(0)
+  expect(notifications).toEqual(['one'])
 })
 
 test('a waiting reader is not admitted while another caller holds a read lock nested in a write lock', async () => {

@@ -1,4 +1,4 @@
-import type { Engine, WakeHint, Subscription, Topic } from '../../../engine/engine.js'
+import type { Engine, WakeNotification, Subscription, Topic } from '../../../engine/engine.js'
 import { registerSibling, type Contender } from '../../commands/sibling-instances.js'
 import type { QuorumLockConfig } from './quorum.js'
 import { typeOf } from '../../targets/target.js'
@@ -10,32 +10,35 @@ import { typeOf } from '../../targets/target.js'
  */
 export function createQuorumPubSub(lock: QuorumLockConfig, contender: Contender): Pick<Engine, 'subscribe'> {
   return {
-    subscribe: (_topic: Topic, listener: (hint: WakeHint) => void) =>
+    subscribe: (_topic: Topic, listener: (notification: WakeNotification) => void) =>
       registerSibling(contender, subscribeOnAllMembers(lock, listener)),
   }
 }
 
-function subscribeOnAllMembers(lock: QuorumLockConfig, listener: (hint: WakeHint) => void): Subscription {
+function subscribeOnAllMembers(
+  lock: QuorumLockConfig,
+  listener: (notification: WakeNotification) => void,
+): Subscription {
   const notifiedMembers = new Set<number>()
   const subscribedMembers = new Set<number>()
-  const onMemberNotification = (index: number, hint: WakeHint): void => {
-    if (hint === 'down') {
+  const onMemberNotification = (index: number, notification: WakeNotification): void => {
+    if (notification === 'down') {
       notifiedMembers.delete(index)
       if (subscribedMembers.delete(index) && subscribedMembers.size === lock.quorum - 1) listener('down')
       return
     }
-    if (hint === 'resync') subscribedMembers.add(index)
+    if (notification === 'resync') subscribedMembers.add(index)
     notifiedMembers.add(index)
     if (notifiedMembers.size < lock.quorum) return
     notifiedMembers.clear()
-    listener(hint === 'resync' ? 'resync' : 'one')
+    listener(notification === 'resync' ? 'resync' : 'one')
   }
   const subscriptions = lock.members.flatMap(({ runtime, target }, index) => {
     const topic = typeOf(target).topic(target)
     if (topic === undefined) return []
     return [
-      runtime.commands.engine.subscribe(topic, (hint) => {
-        onMemberNotification(index, hint)
+      runtime.commands.engine.subscribe(topic, (notification) => {
+        onMemberNotification(index, notification)
       }),
     ]
   })

@@ -1,6 +1,6 @@
 import { pause, type Clock, type Timer } from '../../../util/clock.js'
 import { backoffMs } from '../../../util/timeouts.js'
-import type { WakeHint, Subscription, Topic } from '../../../engine/engine.js'
+import type { WakeNotification, Subscription, Topic } from '../../../engine/engine.js'
 import { Subscriber } from '../../../engine/subscriptions/subscriber.js'
 import { Subscriptions } from '../../../engine/subscriptions/subscriptions.js'
 import type { EngineDriver } from '../sqlite-driver.js'
@@ -56,7 +56,7 @@ export class DatabaseListeners implements Listeners {
     )
   }
 
-  add(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
+  add(topic: Topic, listener: (notification: WakeNotification) => void): Subscription {
     const { family, name, owner } = topic
     let isOpen = true
     let connected = true
@@ -67,17 +67,17 @@ export class DatabaseListeners implements Listeners {
       if (isOpen && connected) listener('resync')
       if (isOpen && !isMarkedAwaited) listener('down')
     }
-    const onHint = (hint: WakeHint, message?: object): void => {
+    const onNotification = (notification: WakeNotification, message?: object): void => {
       if (message !== undefined) this.#deps.onNotification(name)
-      connected = hint !== 'down'
-      if (hint === 'resync') void markAfterReconnect()
-      else listener(hint)
+      connected = notification !== 'down'
+      if (notification === 'resync') void markAfterReconnect()
+      else listener(notification)
     }
     const sharedChannel = channelOf({ family, name })
     const subscription =
       owner === undefined
-        ? this.#subscriptions.add(sharedChannel, onHint)
-        : this.#subscriptions.addWithShared(channelOf(topic), sharedChannel, onHint)
+        ? this.#subscriptions.add(sharedChannel, onNotification)
+        : this.#subscriptions.addWithShared(channelOf(topic), sharedChannel, onNotification)
     this.#subscriptionCounts.set(name, (this.#subscriptionCounts.get(name) ?? 0) + 1)
     this.#scheduleRefresh()
     const live = subscription.live.then((isListening) => isListening && this.#markAwaited(name))

@@ -1,11 +1,11 @@
-import type { WakeHint, Subscription, Topic } from '../../../engine/engine.js'
+import type { WakeNotification, Subscription, Topic } from '../../../engine/engine.js'
 import type { WakeUp } from '../rows/snapshot-store.js'
 import { channelOf } from '../dialects/names.js'
 import { SetMap } from '../../../util/set-map.js'
 
 /** Delivers wake-ups to the waiters in this process. */
 export interface Listeners {
-  add(topic: Topic, listener: (hint: WakeHint) => void): Subscription
+  add(topic: Topic, listener: (notification: WakeNotification) => void): Subscription
   /** Called when an operation in this process, such as a release, needs to wake waiters. */
   onLocalWakeUp(wakeUp: WakeUp): void
   close(): Promise<void>
@@ -17,9 +17,9 @@ export interface Listeners {
  * so that they keep polling for releases by other processes.
  */
 export class LocalListeners implements Listeners {
-  readonly #listenersByChannel = new SetMap<string, (hint: WakeHint) => void>()
+  readonly #listenersByChannel = new SetMap<string, (notification: WakeNotification) => void>()
 
-  add(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
+  add(topic: Topic, listener: (notification: WakeNotification) => void): Subscription {
     const { family, name, owner } = topic
     const channels = [channelOf({ family, name }), ...(owner === undefined ? [] : [channelOf(topic)])]
     for (const channel of channels) this.#listenersByChannel.add(channel, listener)

@@ -1,7 +1,7 @@
-import type { WakeHint, Subscription, Topic } from '../../../engine/engine.js'
+import type { WakeNotification, Subscription, Topic } from '../../../engine/engine.js'
 import { SetMap } from '../../../util/set-map.js'
 
-type WakeUpListener = (hint: WakeHint) => void
+type WakeUpListener = (notification: WakeNotification) => void
 
 interface SharedWatch {
   readonly onChange: () => void
@@ -66,8 +66,8 @@ export class WakeUpDispatcher {
   }
 
   /** Notifies every listener that the connection was lost or restored. */
-  notifyAll(hint: 'resync' | 'down'): void {
-    for (const listener of this.#listeners.values()) listener(hint)
+  notifyAll(notification: 'resync' | 'down'): void {
+    for (const listener of this.#listeners.values()) listener(notification)
   }
 }
 

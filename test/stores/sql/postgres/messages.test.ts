@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import type { WakeHint } from '../../../../src/engine/engine.js'
+import type { WakeNotification } from '../../../../src/engine/engine.js'
 import { channelOf } from '../../../../src/stores/sql/dialects/names.js'
 import { recordEvents } from '../../../faults/databases/events.js'
 import { openFixture, POSTGRES, type DatabaseFixture } from '../../../faults/databases/fixture.js'
@@ -118,19 +118,19 @@ test('S7: notifications wake a waiter again after a server restart', async () =>
 })
 
 test('S7: a subscription started while the server is down receives releases once the server is back', async () => {
-  const hints: WakeHint[] = []
+  const notifications: WakeNotification[] = []
   await fixture.server.kill()
   const subscription = fixture
     .engine(fixture.server.url)
-    .engine.subscribe({ family: 'lock', name: 'away' }, (hint) => hints.push(hint))
-  await eventually(() => hints.includes('down'), 'the subscription has failed')
+    .engine.subscribe({ family: 'lock', name: 'away' }, (notification) => notifications.push(notification))
+  await eventually(() => notifications.includes('down'), 'the subscription has failed')
   expect(await subscription.live).toBe(false)
   await fixture.server.start()
   await fixture.reconnect()
-  await eventually(() => hints.includes('resync'), 'the subscription is live')
+  await eventually(() => notifications.includes('resync'), 'the subscription is live')
   const lease = await fixture.holdfast().lock('away').acquire()
   expect(await lease.release()).toBe('released')
-  await eventually(() => hints.includes('one'), 'the release notification has arrived')
+  await eventually(() => notifications.includes('one'), 'the release notification has arrived')
   subscription.close()
 })
 
@@ -139,15 +139,15 @@ test('S8: LISTEN is retried with backoff while the server is in recovery', async
   writeFileSync(join(fixture.server.dir, 'data', 'standby.signal'), '')
   await fixture.server.restart()
   await fixture.reconnect()
-  const hints: WakeHint[] = []
+  const notifications: WakeNotification[] = []
   const subscription = fixture
     .engine(url)
-    .engine.subscribe({ family: 'lock', name: 'S8' }, (hint) => hints.push(hint))
+    .engine.subscribe({ family: 'lock', name: 'S8' }, (notification) => notifications.push(notification))
   await eventually(() => cable.count(/LISTEN/) > 2, 'LISTEN has been retried')
   const [tries, from] = [cable.count(/LISTEN/), performance.now()]
   await eventually(() => performance.now() > from + 2_000, 'some time has passed')
   expect(cable.count(/LISTEN/) - tries).toBeLessThan(10)
   await fixture.query('SELECT pg_promote()')
-  await eventually(() => hints.includes('resync'), 'the subscription is live after the promotion')
+  await eventually(() => notifications.includes('resync'), 'the subscription is live after the promotion')
   subscription.close()
 })

@@ -1,6 +1,6 @@
 /** Callers in one process that queue for a lock. */
 import { expect, it } from 'vitest'
-import type { WakeHint, Subscription, Topic } from '../../../../src/engine/engine.js'
+import type { WakeNotification, Subscription, Topic } from '../../../../src/engine/engine.js'
 import {
   lockInOtherProcess,
   neverReply,
@@ -13,9 +13,9 @@ it('a lock queue polls at the shortest pollInterval of its waiters when messages
   const { clock, engine, lock } = fixture
   const subscribe = engine.subscribe.bind(engine)
   let dropsMessages = false
-  engine.subscribe = (topic: Topic, listener: (hint: WakeHint) => void): Subscription =>
-    subscribe(topic, (hint) => {
-      if (!dropsMessages) listener(hint)
+  engine.subscribe = (topic: Topic, listener: (notification: WakeNotification) => void): Subscription =>
+    subscribe(topic, (notification) => {
+      if (!dropsMessages) listener(notification)
     })
   const held = await lockInOtherProcess(fixture).acquire()
   const first = trackPromise(lock().acquire())

@@ -272,7 +272,7 @@ test('the first fair lock waiter keeps its position until its deadline when its 
   const lease = await otherProcessLock(fixture).acquire()
   const paused = 'paused:1'
   const wakeups: string[] = []
-  store.listen({ family: 'lock', name: 'x', owner: paused }, (hint) => wakeups.push(hint))
+  store.listen({ family: 'lock', name: 'x', owner: paused }, (notification) => wakeups.push(notification))
   const deadlines = new Map([[paused, clock.wall() + 330_000]])
   store.write('x', { ...store.read('x'), fair: { owners: [paused], deadlines } })
   const next = trackPromise(fairLock(fixture).acquire())

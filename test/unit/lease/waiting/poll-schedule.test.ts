@@ -82,7 +82,7 @@ describe('PollTimer', () => {
     const { clock, timer, fired } = createTimer(undefined)
     timer.backOff({ nextBackoffMs: () => 50 })
     timer.backOff({ nextBackoffMs: () => 100 })
-    timer.recordHint('one')
+    timer.recordNotification('one')
     timer.start(0)
     await clock.advance(10_000)
     expect(fired).toEqual([[50, 'message']])

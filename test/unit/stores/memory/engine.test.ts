@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { ManualClock, type Clock, type Timer } from '../../../../src/util/clock.js'
-import { newDelivery, type WakeHint } from '../../../../src/engine/engine.js'
+import { newDelivery, type WakeNotification } from '../../../../src/engine/engine.js'
 import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
 import { MemoryStore, sharedStore } from '../../../../src/stores/memory/store.js'
 import type { Operation } from '../../../../src/engine/operations.js'
@@ -142,7 +142,9 @@ describe('MemoryEngine messages', () => {
     const { engine, run } = make()
     const received: string[] = []
     const listen = (family: 'lock' | 'mutex', name: string) =>
-      engine.subscribe({ family, name }, (hint: WakeHint) => received.push(`${family} ${name} ${hint}`))
+      engine.subscribe({ family, name }, (notification: WakeNotification) =>
+        received.push(`${family} ${name} ${notification}`),
+      )
     const subscriptions = [
       listen('lock', 'a'),
       listen('lock', 'a'),
@@ -159,8 +161,10 @@ describe('MemoryEngine messages', () => {
 
   test('do not reach a closed subscription, which may be closed twice', async () => {
     const { engine, run } = make()
-    const received: WakeHint[] = []
-    const subscription = engine.subscribe({ family: 'lock', name: 'a' }, (hint) => received.push(hint))
+    const received: WakeNotification[] = []
+    const subscription = engine.subscribe({ family: 'lock', name: 'a' }, (notification) =>
+      received.push(notification),
+    )
     const other = engine.subscribe({ family: 'lock', name: 'a' }, () => undefined)
     subscription.close()
     subscription.close()
@@ -174,8 +178,8 @@ describe('MemoryEngine messages', () => {
 
   test('are published on a release, a release with minHold and a forced release, but not on expiry or when nothing changed', async () => {
     const { engine, clock, run } = make()
-    const received: WakeHint[] = []
-    engine.subscribe({ family: 'lock', name: 'a' }, (hint) => received.push(hint))
+    const received: WakeNotification[] = []
+    engine.subscribe({ family: 'lock', name: 'a' }, (notification) => received.push(notification))
     await run(acquire('a'))
     await run({ ...release('a'), keepMs: 100 })
     expect(received.splice(0)).toEqual(['one'])
