@@ -35,7 +35,7 @@ export interface EngineErrorDetails {
 /** How many replicas confirmed a grant, and how many were required. */
 export interface ReplicaShortfall {
   readonly acks: number
-  readonly wanted: number
+  readonly required: number
 }
 
 /** The error for an operation that got no reply. */

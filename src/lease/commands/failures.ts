@@ -97,8 +97,10 @@ export function toUnavailableError(
 }
 
 function toPublicError(error: unknown, lock: string, noun: string): UnavailableError | ReplicationError {
-  if (error instanceof EngineError && error.shortfall !== undefined)
-    return new ReplicationError(lock, error.shortfall, error.cause)
+  if (error instanceof EngineError && error.shortfall !== undefined) {
+    const { acks, required } = error.shortfall
+    return new ReplicationError(lock, { acks, wanted: required }, error.cause)
+  }
   const outcome = maybeApplied(error) ? 'unknown' : 'not-applied'
   const message = isError(error) ? error.message : String(error)
   return new UnavailableError(`${noun} '${lock}': ${message}`, lock, { outcome, cause: causeOf(error) })

@@ -135,7 +135,7 @@ export class ReplicatedGrants {
 
   #failForMissingAcks(
     { keys: [key = ''] }: ScriptCall,
-    { acks: wanted }: AckRequirement,
+    { acks: required }: AckRequirement,
     { acks, waitError }: ReplicatedReply,
   ): void {
     const { replication } = this.#dependencies
@@ -144,12 +144,12 @@ export class ReplicatedGrants {
     replication.invalidate(key)
     const reason = waitError === undefined ? '' : ` (${waitError.message})`
     throw new EngineError(
-      `${String(acks)} of ${String(wanted)} replicas confirmed the write in time${reason}`,
+      `${String(acks)} of ${String(required)} replicas confirmed the write in time${reason}`,
       {
         kind: isWaitRefused ? 'refused' : 'unavailable',
         outcome: 'unknown',
         cause: waitError,
-        shortfall: { acks, wanted },
+        shortfall: { acks, required },
       },
     )
   }

@@ -99,7 +99,7 @@ it('tryAcquire() on a multi-lock returns null instead of rejecting when waitTime
 })
 
 describe('a call rejects with the ReplicationError of an earlier attempt when waitTime ends during its last attempt', () => {
-  const shortfall = { acks: 0, wanted: 1 }
+  const shortfall = { acks: 0, required: 1 }
   const missing = new EngineError('too few', { kind: 'unavailable', outcome: 'unknown', shortfall })
 
   it('for a multi-lock', async () => {

@@ -58,7 +58,7 @@ it('leader.run() keeps campaigning for the next term while replicas are unavaila
     const reply = await run()
     if (!operation.op.endsWith('.acquire') || clock.now() > 60_000) return reply
     await pause(20)
-    const shortfall = { acks: 0, wanted: 1 }
+    const shortfall = { acks: 0, required: 1 }
     throw new EngineError('0 of 1 confirmed it', { kind: 'unavailable', outcome: 'unknown', shortfall })
   }
   await operator.forceRelease()

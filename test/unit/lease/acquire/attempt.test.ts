@@ -14,7 +14,7 @@ it("when a hand-off is not replicated, the holder's release succeeds and the wai
   await clock.advance(0)
   interceptOnce(engine, 'lock.pass', async (_, run) => {
     await run()
-    const shortfall = { acks: 0, wanted: 1 }
+    const shortfall = { acks: 0, required: 1 }
     throw new EngineError('too few replicas', { kind: 'unavailable', outcome: 'unknown', shortfall })
   })
   expect(await holder.release()).toBe('released')

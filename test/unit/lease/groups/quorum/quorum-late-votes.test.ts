@@ -55,7 +55,7 @@ it('a red lock acquire retries while replicas are briefly unavailable', async ()
     throw new EngineError('0 of 1 replicas confirmed it in time', {
       kind: 'unavailable',
       outcome: 'unknown',
-      shortfall: { acks: 0, wanted: 1 },
+      shortfall: { acks: 0, required: 1 },
     })
   }
   engines[0].interceptor = unconfirmed
@@ -135,7 +135,7 @@ it('a red lock retries a server on which replication failed, and so survives the
   third.interceptor = async (operation, run) => {
     const reply = await run()
     if (operation.op !== 'lock.acquire' || ++attempts > 1) return reply
-    const shortfall = { acks: 0, wanted: 1 }
+    const shortfall = { acks: 0, required: 1 }
     throw new EngineError('0 of 1 confirmed it', { kind: 'unavailable', outcome: 'unknown', shortfall })
   }
   const lease = await red.acquire()
