@@ -603,8 +603,8 @@ export class Holdfast implements AsyncDisposable {
    * ```
    */
   stats(): HoldfastStats {
-    const stats = this.#runtime.stats()
-    return { ...stats, queues: stats.contests }
+    const { held, waiting, queues, pending, compensating } = this.#runtime.stats()
+    return { held, waiting, contests: queues, pending, compensating, queues }
   }
 
   /**

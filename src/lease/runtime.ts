@@ -203,11 +203,11 @@ export class Runtime implements LockRuntime {
   }
 
   /** Returns the counters behind `Holdfast.stats`. All are 0 when the instance is idle. */
-  stats(): { held: number; waiting: number; contests: number; pending: number; compensating: number } {
+  stats(): { held: number; waiting: number; queues: number; pending: number; compensating: number } {
     return {
       held: this.watchdog.size + this.openPermits.size,
       waiting: this.#calls.all().filter(({ parent }) => parent === undefined).length,
-      contests: this.queues.size + this.#sharedQueues.size,
+      queues: this.queues.size + this.#sharedQueues.size,
       pending: this.#pendingReleaseCount,
       compensating: this.compensations.size,
     }

@@ -9,7 +9,7 @@ import {
   type RuntimeFixture,
 } from '../../support/intercepting-engine.js'
 
-const IDLE = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 }
+const IDLE = { held: 0, waiting: 0, queues: 0, pending: 0, compensating: 0 }
 
 it("close() rejects waiters, and keeps renewing a running callback's lease until the callback ends", async () => {
   const fixture = runtimeFixture()

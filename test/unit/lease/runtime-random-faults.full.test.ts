@@ -15,7 +15,7 @@ import { resolveHoldfastOptions, type AcquireOptions } from '../../../src/option
 
 const SEEDS = 40
 const NAMES = ['lock', 'mutex'] as const
-const IDLE = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 }
+const IDLE = { held: 0, waiting: 0, queues: 0, pending: 0, compensating: 0 }
 
 const unhandled: unknown[] = []
 const onUnhandled = (error: unknown): void => {

@@ -108,6 +108,6 @@ it.each([0, 3_000])(
     await fixture.clock.advance(3_200)
     expect(call).toMatchObject({ settled: true, error: { code: 'HOLDFAST_UNAVAILABLE' } })
     expect(fixture.engine.requests.filter(({ op }) => op === 'lock.acquire').length).toBe(3)
-    expect(fixture.runtime.stats()).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 })
+    expect(fixture.runtime.stats()).toEqual({ held: 0, waiting: 0, queues: 0, pending: 0, compensating: 0 })
   },
 )

@@ -52,7 +52,7 @@ describe('hand-off to the next local waiter', () => {
     }
     expect(commandNames(fixture)).toEqual(['release'])
     expect(fixture.store.read('x').value).toBeUndefined()
-    expect(fixture.runtime.stats()).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 })
+    expect(fixture.runtime.stats()).toEqual({ held: 0, waiting: 0, queues: 0, pending: 0, compensating: 0 })
   })
 
   it('yields a lease that the watchdog renews and that detects a loss', async () => {

@@ -12,7 +12,7 @@ import {
   type RuntimeFixture,
 } from '../../../support/intercepting-engine.js'
 
-const IDLE = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 }
+const IDLE = { held: 0, waiting: 0, queues: 0, pending: 0, compensating: 0 }
 
 function setUp(options: HoldfastOptions = {}) {
   const base = runtimeFixture(options)
@@ -42,7 +42,7 @@ describe('waiting for a latch', () => {
     await fixture.clock.advance(60_000)
     // Two polls on arrival, one after subscribing, then one every five seconds.
     expect(fixture.polls()).toBeLessThan(20)
-    expect(fixture.runtime.stats()).toMatchObject({ waiting: 100, contests: 1 })
+    expect(fixture.runtime.stats()).toMatchObject({ waiting: 100, queues: 1 })
     await otherProcessLatch(fixture).countDown()
     await fixture.clock.advance(0)
     expect(waits.some(({ settled }) => settled)).toBe(false)

@@ -207,7 +207,7 @@ test('a fair lock waiter discards a lease that expired before the reply arrived,
   expect(waiter.value).toMatchObject({ owner: second })
   expect(engine.requests.length).toBeGreaterThan(commandsBefore)
   expect(await blocker.release()).toBe('stolen')
-  expect(runtime.stats()).toMatchObject({ held: 1, waiting: 0, contests: 0, compensating: 0 })
+  expect(runtime.stats()).toMatchObject({ held: 1, waiting: 0, queues: 0, compensating: 0 })
 })
 
 test('tryAcquire() on a fair lock sends one command and does not join the queue', async () => {
@@ -229,7 +229,7 @@ test('a fair lock waiter that times out leaves the queue with one background com
   // The wait time matches that of the attempts. No attempt is in flight, so no tombstone is needed.
   expect(abandons).toMatchObject([{ waitMs: 20_000, tombstoneMs: 0 }])
   expect(store.read('x')).not.toHaveProperty('fair')
-  expect(runtime.stats()).toMatchObject({ waiting: 0, contests: 0, compensating: 0 })
+  expect(runtime.stats()).toMatchObject({ waiting: 0, queues: 0, compensating: 0 })
 })
 
 test('a fair lock waiter writes a tombstone when it is aborted while its acquire request is unanswered', async () => {

@@ -36,11 +36,11 @@ it("only the first waiter in a process's lock queue polls, however many callers 
   await clock.advance(60_000)
   // One attempt, another after subscribing, then one every five seconds.
   expect(engine.requests.length).toBeLessThan(20)
-  expect(runtime.stats()).toMatchObject({ waiting: 500, contests: 1 })
+  expect(runtime.stats()).toMatchObject({ waiting: 500, queues: 1 })
   await lease.release()
   await clock.advance(0)
   expect(waiters.every(({ settled }) => settled)).toBe(true)
-  expect(runtime.stats()).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 })
+  expect(runtime.stats()).toEqual({ held: 0, waiting: 0, queues: 0, pending: 0, compensating: 0 })
 })
 
 it('a waiter backs off if the lock keeps outliving its reported TTL', async () => {

@@ -14,7 +14,7 @@ import {
   type RuntimeFixture,
 } from '../../../support/intercepting-engine.js'
 
-const IDLE = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 }
+const IDLE = { held: 0, waiting: 0, queues: 0, pending: 0, compensating: 0 }
 
 function createFixture(options: HoldfastOptions = {}) {
   const staged = runtimeFixture(options)
@@ -84,7 +84,7 @@ describe('free semaphore permits', () => {
     await fixture.clock.advance(60_000)
     // Up to 64 concurrent attempts before the first reply, then one poll every five seconds.
     expect(acquires(fixture)).toBeLessThan(64 + 20)
-    expect(fixture.runtime.stats()).toMatchObject({ waiting: 500, contests: 1 })
+    expect(fixture.runtime.stats()).toMatchObject({ waiting: 500, queues: 1 })
     await taken.release()
     await fixture.clock.advance(0)
     expect(calls.every(({ settled }) => settled)).toBe(true)

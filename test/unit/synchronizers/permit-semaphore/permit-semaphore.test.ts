@@ -53,7 +53,7 @@ describe('free permits of a permit semaphore', () => {
       'permits.release',
       'permits.release',
     ])
-    expect(fixture.runtime.stats()).toMatchObject({ held: 0, waiting: 0, contests: 0 })
+    expect(fixture.runtime.stats()).toMatchObject({ held: 0, waiting: 0, queues: 0 })
   })
 })
 
@@ -155,7 +155,7 @@ describe('competing requests to a permit semaphore', () => {
     running = false
     await fixture.clock.advance(1_000)
     await Promise.all(streams)
-    expect(fixture.runtime.stats()).toMatchObject({ held: 0, waiting: 0, contests: 0 })
+    expect(fixture.runtime.stats()).toMatchObject({ held: 0, waiting: 0, queues: 0 })
   })
 
   it('a request for more permits than are free is retried when the next permit expires', async () => {
