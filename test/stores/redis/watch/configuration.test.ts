@@ -7,96 +7,109 @@ import { HOUR_MS, untilMode, readyWatch, openWatchServer } from './fixture.js'
 
 describe('a watch with restricted ACL permissions', () => {
   test('reports polling mode if CONFIG is denied, but still reacts to keyspace notifications', async () => {
-    await using scene = await openWatchServer('KEA')
-    await scene.command('ACL', 'SETUSER', 'app', 'on', '>pw', '~*', '&*', '+@all', '-config')
+    await using fixture = await openWatchServer('KEA')
+    await fixture.command('ACL', 'SETUSER', 'app', 'on', '>pw', '~*', '&*', '+@all', '-config')
     for (const client of [
-      scene.ioredis({ username: 'app', password: 'pw' }),
-      await nodeRedis(scene, { username: 'app', password: 'pw' }),
+      fixture.ioredis({ username: 'app', password: 'pw' }),
+      await nodeRedis(fixture, { username: 'app', password: 'pw' }),
     ]) {
-      const recorded = await readyWatch(scene, scene.holdfast({}, client), { keys: 'a', interval: HOUR_MS })
+      const recorded = await readyWatch(fixture, fixture.holdfast({}, client), {
+        keys: 'a',
+        interval: HOUR_MS,
+      })
       expect(recorded.watch.mode).toBe('polling')
-      await scene.command('SET', 'a', '1')
+      await fixture.command('SET', 'a', '1')
       await recorded.until('create a')
-      await scene.command('DEL', 'a')
+      await fixture.command('DEL', 'a')
       await recorded.until('create a', 'delete a')
       expect(recorded.errors).toEqual([])
     }
   })
 
   test('polls if channels are denied', async () => {
-    await using scene = await openWatchServer('KEA')
-    await scene.command('ACL', 'SETUSER', 'app', 'on', '>pw', '~*', 'resetchannels', '+@all')
-    const client = scene.ioredis({ username: 'app', password: 'pw' })
-    const recorded = await readyWatch(scene, scene.holdfast({}, client), { keys: 'a', interval: 20 })
+    await using fixture = await openWatchServer('KEA')
+    await fixture.command('ACL', 'SETUSER', 'app', 'on', '>pw', '~*', 'resetchannels', '+@all')
+    const client = fixture.ioredis({ username: 'app', password: 'pw' })
+    const recorded = await readyWatch(fixture, fixture.holdfast({}, client), { keys: 'a', interval: 20 })
     expect(recorded.watch.mode).toBe('polling')
-    await scene.command('SET', 'a', '1')
+    await fixture.command('SET', 'a', '1')
     await recorded.until('create a')
   })
 
   test('reports one error for a denied key, and becomes ready once the key is allowed', async () => {
-    await using scene = await openWatchServer('')
-    await scene.command('ACL', 'SETUSER', 'app', 'on', '>pw', '~other:*', '+@all')
-    await scene.command('SET', 'a', '1')
-    const client = scene.ioredis({ username: 'app', password: 'pw' })
-    const holdfast = scene.holdfast({}, client)
+    await using fixture = await openWatchServer('')
+    await fixture.command('ACL', 'SETUSER', 'app', 'on', '>pw', '~other:*', '+@all')
+    await fixture.command('SET', 'a', '1')
+    const client = fixture.ioredis({ username: 'app', password: 'pw' })
+    const holdfast = fixture.holdfast({}, client)
     const errors: unknown[] = []
     const watch = holdfast.watch('a', { interval: 20, onError: (error) => errors.push(error) })
-    scene.defer(() => watch.close())
+    fixture.defer(() => watch.close())
     await expect.poll(() => errors.length).toBe(1)
     expect(errors[0]).toMatchObject({
       code: 'HOLDFAST_UNAVAILABLE',
       message: expect.stringContaining('NOPERM') as string,
     })
-    await scene.command('ACL', 'SETUSER', 'app', '~a')
+    await fixture.command('ACL', 'SETUSER', 'app', '~a')
     await watch.ready
     expect(errors).toHaveLength(1)
   })
 
   test('watches a pattern if the ACL allows only the keys that match it', async () => {
-    await using scene = await openWatchServer('KEA')
-    await scene.command('ACL', 'SETUSER', 'app', 'on', '>pw', '~app:*', '&*', '+@all')
-    const client = scene.ioredis({ username: 'app', password: 'pw' })
-    const recorded = await readyWatch(scene, scene.holdfast({}, client), {
+    await using fixture = await openWatchServer('KEA')
+    await fixture.command('ACL', 'SETUSER', 'app', 'on', '>pw', '~app:*', '&*', '+@all')
+    const client = fixture.ioredis({ username: 'app', password: 'pw' })
+    const recorded = await readyWatch(fixture, fixture.holdfast({}, client), {
       keys: { pattern: 'app:*' },
       interval: HOUR_MS,
     })
-    await scene.command('SET', 'app:1', '1')
+    await fixture.command('SET', 'app:1', '1')
     await recorded.until('create app:1')
   })
 })
 
 describe('a watch on Redis', () => {
   test("observes keys in the client's database only", async () => {
-    await using scene = await openWatchServer('KEA')
-    for (const client of [scene.ioredis({ db: 3 }), await nodeRedis(scene, { database: 3 })]) {
-      const recorded = await readyWatch(scene, scene.holdfast({}, client), { keys: 'a', interval: HOUR_MS })
+    await using fixture = await openWatchServer('KEA')
+    for (const client of [fixture.ioredis({ db: 3 }), await nodeRedis(fixture, { database: 3 })]) {
+      const recorded = await readyWatch(fixture, fixture.holdfast({}, client), {
+        keys: 'a',
+        interval: HOUR_MS,
+      })
       expect(recorded.watch.mode).toBe('notifications')
-      await scene.command('SET', 'a', 'of database 0')
+      await fixture.command('SET', 'a', 'of database 0')
       await Promise.all([
-        scene.command('SELECT', 3),
-        scene.command('SET', 'a', '1'),
-        scene.command('SELECT', 0),
+        fixture.command('SELECT', 3),
+        fixture.command('SET', 'a', '1'),
+        fixture.command('SELECT', 0),
       ])
       await recorded.until('create a')
-      await Promise.all([scene.command('SELECT', 3), scene.command('DEL', 'a'), scene.command('SELECT', 0)])
+      await Promise.all([
+        fixture.command('SELECT', 3),
+        fixture.command('DEL', 'a'),
+        fixture.command('SELECT', 0),
+      ])
       await recorded.until('create a', 'delete a')
     }
   })
 
   test("applies the client's key prefix literally, and ignores Holdfast's keyPrefix and nameMapper", async () => {
-    await using scene = await openWatchServer('KEA')
+    await using fixture = await openWatchServer('KEA')
     for (const client of [
-      scene.ioredis({ keyPrefix: 'a[b]*:' }),
-      await nodeRedis(scene, { keyPrefix: 'a[b]*:' }),
+      fixture.ioredis({ keyPrefix: 'a[b]*:' }),
+      await nodeRedis(fixture, { keyPrefix: 'a[b]*:' }),
     ]) {
-      const holdfast = scene.holdfast({ keyPrefix: 'locks:', nameMapper: (name) => `mapped:${name}` }, client)
-      const byName = await readyWatch(scene, holdfast, { keys: 'config', interval: HOUR_MS })
-      const byPattern = await readyWatch(scene, holdfast, { keys: { pattern: 'con*' }, interval: HOUR_MS })
-      await scene.command('SET', 'config', 'unrelated')
-      await scene.command('SET', 'ab:config', 'unrelated')
-      await scene.command('SET', 'a[b]*:config', '1')
+      const holdfast = fixture.holdfast(
+        { keyPrefix: 'locks:', nameMapper: (name) => `mapped:${name}` },
+        client,
+      )
+      const byName = await readyWatch(fixture, holdfast, { keys: 'config', interval: HOUR_MS })
+      const byPattern = await readyWatch(fixture, holdfast, { keys: { pattern: 'con*' }, interval: HOUR_MS })
+      await fixture.command('SET', 'config', 'unrelated')
+      await fixture.command('SET', 'ab:config', 'unrelated')
+      await fixture.command('SET', 'a[b]*:config', '1')
       await Promise.all([byName.until('create config'), byPattern.until('create config')])
-      await scene.command('DEL', 'a[b]*:config')
+      await fixture.command('DEL', 'a[b]*:config')
       await Promise.all([
         byName.until('create config', 'delete config'),
         byPattern.until('create config', 'delete config'),
@@ -107,105 +120,108 @@ describe('a watch on Redis', () => {
 
 describe("a watch's subscriber connection", () => {
   test('can be a user-supplied client, which resubscribes after a disconnect and unsubscribes on close()', async () => {
-    await using scene = await openWatchServer('KEA')
+    await using fixture = await openWatchServer('KEA')
     const pairs: [object, object][] = [
-      [scene.ioredis(), scene.ioredis()],
-      [await scene.nodeRedis(), await scene.nodeRedis()],
+      [fixture.ioredis(), fixture.ioredis()],
+      [await fixture.nodeRedis(), await fixture.nodeRedis()],
     ]
     for (const [client, subscriber] of pairs) {
-      const holdfast = scene.holdfast({ subscriber }, client)
-      const byName = await readyWatch(scene, holdfast, { keys: 'a', interval: HOUR_MS })
-      const byPattern = await readyWatch(scene, holdfast, { keys: { pattern: 'a*' }, interval: HOUR_MS })
+      const holdfast = fixture.holdfast({ subscriber }, client)
+      const byName = await readyWatch(fixture, holdfast, { keys: 'a', interval: HOUR_MS })
+      const byPattern = await readyWatch(fixture, holdfast, { keys: { pattern: 'a*' }, interval: HOUR_MS })
       expect([byName.watch.mode, byPattern.watch.mode]).toEqual(['notifications', 'notifications'])
-      await scene.command('SET', 'a', '1')
+      await fixture.command('SET', 'a', '1')
       await Promise.all([byName.until('create a'), byPattern.until('create a')])
-      await Promise.all([scene.command('CLIENT', 'KILL', 'TYPE', 'pubsub'), scene.command('SET', 'a', '2')])
+      await Promise.all([
+        fixture.command('CLIENT', 'KILL', 'TYPE', 'pubsub'),
+        fixture.command('SET', 'a', '2'),
+      ])
       await Promise.all([byName.until('create a', 'change a'), byPattern.until('create a', 'change a')])
       await holdfast.close()
-      await expect.poll(() => scene.command('PUBSUB', 'NUMPAT')).toBe(0)
-      expect(await scene.command('PUBSUB', 'CHANNELS')).toEqual([])
-      await scene.command('DEL', 'a')
+      await expect.poll(() => fixture.command('PUBSUB', 'NUMPAT')).toBe(0)
+      expect(await fixture.command('PUBSUB', 'CHANNELS')).toEqual([])
+      await fixture.command('DEL', 'a')
     }
   })
 
   test("is replaced by polling when the `subscriber` option is 'off'", async () => {
-    await using scene = await openWatchServer('KEA')
-    const recorded = await readyWatch(scene, scene.holdfast({ subscriber: 'off' }), {
+    await using fixture = await openWatchServer('KEA')
+    const recorded = await readyWatch(fixture, fixture.holdfast({ subscriber: 'off' }), {
       keys: 'a',
       interval: 20,
     })
     expect(recorded.watch.mode).toBe('polling')
-    await scene.command('SET', 'a', '1')
+    await fixture.command('SET', 'a', '1')
     await recorded.until('create a')
   })
 
   test('has no subscriptions left after the watches close', async () => {
-    await using scene = await openWatchServer('KEA')
-    const holdfast = scene.holdfast()
-    const byName = await readyWatch(scene, holdfast, { keys: ['a', 'b'], interval: HOUR_MS })
-    const byPattern = await readyWatch(scene, holdfast, { keys: { pattern: 'a*' }, interval: HOUR_MS })
-    expect(await scene.command('PUBSUB', 'NUMPAT')).toBe(1)
+    await using fixture = await openWatchServer('KEA')
+    const holdfast = fixture.holdfast()
+    const byName = await readyWatch(fixture, holdfast, { keys: ['a', 'b'], interval: HOUR_MS })
+    const byPattern = await readyWatch(fixture, holdfast, { keys: { pattern: 'a*' }, interval: HOUR_MS })
+    expect(await fixture.command('PUBSUB', 'NUMPAT')).toBe(1)
     await Promise.all([byName.watch.close(), byPattern.watch.close()])
-    await expect.poll(() => scene.command('PUBSUB', 'NUMPAT')).toBe(0)
-    await expect.poll(() => scene.command('PUBSUB', 'CHANNELS')).toEqual([])
+    await expect.poll(() => fixture.command('PUBSUB', 'NUMPAT')).toBe(0)
+    await expect.poll(() => fixture.command('PUBSUB', 'CHANNELS')).toEqual([])
   })
 })
 
 describe('a watch with keyspace notifications', () => {
   test('reports a delete and a create for a key that is recreated between two reads', async () => {
-    await using scene = await openWatchServer('KEA')
-    await scene.command('SET', 'a', '1')
-    const recorded = await readyWatch(scene, scene.holdfast(), { keys: ['a', 'b'], interval: HOUR_MS })
-    await scene.command('EVAL', `redis.call('del', 'a') return redis.call('set', 'a', '1')`, 0)
+    await using fixture = await openWatchServer('KEA')
+    await fixture.command('SET', 'a', '1')
+    const recorded = await readyWatch(fixture, fixture.holdfast(), { keys: ['a', 'b'], interval: HOUR_MS })
+    await fixture.command('EVAL', `redis.call('del', 'a') return redis.call('set', 'a', '1')`, 0)
     await recorded.until('delete a', 'create a')
-    await scene.command('RENAME', 'a', 'b')
+    await fixture.command('RENAME', 'a', 'b')
     await expect
       .poll(() => [...recorded.lines].sort())
       .toEqual(['create a', 'create b', 'delete a', 'delete a'])
   })
 
   test('reads a constantly written key at most once every 20 ms', async () => {
-    await using scene = await openWatchServer('KEA')
-    const recorded = await readyWatch(scene, scene.holdfast(), { keys: 'a', interval: HOUR_MS })
-    await scene.resetCallCounts()
+    await using fixture = await openWatchServer('KEA')
+    const recorded = await readyWatch(fixture, fixture.holdfast(), { keys: 'a', interval: HOUR_MS })
+    await fixture.resetCallCounts()
     const startMs = performance.now()
-    for (let i = 0; i < 2_000; i++) await scene.command('SET', 'a', i)
+    for (let i = 0; i < 2_000; i++) await fixture.command('SET', 'a', i)
     const ms = performance.now() - startMs
     await untilMode(recorded, 'notifications')
-    expect(await scene.scriptCount()).toBeLessThanOrEqual(ms / 20 + 2)
+    expect(await fixture.scriptCount()).toBeLessThanOrEqual(ms / 20 + 2)
     expect(recorded.lines.length).toBeGreaterThan(0)
   })
 })
 
 async function nodeRedis(
-  scene: { readonly port: number; defer(ending: () => unknown): void },
+  fixture: { readonly port: number; defer(ending: () => unknown): void },
   options: { username?: string; password?: string; database?: number; keyPrefix?: string },
 ): Promise<object> {
-  const client = createClient({ socket: { host: '127.0.0.1', port: scene.port }, ...options })
+  const client = createClient({ socket: { host: '127.0.0.1', port: fixture.port }, ...options })
   client.on('error', () => undefined)
   await client.connect()
-  scene.defer(() => {
+  fixture.defer(() => {
     client.destroy()
   })
   return client
 }
 
 test('a watch works on an instance from Holdfast.connect()', async () => {
-  await using scene = await openWatchServer('KEA')
-  const holdfast = await Holdfast.connect(scene.server.url)
-  scene.defer(() => holdfast.close())
-  const recorded = await readyWatch(scene, holdfast, { keys: 'a', interval: HOUR_MS })
-  await scene.command('SET', 'a', '1')
+  await using fixture = await openWatchServer('KEA')
+  const holdfast = await Holdfast.connect(fixture.server.url)
+  fixture.defer(() => holdfast.close())
+  const recorded = await readyWatch(fixture, holdfast, { keys: 'a', interval: HOUR_MS })
+  await fixture.command('SET', 'a', '1')
   await recorded.until('create a')
 })
 
 describe('a watch with only the documented ACL permissions', () => {
   test('reports values of every type, by name, by pattern and while holding a lock', async () => {
-    await using scene = await openWatchServer('KEA')
+    await using fixture = await openWatchServer('KEA')
     const rights = [...rulesFor('watch', 'hearing writes', 'lock'), '~lock', '+client', '+hello']
-    await scene.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>pw', ...rights)
-    const client = scene.ioredis({ username: 'app', password: 'pw' })
-    const holdfast = scene.holdfast({}, client)
+    await fixture.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>pw', ...rights)
+    const client = fixture.ioredis({ username: 'app', password: 'pw' })
+    const holdfast = fixture.holdfast({}, client)
     const make: readonly (readonly string[])[] = [
       ['SET', 'app:string', 'x'.repeat(50)],
       ['RPUSH', 'app:list', 'x'.repeat(50)],
@@ -216,11 +232,11 @@ describe('a watch with only the documented ACL permissions', () => {
     ]
     const names = make.map(([, name = '']) => name)
     const watches = [
-      await readyWatch(scene, holdfast, { keys: names, interval: HOUR_MS }),
-      await readyWatch(scene, holdfast, { keys: { pattern: 'app:*' }, interval: HOUR_MS, exactUpTo: 10 }),
-      await readyWatch(scene, holdfast, { keys: names, interval: HOUR_MS, under: holdfast.lock('lock') }),
+      await readyWatch(fixture, holdfast, { keys: names, interval: HOUR_MS }),
+      await readyWatch(fixture, holdfast, { keys: { pattern: 'app:*' }, interval: HOUR_MS, exactUpTo: 10 }),
+      await readyWatch(fixture, holdfast, { keys: names, interval: HOUR_MS, under: holdfast.lock('lock') }),
     ]
-    for (const command of make) await scene.command(...command)
+    for (const command of make) await fixture.command(...command)
     for (const recorded of watches) {
       await expect
         .poll(() => [...recorded.lines].sort())
@@ -232,16 +248,16 @@ describe('a watch with only the documented ACL permissions', () => {
 })
 
 test('a watch reports HOLDFAST_WRONG_TYPE once if its checkpoint key has another type, and starts when that key is deleted', async () => {
-  await using scene = await openWatchServer('')
-  await scene.command('SET', 'holdfast_watch:{lock}', 'theirs')
-  const holdfast = scene.holdfast()
+  await using fixture = await openWatchServer('')
+  await fixture.command('SET', 'holdfast_watch:{lock}', 'theirs')
+  const holdfast = fixture.holdfast()
   const errors: unknown[] = []
   const onError = (error: unknown): void => void errors.push(error)
   const watch = holdfast.watch('a', { interval: 20, under: holdfast.lock('lock'), onError })
-  scene.defer(() => watch.close())
+  fixture.defer(() => watch.close())
   await expect.poll(() => errors.length).toBe(1)
   expect(errors[0]).toMatchObject({ code: 'HOLDFAST_WRONG_TYPE', key: 'holdfast_watch:{lock}' })
-  await scene.command('DEL', 'holdfast_watch:{lock}')
+  await fixture.command('DEL', 'holdfast_watch:{lock}')
   await watch.ready
   expect(errors).toHaveLength(1)
 })

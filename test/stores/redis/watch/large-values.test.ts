@@ -6,32 +6,32 @@ import { HOUR_MS, readyWatch, openWatchServer } from './fixture.js'
 const BIG = 'x'.repeat(10_000)
 
 test('a watch with keyspace notifications reports a write to a large value even if the write does not change the sampled fingerprint', async () => {
-  await using scene = await openWatchServer('KEA')
-  await scene.command('SET', 'a', BIG)
-  const diagnoses = scene.record('holdfast:diagnosis')
-  const recorded = await readyWatch(scene, scene.holdfast(), {
+  await using fixture = await openWatchServer('KEA')
+  await fixture.command('SET', 'a', BIG)
+  const diagnoses = fixture.record('holdfast:diagnosis')
+  const recorded = await readyWatch(fixture, fixture.holdfast(), {
     keys: ['a', 'b'],
     interval: HOUR_MS,
     exactUpTo: 5_000,
   })
   expect(diagnoses.map(({ kind }) => kind)).toEqual(['watch-sampled'])
-  await scene.command('SETRANGE', 'a', 5_000, 'y')
+  await fixture.command('SETRANGE', 'a', 5_000, 'y')
   await recorded.until('change a')
   expect(recorded.changes[0]).toMatchObject({ sampled: true, type: 'string' })
-  await scene.command('PEXPIRE', 'a', 100_000)
-  await scene.command('SET', 'b', 'x')
+  await fixture.command('PEXPIRE', 'a', 100_000)
+  await fixture.command('SET', 'b', 'x')
   await recorded.until('change a', 'create b')
 })
 
 test('a polling watch misses a change to the unsampled part of a large value, unless `exactUpTo` covers the whole value', async () => {
-  await using scene = await openWatchServer('')
-  await scene.command('SET', 'a', BIG)
-  const holdfast = scene.holdfast()
-  const rough = await readyWatch(scene, holdfast, { keys: 'a', interval: 20, exactUpTo: 5_000 })
-  const exact = await readyWatch(scene, holdfast, { keys: 'a', interval: 20 })
-  await scene.command('SETRANGE', 'a', 5_000, 'y')
+  await using fixture = await openWatchServer('')
+  await fixture.command('SET', 'a', BIG)
+  const holdfast = fixture.holdfast()
+  const rough = await readyWatch(fixture, holdfast, { keys: 'a', interval: 20, exactUpTo: 5_000 })
+  const exact = await readyWatch(fixture, holdfast, { keys: 'a', interval: 20 })
+  await fixture.command('SETRANGE', 'a', 5_000, 'y')
   await exact.until('change a')
-  await scene.command('APPEND', 'a', 'z')
+  await fixture.command('APPEND', 'a', 'z')
   await exact.until('change a', 'change a')
   await rough.until('change a')
   expect(exact.changes.map(({ sampled }) => sampled)).toEqual([false, false])
@@ -40,24 +40,24 @@ test('a polling watch misses a change to the unsampled part of a large value, un
 test.each(['', 'KEA'] as const)(
   'a watch reports entries added to a stream (keyspace events %j)',
   async (flags) => {
-    await using scene = await openWatchServer(flags)
-    const recorded = await readyWatch(scene, scene.holdfast(), { keys: 'a', interval: 20 })
-    await scene.command('XADD', 'a', '*', 'k', 'v')
+    await using fixture = await openWatchServer(flags)
+    const recorded = await readyWatch(fixture, fixture.holdfast(), { keys: 'a', interval: 20 })
+    await fixture.command('XADD', 'a', '*', 'k', 'v')
     await recorded.until('create a')
-    await scene.command('XADD', 'a', '*', 'k', 'v')
+    await fixture.command('XADD', 'a', '*', 'k', 'v')
     await recorded.until('create a', 'change a')
     expect(recorded.changes[1]).toMatchObject({ type: 'stream', sampled: true })
   },
 )
 
 test('a watch reads many large values in several script calls and reports every change', async () => {
-  await using scene = await openWatchServer('')
+  await using fixture = await openWatchServer('')
   const keys = Array.from({ length: 40 }, (_, i) => `k${i}`)
-  for (const key of keys) await scene.command('SET', key, key + BIG + BIG)
-  await scene.resetCallCounts()
-  const recorded = await readyWatch(scene, scene.holdfast(), { keys, interval: HOUR_MS })
-  expect(await scene.scriptCount()).toBeGreaterThanOrEqual(4)
-  for (const key of keys) await scene.command('APPEND', key, '!')
+  for (const key of keys) await fixture.command('SET', key, key + BIG + BIG)
+  await fixture.resetCallCounts()
+  const recorded = await readyWatch(fixture, fixture.holdfast(), { keys, interval: HOUR_MS })
+  expect(await fixture.scriptCount()).toBeGreaterThanOrEqual(4)
+  for (const key of keys) await fixture.command('APPEND', key, '!')
   recorded.watch.interval = 50
   await eventually(() => recorded.lines.length === 40, 'all changes are reported')
   expect(recorded.lines.sort()).toEqual(keys.map((key) => `change ${key}`).sort())
