@@ -56,6 +56,11 @@ export function isBusy(error: unknown): boolean {
   return ['BUSY', 'LOCKED', 'PROTOCOL'].includes(codeNameOf(error))
 }
 
+/** Whether a full disk may be the cause. SQLite reports an I/O error if the log's index cannot grow. */
+export function mayBeDiskFull(error: unknown): boolean {
+  return ['FULL', 'IOERR'].includes(codeNameOf(error))
+}
+
 /** Converts an error of SQLite or the file system to the engine's terms. */
 export function translateError(error: unknown): EngineError | SqlConflict {
   if (error instanceof EngineError || error instanceof SqlConflict) return error

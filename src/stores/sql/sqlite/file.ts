@@ -3,7 +3,7 @@ import { systemClock } from '../../../util/clock.js'
 import type { SqlValue, WriteScript, WriteStep } from '../connections/driver.js'
 import { SqlConflict } from '../connections/errors.js'
 import { CREATE_MESSAGES } from './dialect.js'
-import { fileError, isBusy } from './errors.js'
+import { fileError, isBusy, mayBeDiskFull } from './errors.js'
 import type { NativeDatabase, NativeStatement, SqliteLibrary } from './library.js'
 import { checkPath, identityOf } from './paths.js'
 import { signalWaiters } from './wake-file.js'
@@ -94,10 +94,16 @@ export class LockFile {
     if (durable !== this.#isDurable)
       this.#database.exec(`PRAGMA synchronous = ${durable ? 'FULL' : 'NORMAL'}`)
     this.#isDurable = durable
-    const applied = this.#commit(steps, allOrNothing)
-    if (applied.some(({ notifies }) => notifies)) signalWaiters(this.realPath)
-    if (--this.#writesUntilLogCheck <= 0) this.#limitLog()
-    return applied.map(({ id }) => id).filter((id) => id !== undefined)
+    try {
+      const applied = this.#commit(steps, allOrNothing)
+      if (applied.some(({ notifies }) => notifies)) signalWaiters(this.realPath)
+      if (--this.#writesUntilLogCheck <= 0) this.#limitLog()
+      return applied.map(({ id }) => id).filter((id) => id !== undefined)
+    } catch (error) {
+      // If the log itself has filled the disk, no write can succeed until a checkpoint lets SQLite reuse it.
+      if (mayBeDiskFull(error)) this.#limitLog()
+      throw error
+    }
   }
 
   /**
@@ -212,7 +218,7 @@ export class LockFile {
       blocker.exec('BEGIN IMMEDIATE')
       this.#database.exec('PRAGMA wal_checkpoint(PASSIVE)')
     } catch (error) {
-      // The caller's write has been committed, so it must not fail. A later write tries again.
+      // This must not change the result of the caller's write. A later write tries again.
       if (isBusy(error)) this.#writesUntilLogCheck = 1
     } finally {
       blocker?.close()

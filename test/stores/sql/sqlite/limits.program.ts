@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { rmSync, writeFileSync } from 'node:fs'
 import { Holdfast } from '../../../../src/index.js'
+import { loadLibrary } from '../../../../src/stores/sql/sqlite/library.js'
 
 const [folder = ''] = process.argv.slice(2)
 const url = `sqlite:${folder}/locks.db`
@@ -26,8 +27,31 @@ rmSync(`${folder}/filler`)
 await lease.release()
 const nextToken = await holdfast.fencedLock('job').using(({ token }) => token)
 
+// An open snapshot keeps the log from being reused, until the log has filled the disk.
+mount('-o', 'remount,size=5m', folder)
+const cycle = () => attempt(holdfast.lock('"'.repeat(1_024)).using({ leaseTime: 200 }, () => undefined))
+await cycle()
+const reader = (await loadLibrary(undefined)).open(`${folder}/locks.db`)
+// This checkpoint gives the database its final size, so that the next one needs no space.
+reader.exec('PRAGMA wal_checkpoint; BEGIN; SELECT count(*) FROM holdfast_locks')
+let fullOfLog = 'ok'
+while (fullOfLog === 'ok') fullOfLog = await cycle()
+reader.close()
+const afterReader = await cycle()
+
 mount('--bind', '-o', 'ro', `${folder}/locks.db`, `${folder}/locks.db`)
 const readOnlyFile = await attempt(Holdfast.connect(url))
 mount('--bind', '-o', 'ro', folder, folder)
 const readOnlyFolder = await attempt(Holdfast.connect(`${url}.other`))
-console.log(JSON.stringify({ findings, full, fullAtConnect, nextToken, readOnlyFile, readOnlyFolder }))
+console.log(
+  JSON.stringify({
+    findings,
+    full,
+    fullAtConnect,
+    nextToken,
+    fullOfLog,
+    afterReader,
+    readOnlyFile,
+    readOnlyFolder,
+  }),
+)

@@ -119,6 +119,8 @@ test('a full disk and read-only files cause errors that name them, and damage no
     full: matching(/^UnavailableError.*The disk of the lock file is full/),
     fullAtConnect: matching(/^UnavailableError.*disk.* is full/),
     nextToken: 2,
+    fullOfLog: matching(/disk.* is full/),
+    afterReader: 'ok',
     readOnlyFile: matching(/The lock file is read-only/),
     readOnlyFolder: matching(/The folder .* is read-only/),
   })
