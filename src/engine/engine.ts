@@ -180,10 +180,10 @@ export interface Engine {
   /** Reopens the engine's own connections, never the user's. It is called when commands repeatedly go unanswered. */
   reopen?(): void
   /**
-   * Makes the engine keep a connection open for as long as `isNeeded` returns true. Only engines that close
+   * Makes the engine keep a connection open while one of the current holds needs it. Only engines that close
    * their idle connections implement this method.
    */
-  stayConnectedWhile?(isNeeded: () => boolean): void
+  stayConnectedFor?(holds: () => readonly { readonly renewable: boolean }[]): void
   /**
    * Executes one operation atomically. Rejects only with {@link EngineError}. The caller is responsible for the
    * timeout.

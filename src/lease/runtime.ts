@@ -80,7 +80,7 @@ export class Runtime implements LockRuntime {
       timeoutMs: settings.lockWatchdogTimeout,
       onRenewed: warnOfForgottenLeases,
     })
-    engine.stayConnectedWhile?.(() => this.watchdog.holds().some(({ renewable }) => renewable))
+    engine.stayConnectedFor?.(() => this.watchdog.holds())
     this.processRef = new ProcessRef(engine.unrefsConnections === true)
     this.compensations = new Compensations(this.commands, clock)
     this.queues = new LockQueues(this)

@@ -140,8 +140,10 @@ export class SqlEngine implements Engine {
     this.#connections.reopen()
   }
 
-  stayConnectedWhile(isNeeded: () => boolean): void {
-    this.#connections.stayConnectedWhile(isNeeded)
+  stayConnectedFor(holds: () => readonly { readonly renewable: boolean }[]): void {
+    // Fixed leases need a SQLite file to stay open too, because its deletion is noticed only while it is open.
+    const isFile = this.#driver.dialect === 'sqlite'
+    this.#connections.stayConnectedWhile(() => holds().some(({ renewable }) => renewable || isFile))
   }
 
   onReconnect(listener: () => void): () => void {

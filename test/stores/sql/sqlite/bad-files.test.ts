@@ -14,6 +14,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Holdfast, UnavailableError } from '../../../../src/index.js'
+import { ManualClock } from '../../../../src/util/clock.js'
 import { eventually } from '../../../support/eventually.js'
 import { connect, lockFileForTest, openRaw } from './lock-file.js'
 
@@ -113,6 +114,18 @@ describe('a file that disappears while in use', () => {
     await eventually(() => lease.signal.aborted, 'the holder learns of the loss')
     expect(lease.signal.reason).toMatchObject({ reason: 'stolen' })
     await expect(holder.lock('job').isLocked()).rejects.toThrow('was deleted or replaced while in use')
+  })
+
+  test('ends a fixed lease whose process has long been idle', async () => {
+    const { path, url } = lockFileForTest()
+    const clock = new ManualClock()
+    const holder = await connect(url, { clock, identity: false })
+    const lease = await holder.lock('job').acquire({ leaseTime: 600_000 })
+    // Idle connections close after 10 s.
+    await clock.advance(15_000)
+    rmSync(path)
+    await eventually(() => lease.signal.aborted, 'the holder learns of the loss')
+    expect(lease.signal.reason).toMatchObject({ reason: 'stolen' })
   })
 
   test('is not created again beside the log of its last users', async () => {
