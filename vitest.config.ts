@@ -45,8 +45,12 @@ const nativeProjects = [
   })),
 ]
 
-/** Files that the quick run omits: see CONTRIBUTING.md. */
-const fullRunOnlyPatterns = process.env['HOLDFAST_TESTS'] === 'quick' ? ['**/*.full.test.ts'] : []
+/** The files that each run leaves to the other, in the projects that both include: see CONTRIBUTING.md. */
+const OTHER_RUN_PATTERNS: Readonly<Record<string, readonly string[]>> = {
+  quick: ['**/*.full.test.ts'],
+  full: ['**/!(*.full).test.ts'],
+}
+const otherRunPatterns = OTHER_RUN_PATTERNS[process.env['HOLDFAST_TESTS'] ?? 'all'] ?? []
 
 /** The smoke tests of the runtimes that tools/test/test.mjs could not download, and has reported as left out. */
 const missingRuntimePatterns = (process.env['HOLDFAST_MISSING_RUNTIMES']?.match(/\w+/g) ?? []).map(
@@ -124,7 +128,7 @@ export default defineConfig({
             'test/compat/{redisson,releases}/**',
             'test/stores/redis/native/**',
             ...Object.values(serverProjects).flatMap((folder) => withGeneratedTests(`${folder}/**`)),
-            ...fullRunOnlyPatterns,
+            ...otherRunPatterns,
           ],
         },
       },
@@ -134,7 +138,8 @@ export default defineConfig({
         test: {
           name,
           include: withGeneratedTests(`${folder}/**/*.test.ts`),
-          exclude: [...fullRunOnlyPatterns, ...missingReleasePatterns],
+          // Only SQLite needs no server, so only its files are divided between the runs.
+          exclude: [...(name === 'sqlite' ? otherRunPatterns : []), ...missingReleasePatterns],
           testTimeout: 60_000,
           hookTimeout: 120_000,
         },
@@ -176,7 +181,7 @@ export default defineConfig({
         test: {
           name: 'cli',
           include: ['test/e2e/cli/**/*.test.ts'],
-          exclude: fullRunOnlyPatterns,
+          exclude: [...otherRunPatterns],
           globalSetup: 'test/e2e/package/build.ts',
           testTimeout: 60_000,
         },
@@ -187,7 +192,7 @@ export default defineConfig({
         test: {
           name: 'package',
           include: ['test/e2e/package/**/*.test.ts'],
-          exclude: [...fullRunOnlyPatterns, ...missingRuntimePatterns],
+          exclude: [...otherRunPatterns, ...missingRuntimePatterns],
           globalSetup: ['test/e2e/package/build.ts', 'test/e2e/package/pack.ts'],
           testTimeout: 180_000,
         },

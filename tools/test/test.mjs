@@ -22,8 +22,6 @@ import { printSummary } from './summary.mjs'
 import { Tally } from './tally.mjs'
 import { rerunTests, runNode, runVitest } from './vitest.mjs'
 
-/** A vitest filter for the files that only the full run includes. */
-const FULL_ONLY_FILTER = '.full.test.'
 const MAIN_PROJECTS = ['holdfast', 'sqlite', 'cli', 'package']
 /** Servers with a native compare-and-delete command: DELIFEQ in Valkey 9, and DELEX in Redis 8.6. */
 const NATIVE_SERVERS = ['valkey-9', 'redis-8.6']
@@ -219,7 +217,7 @@ async function runQuickTests() {
 
 /** Repeats the SQLite tests with the library that this Node does not choose: node:sqlite or libsql. */
 async function runSqliteOnOtherLibrary() {
-  const args = projectFlags(['sqlite'])
+  const args = [...projectFlags(['sqlite']), '--maxWorkers', '1']
   if (process.allowedNodeEnvironmentFlags.has('--experimental-sqlite'))
     return runVitestStep('SQLite with libsql', args, { NODE_OPTIONS: '--no-experimental-sqlite' })
   const node = await tryProvide('the tests on SQLite with Node 24', () => ensureRuntime('node24'))
@@ -227,14 +225,16 @@ async function runSqliteOnOtherLibrary() {
 }
 
 async function runFullTests(stores) {
-  await runVitestStep('full run', [...projectFlags(MAIN_PROJECTS), FULL_ONLY_FILTER], await provideRuntimes())
+  const runtimesEnv = await provideRuntimes()
   const hasReleases = await unpackEarlierReleases()
   const { args, env } = await selectServerProjects(stores, hasReleases)
-  if (hasReleases) args.push('--project', 'releases')
+  args.push(...projectFlags(hasReleases ? [...MAIN_PROJECTS, 'releases'] : MAIN_PROJECTS))
   // Use one vitest run for all projects. Separate runs would leave workers idle while a project's few long
-  // files finish.
-  if (args.length > 0) await runVitestStep('other stores, native commands and releases', args, env)
-  await runSqliteOnOtherLibrary()
+  // files finish. The second SQLite library needs a run of its own, which mostly waits.
+  await Promise.all([
+    runVitestStep('full run', args, { ...env, ...runtimesEnv, HOLDFAST_TESTS: 'full' }),
+    runSqliteOnOtherLibrary(),
+  ])
   await runInteropTests(REDISSON_VERSIONS.slice(0, 1))
   for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
 }
