@@ -14,8 +14,8 @@ function takeAll(holdfast: Holdfast, family: (typeof FAMILIES)[number]): Promise
   return Promise.all(NAMES.map((name) => holdfast[family](name).acquire()))
 }
 
-async function held(fixture: RedisFixture): Promise<number> {
-  return Number(await fixture.command('EXISTS', ...NAMES))
+async function held(fixture: RedisFixture, keys = NAMES): Promise<number> {
+  return Number(await fixture.command('EXISTS', ...keys))
 }
 
 describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
@@ -89,27 +89,37 @@ test('each call in a batch gets its own result when other calls hit an ACL error
   ])
 })
 
-test.each(FAMILIES)(
+const OBJECTS = {
+  ...Object.fromEntries(
+    FAMILIES.map((family) => [family, (holdfast: Holdfast, name: string) => holdfast[family](name)]),
+  ),
+  'read lock': (holdfast: Holdfast, name: string) => holdfast.readWriteLock(name).read,
+  permit: (holdfast: Holdfast, name: string) => holdfast.permitSemaphore(name, { permits: 1 }),
+}
+
+test.each(Object.entries(OBJECTS))(
   'a late duplicate of a batched %s acquire does not take the released locks again',
-  async (family) => {
+  async (kind, objectOf) => {
+    // A semaphore's counter stays after the release, so count the sets of held permits.
+    const keys = NAMES.map((name) => (kind === 'permit' ? `{${name}}:timeout` : name))
     await using fixture = await openFixture()
     await loadScripts(fixture)
     const proxy = await fixture.proxy()
     const holdfast = fixture.holdfast({}, fixture.ioredis({ port: proxy.port }))
-    await holdfast[family]('first').isLocked()
+    await holdfast.lock('first').isLocked()
     const gate = proxy.holdRequests(({ connection, ...request }) =>
       connection === 1 ? sends('acquire')({ connection, ...request }) : false,
     )
-    const taking = markHandled(takeAll(holdfast, family))
+    const taking = markHandled(Promise.all(NAMES.map((name) => objectOf(holdfast, name).acquire())))
     await gate.caught()
     proxy.cutClients()
     const leases = await taking
-    expect(await held(fixture)).toBe(NAMES.length)
+    expect(await held(fixture, keys)).toBe(NAMES.length)
     await Promise.all(leases.map((lease) => lease.release()))
     const before = await fixture.scriptCount()
     gate.release()
     await eventually(async () => (await fixture.scriptCount()) > before, 'the late duplicates have run')
-    expect(await held(fixture)).toBe(0)
+    expect(await held(fixture, keys)).toBe(0)
   },
 )
 

@@ -205,6 +205,29 @@ export function describeSlotMigration(clients: readonly string[]): void {
       expect(await executeWithRetry(engine, renewal)).toEqual({ results: ['renewed'] })
     })
 
+    it.each(['lock', 'hold'])(
+      'the only reader is released when only its %s key has migrated',
+      async (moved) => {
+        const engine = await engineOver(client)
+        const name = `{${client} sole ${moved}}`
+        const reader = { name, owner: OWNER }
+        await executeWithRetry(engine, {
+          op: 'read.acquire',
+          ...reader,
+          writer: '',
+          count: 1,
+          leaseMs: LEASE_MS,
+        })
+        const migration = await migrate(name)
+        await migration.moveKeys([moved === 'lock' ? name : `${name}:${OWNER}:rwlock_timeout:1`])
+        const release = { op: 'read.release', ...reader, keepMs: 0, tombstoneMs: 0 } as const
+        expect(await executeWithRetry(engine, release)).toEqual({ outcome: 'released' })
+        await migration.end()
+        const write = { op: 'write.acquire', name, owner: OWNER, count: 1, leaseMs: LEASE_MS } as const
+        expect(await executeWithRetry(engine, write)).toEqual({ outcome: 'granted' })
+      },
+    )
+
     it('all leases are renewed, except a read lease whose keys are split between two nodes', async () => {
       const holdfast = new Holdfast((await connect(client)).raw, {
         ...LONG_TIMEOUT,
