@@ -230,7 +230,7 @@ export const MUTANTS: readonly Mutant[] = [
       { file: 'lease/waiting/hand-off.ts', from: `hold.count === 1 && fresh`, to: `hold.count > 0 && fresh` },
     ],
     faults: [],
-    profile: { longHoldRate: 0, singleAttemptRate: 0, fixedLeaseRate: 0, pauseMs: 5 },
+    profile: { longHoldRate: 0, singleAttemptRate: 0, fixedLeaseRate: 0, maxShortHoldMs: 2, pauseMs: 5 },
     detectedBy: ['overlap', 'canary'],
   },
   {

@@ -280,7 +280,7 @@ class Operation {
       const nestedPlan = shortHoldPlan(
         isInUsingCallback ? 'using' : 'acquire',
         waitMs,
-        this.#caller.random.between(0, 30),
+        this.#caller.random.between(0, plan.maxNestedHoldMs ?? 0),
       )
       await runOperation(this.#caller, nestedMode, nestedPlan, {
         call,
