@@ -34,10 +34,12 @@ interface Comparison {
   ) => Promise<readonly Measured<Rate>[]>
 }
 
-type Rate = Pick<PairsResult, 'perSecond' | 'sent' | 'serverMicros'> & Partial<PairsResult>
+type Rate = Pick<PairsResult, 'perSecond' | 'sent' | 'serverMicros'> &
+  Partial<PairsResult & Pick<ContentionResult, 'toOtherProcess' | 'stuck'>>
 
 const RATE_METRIC: Metric<Rate> = { name: 'per second', of: ({ perSecond }) => perSecond }
-const COST_METRICS: readonly Metric<Rate>[] = [
+const DETAIL_METRICS: readonly Metric<Rate>[] = [
+  { name: 'to another process', of: ({ toOtherProcess = NaN }) => toOtherProcess },
   { name: 'client CPU, µs', of: ({ cpuMicros = NaN }) => cpuMicros },
   { name: 'server CPU, µs', of: ({ serverMicros }) => serverMicros },
   { name: 'commands sent', of: ({ sent }) => sent },
@@ -56,8 +58,10 @@ const contended: Comparison['measure'] = async (contenders, bench, node) => {
   const { server, sliceMs } = bench
   const options = { processes: 2, callers: 16, locks: 1, sliceMs, holdMs: 0, pauseMs: 0 }
   await using participants = new Workers(options.processes, node.path)
-  const toRate = ({ toOtherCaller, sent, serverMicros }: ContentionResult): Rate => ({
+  const toRate = ({ toOtherCaller, toOtherProcess, stuck, sent, serverMicros }: ContentionResult): Rate => ({
     perSecond: toOtherCaller,
+    toOtherProcess,
+    stuck,
     sent,
     serverMicros,
   })
@@ -80,14 +84,17 @@ async function compare(comparison: Comparison, bench: BenchContext, node: NodeBi
   const title = `Node ${node.version}, ${comparison.title}`
   const contenders = new Set([...aims.flatMap((aim) => [aim.contender, ...aim.references]), ...others])
   const allSeries = await measure([...contenders].filter(bench.isSelected), bench, node)
+  const details = DETAIL_METRICS.filter(({ of }) =>
+    allSeries.some(({ rounds }) => !rounds.map(of).some(Number.isNaN)),
+  )
   const rows = allSeries.map(({ contender, rounds }): Table['rows'][number] => [
-    labelOf(contender),
+    labelOf(contender) + (rounds.some(({ stuck = 0 }) => stuck > 0) ? ', callers stuck' : ''),
     formatNumber(median(rounds.map(RATE_METRIC.of))),
-    ...COST_METRICS.map(({ of }) => formatNumber(median(rounds.map(of)), 2)),
+    ...details.map(({ of }) => formatNumber(median(rounds.map(of)), 2)),
   ])
   return {
     aims: aims.flatMap((aim) => evaluateAim(allSeries, aim, title)),
-    tables: [{ title, columns: [RATE_METRIC, ...COST_METRICS].map(({ name }) => name), rows }],
+    tables: [{ title, columns: [RATE_METRIC, ...details].map(({ name }) => name), rows }],
     charts: [],
     raw: allSeries,
   }
@@ -103,7 +110,7 @@ function defineCase(info: Omit<Case, 'run'>, comparisons: readonly Comparison[])
   return { ...info, run }
 }
 
-/** The peers and settings that are fastest in the `contention` case. */
+/** Peers and settings that are among the fastest in the `contention` case. */
 const FASTEST_WAITING_PEERS = [
   ...findContenders('node-redisson').filter(({ setting }) => setting === 'default'),
   ...findContenders('redlock-universal').map((peer) => ({ ...peer, retryMs: 1 })),
@@ -114,7 +121,7 @@ const leased = defineCase(
     name: 'leased',
     title: 'Contention with a lease time',
     description:
-      'In each of 2 processes, 16 callers acquire and release one lock with a `leaseTime`. Only grants to a different caller count. The peers are the fastest of the `contention` case.',
+      "In each of 2 processes, 16 callers acquire and release one lock with a `leaseTime`. Only grants to a different caller count, and most of Holdfast's stay within one process. The peers are two that do well in the `contention` case, which tries them all.",
   },
   [
     {

@@ -81,6 +81,7 @@ export async function createLocks({ redis, send, url, label, setting, ttlMs }) {
       }
       if (label.setting === 'fenced') verify(lease.token !== undefined, 'a fenced lock should have a token')
       await lease.release()
+      if (setting === settings.using) await object.using(() => verifyKey(send, name, label, object))
       const attempts = holders === Infinity ? 2 : holders + 1
       await verifyHolders(() => object.tryAcquire(), { attempts, holders: Math.min(holders, attempts) })
     },
