@@ -124,8 +124,8 @@ export interface HoldfastOptions extends DatabaseOptions {
    */
   readonly replication?: ReplicationOptions | undefined
   /**
-   * Whether a released lock is handed directly to the next waiter in this process, without a round trip to
-   * the server. Hand-offs stop when each local waiter has had the lock once, or 10 ms after the server
+   * Whether a released lock is handed directly to the next waiter in this process, usually without a round
+   * trip to the server. Hand-offs stop when each local waiter has had the lock once, or 10 ms after the server
    * granted it, so that other processes are not starved. After a hand-off, the new lease may be shorter than
    * its `leaseTime` by up to 10 ms or 1 %, whichever is less.
    * @defaultValue true
