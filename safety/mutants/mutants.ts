@@ -546,7 +546,7 @@ export class MutatedSource implements Disposable {
   readonly source: string
   readonly #folder = new TempFolder('holdfast-mutant-')
 
-  constructor({ edits }: Mutant) {
+  constructor({ edits }: Pick<Mutant, 'edits'>) {
     cpSync(join(ROOT, 'src'), join(this.#folder.path, 'src'), { recursive: true })
     writeFileSync(join(this.#folder.path, 'package.json'), '{ "type": "module" }')
     symlinkSync(join(ROOT, 'node_modules'), join(this.#folder.path, 'node_modules'))

@@ -4,6 +4,7 @@
  */
 import { cpSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { ensureBundle } from '../../tools/test/bundle-hooks.mjs'
 import { deploymentsOf, titleOf, type Deployment } from './deployments.js'
 import type { RunOptions } from './arguments.js'
 import { checkCoverage, checkHistory, checkPartialHistory } from '../checks/checker.js'
@@ -217,6 +218,7 @@ function createProgressLogger(topology: TopologyName): () => void {
 export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Counts> {
   using mutatedSource = new MutatedSource(mutant)
   const { source } = mutatedSource
+  await ensureBundle(source)
   const { profile, topology = 'single' } = mutant
   const { excludedKinds } = TOPOLOGY_PLANS[topology]
   const specs = lockSpecsFor([mutant.kind], {

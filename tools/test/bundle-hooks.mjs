@@ -28,10 +28,20 @@ const keepModuleUrlsPlugin = {
 export async function resolve(specifier, context, nextResolve) {
   const resolved = await nextResolve(specifier, context)
   if (!resolved.url.startsWith('file:') || !resolved.url.endsWith('.ts')) return resolved
-  const entry = fileURLToPath(resolved.url)
+  return { url: await ensureBundle(resolved.url), format: 'module' }
+}
+
+/**
+ * Bundles a program unless its bundle is current, and returns the bundle's URL. Call it before starting several
+ * processes at once, which would otherwise all build the bundle.
+ * @param {string} url
+ * @returns {Promise<string>}
+ */
+export async function ensureBundle(url) {
+  const entry = fileURLToPath(url)
   const bundle = bundlePathOf(entry)
   if (!isCurrent(bundle)) await writeBundle(entry, bundle)
-  return { url: pathToFileURL(bundle).href, format: 'module' }
+  return pathToFileURL(bundle).href
 }
 
 /**

@@ -217,7 +217,7 @@ async function runQuickTests() {
 
 /** Repeats the SQLite tests with the library that this Node does not choose: node:sqlite or libsql. */
 async function runSqliteOnOtherLibrary() {
-  const args = [...projectFlags(['sqlite']), '--maxWorkers', '1']
+  const args = projectFlags(['sqlite'])
   if (process.allowedNodeEnvironmentFlags.has('--experimental-sqlite'))
     return runVitestStep('SQLite with libsql', args, { NODE_OPTIONS: '--no-experimental-sqlite' })
   const node = await tryProvide('the tests on SQLite with Node 24', () => ensureRuntime('node24'))
@@ -230,12 +230,10 @@ async function runFullTests(stores) {
   const { args, env } = await selectServerProjects(stores, hasReleases)
   args.push(...projectFlags(hasReleases ? [...MAIN_PROJECTS, 'releases'] : MAIN_PROJECTS))
   // Use one vitest run for all projects. Separate runs would leave workers idle while a project's few long
-  // files finish. The second SQLite library needs a run of its own, which mostly waits.
-  await Promise.all([
-    runVitestStep('full run', args, { ...env, ...runtimesEnv, HOLDFAST_TESTS: 'full' }),
-    runSqliteOnOtherLibrary(),
-  ])
-  await runInteropTests(REDISSON_VERSIONS.slice(0, 1))
+  // files finish.
+  await runVitestStep('full run', args, { ...env, ...runtimesEnv, HOLDFAST_TESTS: 'full' })
+  // These two runs mostly wait.
+  await Promise.all([runInteropTests(REDISSON_VERSIONS.slice(0, 1)), runSqliteOnOtherLibrary()])
   for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
 }
 
@@ -243,7 +241,7 @@ async function runFullTests(stores) {
 async function runSafetyStep(title, args) {
   console.log(`\n== ${title}`)
   const code = await stepTimes.time(title, () =>
-    runNode(['--import', 'tsx', 'safety/run.ts', '--short', ...args]),
+    runNode(['--import', './tools/test/bundled.mjs', 'safety/run.ts', '--short', ...args]),
   )
   tally.addStep(title, code === 0)
 }
