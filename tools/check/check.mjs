@@ -33,7 +33,7 @@ const checks = {
   weight: () => ['tools/check/weight.mjs'],
   // Typed linting keeps the whole program in memory, which comes close to Node's default limit of 4 GB.
   lint: () => [
-    FEWER_COLLECTIONS,
+    '--max-semi-space-size=256',
     '--max-old-space-size=6144',
     executablePathOf('eslint'),
     '--max-warnings',

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { IS_FULL_MATRIX } from '../../support/matrix.js'
 import { freePort } from '../../support/ports.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 import { PackedPackage, root } from './consumer.js'
@@ -73,6 +74,9 @@ interface Report {
   }[]
 }
 
+/** Vitest leaves packages to Node's own loader, which other tests cover, so one client is enough. */
+const VITEST_CLIENTS = IS_FULL_MATRIX ? ['libsql', ...Object.keys(SCHEMES)] : ['ioredis']
+
 let packed: PackedPackage
 let server: RedisServer
 let parent: string
@@ -83,6 +87,7 @@ function addProject(client: string | undefined, suite: string, addresses: object
   parent = dirname(project.folder)
   project.write(suite, readFileSync(new URL(`runners/${suite}`, import.meta.url), 'utf8'))
   for (const { file, head, tools } of Object.values(RUNNERS)) {
+    if (file === RUNNERS.Vitest.file && client !== undefined && !VITEST_CLIENTS.includes(client)) continue
     const call = `suite({ test, expect, afterEach, ${tools}, ...holdfast }, ${JSON.stringify(addresses)})`
     project.write(file, `${head(suite)}\n${call}\n`)
   }
@@ -122,6 +127,7 @@ test.for(Object.entries(RUNNERS))("users' tests pass in %s", { timeout: 600_000 
     return failed.map(({ title, failureMessages }) => `${name}: ${title}: ${failureMessages.join('\n')}`)
   })
   expect(failures).toEqual([])
-  expect(testResults).toHaveLength(Object.keys(SCHEMES).length + 2)
+  const clientCount = file === RUNNERS.Vitest.file ? VITEST_CLIENTS.length : Object.keys(SCHEMES).length + 1
+  expect(testResults).toHaveLength(clientCount + 1)
   expect(status, stderr).toBe(0)
 })
