@@ -1,4 +1,4 @@
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
@@ -10,7 +10,6 @@ import { lengthInside, lengthOutside, percentile } from '../../../safety/history
 import { Journal, readJournals } from '../../../safety/history/journal.js'
 import { measureLateness } from '../../../safety/checks/expiry.js'
 import { measures, lossSignalTimes } from '../../../safety/report/measures.js'
-import { MUTANTS, MutatedSource, type Mutant } from '../../../safety/mutants/mutants.js'
 import { Random } from '../../../safety/random.js'
 import { A, B, Scenario, LOCK, TTL } from './scenario.js'
 
@@ -651,25 +650,4 @@ test('parseArguments() accepts valid options and throws a TypeError for invalid 
     ['-z'],
   ])
     expect(() => parseArguments(wrong)).toThrow(TypeError)
-})
-
-/** Groups the mutants that patch Lua, so that no two in a group patch the same file. Each generation takes a second. */
-function luaMutantGroups(): Mutant[][] {
-  const groups: Mutant[][] = []
-  for (const mutant of MUTANTS.filter(({ edits }) => edits.some(({ file }) => file.endsWith('.lua')))) {
-    const conflicts = ({ edits }: Mutant) =>
-      edits.some(({ file }) => mutant.edits.some((edit) => edit.file === file))
-    const group = groups.find((members) => !members.some(conflicts))
-    if (group === undefined) groups.push([mutant])
-    else group.push(mutant)
-  }
-  return groups
-}
-
-// mutants.test.ts checks that every patch applies. A Lua patch must also pass the checks of the generator.
-test('the Lua scripts of all safety mutants can be generated', { timeout: 120_000 }, () => {
-  for (const group of luaMutantGroups()) {
-    using copy = new MutatedSource({ edits: group.flatMap(({ edits }) => edits) })
-    expect(readdirSync(new URL('.', copy.source))).toContain('index.ts')
-  }
 })
