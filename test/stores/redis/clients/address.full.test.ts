@@ -1,10 +1,10 @@
 /** Connecting by Redis URL with each client library, with and without TLS. */
 import { once } from 'node:events'
-import { connect as connectTcp } from 'node:net'
+import { connect as connectTcp, createServer as createTcpServer, type Socket } from 'node:net'
 import { join } from 'node:path'
-import { createServer } from 'node:tls'
+import tls, { createServer } from 'node:tls'
 import { inspect } from 'node:util'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
 import { Holdfast } from '../../../../src/index.js'
 import { ensureRelease } from '../../../../tools/test/release.mjs'
@@ -170,6 +170,22 @@ describe.each(LIBRARIES)('connecting by URL with %s', (library) => {
       await admin.send('CONFIG', 'SET', 'tls-auth-clients', 'no')
     }
   })
+})
+
+it('connect() with node-redis 5 closes a TLS socket whose handshake outlasts the timeout', async () => {
+  const connectSpy = vi.spyOn(tls, 'connect')
+  const peers: Socket[] = []
+  const silent = createTcpServer((peer) => peers.push(peer.on('error', () => undefined)))
+  const port = await freePort()
+  await once(silent.listen(port, '127.0.0.1'), 'listening')
+  onTestFinished(() => void silent.close())
+  const failure = connectTo(`rediss://127.0.0.1:${port}`, 50, onlyInstalled('redis5')).catch(() => 'failed')
+  // The second connection is the diagnosis, which starts after the client has been closed.
+  await eventually(() => connectSpy.mock.results.length > 1, 'the client has given up')
+  expect(connectSpy.mock.results[0]?.value).toMatchObject({ destroyed: true })
+  silent.on('connection', (peer) => peer.destroy())
+  for (const peer of peers) peer.destroy()
+  expect(await failure).toBe('failed')
 })
 
 it('connect() sends the host name for TLS SNI on every connection to a cluster', async () => {

@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events'
 import type { Credentials, RedisAddress } from '../../../address/redis.js'
 import type { Host } from '../../../address/syntax.js'
 import { serverNameOf, tlsOptions } from '../../../address/tls-options.js'
@@ -28,18 +29,21 @@ export function openNodeRedis(
   address: RedisAddress,
   handshake: Handshake = 'full',
 ): PendingClient {
-  const { client, ping } = createClient(
-    library,
-    address,
-    handshake === 'full' ? {} : minimalHandshakeOptions(library),
-  )
+  // node-redis 5 does not close a socket that is still connecting when the client is destroyed, and handles only
+  // its first error. A rejected TLS handshake can emit two, so TLS sockets are closed through a signal.
+  const sockets = new AbortController()
+  setMaxListeners(0, sockets.signal)
+  const { client, ping } = createClient(library, address, {
+    handshake: handshake === 'full' ? {} : minimalHandshakeOptions(library),
+    signal: sockets.signal,
+  })
   const errors = watchConnectErrors(client, address)
   const connectAndPing = async (): Promise<object> => {
     await client.connect()
     await ping()
     return client
   }
-  return { client: connectAndPing(), errors, close: () => destroyQuietly(client) }
+  return { client: connectAndPing(), errors, close: () => destroyQuietly(client).then(() => sockets.abort()) }
 }
 
 /**
@@ -57,10 +61,14 @@ interface CreatedClient {
   readonly ping: () => Promise<unknown>
 }
 
-function createClient(library: NodeRedisModule, address: RedisAddress, handshake: object): CreatedClient {
+function createClient(
+  library: NodeRedisModule,
+  address: RedisAddress,
+  { handshake, signal }: { readonly handshake: object; readonly signal: AbortSignal },
+): CreatedClient {
   const { hosts, database, family } = address
   const tls = tlsOptions(address.tls)
-  const socket = { ...(tls && { ...tls, tls: true }), ...(family !== undefined && { family }) }
+  const socket = { ...(tls && { ...tls, tls: true, signal }), ...(family !== undefined && { family }) }
   // node-redis mutates the options that it is given, so each client gets a copy.
   const options = (credentials: Credentials): object => ({
     ...handshake,
