@@ -45,12 +45,8 @@ const nativeProjects = [
   })),
 ]
 
-/** The files that each run leaves to the other, in the projects that both include: see CONTRIBUTING.md. */
-const OTHER_RUN_PATTERNS: Readonly<Record<string, readonly string[]>> = {
-  quick: ['**/*.full.test.ts'],
-  full: ['**/!(*.full).test.ts'],
-}
-const otherRunPatterns = OTHER_RUN_PATTERNS[process.env['HOLDFAST_TESTS'] ?? 'all'] ?? []
+/** Files that the quick run omits: see CONTRIBUTING.md. */
+const fullRunOnlyPatterns = process.env['HOLDFAST_TESTS'] === 'quick' ? ['**/*.full.test.ts'] : []
 
 /** The smoke tests of the runtimes that tools/test/test.mjs could not download, and has reported as left out. */
 const missingRuntimePatterns = (process.env['HOLDFAST_MISSING_RUNTIMES']?.match(/\w+/g) ?? []).map(
@@ -128,7 +124,7 @@ export default defineConfig({
             'test/compat/{redisson,releases}/**',
             'test/stores/redis/native/**',
             ...Object.values(serverProjects).flatMap((folder) => withGeneratedTests(`${folder}/**`)),
-            ...otherRunPatterns,
+            ...fullRunOnlyPatterns,
           ],
         },
       },
@@ -138,8 +134,7 @@ export default defineConfig({
         test: {
           name,
           include: withGeneratedTests(`${folder}/**/*.test.ts`),
-          // Only SQLite needs no server, so only its files are divided between the runs.
-          exclude: [...(name === 'sqlite' ? otherRunPatterns : []), ...missingReleasePatterns],
+          exclude: [...fullRunOnlyPatterns, ...missingReleasePatterns],
           testTimeout: 60_000,
           hookTimeout: 120_000,
         },
@@ -181,7 +176,7 @@ export default defineConfig({
         test: {
           name: 'cli',
           include: ['test/e2e/cli/**/*.test.ts'],
-          exclude: [...otherRunPatterns],
+          exclude: fullRunOnlyPatterns,
           globalSetup: 'test/e2e/package/build.ts',
           testTimeout: 60_000,
         },
@@ -192,7 +187,7 @@ export default defineConfig({
         test: {
           name: 'package',
           include: ['test/e2e/package/**/*.test.ts'],
-          exclude: [...otherRunPatterns, ...missingRuntimePatterns],
+          exclude: [...fullRunOnlyPatterns, ...missingRuntimePatterns],
           globalSetup: ['test/e2e/package/build.ts', 'test/e2e/package/pack.ts'],
           testTimeout: 180_000,
         },

@@ -2,11 +2,10 @@
 // The budgets assume a machine with two CPU cores.
 
 /** The time budget of each step, keyed by the first word of the step's title. */
-const BUDGET_MINUTES = { quick: 4, full: 24, interop: 3, safety: 4 }
+const BUDGET_MINUTES = { quick: 4, full: 12, other: 12, interop: 3, safety: 4 }
 
 export class StepTimes {
   #steps = []
-  #startedAt = performance.now()
 
   /** Runs a step and records its duration. */
   async time(title, work) {
@@ -18,9 +17,9 @@ export class StepTimes {
     }
   }
 
-  /** Returns one line for each step, and one for the elapsed time, in which steps may overlap. */
+  /** Returns one line for each step, and one for the total. */
   summary() {
-    const totalMinutes = (performance.now() - this.#startedAt) / 60_000
+    const totalMinutes = this.#steps.reduce((sum, { minutes }) => sum + minutes, 0)
     return [...this.#steps, { title: 'total', minutes: totalMinutes }].map(formatStep)
   }
 }

@@ -22,6 +22,8 @@ import { printSummary } from './summary.mjs'
 import { Tally } from './tally.mjs'
 import { rerunTests, runNode, runVitest } from './vitest.mjs'
 
+/** A vitest filter for the files that only the full run includes. */
+const FULL_ONLY_FILTER = '.full.test.'
 const MAIN_PROJECTS = ['holdfast', 'sqlite', 'cli', 'package']
 /** Servers with a native compare-and-delete command: DELIFEQ in Valkey 9, and DELEX in Redis 8.6. */
 const NATIVE_SERVERS = ['valkey-9', 'redis-8.6']
@@ -225,15 +227,15 @@ async function runSqliteOnOtherLibrary() {
 }
 
 async function runFullTests(stores) {
-  const runtimesEnv = await provideRuntimes()
+  await runVitestStep('full run', [...projectFlags(MAIN_PROJECTS), FULL_ONLY_FILTER], await provideRuntimes())
   const hasReleases = await unpackEarlierReleases()
   const { args, env } = await selectServerProjects(stores, hasReleases)
-  args.push(...projectFlags(hasReleases ? [...MAIN_PROJECTS, 'releases'] : MAIN_PROJECTS))
+  if (hasReleases) args.push('--project', 'releases')
   // Use one vitest run for all projects. Separate runs would leave workers idle while a project's few long
   // files finish.
-  await runVitestStep('full run', args, { ...env, ...runtimesEnv, HOLDFAST_TESTS: 'full' })
-  // These two runs mostly wait.
-  await Promise.all([runInteropTests(REDISSON_VERSIONS.slice(0, 1)), runSqliteOnOtherLibrary()])
+  if (args.length > 0) await runVitestStep('other stores, native commands and releases', args, env)
+  await runSqliteOnOtherLibrary()
+  await runInteropTests(REDISSON_VERSIONS.slice(0, 1))
   for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
 }
 
@@ -241,7 +243,7 @@ async function runFullTests(stores) {
 async function runSafetyStep(title, args) {
   console.log(`\n== ${title}`)
   const code = await stepTimes.time(title, () =>
-    runNode(['--import', './tools/test/bundled.mjs', 'safety/run.ts', '--short', ...args]),
+    runNode(['--import', 'tsx', 'safety/run.ts', '--short', ...args]),
   )
   tally.addStep(title, code === 0)
 }

@@ -44,8 +44,6 @@ export async function runVitest(args, env = {}) {
   try {
     const reporter = `--reporter=${join(root, 'tools/test/reporter.mjs')}`
     const code = await runNode([vitestCliPath, 'run', reporter, ...args], {
-      // A run that a test starts must not inherit the selection of the outer run.
-      HOLDFAST_TESTS: 'all',
       ...env,
       HOLDFAST_TEST_RECORD: file,
     })
