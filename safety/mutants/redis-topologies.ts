@@ -115,6 +115,12 @@ export const MULTI_SERVER_REDIS_MUTANTS: readonly Mutant[] = [
         from: `this.#commands.engine.batchKey(name)`,
         to: `''`,
       },
+      // The engine would otherwise split the batch again.
+      {
+        file: 'stores/redis/handlers/split.ts',
+        from: `return sharesBatchKey() ? sendCombined() : sendSeparately()`,
+        to: `return sendCombined()`,
+      },
       // Make the watchdog renew all holds in one batch, regardless of when they were acquired.
       {
         file: 'lease/hold/watchdog.ts',
