@@ -9,6 +9,9 @@ import { openIoredis } from '../../../../src/stores/redis/clients/ioredis/connec
 import { openNodeRedis } from '../../../../src/stores/redis/clients/node-redis/connect.js'
 import { mysql2Settings, pgSettings } from '../../../../src/stores/sql/clients/address-settings.js'
 
+/** The signal through which TLS sockets of node-redis are closed. */
+const signal: unknown = expect.any(AbortSignal)
+
 /** The settings only need a file that can be read. */
 const CA = encodeURIComponent(import.meta.filename)
 const UNCHECKED = 'ssl={"rejectUnauthorized":false}'
@@ -133,11 +136,11 @@ describe('an ioredis client created from an address', () => {
 })
 
 it.each([
-  ['redis://a?tls=RedisCloudFixed', { url: 'rediss://a', socket: { tls: true, servername: 'a' } }],
+  ['redis://a?tls=RedisCloudFixed', { url: 'rediss://a', socket: { tls: true, servername: 'a', signal } }],
   ['redis://?password=pw', { url: 'redis://', password: 'pw', socket: {} }],
   [
     'rediss://me:p%40w@[::1]:7000/2',
-    { username: 'me', password: 'p@w', database: 2, socket: { host: '::1', port: 7000, tls: true } },
+    { username: 'me', password: 'p@w', database: 2, socket: { host: '::1', port: 7000, tls: true, signal } },
   ],
 ])('node-redis receives the connection options derived from %s', (text, options) => {
   expect(argumentsOf(openNodeRedis, text)).toEqual([options])
