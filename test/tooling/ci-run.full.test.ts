@@ -18,7 +18,7 @@ function runCi(scripts: Record<string, string>) {
   writeFileSync(join(root, 'package.json'), JSON.stringify({ scripts }))
   writeFileSync(join(root, 'package-lock.json'), JSON.stringify({ lockfileVersion: 3, packages: { '': {} } }))
   // On a busy machine, a process at the lowest priority might not finish within the test's timeout.
-  writeFileSync(join(root, 'nice'), '#!/bin/sh\nshift 2; exec "$@"\n', { mode: 0o755 })
+  writeFileSync(join(root, 'chrt'), '#!/bin/sh\nshift 2; exec "$@"\n', { mode: 0o755 })
   const env = { PATH: `${root}:${process.env['PATH'] ?? ''}`, HOME: root, npm_config_offline: 'true' }
   const { status, stdout } = spawnSync('bash', [join(root, '.ci/run')], { env, encoding: 'utf8' })
   return { status, lines: stdout.trimEnd().split('\n') }
@@ -28,11 +28,7 @@ test('.ci/run sums the results of all steps, and counts tests that passed only o
   const { status, lines } = runCi({
     test: reports('1 unsteady', '100 passed, 0 failed, 1 skipped'),
     check: branchOn('--except', reports('8 passed, 0 failed'), reports('2 passed, 0 failed')),
-    'test:full': branchOn(
-      '--no-safety',
-      reports('2 unsteady', '995 passed, 0 failed, 2 skipped'),
-      reports('5 passed, 0 failed'),
-    ),
+    'test:full': reports('2 unsteady', '1000 passed, 0 failed, 2 skipped'),
   })
   expect(lines.slice(-2)).toEqual(['3 unsteady', '1110 passed, 0 failed, 3 skipped'])
   expect(status).toBe(0)
@@ -42,20 +38,20 @@ test('.ci/run counts a failed check, a non-zero exit code and a missing summary 
   const { status, lines } = runCi({
     test: `${reports('100 passed, 0 failed')}; exit 3`,
     check: branchOn('--except', `${reports('7 passed, 1 failed')}; exit 1`, reports('2 passed, 0 failed')),
-    'test:full': branchOn('--no-safety', 'echo 23 passed, 0 failed', reports('0 passed, 0 failed')),
+    'test:full': 'echo 23 passed, 0 failed',
   })
   expect(lines).toContain('FAILED: npm cit exited with code 3')
-  expect(lines).toContain('FAILED: npm run test:full -- --no-safety ended without a summary')
+  expect(lines).toContain('FAILED: npm run test:full ended without a summary')
   expect(lines.at(-1)).toBe('109 passed, 3 failed, 0 skipped')
   expect(status).toBe(1)
 })
 
-test('.ci/run starts the safety runs only after the background checks have ended', () => {
+test('.ci/run waits for background checks that outlast the tests, and counts their failures', () => {
   const passed = reports('1 passed, 0 failed')
   const { lines } = runCi({
     test: passed,
-    check: branchOn('--except', `sleep 3; touch checked; ${passed}`, passed),
-    'test:full': branchOn('--only-safety', `test -e checked && ${passed}`, passed),
+    check: branchOn('--except', `sleep 3; ${reports('0 passed, 1 failed')}`, passed),
+    'test:full': passed,
   })
-  expect(lines.at(-1)).toBe('5 passed, 0 failed, 0 skipped')
+  expect(lines.at(-1)).toBe('3 passed, 1 failed, 0 skipped')
 })
