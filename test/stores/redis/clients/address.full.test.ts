@@ -1,6 +1,7 @@
 /** Connecting by Redis URL with each client library, with and without TLS. */
+import dns from 'node:dns'
 import { once } from 'node:events'
-import { connect as connectTcp, createServer as createTcpServer, type Socket } from 'node:net'
+import net, { connect as connectTcp, createServer as createTcpServer, type Socket } from 'node:net'
 import { join } from 'node:path'
 import tls, { createServer } from 'node:tls'
 import { inspect } from 'node:util'
@@ -187,6 +188,17 @@ it('connect() with node-redis 5 closes a TLS socket whose handshake outlasts the
   for (const peer of peers) peer.destroy()
   expect(await failure).toBe('failed')
 })
+
+it.each(['redis://localhost', 'redis+cluster://localhost', 'redis+sentinel://localhost/primary'])(
+  'connect() with node-redis 5 closes a socket whose DNS lookup outlasts the timeout: %s',
+  async (template) => {
+    const url = template.replace('localhost', `localhost:${await freePort()}`)
+    vi.spyOn(dns, 'lookup').mockImplementationOnce(() => undefined)
+    const connectSpy = vi.spyOn(net, 'createConnection')
+    await expect(connectTo(url, 50, onlyInstalled('redis5'))).rejects.toThrow(/refused/i)
+    expect(connectSpy.mock.results[0]?.value).toMatchObject({ destroyed: true })
+  },
+)
 
 it('connect() sends the host name for TLS SNI on every connection to a cluster', async () => {
   const port = await freePort()

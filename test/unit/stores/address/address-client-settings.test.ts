@@ -9,7 +9,7 @@ import { openIoredis } from '../../../../src/stores/redis/clients/ioredis/connec
 import { openNodeRedis } from '../../../../src/stores/redis/clients/node-redis/connect.js'
 import { mysql2Settings, pgSettings } from '../../../../src/stores/sql/clients/address-settings.js'
 
-/** The signal through which TLS sockets of node-redis are closed. */
+/** The signal through which the sockets of node-redis are closed. */
 const signal: unknown = expect.any(AbortSignal)
 
 /** The settings only need a file that can be read. */
@@ -137,7 +137,7 @@ describe('an ioredis client created from an address', () => {
 
 it.each([
   ['redis://a?tls=RedisCloudFixed', { url: 'rediss://a', socket: { tls: true, servername: 'a', signal } }],
-  ['redis://?password=pw', { url: 'redis://', password: 'pw', socket: {} }],
+  ['redis://?password=pw', { url: 'redis://', password: 'pw', socket: { signal } }],
   [
     'rediss://me:p%40w@[::1]:7000/2',
     { username: 'me', password: 'p@w', database: 2, socket: { host: '::1', port: 7000, tls: true, signal } },

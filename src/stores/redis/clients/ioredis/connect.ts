@@ -63,6 +63,8 @@ async function connectAndPing(client: ConnectableIoredis, address: RedisAddress)
  * Holdfast command except WAIT, which runs on separate connections.
  */
 const SOCKET_TIMEOUT_OPTION = { socketTimeout: 10_000 } as const
+/** Without this, ioredis waits forever for a Sentinel that accepts the connection but never replies. */
+const SENTINEL_TIMEOUT_OPTION = { sentinelCommandTimeout: 3_000 } as const
 const OPTIONS_BY_HANDSHAKE = {
   full: {},
   minimal: { protocol: 2, enableReadyCheck: false, disableClientInfo: true },
@@ -94,7 +96,7 @@ function createClient(
       const sentinelTlsOption = { enableTLSForSentinelMode: tls !== undefined }
       return new Redis({
         ...{ ...sentinelOptions, ...passwords, ...sentinelTlsOption, ...commonOptions },
-        ...{ name, db, username, lazyConnect: true },
+        ...{ ...SENTINEL_TIMEOUT_OPTION, name, db, username, lazyConnect: true },
       })
     }
     case 'cluster': {

@@ -29,8 +29,8 @@ export function openNodeRedis(
   address: RedisAddress,
   handshake: Handshake = 'full',
 ): PendingClient {
-  // node-redis 5 does not close a socket that is still connecting when the client is destroyed, and handles only
-  // its first error. A rejected TLS handshake can emit two, so TLS sockets are closed through a signal.
+  // node-redis 5 does not close a socket that is still connecting when the client is destroyed. That socket would
+  // keep the process alive, or crash it with a second error from a rejected TLS handshake. The signal closes it.
   const sockets = new AbortController()
   setMaxListeners(0, sockets.signal)
   const { client, ping } = createClient(library, address, {
@@ -68,7 +68,7 @@ function createClient(
 ): CreatedClient {
   const { hosts, database, family } = address
   const tls = tlsOptions(address.tls)
-  const socket = { ...(tls && { ...tls, tls: true, signal }), ...(family !== undefined && { family }) }
+  const socket = { signal, ...(tls && { ...tls, tls: true }), ...(family !== undefined && { family }) }
   // node-redis mutates the options that it is given, so each client gets a copy.
   const options = (credentials: Credentials): object => ({
     ...handshake,
@@ -81,7 +81,12 @@ function createClient(
       const client = library.createClient(
         address.kind === 'server'
           ? { ...handshake, ...serverOptions(address, socket) }
-          : { ...handshake, ...definedCredentials(address), database, socket: { path: address.path } },
+          : {
+              ...handshake,
+              ...definedCredentials(address),
+              database,
+              socket: { path: address.path, signal },
+            },
       )
       return { client, ping: () => client.ping() }
     }
