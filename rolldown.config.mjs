@@ -100,4 +100,5 @@ const cliConfigs = Object.entries({
   }),
 )
 
+/** @type {import('rolldown').RolldownOptions[]} */
 export default [libraryConfig, ...cliConfigs]

@@ -169,7 +169,7 @@ function rejectOnAbort<T>(signal: AbortSignal, caller: FlightCaller, execute: ()
     const onAbort = (): void => {
       const reason = abortReason(signal)
       caller.abort(reason)
-      // eslint-disable-next-line @typescript-eslint/prefer-promise-reject-errors -- an abort reason can be any value
+      // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- an abort reason can be any value
       reject(reason)
     }
     // Programs often share one signal among all calls, so disable Node's listener leak warning.

@@ -64,7 +64,8 @@ function order(harness: Harness): void {
         expect(await harness.env.settled(Promise.all([newcomer?.tryAcquire({ waitTime: 2_000 })]))).toEqual([
           null,
         ])
-        await ((await waiter?.promise) as Lease).release()
+        const waiterLease = (await waiter?.promise) as Lease
+        await waiterLease.release()
         await (await newcomer?.tryAcquire())?.release()
       },
     )

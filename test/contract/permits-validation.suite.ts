@@ -28,7 +28,7 @@ const INVALID_IDS: readonly InvalidValue[] = [
   [`${'a'.repeat(32)}\n`, 'RangeError'],
 ]
 const ID = 'a'.repeat(32)
-// eslint-disable-next-line no-sparse-arrays
+// oxlint-disable-next-line no-sparse-arrays
 const SPARSE_ARRAY: unknown = [, ,]
 const INVALID_ID_LISTS: readonly InvalidValue[] = [
   [null, 'TypeError'],

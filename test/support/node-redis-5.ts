@@ -2,7 +2,7 @@
 import type * as nodeRedis6 from 'redis'
 import * as library from 'redis5'
 
-// With `as unknown as`, ESLint would compare the types of the two versions, which takes it many seconds.
+// With `as unknown as`, the linter would compare the types of the two versions, which is slow.
 const untyped: unknown = library
 
 export const nodeRedis5 = untyped as typeof nodeRedis6

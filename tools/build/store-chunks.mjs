@@ -54,7 +54,7 @@ export const storeChunksPlugin = {
       .replace(REQUIRE_SQL_CHUNK, 'loadSqlChunk()')
     if (linkedCode.includes('require("./') || !code.includes(REQUIRE_MAIN_CHUNK))
       this.error(
-        `The ${chunk.name} store must import only the main and SQL chunks, but imports ${chunk.imports}`,
+        `The ${chunk.name} store must import only the main and SQL chunks, but imports ${chunk.imports.join(', ')}`,
       )
     return { code: linkedCode, map: null }
   },

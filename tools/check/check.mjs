@@ -31,15 +31,19 @@ const FEWER_COLLECTIONS = '--max-semi-space-size=64'
 const checks = {
   build: () => ['tools/build/build.mjs', '--if-stale'],
   weight: () => ['tools/check/weight.mjs'],
-  // Typed linting keeps the whole program in memory, which comes close to Node's default limit of 4 GB.
-  lint: () => [
-    '--max-semi-space-size=256',
-    '--max-old-space-size=6144',
-    executablePathOf('eslint'),
-    '--max-warnings',
-    '0',
+  // The linter also type-checks all code, with its built-in TypeScript 7.
+  lint: () => [executablePathOf('oxlint')],
+  // The library must also compile with the TypeScript version that writes its declarations.
+  types: () => [
+    FEWER_COLLECTIONS,
+    executablePathOf('typescript', 'tsc'),
+    '-p',
+    'tsconfig.build.json',
+    '--noEmit',
+    '--emitDeclarationOnly',
+    'false',
   ],
-  types: () => [FEWER_COLLECTIONS, executablePathOf('typescript', 'tsc'), '-p', 'tsconfig.json', '--noEmit'],
+  'field owners': () => [FEWER_COLLECTIONS, 'tools/check/field-owners.mjs'],
   format: () => [FEWER_COLLECTIONS, executablePathOf('prettier'), '--check', '--log-level', 'warn', '.'],
   generated: () => ['tools/build/build-lua.mjs', '--check'],
   docs: () => [FEWER_COLLECTIONS, 'tools/check/api-reference.mjs'],

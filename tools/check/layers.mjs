@@ -1,5 +1,4 @@
-// Defines which layers of src/ may import from which. ESLint enforces this, so editors show violations at
-// once.
+// Defines which layers of src/ may import from which. The linter enforces this, so editors show violations.
 
 /** The folders of src/lease. Each may import from itself and from those listed before it. */
 const leaseFolders = [

@@ -245,7 +245,7 @@ export function wrapInPlace(folder, program) {
  */
 function loaderScript(folder, { program, from }) {
   const root = join(folder, 'root')
-  const loader = readdirSync(root, { recursive: true }).find(
+  const loader = readdirSync(root, { recursive: true, encoding: 'utf8' }).find(
     (entry) => /(^|\/)ld-linux[^/]*\.so\.\d+$/.test(entry) && lstatSync(join(root, entry)).isFile(),
   )
   if (loader === undefined) throw new Error(`no dynamic loader (ld-linux) found in ${root}`)

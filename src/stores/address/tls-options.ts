@@ -55,7 +55,7 @@ export function checkCertificates(tls: Tls | undefined): void {
     // Cut the message at "Received". Node.js quotes the invalid value after that word, and the value may be a
     // private key.
     const [reason = ''] = (isError(error) ? error.message : '').split('. Received')
-    // eslint-disable-next-line preserve-caught-error -- the cause may quote a private key
+    // oxlint-disable-next-line preserve-caught-error -- the cause may quote a private key
     throw new TypeError(`The TLS settings of the address cannot be used: ${reason}`)
   }
 }
@@ -65,7 +65,7 @@ function readTlsFile({ value, label }: Parameter): Buffer {
     return readFileSync(value)
   } catch (error) {
     const { code } = error as { readonly code?: unknown }
-    // eslint-disable-next-line preserve-caught-error -- the cause quotes the path, which may be a pasted private key
+    // oxlint-disable-next-line preserve-caught-error -- the cause quotes the path, which may be a pasted private key
     throw new Error(`cannot read the file named by ${label} (${String(code)})`)
   }
 }

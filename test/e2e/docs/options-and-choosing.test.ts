@@ -61,7 +61,7 @@ test('the "Which object" example in docs/choosing.md runs as written', async () 
   const holdfast = new Holdfast(redis)
   const scope = { ...EXAMPLE_GLOBALS, redis, holdfast, RedisGuard }
   const names = Object.keys(scope).join(', ')
-  // eslint-disable-next-line @typescript-eslint/no-implied-eval -- the code comes from this repository's docs
+  // oxlint-disable-next-line typescript/no-implied-eval -- the code comes from this repository's docs
   const run = new Function('scope', `return (async ({ ${names} }) => { ${example} })(scope)`) as (
     scope: object,
   ) => Promise<void>

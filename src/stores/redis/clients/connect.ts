@@ -51,6 +51,7 @@ const LIBRARIES: readonly {
   { name: '@redis/client', open: openNodeRedis },
 ]
 
+// oxlint-disable no-restricted-imports
 /**
  * A loader for each library, which resolves to undefined if it is not installed. Each loader spells out its
  * package name so that bundlers can find it; see `util/client-library.ts`.
@@ -117,6 +118,7 @@ const PACKAGE_LOADERS = {
     }
   },
 } as const
+// oxlint-enable no-restricted-imports
 
 /**
  * Connects with the first installed client library that supports the address, and resolves once the server

@@ -98,7 +98,7 @@ describe('hand-off to the next local waiter', () => {
     answer()
     await fixture.clock.advance(0)
     expect(next[0]?.value).toMatchObject({ held: true })
-    expect((next[0]?.value as Lease).owner).not.toBe(lease.owner)
+    expect(next[0]?.value).not.toHaveProperty('owner', lease.owner)
   })
 
   it('passes over a waiter that aborts in the same tick as the release', async () => {
@@ -181,7 +181,8 @@ describe('hand-off between callers with the same leaseTime', () => {
     await fixture.clock.advance(delayMs)
     await fixture.clock.advance(0)
     fixture.engine.requests.length = 0
-    void (first?.value as Lease).release()
+    const firstLease = first?.value as Lease
+    void firstLease.release()
     await fixture.clock.advance(0)
     expect(commandNames(fixture)).toEqual(expected)
   })

@@ -237,7 +237,7 @@ describe('when the SQL server is unavailable', () => {
     await clock.advance(TIMEOUT_MS - 10)
     for (const { result } of many)
       expect(result).toMatchObject({ kind: 'unavailable', outcome: 'not-applied' })
-    expect((many[0]?.result as Error).message).toMatch(/within 5000 ms: connect ECONNREFUSED/)
+    expect(String(many[0]?.result)).toMatch(/within 5000 ms: connect ECONNREFUSED/)
     // The first three attempts are concurrent, one for each allowed connection.
     expect(driver.triedAtMs).toEqual([0, 0, 0, 50, 150, 350, 750, 1_550, 2_550, 3_550, 4_550])
     await clock.advance(60_000)

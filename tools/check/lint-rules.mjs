@@ -1,0 +1,72 @@
+// The project's own lint rules. .oxlintrc.json loads them as a plugin.
+import { dirname, join, relative, sep } from 'node:path'
+import { mayImport } from './layers.mjs'
+
+/** Every exported name needs a doc comment, not only those that the package exports. */
+const documentedExportsRule = {
+  meta: { type: 'suggestion', messages: { missing: 'Exported names need a doc comment.' }, schema: [] },
+  create(context) {
+    return {
+      'ExportNamedDeclaration[declaration]'(node) {
+        const above = context.sourceCode.getCommentsBefore(node).at(-1)
+        // An overloaded function is documented above its first signature.
+        const isImplementation = node.declaration.type === 'FunctionDeclaration' && isOverload(previous(node))
+        const hasDocComment = above?.type === 'Block' && above.value.startsWith('*')
+        if (!hasDocComment && !isImplementation) context.report({ node, messageId: 'missing' })
+      },
+    }
+  },
+}
+
+function previous(node) {
+  const siblings = node.parent.body
+  return siblings[siblings.indexOf(node) - 1]
+}
+
+function isOverload(node) {
+  return node?.declaration?.type === 'TSDeclareFunction'
+}
+
+/** A lower layer of src/ must not import a higher one. See layers.mjs and docs/architecture.md. */
+const layersRule = {
+  meta: {
+    type: 'problem',
+    messages: {
+      up: '{{from}} may not import {{to}}: imports must point to a lower layer (tools/check/layers.mjs).',
+    },
+    schema: [],
+  },
+  create(context) {
+    const file = relativeToSrc(context.filename)
+    const check = (node, typeOnly = false) => {
+      const specifier = node.source?.value
+      if (typeof specifier !== 'string' || !specifier.startsWith('.')) return
+      const target = relativeToSrc(join(dirname(context.filename), specifier.replace(/\.js$/, '.ts')))
+      if (!mayImport(file, target, typeOnly))
+        context.report({ node, messageId: 'up', data: { from: file, to: target } })
+    }
+    return {
+      ImportDeclaration: (node) => check(node, isTypeOnly(node)),
+      ExportNamedDeclaration: (node) => check(node, node.exportKind === 'type'),
+      ExportAllDeclaration: (node) => check(node),
+      ImportExpression: (node) => check(node),
+      TSImportType: (node) => check(node, true),
+    }
+  },
+}
+
+const src = join(import.meta.dirname, '../../src')
+
+function relativeToSrc(path) {
+  return relative(src, path).split(sep).join('/')
+}
+
+function isTypeOnly({ importKind, specifiers }) {
+  if (importKind === 'type') return true
+  return specifiers.length > 0 && specifiers.every((specifier) => specifier.importKind === 'type')
+}
+
+export default {
+  meta: { name: 'holdfast' },
+  rules: { 'documented-exports': documentedExportsRule, layers: layersRule },
+}
