@@ -31,6 +31,7 @@ export class ZookeeperAdmin implements AdminClient {
   readonly #url: string
   readonly #servers: readonly Server[]
   #session: Promise<OpenSession> | undefined
+  #isClosed = false
 
   constructor(url: string, servers: readonly Server[]) {
     this.#url = url
@@ -117,6 +118,7 @@ export class ZookeeperAdmin implements AdminClient {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true
     const openSession = await this.#session?.catch(() => undefined)
     await openSession?.znodes.close()
   }
@@ -154,6 +156,8 @@ export class ZookeeperAdmin implements AdminClient {
   async #open(): Promise<OpenSession> {
     const openSession = await this.#session?.catch(() => undefined)
     if (openSession !== undefined && openSession.session.state !== 'ended') return openSession
+    // A snapshot that is still running would otherwise wait for the stopped servers, once for each lock.
+    if (this.#isClosed) throw new Error('the admin client is closed')
     this.#session = openTestSession(this.#url, { timeoutMs: SESSION_TIMEOUT_MS }).then((session) => ({
       session,
       znodes: new ZnodeSession(session, ''),
