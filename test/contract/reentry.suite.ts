@@ -1,4 +1,3 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
 import { describe, expect, test } from 'vitest'
 import type { CountingLock, Holdfast, HoldfastOptions, Lease } from '../../src/index.js'
 import type { AnyLease } from '../../src/options/options.js'
@@ -11,6 +10,7 @@ import {
   valueWhenStolen,
   type CountingKind,
   type Harness,
+  temporaryStorage,
 } from './harness.js'
 
 /**
@@ -138,7 +138,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
     )
 
     test("preserves the caller's AsyncLocalStorage context", async () => {
-      const context = new AsyncLocalStorage<number>()
+      const context = temporaryStorage<number>()
       const { lock } = await make()
       await context.run(1, () =>
         lock.using(async () => {

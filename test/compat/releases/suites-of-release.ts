@@ -1,6 +1,7 @@
 /** Runs a release's own test files inside the current test suite. */
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { join } from 'node:path'
-import { beforeEach, describe, expect, test, type RunnerTask } from 'vitest'
+import { beforeEach, describe, expect, test, vi, type RunnerTask } from 'vitest'
 import { ensureRelease } from '../../../tools/test/release.mjs'
 import { EXCEPTIONS, hideAddedFields } from './exceptions.js'
 
@@ -9,6 +10,7 @@ export function suiteOfRelease(file: string): void {
   describe(file, async () => {
     applyExceptions(file)
     hideAddedFields(file)
+    disableStoragesOfContextTests()
     await import(join(ensureRelease(), 'test', `${file}.test.ts`))
   })
 }
@@ -31,6 +33,23 @@ function applyExceptions(file: string): void {
     if (Object.hasOwn(changed, task.name)) Object.assign(task, { fails: true })
     const why = reasonFor(task.name)
     if (why !== undefined) skip(why)
+  })
+}
+
+/**
+ * The released tests of async context each leave an `AsyncLocalStorage` enabled. Before Node 24, each of those slows
+ * every promise of the later tests.
+ */
+function disableStoragesOfContextTests(): void {
+  beforeEach(({ task, onTestFinished }) => {
+    // Slow tests run concurrently and share a storage, which must stay enabled.
+    if (!/asynchronous context|run in the context/.test(task.name)) return
+    const run = vi.spyOn(AsyncLocalStorage.prototype, 'run')
+    const storages = run.mock.contexts as AsyncLocalStorage<unknown>[]
+    onTestFinished(() => {
+      for (const storage of storages) storage.disable()
+      run.mockRestore()
+    })
   })
 }
 
