@@ -144,7 +144,7 @@ export default defineConfig({
         extends: true as const,
         test: {
           ...project,
-          include: ['test/stores/redis/native/**/*.test.ts', 'test/properties/model-and-lua.test.ts'],
+          include: ['test/stores/redis/native/**/*.test.ts', 'test/properties/model-and-lua-mutex.test.ts'],
         },
       })),
       // Runs against the real Redisson. Needs Java and Maven.

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { expectAgreement } from './compare-histories.js'
-import { lockHistories, mixedHistories, mutexHistories, handOffHistories } from './history.js'
+import { lockHistories, mutexHistories, handOffHistories } from './history.js'
 import { testWithHarness } from './harness-fixture.js'
 import { Model, RedisHarness } from './redis-harness.js'
 
@@ -13,12 +13,6 @@ describe('the Lua scripts match the model (replies, keys, TTLs, messages) after 
   )
   harnessTest('of random lock histories with hand-offs', ({ harness }) =>
     expectAgreement(handOffHistories, (history) => harness.send(history), { numRuns: 300 }),
-  )
-  harnessTest('of random mutex histories', ({ harness }) =>
-    expectAgreement(mutexHistories, (history) => harness.send(history), { numRuns: 400 }),
-  )
-  harnessTest('of random histories that use one name for a lock and a mutex', ({ harness }) =>
-    expectAgreement(mixedHistories, (history) => harness.send(history), { numRuns: 200 }),
   )
 })
 

@@ -2,8 +2,8 @@ import { IS_FULL_MATRIX } from '../../support/matrix.js'
 import { ESBUILD_CJS, ESBUILD_ESM, ROLLUP, VITE, WEBPACK } from './bundlers.js'
 import { minified, plain, testBundles } from './bundlers.suite.js'
 
-// webpack and Rollup are slow and both minify with Terser, so each gets one of the two cases by default.
-const slowCases = IS_FULL_MATRIX ? [plain(WEBPACK), minified(ROLLUP)] : []
+// The slower bundlers get one of the two cases by default. webpack and Rollup both minify with Terser.
+const slowCases = IS_FULL_MATRIX ? [plain(WEBPACK), minified(ROLLUP), plain(VITE)] : []
 
 testBundles([
   plain(ESBUILD_CJS),
@@ -11,7 +11,6 @@ testBundles([
   minified(ESBUILD_CJS),
   minified(WEBPACK),
   plain(ROLLUP),
-  plain(VITE),
   minified(VITE),
   ...slowCases,
 ])

@@ -1,0 +1,17 @@
+/** Also runs on the servers that release a mutex with a native command: see vitest.config.ts. */
+import { describe } from 'vitest'
+import { expectAgreement } from './compare-histories.js'
+import { mixedHistories, mutexHistories } from './history.js'
+import { testWithHarness } from './harness-fixture.js'
+import { RedisHarness } from './redis-harness.js'
+
+describe('a mutex on Redis matches the model (replies, keys, TTLs, messages) after every step', () => {
+  const harnessTest = testWithHarness(() => RedisHarness.open())
+
+  harnessTest('of random mutex histories', ({ harness }) =>
+    expectAgreement(mutexHistories, (history) => harness.send(history), { numRuns: 400 }),
+  )
+  harnessTest('of random histories that use one name for a lock and a mutex', ({ harness }) =>
+    expectAgreement(mixedHistories, (history) => harness.send(history), { numRuns: 200 }),
+  )
+})
