@@ -33,7 +33,7 @@ const MUTANTS: readonly Mutant[] = [
   [
     'read acquire treats an expired hold as live',
     'read/acquire',
-    `redis.call('exists', holdKey(lock, owner, '1')) == 1`,
+    `redis.call('exists', lock, holdKey(lock, owner, '1')) == 2`,
     `true`,
   ],
   [

@@ -3509,7 +3509,7 @@ return writeFirstReader(lock, owner, ARGV[4])
 end
 local count, leaseMs = tonumber(ARGV[3]), tonumber(ARGV[4])
 local mode, held = unpack(redis.call('hmget', lock, 'mode', owner))
-held = mode and held and redis.call('exists', holdKey(lock, owner, '1')) == 1 and held
+held = mode and held and redis.call('exists', lock, holdKey(lock, owner, '1')) == 2 and held
 local mayBeRefused = not held and not (mode and found == 1)
 if not held and count > 1 then
 return -1

@@ -205,6 +205,18 @@ export function describeSlotMigration(clients: readonly string[]): void {
       expect(await executeWithRetry(engine, renewal)).toEqual({ results: ['renewed'] })
     })
 
+    it('a read lease is not reported as lost by a re-entry when only the lock key has migrated', async () => {
+      const engine = await engineOver(client)
+      const name = `{${client} re-entered}`
+      const acquire = { op: 'read.acquire', name, owner: OWNER, writer: '', leaseMs: LEASE_MS } as const
+      await executeWithRetry(engine, { ...acquire, count: 1 })
+      const migration = await migrate(name)
+      await migration.moveKeys([name])
+      await expect(engine.execute({ ...acquire, count: 2 }, newDelivery())).rejects.toSatisfy(isRetryable)
+      await migration.end()
+      expect(await executeWithRetry(engine, { ...acquire, count: 2 })).toMatchObject({ outcome: 'granted' })
+    })
+
     it.each(['lock', 'hold'])(
       'the only reader is released when only its %s key has migrated',
       async (moved) => {

@@ -20,7 +20,8 @@ if found == 0 then
 end
 local count, leaseMs = tonumber(ARGV[3]), tonumber(ARGV[4])
 local mode, held = unpack(redis.call('hmget', lock, 'mode', owner))
-held = mode and held and redis.call('exists', holdKey(lock, owner, '1')) == 1 and held
+-- With both keys, EXISTS fails if slot migration has separated them, instead of reporting a lost hold.
+held = mode and held and redis.call('exists', lock, holdKey(lock, owner, '1')) == 2 and held
 local mayBeRefused = not held and not (mode and found == 1) -- otherwise no tombstone or reservation applies
 if not held and count > 1 then
   return -1
@@ -31,8 +32,7 @@ end
 if not mode and redis.call('exists', lock) == 1 then
   return -3
 end
--- Refuse a new reader if a caller that has waited longer has reserved the lock. In write mode only the
--- current writer can acquire the read lock, and it does not have to yield.
+-- A new reader yields to a longer waiter's reservation. In write mode only the writer can read, and need not yield.
 if mayBeRefused and mode ~= 'write' and mustYield(redis.call('hget', KEYS[3], 'waiter'), ARGV[5], 1, not mode) then
   return -5
 end
