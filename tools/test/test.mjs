@@ -227,9 +227,7 @@ async function runSqliteOnOtherLibrary() {
 }
 
 async function runFullTests(stores) {
-  // These tests wait more than the others, so four workers would leave a quarter of the processor time unused.
-  const fullRunArgs = [...projectFlags(MAIN_PROJECTS), '--maxWorkers=5', FULL_ONLY_FILTER]
-  await runVitestStep('full run', fullRunArgs, await provideRuntimes())
+  await runVitestStep('full run', [...projectFlags(MAIN_PROJECTS), FULL_ONLY_FILTER], await provideRuntimes())
   const hasReleases = await unpackEarlierReleases()
   const { args, env } = await selectServerProjects(stores, hasReleases)
   if (hasReleases) args.push('--project', 'releases')
