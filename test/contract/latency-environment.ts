@@ -9,7 +9,7 @@ import { PlainLeaseLock } from '../../src/locks/single-lock.js'
 import { startProxy } from '../support/proxy.js'
 import { TrackedPromise } from './concurrency.js'
 
-/** The latency of a distant client, in each direction. */
+/** The default latency of a distant client, in each direction. */
 const ONE_WAY_MS = 10
 /** Only limits how long a failing test runs on a manual clock. */
 const GIVE_UP_MS = 120_000
@@ -26,7 +26,7 @@ export interface DistantClient {
 /** The clients and the clock of one test. Each client represents a process. */
 export interface LatencyEnvironment extends AsyncDisposable {
   near(): Promise<Holdfast>
-  distant(): Promise<DistantClient>
+  distant(oneWayMs?: number): Promise<DistantClient>
   sleep(ms: number): Promise<void>
   /** Lets time pass until the promise settles. */
   run<T>(promise: Promise<T>): Promise<T>
@@ -68,10 +68,10 @@ export function latencyEnvironmentsOn(start: () => Promise<Server>): () => Laten
     }
     return {
       near: () => connect(server.url),
-      distant: async () => {
+      distant: async (oneWayMs = ONE_WAY_MS) => {
         const proxy = await startProxy({ port: server.port, opaque: true })
-        proxy.delayRequests(ONE_WAY_MS)
-        proxy.delayReplies(ONE_WAY_MS)
+        proxy.delayRequests(oneWayMs)
+        proxy.delayReplies(oneWayMs)
         const url = new URL(server.url)
         url.port = String(proxy.port)
         const holdfast = await Holdfast.connect(url.href, LONG_TIMEOUTS)
@@ -118,12 +118,12 @@ export function latencyEnvironmentsOnFile(file: {
     const repairs: (() => void)[] = []
     return {
       near: () => connect(file.path),
-      distant: async () => {
+      distant: async (oneWayMs = ONE_WAY_MS) => {
         const holdfast = await connect(link)
         const engine = engineOf(holdfast)
         const execute = engine.execute.bind(engine)
         repairs.push(() => (engine.execute = execute))
-        return { holdfast, fail: addLatency(engine, systemClock) }
+        return { holdfast, fail: addLatency(engine, systemClock, oneWayMs) }
       },
       sleep: (ms) => sleep(ms),
       run: (promise) => promise,
@@ -155,9 +155,9 @@ export function memoryLatencyEnvironment(): LatencyEnvironment {
   }
   return {
     near,
-    distant: async () => {
+    distant: async (oneWayMs = ONE_WAY_MS) => {
       const holdfast = await near()
-      return { holdfast, fail: addLatency(engineOf(holdfast), clock) }
+      return { holdfast, fail: addLatency(engineOf(holdfast), clock, oneWayMs) }
     },
     sleep: (ms) => pause(clock, ms, true),
     run,
@@ -168,9 +168,9 @@ export function memoryLatencyEnvironment(): LatencyEnvironment {
 }
 
 /** Delays an engine's requests, replies and messages. Returns a function that drops all later requests. */
-function addLatency(engine: Engine, clock: Clock): () => void {
+function addLatency(engine: Engine, clock: Clock, oneWayMs: number): () => void {
   const [execute, subscribe] = [engine.execute.bind(engine), engine.subscribe.bind(engine)]
-  const travel = () => pause(clock, ONE_WAY_MS, true)
+  const travel = () => pause(clock, oneWayMs, true)
   let failed = false
   engine.execute = async (operation, delivery) => {
     await travel()

@@ -65,8 +65,10 @@ const REQUESTS = {
   read: { make: (holdfast, name) => holdfast.readWriteLock(name).read, family: 'read-write' },
   write: { make: (holdfast, name) => holdfast.readWriteLock(name).write, family: 'read-write' },
   'one permit': permitsOf('semaphore', 1),
+  'two permits': permitsOf('semaphore', 2),
   'all permits': permitsOf('semaphore', 3),
   'one leased permit': permitsOf('permitSemaphore', 1),
+  'two leased permits': permitsOf('permitSemaphore', 2),
   'all leased permits': permitsOf('permitSemaphore', 3),
 } satisfies Record<string, Request>
 
@@ -111,6 +113,12 @@ const SHARED = [
   { large: 'all leased permits', small: 'one leased permit' },
 ] as const
 
+/** A request that leaves one permit free, so that small requests keep changing the semaphore while it waits. */
+const PARTIAL = [
+  { large: 'two permits', small: 'one permit' },
+  { large: 'two leased permits', small: 'one leased permit' },
+] as const
+
 /** The options that adapt the suite to a store. */
 export interface StarvationOptions {
   readonly open: () => LatencyEnvironment
@@ -138,6 +146,7 @@ export function starvationSuite(options: StarvationOptions): void {
   }
   // The slowest tests start first.
   describe.concurrent('starvation freedom', () => {
+    for (const pair of PARTIAL.filter(({ large }) => applies(large))) declareSlowAttempt(scenario, pair)
     for (const pair of SHARED.filter(({ large }) => applies(large))) declareShared(scenario, pair, ordered)
     if (applies('write')) declareBacklog(scenario, options)
     for (const contention of CONTENTION_CASES.filter(({ waiter }) => applies(waiter)))
@@ -176,6 +185,27 @@ function declareContention(
   scenario(`a waiter for '${waiter}' in a rival's process is served ${beside}`, async (env) => {
     expect(await count(env, true)).toBeLessThan(limit)
   })
+}
+
+/**
+ * On SQL and ZooKeeper an attempt takes several round trips, so the waiter refreshes its reservation while the attempt
+ * is in progress.
+ */
+function declareSlowAttempt(scenario: Scenario, { large, small }: (typeof PARTIAL)[number]): void {
+  const [oneWayMs, holdMs] = [100, 40]
+  // Allows for the usual bound and for 80 round trips of the waiter.
+  const limit = (OVERTAKEN_MS + 80 * 2 * oneWayMs) / holdMs
+  scenario(
+    `a waiter for '${large}' with slow attempts is not refused by its own reservation`,
+    async (env) => {
+      const name = newName()
+      const [distant, ...processes] = await Promise.all([env.distant(oneWayMs), env.near(), env.near()])
+      const waiter = requestOf(large).make(distant.holdfast, name)
+      const rivals = processes.map((process) => requestOf(small).make(process, name))
+      const warmUp = async () => (await waiter.acquire()).release()
+      expect(await countOvertakingGrants(env, { waiter, rivals, limit, holdMs, warmUp })).toBeLessThan(limit)
+    },
+  )
 }
 
 function declareBacklog(

@@ -71,6 +71,17 @@ export function isBlockedByReservation(
 }
 
 /**
+ * Adds the time that a request has spent in the engine to its waiting time. An engine that needs several round
+ * trips to decide must do this. The waiter refreshes its reservation in the meantime, so its own reservation
+ * would otherwise show a longer wait than the request, and block it.
+ */
+export function withElapsedWait<T extends Reservable>(request: T, elapsedMs: number): T {
+  const { waitedMs } = request
+  if (waitedMs === undefined || waitedMs < 0 || elapsedMs < 1) return request
+  return { ...request, waitedMs: waitedMs + Math.ceil(elapsedMs) }
+}
+
+/**
  * Whether a waiter may take over another waiter's reservation. Normally the waiter that has waited longer
  * wins. However, a waiter that needs n permits can suspend its reservation by storing `permits: -n`. Any
  * waiter that needs fewer than n permits may then take the reservation over.

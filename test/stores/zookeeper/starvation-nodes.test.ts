@@ -77,6 +77,19 @@ describe.concurrent('a permit reservation, which protects a waiter from starvati
     expect(new Set(await fixture.nodes('round/locks'))).toEqual(new Set(before))
   })
 
+  test("does not block its own waiter's attempt if a later refresh is stored first", async () => {
+    const [{ holdfast, cable }, other] = [await fixture.proxied(), await fixture.holdfast()]
+    await reserve(other, 'refreshed')
+    const answer = cable.holdReply(/refreshed\/leases/)
+    const fields = { name: 'refreshed', owner: 'a'.repeat(32), total: 2, leaseMs: LONG_MS, waitedMs: 60_000 }
+    const attempt = engineOf(holdfast).execute({ op: 'permits.acquire', ...fields }, newDelivery())
+    await answer.reached
+    await sleep(100)
+    expect(await reserve(other, 'refreshed', { waitedMs: 60_050 })).toBe('ours')
+    answer.release()
+    expect((await attempt).outcome).toBe('granted')
+  })
+
   test('is deleted by the process that created it when its TTL passes without a refresh', async () => {
     expect(await reserve(await fixture.holdfast(), 'forgotten', { ttlMs: 200 })).toBe('ours')
     await fixture.untilNodes('forgotten/locks', 0)

@@ -1,4 +1,5 @@
 import { objectHandlers, type ObjectOperation, type StateStore } from '../../../engine/model-handlers.js'
+import { withElapsedWait } from '../../../engine/model/reservation.js'
 import type { RowId } from '../dialects/dialect.js'
 import { reservationIdOf, rowIdOf } from '../dialects/names.js'
 import type { SendTracker } from './send-tracker.js'
@@ -97,7 +98,10 @@ export class RowRequest {
 
   /** Applies the operation to the in-memory `states`, and returns its reply. */
   run(states: StateStore): object {
-    return (HANDLERS[this.operation.op] as Handler)(this.operation, states)
+    const { operation } = this
+    const isReservable = 'waitedMs' in operation && operation.op !== 'reservation.set'
+    const current = isReservable ? withElapsedWait(operation, this.tracker.elapsedMs) : operation
+    return (HANDLERS[operation.op] as Handler)(current, states)
   }
 
   /**

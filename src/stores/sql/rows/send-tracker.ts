@@ -29,6 +29,11 @@ export class SendTracker {
     this.startedAtMs = clock.now()
   }
 
+  /** The time since the engine received the operation. */
+  get elapsedMs(): number {
+    return this.#clock.now() - this.startedAtMs
+  }
+
   get abandoned(): boolean {
     return this.#delivery.abandoned
   }

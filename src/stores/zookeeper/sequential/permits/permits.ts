@@ -23,7 +23,7 @@ import type { WakeUpDispatcher } from '../wake-ups.js'
 import { confirmRenewal, remainingMs, type QueueDependencies } from '../shared.js'
 import type { Counters } from '../counters.js'
 import { readTotal } from './totals.js'
-import type { Reservations } from './reservations.js'
+import type { Reservations, TimedAcquire } from './reservations.js'
 import type { SessionAdapter, QueueNode } from '../adapter.js'
 import type { SessionManager } from '../session-manager.js'
 
@@ -57,12 +57,13 @@ export class Permits {
   }
 
   async acquire(operation: PermitsAcquire, delivery: Delivery): Promise<PermitsAcquireReply> {
+    const startedAtMs = this.#clock.now()
     const { name, owner } = operation
     const session = await this.#sessions.ready(delivery)
     const keys = owner.split(',').map((id) => ({ name, kind: 'permit', owner: id }) as const)
     return this.#runAfterPendingOperations(keys, session, async (entries) => {
       try {
-        const reply = await this.#tryAcquire(entries, operation, delivery)
+        const reply = await this.#tryAcquire(entries, { ...operation, startedAtMs }, delivery)
         if (reply.outcome !== 'granted') for (const entry of entries) this.#entries.forget(entry)
         return reply
       } catch (error) {
@@ -207,7 +208,7 @@ export class Permits {
 
   async #tryAcquire(
     entries: readonly LocalQueueEntry[],
-    operation: PermitsAcquire,
+    operation: TimedAcquire,
     delivery: Delivery,
   ): Promise<PermitsAcquireReply> {
     const { name, total: initial, leaseMs } = operation

@@ -1,7 +1,12 @@
 import type { Clock } from '../../../../util/clock.js'
 import { recordSend, type Delivery } from '../../../../engine/delivery.js'
 import { isBefore, HolderStallTimer } from '../../../../engine/model/sequence-queue.js'
-import { isBlockedByReservation, reserve, type Availability } from '../../../../engine/model/reservation.js'
+import {
+  isBlockedByReservation,
+  reserve,
+  withElapsedWait,
+  type Availability,
+} from '../../../../engine/model/reservation.js'
 import { FREE, type KeyState } from '../../../../engine/model/state.js'
 import type { PermitsAcquire, ReservationReplies, ReservationSet } from '../../../../engine/operations.js'
 import type { LocalQueueEntry } from '../local-entry.js'
@@ -26,6 +31,11 @@ const INITIAL_STALL_TIMEOUT_MS = 5_000
  * waited longer. Otherwise the request may proceed, and must call `onGrant` once it has the permits.
  */
 export type AdmissionDecision = 'reserved' | { readonly onGrant: () => void }
+
+/** A request for permits, with the monotonic time at which the engine received it. */
+export interface TimedAcquire extends PermitsAcquire {
+  readonly startedAtMs: number
+}
 
 /**
  * Manages semaphore reservations on ZooKeeper. A reservation sets free permits aside for a waiter that has
@@ -77,14 +87,15 @@ export class Reservations {
   /** Decides whether a request may take the free permits, or must leave them to a waiter that has waited longer. */
   async admit(
     session: SessionAdapter,
-    request: PermitsAcquire,
+    operation: TimedAcquire,
     availability: Availability,
   ): Promise<AdmissionDecision> {
-    const { name } = request
+    const { name } = operation
     const watch = this.#wakeUps.watchFor({ family: 'semaphore', name }, 'queue')
     const queue = await session.reservations.list(name, { onChange: watch?.onChange })
     if (queue.reservations.length + queue.otherWaiters.length > 0) watch?.markActive()
     const activeReservation = await this.#readActiveReservation(session, name, queue)
+    const request = withElapsedWait(operation, this.#clock.now() - operation.startedAtMs)
     if (isBlockedByReservation(toKeyState(activeReservation), request, availability)) return 'reserved'
     const onGrant = (): void => {
       // Delete the reservation once the waiter that made it has its permits. Otherwise the next waiter in
