@@ -20,12 +20,10 @@ import { shortHoldPlan, randomPlan } from './plan.js'
 import { Random } from '../random.js'
 import { ResourceStore } from './resource-store.js'
 import { starvationBoundedLocks, withMembers, type LockSpec } from '../workloads/lock-specs.js'
+import { StallDetector } from './stall-detector.js'
 import { HeldLeases, runOperation, recordDeadline, type CallerContext } from './operation.js'
 import { accessModesOf, type AccessMode } from './access-modes.js'
 
-const STALL_TICK_MS = 5
-/** If the periodic timer fires more than this many ms late, the worker records an event-loop stall. */
-const STALL_TOLERANCE_MS = 3
 const FINAL_WAIT_MS = 15_000
 const PENDING_WORK_TIMEOUT_MS = 2_000
 const COMPETING_HOLD_MS = 50
@@ -46,6 +44,7 @@ function writeEvent(line: JournalLine): void {
 }
 
 function recordCall(call: string, event: CallEvent, timeMs = now()): void {
+  if (event.is === 'lost') stallDetector.recordUntil(timeMs)
   writeEvent({ t: timeMs, call, ...event })
   if (event.is === 'granted' && !clientIdReported) {
     clientIdReported = true
@@ -55,19 +54,6 @@ function recordCall(call: string, event: CallEvent, timeMs = now()): void {
 
 function sendToCoordinator(message: WorkerMessage): void {
   process.send?.(message)
-}
-
-/** Starts recording event-loop stalls, and returns a function that stops it. */
-function startStallDetector(): () => void {
-  let lastTickAt = now()
-  const timer = setInterval(() => {
-    const t = now()
-    if (t - lastTickAt > STALL_TICK_MS + STALL_TOLERANCE_MS) writeEvent({ t, is: 'stall', from: lastTickAt })
-    lastTickAt = t
-  }, STALL_TICK_MS)
-  return () => {
-    clearInterval(timer)
-  }
 }
 
 /** Runs one caller, which acquires one lock repeatedly in random access modes. */
@@ -185,7 +171,7 @@ const caller: CallerContext = {
 /** Whether waiters poll, as they do on MySQL and MariaDB, which have no notifications. */
 const waitersPoll = config.client === 'mysql2'
 const { holdfast, second, others, close } = await openInstances(library, config)
-const stopStallDetector = startStallDetector()
+const stallDetector = new StallDetector(writeEvent)
 startListening()
 writeEvent({ t: now(), is: 'began', client: config.client })
 sendToCoordinator({ report: 'ready' })
@@ -223,5 +209,5 @@ await guard.close()
 close()
 guardClient.disconnect()
 caller.store.close()
-stopStallDetector()
+stallDetector.stop()
 writeEvent({ t: now(), is: 'ended', left: pendingCount })
