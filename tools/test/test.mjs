@@ -20,7 +20,7 @@ import { StallMonitor } from './stalls.mjs'
 import { StepTimes } from './step-times.mjs'
 import { printSummary } from './summary.mjs'
 import { Tally } from './tally.mjs'
-import { rerunTests, runNode, runVitest } from './vitest.mjs'
+import { rerunTests, runLanes, runNode } from './vitest.mjs'
 
 /** A vitest filter for the files that only the full run includes. */
 const FULL_ONLY_FILTER = '.full.test.'
@@ -63,9 +63,18 @@ function projectFlags(projects) {
   return projects.flatMap((name) => ['--project', name])
 }
 
-async function runVitestStep(title, args, env = {}) {
+function runVitestStep(title, args, env = {}) {
+  return runVitestLanes(title, [{ runs: [{ args, env }] }])
+}
+
+/** Runs the lanes side by side, and counts their results once all have ended, so that a retry runs alone. */
+async function runVitestLanes(title, lanes) {
   console.log(`\n== ${title}`)
-  const record = await stepTimes.time(title, () => runVitest(args, env))
+  const results = await stepTimes.time(title, () => runLanes(lanes))
+  for (const { record, env } of results) await countResults(record, env)
+}
+
+async function countResults(record, env) {
   const rerun = (tests) => rerunTests(tests, env)
   tally.add(record, isCi ? await findUnsteady(record.failed, rerun, tally.unsteady) : [])
   if (record.withoutServer.length > 0)
@@ -173,22 +182,27 @@ async function unpackEarlierReleases() {
   return (await tryProvide('compatibility with the released commits', ensureRelease)) !== undefined
 }
 
-/** Runs the tests against these versions of Java's Redisson. */
-async function runInteropTests(versions) {
+/** Builds the Java program for these versions of Redisson. Returns the vitest run, or undefined if it cannot run. */
+async function provideInteropRun(versions) {
   const files = versions.map((version) => INTEROP_FILES[REDISSON_VERSIONS.indexOf(version)])
-  const title = `interop with Redisson ${versions.join(', ')}`
   const isBuilt = await tryProvide("the tests against Java's Redisson", () => {
     try {
       for (const version of versions) ensureRedissonPeer(version)
     } catch (error) {
       if (error instanceof PeerMissing) throw error
       console.log(error.message)
-      tally.addStep(`${title}: the Java program failed to build`, false)
+      tally.addStep('interop with Redisson: the Java program failed to build', false)
       return false
     }
     return true
   })
-  if (isBuilt) await runVitestStep(title, ['--project', 'interop', ...files])
+  return isBuilt ? { args: ['--project', 'interop', ...files], env: {} } : undefined
+}
+
+async function runInteropTests() {
+  const run = await provideInteropRun(REDISSON_VERSIONS)
+  if (run !== undefined)
+    await runVitestStep(`interop with Redisson ${REDISSON_VERSIONS.join(', ')}`, run.args)
 }
 
 /** Runs the tests on each named server in turn, with every combination of lock type, client and topology. */
@@ -217,25 +231,38 @@ async function runQuickTests() {
   if (!isCi) tally.leaveOut('the slower tests', 'npm run test:full')
 }
 
-/** Repeats the SQLite tests with the library that this Node does not choose: node:sqlite or libsql. */
-async function runSqliteOnOtherLibrary() {
+/** Returns the run of the SQLite tests with the library that this Node does not choose: node:sqlite or libsql. */
+async function provideOtherSqliteRun() {
   const args = projectFlags(['sqlite'])
   if (process.allowedNodeEnvironmentFlags.has('--experimental-sqlite'))
-    return runVitestStep('SQLite with libsql', args, { NODE_OPTIONS: '--no-experimental-sqlite' })
+    return { args, env: { NODE_OPTIONS: '--no-experimental-sqlite' } }
   const node = await tryProvide('the tests on SQLite with Node 24', () => ensureRuntime('node24'))
-  if (node !== undefined) await runVitestStep('SQLite on Node 24', args, { HOLDFAST_TEST_NODE: node })
+  return node === undefined ? undefined : { args, env: { HOLDFAST_TEST_NODE: node } }
 }
 
+/**
+ * Runs the tests in two lanes of about equal length. Tests of one kind tend to wait or to compute at the same
+ * time, so a single lane would leave the processor idle for minutes.
+ */
 async function runFullTests(stores) {
-  await runVitestStep('full run', [...projectFlags(MAIN_PROJECTS), FULL_ONLY_FILTER], await provideRuntimes())
   const hasReleases = await unpackEarlierReleases()
-  const { args, env } = await selectServerProjects(stores, hasReleases)
-  if (hasReleases) args.push('--project', 'releases')
-  // Use one vitest run for all projects. Separate runs would leave workers idle while a project's few long
-  // files finish.
-  if (args.length > 0) await runVitestStep('other stores, native commands and releases', args, env)
-  await runSqliteOnOtherLibrary()
-  await runInteropTests(REDISSON_VERSIONS.slice(0, 1))
+  const releaseArgs = hasReleases ? ['--project', 'releases', 'test/compat/releases/'] : []
+  const mainRun = {
+    args: [...projectFlags(MAIN_PROJECTS), FULL_ONLY_FILTER, ...releaseArgs],
+    env: await provideRuntimes(),
+  }
+  const serverRun = await selectServerProjects(stores, hasReleases)
+  const otherRuns = [
+    serverRun.args.length > 0 ? serverRun : undefined,
+    await provideOtherSqliteRun(),
+    await provideInteropRun(REDISSON_VERSIONS.slice(0, 1)),
+  ].filter((run) => run !== undefined)
+  // Both lanes use the built package, so neither may rebuild it.
+  await runNode(['tools/build/build.mjs', '--if-stale'])
+  await runVitestLanes('full run', [
+    { workers: 3, runs: [mainRun] },
+    { workers: 2, runs: otherRuns },
+  ])
   for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
 }
 
@@ -293,7 +320,7 @@ switch (mode) {
     break
   case '--interop':
     process.env.HOLDFAST_INTEROP = 'full'
-    await runInteropTests(REDISSON_VERSIONS)
+    await runInteropTests()
     break
   case '--matrix':
     await runMatrixTests(rest.length === 0 ? SERVER_NAMES : rest)

@@ -58,6 +58,29 @@ export async function runVitest(args, env = {}) {
   }
 }
 
+/**
+ * @typedef {{ args: readonly string[], env: NodeJS.ProcessEnv }} VitestRun
+ * @typedef {{ runs: readonly VitestRun[], workers?: number }} Lane
+ */
+
+/**
+ * Runs the lanes side by side, and the runs of each lane in turn. Resolves with every run's record and environment.
+ * @param {readonly Lane[]} lanes
+ */
+export async function runLanes(lanes) {
+  return (await Promise.all(lanes.map(runLane))).flat()
+}
+
+/** @param {Lane} lane */
+async function runLane({ runs, workers }) {
+  // Unlike the --maxWorkers flag, this variable also overrides the setting of each project.
+  const workerEnv = workers === undefined ? {} : { VITEST_MAX_WORKERS: String(workers) }
+  const results = []
+  for (const { args, env } of runs)
+    results.push({ env, record: await runVitest(args, { ...env, ...workerEnv }) })
+  return results
+}
+
 /** Reruns only these tests, which belong to one file, and resolves with those that passed. */
 export async function rerunTests(tests, env) {
   const [{ project, file }] = tests
