@@ -239,18 +239,19 @@ test('fault 115: close() waits for a running callback and keeps renewing its lea
   await using fixture = await openFixture()
   const holdfast = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS })
   const renewed = fixture.record('holdfast:renew:ok')
-  let finish = (): void => undefined
+  let finish: (() => void) | undefined
   const work = holdfast.lock(NAME).using(async (lease) => {
     await new Promise<void>((resolve) => {
       finish = resolve
     })
     return lease.held
   })
-  await eventually(async () => (await fixture.command('EXISTS', NAME)) === 1, 'the lock is held')
+  // The key exists before the grant arrives, and close() would reject a call that is still waiting.
+  await eventually(() => finish !== undefined, 'the callback is running')
   const closed = holdfast.close()
   const before = renewed.length
   await eventually(() => renewed.length > before + 1, 'the lease is still renewed')
-  finish()
+  finish?.()
   expect(await work).toBe(true)
   await closed
   expect(await fixture.command('EXISTS', NAME)).toBe(0)
