@@ -62,6 +62,7 @@ export async function createLocks({ redis, send, url, label, setting, ttlMs }) {
   const stopMetering = setting === settings.metered ? meterLocks() : undefined
   const { leaseMs, holders = 1 } = label
   const acquireOptions = leaseMs === undefined ? undefined : { leaseTime: leaseMs }
+  const runUsing = (name, callback = doNothing) => setting(holdfast, name).using(callback)
   return {
     async acquire(name) {
       const lease = await setting(holdfast, name, holders).acquire(acquireOptions)
@@ -70,7 +71,7 @@ export async function createLocks({ redis, send, url, label, setting, ttlMs }) {
         if (outcome !== 'released' && outcome !== undefined) throw new Error(`${name}: ${outcome}`)
       }
     },
-    pair: setting === settings.using ? (name) => setting(holdfast, name).using(doNothing) : undefined,
+    pair: setting === settings.using ? (name) => runUsing(name) : undefined,
     async verify(name) {
       const object = setting(holdfast, name, holders)
       const lease = await object.acquire(acquireOptions)
@@ -81,7 +82,7 @@ export async function createLocks({ redis, send, url, label, setting, ttlMs }) {
       }
       if (label.setting === 'fenced') verify(lease.token !== undefined, 'a fenced lock should have a token')
       await lease.release()
-      if (setting === settings.using) await object.using(() => verifyKey(send, name, label, object))
+      if (setting === settings.using) await runUsing(name, () => verifyKey(send, name, label, object))
       const attempts = holders === Infinity ? 2 : holders + 1
       await verifyHolders(() => object.tryAcquire(), { attempts, holders: Math.min(holders, attempts) })
     },
