@@ -6,7 +6,8 @@ import type { StoreConfig } from './store.js'
 
 /** A message from the demo. The first one is always `connect`. */
 export type WorkerRequest =
-  Job | { readonly type: 'connect'; readonly name: string; readonly store: StoreConfig }
+  | Job
+  | { readonly type: 'connect'; readonly name: string; readonly store: StoreConfig }
 
 /** The reply to a request. A successful `connect` sets neither field. */
 export interface WorkerReply {

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
-import { format, resolveConfig } from 'prettier'
+import { format, type FormatConfig } from 'oxfmt'
 import { findRedisServer } from '../../tools/servers/redis-server.mjs'
 import type { Case, Findings } from './case.js'
 import { aimsSection, figuresSection, updatePage, type RunInfo, type SavedResult } from './pages.js'
@@ -69,9 +69,12 @@ function loadResult(name: string): SavedResult | undefined {
   return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as SavedResult) : undefined
 }
 
-/** Formats a page with Prettier, as the repository's format check expects. */
+/** Formats a page as the repository's format check expects, and wraps its paragraphs. */
 export async function formatPage(file: URL, text: string): Promise<string> {
-  return format(text, { ...(await resolveConfig(file)), parser: 'markdown', proseWrap: 'always' })
+  const config = JSON.parse(readFileSync(new URL('.oxfmtrc.json', ROOT), 'utf8')) as FormatConfig
+  const { code, errors } = await format(file.pathname, text, { ...config, proseWrap: 'always' })
+  if (errors[0] !== undefined) throw new Error(`Cannot format ${file.pathname}: ${errors[0].message}`)
+  return code
 }
 
 async function rewritePage(file: URL, update: (page: string) => string): Promise<void> {

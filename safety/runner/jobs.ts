@@ -11,7 +11,8 @@ import { History } from '../history/history.js'
 import { runMutant, runDeployment, type Outcome } from './trials.js'
 
 export type Job = { readonly options: RunOptions } & (
-  { readonly deployment: Deployment } | { readonly mutant: string }
+  | { readonly deployment: Deployment }
+  | { readonly mutant: string }
 )
 
 /**

@@ -18,18 +18,16 @@ async function run(url: string, steps: readonly string[]): Promise<readonly stri
 
 /** Declares the tests. `objects` are steps of the program that the store supports. */
 export function lifetimeTests(url: () => string, objects: readonly string[]): void {
-  test.concurrent(
-    'running callbacks and leader terms keep the process alive, but a held lease does not',
-    async ({ expect }) => {
-      const steps = [...objects, 'idle']
-      expect(await run(url(), steps)).toEqual(steps)
-    },
-  )
+  test.concurrent('running callbacks and leader terms keep the process alive, but a held lease does not', async ({
+    expect,
+  }) => {
+    const steps = [...objects, 'idle']
+    expect(await run(url(), steps)).toEqual(steps)
+  })
 
-  test.concurrent(
-    'a callback that never ends does not keep the process alive after close()',
-    async ({ expect }) => {
-      expect(await run(url(), ['close'])).toEqual(['close'])
-    },
-  )
+  test.concurrent('a callback that never ends does not keep the process alive after close()', async ({
+    expect,
+  }) => {
+    expect(await run(url(), ['close'])).toEqual(['close'])
+  })
 }

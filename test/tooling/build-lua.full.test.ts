@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { format } from 'prettier'
+import { format } from 'oxfmt'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 
 const repository = fileURLToPath(new URL('../..', import.meta.url))
@@ -104,7 +104,7 @@ return {0, redis.call('pttl', lock), '-- \`\${no}\` comment'}`
     expect(readFileSync(output(), 'utf8')).toContain('`${include.fairSomeWords}\nlocal lock')
   })
 
-  test('is formatted as Prettier would format it, including long lines', async () => {
+  test('is formatted as oxfmt would format it, including long lines', async () => {
     const names = (count: number): string =>
       Array.from({ length: count }, (_, i) => `argument${i}:integer`).join(', ')
     for (const count of [2, 5, 6, 7, 8]) {
@@ -125,8 +125,8 @@ return {0, redis.call('pttl', lock), '-- \`\${no}\` comment'}`
     )
     expect(build()).toEqual({ status: 0, errors: '' })
     const text = readFileSync(output(), 'utf8')
-    const style = JSON.parse(readFileSync(join(repository, '.prettierrc.json'), 'utf8')) as object
-    expect(await format(text, { ...style, parser: 'typescript' })).toBe(text)
+    const style = JSON.parse(readFileSync(join(repository, '.oxfmtrc.json'), 'utf8')) as object
+    expect(await format(output(), text, style)).toEqual({ code: text, errors: [] })
   })
 })
 

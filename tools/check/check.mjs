@@ -44,7 +44,7 @@ const checks = {
     'false',
   ],
   'field owners': () => [FEWER_COLLECTIONS, 'tools/check/field-owners.mjs'],
-  format: () => [FEWER_COLLECTIONS, executablePathOf('prettier'), '--check', '--log-level', 'warn', '.'],
+  format: () => [executablePathOf('oxfmt'), '--check'],
   generated: () => ['tools/build/build-lua.mjs', '--check'],
   docs: () => [FEWER_COLLECTIONS, 'tools/check/api-reference.mjs'],
   manual: () => ['tools/check/manual.mjs'],

@@ -14,7 +14,13 @@ import type { RequestRecords } from './request-records.js'
  */
 export interface KeyState {
   readonly value:
-    LockValue | MutexValue | CountValue | UnrelatedValue | ReadWriteValue | TickValue | undefined
+    | LockValue
+    | MutexValue
+    | CountValue
+    | UnrelatedValue
+    | ReadWriteValue
+    | TickValue
+    | undefined
   /** When the key expires; `Infinity` for a key without TTL. Meaningless without a value. */
   readonly expiresAtMs: number
   /**

@@ -149,7 +149,10 @@ export type HandOffReply =
 
 /** The reply to lowering a hold count. `kept` means that the owner still holds the lock. */
 export type LeaveReply =
-  { readonly outcome: 'kept' } | { readonly outcome: 'gone' } | { readonly outcome: 'taken' } | WrongTypeReply
+  | { readonly outcome: 'kept' }
+  | { readonly outcome: 'gone' }
+  | { readonly outcome: 'taken' }
+  | WrongTypeReply
 
 /** The reply to a release. */
 export type ReleaseReply =

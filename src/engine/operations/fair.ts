@@ -83,7 +83,11 @@ export type FairSkipReply =
 
 /** The operations that the fair lock does not share with the re-entrant lock. */
 export type FairOperation =
-  FairAcquire | FairAbandon | FairSkip | ReleaseRequest<'fair.release'> | ForceReleaseRequest<'fair.force'>
+  | FairAcquire
+  | FairAbandon
+  | FairSkip
+  | ReleaseRequest<'fair.release'>
+  | ForceReleaseRequest<'fair.force'>
 
 /** The reply to each {@link FairOperation}. */
 export interface FairReplies {

@@ -43,7 +43,9 @@ export type LatchCountDownReply =
  * is now marked as cancelled and will be rejected if it arrives later.
  */
 export type LatchCancelReply =
-  { readonly outcome: 'undone' } | { readonly outcome: 'marked' } | WrongTypeReply
+  | { readonly outcome: 'undone' }
+  | { readonly outcome: 'marked' }
+  | WrongTypeReply
 
 /** The reply to `latch.delete`. */
 export type LatchDeleteReply =

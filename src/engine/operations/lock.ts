@@ -50,7 +50,10 @@ export interface LockTransfer {
 
 /** The reply to a transfer. The refusals have the same meaning as in a {@link HandOffReply}. */
 export type TransferReply =
-  FencedGrantedReply | { readonly outcome: 'gone' | 'taken' | 'dead' } | BadTokenReply | WrongTypeReply
+  | FencedGrantedReply
+  | { readonly outcome: 'gone' | 'taken' | 'dead' }
+  | BadTokenReply
+  | WrongTypeReply
 
 /** The operations of the re-entrant lock. */
 export type LockOperation =

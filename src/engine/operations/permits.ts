@@ -119,11 +119,15 @@ export type PermitsReleaseByIdsReply =
 
 /** The reply to `permits.update`. `gone` means that the permit has expired or was released. */
 export type PermitsUpdateReply =
-  { readonly outcome: 'updated' } | { readonly outcome: 'gone' } | WrongTypeReply
+  | { readonly outcome: 'updated' }
+  | { readonly outcome: 'gone' }
+  | WrongTypeReply
 
 /** The remaining lease time of a permit; `Infinity` if it never expires. */
 export type PermitsTtlReply =
-  { readonly outcome: 'held'; readonly ttlMs: number } | { readonly outcome: 'gone' } | WrongTypeReply
+  | { readonly outcome: 'held'; readonly ttlMs: number }
+  | { readonly outcome: 'gone' }
+  | WrongTypeReply
 
 /** The reply to `permits.count`. Expired permits count as available, even if they have not been reclaimed yet. */
 export type PermitsCountReply =

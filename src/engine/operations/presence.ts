@@ -26,7 +26,8 @@ export interface PresenceRead {
 
 /** The reply to `presence.read`. It is `unknown` if the record is missing or has expired. */
 export type PresenceReadReply =
-  { readonly outcome: 'known'; readonly record: string } | { readonly outcome: 'unknown' }
+  | { readonly outcome: 'known'; readonly record: string }
+  | { readonly outcome: 'unknown' }
 
 /** Deletes the presence record of a client that is closing. */
 export interface PresenceDelete {

@@ -111,7 +111,9 @@ export type SemaphoreAddReply =
 
 /** The reply to `semaphore.drain`, with the number of permits that it took. */
 export type SemaphoreDrainReply =
-  { readonly outcome: 'drained'; readonly permits: number } | AlreadyEndedReply | WrongTypeReply
+  | { readonly outcome: 'drained'; readonly permits: number }
+  | AlreadyEndedReply
+  | WrongTypeReply
 
 /** The reply to `semaphore.set` and `latch.set`. */
 export type SetReply =
@@ -133,7 +135,9 @@ export type SemaphoreDeleteReply =
 
 /** The reply to `semaphore.inspect` and `latch.inspect`. */
 export type CountReply =
-  { readonly outcome: 'counted'; readonly count: number } | { readonly outcome: 'missing' } | WrongTypeReply
+  | { readonly outcome: 'counted'; readonly count: number }
+  | { readonly outcome: 'missing' }
+  | WrongTypeReply
 
 /** The reply to each {@link SemaphoreOperation}. */
 export interface SemaphoreReplies {

@@ -102,7 +102,11 @@ export interface WatchWrongTypeReply {
 
 /** Any operation that is used to watch keys. */
 export type WatchOperation =
-  WatchNotifications | WatchSnapshot | WatchScan | WatchReadCheckpoints | WatchWriteCheckpoints
+  | WatchNotifications
+  | WatchSnapshot
+  | WatchScan
+  | WatchReadCheckpoints
+  | WatchWriteCheckpoints
 
 /** The reply to each {@link WatchOperation}. */
 export interface WatchReplies {

@@ -14,7 +14,15 @@ import type {
 
 /** The types of lock and semaphore for which the store records each holder's owner ID. */
 export type LockTypeName =
-  'fair' | 'permits' | 'lock' | 'mutex' | 'fenced' | 'leader' | 'spin' | 'read' | 'write'
+  | 'fair'
+  | 'permits'
+  | 'lock'
+  | 'mutex'
+  | 'fenced'
+  | 'leader'
+  | 'spin'
+  | 'read'
+  | 'write'
 
 /** The properties of a lock or semaphore that are needed to build a store operation for it. */
 export interface StoredObject {

@@ -26,7 +26,12 @@ export interface MemoryAddress {
 
 /** A parsed address of any supported store. */
 export type Address =
-  RedisAddress | PostgresAddress | MysqlAddress | SqliteAddress | ZooKeeperAddress | MemoryAddress
+  | RedisAddress
+  | PostgresAddress
+  | MysqlAddress
+  | SqliteAddress
+  | ZooKeeperAddress
+  | MemoryAddress
 
 const SUPPORTED_SCHEMES_TEXT =
   'redis://, rediss://, valkey://, valkeys://, redis+sentinel://, redis+cluster://, unix://, ' +

@@ -102,31 +102,28 @@ test.concurrent.each(OUTAGES)(
   expectLeaseSurvives,
 )
 
-test.concurrent(
-  'fault 4: the watchdog renews a new lease after the previous lease on the lock was lost',
-  async () => {
-    await using fixture = await openFixture()
-    const name = 'taken again'
-    const renewed = fixture.record('holdfast:renew:ok')
-    const lost = fixture.record('holdfast:lost')
-    const lock = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS }).lock(name)
-    const first = await lock.acquire()
-    expect(first.held).toBe(true)
-    await fixture.command('DEL', name)
-    await eventually(() => eventsFor(lost, name).length === 1, 'the loss is noticed')
+test.concurrent('fault 4: the watchdog renews a new lease after the previous lease on the lock was lost', async () => {
+  await using fixture = await openFixture()
+  const name = 'taken again'
+  const renewed = fixture.record('holdfast:renew:ok')
+  const lost = fixture.record('holdfast:lost')
+  const lock = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS }).lock(name)
+  const first = await lock.acquire()
+  expect(first.held).toBe(true)
+  await fixture.command('DEL', name)
+  await eventually(() => eventsFor(lost, name).length === 1, 'the loss is noticed')
 
-    const second = await lock.acquire()
-    // The first lease is never released. Its leftover state must not block renewal of the second.
-    expect(first.held).toBe(false)
-    for (let times = 0; times < 9; times++) {
-      await untilMoreEvents(renewed, name, 1)
-      expect(await ttl(fixture, name)).toBeGreaterThan(0)
-    }
-    expect(eventsFor(renewed, name).every(({ owner }) => owner === second.owner)).toBe(true)
-    expect(second.held).toBe(true)
-    expect(eventsFor(lost, name)).toHaveLength(1)
-  },
-)
+  const second = await lock.acquire()
+  // The first lease is never released. Its leftover state must not block renewal of the second.
+  expect(first.held).toBe(false)
+  for (let times = 0; times < 9; times++) {
+    await untilMoreEvents(renewed, name, 1)
+    expect(await ttl(fixture, name)).toBeGreaterThan(0)
+  }
+  expect(eventsFor(renewed, name).every(({ owner }) => owner === second.owner)).toBe(true)
+  expect(second.held).toBe(true)
+  expect(eventsFor(lost, name)).toHaveLength(1)
+})
 
 interface HeldLock {
   readonly holdfast: Holdfast

@@ -1,4 +1,4 @@
-// Generates the source of scripts.ts, already in Prettier's format.
+// Generates the source of scripts.ts, already in the repository's format.
 
 const MAX_LINE_WIDTH = 110
 const CODEC_HELPER_NAMES = [

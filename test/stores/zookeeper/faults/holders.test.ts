@@ -9,64 +9,52 @@ beforeAll(async () => {
 })
 afterAll(() => fixture[Symbol.asyncDispose]())
 
-test.concurrent(
-  'fault 124: a holder with a dead connection loses its lease before the next owner acquires',
-  async () => {
-    const { holdfast, cable } = await fixture.proxied(SHORT_SESSION)
-    const lease = await holdfast.lock('124').acquire()
-    const reasons: string[] = []
-    lease.signal.addEventListener('abort', () =>
-      reasons.push((lease.signal.reason as { reason: string }).reason),
-    )
-    const waiting = (await fixture.holdfast()).lock('124').acquire()
-    await fixture.untilNodes('124', 2)
-    cable.sever()
-    const next = await waiting
-    expect([reasons, lease.held, next.held]).toEqual([['expired'], false, true])
-  },
-)
+test.concurrent('fault 124: a holder with a dead connection loses its lease before the next owner acquires', async () => {
+  const { holdfast, cable } = await fixture.proxied(SHORT_SESSION)
+  const lease = await holdfast.lock('124').acquire()
+  const reasons: string[] = []
+  lease.signal.addEventListener('abort', () =>
+    reasons.push((lease.signal.reason as { reason: string }).reason),
+  )
+  const waiting = (await fixture.holdfast()).lock('124').acquire()
+  await fixture.untilNodes('124', 2)
+  cable.sever()
+  const next = await waiting
+  expect([reasons, lease.held, next.held]).toEqual([['expired'], false, true])
+})
 
-test.concurrent(
-  'fault 127: a holder that cannot reach any server is notified when its lease expires',
-  async () => {
-    const { holdfast, cable } = await fixture.proxied(SHORT_SESSION)
-    const { signal } = await holdfast.lock('127').acquire()
-    await makeUnreachable(cable)
-    await eventually(() => signal.aborted, 'the holder is notified')
-    expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
-  },
-)
+test.concurrent('fault 127: a holder that cannot reach any server is notified when its lease expires', async () => {
+  const { holdfast, cable } = await fixture.proxied(SHORT_SESSION)
+  const { signal } = await holdfast.lock('127').acquire()
+  await makeUnreachable(cable)
+  await eventually(() => signal.aborted, 'the holder is notified')
+  expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
+})
 
-test.concurrent(
-  'fault 128: a holder keeps its lock across a reconnect and can extend the lease',
-  async () => {
-    const { holdfast, cable } = await fixture.proxied()
-    const lease = await holdfast.lock('128').acquire()
-    cable.cutClients()
-    await lease.extend(40_000)
-    expect(await (await fixture.holdfast()).lock('128').tryAcquire()).toBeNull()
-    expect(await lease.release()).toBe('released')
-  },
-)
+test.concurrent('fault 128: a holder keeps its lock across a reconnect and can extend the lease', async () => {
+  const { holdfast, cable } = await fixture.proxied()
+  const lease = await holdfast.lock('128').acquire()
+  cable.cutClients()
+  await lease.extend(40_000)
+  expect(await (await fixture.holdfast()).lock('128').tryAcquire()).toBeNull()
+  expect(await lease.release()).toBe('released')
+})
 
-test.concurrent(
-  'fault 131: calls made while no server is reachable complete in the new session',
-  async () => {
-    const { holdfast, cable } = await fixture.proxied({ ...SHORT_SESSION, commandTimeout: 60_000 })
-    await holdfast.lock('131').acquire()
-    await makeUnreachable(cable)
-    await eventually(() => cable.openConnections === 0, 'the connection is closed')
-    const answers = [
-      holdfast.lock('131').isLocked(),
-      holdfast.lock('131 next').tryAcquire(),
-      holdfast.countDownLatch('131 latch').getCount(),
-      holdfast.permitSemaphore('131 permits', { permits: 2 }).tryAcquire(),
-    ]
-    await fixture.untilNodes('131', 0)
-    cable.retarget(fixture.server.port)
-    expect(await Promise.all(answers)).toMatchObject([false, { held: true }, 0, { held: true }])
-  },
-)
+test.concurrent('fault 131: calls made while no server is reachable complete in the new session', async () => {
+  const { holdfast, cable } = await fixture.proxied({ ...SHORT_SESSION, commandTimeout: 60_000 })
+  await holdfast.lock('131').acquire()
+  await makeUnreachable(cable)
+  await eventually(() => cable.openConnections === 0, 'the connection is closed')
+  const answers = [
+    holdfast.lock('131').isLocked(),
+    holdfast.lock('131 next').tryAcquire(),
+    holdfast.countDownLatch('131 latch').getCount(),
+    holdfast.permitSemaphore('131 permits', { permits: 2 }).tryAcquire(),
+  ]
+  await fixture.untilNodes('131', 0)
+  cable.retarget(fixture.server.port)
+  expect(await Promise.all(answers)).toMatchObject([false, { held: true }, 0, { held: true }])
+})
 
 test.concurrent('fault 132: an acquire does not reuse a queue node from an expired session', async () => {
   const { holdfast, cable } = await fixture.proxied({ ...SHORT_SESSION, commandTimeout: 60_000 })
@@ -85,29 +73,26 @@ test.concurrent('fault 132: an acquire does not reuse a queue node from an expir
   expect(await lease.release()).toBe('released')
 })
 
-test.concurrent(
-  'fault 133: a waiter whose session expired loses its queue position to a later waiter',
-  async () => {
-    const { holdfast, cable } = await fixture.proxied({ ...SHORT_SESSION, commandTimeout: 60_000 })
-    const [holder, next] = [await fixture.holdfast(), await fixture.holdfast()]
-    const first = await holder.lock('133').acquire()
-    let entered = false
-    const waiting = holdfast.lock('133').acquire()
-    void waiting.then(() => (entered = true))
-    await fixture.untilNodes('133', 2)
-    await makeUnreachable(cable)
-    await fixture.untilNodes('133', 1)
-    const second = next.lock('133').acquire()
-    await fixture.untilNodes('133', 2)
-    await first.release()
-    const lease = await second
-    cable.retarget(fixture.server.port)
-    await fixture.untilNodes('133', 2)
-    expect([lease.held, entered]).toEqual([true, false])
-    await lease.release()
-    expect((await waiting).held).toBe(true)
-  },
-)
+test.concurrent('fault 133: a waiter whose session expired loses its queue position to a later waiter', async () => {
+  const { holdfast, cable } = await fixture.proxied({ ...SHORT_SESSION, commandTimeout: 60_000 })
+  const [holder, next] = [await fixture.holdfast(), await fixture.holdfast()]
+  const first = await holder.lock('133').acquire()
+  let entered = false
+  const waiting = holdfast.lock('133').acquire()
+  void waiting.then(() => (entered = true))
+  await fixture.untilNodes('133', 2)
+  await makeUnreachable(cable)
+  await fixture.untilNodes('133', 1)
+  const second = next.lock('133').acquire()
+  await fixture.untilNodes('133', 2)
+  await first.release()
+  const lease = await second
+  cable.retarget(fixture.server.port)
+  await fixture.untilNodes('133', 2)
+  expect([lease.held, entered]).toEqual([true, false])
+  await lease.release()
+  expect((await waiting).held).toBe(true)
+})
 
 test.concurrent('fault 134: renewal continues after two lost replies', async () => {
   const { holdfast, cable } = await fixture.proxied(SHORT_SESSION)
@@ -126,21 +111,18 @@ test.concurrent('fault 134: renewal continues after two lost replies', async () 
   expect([before, signal.aborted, await fixture.nodes('134')]).toEqual([true, false, [node]])
 })
 
-test.concurrent(
-  'fault 138: a hung callback loses its lock after leaseTime although the session stays alive',
-  async () => {
-    const holdfast = await fixture.holdfast()
-    let end = (): void => undefined
-    const hanging = holdfast
-      .lock('138')
-      .using({ leaseTime: 500 }, () => new Promise<void>((resolve) => (end = resolve)))
-    const lost = expect(hanging).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
-    await fixture.untilNodes('138', 1)
-    expect((await (await fixture.holdfast()).lock('138').acquire()).held).toBe(true)
-    end()
-    await lost
-  },
-)
+test.concurrent('fault 138: a hung callback loses its lock after leaseTime although the session stays alive', async () => {
+  const holdfast = await fixture.holdfast()
+  let end = (): void => undefined
+  const hanging = holdfast
+    .lock('138')
+    .using({ leaseTime: 500 }, () => new Promise<void>((resolve) => (end = resolve)))
+  const lost = expect(hanging).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
+  await fixture.untilNodes('138', 1)
+  expect((await (await fixture.holdfast()).lock('138').acquire()).held).toBe(true)
+  end()
+  await lost
+})
 
 test.concurrent('fault 138: close() ends the session and removes its ephemeral nodes', async () => {
   const holdfast = await fixture.holdfast({ lockWatchdogTimeout: 60_000 })

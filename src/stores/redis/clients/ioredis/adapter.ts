@@ -82,7 +82,8 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
   readonly #clusterGeneration = new ConnectionGeneration(reconnectCountOf)
   /** Caches the result of `lightCommandClass` for the client that most recently sent a command. */
   #commandClassCache:
-    { readonly sender: IoredisClient; readonly Command: CommandClass | undefined } | undefined
+    | { readonly sender: IoredisClient; readonly Command: CommandClass | undefined }
+    | undefined
   readonly #reconnectLimiter: ReconnectLimiter
   readonly #prober: CommandProber
   readonly #errorTracker: LastErrorTracker

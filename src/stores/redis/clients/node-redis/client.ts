@@ -91,7 +91,8 @@ export interface NodeRedisNode {
   readonly address: string
   /** The node's client, if the cluster client has created one. */
   readonly client?:
-    { readonly isReady?: boolean | undefined; readonly options?: object | undefined } | undefined
+    | { readonly isReady?: boolean | undefined; readonly options?: object | undefined }
+    | undefined
 }
 
 /** The members of a node-redis Sentinel client that Holdfast uses. */

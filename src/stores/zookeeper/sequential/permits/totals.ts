@@ -96,7 +96,8 @@ export function deleteTotal(
 }
 
 type TotalChangeReply<RefusalOutcome extends string> =
-  WrongTypeReply | { readonly outcome: 'set' | RefusalOutcome }
+  | WrongTypeReply
+  | { readonly outcome: 'set' | RefusalOutcome }
 
 interface TotalChange<RefusalOutcome extends string> {
   readonly name: string
