@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { format } from 'oxfmt'
+import { format, type FormatConfig } from 'oxfmt'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 
 const repository = fileURLToPath(new URL('../..', import.meta.url))
@@ -125,7 +125,7 @@ return {0, redis.call('pttl', lock), '-- \`\${no}\` comment'}`
     )
     expect(build()).toEqual({ status: 0, errors: '' })
     const text = readFileSync(output(), 'utf8')
-    const style = JSON.parse(readFileSync(join(repository, '.oxfmtrc.json'), 'utf8')) as object
+    const style = JSON.parse(readFileSync(join(repository, '.oxfmtrc.json'), 'utf8')) as FormatConfig
     expect(await format(output(), text, style)).toEqual({ code: text, errors: [] })
   })
 })
