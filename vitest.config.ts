@@ -3,7 +3,6 @@ import { defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 import { currentSources } from './test/compat/releases/current-sources.js'
 import { BINDINGS } from './test/contract/bindings.js'
-import { IS_FULL_MATRIX } from './test/support/matrix.js'
 import { writeBindings } from './tools/test/write-bindings.mjs'
 
 writeBindings(fileURLToPath(new URL('.', import.meta.url)), BINDINGS)
@@ -48,10 +47,6 @@ const nativeProjects = [
 
 /** Files that the quick run omits: see CONTRIBUTING.md. */
 const fullRunOnlyPatterns = process.env['HOLDFAST_TESTS'] === 'quick' ? ['**/*.full.test.ts'] : []
-
-/** Every lock type sends the same statements, so the second SQLite library runs a third of the contracts in CI. */
-const repeatedSqlitePatterns =
-  process.env['HOLDFAST_TESTS'] === 'other-sqlite' && !IS_FULL_MATRIX ? ['**/contract-[23].full.test.ts'] : []
 
 /** The smoke tests of the runtimes that tools/test/test.mjs could not download, and has reported as left out. */
 const missingRuntimePatterns = (process.env['HOLDFAST_MISSING_RUNTIMES']?.match(/\w+/g) ?? []).map(
@@ -139,7 +134,7 @@ export default defineConfig({
         test: {
           name,
           include: withGeneratedTests(`${folder}/**/*.test.ts`),
-          exclude: [...fullRunOnlyPatterns, ...missingReleasePatterns, ...repeatedSqlitePatterns],
+          exclude: [...fullRunOnlyPatterns, ...missingReleasePatterns],
           testTimeout: 60_000,
           hookTimeout: 120_000,
         },
