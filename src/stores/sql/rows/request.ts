@@ -112,6 +112,8 @@ export class RowRequest {
   mustWrite(reply: object): boolean {
     const { op } = this.operation
     if (WRITE_OPTIONAL_OP_PATTERN.test(op)) return false
+    // A queue entry that reappears after a failover blocks the waiters behind it until it times out.
+    if (op === 'fair.abandon') return true
     const outcomes: unknown[] =
       'results' in reply && Array.isArray(reply.results)
         ? reply.results

@@ -1,7 +1,13 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import postgres from 'postgres'
+import { expect, test } from 'vitest'
+import { Holdfast } from '../../../../src/index.js'
 import { replicationFaults } from '../../../faults/databases/replication.suite.js'
 import { POSTGRES } from '../../../faults/databases/fixture.js'
 import { postgresReplication } from '../../../support/databases/postgres-replication.js'
+import { ReplicatedDatabase } from '../../../support/databases/replicated.js'
+import { eventually } from '../../../support/eventually.js'
+import { startProxy } from '../../../support/proxy.js'
 
 replicationFaults({
   title: 'PostgreSQL with a synchronous standby',
@@ -14,4 +20,39 @@ replicationFaults({
     },
   },
   endings: ['cancel', 'terminate', 'timeout'],
+})
+
+test('an aborted fair waiter leaves the queue of a promoted standby that missed its first attempt to leave', async () => {
+  await using database = await ReplicatedDatabase.start(postgresReplication({ fast: true }))
+  const { url, port } = database.primary
+  const proxy = await startProxy({ port, opaque: true })
+  const { pool, end } = POSTGRES.openPool(url.replace(`:${port}`, `:${proxy.port}`))
+  const holdfast = new Holdfast(pool, { identity: false })
+  const lock = holdfast.fairLock('orders')
+  const queueLength = async () => {
+    for await (const { queue } of holdfast.locks({ pattern: 'orders' })) return queue.length
+    return undefined
+  }
+  try {
+    await lock.acquire({ leaseTime: 600_000 })
+    const controller = new AbortController()
+    const waiting = lock.acquire({ signal: controller.signal }).catch(() => 'aborted')
+    await eventually(async () => (await queueLength()) === 1, 'the waiter is queued')
+    // This commit waits for the standby, which then also has the queue entry.
+    await holdfast.lock('barrier').using(() => undefined)
+
+    database.cut()
+    controller.abort()
+    expect(await waiting).toBe('aborted')
+    // The cancelled commit is visible on the primary, so the retries find no queue entry there.
+    expect(await database.interruptDuring('cancel', sleep(1_000))).toBeGreaterThan(0)
+    await database.promote()
+    proxy.retarget(database.primary.port)
+    proxy.cutAll()
+
+    await eventually(async () => (await queueLength().catch(() => 1)) === 0, 'the waiter has left the queue')
+  } finally {
+    await holdfast.close({ drain: 0 }).then(end)
+    proxy.close()
+  }
 })
