@@ -104,3 +104,18 @@ describe('passing a lock to a waiter', () => {
     expect(await writesOfHandOver(6_000, 500)).toBe(2)
   })
 })
+
+test('waiting for a latch and reading its count write nothing', async () => {
+  const owner = (await connect()).countDownLatch('gate')
+  await owner.trySetCount(2)
+  const waiters = [await connect(), await connect()].map((holdfast) => holdfast.countDownLatch('gate'))
+  const [watches, before] = [await serverMetric('watch_count'), await writes()]
+  const waiting = Promise.all(waiters.map((latch) => latch.wait()))
+  await expect.poll(() => serverMetric('watch_count')).toBe(watches + waiters.length)
+  expect(await owner.getCount()).toBe(2)
+  expect((await writes()) - before).toBe(0)
+  await owner.countDown()
+  await owner.countDown()
+  await waiting
+  expect((await writes()) - before).toBe(2)
+})

@@ -47,11 +47,13 @@ export class Counters {
       const state = decodeCounter(storedCounter)
       const nowMs = this.#clock.wall()
       const transition = step(state, nowMs, storedCounter)
-      if (transition.state === state || transition.state === withoutExpired(state, nowMs))
-        return transition.reply
+      if (transition.state === state) return transition.reply
+      const json = encodeCounter(transition.state)
+      // Compare the JSON, because `withoutExpired` can return a new object although nothing has expired. A
+      // needless write wakes all waiters, whose reads would then write again.
+      if (json === encodeCounter(withoutExpired(state, nowMs))) return transition.reply
       recordSend(delivery, this.#clock.now())
       const persistent = transition.state.value !== undefined
-      const json = encodeCounter(transition.state)
       if (!(await session.counters.write(name, kind, { json, persistent, previous: storedCounter }))) continue
       const needsCleanup =
         !persistent || (storedCounter.json === undefined && transition.state.expiresAtMs < Infinity)

@@ -48,7 +48,9 @@ export class CounterZnodes implements CounterStore {
     const trackedNode = this.#ephemeralNodes.get(`${path}/${kind}`)
     // Read the parent's version before the counter. If another client writes between the two reads, our next
     // write then fails its version check.
-    const [parent, counter] = await Promise.all([
+    const [, parent, counter] = await Promise.all([
+      // A lagging follower could show a latch as open, and no write follows that would detect this.
+      kind === 'latch' ? ignoreCodes('NoNode', this.#session.sync('/')) : undefined,
       ignoreCodes('NoNode', this.#session.children(path)),
       ignoreCodes('NoNode', this.#session.getData(`${path}/${kind}`, onChange)),
     ])
