@@ -147,6 +147,7 @@ export function starvationSuite(options: StarvationOptions): void {
   // The slowest tests start first.
   describe.concurrent('starvation freedom', () => {
     for (const pair of PARTIAL.filter(({ large }) => applies(large))) declareSlowAttempt(scenario, pair)
+    for (const pair of PARTIAL.filter(({ large }) => applies(large))) declareSimultaneous(scenario, pair)
     for (const pair of SHARED.filter(({ large }) => applies(large))) declareShared(scenario, pair, ordered)
     if (applies('write')) declareBacklog(scenario, options)
     for (const contention of CONTENTION_CASES.filter(({ waiter }) => applies(waiter)))
@@ -193,8 +194,8 @@ function declareContention(
  */
 function declareSlowAttempt(scenario: Scenario, { large, small }: (typeof PARTIAL)[number]): void {
   const [oneWayMs, holdMs] = [100, 40]
-  // Allows for the usual bound and for 80 round trips of the waiter.
-  const limit = (OVERTAKEN_MS + 80 * 2 * oneWayMs) / holdMs
+  // Allows for the usual bound and for 20 round trips. The manual adds three attempts of up to eight each.
+  const limit = (OVERTAKEN_MS + 20 * 2 * oneWayMs) / holdMs
   scenario(
     `a waiter for '${large}' with slow attempts is not refused by its own reservation`,
     async (env) => {
@@ -206,6 +207,24 @@ function declareSlowAttempt(scenario: Scenario, { large, small }: (typeof PARTIA
       expect(await countOvertakingGrants(env, { waiter, rivals, limit, holdMs, warmUp })).toBeLessThan(limit)
     },
   )
+}
+
+/** On ZooKeeper, callers that read the semaphore at the same time all find the same permit unreserved. */
+function declareSimultaneous(scenario: Scenario, { large, small }: (typeof PARTIAL)[number]): void {
+  scenario(`simultaneous requests for '${small}' leave a reservation for '${large}' intact`, async (env) => {
+    const [name, request] = [newName(), requestOf(small)]
+    const processes = await Promise.all([env.near(), env.near(), env.near()])
+    const rivals = processes.map((process) => request.make(process, name))
+    for (const rival of rivals) await (await rival.acquire()).release()
+    await reserveForDeadWaiter(env, { ...request, permits: 2 }, name)
+    const controller = new AbortController()
+    const calls = rivals.map((rival) => rival.acquire({ signal: controller.signal }))
+    await Promise.any(calls)
+    await env.sleep(HOLD_MS)
+    controller.abort()
+    const outcomes = await Promise.allSettled(calls)
+    expect(outcomes.filter(({ status }) => status === 'fulfilled')).toHaveLength(1)
+  })
 }
 
 function declareBacklog(
@@ -381,10 +400,9 @@ function declareShared(scenario: Scenario, pair: (typeof SHARED)[number], ordere
 /** Writes the reservation of a waiter that then died. It lasts longer than the test. */
 async function reserveForDeadWaiter(
   env: LatencyEnvironment,
-  { family }: Request,
+  { family, permits = Number.MAX_SAFE_INTEGER }: Request & { readonly permits?: number },
   name: string,
 ): Promise<void> {
-  const permits = Number.MAX_SAFE_INTEGER
   const terms = { id: crypto.randomUUID(), waitedMs: 600_000, permits, ttlMs: 600_000 }
   const engine = engineOf(await env.near())
   const reply = await engine.execute({ op: 'reservation.set', family, name, ...terms }, newDelivery())

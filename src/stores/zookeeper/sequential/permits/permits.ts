@@ -2,7 +2,7 @@ import type { Clock } from '../../../../util/clock.js'
 import { recordConfirmingSend, recordSend, type Delivery } from '../../../../engine/delivery.js'
 import { EngineError, abandonedError } from '../../../../engine/engine.js'
 import { isBefore, isSequenceOverflowed } from '../../../../engine/model/sequence-queue.js'
-import { RESERVED } from '../../../../engine/model/reservation.js'
+import { RESERVED, type Availability } from '../../../../engine/model/reservation.js'
 import type {
   WrongTypeReply,
   PermitsAcquire,
@@ -224,17 +224,15 @@ export class Permits {
     const ids = entries.map(({ owner }) => owner)
     const alreadyCreated = entries.every(({ node }) => node !== undefined)
     const busyReply = { outcome: 'busy', total, ttlMs: Infinity } as const
-    const availability = {
-      spare: total - existingNodes.length - ids.length,
-      idle: existingNodes.length === 0,
-    }
-    if (!alreadyCreated && availability.spare < 0)
+    const availabilityAfter = (takenCount: number): Availability => ({
+      spare: total - takenCount - ids.length,
+      idle: takenCount === 0,
+    })
+    if (!alreadyCreated && availabilityAfter(existingNodes.length).spare < 0)
       return { ...busyReply, available: total - existingNodes.length }
     const admission =
-      hasQueue && !alreadyCreated
-        ? await this.#reservations.admit(session, operation, availability)
-        : undefined
-    if (admission === 'reserved') return RESERVED
+      hasQueue && !alreadyCreated ? await this.#reservations.admissionFor(session, operation) : undefined
+    if (admission?.isBlocked(availabilityAfter(existingNodes.length))) return RESERVED
     // Do not create permit nodes if the caller has timed out or aborted. The caller assumes that no request
     // was sent, so it would never delete those nodes.
     throwIfAbandoned(delivery)
@@ -248,9 +246,11 @@ export class Permits {
       : await session.permits.create(name, ids)
     for (const entry of entries) entry.setNode(allNodes.find(({ id }) => id === entry.owner))
     const ownNodes = allNodes.filter(({ id }) => ids.includes(id))
-    if (ownNodes.length < ids.length || !permitsFitInTotal(allNodes, ownNodes, total)) {
+    const fits = ownNodes.length === ids.length && permitsFitInTotal(allNodes, ownNodes, total)
+    // Check the reservation again. Callers that listed the permits at the same time have all passed the first check.
+    if (!fits || admission?.isBlocked(availabilityAfter(countOlderPermits(allNodes, ownNodes)))) {
       await Promise.all(ownNodes.map((permit) => session.deleteNode(permit)))
-      return { ...busyReply, available: total - (allNodes.length - ownNodes.length) }
+      return fits ? RESERVED : { ...busyReply, available: total - (allNodes.length - ownNodes.length) }
     }
     for (const entry of entries) this.#entries.grant(entry, Math.max(sentAtMs, confirmedAtMs) + leaseMs)
     recordConfirmingSend(delivery, confirmedAtMs)
@@ -280,11 +280,17 @@ export function permitsFitInTotal(
   ownNodes: readonly QueueNode[],
   total: number,
 ): boolean {
+  return countOlderPermits(allNodes, ownNodes) + ownNodes.length <= total
+}
+
+/** Counts the permit nodes of other callers that are older than the caller's newest node. */
+function countOlderPermits(allNodes: readonly QueueNode[], ownNodes: readonly QueueNode[]): number {
   // After ZooKeeper's sequence counter has overflowed, the order of the nodes is unknown. Assume that all
   // other permits are older.
-  if (ownNodes.some(({ sequence }) => isSequenceOverflowed(sequence))) return allNodes.length <= total
+  if (ownNodes.some(({ sequence }) => isSequenceOverflowed(sequence)))
+    return allNodes.length - ownNodes.length
   const newestNode = ownNodes.reduce((newest, candidate) =>
     isBefore(newest.sequence, candidate.sequence) ? candidate : newest,
   )
-  return allNodes.filter(({ sequence }) => !isBefore(newestNode.sequence, sequence)).length <= total
+  return allNodes.filter(({ sequence }) => !isBefore(newestNode.sequence, sequence)).length - ownNodes.length
 }

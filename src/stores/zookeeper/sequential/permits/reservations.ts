@@ -26,11 +26,13 @@ const kind = 'reservation'
  */
 const INITIAL_STALL_TIMEOUT_MS = 5_000
 
-/**
- * Whether a request may take free permits. `reserved` means that the permits are kept for a waiter that has
- * waited longer. Otherwise the request may proceed, and must call `onGrant` once it has the permits.
- */
-export type AdmissionDecision = 'reserved' | { readonly onGrant: () => void }
+/** How the current reservation affects one request. */
+export interface Admission {
+  /** Whether the request must leave the permits to a waiter that has waited longer. */
+  readonly isBlocked: (availability: Availability) => boolean
+  /** Must be called once the request has its permits. */
+  readonly onGrant: () => void
+}
 
 /** A request for permits, with the monotonic time at which the engine received it. */
 export interface TimedAcquire extends PermitsAcquire {
@@ -84,19 +86,16 @@ export class Reservations {
     })
   }
 
-  /** Decides whether a request may take the free permits, or must leave them to a waiter that has waited longer. */
-  async admit(
-    session: SessionAdapter,
-    operation: TimedAcquire,
-    availability: Availability,
-  ): Promise<AdmissionDecision> {
+  /** Reads the current reservation, and returns how it affects the request. */
+  async admissionFor(session: SessionAdapter, operation: TimedAcquire): Promise<Admission> {
     const { name } = operation
     const watch = this.#wakeUps.watchFor({ family: 'semaphore', name }, 'queue')
     const queue = await session.reservations.list(name, { onChange: watch?.onChange })
     if (queue.reservations.length + queue.otherWaiters.length > 0) watch?.markActive()
     const activeReservation = await this.#readActiveReservation(session, name, queue)
     const request = withElapsedWait(operation, this.#clock.now() - operation.startedAtMs)
-    if (isBlockedByReservation(toKeyState(activeReservation), request, availability)) return 'reserved'
+    const isBlocked = (availability: Availability): boolean =>
+      isBlockedByReservation(toKeyState(activeReservation), request, availability)
     const onGrant = (): void => {
       // Delete the reservation once the waiter that made it has its permits. Otherwise the next waiter in
       // this process could reuse its queue position and overtake other clients. The request is assumed to
@@ -111,7 +110,7 @@ export class Reservations {
         this.#entries.find({ name, kind, owner: activeReservation.id })
       if (entry) void this.#entries.discard(entry)
     }
-    return { onGrant }
+    return { isBlocked, onGrant }
   }
 
   async #storeReservation(entry: LocalQueueEntry, operation: ReservationSet): Promise<SetReservationReply> {
