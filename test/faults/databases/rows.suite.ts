@@ -58,7 +58,7 @@ export function rowFaults(profile: DatabaseProfile): void {
         await near.acquire()
         await (await far.acquire()).release()
         const overtaken = overtaking(cable, async () => (await near.acquire()).release())
-        const lease = await overtaken<Lease>(() => far.acquire())
+        const lease = await overtaken(() => far.tryAcquire() as Promise<Lease>)
         await overtaken(() => lease.extend(2 * HOUR_MS))
         expect((await fixture.row(lease.lock))?.doc).toContain(lease.owner)
         expect(lease.held).toBe(true)
@@ -66,6 +66,26 @@ export function rowFaults(profile: DatabaseProfile): void {
         expect((await fixture.row(lease.lock))?.doc).not.toContain(lease.owner)
       },
     )
+
+    test('a caller that has waited for a second locks the row after one write conflict', async () => {
+      const { cable, url } = await fixture.cable()
+      const near = fixture.holdfast().readWriteLock('long wait').read
+      const { engine } = fixture.engine(url, { commandTimeout: 30_000 })
+      const acquire = (owner: string, waitedMs: number) =>
+        engine.execute(
+          { op: 'read.acquire', name: 'long wait', owner, writer: '', count: 1, leaseMs: HOUR_MS, waitedMs },
+          newDelivery(),
+        )
+      await near.acquire()
+      await acquire('first', 0)
+      let conflicts = 0
+      const rival = async () => {
+        conflicts += 1
+        await (await near.acquire()).release()
+      }
+      expect(await overtaking(cable, rival, 1)(() => acquire('late', 1_000))).toEqual({ outcome: 'granted' })
+      expect(conflicts).toBe(1)
+    })
 
     test.each([
       ['a semaphore', (holdfast: Holdfast) => holdfast.semaphore('far count', { permits: 5 })],
@@ -84,6 +104,8 @@ export function rowFaults(profile: DatabaseProfile): void {
       await overtaking(
         cable,
         rival,
+        // On a slow machine, this call may become a long waiter.
+        1,
       )(async () => {
         acquiring = far.acquire()
         await eventually(
@@ -118,9 +140,9 @@ export function rowFaults(profile: DatabaseProfile): void {
 
 /**
  * Returns a runner that delays each write of a call until a rival has changed the row, unless the call has
- * locked it.
+ * locked it. The call must lose at least `minConflicts` writes before it does so.
  */
-function overtaking(cable: TcpProxy, rival: () => Promise<unknown>) {
+function overtaking(cable: TcpProxy, rival: () => Promise<unknown>, minConflicts = 2) {
   // A prepared statement is sent without its text, but each write has its row's JSON in it.
   const write = /UPDATE \S+ FORCE|\{"[a-z]":/
   return async <T>(call: () => Promise<T>): Promise<T> => {
@@ -130,7 +152,7 @@ function overtaking(cable: TcpProxy, rival: () => Promise<unknown>) {
       await stop.reached
       const boundaries = cable.sent.filter((text) => /BEGIN|COMMIT|ROLLBACK/.test(text))
       if (boundaries.at(-1)?.includes('BEGIN')) {
-        expect(writes).toBeGreaterThan(1)
+        expect(writes).toBeGreaterThanOrEqual(minConflicts)
         stop.release()
         return calling
       }

@@ -76,6 +76,12 @@ export class RowRequest {
     return 'holds' in this.operation
   }
 
+  /** How long the caller has been waiting for its lock or permits. Zero for other operations. */
+  get waitedMs(): number {
+    const { operation, tracker } = this
+    return 'waitedMs' in operation ? (withElapsedWait(operation, tracker.elapsedMs).waitedMs ?? 0) : 0
+  }
+
   /** False if the {@link PrepareStep} found that the fair-lock waiter's process is dead. */
   get waiterAlive(): boolean {
     return this.#waiterAlive

@@ -33,6 +33,8 @@ export interface CommittedWrite {
  * locks the row instead. Otherwise processes with lower latency could win every time.
  */
 const MAX_CONFLICTS = 3
+/** A caller that has waited this long locks the row after one conflict, because each costs two round trips. */
+const LONG_WAIT_MS = 1_000
 /**
  * If other transactions have kept a row locked for this long, the writer stops polling and blocks on the row
  * lock. Otherwise overlapping transactions could starve the writer.
@@ -62,7 +64,9 @@ export class RowWriter {
     const { clock, statements } = this.#deps
     const { conflicts, lockedSinceMs } = group.contention
     const isLocked = clock.now() - lockedSinceMs >= BLOCK_ON_ROW_LOCK_AFTER_MS
-    const hasRepeatedConflicts = conflicts >= MAX_CONFLICTS && decision.outcomes.some(isShared)
+    const hasLongWaiter = conflicts > 0 && group.pending().some(({ waitedMs }) => waitedMs >= LONG_WAIT_MS)
+    const hasRepeatedConflicts =
+      (hasLongWaiter || conflicts >= MAX_CONFLICTS) && decision.outcomes.some(isShared)
     const pendingCommit =
       isLocked || hasRepeatedConflicts ? this.#waitAndWrite(group, decision, snapshot) : undefined
     if (pendingCommit !== undefined) return pendingCommit
