@@ -3,6 +3,7 @@ import { defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 import { currentSources } from './test/compat/releases/current-sources.js'
 import { BINDINGS } from './test/contract/bindings.js'
+import { IS_FULL_MATRIX } from './test/support/matrix.js'
 import { writeBindings } from './tools/test/write-bindings.mjs'
 
 writeBindings(fileURLToPath(new URL('.', import.meta.url)), BINDINGS)
@@ -47,6 +48,12 @@ const nativeProjects = [
 
 /** Files that the quick run omits: see CONTRIBUTING.md. */
 const fullRunOnlyPatterns = process.env['HOLDFAST_TESTS'] === 'quick' ? ['**/*.full.test.ts'] : []
+
+/** Every lock type sends the same statements, so CI runs only part of the shared suites on the second SQLite library. */
+const repeatedSqlitePatterns =
+  process.env['HOLDFAST_TESTS'] === 'other-sqlite' && !IS_FULL_MATRIX
+    ? ['**/{contract-[23],histories,starvation}.full.test.ts']
+    : []
 
 /** The smoke tests of the runtimes that tools/test/test.mjs could not download, and has reported as left out. */
 const missingRuntimePatterns = (process.env['HOLDFAST_MISSING_RUNTIMES']?.match(/\w+/g) ?? []).map(
@@ -134,7 +141,7 @@ export default defineConfig({
         test: {
           name,
           include: withGeneratedTests(`${folder}/**/*.test.ts`),
-          exclude: [...fullRunOnlyPatterns, ...missingReleasePatterns],
+          exclude: [...fullRunOnlyPatterns, ...missingReleasePatterns, ...repeatedSqlitePatterns],
           testTimeout: 60_000,
           hookTimeout: 120_000,
         },

@@ -6,6 +6,7 @@
  *
  * vitest.config.ts loads this file, so it must not import any suite.
  */
+import { inMatrixRun } from '../support/matrix.js'
 
 const REDIS_CLIENTS = [
   'ioredis5',
@@ -23,20 +24,20 @@ export const BINDINGS = {
     // plan.ts chooses the objects and topologies for each client and run.
     contract: { quick: REDIS_CLIENTS, full: REDIS_CLIENTS },
     adapter: { full: ['ioredis5', 'ioredis6', 'node-redis5', 'node-redis6', 'glide'] },
-    'moving-slot': { full: ['ioredis5', 'ioredis6', 'node-redis5', 'node-redis6', 'glide'] },
+    'moving-slot': { full: ['ioredis6', 'node-redis6', 'glide', ...inMatrixRun('ioredis5', 'node-redis5')] },
     'no-connection': { quick: ['ioredis6'], full: ['ioredis5', 'node-redis5', 'node-redis6', 'glide'] },
     // The quick run covers waiters for a plain lock, the full run all other waiters.
     starvation: { quick: ['ioredis6'], full: ['ioredis6'] },
   },
   sql: {
     contract: { full: DATABASES },
-    starvation: { full: DATABASES },
+    starvation: { full: ['postgres', 'mariadb', ...inMatrixRun('mysql')] },
     standby: { full: ['postgres', 'mariadb'] },
     batches: { full: DATABASES },
     table: { full: DATABASES },
     costs: { full: ['postgres', 'mariadb'] },
     histories: { full: ['postgres', 'mariadb'] },
-    demo: { full: ['postgres', 'mariadb'] },
+    demo: { full: ['postgres', ...inMatrixRun('mariadb')] },
     // Faults.
     exclusion: { full: DATABASES },
     'faulty-server': { full: DATABASES },

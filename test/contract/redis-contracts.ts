@@ -52,7 +52,8 @@ export function declareContractsFor(client: ClientKind, share: Share): void {
   if (share === 'rest' && !IS_MATRIX_RUN && !RED_FULL_RUN.includes(name)) return
   describe(`independent servers with ${name}`, () => {
     redLockSuite(() => redLockRedisEnvironment(client, 3))
-    redLockFiveServersSuite(() => redLockRedisEnvironment(client, 5))
+    // These tests count votes, which does not depend on the client.
+    if (share === 'sample' || IS_MATRIX_RUN) redLockFiveServersSuite(() => redLockRedisEnvironment(client, 5))
   })
 }
 

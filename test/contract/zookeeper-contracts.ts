@@ -1,5 +1,6 @@
 /** Runs the contract suites on ZooKeeper. */
 import { describe } from 'vitest'
+import { IS_FULL_MATRIX } from '../support/matrix.js'
 import { startZookeeper } from '../support/zookeeper/server.js'
 import type { ObjectName } from './plan.js'
 import { SUITES } from './suites.js'
@@ -15,6 +16,7 @@ export function declareZookeeperContracts(version: string, objects: readonly Obj
       redis: false,
       sessions: true,
     })
-    for (const object of objects) SUITES[object](harness)
+    for (const object of objects)
+      SUITES[object](harness, object === 'lock' || IS_FULL_MATRIX ? 'complete' : 'store')
   })
 }

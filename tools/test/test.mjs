@@ -222,7 +222,13 @@ async function runMatrixTests(names) {
 /** Runs the repetitions that do not depend on the version of Redis. */
 async function runOtherMatrixTests() {
   const projects = (await provideStores()).map(({ project }) => project)
-  await runVitestStep('complete contracts on the other stores', [...projectFlags(projects), '/contract'])
+  const filters = ['/contract', '/starvation.', '/histories.', '/demo.']
+  await runVitestStep('complete suites on the other stores', [...projectFlags(projects), ...filters])
+  if (await unpackEarlierReleases())
+    await runVitestStep('the contracts of the first release', ['--project', 'releases', '/contracts.'])
+  const sqliteRun = await provideOtherSqliteRun()
+  if (sqliteRun !== undefined)
+    await runVitestStep('SQLite with its other library', sqliteRun.args, sqliteRun.env)
   await runVitestStep('the package and the CLI', projectFlags(['package', 'cli']), await provideRuntimes())
 }
 
@@ -231,13 +237,14 @@ async function runQuickTests() {
   if (!isCi) tally.leaveOut('the slower tests', 'npm run test:full')
 }
 
-/** Returns the run of the SQLite tests with the library that this Node does not choose: node:sqlite or libsql. */
+/** Returns a run of the SQLite tests with the library that this Node does not choose: node:sqlite or libsql. */
 async function provideOtherSqliteRun() {
   const args = projectFlags(['sqlite'])
+  const env = { HOLDFAST_TESTS: 'other-sqlite' }
   if (process.allowedNodeEnvironmentFlags.has('--experimental-sqlite'))
-    return { args, env: { NODE_OPTIONS: '--no-experimental-sqlite' } }
+    return { args, env: { ...env, NODE_OPTIONS: '--no-experimental-sqlite' } }
   const node = await tryProvide('the tests on SQLite with Node 24', () => ensureRuntime('node24'))
-  return node === undefined ? undefined : { args, env: { HOLDFAST_TEST_NODE: node } }
+  return node === undefined ? undefined : { args, env: { ...env, HOLDFAST_TEST_NODE: node } }
 }
 
 /**

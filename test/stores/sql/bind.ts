@@ -30,6 +30,9 @@ import { tableSuite } from './table.suite.js'
 const DATABASES = { postgres: POSTGRES, mysql: MYSQL, mariadb: MARIADB }
 const DRIVERS = { postgres: 'pg', mysql: 'mysql2', mariadb: 'mysql2' } as const
 
+/** These objects send only the operations of other locks, so CI runs them on MySQL or MariaDB alone. */
+const BUILT_ON_LOCKS: readonly ObjectName[] = ['spin', 'group', 'leader', 'single-flight']
+
 /** Returns a function that starts the server without durable writes. */
 function fastServer(db: keyof typeof DATABASES) {
   return () => DATABASES[db].start({ fast: true })
@@ -38,8 +41,7 @@ function fastServer(db: keyof typeof DATABASES) {
 /** MySQL and MariaDB share a dialect, so they divide the objects between them. Both run the plain lock. */
 function objectsOn(db: keyof typeof DATABASES): readonly ObjectName[] {
   if (IS_FULL_MATRIX) return SQL_OBJECTS
-  // A spin lock and a group of one lock send the plain lock's operations. MariaDB runs them.
-  if (db === 'postgres') return SQL_OBJECTS.filter((object) => object !== 'spin' && object !== 'group')
+  if (db === 'postgres') return SQL_OBJECTS.filter((object) => !BUILT_ON_LOCKS.includes(object))
   return SQL_OBJECTS.filter((object, i) => object === 'lock' || i % 2 === (db === 'mysql' ? 0 : 1))
 }
 
@@ -61,7 +63,7 @@ export const BINDERS: Binders<'sql'> = {
     historiesOnDatabase(`on ${DATABASES[db].name}`, {
       start: fastServer(db),
       openPool: POOLS[DRIVERS[db]],
-      numRuns: db === 'postgres' ? 40 : 10,
+      numRuns: IS_FULL_MATRIX ? 40 : 10,
     }),
   demo: (db) =>
     describeDemo(
