@@ -119,3 +119,14 @@ test('waiting for a latch and reading its count write nothing', async () => {
   await waiting
   expect((await writes()) - before).toBe(2)
 })
+
+test('the first read of an expired latch removes its count, and later reads write nothing', async () => {
+  const owner = await connect()
+  await owner.countDownLatch('expiring').trySetCount(1, { ttl: 100 })
+  await owner.close()
+  const latch = (await connect()).countDownLatch('expiring')
+  const before = await writes()
+  await expect.poll(() => latch.getCount()).toBe(0)
+  await latch.getCount()
+  expect((await writes()) - before).toBe(1)
+})

@@ -76,7 +76,7 @@ export class RowRequest {
     return 'holds' in this.operation
   }
 
-  /** How long the caller has been waiting for its lock or permits. Zero for other operations. */
+  /** How long the caller has been waiting for its lock or permits. Zero if the operation does not say. */
   get waitedMs(): number {
     const { operation, tracker } = this
     return 'waitedMs' in operation ? (withElapsedWait(operation, tracker.elapsedMs).waitedMs ?? 0) : 0

@@ -51,7 +51,9 @@ export class Counters {
       const json = encodeCounter(transition.state)
       // Compare the JSON, because `withoutExpired` can return a new object although nothing has expired. A
       // needless write wakes all waiters, whose reads would then write again.
-      if (json === encodeCounter(withoutExpired(state, nowMs))) return transition.reply
+      const isUnchanged = json === encodeCounter(withoutExpired(state, nowMs))
+      // An expired count is removed nevertheless, because the process that set it may have exited.
+      if (isUnchanged && state.expiresAtMs > nowMs) return transition.reply
       recordSend(delivery, this.#clock.now())
       const persistent = transition.state.value !== undefined
       if (!(await session.counters.write(name, kind, { json, persistent, previous: storedCounter }))) continue
