@@ -7,6 +7,9 @@ import { SUITES } from './suites.js'
 import { Harness } from './harness.js'
 import { zookeeperEnvironment } from './zookeeper-environment.js'
 
+/** These objects wait in the plain lock's queue, so CI tests only what they store. */
+const BUILT_ON_PLAIN_LOCK: readonly ObjectName[] = ['fenced', 'group']
+
 /** Declares the contract suites for these objects. Each Holdfast has its own session. */
 export function declareZookeeperContracts(version: string, objects: readonly ObjectName[]): void {
   const start = () => startZookeeper({ version, properties: { 'zookeeper.forceSync': 'no' } })
@@ -17,6 +20,6 @@ export function declareZookeeperContracts(version: string, objects: readonly Obj
       sessions: true,
     })
     for (const object of objects)
-      SUITES[object](harness, object === 'lock' || IS_FULL_MATRIX ? 'complete' : 'store')
+      SUITES[object](harness, BUILT_ON_PLAIN_LOCK.includes(object) && !IS_FULL_MATRIX ? 'store' : 'complete')
   })
 }

@@ -222,6 +222,7 @@ async function runMatrixTests(names) {
 /** Runs the repetitions that do not depend on the version of Redis. */
 async function runOtherMatrixTests() {
   const projects = (await provideStores()).map(({ project }) => project)
+  if (projects.includes('zookeeper')) await tryProvide('ZooKeeper 3.9', () => ensureZookeeper('3.9'))
   const filters = ['/contract', '/starvation.', '/histories.', '/demo.']
   await runVitestStep('complete suites on the other stores', [...projectFlags(projects), ...filters])
   if (await unpackEarlierReleases())
