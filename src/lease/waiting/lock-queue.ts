@@ -157,6 +157,8 @@ export class LockQueue {
       // If the first caller leaves while its acquire command is in flight, the queue never learns the result.
       // The lock may be free, so the next caller must try to acquire it at once.
       if (this.#attemptInFlight) this.#attemptDue = true
+      // On ZooKeeper, a waiter is woken through its own queue node, so the next caller must create one now.
+      if (call.queued && call.handedOffLease === undefined) this.#attemptDue = true
       this.#attemptInFlight = false
     }
     this.#remove(call)

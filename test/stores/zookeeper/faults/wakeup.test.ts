@@ -1,7 +1,7 @@
 /** ZooKeeper watches wake only the next waiter, and elections have one leader. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import type { WakeupEvent } from '../../../../src/index.js'
+import type { Holdfast, WakeupEvent } from '../../../../src/index.js'
 import { eventually } from '../../../support/eventually.js'
 import { openFixture, SHORT_SESSION, makeUnreachable, type ZookeeperFixture } from './fixture.js'
 
@@ -36,6 +36,29 @@ test('fault 153: a waiter acquires without polling if its predecessor is deleted
   expect((await waiting).held).toBe(true)
   expect(causes).not.toContain('poll')
 })
+
+test.each([
+  ['lock', (holdfast: Holdfast) => holdfast.lock('successor lock')],
+  ['write lock', (holdfast: Holdfast) => holdfast.readWriteLock('successor write').write],
+])(
+  'when the first local waiter for a %s gives up, the next one joins the queue at once',
+  async (_, lockOf) => {
+    const lease = await lockOf(await fixture.holdfast()).acquire()
+    const lock = lockOf(await fixture.holdfast())
+    const causes = causesFor(lease.lock)
+    const stop = new AbortController()
+    const first = lock.acquire({ signal: stop.signal }).catch(() => 'aborted')
+    const second = lock.acquire()
+    await eventually(() => causes.includes('resync'), 'the first waiter has subscribed')
+    // The reply to this request follows the reply to the waiter's last attempt.
+    await lock.tryAcquire()
+    stop.abort()
+    expect(await first).toBe('aborted')
+    await lease.release()
+    expect((await second).held).toBe(true)
+    expect(causes.filter((cause) => cause === 'poll' || cause === 'expiry')).toEqual([])
+  },
+)
 
 test('fault 155: a waiter rejoins the queue after its session expires', async () => {
   const { holdfast, cable } = await fixture.proxied({ ...SHORT_SESSION, commandTimeout: 60_000 })
