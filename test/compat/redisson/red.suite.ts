@@ -120,6 +120,8 @@ function held(fixture: RedissonFixture, group: () => ServerGroup): void {
     await untilTaken(scope, both.group, ALL)
     for (const index of SERVER_INDEXES) expect(await single(scope, both, index).tryLock()).toBe(false)
     expect(await lease.release()).toBe('released')
+    // release() resolves once a majority has answered.
+    await untilTaken(scope, both.group, NONE)
     expect(await java.tryLock(0, VERY_LONG_MS)).toBe(true)
     expect(await taken(scope, both.group)).toEqual(ALL)
   })
