@@ -24,7 +24,8 @@ import { rerunTests, runLanes, runNode } from './vitest.mjs'
 
 /** A vitest filter for the files that only the full run includes. */
 const FULL_ONLY_FILTER = '.full.test.'
-const MAIN_PROJECTS = ['holdfast', 'sqlite', 'cli', 'package']
+const LIBRARY_PROJECTS = ['holdfast', 'sqlite']
+const PROGRAM_PROJECTS = ['cli', 'package']
 /** Servers with a native compare-and-delete command: DELIFEQ in Valkey 9, and DELEX in Redis 8.6. */
 const NATIVE_SERVERS = ['valkey-9', 'redis-8.6']
 /**
@@ -230,11 +231,13 @@ async function runOtherMatrixTests() {
   const sqliteRun = await provideOtherSqliteRun()
   if (sqliteRun !== undefined)
     await runVitestStep('SQLite with its other library', sqliteRun.args, sqliteRun.env)
-  await runVitestStep('the package and the CLI', projectFlags(['package', 'cli']), await provideRuntimes())
+  await runVitestStep('the package and the CLI', projectFlags(PROGRAM_PROJECTS), await provideRuntimes())
 }
 
 async function runQuickTests() {
-  await runVitestStep('quick run', projectFlags(MAIN_PROJECTS), { HOLDFAST_TESTS: 'quick' })
+  await runVitestStep('quick run', projectFlags([...LIBRARY_PROJECTS, ...PROGRAM_PROJECTS]), {
+    HOLDFAST_TESTS: 'quick',
+  })
   if (!isCi) tally.leaveOut('the slower tests', 'npm run test:full')
 }
 
@@ -255,22 +258,23 @@ async function provideOtherSqliteRun() {
 async function runFullTests(stores) {
   const hasReleases = await unpackEarlierReleases()
   const releaseArgs = hasReleases ? ['--project', 'releases', 'test/compat/releases/'] : []
-  const mainRun = {
-    args: [...projectFlags(MAIN_PROJECTS), FULL_ONLY_FILTER, ...releaseArgs],
-    env: await provideRuntimes(),
-  }
   const serverRun = await selectServerProjects(stores, hasReleases)
-  const otherRuns = [
-    serverRun.args.length > 0 ? serverRun : undefined,
-    await provideOtherSqliteRun(),
+  const firstLane = [
+    { args: [...projectFlags(LIBRARY_PROJECTS), FULL_ONLY_FILTER, ...releaseArgs], env: {} },
     await provideInteropRun(REDISSON_VERSIONS.slice(0, 1)),
-  ].filter((run) => run !== undefined)
+  ]
+  const secondLane = [
+    serverRun.args.length > 0 ? serverRun : undefined,
+    { args: [...projectFlags(PROGRAM_PROJECTS), FULL_ONLY_FILTER], env: await provideRuntimes() },
+    await provideOtherSqliteRun(),
+  ]
   // Both lanes use the built package, so neither may rebuild it.
   await runNode(['tools/build/build.mjs', '--if-stale'])
-  await runVitestLanes('full run', [
-    { workers: 3, runs: [mainRun] },
-    { workers: 2, runs: otherRuns },
-  ])
+  // More than four workers on two cores delay replies enough to make tests flaky.
+  await runVitestLanes(
+    'full run',
+    [firstLane, secondLane].map((runs) => ({ workers: 2, runs: runs.filter((run) => run !== undefined) })),
+  )
   for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
 }
 
@@ -299,11 +303,7 @@ async function runSafetySteps(stores) {
 async function runCoverage(vitestArgs) {
   if (vitestArgs.length > 0) return runVitestStep('coverage', ['--coverage.enabled', ...vitestArgs])
   const { args, env } = await selectServerProjects(await provideStores(), await unpackEarlierReleases())
-  return runVitestStep(
-    'coverage',
-    ['--coverage.enabled', ...projectFlags(['holdfast', 'sqlite']), ...args],
-    env,
-  )
+  return runVitestStep('coverage', ['--coverage.enabled', ...projectFlags(LIBRARY_PROJECTS), ...args], env)
 }
 
 const unexpectedArgs = rest.filter(
