@@ -29,6 +29,7 @@ const DEFAULT_PROFILE = {
 const PROGRESS_EVERY_MS = 20_000
 const DETECTION_TIMEOUT_MS = 120_000
 const COVERAGE_TIMEOUT_MS = 20_000
+const LONG_RUN_MS = 90_000
 
 export interface Counts {
   passed: number
@@ -78,8 +79,11 @@ export async function runDeployment(
   }
   await using coordinator = await Coordinator.open(coordinatorOptions)
   const serverVersion = await coordinator.version()
+  const startedAt = now()
   await injectFaults(coordinator, topology, options)
-  await runUntilCovered(coordinator)
+  // Reading a long history blocks the proxies between the ZooKeeper servers for longer than `syncLimit`, which
+  // causes an election that no fault explains. Such a run needs no extension.
+  if (topology !== 'zookeeper' || now() - startedAt < LONG_RUN_MS) await runUntilCovered(coordinator)
   const history = await coordinator.finish()
   keepHistory(coordinator, deployment, options)
   if (options.concurrency > 1) console.log(`\nresults of ${titleOf(deployment)}`)
