@@ -33,7 +33,8 @@ export function concurrentReaders(harness: Harness): void {
       expect((await harness.env.read(name))?.value).toEqual({ mode: 'write', [`${lease.owner}:write`]: 1 })
       expect(await one.read.tryAcquire()).toBeNull()
       await lease.release()
-      expect(await harness.env.read(name)).toBeUndefined()
+      // On ZooKeeper, the refused attempt deletes its node in the background.
+      await harness.env.until(async () => (await harness.env.read(name)) === undefined, 'nothing is stored')
     })
 
     test('acquire the lock concurrently within one process, and each sends at most one operation', async () => {
