@@ -34,7 +34,9 @@ export function concurrentReaders(harness: Harness): void {
       expect(await one.read.tryAcquire()).toBeNull()
       await lease.release()
       // On ZooKeeper, the refused attempt deletes its node in the background.
-      await harness.env.until(async () => (await harness.env.read(name)) === undefined, 'nothing is stored')
+      if (harness.sessions)
+        await harness.env.until(async () => (await harness.env.read(name)) === undefined, 'the node is gone')
+      expect(await harness.env.read(name)).toBeUndefined()
     })
 
     test('acquire the lock concurrently within one process, and each sends at most one operation', async () => {

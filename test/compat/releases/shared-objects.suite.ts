@@ -238,7 +238,7 @@ function declareTests(
         Promise.all([0, 1, 2].map((member) => store.holdfast(library, member))),
       ),
     )
-    // On a database, the first attempt also creates each member's table.
+    // On a busy machine, a database can take longer than the default member timeout.
     const [mine, theirs] = members.map((all) => all[0]?.redLock(name, all, { memberTimeout: 10_000 }))
     const lease = await mine?.acquire(HELD)
     expect(await theirs?.tryAcquire()).toBeNull()

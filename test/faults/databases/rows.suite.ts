@@ -104,8 +104,6 @@ export function rowFaults(profile: DatabaseProfile): void {
       await overtaking(
         cable,
         rival,
-        // On a slow machine, this call may become a long waiter.
-        1,
       )(async () => {
         acquiring = far.acquire()
         await eventually(
