@@ -116,6 +116,16 @@ export class Ensemble implements AsyncDisposable {
     }
   }
 
+  /** Holds back what the leader sends to a follower, until the returned function is called. */
+  async lag(follower: DatabaseServer): Promise<() => void> {
+    const routes = this.#routes[this.servers.indexOf(follower)] ?? []
+    const holds = routes.map(({ proxy }) => proxy.holdReply(/./s))
+    await Promise.race(holds.map(({ reached }) => reached))
+    return () => {
+      for (const hold of holds) hold.release()
+    }
+  }
+
   /** Ends the partition that `cutOff` created. */
   rejoin(follower: DatabaseServer): void {
     for (const { proxy, port } of this.#routes[this.servers.indexOf(follower)] ?? []) {

@@ -32,7 +32,7 @@ export class QueueInspector {
   /** Returns the holders of a lock and its remaining time. */
   async inspect(name: string, kind: QueueEntryKind, delivery: Delivery): Promise<InspectReply> {
     const session = await this.#sessions.ready(delivery)
-    const queue = await session.listQueue(name)
+    const queue = await session.listQueue(name, true)
     if (isWrongType(queue, kind)) return { outcome: 'wrongType' }
     const holderNodes = holdersAndWaiters(queue.nodes).holding.filter((node) => node.kind === kind)
     const owners = await Promise.all(holderNodes.map((node) => session.readOwner(node)))
@@ -61,7 +61,7 @@ export class QueueInspector {
     delivery: Delivery,
   ): Promise<'freed' | 'none' | 'wrongType'> {
     const session = await this.#sessions.ready(delivery)
-    const queue = await session.listQueue(name)
+    const queue = await session.listQueue(name, true)
     if (isWrongType(queue, kind)) return 'wrongType'
     const { holding: holderNodes } = holdersAndWaiters(queue.nodes)
     // Do not force-release the read lock while the write lock is held. Any read lock then belongs to the
@@ -84,7 +84,7 @@ export class QueueInspector {
    */
   async readToken(name: string, delivery: Delivery): Promise<number> {
     const session = await this.#sessions.ready(delivery)
-    return (await session.listQueue(name)).token
+    return (await session.listQueue(name, true)).token
   }
 
   /**
@@ -107,7 +107,7 @@ export class QueueInspector {
   /** Returns the type, holders and waiters of whatever object has this name. */
   async inspectAny(name: string, delivery: Delivery): Promise<DescribeLockReply> {
     const session = await this.#sessions.ready(delivery)
-    const snapshot = await session.listQueue(name)
+    const snapshot = await session.listQueue(name, true)
     const { holding: holderNodes, waiting: waiterNodes } = holdersAndWaiters(snapshot.nodes)
     const [firstHolder] = holderNodes
     if (snapshot.hasUnrelatedData) return describePermits(await session.permits.list(name))

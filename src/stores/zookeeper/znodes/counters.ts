@@ -49,8 +49,8 @@ export class CounterZnodes implements CounterStore {
     // Read the parent's version before the counter. If another client writes between the two reads, our next
     // write then fails its version check.
     const [, parent, counter] = await Promise.all([
-      // A lagging follower could show a latch as open, and no write follows that would detect this.
-      kind === 'latch' ? ignoreCodes('NoNode', this.#session.sync('/')) : undefined,
+      // A lagging follower could show an open latch or an old total, and no later write would detect this.
+      ignoreCodes('NoNode', this.#session.sync('/')),
       ignoreCodes('NoNode', this.#session.children(path)),
       ignoreCodes('NoNode', this.#session.getData(`${path}/${kind}`, onChange)),
     ])

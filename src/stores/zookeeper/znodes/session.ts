@@ -247,7 +247,10 @@ export class ZnodeSession implements SessionAdapter {
   }
 
   async listNames(): Promise<readonly string[]> {
-    const children = await ignoreCodes('NoNode', this.#session.children('/'))
+    const [, children] = await Promise.all([
+      ignoreCodes('NoNode', this.#session.sync('/')),
+      ignoreCodes('NoNode', this.#session.children('/')),
+    ])
     return children?.names.flatMap((znodeName) => decodeName(znodeName) ?? []) ?? []
   }
 
