@@ -1,4 +1,5 @@
 /** Tests the server load of many waiters and of passing a lock to the next waiter. */
+import { readFile } from 'node:fs/promises'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
 import { SharedListings } from '../../../src/stores/zookeeper/znodes/listings.js'
@@ -129,4 +130,21 @@ test('the first read of an expired latch removes its count, and later reads writ
   await expect.poll(() => latch.getCount()).toBe(0)
   await latch.getCount()
   expect((await writes()) - before).toBe(1)
+})
+
+test.each([
+  ['`lock`', (holdfast: Holdfast) => holdfast.lock('counted lock')],
+  ['`fencedLock`', (holdfast: Holdfast) => holdfast.fencedLock('counted fenced lock')],
+  ['`permitSemaphore`', (holdfast: Holdfast) => holdfast.permitSemaphore('counted pool', { permits: 2 })],
+])('a free %s costs the requests and writes that the manual states', async (label, objectOf) => {
+  const manual = await readFile(new URL('../../../docs/zookeeper.md', import.meta.url), 'utf8')
+  const row = new RegExp(`^\\| a (?:free|permit of a) ${label}.*?\\| (\\d+) +\\| (\\d+) `, 'm').exec(manual)
+  // A long session timeout keeps pings out of the count.
+  const object = objectOf(await connect(3_600_000))
+  await object.using(() => undefined)
+  const [writesBefore, packetsBefore] = [await writes(), await serverMetric('packets_received')]
+  await object.using(() => undefined)
+  // The second reading of the metric is itself a packet.
+  const requests = (await serverMetric('packets_received')) - packetsBefore - 1
+  expect([requests, (await writes()) - writesBefore]).toEqual(row?.slice(1).map(Number))
 })
