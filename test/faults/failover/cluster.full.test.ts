@@ -262,8 +262,9 @@ test(
     await using own = await startCluster()
     await using others = new HoldfastGroup()
     const slots = (await own.ranges()).map(({ from }) => from)
+    const libraries = [...LIBRARIES, 'valkey-glide 2' as const]
     const members = await Promise.all(
-      [...LIBRARIES, 'valkey-glide 2' as const].map((library) =>
+      libraries.map((library) =>
         others.open(library, { kind: 'cluster', port: own.port }, { lockWatchdogTimeout: 20_000 }),
       ),
     )
@@ -274,12 +275,16 @@ test(
       const killedAt = performance.now()
       const replaced = own.waitForNewPrimary(slot, primary).then(() => performance.now() - killedAt)
       const names = Array.from({ length: 20 }, (_, i) => `killed ${String(slot)}:${String(i)}`)
-      const work = members.flatMap((holdfast) =>
-        names.map((name) => holdfast.lock(name).using({ waitTime: 60_000 }, () => true)),
+      const recoveryTimes = await Promise.all(
+        members.map(async (holdfast) => {
+          const work = names.map((name) => holdfast.lock(name).using({ waitTime: 60_000 }, () => true))
+          expect((await Promise.all(work)).every(Boolean)).toBe(true)
+          return Math.round(performance.now() - killedAt)
+        }),
       )
-      expect((await Promise.all(work)).every(Boolean)).toBe(true)
       // Recovery must not wait for the client's own topology refresh, about 20 s later.
-      expect(performance.now() - killedAt).toBeLessThan(5 * (await replaced))
+      const summary = libraries.map((library, i) => `${library}: ${String(recoveryTimes[i])} ms`).join(', ')
+      expect(Math.max(...recoveryTimes), summary).toBeLessThan(5 * (await replaced))
       await primary.start()
       await own.waitForReplica(slot)
     }
