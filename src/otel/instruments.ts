@@ -77,6 +77,7 @@ export function createInstruments(meter: Meter): Instruments {
       unit: '{call}',
       description: 'Calls of once(), by whether they ran the job',
     }),
+    // The name is kept for compatibility.
     collectionHook: meter.createObservableGauge('holdfast.lock.look'),
   }
 }

@@ -11,11 +11,11 @@ const BASE = ['evalsha', 'eval', 'publish', 'subscribe', 'unsubscribe', 'ping', 
  */
 export function documentedAclRules(objects: readonly ObjectKind[], names: string): readonly string[] {
   const needs = objects.map((object) => ACL_REQUIREMENTS[object])
-  const rights = [
+  const rules = [
     ...[...BASE, ...needs.flatMap(({ commands }) => commands)].map((command) => `+${command}`),
     `~${names}`,
     ...needs.flatMap(({ keys }) => keys.map(({ pattern }) => `~${pattern}`)),
     ...needs.flatMap(({ channels }) => channels.map(({ pattern }) => `&${pattern}`)),
   ]
-  return [...new Set(rights)]
+  return [...new Set(rules)]
 }

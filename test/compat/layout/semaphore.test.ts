@@ -211,9 +211,9 @@ describe('a semaphore shared with Redisson', () => {
 })
 
 test('semaphores and latches work with only the documented ACL permissions', async () => {
-  const rights = documentedAclRules(['semaphore', 'countDownLatch'], 'n')
+  const rules = documentedAclRules(['semaphore', 'countDownLatch'], 'n')
   const handshakeRules = ['+info', '+client', '+hello']
-  await fixture.raw.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', ...handshakeRules, ...rights)
+  await fixture.raw.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', ...handshakeRules, ...rules)
   const client = await open(IOREDIS_6, fixture.server.port, { username: 'app', password: 'secret' })
   const holdfast = new Holdfast(client.raw as object, { identity: false })
   onTestFinished(async () => {

@@ -72,7 +72,7 @@ describe('with the ACL rules from docs/deploy.md', () => {
     await using server = await startRedis({ args: ['--notify-keyspace-events', 'KA'] })
     for (const [mode, rules] of [
       ['polling', rulesFor('watch')],
-      ['notifications', rulesFor('watch', 'hearing writes')],
+      ['notifications', rulesFor('watch', 'notifications')],
     ] as const) {
       await allow(server, rules)
       const seen: string[] = []

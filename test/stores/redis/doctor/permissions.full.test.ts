@@ -21,13 +21,13 @@ beforeAll(async () => {
 afterAll(() => server.stop())
 
 async function runDoctorAs(
-  rights: readonly string[],
+  rules: readonly string[],
   options: DoctorOptions = {},
   variant: Variant = NODE_REDIS_6,
 ): Promise<DoctorReport> {
   users += 1
   const username = `app${String(users)}`
-  await server.send('ACL', 'SETUSER', username, 'reset', 'on', '>secret', ...rights)
+  await server.send('ACL', 'SETUSER', username, 'reset', 'on', '>secret', ...rules)
   await using one = await openInstance(variant, server.port, { client: { username, password: 'secret' } })
   return await one.holdfast.doctor({ name: 'app:doctor', ...options })
 }
@@ -120,8 +120,8 @@ test.each(['eval', 'evalsha'])('doctor() reports acl-scripts if %s is denied', a
 })
 
 test('doctor() reports acl-database if SELECT is denied to a client of database 1', async () => {
-  const codes = async (...rights: readonly string[]): Promise<readonly string[]> => {
-    await server.send('ACL', 'SETUSER', 'elsewhere', 'reset', 'on', '>secret', ...everything, ...rights)
+  const codes = async (...rules: readonly string[]): Promise<readonly string[]> => {
+    await server.send('ACL', 'SETUSER', 'elsewhere', 'reset', 'on', '>secret', ...everything, ...rules)
     const client = new Redis({ port: server.port, db: 1, username: 'elsewhere', password: 'secret' })
     client.on('error', () => undefined)
     await using one = instanceOver(client, () => client.disconnect())

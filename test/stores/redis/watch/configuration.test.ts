@@ -218,8 +218,8 @@ test('a watch works on an instance from Holdfast.connect()', async () => {
 describe('a watch with only the documented ACL permissions', () => {
   test('reports values of every type, by name, by pattern and while holding a lock', async () => {
     await using fixture = await openWatchServer('KEA')
-    const rights = [...rulesFor('watch', 'hearing writes', 'lock'), '~lock', '+client', '+hello']
-    await fixture.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>pw', ...rights)
+    const rules = [...rulesFor('watch', 'notifications', 'lock'), '~lock', '+client', '+hello']
+    await fixture.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>pw', ...rules)
     const client = fixture.ioredis({ username: 'app', password: 'pw' })
     const holdfast = fixture.holdfast({}, client)
     const make: readonly (readonly string[])[] = [

@@ -19,13 +19,13 @@ afterAll(async () => {
 })
 
 test('S6: a lock stays exclusive behind PgBouncer in transaction mode', async () => {
-  const room = new CriticalSection()
+  const section = new CriticalSection()
   const callers = Array.from({ length: 6 }, async () => {
     const lock = fixture.holdfast({}, pooler.url).lock('S6')
-    for (let turn = 0; turn < 3; turn++) await lock.using({ pollInterval: 50 }, room.work)
+    for (let turn = 0; turn < 3; turn++) await lock.using({ pollInterval: 50 }, section.work)
   })
   await Promise.all(callers)
-  expect(room.runs).toBe(18)
+  expect(section.runs).toBe(18)
 })
 
 test('S6: a waiter falls back to polling when PgBouncer drops notifications', async () => {
