@@ -141,9 +141,9 @@ test.each([
   const row = new RegExp(`^\\| a (?:free|permit of a) ${label}.*?\\| (\\d+) +\\| (\\d+) `, 'm').exec(manual)
   // A long session timeout keeps pings out of the count.
   const object = objectOf(await connect(3_600_000))
-  await object.using(() => undefined)
+  await (await object.acquire()).release()
   const [writesBefore, packetsBefore] = [await writes(), await serverMetric('packets_received')]
-  await object.using(() => undefined)
+  await (await object.acquire()).release()
   // The second reading of the metric is itself a packet.
   const requests = (await serverMetric('packets_received')) - packetsBefore - 1
   expect([requests, (await writes()) - writesBefore]).toEqual(row?.slice(1).map(Number))
