@@ -165,3 +165,17 @@ test('calls through a lagging follower see the changes that completed before the
   const [results] = await Promise.all([callAll(), sleep(500).then(catchUp)])
   expect(results).toEqual([false, undefined, true, lease.token, true])
 })
+
+test('a latch does not appear open on a follower that has missed its count', async () => {
+  await using ensemble = await startEnsemble({ ...NO_FSYNC, settings: { tickTime: 2_000 } })
+  const [follower] = await followersOf(ensemble)
+  if (follower === undefined) throw new Error('there is no follower')
+  await using owner = await Holdfast.connect((await ensemble.leader()).url)
+  await using waiter = await Holdfast.connect(follower.url, { commandTimeout: 1_000, identity: false })
+  expect(await waiter.countDownLatch('gate').tryWait()).toBe(true)
+  await ensemble.cutOff(follower)
+  await owner.countDownLatch('gate').trySetCount(1)
+  await expect(waiter.countDownLatch('gate').tryWait()).rejects.toMatchObject({
+    code: 'HOLDFAST_UNAVAILABLE',
+  })
+})
