@@ -43,7 +43,7 @@ const PARTIAL_HISTORY_CHECKS: Readonly<Partial<Record<Check, (history: History) 
   order: checkFairOrder,
   starvation: checkStarvation,
   latch: (history) => [...checkLatches(history), ...checkSharedLatches(history)],
-  bare: (history) => [...checkUnleasedPermits(history), ...checkSharedSemaphores(history)],
+  unleased: (history) => [...checkUnleasedPermits(history), ...checkSharedSemaphores(history)],
   wakeup: checkHandOvers,
   kept: checkWatchdogExpiry,
   regrant: checkRegrant,
@@ -64,7 +64,7 @@ const ALL_CHECKS: Readonly<Record<Check, (history: History) => Finding[]>> = {
   order: checkFairOrder,
   starvation: checkStarvation,
   latch: (history) => [...checkLatches(history), ...checkSharedLatches(history)],
-  bare: (history) => [...checkUnleasedPermits(history), ...checkSharedSemaphores(history)],
+  unleased: (history) => [...checkUnleasedPermits(history), ...checkSharedSemaphores(history)],
   wakeup: checkHandOvers,
   lateness: checkLossSignalTiming,
   kept: checkWatchdogExpiry,
@@ -89,7 +89,12 @@ export function checkHistory(history: History): Finding[] {
 }
 
 /** Returns the checks that do not apply to a run with this configuration. */
-export function inapplicableChecks({ locks, acks, bare = true, counts = true }: RunConfig): Check[] {
+export function inapplicableChecks({
+  locks,
+  acks,
+  hasUnleasedPermits = true,
+  counts = true,
+}: RunConfig): Check[] {
   const hasLockKind = (kind: LockKind): boolean => locks.some((lock) => lock.kind === kind)
   const hasPollableLocks = pollableLocks(locks).length > 0
   const isApplicableByCheck: Partial<Record<Check, boolean>> = {
@@ -99,7 +104,7 @@ export function inapplicableChecks({ locks, acks, bare = true, counts = true }: 
     fence: hasLockKind('fenced'),
     order: hasLockKind('fair'),
     starvation: starvationBoundedLocks(locks).length > 0,
-    bare,
+    unleased: hasUnleasedPermits,
     ghost: hasPollableLocks,
     count: hasPollableLocks && counts,
   }
@@ -120,15 +125,17 @@ export function checkCoverage(history: History): Finding[] {
           },
         ]
       : []
-  const { bare = true } = history.config
+  const { hasUnleasedPermits = true } = history.config
   return [
     ...history.config.locks.flatMap(({ name }) =>
       checkCount(history.holdsOf(name).length, 'the lock was held', name),
     ),
     ...checkCount(history.latches.length, 'a latch was counted down'),
-    ...(bare ? checkCount(history.semaphores.length, 'an unleased semaphore completed a round') : []),
+    ...(hasUnleasedPermits
+      ? checkCount(history.semaphores.length, 'an unleased semaphore completed a round')
+      : []),
     ...checkCount(history.handOvers.length, 'a lock was handed over'),
-    ...(bare ? checkCount(totalLength(history.uses), 'a shared semaphore was used') : []),
+    ...(hasUnleasedPermits ? checkCount(totalLength(history.uses), 'a shared semaphore was used') : []),
     ...checkCount(totalLength(history.counted), 'a shared latch was counted down'),
   ]
 }

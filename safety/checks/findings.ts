@@ -25,7 +25,7 @@ export const CHECKS = {
   order: 'a fair lock is granted in queue order',
   starvation: 'the longest waiter is served before later callers once it has been overtaken for a second',
   latch: 'a latch opens after the last count-down, and not before',
-  bare: 'a semaphore without leases never exceeds its permits, and gets all of them back',
+  unleased: 'a semaphore without leases never exceeds its permits, and gets all of them back',
   wakeup: 'waiters are notified of a release',
   lateness: 'a holder is notified of its loss before another caller can be granted the lock',
   kept: 'a lease that the watchdog renews does not expire without a fault',

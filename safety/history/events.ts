@@ -304,7 +304,7 @@ export interface RunConfig {
    */
   readonly redirects?: boolean | undefined
   /** Whether the store supports semaphores without leases. @defaultValue true */
-  readonly bare?: boolean | undefined
+  readonly hasUnleasedPermits?: boolean | undefined
   /** Whether the server stores a re-entry count for each owner. @defaultValue true */
   readonly counts?: boolean | undefined
   /** All locks of the run, including the members of multi-locks. */

@@ -518,7 +518,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [{ file: `${LUA_FOLDER}/semaphore/acquire.lua`, from: `\nif record then`, to: `\nif false then` }],
     faults: [FAULTS.lostPermitReplies],
     profile: MIXED_PROFILE,
-    detectedBy: ['bare'],
+    detectedBy: ['unleased'],
   },
   {
     name: 'reservation-ignored',

@@ -121,13 +121,13 @@ export class Coordinator implements AsyncDisposable {
   }
 
   get config(): RunConfig {
-    const { bare, tuning } = this.#plan
+    const { hasUnleasedPermits, tuning } = this.#plan
     return {
       locks: withMembers(this.#options.specs),
       longestTtlMs: LONGEST_TTL_MS,
       commandTimeoutMs: tuning.commandTimeoutMs,
       renewalReplyMs: tuning.renewalReplyMs,
-      bare,
+      hasUnleasedPermits,
       counts: this.#options.topology !== 'zookeeper',
       acks: this.#options.acks,
       replicas: this.#plan.replicas,
@@ -212,7 +212,7 @@ export class Coordinator implements AsyncDisposable {
       ...{ replication: this.#topology.replication },
       ...{
         callersPerLock: CALLERS_PER_LOCK,
-        bare: this.#plan.bare ?? true,
+        hasUnleasedPermits: this.#plan.hasUnleasedPermits ?? true,
         watchdogMs: this.#options.watchdogMs ?? this.#plan.tuning.watchdogMs,
         commandTimeoutMs: this.config.commandTimeoutMs,
         queueEntryTtlMs: QUEUE_ENTRY_TTL_MS,

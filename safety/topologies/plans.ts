@@ -130,7 +130,7 @@ export interface TopologyPlan {
   /** The kinds of lock that are not run on this topology. */
   readonly excludedKinds: readonly LockKind[]
   /** Whether the store supports semaphores without leases. @defaultValue true */
-  readonly bare?: boolean
+  readonly hasUnleasedPermits?: boolean
 }
 
 /** The faults that `--short` injects on SQL databases. */
@@ -255,6 +255,6 @@ export const TOPOLOGY_PLANS: Readonly<Record<TopologyName, TopologyPlan>> = {
     clients: [BUILT_IN_ZOOKEEPER_CLIENT],
     tuning: ZOOKEEPER_TUNING,
     excludedKinds: ['mutex', 'spin', 'red'],
-    bare: false,
+    hasUnleasedPermits: false,
   },
 }

@@ -190,7 +190,7 @@ const workload: SharedWorkloadContext = {
 await Promise.all([
   ...callerLoops,
   ...[runLatchRounds(holdfast), runHandOverRounds(holdfast, second)],
-  ...(config.bare ? [runSemaphoreRounds(holdfast), runSharedSemaphores(workload)] : []),
+  ...(config.hasUnleasedPermits ? [runSemaphoreRounds(holdfast), runSharedSemaphores(workload)] : []),
   runSharedLatches(workload, config.process.startsWith('1.')),
 ])
 await Promise.all(competeLoopsByLock.values())

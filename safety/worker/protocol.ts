@@ -82,7 +82,7 @@ export interface WorkerConfig {
   readonly seed: string
   readonly specs: readonly LockSpec[]
   /** Whether the store supports semaphores without leases. */
-  readonly bare: boolean
+  readonly hasUnleasedPermits: boolean
   /** The number of concurrent callers for each lock. */
   readonly callersPerLock: number
   readonly watchdogMs: number

@@ -185,7 +185,7 @@ export function checkSharedSemaphores(history: History): Finding[] {
     .filter(({ cause }) => cause === undefined)
     .map(({ key, from: at, out }) => {
       const message = `${String(out)} of ${String(TOTAL_PERMITS)} ${key} were in use at once`
-      return { check: 'bare', lock: undefined, at, message, calls: [] }
+      return { check: 'unleased', lock: undefined, at, message, calls: [] }
     })
 }
 

@@ -13,7 +13,7 @@ import type { Random } from '../random.js'
 import type { History } from '../history/history.js'
 
 /** The name prefix of all semaphores without leases. */
-export const UNLEASED_PREFIX = 'bare permits of '
+export const UNLEASED_PREFIX = 'unleased permits of '
 export const TOTAL_PERMITS = 3
 
 const CALLER_COUNT = 4
@@ -126,7 +126,7 @@ export function checkUnleasedPermits(history: History): Finding[] {
     }))
   return [...excessFindings, ...wrongCountFindings].map((finding) => ({
     ...finding,
-    check: 'bare',
+    check: 'unleased',
     lock: undefined,
     calls: [],
   }))

@@ -265,7 +265,7 @@ describe("when one of a red lock's five servers loses the key, the safety checke
 })
 
 describe('for latches, semaphores without leases and wake-ups, the safety checker', () => {
-  const semaphore = 'bare permits of all#1'
+  const semaphore = 'unleased permits of all#1'
   const latch = 'latch of 1.1#1'
   const unrelatedForce = (from: number) => ({ is: 'forced', from, lock: LOCK, fields: [] }) as const
 
@@ -290,20 +290,20 @@ describe('for latches, semaphores without leases and wake-ups, the safety checke
     new Scenario().process(80, '1.1', { is: 'latch', latch, from: 10, lastAt: 50, openedAt: 30 })
 
   test('reports 10 permits in use with a limit of 3, even after the forced release of an unrelated lock', () => {
-    expect(shared(5).coordinator(101, unrelatedForce(100)).failedChecks).toEqual(['bare'])
+    expect(shared(5).coordinator(101, unrelatedForce(100)).failedChecks).toEqual(['unleased'])
   })
 
   test('tolerates only as many extra permits as were in use when the server lost its data', () => {
     const duringUse = { is: 'wiped', from: 12 } as const
     expect(shared(2).coordinator(13, duringUse).failedChecks).toEqual([])
-    expect(shared(3).coordinator(13, duringUse).failedChecks).toEqual(['bare'])
-    expect(shared(2).coordinator(101, { is: 'wiped', from: 100 }).failedChecks).toEqual(['bare'])
+    expect(shared(3).coordinator(13, duringUse).failedChecks).toEqual(['unleased'])
+    expect(shared(2).coordinator(101, { is: 'wiped', from: 100 }).failedChecks).toEqual(['unleased'])
   })
 
   test('reports 10 permits in use with a limit of 3, even after three evictions', () => {
     const scenario = shared(5)
     for (const from of [12, 200, 400]) scenario.coordinator(from + 1, { is: 'wiped', from })
-    expect(scenario.failedChecks).toEqual(['bare'])
+    expect(scenario.failedChecks).toEqual(['unleased'])
   })
 
   test('tolerates extra permits after data loss if a permit command had an unknown outcome', () => {
@@ -314,14 +314,14 @@ describe('for latches, semaphores without leases and wake-ups, the safety checke
   })
 
   test('reports an exceeded permit limit when the server lost data only afterwards', () => {
-    expect(shared(2).coordinator(3_501, { is: 'wiped', from: 3_500 }).failedChecks).toEqual(['bare'])
+    expect(shared(2).coordinator(3_501, { is: 'wiped', from: 3_500 }).failedChecks).toEqual(['unleased'])
     expect(
       shared(2).coordinator(3_500, { is: 'rolled-back', from: 3_400, why: 'alone' }).failedChecks,
-    ).toEqual(['bare'])
+    ).toEqual(['unleased'])
     const round = { is: 'semaphore', semaphore, from: 10, most: 4, overAt: 20, overMs: 5, left: 3 } as const
     expect(
       new Scenario().process(80, '1.1', round).coordinator(51, { is: 'wiped', from: 50 }).failedChecks,
-    ).toEqual(['bare'])
+    ).toEqual(['unleased'])
   })
 
   test('still reports a latch that opened early when the only faults were unrelated to the latch', () => {

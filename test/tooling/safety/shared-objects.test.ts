@@ -5,7 +5,7 @@ import { SHARED_LATCH_COUNT } from '../../../safety/workloads/shared-objects.js'
 import { Scenario } from './scenario.js'
 
 const latch = 'latch of all#1'
-const semaphore = 'bare permits of all#1'
+const semaphore = 'unleased permits of all#1'
 
 /** Two workers count down `times` times in all, 1 ms apart. A third worker waits from 40 and passes at 100. */
 const counted = (times: number): Scenario => {
@@ -30,7 +30,7 @@ test('the checker reports a shared latch that opens before its last count-down w
 
 test('the checker adds up the permits that different workers hold at the same time', () => {
   expect(used(20, 1).failedChecks).toEqual([])
-  expect(used(20, 2).failedChecks).toEqual(['bare'])
+  expect(used(20, 2).failedChecks).toEqual(['unleased'])
   expect(used(30, 2).failedChecks).toEqual([])
 })
 
@@ -42,6 +42,6 @@ test('the checker tolerates a violation when the server lost data while the shar
   expect(used(20, 2).coordinator(8, { ...lost, from: 6 }).failedChecks).toEqual([])
   expect(counted(1).coordinator(48, { ...lost, from: 42 }).failedChecks).toEqual([])
   // A loss before the first command excuses nothing.
-  expect(used(20, 2).coordinator(4, { ...lost, from: 2 }).failedChecks).toEqual(['bare'])
+  expect(used(20, 2).coordinator(4, { ...lost, from: 2 }).failedChecks).toEqual(['unleased'])
   expect(counted(1).coordinator(39, { ...lost, from: 38 }).failedChecks).toEqual(['latch'])
 })

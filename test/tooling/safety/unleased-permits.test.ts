@@ -19,14 +19,14 @@ test.each([
   ['a permit is missing at the end', TOTAL_PERMITS, TOTAL_PERMITS - 1],
   ['a permit was returned twice', TOTAL_PERMITS, TOTAL_PERMITS + 1],
 ])('the checker reports a semaphore without leases when %s', (_what, most, left) => {
-  expect(used(most, left).failedChecks).toEqual(['bare'])
+  expect(used(most, left).failedChecks).toEqual(['unleased'])
 })
 
 test('the checker tolerates a missing permit only when the server lost data while the semaphore was in use', () => {
   const lost = (from: number, to: number): Scenario =>
     used(TOTAL_PERMITS, TOTAL_PERMITS - 1).coordinator(to, { is: 'wiped', from })
   expect(lost(20, 30).failedChecks).toEqual([])
-  expect(lost(1, 9).failedChecks).toEqual(['bare'])
+  expect(lost(1, 9).failedChecks).toEqual(['unleased'])
 })
 
 test('the key of a semaphore without leases may remain after the safety run only if it has a TTL', () => {
