@@ -7,6 +7,7 @@ import { decode, encode } from '../../src/stores/sql/rows/codec.js'
 import { Connections } from '../../src/stores/sql/connections/connections.js'
 import { newVersion, rowIdOf, escapeName } from '../../src/stores/sql/dialects/names.js'
 import { SqlEngine } from '../../src/stores/sql/engine.js'
+import { Heartbeat } from '../../src/stores/sql/notifications/heartbeat.js'
 import { Table } from '../../src/stores/sql/table.js'
 import type { Operation } from '../../src/engine/operations.js'
 import type { OpenPool } from '../contract/sql-contracts.js'
@@ -41,6 +42,7 @@ export class DatabaseHarness implements AsyncDisposable {
   readonly #sharedConnection: ReturnType<typeof reuseConnection>
   readonly #connections: Connections
   readonly #table: Table
+  readonly #heartbeat: Heartbeat
   #historyCount = 0
 
   constructor(server: Pick<DatabaseServer, 'stop'>, baseDriver: EngineDriver) {
@@ -60,6 +62,7 @@ export class DatabaseHarness implements AsyncDisposable {
     this.#openEngine = () => open(this.#sharedConnection.driver)
     this.#connections = new Connections(driver, { ...limits, maxConnections: 1 })
     this.#table = new Table(this.#connections, driver, { table: { name: TABLE }, createTable: true })
+    this.#heartbeat = new Heartbeat(clock, this.#table)
   }
 
   static async open(start: () => Promise<DatabaseServer>, openPool: OpenPool): Promise<DatabaseHarness> {
@@ -90,6 +93,7 @@ export class DatabaseHarness implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.#engines.map((engine) => engine.close().then(() => engine.end())))
+    this.#heartbeat.close()
     await this.#sharedConnection.end()
     await this.#connections.close()
     await this.#server.stop()
@@ -109,6 +113,7 @@ export class DatabaseHarness implements AsyncDisposable {
         actions.map((act) => withPrefix(act, prefix)),
         listen,
       )
+      if (actions[0]?.op === 'time') await this.#refreshHeartbeats(view)
       const slackMs = SLACK_MS + performance.now() - startMs
       const found = {
         replies: replies.map((reply) => normalize(reply, slackMs)),
@@ -125,6 +130,15 @@ export class DatabaseHarness implements AsyncDisposable {
       compare(found, expected, { number: i + 1, actions })
     }
     for (const end of unsubscribers) end()
+  }
+
+  /**
+   * Writes the heartbeats that the engines would have written for their waiters while time passed. Shifting the clock
+   * runs no timers, so the waiters would otherwise count as dead.
+   */
+  async #refreshHeartbeats({ names, topics }: StateView): Promise<void> {
+    for (const [{ owner }] of names.flatMap((name) => topics(name)))
+      if (owner !== undefined) await this.#heartbeat.write(owner)
   }
 
   /** Sends the operations of a step to one engine in the same tick. The engine must apply them in order. */

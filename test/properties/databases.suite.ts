@@ -1,6 +1,6 @@
 /** Checks that the SQL engine matches the model (replies, rows, expiry times, messages) after every step. */
 import type fc from 'fast-check'
-import { describe } from 'vitest'
+import { describe, expect } from 'vitest'
 import type { OpenPool } from '../contract/sql-contracts.js'
 import type { DatabaseServer } from '../support/databases/server.js'
 import {
@@ -12,7 +12,7 @@ import {
 import { DatabaseHarness } from './database-harness.js'
 import { FAIR, DATABASE_COUNTS, PERMITS } from './database-views.js'
 import { expectAgreement } from './compare-histories.js'
-import { fairHistories } from './fair-history.js'
+import { FAIR_NAME, FAIR_OWNERS, fairHistories } from './fair-history.js'
 import {
   fencedHistories,
   lockHistories,
@@ -73,6 +73,21 @@ export function declareHistories(title: string, open: () => Promise<DatabaseHarn
       expectAgreement(histories, (history) => harness.send(history, view, true), {
         numRuns: Math.ceil(numRuns / 2),
       }),
+    )
+    harnessTest(
+      'a fair lock whose live waiter has waited for longer than a heartbeat lasts',
+      async ({ harness }) => {
+        const [holder, owner] = FAIR_OWNERS as [string, string]
+        const request = { name: FAIR_NAME, leaseMs: 10_000, wasQueued: false, pollMs: 5_000, waitMs: 50_000 }
+        const history: Action[] = [
+          { ...request, op: 'fair.acquire', owner: holder, join: false },
+          { ...request, op: 'fair.acquire', owner, join: true },
+          { op: 'time', ms: 40_000 },
+          { op: 'fair.skip', name: FAIR_NAME, owner },
+        ]
+        const check = await harness.send(history, FAIR)
+        await expect(check()).resolves.toBeUndefined()
+      },
     )
   })
 }
