@@ -5,8 +5,8 @@ import { Holdfast, type HoldfastEvents } from '../../../src/index.js'
 
 interface Exceptions {
   /**
-   * Tests that must fail because the behaviour changed on purpose, by full title. The reason says why programs
-   * written for the release are not harmed.
+   * Tests that must fail because the behaviour changed on purpose, by full title, or by `group > … > title` if the
+   * change affects only one group. The reason says why programs written for the release are not harmed.
    */
   readonly changed: Readonly<Record<string, string>>
   /** Tests that are skipped because they are unreliable on a busy machine, by a fragment of their title. */
@@ -25,7 +25,10 @@ const CHECK_OUTSIDE_TRANSACTION =
 /** The exceptions by test file of the release. Unlisted files have none. */
 export const EXCEPTIONS: Readonly<Record<string, Exceptions>> = {
   'contract/ioredis6': {
-    changed: {},
+    changed: {
+      'secure, over ioredis 6 > MultiLock > costs two scripts, however many locks there are, where they share a slot':
+        'this user may not run INFO, so the server could be a sharding proxy and each member gets its own script; only the cost differs',
+    },
     timingSensitive: {
       'by the message of the release': ASSUMES_SUBSCRIBED,
       'by the message of a forced release': ASSUMES_SUBSCRIBED,

@@ -21,16 +21,19 @@ function applyExceptions(file: string): void {
     Object.entries(timingSensitive).find(([fragment]) => name.includes(fragment))?.[1]
   test('the release has every test listed in exceptions.ts', ({ task }) => {
     const all = task.suite?.tasks ?? []
-    const names = testsIn(all)
-    const isTest = (fragment: string): boolean => names.some((name) => name.includes(fragment))
-    expect(Object.keys({ ...changed, ...timingSensitive }).filter((fragment) => !isTest(fragment))).toEqual(
-      [],
-    )
+    const tests = testsIn(all)
+    const unusedKeys = [
+      ...Object.keys(changed).filter((title) => !tests.some((each) => hasTitle(each, title))),
+      ...Object.keys(timingSensitive).filter(
+        (fragment) => !tests.some(({ name }) => name.includes(fragment)),
+      ),
+    ]
+    expect(unusedKeys).toEqual([])
     // Skip groups here, because a group starts its tests in `beforeAll`, before `beforeEach` could skip them.
     for (const name of Object.keys(timingSensitiveGroups)) expect(skipGroups(all, name)).toBeGreaterThan(0)
   })
   beforeEach(({ task, skip }) => {
-    if (Object.hasOwn(changed, task.name)) Object.assign(task, { fails: true })
+    if (Object.keys(changed).some((title) => hasTitle(task, title))) Object.assign(task, { fails: true })
     const why = reasonFor(task.name)
     if (why !== undefined) skip(why)
   })
@@ -66,6 +69,11 @@ function skipGroups(tasks: readonly RunnerTask[], name: string): number {
   return count
 }
 
-function testsIn(tasks: readonly RunnerTask[]): readonly string[] {
-  return tasks.flatMap((task) => (task.type === 'suite' ? testsIn(task.tasks) : [task.name]))
+function testsIn(tasks: readonly RunnerTask[]): readonly RunnerTask[] {
+  return tasks.flatMap((task) => (task.type === 'suite' ? testsIn(task.tasks) : [task]))
+}
+
+/** Whether a test has this title, which may start with the titles of its innermost groups. */
+function hasTitle({ fullName }: RunnerTask, title: string): boolean {
+  return fullName.endsWith(` > ${title}`)
 }
