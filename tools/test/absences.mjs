@@ -32,7 +32,7 @@ export function isAllowedAbsence(suite) {
  */
 export function isAllowedSkip({ file, note }) {
   return (
-    /\/test\/compat\/releases\/(contracts-[\w-]+|wire)\.test\.ts$/.test(file) ||
+    file.endsWith('/test/compat/releases/wire.test.ts') ||
     note === 'this release cannot subscribe after connecting'
   )
 }

@@ -17,8 +17,6 @@ interface Exceptions {
 
 const SHORT_LEASE = 'its lease of 1.8 to 3 s expires if the process stalls for that long'
 
-const ASSUMES_SUBSCRIBED =
-  'it assumes that a waiter has subscribed and retried within 20 ms of its first wake-up'
 const CHECK_OUTSIDE_TRANSACTION =
   'it calls `check` outside a transaction, where it protects nothing; the release returned a misleading result, and the current version throws'
 
@@ -29,10 +27,7 @@ export const EXCEPTIONS: Readonly<Record<string, Exceptions>> = {
       'secure, over ioredis 6 > MultiLock > costs two scripts, however many locks there are, where they share a slot':
         'this user may not run INFO, so the server could be a sharding proxy and each member gets its own script; only the cost differs',
     },
-    timingSensitive: {
-      'by the message of the release': ASSUMES_SUBSCRIBED,
-      'by the message of a forced release': ASSUMES_SUBSCRIBED,
-    },
+    timingSensitive: {},
     timingSensitiveGroups: {
       'in the course of time':
         'its tests run concurrently with leases and waits of 40 to 1,000 ms, so they run only in memory, with a manual ' +

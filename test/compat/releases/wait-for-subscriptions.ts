@@ -6,13 +6,14 @@ import { ensureRelease } from '../../../tools/test/release.mjs'
 
 interface World {
   operations(): Promise<number>
+  pass(ms: number): Promise<void>
 }
 
 /**
- * Makes the release's `world.operations()` wait until no subscription is pending. Its tests give a waiter 30 ms to
- * subscribe and retry, and then expect the number of commands to stay the same.
+ * Makes the release's `world.operations()` and `world.pass()` wait until no subscription is pending and no more
+ * commands arrive. Its tests give a waiter 20 to 30 ms to subscribe and retry, and then assume that it is idle.
  */
-export function countOperationsAfterSubscriptions(): void {
+export function waitForSubscriptions(): void {
   beforeAll(async () => {
     const { Stage } = (await import(join(ensureRelease(), 'test/contract/world.ts'))) as {
       Stage: { prototype: { readonly world: World } }
@@ -32,7 +33,11 @@ export function countOperationsAfterSubscriptions(): void {
         const count = await world.operations()
         return pending.length === 0 ? count : operations()
       }
-      return { ...world, operations }
+      const pass = async (ms: number): Promise<void> => {
+        await world.pass(ms)
+        if (pending.length > 0) await operations()
+      }
+      return { ...world, operations, pass }
     })
   })
   afterAll(() => {
