@@ -105,6 +105,16 @@ export class RedisHarness implements AsyncDisposable {
     return new RedisHarness(server, native)
   }
 
+  /**
+   * Opens a harness whose engine cannot detect native commands, and so always uses scripts. A native command that has
+   * no effect is followed by a script, which runs after the other operations of its tick.
+   */
+  static async openWithoutNativeCommands(): Promise<RedisHarness> {
+    const server = await ScriptServer.open()
+    await server.redis.acl('SETUSER', 'default', '-command')
+    return new RedisHarness(server, false)
+  }
+
   /** Sends a history. The returned function throws at the first step where the scripts and the model differ. */
   async send(history: readonly Action[], options: RunOptions = {}): Promise<() => Promise<void>> {
     const adapter = await this.#server.begin(options.mutation)
