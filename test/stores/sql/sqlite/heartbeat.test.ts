@@ -8,6 +8,7 @@ import { ManualClock } from '../../../../src/util/clock.js'
 import { TempLockFile } from './lock-file.js'
 
 const REFRESH_INTERVAL_MS = 10_000
+const HEARTBEAT_ID = rowIdOf('holdfast_waits:client')
 
 test('the heartbeat is refreshed every 10 s for as long as a caller waits for a fair lock', async () => {
   const file = new TempLockFile()
@@ -28,7 +29,7 @@ test('the heartbeat is refreshed every 10 s for as long as a caller waits for a 
     await clock.advance(REFRESH_INTERVAL_MS)
     // The engine has one connection, so this read finishes after the refresh.
     await engine.execute({ op: 'lock.inspect', name: 'job' }, newDelivery())
-    return (await table.readRow(rowIdOf('holdfast_waits:client'))).row?.version
+    return (await table.readRows([HEARTBEAT_ID])).rows.get(HEARTBEAT_ID)?.version
   }
   await engine.execute({ op: 'lock.inspect', name: 'job' }, newDelivery())
 
