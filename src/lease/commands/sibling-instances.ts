@@ -54,7 +54,8 @@ const addressByInstance = new WeakMap<Instance, string>()
  */
 function keyOf({ name, instance }: Contender): string {
   let address = addressByInstance.get(instance)
-  if (address === undefined) {
+  // A pool may learn its address only from its first command.
+  if (address === undefined || address === '') {
     address = instance.engine.endpoint?.address ?? ''
     addressByInstance.set(instance, address)
   }

@@ -11,6 +11,7 @@ import {
   nodeRedisPrimaryLocator,
   primariesOf,
   refreshTopology,
+  sendOverPool,
   sendToPrimary,
 } from './topology.js'
 import { openNodeRedisConnection, nodeRedisWaitSource } from './wait-connection.js'
@@ -301,7 +302,7 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
 function createSendFunction(client: AnyNodeRedis): Send {
   if (isCluster(client)) return (firstKey, args) => client.sendCommand(firstKey, false, args, NO_TYPE_MAPPING)
   if (isSentinel(client)) return (_firstKey, args) => sendOnce(client, args)
-  if (isPool(client)) return (_firstKey, args) => client.sendCommand(args, NO_TYPE_MAPPING)
+  if (isPool(client)) return (_firstKey, args) => sendOverPool(client, args, NO_TYPE_MAPPING)
   return (_firstKey, args) => unsentCommandsOf(client).send(args)
 }
 
