@@ -99,7 +99,7 @@ function installClients(oldestOrNewest) {
 function argsToSkipSecureGlide(folder) {
   if (createRequire(import.meta.url)(folder).NodeDiscoveryMode !== undefined) return []
   tally.leaveOut('valkey-glide with TLS and a restricted user', 'its oldest release supports neither')
-  return ['-t', '^(?!secure, over valkey-glide)']
+  return ['-t', '^(?!secure topology with valkey-glide)']
 }
 
 const [requestedAge] = process.argv.slice(2)
