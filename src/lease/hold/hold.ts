@@ -370,8 +370,10 @@ export class Hold implements Scheduled {
 
   /** Whether the lock is held right now. Marks the hold as expired if the deadline has passed. */
   get held(): boolean {
+    // Check in this order, so that a deadline that passes between the two clock readings is still recorded.
+    if (this.remainingMs > 0) return true
     if (this.state === 'held' && this.#clock.now() >= this.deadlineMs) this.lose('expired')
-    return this.remainingMs > 0
+    return false
   }
 
   /**

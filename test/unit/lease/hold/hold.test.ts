@@ -30,6 +30,23 @@ const member = (maxHoldAtMs = Infinity): HoldLease & { readonly lossReasons: Los
 }
 
 describe('the deadline of a hold', () => {
+  test.for([1, 2, 3, 4])(
+    'is recorded as expired whenever `held` is false, even if it passes during the call (%i ms before)',
+    (earlyMs) => {
+      const { clock, hold } = grant()
+      clock.block(hold.deadlineMs - earlyMs)
+      const now = clock.now.bind(clock)
+      clock.now = () => {
+        clock.block(1)
+        return now()
+      }
+      expect([hold.held, hold.lossReason]).toBeOneOf([
+        [true, undefined],
+        [false, 'expired'],
+      ])
+    },
+  )
+
   test('is the send time plus the TTL, minus the drift allowance', () => {
     const clock = new ManualClock()
     clock.block(1_000)
