@@ -24,20 +24,21 @@ interface CachedIdentity {
 const identityCache = new WeakMap<CallRuntime, CachedIdentity>()
 
 /**
- * Whether two locks are on the same server. It compares the IDs that the servers report for themselves, or
- * their addresses if an ID is unavailable. Never rejects.
+ * Whether two locks are in the same database of the same server. It compares the IDs that the stores report
+ * for themselves, or the addresses of Redis servers if an ID is unavailable. Never rejects.
  */
-async function isSameServer(location: LockLocation, otherLocation: LockLocation): Promise<boolean> {
+async function isSameDatabase(location: LockLocation, otherLocation: LockLocation): Promise<boolean> {
+  const [engine, otherEngine] = [location.runtime.commands.engine, otherLocation.runtime.commands.engine]
+  if (engine.database !== otherEngine.database) return false
   const [identity, otherIdentity] = await Promise.all([
     identifyServer(location),
     identifyServer(otherLocation),
   ])
   if (identity !== undefined && otherIdentity !== undefined) return identity.runId === otherIdentity.runId
-  // Fall back to the addresses, for example if the ACL user may not query the server's identity.
-  const [address, otherAddress] = [location, otherLocation].map(
-    ({ runtime }) => runtime.commands.engine.endpoint?.address ?? '',
-  )
-  return address !== '' && address === otherAddress
+  // A Redis user may lack the permission to query the server's identity, so fall back to the addresses. The
+  // address of an SQL database is not enough, because it does not name the lock table.
+  const address = engine.endpoint?.address ?? ''
+  return engine.database !== undefined && address !== '' && address === otherEngine.endpoint?.address
 }
 
 /** Fetches a server's identity; undefined if that fails. Never rejects. */
@@ -105,5 +106,5 @@ async function sharesKeyWithReleasedOwner(lease: HeldLease, releasedOwner: Relea
   // `Holdfast` instance. If both leases come from one instance, the earlier lease really was lost and then
   // replaced.
   if (lease.owner !== releasedOwner.owner || location.runtime === otherLocation.runtime) return false
-  return isSameServer(location, otherLocation)
+  return isSameDatabase(location, otherLocation)
 }

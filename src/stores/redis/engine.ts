@@ -195,6 +195,10 @@ export class RedisEngine implements Engine {
     return { address: this.#adapter.seedAddress, lastError: this.#adapter.lastError }
   }
 
+  get database(): number {
+    return this.#adapter.database
+  }
+
   reopen(): void {
     this.#adapter.reopen?.()
   }
