@@ -19,6 +19,7 @@ const COMMON_FILES = [
   ...listSuiteFileFilters('contract'),
   ...listSuiteFileFilters('adapter'),
   'test/contract/related-clients.',
+  'test/stores/redis/clients/node-redis-pool.',
 ]
 /**
  * The test files to run with the oldest and with the newest release of each Redis client library. The oldest

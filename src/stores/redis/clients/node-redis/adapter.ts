@@ -11,12 +11,12 @@ import {
   nodeRedisPrimaryLocator,
   primariesOf,
   refreshTopology,
-  sendOverPool,
   sendToPrimary,
 } from './topology.js'
 import { openNodeRedisConnection, nodeRedisWaitSource } from './wait-connection.js'
 import { onClientEvents } from '../shared/client-events.js'
 import { reconnectCount } from '../shared/connection-generation.js'
+import { optionsOfPool, sendOverPool } from './pool.js'
 import { ReplyStagger } from './reply-stagger.js'
 import { sendOnce } from './send-once.js'
 import { harmfulNodeRedisSettings } from './settings.js'
@@ -122,7 +122,8 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
   }
 
   get database(): number {
-    return this.#client.options?.database ?? 0
+    const client = this.#client
+    return (isPool(client) ? optionsOfPool(client) : client.options)?.database ?? 0
   }
 
   /**

@@ -115,7 +115,6 @@ export type SentinelLease = Pick<NodeRedisSentinel, 'sendCommand'>
 /** The members of a node-redis client pool that Holdfast uses. */
 export interface NodeRedisPool extends NodeRedisBase {
   execute<T>(task: (client: NodeRedisClient) => T): Promise<Awaited<T>>
-  sendCommand(args: readonly string[], options: SendOptions): Promise<unknown>
 }
 
 /** Any kind of node-redis client that Holdfast supports. */

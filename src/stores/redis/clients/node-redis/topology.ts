@@ -4,14 +4,14 @@ import type { PrimaryLocator } from '../adapter.js'
 import { notConnectedError } from '../errors.js'
 import { slotOf } from '../slot.js'
 import { isCluster, isPool, isSentinel } from './client.js'
-import type { AnyNodeRedis, NodeRedisCluster, NodeRedisNode, NodeRedisPool, SendOptions } from './client.js'
+import type { AnyNodeRedis, NodeRedisCluster, NodeRedisNode } from './client.js'
+import { optionsOfPool } from './pool.js'
 import { SingleAttempt } from './send-once.js'
 
 const MIN_REFRESH_INTERVAL_MS = 500
 const MAX_CANDIDATE_KEYS = 1_000
 
 const lastRefreshAtMs = new WeakMap<NodeRedisCluster, number>()
-const addressByPool = new WeakMap<NodeRedisPool, string>()
 const ignore = (): void => undefined
 
 /** Creates a {@link PrimaryLocator} based on the client's slot map. */
@@ -52,26 +52,11 @@ export function seedAddressOf(client: AnyNodeRedis): string {
     return (client._options?.rootNodes ?? [])
       .map(({ url, socket = {} }) => (url === undefined ? formatNode(socket) : withoutSecrets(url)))
       .join(', ')
+  const poolOptions = isPool(client) ? optionsOfPool(client) : undefined
+  if (poolOptions !== undefined) return formatNode(poolOptions.socket ?? {})
   // The tracing ID of a pool or Sentinel client may start with its address: `host:port/database-…`.
   const [address = ''] = /^[^/]+:\d+/.exec(client.identity?.id ?? '') ?? []
-  if (isPool(client)) return addressByPool.get(client) ?? address
-  return address === '' ? '' : `Sentinels ${address}`
-}
-
-/**
- * Sends a command over a pool. A pool does not expose its options, so the first command reads the address
- * from the client that it borrows.
- */
-export function sendOverPool(
-  pool: NodeRedisPool,
-  args: readonly string[],
-  options: SendOptions,
-): Promise<unknown> {
-  if (addressByPool.has(pool)) return pool.sendCommand(args, options)
-  return pool.execute((client) => {
-    addressByPool.set(pool, seedAddressOf(client))
-    return client.sendCommand(args, options)
-  })
+  return isSentinel(client) && address !== '' ? `Sentinels ${address}` : address
 }
 
 /**
