@@ -19,7 +19,8 @@ describe.each(VERSIONS)('over a node-redis %s pool whose user may not run INFO',
   afterAll(() => server.stop())
 
   async function openPool(database = 0) {
-    const pool = createClient({ url: `${server.url}/${database}` }).createPool()
+    // In node-redis 5.0, `destroy()` can throw if the pool has several clients.
+    const pool = createClient({ url: `${server.url}/${database}` }).createPool({ maximum: 1 })
     await pool.connect()
     onTestFinished(() => {
       pool.destroy()
