@@ -64,7 +64,7 @@ class Terminator {
     if (this.#terminating) return
     this.#validUntilMs = untilMs
     this.#schedule(untilMs - this.#graceMs, () => {
-      notifySupervisor({ tell: 'ending' })
+      notifySupervisor({ type: 'ending' })
       this.terminate()
     })
   }
@@ -170,7 +170,7 @@ async function start(spec: CommandSpec): Promise<void> {
     const { code = '', message } = error as NodeJS.ErrnoException
     const reason = SPAWN_ERROR_TEXT[code]
     notifySupervisor({
-      tell: 'unstartable',
+      type: 'unstartable',
       found: code !== 'ENOENT',
       message: reason === undefined ? message : `${spec.file}: ${reason}`,
     })
@@ -191,7 +191,7 @@ async function start(spec: CommandSpec): Promise<void> {
     if (commandExit.code === codeOfSignal(signal)) signalAll(commandGroups(), signal)
   await waitForBackgroundProcesses()
   terminator?.cancel()
-  notifySupervisor({ tell: 'ended', ...commandExit })
+  notifySupervisor({ type: 'ended', ...commandExit })
   finish()
 }
 
@@ -216,7 +216,7 @@ function onCommandStarted(startedCommand: StartedCommand, spec: CommandSpec): vo
   killSwitch.arm(commandGroups())
   // Report the command's process group id to the parent process (the supervisor) right away. The supervisor
   // needs the id to kill the command if this process dies.
-  notifySupervisor({ tell: 'started', group: commandGroupId })
+  notifySupervisor({ type: 'started', group: commandGroupId })
   terminator = new Terminator(spec)
   // Forget the signals recorded so far. They were sent before the command started, so the command cannot have
   // received them.
@@ -231,7 +231,7 @@ async function waitForBackgroundProcesses(): Promise<void> {
   for (let hasNotifiedSupervisor = false; isAnyAlive(commandGroupId);) {
     const elapsedMs = monotonicMs() - endedMs
     if (!hasNotifiedSupervisor && elapsedMs > POLL_MS) {
-      notifySupervisor({ tell: 'lingering' })
+      notifySupervisor({ type: 'lingering' })
       hasNotifiedSupervisor = true
     }
     await sleep(Math.min(Math.max(1, elapsedMs * POLL_BACKOFF_RATIO), MAX_POLL_MS))
@@ -258,10 +258,10 @@ async function forwardSignal(signal: NodeJS.Signals): Promise<void> {
 }
 
 function handleMessage(message: SupervisorMessage): void {
-  if (message.tell === 'start') void start(message.order)
+  if (message.type === 'start') void start(message.order)
   else if (terminator === undefined) pendingMessages.push(message)
-  else if (message.tell === 'until') terminator.extend(message.untilMs)
-  else if (message.tell === 'signal')
+  else if (message.type === 'until') terminator.extend(message.untilMs)
+  else if (message.type === 'signal')
     forwardingChain = forwardingChain.then(() => forwardSignal(message.signal))
   else terminator.terminate()
 }
@@ -278,4 +278,4 @@ for (const signal of [...FORWARDED_SIGNALS, ...STOP_SIGNALS, 'SIGTTOU'] as const
   process.on(signal, () => {
     broadcasts.record('guardian', signal)
   })
-notifySupervisor({ tell: 'ready' })
+notifySupervisor({ type: 'ready' })

@@ -29,28 +29,28 @@ export interface CommandSpec {
   readonly untilMs: number
 }
 
-/** A message from the supervisor to the guardian. `tell` is the message type. */
+/** A message from the supervisor to the guardian. */
 export type SupervisorMessage =
-  | { readonly tell: 'start'; readonly order: CommandSpec }
+  | { readonly type: 'start'; readonly order: CommandSpec }
   /** The lock was renewed. */
-  | { readonly tell: 'until'; readonly untilMs: number }
+  | { readonly type: 'until'; readonly untilMs: number }
   /** The supervisor received this signal. */
-  | { readonly tell: 'signal'; readonly signal: NodeJS.Signals }
+  | { readonly type: 'signal'; readonly signal: NodeJS.Signals }
   /** The command has to end. */
-  | { readonly tell: 'end' }
+  | { readonly type: 'end' }
 
-/** A message from the guardian to the supervisor. `tell` is the message type. */
+/** A message from the guardian to the supervisor. */
 export type GuardianMessage =
   /** The guardian has installed its signal handlers and is ready for `start`. */
-  | { readonly tell: 'ready' }
-  | { readonly tell: 'started'; readonly group: number }
-  | { readonly tell: 'unstartable'; readonly found: boolean; readonly message: string }
+  | { readonly type: 'ready' }
+  | { readonly type: 'started'; readonly group: number }
+  | { readonly type: 'unstartable'; readonly found: boolean; readonly message: string }
   /** The lease has nearly expired, and the command was sent TERM. */
-  | { readonly tell: 'ending' }
+  | { readonly type: 'ending' }
   /** The command has ended, but its background processes have not. */
-  | { readonly tell: 'lingering' }
+  | { readonly type: 'lingering' }
   /** All of the command's processes have ended. `interrupted` is true if Ctrl-C was pressed in its terminal. */
-  | { readonly tell: 'ended'; readonly code: number; readonly interrupted: boolean }
+  | { readonly type: 'ended'; readonly code: number; readonly interrupted: boolean }
 
 /** The signals that are forwarded to the command's whole process group. */
 export const TERMINATING_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGQUIT']

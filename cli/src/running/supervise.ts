@@ -85,7 +85,7 @@ export async function supervise(lease: SupervisedLease, command: SupervisedComma
   const forwardedSignals = new Set<NodeJS.Signals>()
   const forwardSignal = (signal: NodeJS.Signals): void => {
     forwardedSignals.add(signal)
-    send(guardian, { tell: 'signal', signal })
+    send(guardian, { type: 'signal', signal })
   }
   // Ctrl-Z can suspend the guardian before it has installed its signal handlers, so resume it.
   const resumeGuardian = (): void => void guardian.kill('SIGCONT')
@@ -139,10 +139,10 @@ async function runWithGuardian(
   let exceededMaxHold = false
   const readLeaseExpiryMs = (): number => monotonicMs() + lease.remaining
   const endCommand = (): void => {
-    send(guardian, { tell: 'end' })
+    send(guardian, { type: 'end' })
   }
   const reportRenewal = (): void => {
-    if (!lease.signal.aborted) send(guardian, { tell: 'until', untilMs: readLeaseExpiryMs() })
+    if (!lease.signal.aborted) send(guardian, { type: 'until', untilMs: readLeaseExpiryMs() })
   }
   const start = (): GuardianResult | Exit | undefined => {
     const signal = TERMINATING_SIGNALS.find((candidate) => forwardedSignals.has(candidate))
@@ -156,7 +156,7 @@ async function runWithGuardian(
       foreground,
       graceMs,
     }
-    send(guardian, { tell: 'start', order: { ...spec, untilMs: readLeaseExpiryMs() } })
+    send(guardian, { type: 'start', order: { ...spec, untilMs: readLeaseExpiryMs() } })
     renewalTimer = setInterval(
       reportRenewal,
       Math.min(MAX_REPORT_INTERVAL_MS, lease.remaining * REPORT_INTERVAL_RATIO),
@@ -226,16 +226,16 @@ async function waitForResult(
   let [leader, lost] = [identifyLeader(0), false]
   let outcome: GuardianResult | Exit | undefined
   const handleMessage = (message: GuardianMessage): void => {
-    if (message.tell === 'ready') {
+    if (message.type === 'ready') {
       outcome = start()
       if (outcome !== undefined) guardian.disconnect()
-    } else if (message.tell === 'started') leader = identifyLeader(message.group)
-    else if (message.tell === 'ending') lost = true
-    else if (message.tell === 'lingering')
+    } else if (message.type === 'started') leader = identifyLeader(message.group)
+    else if (message.type === 'ending') lost = true
+    else if (message.type === 'lingering')
       logIfInteractive(
         `The command has ended, but left background processes running: ${quoted(lock)} is held until they end`,
       )
-    else if (message.tell === 'ended') outcome = { ...message, lost }
+    else if (message.type === 'ended') outcome = { ...message, lost }
     else outcome = new Exit(message.found ? EXIT_CODES.notExecutable : EXIT_CODES.notFound, message.message)
   }
   const resultReceived = new Promise<void>((resolve) => {

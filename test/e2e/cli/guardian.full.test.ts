@@ -97,7 +97,7 @@ describe('the command has ended before the next holder acquires the lock', () =>
       setTimeout(() => {
         process.kill(child.pid, 'SIGSTOP')
         console.log('stopped ' + child.pid)
-        child.send(${JSON.stringify({ tell: 'start', order })}, () => process.kill(process.pid, 'SIGKILL'))
+        child.send(${JSON.stringify({ type: 'start', order })}, () => process.kill(process.pid, 'SIGKILL'))
       }, 1_000)`
     const child = new RunningProcess(spawn(process.execPath, ['-e', parent], { stdio: 'pipe' }))
     await once(child.child, 'exit')
