@@ -19,7 +19,9 @@ const COMMON_FILES = [
   ...listSuiteFileFilters('contract'),
   ...listSuiteFileFilters('adapter'),
   'test/contract/related-clients.',
+  'test/stores/redis/clients/node-redis-options.',
   'test/stores/redis/clients/node-redis-pool.',
+  'test/stores/redis/clients/node-redis-sentinel.',
 ]
 /**
  * The test files to run with the oldest and with the newest release of each Redis client library. The oldest

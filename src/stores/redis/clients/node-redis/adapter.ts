@@ -16,7 +16,8 @@ import {
 import { openNodeRedisConnection, nodeRedisWaitSource } from './wait-connection.js'
 import { onClientEvents } from '../shared/client-events.js'
 import { reconnectCount } from '../shared/connection-generation.js'
-import { optionsOfPool, sendOverPool } from './pool.js'
+import { connectionOptionsOf, PLAIN_COMMAND } from './options.js'
+import { sendOverPool } from './pool.js'
 import { ReplyStagger } from './reply-stagger.js'
 import { sendOnce } from './send-once.js'
 import { harmfulNodeRedisSettings } from './settings.js'
@@ -51,7 +52,6 @@ const END_EVENTS = ['end']
  * re-emit them as `error`.
  */
 const NODE_ERROR_EVENTS = ['node-error', 'client-error']
-const NO_TYPE_MAPPING = { typeMapping: undefined } as const
 const READY_POLL_MS = 50
 
 /** Sends one command. In a cluster, `firstKey` selects the node. */
@@ -122,8 +122,7 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
   }
 
   get database(): number {
-    const client = this.#client
-    return (isPool(client) ? optionsOfPool(client) : client.options)?.database ?? 0
+    return connectionOptionsOf(this.#client)?.database ?? 0
   }
 
   /**
@@ -301,9 +300,9 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
 }
 
 function createSendFunction(client: AnyNodeRedis): Send {
-  if (isCluster(client)) return (firstKey, args) => client.sendCommand(firstKey, false, args, NO_TYPE_MAPPING)
+  if (isCluster(client)) return (firstKey, args) => client.sendCommand(firstKey, false, args, PLAIN_COMMAND)
   if (isSentinel(client)) return (_firstKey, args) => sendOnce(client, args)
-  if (isPool(client)) return (_firstKey, args) => sendOverPool(client, args, NO_TYPE_MAPPING)
+  if (isPool(client)) return (_firstKey, args) => sendOverPool(client, args)
   return (_firstKey, args) => unsentCommandsOf(client).send(args)
 }
 

@@ -19,7 +19,7 @@ export interface SendOptions {
   /** The client's command timeout in milliseconds. 0 disables it. */
   readonly timeout?: number
   /** Aborting removes the command from the client's queue if it has not been written yet. */
-  readonly abortSignal?: AbortSignal
+  readonly abortSignal: AbortSignal | undefined
 }
 
 interface NodeRedisBase {
@@ -67,7 +67,7 @@ export interface NodeRedisCluster extends NodeRedisBase {
   readonly masters: readonly NodeRedisNode[]
   readonly slots: readonly ({ readonly master: NodeRedisNode } | undefined)[]
   /** The options with which the cluster client was created. This field is internal to node-redis. */
-  readonly _options?: { readonly rootNodes?: readonly RootNode[] | undefined } | undefined
+  readonly _options?: ClusterOptions | undefined
   readonly nodeByAddress: ReadonlyMap<string, NodeRedisNode>
   /** The cluster client's slot map, which `rediscover` reloads. This field is internal to node-redis. */
   readonly _slots?: { rediscover?(startWith: object): Promise<unknown> } | undefined
@@ -78,6 +78,14 @@ export interface NodeRedisCluster extends NodeRedisBase {
     args: readonly string[],
     options: SendOptions,
   ): Promise<unknown>
+}
+
+/** The options of a cluster client that Holdfast reads. */
+export interface ClusterOptions {
+  readonly rootNodes?: readonly RootNode[] | undefined
+  /** The options for the connection to each node. */
+  readonly defaults?: object | undefined
+  readonly commandOptions?: object | undefined
 }
 
 /** A seed node in a cluster client's configuration. */

@@ -1,28 +1,12 @@
-import type { NodeRedisOptions, NodeRedisPool, SendOptions } from './client.js'
+import type { NodeRedisPool } from './client.js'
+import { learnConnectionOptions, PLAIN_COMMAND } from './options.js'
 
-const optionsByPool = new WeakMap<NodeRedisPool, NodeRedisOptions | undefined>()
-
-/**
- * Returns the options of a pool's clients. A pool does not expose them, so they are undefined until Holdfast
- * has sent a command over it.
- */
-export function optionsOfPool(pool: NodeRedisPool): NodeRedisOptions | undefined {
-  return optionsByPool.get(pool)
-}
-
-/**
- * Sends a command on one of the pool's clients. The pool's own `sendCommand` would add the application's
- * command options, such as an abort signal that could cancel a release.
- */
-export async function sendOverPool(
-  pool: NodeRedisPool,
-  args: readonly string[],
-  options: SendOptions,
-): Promise<unknown> {
+/** Sends a command on one of the pool's clients. */
+export async function sendOverPool(pool: NodeRedisPool, args: readonly string[]): Promise<unknown> {
   const [result] = await pool.execute((client) => {
-    optionsByPool.set(pool, client.options)
+    learnConnectionOptions(pool, client)
     // Before node-redis 5.7, a task that rejects also causes an unhandled rejection, which ends the process.
-    return Promise.allSettled([client.sendCommand(args, options)])
+    return Promise.allSettled([client.sendCommand(args, PLAIN_COMMAND)])
   })
   if (result.status === 'rejected') throw result.reason
   return result.value

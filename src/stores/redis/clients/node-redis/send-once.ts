@@ -1,8 +1,7 @@
 import { isError } from '../../../../util/errors.js'
 import { replyCode } from '../errors.js'
 import type { NodeRedisSentinel, SendOptions } from './client.js'
-
-const NO_TYPE_MAPPING = { typeMapping: undefined } as const
+import { learnConnectionOptions, PLAIN_COMMAND } from './options.js'
 
 /**
  * Sends a command through a Sentinel client at most once. By default the client resends commands that were in
@@ -13,8 +12,9 @@ export function sendOnce(sentinel: NodeRedisSentinel, args: readonly string[]): 
   let failure: Error | undefined
   return sentinel._execute(false, async (primary) => {
     if (failure !== undefined) throw failure
+    learnConnectionOptions(sentinel, primary)
     try {
-      return await primary.sendCommand(args, NO_TYPE_MAPPING)
+      return await primary.sendCommand(args, PLAIN_COMMAND)
     } catch (error) {
       // A retry after READONLY is safe, because the replica did not execute the command.
       if (replyCode(error) !== 'READONLY') failure = asError(error)
@@ -68,7 +68,7 @@ export class SingleAttempt {
       addEventListener: { value: markQueued },
       removeEventListener: { value: () => undefined },
     })
-    this.options = { ...NO_TYPE_MAPPING, abortSignal }
+    this.options = { ...PLAIN_COMMAND, abortSignal }
   }
 }
 

@@ -1,20 +1,16 @@
 import { isCluster, isPool, isSentinel, type AnyNodeRedis } from './client.js'
 import type { HarmfulClientSetting } from '../adapter.js'
 
-/**
- * The node-redis options that are checked here. A cluster client keeps the options for its nodes in
- * `defaults`.
- */
+/** The node-redis options that are checked here. */
 interface NodeRedisSettings {
   readonly disableOfflineQueue?: unknown
   readonly commandOptions?: { readonly timeout?: unknown } | undefined
   readonly socket?: { readonly reconnectStrategy?: unknown; readonly socketTimeout?: unknown } | undefined
-  readonly defaults?: NodeRedisSettings | undefined
 }
 
 /**
- * Returns the settings of a node-redis client that are risky for work done under a lock. Pools and Sentinel
- * clients do not expose their settings, so for them the result says that the settings are unknown.
+ * Returns the settings of a node-redis client that are risky for work done under a lock. Pools, Sentinel
+ * clients and node-redis 5.0's cluster client hide their settings, so the result says that they are unknown.
  */
 export function harmfulNodeRedisSettings(
   client: AnyNodeRedis,
@@ -51,13 +47,16 @@ const NO_RECONNECT_SETTING: HarmfulClientSetting = {
 
 const UNKNOWN_SETTINGS: HarmfulClientSetting = {
   problem: 'untold',
-  setting: 'settings that cannot be read, because the client is a pool or uses Sentinel',
+  setting:
+    'settings that cannot be read, because the client is a pool, uses Sentinel or is an old cluster client',
   recommended:
     'disableOfflineQueue: true and commandOptions: { timeout: 5000 }, and leave socket.reconnectStrategy as it is',
 }
 
 function settingsOf(client: AnyNodeRedis): NodeRedisSettings | undefined {
   if (isPool(client) || isSentinel(client)) return undefined
-  const options: NodeRedisSettings = client.options ?? {}
-  return isCluster(client) ? (options.defaults ?? {}) : options
+  if (!isCluster(client)) return client.options ?? {}
+  if (client._options === undefined) return undefined
+  const { defaults, commandOptions } = client._options
+  return { ...defaults, ...(commandOptions && { commandOptions }) }
 }

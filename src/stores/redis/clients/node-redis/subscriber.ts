@@ -5,6 +5,7 @@ import {
 import { errorMonitor } from 'node:events'
 import { isCluster, type AnyNodeRedis, type MessageListener, type NodeRedisClient } from './client.js'
 import { duplicateClient } from './dedicated-connection.js'
+import { PLAIN_COMMAND } from './options.js'
 import type { ChannelKind, SubscriberEvents, SubscriberAdapter } from '../adapter.js'
 import { waitUntilSettled } from '../shared/ready-watcher.js'
 import type {
@@ -13,8 +14,6 @@ import type {
   SubscriberConnection,
 } from '../../../../engine/subscriptions/subscriber.js'
 import { redisSubscriber, withHangUpDetection } from '../shared/subscriber.js'
-
-const NO_TYPE_MAPPING = { typeMapping: undefined } as const
 
 /**
  * Creates a subscriber on dedicated connections with the settings of the user's client. In a cluster it
@@ -66,7 +65,7 @@ class NodeRedisDedicatedSubscriber implements SubscriberConnection {
   }
 
   async ping(): Promise<void> {
-    await this.#client?.sendCommand(['PING'], NO_TYPE_MAPPING)
+    await this.#client?.sendCommand(['PING'], PLAIN_COMMAND)
   }
 
   close(): void {
@@ -175,7 +174,7 @@ class NodeRedisUserSubscriber implements SubscriberConnection {
   }
 
   ping(): Promise<unknown> {
-    return this.#client.sendCommand(['PING'], NO_TYPE_MAPPING)
+    return this.#client.sendCommand(['PING'], PLAIN_COMMAND)
   }
 
   close(): void {

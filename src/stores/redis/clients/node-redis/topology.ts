@@ -5,7 +5,7 @@ import { notConnectedError } from '../errors.js'
 import { slotOf } from '../slot.js'
 import { isCluster, isPool, isSentinel } from './client.js'
 import type { AnyNodeRedis, NodeRedisCluster, NodeRedisNode } from './client.js'
-import { optionsOfPool } from './pool.js'
+import { connectionOptionsOf, PLAIN_COMMAND } from './options.js'
 import { SingleAttempt } from './send-once.js'
 
 const MIN_REFRESH_INTERVAL_MS = 500
@@ -52,7 +52,7 @@ export function seedAddressOf(client: AnyNodeRedis): string {
     return (client._options?.rootNodes ?? [])
       .map(({ url, socket = {} }) => (url === undefined ? formatNode(socket) : withoutSecrets(url)))
       .join(', ')
-  const poolOptions = isPool(client) ? optionsOfPool(client) : undefined
+  const poolOptions = isPool(client) ? connectionOptionsOf(client) : undefined
   if (poolOptions !== undefined) return formatNode(poolOptions.socket ?? {})
   // The tracing ID of a pool or Sentinel client may start with its address: `host:port/database-…`.
   const [address = ''] = /^[^/]+:\d+/.exec(client.identity?.id ?? '') ?? []
@@ -70,7 +70,7 @@ export async function sendToPrimary(
 ): Promise<unknown> {
   const node = cluster.nodeByAddress.get(address)
   if (node === undefined || node.client?.isReady === false) throw notConnectedError(address)
-  return (await cluster.nodeClient(node)).sendCommand(args, { typeMapping: undefined })
+  return (await cluster.nodeClient(node)).sendCommand(args, PLAIN_COMMAND)
 }
 
 function formatNode(node: unknown): string {

@@ -1,12 +1,13 @@
 import type { RawReply, Readiness, ScriptCall, ServerConnection } from '../adapter.js'
 import { normalise } from '../replies.js'
 import type { WaitConnection, WaitConnectionSource } from '../shared/wait-pool.js'
-import { isCluster, isSentinel, type AnyNodeRedis, type NodeRedisClient } from './client.js'
+import { isCluster, isSentinel, type AnyNodeRedis, type NodeRedisClient, type SendOptions } from './client.js'
 import { duplicateClient } from './dedicated-connection.js'
+import { PLAIN_COMMAND } from './options.js'
 import { SentinelWaitConnection } from './sentinel-wait-connection.js'
 import { nodeRedisPrimaryLocator } from './topology.js'
 
-const NO_MAPPING_OR_TIMEOUT = { typeMapping: undefined, timeout: 0 } as const
+const PLAIN_COMMAND_WITHOUT_TIMEOUT: SendOptions = { ...PLAIN_COMMAND, timeout: 0 }
 
 /**
  * Returns the connection factory for a `WaitPool`. Its connections use the settings of the node-redis client.
@@ -56,7 +57,7 @@ class NodeRedisWaitConnection implements WaitConnection {
 
   command(args: readonly string[]): Promise<unknown> {
     if (this.#client === undefined) throw new Error('The client is offline')
-    return this.#client.sendCommand(args, NO_MAPPING_OR_TIMEOUT)
+    return this.#client.sendCommand(args, PLAIN_COMMAND_WITHOUT_TIMEOUT)
   }
 
   decode(reply: unknown): RawReply {
