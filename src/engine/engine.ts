@@ -179,6 +179,11 @@ export interface Engine {
   readonly endpoint?: { readonly address: string; readonly lastError: Error | undefined }
   /** The number of the selected database, if one server holds several sets of locks, as Redis does. */
   readonly database?: number
+  /**
+   * The addresses of the current primaries, or `''` if they are unknown. Only a store whose locks are fully
+   * located by these addresses and {@link database} has this field; an SQL database also has a table name.
+   */
+  readonly primaryAddresses?: string
   /** Reopens the engine's own connections, never the user's. It is called when commands repeatedly go unanswered. */
   reopen?(): void
   /**

@@ -35,10 +35,9 @@ async function isSameDatabase(location: LockLocation, otherLocation: LockLocatio
     identifyServer(otherLocation),
   ])
   if (identity !== undefined && otherIdentity !== undefined) return identity.runId === otherIdentity.runId
-  // A Redis user may lack the permission to query the server's identity, so fall back to the addresses. The
-  // address of an SQL database is not enough, because it does not name the lock table.
-  const address = engine.endpoint?.address ?? ''
-  return engine.database !== undefined && address !== '' && address === otherEngine.endpoint?.address
+  // A Redis user may lack the permission to query the server's identity, so fall back to the addresses.
+  const addresses = engine.primaryAddresses ?? ''
+  return addresses !== '' && addresses === otherEngine.primaryAddresses
 }
 
 /** Fetches a server's identity; undefined if that fails. Never rejects. */

@@ -199,6 +199,11 @@ export class RedisEngine implements Engine {
     return this.#adapter.database
   }
 
+  get primaryAddresses(): string {
+    // The configured address is the last resort, because one group of Sentinels can monitor several primaries.
+    return [...this.#adapter.primaries()].sort().join() || this.#adapter.seedAddress
+  }
+
   reopen(): void {
     this.#adapter.reopen?.()
   }

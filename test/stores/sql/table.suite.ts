@@ -157,6 +157,20 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       expect(await multi.isLocked()).toBe(false)
     })
 
+    test('reports a lost member of a multi-lock on two tables, even if a table cannot be identified', async () => {
+      const { connections, dialect, end } = openDirect('unidentified')
+      await connections.run({ text: dialect.create, values: [] })
+      // The row with this name stores the table's id.
+      await connections.run({ text: `ALTER TABLE unidentified ADD CHECK (name <> 'holdfast')`, values: [] })
+      await end()
+      await using one = await Holdfast.connect(server.url)
+      await using two = await Holdfast.connect(server.url, { table: 'unidentified' })
+      await using operator = await Holdfast.connect(server.url, { table: 'unidentified' })
+      const lease = await one.multiLock([one.lock('in both'), two.lock('in both')]).acquire()
+      await operator.lock('in both').forceRelease()
+      expect(await lease.release()).toBe('stolen')
+    })
+
     if (library === 'mysql2') mysqlTableSuite(() => server.url)
 
     test('grants no lock if the table has no primary key', async () => {
