@@ -70,7 +70,7 @@ function missingPermissionFinding(
       permission === 'CREATE'
         ? 'a lock cannot be acquired unless its znode already exists.'
         : 'Holdfast.connect() and holdfast.locks() fail.',
-    remedy: `setAcl ${path} with crdwa for the user in the address, or log in as the owner of the path.`,
+    remedy: `Use setAcl to grant the user in the address all permissions (crdwa) on ${path}, or log in as the owner of the path.`,
   })
 }
 
