@@ -87,6 +87,7 @@ export function aborting({ harness, newLock }: LockHarness): void {
     await expect(attempt.promise).rejects.toBe(reason)
     expect(lease.held).toBe(true)
     await lease.release()
+    await harness.untilCleanedUp()
     expect(await (await newLock(name)).tryAcquire()).not.toBeNull()
   })
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import type { FairLock, FairLockOptions, Holdfast, Lease } from '../../src/index.js'
+import type { FairLock, FairLockOptions, Lease } from '../../src/index.js'
 import { collectEvents, untilAsleep, startWaiting } from './events.js'
 import { eventLoopTurns, type TrackedPromise } from './concurrency.js'
 import { commonLockTests } from './common-lock.suite.js'
@@ -19,19 +19,10 @@ export function fairSuite(harness: Harness, depth: Depth = 'complete'): void {
   })
 }
 
-function newHoldfasts(harness: Harness, count: number): Promise<Holdfast[]> {
-  return Promise.all(Array.from({ length: count }, () => harness.env.holdfast()))
-}
-
 /** Returns `count` fair locks with the same name, each on its own Holdfast. */
 async function locksOf(harness: Harness, name: string, count: number): Promise<FairLock[]> {
-  return (await newHoldfasts(harness, count)).map((holdfast) => holdfast.fairLock(name))
-}
-
-/** Waits for the commands that remove queue entries. They run in the background, after the call has rejected. */
-function untilCleanedUp(harness: Harness, holdfasts: readonly Holdfast[]): Promise<void> {
-  const isDone = () => holdfasts.every((holdfast) => holdfast.stats().compensating === 0)
-  return harness.env.until(isDone, 'all compensation has finished')
+  const holdfasts = Array.from({ length: count }, () => harness.env.holdfast())
+  return (await Promise.all(holdfasts)).map((holdfast) => holdfast.fairLock(name))
 }
 
 /** Starts the calls in order, each after the previous one has joined the queue. */
@@ -98,8 +89,7 @@ function leaving(harness: Harness): void {
       ['last', 2],
     ] as const)('keeps the order of the other waiters when the %s waiter aborts', async ([, gone]) => {
       const name = harness.uniqueName()
-      const holdfasts = await newHoldfasts(harness, 4)
-      const locks = holdfasts.map((holdfast) => holdfast.fairLock(name))
+      const locks = await locksOf(harness, name, 4)
       const lease = await locks[3]?.acquire()
       const controllers = [0, 1, 2].map(() => new AbortController())
       const served: number[] = []
@@ -115,15 +105,14 @@ function leaving(harness: Harness): void {
       const rest = [0, 1, 2].filter((i) => i !== gone)
       await harness.env.settled(Promise.all(rest.map((i) => waiters[i]?.promise)))
       expect(served).toEqual(rest)
-      await untilCleanedUp(harness, holdfasts)
+      await harness.untilCleanedUp()
       // The queue is empty.
       expect((await locks[3]?.tryAcquire())?.held).toBe(true)
     })
 
     harness.slow('a waiter leaves the queue when it times out, aborts or its Holdfast closes', async () => {
       const name = harness.uniqueName()
-      const holdfasts = await newHoldfasts(harness, 4)
-      const [holder, impatient, aborted, next] = holdfasts.map((holdfast) => holdfast.fairLock(name))
+      const [holder, impatient, aborted, next] = await locksOf(harness, name, 4)
       const closed = await harness.env.holdfast()
       const lease = await holder?.acquire()
       const controller = new AbortController()
@@ -141,7 +130,7 @@ function leaving(harness: Harness): void {
         { reason: { message: 'enough' } },
         { reason: { code: 'HOLDFAST_CLOSED' } },
       ])
-      await untilCleanedUp(harness, holdfasts)
+      await harness.untilCleanedUp()
       await lease?.release()
       expect((await next?.tryAcquire())?.held).toBe(true)
     })

@@ -126,6 +126,9 @@ type Cleanup = () => void | Promise<void>
 
 const slowTestCleanups = new AsyncLocalStorage<Cleanup[]>()
 
+/** The open Holdfast instances. Each maps to the cleanups of the slow test that opened it, if one did. */
+const openHoldfasts = new Map<Holdfast, Cleanup[] | undefined>()
+
 /**
  * Registers a cleanup for the current test. Unlike `onTestFinished`, it also works in concurrent slow tests.
  */
@@ -228,6 +231,21 @@ export class Harness {
    */
   guaranteedMs(ms: number): number {
     return this.sessions ? Math.min(ms, 18_000) : ms
+  }
+
+  /**
+   * Waits until the current test's instances have finished their background cleanup. A call that gives up settles
+   * before its queue entry is removed, and until then the entry can make a free lock look busy. Fair locks have
+   * such entries on every store. On ZooKeeper all locks do, even for a single attempt, but the instance that gave up
+   * never sees its own, because a session keeps its requests in order.
+   */
+  untilCleanedUp(): Promise<void> {
+    const currentTest = slowTestCleanups.getStore()
+    const isDone = () =>
+      [...openHoldfasts].every(
+        ([holdfast, openedBy]) => openedBy !== currentTest || holdfast.stats().compensating === 0,
+      )
+    return this.env.until(isDone, 'the background cleanup has finished')
   }
 
   /** Declares a test only if the store is Redis. */
@@ -351,7 +369,9 @@ export const OTHER_OWNER = '1c6e9b0a-0d7c-4f55-8a56-0f6c1f1f2f3f:57'
 
 /** Closes the Holdfast when the test ends, and then calls `after`. */
 export function closeAfterTest(env: Environment, holdfast: Holdfast, after?: () => void): Holdfast {
+  openHoldfasts.set(holdfast, slowTestCleanups.getStore())
   addCleanup(async () => {
+    openHoldfasts.delete(holdfast)
     await env.settled(holdfast.close({ drain: 0 }))
     after?.()
   })

@@ -33,9 +33,7 @@ export function concurrentReaders(harness: Harness): void {
       expect((await harness.env.read(name))?.value).toEqual({ mode: 'write', [`${lease.owner}:write`]: 1 })
       expect(await one.read.tryAcquire()).toBeNull()
       await lease.release()
-      // On ZooKeeper, the refused attempt deletes its node in the background.
-      if (harness.sessions)
-        await harness.env.until(async () => (await harness.env.read(name)) === undefined, 'the node is gone')
+      await harness.untilCleanedUp()
       expect(await harness.env.read(name)).toBeUndefined()
     })
 

@@ -136,14 +136,8 @@ export function using({ harness, kind, newLock }: LockHarness): void {
     expect(await harness.env.settled(other.tryUsing({ waitTime: 2_000 }, work))).toEqual({ acquired: false })
     expect(runs).toBe(0)
     await lease.release()
-    let done: unknown
-    // A fair lock removes its queue entry in the background, and the entry blocks other callers until then.
-    await harness.env.until(async () => {
-      const result = await other.tryUsing(work)
-      done = result
-      return result.acquired
-    }, 'the lock is free')
-    expect(done).toEqual({ acquired: true, value: 1 })
+    await harness.untilCleanedUp()
+    expect(await other.tryUsing(work)).toEqual({ acquired: true, value: 1 })
   })
 
   harness.slow(
