@@ -7,8 +7,10 @@ import type { RedisServer } from '../../test/support/server.js'
  * for a syncing replica, locks stay unavailable for long enough to fail the `regrant` check.
  */
 const SNAPSHOT_DELAY_SECONDS = 8
-/** Lets writes arrive during the snapshot. Kept short, because the number of keys varies widely. */
-const DELAY_PER_KEY_MICROSECONDS = 1_000
+/** Lets writes arrive during the snapshot. */
+const MAX_DELAY_PER_KEY_MICROSECONDS = 1_000
+/** Limits the sum of the delays, because a busy run has tens of thousands of keys. */
+const MAX_TOTAL_DELAY_MICROSECONDS = 10_000_000
 const FULL_SYNC_TIMEOUT_MS = 90_000
 
 /**
@@ -37,7 +39,12 @@ export async function waitForFullSync(primary: RedisServer, replicaCount: number
 /** Configures a primary so that each later full sync takes more than `SNAPSHOT_DELAY_SECONDS`. */
 export async function slowDownFullSync(primary: RedisServer): Promise<void> {
   await primary.send('CONFIG', 'SET', 'repl-diskless-sync-delay', SNAPSHOT_DELAY_SECONDS)
-  await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', DELAY_PER_KEY_MICROSECONDS)
+  const keyCount = Number(await primary.send('DBSIZE'))
+  const delayPerKey = Math.min(
+    MAX_DELAY_PER_KEY_MICROSECONDS,
+    Math.ceil(MAX_TOTAL_DELAY_MICROSECONDS / keyCount),
+  )
+  await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', delayPerKey)
 }
 
 /** Restores the normal sync speed, and resolves when the replicas also have the writes made during the sync. */
