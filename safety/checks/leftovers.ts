@@ -37,6 +37,8 @@ interface OwnerSighting extends Span {
   readonly field: string
   readonly lock: string
   readonly queued: boolean
+  /** The time of the lock's last snapshot before the first one that showed the owner. */
+  readonly absentAt: number
 }
 
 function queueEntryOf({ lock, field: owner }: OwnerSighting, { from, to }: Span) {
@@ -87,6 +89,7 @@ export function checkOrphanedOwners(history: History): Finding[] {
  */
 function findOwnerSightings(snapshots: readonly Snapshot[]): OwnerSighting[] {
   const sightingsByKey = new Map<string, OwnerSighting>()
+  const lastSnapshotTimes = new Map<string, number>()
   for (const { holders, queue, lock, from, to } of snapshots) {
     const owners = [
       ...holders.filter(({ count }) => count > 0).map(({ field }) => ({ field, queued: false })),
@@ -95,8 +98,10 @@ function findOwnerSightings(snapshots: readonly Snapshot[]): OwnerSighting[] {
     for (const { field, queued } of owners) {
       if (/:00?$/.test(field)) continue
       const key = `${lock} ${field} ${String(queued)}`
-      sightingsByKey.set(key, { field, queued, lock, from: sightingsByKey.get(key)?.from ?? to, to: from })
+      const first = sightingsByKey.get(key) ?? { from: to, absentAt: lastSnapshotTimes.get(lock) ?? to }
+      sightingsByKey.set(key, { ...first, field, queued, lock, to: from })
     }
+    lastSnapshotTimes.set(lock, from)
   }
   return [...sightingsByKey.values()]
 }
@@ -133,7 +138,11 @@ function createWorkerLookup(history: History): (sighting: OwnerSighting) => Resp
     const isPermit = !sighting.field.includes(':')
     const process = isPermit ? undefined : processByClientId.get(clientIdOf(sighting.field))
     const state = 'never had a lease'
-    if (sighting.queued && wasRestored(history, queueEntryOf(sighting, sighting))) return undefined
+    if (
+      sighting.queued &&
+      wasRestored(history, queueEntryOf(sighting, giveUpSpan(lockAttempts, sighting, process)))
+    )
+      return undefined
     if (process !== undefined)
       return {
         process,
@@ -143,6 +152,22 @@ function createWorkerLookup(history: History): (sighting: OwnerSighting) => Resp
       }
     return isPermit ? findWorkerForPermit(history, lockAttempts, sighting) : undefined
   }
+}
+
+/**
+ * Returns the span in which the waiter behind a queue entry may have given up. It can start before the first
+ * sighting, because no snapshots are taken while the primary is down.
+ */
+function giveUpSpan(
+  attempts: SpanIndex<Attempt>,
+  { absentAt, from, to }: OwnerSighting,
+  process: string | undefined,
+): Span {
+  const giveUpTimes = attempts
+    .during({ from: absentAt, to: from })
+    .filter((attempt) => attempt.process === process && attempt.hold === undefined)
+    .map(({ endedAt = Infinity }) => endedAt)
+  return { from: Math.min(from, ...giveUpTimes), to }
 }
 
 function findWorkerForPermit(

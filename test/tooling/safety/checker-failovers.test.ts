@@ -148,6 +148,33 @@ describe('when fair lock queue entries reappear after a failover, the safety che
     expect(late.failedChecks).toEqual(['ghost'])
   })
 
+  describe('if no snapshot showed the entry before the failover,', () => {
+    /** No snapshot is taken from 200 to 1,000, and the writes from 900 to 950 are lost. */
+    const giveUp = (call: string, invokedAt: number, endedAt: number): Scenario =>
+      new Scenario([{ kind: 'fair', name: LOCK }])
+        .grantWith(100, '1.1#1', { owner: A })
+        .release(110, '1.1#1')
+        .call(invokedAt, call, { is: 'invoke', lock: LOCK, waitMs: endedAt - invokedAt })
+        .call(endedAt, call, { is: 'refused', why: 'HOLDFAST_WAIT_TIMEOUT' })
+        .snapshot(200, [], [])
+        .fault(220, 990)
+        .coordinator(950, { is: 'rolled-back', from: 900, why: 'split' })
+        .snapshot(1_000, [], ['client-a:2'])
+        .snapshot(20_000, [], ['client-a:2'])
+
+    test('tolerates it when its call gave up between the last snapshot and the lost writes', () => {
+      expect(giveUp('1.1#2', 210, 500).failedChecks).toEqual([])
+    })
+
+    test.for([
+      ['its call gave up after the lost writes', '1.1#2', 210, 960],
+      ['the only call gave up before the last snapshot', '1.1#2', 120, 190],
+      ['only a call of another process gave up', '2.1#1', 210, 500],
+    ] as const)('reports it when %s', ([, call, invokedAt, endedAt]) => {
+      expect(giveUp(call, invokedAt, endedAt).failedChecks).toEqual(['ghost'])
+    })
+  })
+
   test('tolerates a free lock with waiters while a reappeared entry blocks the queue', () => {
     const [again] = measureRegrants(queue(90).grantWith(20_200, '2.1#1', { owner: B }).history)
     expect(again).toMatchObject({ at: 20_200 })
