@@ -262,12 +262,21 @@ describe('the read/release script', () => {
     )
   })
 
-  test('publishes 0 if it shortens the TTL to under 5 s, and nothing if the TTL is unchanged', async () => {
+  test('publishes 0 if it shortens the TTL to under 5 s', async () => {
     await read(OWNER, 60_000)
-    await read(THIRD, 4_000)
     await read(OTHER, 4_900)
     expect((await endRead(OWNER)).messages).toEqual([wakeOne])
-    expect((await endRead(THIRD)).messages).toEqual([])
+  })
+
+  test('publishes nothing if the TTL is under 5 s and unchanged', async () => {
+    await read(OWNER, 4_000)
+    await read(OTHER, 4_900)
+    // Avoid a tie between the lock and the remaining reader. Redis 7.0's clock advances while a script runs, so the
+    // script can see equal expiry times as different and send one needless wake-up.
+    await fixture.raw.command('PEXPIRE', lock, 4_000)
+    const { keys, messages } = await endRead(OWNER)
+    expect(keys[lock]).toEqual(hash({ mode: 'read', [OTHER]: '1' }, remainingOf(4_000)))
+    expect(messages).toEqual([])
   })
 
   test('frees the lock if all remaining readers have expired', async () => {
