@@ -106,8 +106,8 @@ export function multiLockSuite(harness: Harness): void {
       const other = await harness.env.holdfast()
       await other.lock(lockNames[1]).acquire()
       expect(await settled(multi.tryAcquire({ waitTime: 1_000 }))).toBeNull()
-      await harness.untilCleanedUp()
       expect((await stored(lockNames)).map((one) => one !== undefined)).toEqual([false, true, false])
+      await harness.untilCleanedUp()
       expect(holdfast.stats()).toEqual({
         held: 0,
         waiting: 0,

@@ -23,7 +23,7 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
       const holdfast = await harness.env.holdfast({ commandTimeout: 100 })
       const lease = await lockOf(kind, holdfast, name).acquire()
       // An attempt that timed out earlier may still need to be undone.
-      await harness.env.until(() => holdfast.stats().compensating === 0, 'earlier compensation has finished')
+      await harness.untilCleanedUp()
       const diagnoses = collectEvents('holdfast:diagnosis', name)
       await pause()
       expect(await lease.release()).toBe('unknown')
@@ -32,7 +32,7 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
       expect(holdfast.stats()).toMatchObject({ held: 0, compensating: 1 })
       await resume()
       await untilFree(name)
-      await harness.env.until(() => holdfast.stats().compensating === 0, 'all compensation has finished')
+      await harness.untilCleanedUp()
     })
 
     test("using() still returns the callback's value or error", async () => {

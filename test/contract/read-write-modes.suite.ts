@@ -101,7 +101,7 @@ export function readWriteModes(harness: Harness): void {
             await read.using((inner) => expect(inner.holdCount).toBe(2))
             expect(await other.read.tryAcquire()).toBeNull()
           })
-          await harness.untilCleanedUp()
+          if (harness.sessions) await harness.untilCleanedUp()
           expect(await valueOf(name)).toEqual({ mode: 'write', [`${writing.owner}:write`]: 1 })
         }
         // An owner id cannot be reused after its release, so only the first read shares the writer's id.

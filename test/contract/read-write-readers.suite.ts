@@ -33,7 +33,7 @@ export function concurrentReaders(harness: Harness): void {
       expect((await harness.env.read(name))?.value).toEqual({ mode: 'write', [`${lease.owner}:write`]: 1 })
       expect(await one.read.tryAcquire()).toBeNull()
       await lease.release()
-      await harness.untilCleanedUp()
+      if (harness.sessions) await harness.untilCleanedUp()
       expect(await harness.env.read(name)).toBeUndefined()
     })
 

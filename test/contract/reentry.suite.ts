@@ -300,7 +300,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       expect(await countingLockOf(kind, await harness.env.holdfast(), name).tryAcquire()).toBeNull()
       gate.open()
       expect(await Promise.all(children)).toEqual([true])
-      await harness.untilCleanedUp()
+      if (harness.sessions) await harness.untilCleanedUp()
       expect(await harness.env.read(name)).toBeUndefined()
     })
 

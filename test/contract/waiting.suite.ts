@@ -185,7 +185,7 @@ export function waiting(locks: LockHarness): void {
       await harness.env.settled(Promise.allSettled(waiters.map(({ promise }) => promise)))
       await lease.release()
       // Cleanup for the cancelled waiters may still be running on other connections.
-      await harness.env.until(() => holdfast.stats().compensating === 0, 'all compensation has finished')
+      await harness.untilCleanedUp()
       expect(holdfast.stats()).toEqual({
         held: 0,
         waiting: 0,
