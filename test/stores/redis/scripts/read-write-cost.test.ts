@@ -1,5 +1,5 @@
 /** A reader's cost, counted in the commands that its scripts run, does not grow with the number of readers. */
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
 import { raw, type Raw } from '../../../support/raw.js'
@@ -47,36 +47,27 @@ async function fill(readers: number): Promise<void> {
   for (let i = 0; i < readers; i++) await enter(i)
 }
 
-describe('the number of commands that a read lock script runs', () => {
+test('a read lock script runs at most 15 commands, however many readers there are', async () => {
   const costs: Record<string, number[]> = {}
-
-  test.for([1, 4, 16, 100, 500])(
-    'is measured for acquire, renewal and release with %i other readers',
-    async (readers) => {
-      await fill(readers)
-      const cost = {
-        enter: await enter(9_999, 30_000),
-        renew: await renew(9_999),
-        leave: await leave(9_999),
-        leaveAsLongest: await enter(9_998, 31_000).then(() => leave(9_998)),
-      }
-      for (const [what, calls] of Object.entries(cost)) (costs[what] ??= []).push(calls)
-    },
-  )
-
-  test('stays at 15 or fewer and does not grow with the number of readers', () => {
-    for (const calls of Object.values(costs)) {
-      expect(calls).toHaveLength(5)
-      const [few, many] = [calls.slice(0, 2), calls.slice(2)]
-      // Whether a TTL needs extending depends on timing, which can add two commands.
-      expect(Math.max(...many)).toBeLessThanOrEqual(Math.max(...few) + 2)
-      expect(Math.max(...calls)).toBeLessThanOrEqual(15)
+  for (const readers of [1, 4, 16, 100, 500]) {
+    await fill(readers)
+    const cost = {
+      enter: await enter(9_999, 30_000),
+      renew: await renew(9_999),
+      leave: await leave(9_999),
+      leaveAsLongest: await enter(9_998, 31_000).then(() => leave(9_998)),
     }
-    const spread = (calls: readonly number[] = []) => Math.max(...calls) - Math.min(...calls)
-    expect(spread(costs['enter'])).toBe(0)
-    // Whether a TTL needs extending depends on timing.
-    expect(spread(costs['renew'])).toBeLessThanOrEqual(2)
-  })
+    for (const [what, calls] of Object.entries(cost)) (costs[what] ??= []).push(calls)
+  }
+  for (const [what, calls] of Object.entries(costs)) {
+    const [few, many] = [calls.slice(0, 2), calls.slice(2)]
+    // Whether a TTL needs extending depends on timing, which can add two commands.
+    expect(Math.max(...many), what).toBeLessThanOrEqual(Math.max(...few) + 2)
+    expect(Math.max(...calls), what).toBeLessThanOrEqual(15)
+  }
+  const spread = (calls: readonly number[] = []) => Math.max(...calls) - Math.min(...calls)
+  expect(spread(costs['enter'])).toBe(0)
+  expect(spread(costs['renew'])).toBeLessThanOrEqual(2)
 })
 
 test.for([
