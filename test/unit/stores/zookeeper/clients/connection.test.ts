@@ -1,7 +1,8 @@
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net'
+import { setImmediate } from 'node:timers/promises'
 import fc from 'fast-check'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { systemClock } from '../../../../../src/util/clock.js'
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { ManualClock, systemClock } from '../../../../../src/util/clock.js'
 import { Connection } from '../../../../../src/stores/zookeeper/clients/connection.js'
 import { ZooKeeperError } from '../../../../../src/stores/zookeeper/clients/errors.js'
 import { JuteWriter } from '../../../../../src/stores/zookeeper/clients/jute.js'
@@ -63,7 +64,7 @@ function serve(first: Buffer, second?: Buffer): void {
 }
 
 /** Opens a connection that resumes the session `id`, or starts a new session if `id` is 0. */
-function open(id = 0n): Connection {
+function open(id = 0n, clock = systemClock): Connection {
   const { port } = server.address() as AddressInfo
   const connectOptions = {
     server: { host: '127.0.0.1', ip: '127.0.0.1', port },
@@ -74,7 +75,7 @@ function open(id = 0n): Connection {
   const events = { onEvent: () => undefined, onLost: () => undefined }
   return new Connection(
     { ...connectOptions, credentials, sessionTimeoutMs: 30_000, handshakeTimeoutMs: 300 },
-    systemClock,
+    clock,
     events,
   )
 }
@@ -157,6 +158,20 @@ describe('a ZooKeeper connection', () => {
   it('times out the handshake if the server accepts the connection but stays silent', async () => {
     onConnection = () => undefined
     await expect(open().handshake).rejects.toThrow(/handshake timed out after 300 ms/)
+  })
+
+  it('stops pinging if it is closed just as a ping becomes due', async () => {
+    serve(handshakeReply, Buffer.concat(replies))
+    const clock = new ManualClock()
+    const setTimer = vi.spyOn(clock, 'setTimer')
+    const connection = open(0n, clock)
+    await connection.handshake
+    // Fire the timer directly, because `advance()` would also run the ping that the timer defers.
+    const [onPingDue] = setTimer.mock.lastCall ?? expect.unreachable('no ping is scheduled')
+    onPingDue()
+    connection.close(new Error('done'))
+    await setImmediate()
+    expect(clock.pendingTimers).toBe(0)
   })
 
   it('reports SessionExpired if the server returns a different session id', async () => {
