@@ -6,6 +6,7 @@ import { Holdfast, WrongTypeError } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import { startRedis } from '../../support/server.js'
 import { openFixture, type RedisFixture } from '../support/fixture.js'
+import { untilCompensated, untilConnected } from '../support/helpers.js'
 
 const NAME = 'orders:42'
 
@@ -155,7 +156,9 @@ test.each(FAILURES)(
   async ({ make, undo, shape }) => {
     await using fixture = await openFixture()
     const holdfast = fixture.holdfast({ commandTimeout: 300, subscriber: 'off' })
-    expect(await holdfast.lock('warm').tryAcquire()).not.toBeNull()
+    await untilConnected(holdfast)
+    await holdfast.lock('warm').acquire()
+    await untilCompensated(holdfast)
     await make(fixture)
     try {
       const error: unknown = await holdfast

@@ -11,6 +11,7 @@ import {
 import { eventually } from '../../support/eventually.js'
 import type { Reply, Request } from '../../support/proxy.js'
 import { openFixture, type RedisFixture } from '../support/fixture.js'
+import { untilConnected } from '../support/helpers.js'
 import { sends } from '../support/requests.js'
 
 const NAME = 'orders:42'
@@ -88,15 +89,16 @@ test('fault 30: an acquire that the server runs after the client timed out is un
   await warmUpScripts(fixture)
   const holdfast = fixture.holdfast({}, fixture.ioredis({ commandTimeout: 200 }))
   const lock = holdfast.lock(NAME)
-  expect(await lock.isLocked()).toBe(false)
+  await untilConnected(holdfast)
   const released = fixture.record('holdfast:release')
 
-  await fixture.command('CLIENT', 'PAUSE', 600, 'WRITE')
+  await fixture.command('CLIENT', 'PAUSE', 20_000, 'WRITE')
   await expect(lock.tryAcquire()).rejects.toMatchObject({
     code: 'HOLDFAST_UNAVAILABLE',
     outcome: 'unknown',
   })
   expect(holdfast.stats().compensating).toBe(1)
+  await fixture.command('CLIENT', 'UNPAUSE')
   await eventually(() => holdfast.stats().compensating === 0, 'the acquire is undone')
   expect(await fixture.command('EXISTS', NAME)).toBe(0)
   // The server ran both commands: a tombstone exists and the lock is free.

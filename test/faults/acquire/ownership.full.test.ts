@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { Holdfast, ManualClock, SelfHeldError, WaitTimeoutError } from '../../../src/index.js'
 import { Child } from '../child.js'
 import { Gate, openFixture, trackSettled, type RedisFixture } from '../support/fixture.js'
-import { SHORT_LEASE_MS } from '../support/helpers.js'
+import { SHORT_LEASE_MS, untilConnected } from '../support/helpers.js'
 
 const NAME = 'orders:42'
 
@@ -174,9 +174,11 @@ test('fault 38: every key has a TTL after each lock and mutex operation', async 
   await expectTtls(fixture, 0)
   for (const kept of [lock, mutex]) await (await kept.acquire({ minHold: 20_000 })).release()
   await expectTtls(fixture, 2)
-  await fixture.command('CLIENT', 'PAUSE', 300, 'WRITE')
   const short = fixture.holdfast({ commandTimeout: 50 })
+  await untilConnected(short)
+  await fixture.command('CLIENT', 'PAUSE', 20_000, 'WRITE')
   await expect(short.lock('undone').tryAcquire()).rejects.toThrow(/No answer/)
+  await fixture.command('CLIENT', 'UNPAUSE')
   await expect.poll(() => short.stats().compensating, { timeout: 10_000 }).toBe(0)
   await expectTtls(fixture, 3)
 })

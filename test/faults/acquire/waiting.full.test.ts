@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { Holdfast, ManualClock, UnavailableError, WaitTimeoutError } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import { openFixture, trackSettled } from '../support/fixture.js'
+import { untilConnected } from '../support/helpers.js'
 import { wakeupEvent } from '../../contract/event-fields.js'
 
 const NAME = 'orders:42'
@@ -57,7 +58,7 @@ test('fault 31: waitTime ends an acquire on a frozen server', async () => {
 test('fault 31: without waitTime, an acquire on a dead server rejects after unavailableAfter', async () => {
   await using fixture = await openFixture()
   const holdfast = fixture.holdfast({ ...NO_TIMEOUTS, unavailableAfter: 200, commandTimeout: 50 })
-  expect(await holdfast.lock(NAME).isLocked()).toBe(false)
+  await untilConnected(holdfast)
   await fixture.server.kill()
   await expect(holdfast.lock(NAME).acquire()).rejects.toMatchObject({
     code: 'HOLDFAST_UNAVAILABLE',

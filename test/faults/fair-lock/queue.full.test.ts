@@ -3,8 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import type { FairLock, HoldfastOptions } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
-import { openFixture, trackSettled, type RedisFixture } from '../support/fixture.js'
-import { markHandled, IDLE, untilCompensated } from '../support/helpers.js'
+import { channelOf, openFixture, trackSettled, type RedisFixture } from '../support/fixture.js'
+import { markHandled, IDLE, untilCompensated, untilSubscribed, untilConnected } from '../support/helpers.js'
 import { answers, sends, loadScripts } from '../support/requests.js'
 
 const NAME = 'orders:42'
@@ -100,7 +100,6 @@ test('fault 68: releasing a fair lock still wakes the waiters after FLUSHALL has
   await using fixture = await openFixture()
   const locks = fairLocks(fixture, 5)
   const lease = await locks[0]?.acquire()
-  const woken = fixture.record('holdfast:wakeup')
   let inside = 0
   const work = async (): Promise<void> => {
     inside += 1
@@ -112,13 +111,16 @@ test('fault 68: releasing a fair lock still wakes the waiters after FLUSHALL has
     fixture,
     locks.slice(1).map((lock) => () => lock.using(work)),
   )
-  await eventually(() => woken.length === waiters.length, 'all have subscribed')
+  // Each waiter subscribes to the lock's channel and to its own, and polls until then.
+  for (const owner of await queue(fixture)) await untilSubscribed(fixture, `${channelOf(NAME)}:${owner}`)
+  await untilSubscribed(fixture, channelOf(NAME), waiters.length)
   await untilQueued(fixture, waiters.length)
   await fixture.command('FLUSHALL')
+  const woken = fixture.record('holdfast:wakeup')
   await lease?.release()
   await Promise.all(waiters)
   // No waiter had to poll.
-  expect(woken.slice(waiters.length).map(({ cause }) => cause)).not.toContain('poll')
+  expect(woken.map(({ cause }) => cause)).not.toContain('poll')
 })
 
 test('fault 70: fair lock waiters are served in order when each holder expires without releasing', async () => {
@@ -179,7 +181,7 @@ describe.each(['ioredis', 'node-redis'] as const)('with %s', (library) => {
     const client =
       library === 'ioredis' ? fixture.ioredis({ port: proxy.port }) : await fixture.nodeRedis(proxy.port)
     const holdfast = fixture.holdfast(options, client)
-    await holdfast.lock(NAME).isLocked()
+    await untilConnected(holdfast)
     return { proxy, holdfast, lock: holdfast.fairLock(NAME) }
   }
 

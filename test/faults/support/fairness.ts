@@ -3,8 +3,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
 import type { Holdfast } from '../../../src/index.js'
 import type { ClientName } from '../../contract/plan.js'
-import { startRedis } from '../../support/server.js'
+import { eventually } from '../../support/eventually.js'
+import { startRedis, type RedisServer } from '../../support/server.js'
 import { HoldfastGroup } from './clients.js'
+import { channelOf } from './fixture.js'
+import { OTHER_OWNER } from './helpers.js'
 
 const TURNS = 100
 
@@ -36,6 +39,17 @@ export function expectNoStarvation(turns: readonly number[], name = 'lock'): voi
   expect(Math.min(...turns), `${name}: ${turns.join(' to ')}`).toBeGreaterThan(TURNS / 10)
 }
 
+/** Makes the instance wait once. Otherwise all turns could be over before its subscriber has connected. */
+async function openSubscriber(holdfast: Holdfast, server: RedisServer, name: string): Promise<void> {
+  await server.send('HSET', name, OTHER_OWNER, 1)
+  await server.send('PEXPIRE', name, 60_000)
+  const waiting = holdfast.lock(name).using(() => undefined)
+  const isSubscribed = async (): Promise<boolean> => (await server.send('PUBLISH', channelOf(name), 0)) === 1
+  await eventually(isSubscribed, 'the waiter has subscribed')
+  await holdfast.lock(name).forceRelease()
+  await waiting
+}
+
 /** Starts a server and two Holdfast instances, each with its own client. */
 export async function openPair(
   libraries: readonly [ClientName, ClientName],
@@ -44,6 +58,7 @@ export async function openPair(
   const group = new HoldfastGroup()
   const both: Holdfast[] = []
   for (const library of libraries) both.push(await group.open(library, { kind: 'server', port: server.port }))
+  for (const [i, holdfast] of both.entries()) await openSubscriber(holdfast, server, `warm-up:${i}`)
   return {
     both,
     [Symbol.asyncDispose]: async () => {

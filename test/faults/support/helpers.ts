@@ -70,17 +70,24 @@ export async function untilRenewed(names: readonly string[]): Promise<void> {
   }
 }
 
+/** Resolves once the server has answered a query. Connecting can take longer than a short `commandTimeout`. */
+export function untilConnected(holdfast: Holdfast): Promise<void> {
+  const probe = holdfast.lock('connection probe')
+  const isAnswered = async (): Promise<boolean> => (await probe.isLocked().catch(() => null)) !== null
+  return eventually(isAnswered, 'the client is connected')
+}
+
 /** Resolves once all background compensation has finished. */
 export function untilCompensated(holdfast: Holdfast): Promise<void> {
   return eventually(() => holdfast.stats().compensating === 0, 'compensation has finished')
 }
 
-/** Resolves once the channel has a subscriber. */
-export function untilSubscribed(fixture: RedisFixture, channel: string): Promise<void> {
+/** Resolves once the channel has at least this many subscribers. */
+export function untilSubscribed(fixture: RedisFixture, channel: string, subscribers = 1): Promise<void> {
   return eventually(async () => {
     const [, count] = (await fixture.command('PUBSUB', 'NUMSUB', channel)) as [string, number]
-    return count > 0
-  }, `${channel} has a subscriber`)
+    return count >= subscribers
+  }, `${channel} has ${subscribers} or more subscribers`)
 }
 
 /** Advances the manual clock in small steps until the promise settles. */
