@@ -105,6 +105,13 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
         })
       await env().until(isQuiet, 'no command is in flight')
       await untilTaken(name, [true, true, false])
+    })
+
+    test("a red lock's timeout error names the owner that holds two of three servers", async () => {
+      const name = newName()
+      await env().steal(0, name, OTHER_OWNER)
+      await env().steal(1, name, OTHER_OWNER)
+      const red = await newRedLock(name)
       await expect(env().settled(red.acquire({ waitTime: 0 }))).rejects.toMatchObject({
         code: 'HOLDFAST_WAIT_TIMEOUT',
         holder: OTHER_OWNER,
