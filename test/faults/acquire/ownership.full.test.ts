@@ -34,7 +34,7 @@ test('fault 36: a non-reentrant lock acquired inside its own callback rejects wi
 
 test('fault 36: a caller that waits for a lock it already holds through acquire() gets a warning that shows both call sites', async () => {
   await using fixture = await openFixture()
-  const lock = fixture.holdfast({ lockWatchdogTimeout: 300 }).lock(NAME)
+  const lock = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS }).lock(NAME)
   const diagnoses = fixture.record('holdfast:diagnosis')
   const warnings: Error[] = []
   const warned = (warning: Error): void => {
@@ -44,7 +44,7 @@ test('fault 36: a caller that waits for a lock it already holds through acquire(
   fixture.defer(() => process.off('warning', warned))
 
   const lease = await lock.acquire()
-  await expect(lock.acquire({ waitTime: 2_000 })).rejects.toThrow(WaitTimeoutError)
+  await expect(lock.acquire({ waitTime: 2 * SHORT_LEASE_MS })).rejects.toThrow(WaitTimeoutError)
   const reported = diagnoses.filter(({ kind }) => kind === 'self-wait')
   expect(reported).toHaveLength(1)
   const callSites = reported[0]?.message.match(/ownership\.full\.test\.ts:\d+/g)

@@ -211,7 +211,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
       await using server = await startRedis()
       using proxy = await startProxy({ port: server.port })
       const client = await open(variant, proxy.port)
-      const holdfast = new Holdfast(client.raw as object, { commandTimeout: 300 })
+      const holdfast = new Holdfast(client.raw as object, { commandTimeout: 1_000 })
       const isCountQuery = ({ argv }: Request): boolean => argv.join(' ') === 'INFO replication'
       const gate = proxy.holdReplies(({ request }) => request !== undefined && isCountQuery(request))
       const waiting = holdfast.lock('a').acquire({ waitTime: 10_000 })

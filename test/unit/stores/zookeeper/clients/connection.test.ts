@@ -74,7 +74,7 @@ function open(id = 0n, clock = systemClock): Connection {
   const credentials = { id, password: Buffer.alloc(16) }
   const events = { onEvent: () => undefined, onLost: () => undefined }
   return new Connection(
-    { ...connectOptions, credentials, sessionTimeoutMs: 30_000, handshakeTimeoutMs: 300 },
+    { ...connectOptions, credentials, sessionTimeoutMs: 30_000, handshakeTimeoutMs: 20_000 },
     clock,
     events,
   )
@@ -157,7 +157,10 @@ describe('a ZooKeeper connection', () => {
 
   it('times out the handshake if the server accepts the connection but stays silent', async () => {
     onConnection = () => undefined
-    await expect(open().handshake).rejects.toThrow(/handshake timed out after 300 ms/)
+    const clock = new ManualClock()
+    const { handshake } = open(0n, clock)
+    await clock.advance(20_000)
+    await expect(handshake).rejects.toThrow(/handshake timed out after 20000 ms/)
   })
 
   it('stops pinging if it is closed just as a ping becomes due', async () => {
