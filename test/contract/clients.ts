@@ -101,7 +101,9 @@ function nodeRedis(name: ClientName, library: typeof nodeRedis6): ClientKind {
       case 'server': {
         if (!name.endsWith('pool')) return createSingle(endpoint)
         const options = nodeRedisOptions(endpoint.port, endpoint.secrets)
-        return library.createClientPool(options)
+        // If a node-redis 5 pool is destroyed with commands in flight, its cleanup timer later throws.
+        const poolOptions = name === 'node-redis 5 pool' ? { cleanupDelay: 3_600_000 } : {}
+        return library.createClientPool(options, poolOptions)
       }
       case 'sentinel': {
         const sentinelRootNodes = endpoint.ports.map((port) => ({ host: HOST, port }))
