@@ -38,8 +38,14 @@ function mutexSpecifics(harness: Harness): void {
     const wakeups = collectEvents('holdfast:wakeup', name)
     const startMs = harness.env.now()
     const waiter = holdfast.mutex(name).acquire()
+    // Subscribing triggers an attempt too, which must be over before the release.
+    if (harness.messages)
+      await harness.env.until(
+        () => wakeups.some(({ cause }) => cause === 'resync'),
+        'the waiter has subscribed',
+      )
     await harness.env.until(
-      () => wakeups.filter(({ cause }) => cause === 'poll').length > 2,
+      () => wakeups.filter(({ cause }) => cause === 'poll').length > 2 && wakeups.at(-1)?.cause === 'poll',
       'the waiter polls',
     )
     await harness.env.remove(name)
