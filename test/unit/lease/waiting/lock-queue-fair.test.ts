@@ -1,5 +1,5 @@
 /** How the waiters of a fair lock poll, keep their queue entries and clean up. */
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { pause } from '../../../../src/util/clock.js'
 import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
 import { FREE } from '../../../../src/engine/model/state.js'
@@ -60,6 +60,9 @@ test('every fair lock waiter polls every five seconds', async () => {
 })
 
 test('fair lock waiters that arrived together jitter their polls', async () => {
+  // Multiples of the golden ratio are spread evenly. Truly random values exceed the bound now and then.
+  let drawCount = 0
+  vi.spyOn(Math, 'random').mockImplementation(() => (++drawCount * 0.618_034) % 1)
   const fixture = runtimeFixture()
   const { clock, engine } = fixture
   await lockInOtherProcess(fixture).acquire({ leaseTime: 3_600_000 })
