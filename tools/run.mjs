@@ -86,7 +86,7 @@ async function main([name = '', ...args]) {
     console.error(`usage: node tools/run.mjs ${Object.keys(commands).join(' | ')} [arguments]`)
     return 2
   }
-  if (!ensureDependencies()) return 1
+  if (!ensureDependencies() || (await runProgram(['tools/build/build-lua.mjs'])) !== 0) return 1
   const extraArgs = command.needsServer(args) ? await provideServer(command, args) : []
   if (extraArgs === undefined) return 1
   if (

@@ -1,5 +1,14 @@
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -130,24 +139,16 @@ return {0, redis.call('pttl', lock), '-- \`\${no}\` comment'}`
   })
 })
 
-describe('build-lua --check', () => {
-  test('passes for fresh output, and fails without writing for missing or stale output', () => {
+describe('running build-lua again', () => {
+  test('rewrites the module only if a script has changed', () => {
     write('lock/take', GOOD)
-    expect(build('--check').status).toBe(1)
-    expect(existsSync(output())).toBe(false)
     build()
-    expect(build('--check')).toEqual({ status: 0, errors: '' })
-    const before = readFileSync(output(), 'utf8')
+    utimesSync(output(), 0, 0)
+    build()
+    expect(statSync(output()).mtimeMs).toBe(0)
     write('lock/take', GOOD.replace("'px'", "'PX'"))
-    const { status, errors } = build('--check')
-    expect(status).toBe(1)
-    expect(errors).toContain('scripts.ts is stale')
-    expect(readFileSync(output(), 'utf8')).toBe(before)
-  })
-
-  test('passes for the committed scripts', () => {
-    const { status, stderr } = spawnSync(process.execPath, [tool, '--check'], { encoding: 'utf8' })
-    expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
+    build()
+    expect(readFileSync(output(), 'utf8')).toContain("'PX'")
   })
 })
 

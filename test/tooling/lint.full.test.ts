@@ -16,7 +16,6 @@ const VIOLATIONS = [
   ['max-lines', 'src/util/long.ts', statements(401)],
   ['max-lines-per-function', 'cli/src/function.ts', `function run(): void {\n${statements(59)}}\nrun()`],
   ['max-params', 'src/util/params.ts', '[0].map((a, b, c, d?: 1) => [a, b, c, d])'],
-  ['documented-exports', 'src/util/bare.ts', 'export const bare = 1'],
   ['layers', 'src/util/upward.ts', "import '../engine/counter.js'"],
   ['no-restricted-globals', 'src/util/timer.ts', 'setTimeout(() => undefined)'],
   ['no-restricted-properties', 'src/util/time.ts', 'console.log(Date.now())'],

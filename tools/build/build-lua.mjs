@@ -1,7 +1,6 @@
 // Generates src/stores/redis/scripts.ts from the Lua scripts, after checking each script against its header.
 //
 //   node tools/build/build-lua.mjs                    write the file
-//   node tools/build/build-lua.mjs --check            fail if the file is out of date
 //   node tools/build/build-lua.mjs --root <folder>    use another repository root
 import { existsSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -61,7 +60,7 @@ function fail(lines) {
   process.exit(1)
 }
 
-const { values: options } = parseArgs({ options: { check: { type: 'boolean' }, root: { type: 'string' } } })
+const { values: options } = parseArgs({ options: { root: { type: 'string' } } })
 const storeFolder = `${options.root ?? fileURLToPath(new URL('../..', import.meta.url))}/src/stores/redis`
 const problems = []
 const scripts = readScripts(`${storeFolder}/lua`, problems)
@@ -69,10 +68,5 @@ if (problems.length > 0) fail(new Set(problems))
 
 const outputFile = `${storeFolder}/scripts.ts`
 const text = emit(scripts)
-if (options.check) {
-  const existingOutput = existsSync(outputFile) ? readFileSync(outputFile, 'utf8') : ''
-  if (existingOutput !== text)
-    fail(['src/stores/redis/scripts.ts is stale: run node tools/build/build-lua.mjs'])
-} else {
-  writeFileSync(outputFile, text)
-}
+// Leave an up-to-date file alone, because tests may be reading it.
+if (!existsSync(outputFile) || readFileSync(outputFile, 'utf8') !== text) writeFileSync(outputFile, text)

@@ -1,5 +1,6 @@
 // Builds the library and the CLI: the bundles of rolldown.config.mjs, and one declaration file per entry
 // point. With `--if-stale`, does nothing if the build is up to date.
+import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync } from 'node:fs'
 import { renameSync, rmSync, writeFileSync } from 'node:fs'
@@ -11,16 +12,15 @@ const inputHashFile = join(root, '.cache', 'built-from')
 const INPUT_FILES = [
   'tsconfig.json',
   'tsconfig.build.json',
-  'tools/build/build.mjs',
-  'tools/build/declarations.mjs',
-  'tools/build/store-chunks.mjs',
   'rolldown.config.mjs',
   'package.json',
   'cli/package.json',
 ]
 
-const SOURCE_FOLDERS = ['src', 'cli/src']
+const SOURCE_FOLDERS = ['src', 'cli/src', 'tools/build']
+const GENERATED_SCRIPTS = join('src/stores/redis/scripts.ts')
 const OUTPUT_FILES = [
+  GENERATED_SCRIPTS,
   ...['index.cjs', 'holdfast.cjs', 'index.d.cts', 'otel.cjs', 'otel.d.cts'].map((file) => join('dist', file)),
   ...['holdfast.js', 'guardian.js'].map((file) => join('cli/dist', file)),
 ]
@@ -29,8 +29,8 @@ const OUTPUT_FILES = [
 function hashInputs() {
   const files = SOURCE_FOLDERS.flatMap((folder) =>
     readdirSync(join(root, folder), { recursive: true })
-      .filter((name) => name.endsWith('.ts'))
-      .map((name) => join(folder, name)),
+      .map((name) => join(folder, name))
+      .filter((file) => /\.(ts|lua|mjs)$/.test(file) && file !== GENERATED_SCRIPTS),
   )
   const hash = createHash('sha256')
   for (const file of [...files.sort(), ...INPUT_FILES])
@@ -63,6 +63,7 @@ async function writeBundles(folder) {
 
 /** Builds in a temporary folder first, so that concurrent builds do not mix their output. */
 async function build(inputHash) {
+  execFileSync(process.execPath, [join(root, 'tools/build/build-lua.mjs')], { stdio: 'inherit' })
   mkdirSync(join(root, '.cache'), { recursive: true })
   const folder = mkdtempSync(join(root, '.cache', 'build-'))
   try {

@@ -45,7 +45,6 @@ const checks = {
   ],
   'field owners': () => [FEWER_COLLECTIONS, 'tools/check/field-owners.mjs'],
   format: () => [executablePathOf('oxfmt'), '--check'],
-  generated: () => ['tools/build/build-lua.mjs', '--check'],
   docs: () => [FEWER_COLLECTIONS, 'tools/check/api-reference.mjs'],
   manual: () => ['tools/check/manual.mjs'],
   unused: () => [executablePathOf('knip')],

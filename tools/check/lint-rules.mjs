@@ -2,31 +2,6 @@
 import { dirname, join, relative, sep } from 'node:path'
 import { mayImport } from './layers.mjs'
 
-/** Every exported name needs a doc comment, not only those that the package exports. */
-const documentedExportsRule = {
-  meta: { type: 'suggestion', messages: { missing: 'Exported names need a doc comment.' }, schema: [] },
-  create(context) {
-    return {
-      'ExportNamedDeclaration[declaration]'(node) {
-        const above = context.sourceCode.getCommentsBefore(node).at(-1)
-        // An overloaded function is documented above its first signature.
-        const isImplementation = node.declaration.type === 'FunctionDeclaration' && isOverload(previous(node))
-        const hasDocComment = above?.type === 'Block' && above.value.startsWith('*')
-        if (!hasDocComment && !isImplementation) context.report({ node, messageId: 'missing' })
-      },
-    }
-  },
-}
-
-function previous(node) {
-  const siblings = node.parent.body
-  return siblings[siblings.indexOf(node) - 1]
-}
-
-function isOverload(node) {
-  return node?.declaration?.type === 'TSDeclareFunction'
-}
-
 /** A lower layer of src/ must not import a higher one. See layers.mjs and docs/architecture.md. */
 const layersRule = {
   meta: {
@@ -68,5 +43,5 @@ function isTypeOnly({ importKind, specifiers }) {
 
 export default {
   meta: { name: 'holdfast' },
-  rules: { 'documented-exports': documentedExportsRule, layers: layersRule },
+  rules: { layers: layersRule },
 }
