@@ -32,10 +32,27 @@ export type EndRun = (recipients: Iterable<FlightCaller>, result: () => Promise<
 export class Flight {
   readonly callers: Set<FlightCaller> = new Set<FlightCaller>()
   #running: Promise<void> | undefined
+  #isChecking = false
+  #nextCheck: (() => Promise<void>) | undefined
 
   /** Resolves when the current run has shared its result. Undefined if no caller is running. */
   get running(): Promise<void> | undefined {
     return this.#running
+  }
+
+  /**
+   * Runs a waiter's `check`, which must not reject, one at a time. A check that is in progress may have read too
+   * early, so the latest request that arrives meanwhile runs afterwards.
+   */
+  async recheck(check: () => Promise<void>): Promise<void> {
+    this.#nextCheck = check
+    if (this.#isChecking) return
+    this.#isChecking = true
+    for (let next; (next = this.#nextCheck) !== undefined;) {
+      this.#nextCheck = undefined
+      if (this.#running === undefined && this.callers.size > 0) await next()
+    }
+    this.#isChecking = false
   }
 
   /** Records that a caller has started to run under the lock. */

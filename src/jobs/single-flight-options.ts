@@ -6,7 +6,8 @@ import { describeValue } from '../util/errors.js'
 export interface SingleFlightOptions<T> {
   /**
    * Returns the stored value, or `undefined` if the work is needed. Every other result is a value, including
-   * `null`. It runs before the call waits for the lock, and again while holding it.
+   * `null`. It runs before the call waits for the lock, at each wake-up, before timing out, and while holding
+   * the lock.
    */
   readonly check: () => T | undefined | PromiseLike<T | undefined>
   /**
@@ -21,10 +22,16 @@ export interface SingleFlightOptions<T> {
    */
   readonly signal?: AbortSignal | undefined
   /**
-   * A fixed lease time in milliseconds, after which the server frees the lock. Range: 1 to 2^53−1.
+   * The time in milliseconds after which the server frees the lock. It is fixed unless `renew` is set. Range:
+   * 1 to 2^53−1.
    * @defaultValue the `leaseTime` option of the `Holdfast`, or none: the watchdog renews the lease
    */
   readonly leaseTime?: number | undefined
+  /**
+   * Whether the watchdog renews the lease to `leaseTime`, which is then how long a crashed holder blocks the others.
+   * @defaultValue `false` with a `leaseTime`, `true` without one
+   */
+  readonly renew?: boolean | undefined
   /**
    * The longest time that the lock may be held, in milliseconds. After that, the lease is lost. Range: 1 to
    * `Infinity`.
@@ -38,6 +45,7 @@ const OPTION_KEYS: ReadonlySet<string> = new Set<keyof SingleFlightOptions<unkno
   'waitTime',
   'signal',
   'leaseTime',
+  'renew',
   'maxHold',
 ])
 

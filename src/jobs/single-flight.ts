@@ -2,21 +2,30 @@
  * Implements `Holdfast.singleFlight`. Each call runs its own `check` and then waits for an ordinary lock, so
  * it keeps its own deadline, signal and async context. The first call to get the lock runs. Before it
  * releases the lock, it takes the other calls out of the lock's queue and gives them its result.
+ *
+ * A release wakes the first waiter of each process. One of them gets the lock and checks under it. The others check
+ * without the lock, so that all processes find the value at the same time.
  */
 import { setMaxListeners } from 'node:events'
 import { events, serialisable, type FlightEvent } from '../diagnostics.js'
-import { ClosedError, SelfHeldError } from '../errors.js'
+import { ClosedError, SelfHeldError, WaitTimeoutError } from '../errors.js'
+import { acquire, type AcquireRequest } from '../lease/acquire/acquire.js'
+import { EXCLUSIVE_STRATEGY, waitInQueue, type AcquireStrategy } from '../lease/acquire/wait.js'
 import { checkCallMayStart } from '../lease/commands/run-call.js'
 import type { HeldLease } from '../lease/hold/lease.js'
 import type { Target } from '../lease/targets/target.js'
+import { Busy } from '../lease/waiting/lock-call.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import type { UnderLease } from '../locks/lock.js'
 import { runWithLease } from '../locks/run-with-lease.js'
 import { PlainLeaseLock } from '../locks/single-lock.js'
-import { waitTimeOf, type AcquireOptions } from '../options/options.js'
+import { resolveAcquireOptions, type AcquireOptions } from '../options/options.js'
 import { abortReason } from '../util/errors.js'
 import { Flight, FlightCaller } from './single-flight-callers.js'
 import { checkSingleFlightArguments, type SingleFlightOptions } from './single-flight-options.js'
+
+/** ZooKeeper wakes only the next waiter, so the others find the value by polling. */
+const ORDERED_POLL_MS = 500
 
 /** The single flights of one `Holdfast`, by stored name. */
 export class SingleFlights {
@@ -59,6 +68,7 @@ class FlightCall<T> extends FlightCaller {
   readonly #runtime: LockRuntime
   readonly #request: FlightRequest<T>
   #outcome: FlightEvent['outcome'] = 'found'
+  #hasFoundValue = false
 
   constructor(runtime: LockRuntime, request: FlightRequest<T>) {
     super()
@@ -78,16 +88,23 @@ class FlightCall<T> extends FlightCaller {
   }
 
   async #obtainValue(): Promise<T> {
-    const { flight, options } = this.#request
+    const { target, flight, options } = this.#request
     const { check, ...lockOptions } = options
     const storedValue = await check()
     if (storedValue !== undefined) return storedValue
     let lease: HeldLease
     try {
-      lease = await this.#createLock().take({ ...lockOptions, signal: this.signal })
+      lease = await new FlightLock(this.#runtime, target).take(
+        { ...lockOptions, signal: this.signal },
+        () => {
+          void flight.recheck(() => this.#checkAndShare(flight.callers))
+        },
+      )
     } catch (error) {
       // `close()` ends every wait for a lock, but lets the running work finish.
       if (error instanceof ClosedError) await flight.running
+      // The holder may have died after saving the value.
+      if (error instanceof WaitTimeoutError) await this.#checkAndShare([this])
       if (this.sharedResult === undefined) throw error
       return this.#adopt(this.sharedResult)
     }
@@ -100,14 +117,23 @@ class FlightCall<T> extends FlightCaller {
     return this.#adopt(this.sharedResult)
   }
 
-  #createLock(): FlightLock {
-    // With `within`, a nested call fails only if the holder awaits it. Unrelated code that has inherited the
-    // holder's async context waits for the result like any other caller.
-    return new FlightLock(this.#runtime, this.#request.target, { reentrant: false, nesting: 'within' })
+  /** Checks without the lock. An error does not end the wait: if it lasts, the check under the lock reports it. */
+  async #checkAndShare(callers: Iterable<FlightCaller>): Promise<void> {
+    const { check } = this.#request.options
+    // A later caller may have invalidated the value after `check` read it.
+    const earlierCallers = [...callers]
+    try {
+      const storedValue = await check()
+      if (storedValue === undefined) return
+      this.#hasFoundValue = this.sharedResult === undefined
+      for (const caller of earlierCallers) caller.share(() => Promise.resolve(storedValue))
+    } catch {
+      // The wait continues.
+    }
   }
 
   #adopt(sharedResult: () => Promise<unknown>): Promise<T> {
-    this.#outcome = 'shared'
+    if (!this.#hasFoundValue) this.#outcome = 'shared'
     // The callers of one name are required to expect the same type.
     return sharedResult() as Promise<T>
   }
@@ -150,16 +176,54 @@ class FlightCall<T> extends FlightCaller {
   }
 }
 
+/**
+ * With `within`, a nested call fails only if the holder awaits it. Unrelated code that has inherited the holder's
+ * async context waits for the result like any other caller.
+ */
+const REENTRY = { reentrant: false, nesting: 'within' } as const
+
 /** A lock that returns its internal lease, which `runWithLease` needs. */
 class FlightLock extends PlainLeaseLock {
-  async take(options: AcquireOptions): Promise<HeldLease> {
+  readonly #target: Target
+
+  constructor(runtime: LockRuntime, target: Target) {
+    super(runtime, target, REENTRY)
+    this.#target = target
+  }
+
+  /** Calls `onStillBusy` whenever the call has woken up, but has not got the lock. */
+  async take(givenOptions: AcquireOptions, onStillBusy: () => void): Promise<HeldLease> {
+    const { runtime } = this
+    const pollInterval = runtime.commands.engine.ordered === true ? ORDERED_POLL_MS : undefined
+    const options = resolveAcquireOptions({ ...givenOptions, pollInterval }, runtime.settings, false)
+    const customWait: AcquireRequest['customWait'] =
+      options.waitTimeMs === 0 ? undefined : (_, call) => waitInQueue(runtime, call, reporting(onStillBusy))
+    const request = {
+      target: this.#target,
+      ...REENTRY,
+      options,
+      customWait,
+      callerPath: runtime.scope.current,
+    }
     try {
-      const result = await this.acquireLease(options, false)
-      return this.leaseOrThrow(result, waitTimeOf(options, this.runtime.settings))
+      return this.leaseOrThrow(await acquire(runtime, request, (result) => result), options.waitTimeMs)
     } catch (error) {
       if (!(error instanceof SelfHeldError)) throw error
       throw new SelfHeldError(this.name, 'singleFlight() does not re-enter, so it would wait for itself')
     }
+  }
+}
+
+/** Returns the strategy of a plain lock, which also reports each refused attempt but the call's first. */
+function reporting(onStillBusy: () => void): AcquireStrategy<HeldLease> {
+  let attemptCount = 0
+  return {
+    ...EXCLUSIVE_STRATEGY,
+    attempt: async (runtime, call) => {
+      const result = await EXCLUSIVE_STRATEGY.attempt(runtime, call)
+      if (++attemptCount > 1 && result instanceof Busy) onStillBusy()
+      return result
+    },
   }
 }
 

@@ -9,6 +9,7 @@ import { SHORT_LEASE_MS, type Harness, temporaryStorage } from './harness.js'
 export function singleFlightSuite(harness: Harness): void {
   describe('singleFlight', () => {
     sharing(harness)
+    waking(harness)
     leaving(harness)
     nesting(harness)
     losing(harness)
@@ -120,6 +121,74 @@ function sharing(harness: Harness): void {
     reply.open()
     expect(await env.settled(early)).toEqual(['read before the invalidation', 'read before the invalidation'])
     expect(await env.settled(late.promise)).toBe('fresh')
+  })
+}
+
+function waking(harness: Harness): void {
+  test('waiting processes find a saved value together instead of taking the lock in turn', async () => {
+    const { env, name, entry, startRunning } = await setUp(harness)
+    const runner = await startRunning()
+    const reply = new Gate()
+    const checking = new Set<number>()
+    const waiters = []
+    for (const i of [0, 1, 2]) {
+      const other = await env.holdfast()
+      const check = () => {
+        if (entry.value === undefined) return undefined
+        checking.add(i)
+        return reply.opened.then(entry.check)
+      }
+      waiters.push(await startWaiting(env, name, () => other.singleFlight(name, { check }, entry.work)))
+    }
+    entry.gate.open()
+    await env.until(() => checking.size === 3, 'all processes are checking')
+    reply.open()
+    const values = await env.settled(Promise.all([runner, ...waiters].map(({ promise }) => promise)))
+    expect(values).toEqual(Array.from({ length: 4 }, () => ({ run: 1 })))
+  })
+
+  harness.timed('one check serves all waiters of a process, while the holder keeps the lock', async () => {
+    const { env, holdfast, entry, startWaiter, holdElsewhere } = await setUp(harness)
+    await holdElsewhere()
+    let hitCount = 0
+    const check = () => (entry.value === undefined ? undefined : ++hitCount)
+    const waiters = [await startWaiter({ check }), await startWaiter({ check }), await startWaiter({ check })]
+    entry.value = 'saved'
+    expect(await env.settled(Promise.all(waiters.map(({ promise }) => promise)))).toEqual([1, 1, 1])
+    expect(holdfast.stats()).toMatchObject({ held: 0, waiting: 0 })
+  })
+
+  harness.timed('checks once more before timing out', async () => {
+    const { env, name, entry, call, holdElsewhere } = await setUp(harness)
+    await holdElsewhere()
+    const timeouts = collectEvents('holdfast:acquire:timeout', name)
+    const check = () => (timeouts.length > 0 ? 'saved' : undefined)
+    expect(await env.settled(call({ check, waitTime: 100 }))).toBe('saved')
+    expect(entry.leases).toEqual([])
+  })
+
+  harness.timed('a waiter that finds the value leaves the lock to the callers behind it', async () => {
+    const { env, name, holdfast, entry, startWaiter, holdElsewhere } = await setUp(harness)
+    const lease = await holdElsewhere()
+    const waiter = await startWaiter()
+    const plain = await startWaiting(env, name, () => holdfast.lock(name).using(() => 'granted'))
+    entry.value = 'saved'
+    expect(await env.settled(waiter.promise)).toBe('saved')
+    await lease.release()
+    expect(await env.settled(plain.promise)).toBe('granted')
+  })
+
+  test('a check that fails during the wait does not end it', async () => {
+    const { env, entry, startWaiter, holdElsewhere } = await setUp(harness)
+    const lease = await holdElsewhere()
+    let [checkCount, isBroken] = [0, true]
+    const check = () => (++checkCount > 1 && isBroken ? Promise.reject(new Error('cache down')) : undefined)
+    const waiter = await startWaiter({ check })
+    await env.until(() => checkCount > 1, 'a check has failed')
+    isBroken = false
+    entry.gate.open()
+    await lease.release()
+    expect(await env.settled(waiter.promise)).toEqual({ run: 1 })
   })
 }
 
@@ -253,6 +322,15 @@ function nesting(harness: Harness): void {
 }
 
 function losing(harness: Harness): void {
+  harness.slow('with `renew`, the work may outlast `leaseTime`', async () => {
+    const { env, entry, startRunning } = await setUp(harness)
+    const runner = await startRunning({ leaseTime: SHORT_LEASE_MS, renew: true })
+    await env.advance(2 * SHORT_LEASE_MS)
+    expect(entry.leases[0]?.remaining).toBeLessThanOrEqual(SHORT_LEASE_MS)
+    entry.gate.open()
+    expect(await env.settled(runner.promise)).toEqual({ run: 1 })
+  })
+
   harness.slow('the work does not start if the lease is lost during the second check', async () => {
     const { env, name, entry, call } = await setUp(harness)
     const losses = collectEvents('holdfast:lost', name)
