@@ -36,6 +36,31 @@ export class PreparedStatements {
   }
 }
 
+/**
+ * Gives a statement a new name on one connection if its first execution there fails. pg prepares a statement again
+ * after a failed Parse, for example if the table was missing. PgBouncer has already recorded the name by then, and
+ * closes a connection that prepares a name twice.
+ */
+export class ConnectionStatements {
+  readonly #preparedNames = new Map<string, string>()
+  #failureCount = 0
+
+  /** Calls `send` with the name that the statement has on this connection. */
+  async run<R>(name: string, send: (localName: string) => Promise<R>): Promise<R> {
+    const preparedName = this.#preparedNames.get(name)
+    if (preparedName !== undefined) return send(preparedName)
+    const localName = `${name}_${String(this.#failureCount)}`
+    try {
+      const result = await send(localName)
+      this.#preparedNames.set(name, localName)
+      return result
+    } catch (error) {
+      this.#failureCount++
+      throw error
+    }
+  }
+}
+
 const UNKNOWN_STATEMENT = '26000'
 const DUPLICATE_STATEMENT = '42P05'
 /** The error code for a prepared statement that can no longer run because its table was altered. */

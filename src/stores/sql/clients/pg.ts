@@ -1,6 +1,6 @@
 import { Socket } from 'node:net'
 import { BaseConnection, type ConnectOptions } from './base-connection.js'
-import { PreparedStatements } from './pg-statements.js'
+import { ConnectionStatements, PreparedStatements } from './pg-statements.js'
 import type { StatementResult, SqlDriver, SqlValue } from '../connections/driver.js'
 import { PostgresSession, type Notice, type PostgresWire } from './postgres-session.js'
 import {
@@ -161,6 +161,7 @@ class PgConnection extends BaseConnection {
  * plan our statements than to execute them.
  */
 function adaptPgClient(client: Client, statements: PreparedStatements): PostgresWire {
+  const prepared = new ConnectionStatements()
   const send = async (text: string, values: readonly SqlValue[], name?: string): Promise<StatementResult> => {
     const { rows, rowCount } = await client.query({
       ...{ name, text, values, rowMode: 'array', queryMode: 'extended' },
@@ -172,10 +173,11 @@ function adaptPgClient(client: Client, statements: PreparedStatements): Postgres
     send: async (text, values, inTransaction) => {
       // Do not prepare inside a transaction: if the server had lost the statement, the whole transaction would abort.
       const name = inTransaction || values.length === 0 ? undefined : statements.nameOf(text)
+      if (name === undefined) return send(text, values)
       try {
-        return await send(text, values, name)
+        return await prepared.run(name, (localName) => send(text, values, localName))
       } catch (error) {
-        if (name === undefined || !statements.disableIfLost(error)) throw error
+        if (!statements.disableIfLost(error)) throw error
         return send(text, values)
       }
     },

@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { newDelivery } from '../../../../src/engine/engine.js'
 import { Holdfast } from '../../../../src/index.js'
 import { recordEvents } from '../../../faults/databases/events.js'
 import { CriticalSection } from '../../../faults/databases/critical-section.js'
@@ -52,4 +53,16 @@ test('S6: a search_path left on a pooled connection does not change which table 
   expect(await pooled.lock('leaked path').isLocked()).toBe(true)
   expect(await lease.release()).toBe('released')
   expect(await fixture.queryNumber("SELECT count(*) FROM pg_tables WHERE schemaname = 'tenant'")).toBe(0)
+})
+
+test('a statement that failed because the table was missing can be prepared again behind PgBouncer', async () => {
+  // With the fixture's default, each statement would run in a transaction, and none would be prepared.
+  await fixture.query('ALTER ROLE holdfast SET synchronous_commit = on')
+  await using single = await startPgbouncer({
+    server: fixture.server,
+    settings: { max_prepared_statements: 200 },
+  })
+  const { engine } = fixture.engine(single.url, { table: 'public.created_later', connections: 1 })
+  const acquire = { op: 'lock.acquire', name: 'first use', owner: 'me', count: 1, leaseMs: 60_000 } as const
+  expect(await engine.execute(acquire, newDelivery())).toEqual({ outcome: 'granted' })
 })
