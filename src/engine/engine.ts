@@ -159,6 +159,8 @@ export interface Engine {
   readonly trustMs?: number
   /** Set if a lock belongs to the session that acquired it, so that it cannot move to another process. */
   readonly sessionBound?: true
+  /** Set if subscribers are not notified when a latch is created, because only an existing one can be watched. */
+  readonly watchesOnlyExisting?: true
   /** Set if other users of the store can tell when this process has ended, and may then release its holds. */
   readonly seesProcesses?: boolean
   /** Set if the engine serves waiters in order of arrival, so that even a reader does not overtake a waiting writer. */

@@ -2,6 +2,7 @@ import { Busy } from '../lease/waiting/lock-call.js'
 import type { GroupLease } from '../lease/groups/group-lease.js'
 import type { Lease } from '../lease/hold/lease.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
+import { noReleaseRequestsError } from '../options/option-checks.js'
 import {
   resolveAcquireOptions,
   waitTimeOf,
@@ -41,6 +42,10 @@ export abstract class GroupLock<L extends Lease, H extends GroupLease & L>
   async tryAcquire(options?: AcquireOptions): Promise<L | null> {
     const result = await this.acquireLease(options, true)
     return result instanceof Busy ? null : result
+  }
+
+  requestRelease(): Promise<void> {
+    return Promise.reject(noReleaseRequestsError('requestRelease()'))
   }
 
   /**

@@ -134,6 +134,18 @@ interface LockAdditions {
    * ```
    */
   holder(): Promise<Holder | undefined>
+  /**
+   * Asks the holder and the waiting calls to release the lock, without acquiring it. Resolves when the store has the
+   * request, not when the lock is free. It aborts `lease.releaseRequested` for every call that began earlier with
+   * `requestRelease` or `preemptible`, and has no effect on other calls or later ones.
+   * @throws TypeError unless the lock is a `lock`, `mutex`, `fencedLock` or `fairLock`
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   * @example
+   * ```ts
+   * await holdfast.lock('chat:42').requestRelease()
+   * ```
+   */
+  requestRelease(): Promise<void>
 }
 
 /** A lock that counts how many times its holder has entered. */

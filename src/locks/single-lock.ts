@@ -10,8 +10,10 @@ import { findMemberLease } from '../lease/groups/group-lease.js'
 import { typeOf, type Target } from '../lease/targets/target.js'
 import { printable } from '../identity.js'
 import { describeValue } from '../util/errors.js'
+import { noReleaseRequestsError } from '../options/option-checks.js'
 import {
-  resolveAcquireOptions,
+  resolveLeaseOptions,
+  resolveReleaseRequestRole,
   waitTimeOf,
   type AcquireOptions,
   type Nesting,
@@ -19,6 +21,7 @@ import {
 } from '../options/options.js'
 import { fetchHolder, type Holder } from './holder.js'
 import type { CountingLock } from './lock.js'
+import { acquireWithRole, requestRelease, supportsReleaseRequests } from '../lease/release-requests/calls.js'
 import { BaseLock } from './base-lock.js'
 
 /** Whether and how a holder may re-enter a lock. */
@@ -136,6 +139,11 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
     return forceRelease(this.#runtime, this.#target)
   }
 
+  async requestRelease(): Promise<void> {
+    if (!supportsReleaseRequests(this.#target)) throw noReleaseRequestsError('requestRelease()')
+    await requestRelease(this.#runtime, this.#target)
+  }
+
   protected override get runtime(): LockRuntime {
     return this.#runtime
   }
@@ -159,7 +167,8 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
   #buildRequest(options: AcquireOptions | undefined, isTryCall: boolean, tracksRead = false): AcquireRequest {
     const { settings, scope } = this.#runtime
     const { reentrant, backoff, defaults = settings } = this.#config
-    const resolvedOptions = resolveAcquireOptions(options, defaults, isTryCall)
+    const resolvedOptions = resolveLeaseOptions(options, defaults, isTryCall)
+    const role = resolveReleaseRequestRole(options, supportsReleaseRequests(this.#target))
     if (resolvedOptions.renewedTtlMs !== undefined) checkOwnTtlIsRenewable(this.#target)
     return {
       target: this.#target,
@@ -167,6 +176,7 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
       options: resolvedOptions,
       reentrant,
       backoff,
+      customWait: role && acquireWithRole(role),
       callerPath: scope.current,
       // Record a read lock in the caller's async context. If the same caller requests the read lock again, it
       // then skips the waiting writers, which would otherwise deadlock with it.

@@ -67,6 +67,11 @@ export function checkMillisecondsArgument(value: unknown, call: string, range: R
   return Math.ceil(checkRange(value, `${call} takes a time in milliseconds: ms`, range))
 }
 
+/** Validates the time that `extend` or a similar call takes. @throws TypeError or RangeError */
+export function checkExtendMs(ms: number, call = 'extend(ms)'): number {
+  return checkMillisecondsArgument(ms, call, { min: 1, max: MAX_DURATION_MS })
+}
+
 /**
  * Throws if an options object has an unknown key. Silently ignoring a misspelt option, such as `leaseTime`,
  * would be dangerous.
@@ -76,9 +81,17 @@ export function rejectUnknownKeys(options: object, knownKeys: ReadonlySet<string
   if (typeof options !== 'object' || (options as object | null) === null || Array.isArray(options))
     throw new TypeError(`${label} must be an object, but are ${describeValue(options)}`)
   for (const key of Object.keys(options)) {
-    if (!knownKeys.has(key))
-      throw new TypeError(`Unknown key '${key}' in ${label}; known are ${[...knownKeys].join(', ')}`)
+    if (knownKeys.has(key)) continue
+    if (key === 'requestRelease' || key === 'preemptible') throw noReleaseRequestsError(key)
+    throw new TypeError(`Unknown key '${key}' in ${label}; known are ${[...knownKeys].join(', ')}`)
   }
+}
+
+/** Creates the error for an option or method of release requests on an object or call that has none. */
+export function noReleaseRequestsError(optionOrMethod: string): TypeError {
+  return new TypeError(
+    `${optionOrMethod} is not supported here. A release request notifies the one caller that has acquired one name, so it needs lock(), mutex(), fencedLock() or fairLock()`,
+  )
 }
 
 /**

@@ -11,6 +11,7 @@ import {
   checkDuration,
   checkRange,
   MAX_DURATION_MS,
+  noReleaseRequestsError,
   rejectUnknownKeys,
   type Range,
 } from './option-checks.js'
@@ -245,6 +246,18 @@ export interface AcquireOptions {
    * @defaultValue 5 000; 500 for a mutex
    */
   readonly pollInterval?: number | undefined
+  /**
+   * Whether to ask the holder, and the calls that are already waiting, to release the lock. The call then waits as
+   * usual. Only `lock`, `mutex`, `fencedLock` and `fairLock` support it. A call that re-enters a lease asks nobody.
+   * @defaultValue `false`
+   */
+  readonly requestRelease?: boolean | undefined
+  /**
+   * Whether `lease.releaseRequested` aborts when a later call asks for the lock's release. Only `lock`, `mutex`,
+   * `fencedLock` and `fairLock` support it. A call that re-enters a lease shares that lease's signal instead.
+   * @defaultValue the value of `requestRelease`
+   */
+  readonly preemptible?: boolean | undefined
 }
 
 /** Options for calls that wait. All times are milliseconds; fractions are rounded up. */
@@ -317,6 +330,12 @@ export interface ResolvedAcquireOptions {
   readonly pollMs: number | undefined
 }
 
+/** A call's part in release requests. At least one field is true. */
+export interface ReleaseRequestRole {
+  readonly asks: boolean
+  readonly listens: boolean
+}
+
 /** Validated wait options, with the defaults applied. */
 export interface ResolvedWaitOptions {
   readonly waitTimeMs: number
@@ -365,6 +384,8 @@ const ACQUIRE_OPTION_KEYS: ReadonlySet<string> = new Set<keyof AcquireOptions>([
   'minHoldOnError',
   'maxHold',
   'pollInterval',
+  'requestRelease',
+  'preemptible',
 ])
 
 const WAIT_OPTION_KEYS: ReadonlySet<string> = new Set<keyof WaitOptions>([
@@ -428,10 +449,38 @@ export function resolveHoldfastOptions(given: HoldfastOptions = {}): ResolvedHol
 }
 
 /**
- * Checks the options of one call and fills in the defaults.
+ * Checks the options of one call on an object without release requests, and fills in the defaults.
  * @throws TypeError or RangeError naming the option
  */
 export function resolveAcquireOptions(
+  options: AcquireOptions | undefined,
+  settings: ResolvedHoldfastOptions,
+  isTryCall: boolean,
+): ResolvedAcquireOptions {
+  const resolvedOptions = resolveLeaseOptions(options, settings, isTryCall)
+  resolveReleaseRequestRole(options, false)
+  return resolvedOptions
+}
+
+/** Checks `requestRelease` and `preemptible`. Returns undefined if the call uses neither. @throws TypeError */
+export function resolveReleaseRequestRole(
+  options: AcquireOptions | undefined,
+  isSupported: boolean,
+): ReleaseRequestRole | undefined {
+  if (options === undefined) return undefined
+  const { requestRelease = false, preemptible = requestRelease } = options
+  const asks = checkBoolean(requestRelease, 'requestRelease')
+  const listens = checkBoolean(preemptible, 'preemptible')
+  if (!asks && !listens) return undefined
+  if (isSupported) return { asks, listens }
+  throw noReleaseRequestsError(asks ? 'requestRelease' : 'preemptible')
+}
+
+/**
+ * Checks all options of one call except those of release requests, and fills in the defaults.
+ * @throws TypeError or RangeError naming the option
+ */
+export function resolveLeaseOptions(
   options: AcquireOptions | undefined,
   settings: ResolvedHoldfastOptions,
   isTryCall: boolean,

@@ -8,6 +8,7 @@ import { leases } from './leases.suite.js'
 import { names } from './names.suite.js'
 import { destroyedClient, outages } from './outages.suite.js'
 import { reentry } from './reentry.suite.js'
+import { releaseRequests } from './release-requests.suite.js'
 import { using } from './using.suite.js'
 import { subscribing, waiting } from './waiting.suite.js'
 import { wrongType } from './wrong-type.suite.js'
@@ -23,6 +24,7 @@ export function commonLockTests(locks: LockHarness, depth: Depth): void {
   // Only in a cluster does the treatment of a name depend on the keys that a type of lock derives from it.
   if (depth === 'complete' || harness.cluster) names(locks)
   wrongType(locks)
+  releaseRequests(locks)
   if (depth === 'store') return
   using(locks)
   aborting(locks)

@@ -75,7 +75,13 @@ const semaphoreActions: fc.WeightedArbitrary<Operation>[] = [
 const latchActions: fc.WeightedArbitrary<Operation>[] = [
   {
     weight: 3,
-    arbitrary: fc.record({ op: op('latch.set'), ...base, count: fc.integer({ min: 0, max: 3 }), ttlMs }),
+    arbitrary: fc.record({
+      op: op('latch.set'),
+      ...base,
+      count: fc.integer({ min: 0, max: 3 }),
+      ttlMs,
+      overwrites: fc.boolean(),
+    }),
   },
   { weight: 6, arbitrary: fc.record({ op: op('latch.countDown'), ...base }) },
   { weight: 2, arbitrary: fc.record({ op: op('latch.cancel'), ...base }) },

@@ -8,6 +8,7 @@ const leaseFolders = [
   'waiting',
   'presence',
   'acquire',
+  'release-requests',
   'groups',
   'warnings',
   'runtime',

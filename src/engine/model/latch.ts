@@ -47,14 +47,14 @@ import {
 const LATCH_OPENED_MESSAGE: WakeMessage = { hint: 'one', payload: '0' }
 const LATCH_SET_MESSAGE: WakeMessage = { hint: 'all', payload: '1' }
 
-/** Sets the count if the latch is open. */
+/** Sets the count if the latch is open, or if the operation overwrites it. */
 export function set(storedState: KeyState, operation: LatchSet, nowMs: number): Transition<SetReply> {
   const state = withoutExpired(storedState, nowMs)
   const result = recordedResult(state, operation)
   if (result === 'set' || result === 'kept') return withoutWake(state, { outcome: result })
   if (result !== undefined) return withoutWake(state, ALREADY_ENDED)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
-  if ((countOf(state) ?? 0) > 0)
+  if ((countOf(state) ?? 0) > 0 && operation.overwrites !== true)
     return withoutWake(withRecord(state, operation, { result: 'kept', nowMs }), { outcome: 'kept' })
   const openState = withRecord(withoutValue(state), operation, { result: 'set', nowMs })
   // A latch with a count of 0 is already open, so store no key. An existing key would prevent the latch from

@@ -2,11 +2,26 @@
 import type { WrongTypeReply } from './common.js'
 import type { CountReply, AlreadyEndedReply, IdempotentOperation, SetReply } from './semaphore.js'
 
+/** How long the store keeps the last release request of a lock. */
+export const RELEASE_REQUEST_TTL_MS = 300_000
+/** The start of the name of every latch that stores a release request. A latch's ACL rule covers it. */
+export const RELEASE_REQUEST_PREFIX = 'holdfast_request:release:'
+
+/**
+ * Returns the name of the latch whose count identifies the last release request for the lock stored as `lockName`.
+ * Braces are escaped, because on a Redis cluster they would put a latch's key and channel in different slots.
+ */
+export function releaseRequestNameOf(lockName: string): string {
+  return RELEASE_REQUEST_PREFIX + lockName.replaceAll(/[%{}]/g, encodeURIComponent)
+}
+
 /** Sets the count of a latch that is open. */
 export interface LatchSet extends IdempotentOperation<'latch.set'> {
   readonly count: number
   /** The TTL of the latch; 0 for none. */
   readonly ttlMs: number
+  /** Whether to overwrite the count and TTL of a closed latch too. */
+  readonly overwrites?: boolean
 }
 
 /** Decrements the count. At zero the counter is deleted and the latch is open. */

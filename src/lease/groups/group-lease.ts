@@ -7,7 +7,8 @@ import { groupBy } from '../../util/objects.js'
 import { startInScope } from '../hold/callback-entry.js'
 import { notDetachableError, unsupportedTypeReason } from '../hold/detach.js'
 import { LeaseLossReporter } from '../hold/lease-loss.js'
-import { checkExtendMs, HeldLease, type CallbackTraits } from '../hold/lease.js'
+import { checkExtendMs } from '../../options/option-checks.js'
+import { HeldLease, type CallbackTraits } from '../hold/lease.js'
 import type { MemberLease } from './member.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { sameLock, type Target } from '../targets/target.js'
@@ -52,6 +53,7 @@ export abstract class GroupLease implements MemberLease {
   readonly #maxHoldTimer: Timer | undefined
   readonly #lossReporter: LeaseLossReporter
   #releasePromise: Promise<ReleaseOutcome> | undefined
+  #neverRequested: AbortSignal | undefined
   #minHoldUntilMs = 0
   #runningCallbackCount = 0
   /** The group that has this one as a member. */
@@ -141,6 +143,11 @@ export abstract class GroupLease implements MemberLease {
    */
   get grantedHoldCount(): number {
     return this.#valueReachedByQuorum((member) => member.holdCount)
+  }
+
+  /** Never aborts, because a group does not listen for release requests. */
+  get releaseRequested(): AbortSignal {
+    return (this.#neverRequested ??= new AbortController().signal)
   }
 
   get signal(): AbortSignal {

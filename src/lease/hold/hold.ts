@@ -16,8 +16,18 @@ export interface HoldLease {
   readonly watched: boolean
   /** The TTL that the watchdog renews this lease to, if it is not `lockWatchdogTimeout`. */
   readonly renewedTtlMs?: number | undefined
+  /** Set if the lease listens for release requests. */
+  readonly requestListener?: RequestListener | undefined
   /** Called once, when the hold is lost. */
   onLost(reason: LossReason): void
+}
+
+/** Listens for requests to release a lock, on behalf of one call and then of its lease and the nested ones. */
+export interface RequestListener {
+  /** Aborts when a request arrives. */
+  readonly signal: AbortSignal
+  /** Stops listening. It is idempotent. */
+  stop(): void
 }
 
 /**

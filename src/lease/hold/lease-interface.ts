@@ -88,6 +88,18 @@ export interface Lease extends AsyncDisposable, AddedMethods<LeaseAdditions> {
 
 interface LeaseAdditions {
   /**
+   * Aborts with an `AbortError` when another caller asks for the lock's release. It is only a request: the lease stays
+   * held and renewed until you release it. The signal has already aborted if the request came while this call was
+   * waiting. It never aborts unless the lease was acquired with `requestRelease` or `preemptible`.
+   * @example
+   * ```ts
+   * await holdfast.lock('chat:42').using({ requestRelease: true }, (lease) =>
+   *   doWork(AbortSignal.any([lease.signal, lease.releaseRequested])),
+   * )
+   * ```
+   */
+  readonly releaseRequested: AbortSignal
+  /**
    * Verifies that the lease is still held, inside a transaction on the database that stores the lock. No
    * other holder can then acquire the lock until that transaction ends. Call it as the last statement before
    * `COMMIT`, and roll back if it throws.

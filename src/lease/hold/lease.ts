@@ -4,7 +4,7 @@ import { EngineError, newDelivery } from '../../engine/engine.js'
 import type { RenewReply } from '../../engine/operations.js'
 import { LeaseLostError, type LossReason } from '../../errors.js'
 import { describeValue } from '../../util/errors.js'
-import { checkMillisecondsArgument } from '../../options/option-checks.js'
+import { checkExtendMs } from '../../options/option-checks.js'
 import type { SqlQuery } from '../../util/sql-query.js'
 import { retry } from '../commands/retry.js'
 import { toUnavailableError, isRetryable } from '../commands/failures.js'
@@ -23,7 +23,7 @@ import {
   type CallbackScope,
 } from './callback-entry.js'
 import { typeOf, type Target } from '../targets/target.js'
-import { wallOffset, type Hold, type HoldLease } from './hold.js'
+import { wallOffset, type Hold, type HoldLease, type RequestListener } from './hold.js'
 import { NestedQueue } from './nested-queue.js'
 import type { Call } from '../commands/call.js'
 
@@ -72,7 +72,6 @@ export interface QuorumHold {
 
 const NO_TRANSACTIONS_MESSAGE =
   'confirm needs a lock that is stored in the SQL database of the transaction. With other stores, use a fenced lock and a guard'
-const EXTEND_RANGE = { min: 1, max: Number.MAX_SAFE_INTEGER }
 
 /** Implements {@link Lease} for one lock in one store. */
 export class HeldLease implements Lease, HoldLease {
@@ -99,6 +98,7 @@ export class HeldLease implements Lease, HoldLease {
   confirmed = false
   /** The lease of the quorum lock (red lock) that this single-server lease is part of, if any. */
   voteOf: QuorumHold | undefined = undefined
+  requestListener: RequestListener | undefined
   readonly #runtime: LeaseRuntime
   readonly #target: Target
   readonly #grantedAtMs: number
@@ -108,6 +108,7 @@ export class HeldLease implements Lease, HoldLease {
   /** Reports the loss of this lease. Created on first use. */
   #lossReporter: LeaseLossReporter | undefined
   #nestedQueue: NestedQueue | undefined
+  #neverRequested: AbortSignal | undefined
   #runningCallbackCount = 0
   #acquiredInsideRun = false
   #releasePromise: Promise<ReleaseOutcome> | undefined
@@ -124,6 +125,7 @@ export class HeldLease implements Lease, HoldLease {
     this.#grantedAtMs = init.atMs ?? runtime.clock.now()
     this.checkedAtMs = this.#grantedAtMs
     this.maxHoldAtMs = this.#grantedAtMs + init.maxHoldMs
+    this.requestListener = hold.leases[0]?.requestListener
     hold.join(this)
     runtime.watchdog.watch(hold, this.#grantedAtMs)
   }
@@ -152,6 +154,12 @@ export class HeldLease implements Lease, HoldLease {
    */
   markInsideRun(): void {
     this.#acquiredInsideRun = true
+  }
+
+  /** Takes over the listener of the call that acquired this lease, and stops it when the hold's last lease ends. */
+  listenWith(listener: RequestListener): void {
+    this.requestListener = listener
+    if (!this.live) listener.stop()
   }
 
   /** Records that this lease is one server's part (a vote) of a quorum lease. */
@@ -296,6 +304,10 @@ export class HeldLease implements Lease, HoldLease {
     if (this.#releasePromise === undefined) this.#stillHeld()
     else this.#loss.end()
     return this.#loss.signal
+  }
+
+  get releaseRequested(): AbortSignal {
+    return this.requestListener?.signal ?? (this.#neverRequested ??= new AbortController().signal)
   }
 
   assertHeld(): void {
@@ -533,6 +545,7 @@ export class HeldLease implements Lease, HoldLease {
 
   #cleanUp(): void {
     this.#nestedQueue?.close()
+    if (this.hold.leases.length === 0 || this.hold.state !== 'held') this.requestListener?.stop()
     const onEnd = this.#onEnd
     this.#onEnd = undefined
     onEnd?.()
@@ -552,9 +565,4 @@ export class HeldLease implements Lease, HoldLease {
     }
     return outcome
   }
-}
-
-/** Validates the time that `extend` or a similar call takes. @throws TypeError or RangeError */
-export function checkExtendMs(ms: number, call = 'extend(ms)'): number {
-  return checkMillisecondsArgument(ms, call, EXTEND_RANGE)
 }

@@ -11,7 +11,7 @@ export interface WakeupSubscriptionConfig {
    * What the notifications are about. The text is used in the diagnostic event that reports a failure to
    * subscribe.
    */
-  readonly about: 'releases' | 'permits' | 'the count'
+  readonly about: 'releases' | 'permits' | 'the count' | 'release requests'
   /** Called for each message, and when the subscription goes down or becomes live. */
   readonly onNotification: (notification: WakeNotification) => void
 }

@@ -92,6 +92,7 @@ export class ZooKeeperEngine implements Engine {
   readonly keyPrefix = ''
   readonly ordered = true
   readonly sessionBound = true
+  readonly watchesOnlyExisting = true
   readonly unrefsConnections = true
   readonly #store: StoreAdapter
   readonly #clock: Clock

@@ -27,24 +27,53 @@ test.each([5_000, 3_600_000])(
   },
 )
 
-test('an expired latch leaves no znode behind', async () => {
-  const hourMs = 3_600_000
+const hourMs = 3_600_000
+
+/** Returns a clock, and a function that moves it two hours ahead and fires its timers of five minutes or more. */
+function skippingClock() {
   let aheadMs = 0
   const longTimers: (() => void)[] = []
   const clock: Clock = {
     ...systemClock,
     wall: () => systemClock.wall() + aheadMs,
     setTimer: (callback, delayMs, keepAlive) => {
-      if (delayMs >= hourMs) longTimers.push(callback)
+      if (delayMs >= 300_000) longTimers.push(callback)
       return systemClock.setTimer(callback, delayMs, keepAlive)
     },
   }
+  const skipAhead = () => {
+    aheadMs = 2 * hourMs
+    for (const callback of longTimers) callback()
+  }
+  return { clock, skipAhead }
+}
+
+test('an expired latch leaves no znode behind', async () => {
+  const { clock, skipAhead } = skippingClock()
   await using holdfast = await Holdfast.connect(`${server.url}/brief`, { clock, identity: false })
   await using view = await openTestSession(`${server.url}/brief`)
   const names = async () => (await view.children('/brief')).names
   await holdfast.countDownLatch('brief').trySetCount(1, { ttl: hourMs })
   expect(await names()).toHaveLength(1)
-  aheadMs = 2 * hourMs
-  for (const callback of longTimers) callback()
+  skipAhead()
   await expect.poll(names).toEqual([])
+})
+
+test('the release request of a process that has ended is deleted by a process that uses another name', async () => {
+  const { clock, skipAhead } = skippingClock()
+  const url = `${server.url}/requests`
+  await using ended = await Holdfast.connect(url, { identity: false })
+  await ended.lock('abandoned').requestRelease()
+  await ended.close()
+  await using holdfast = await Holdfast.connect(url, { clock, identity: false })
+  await holdfast.lock('other').requestRelease()
+  await using view = await openTestSession(url)
+  const records = async () => {
+    const { names } = await view.children('/')
+    const children = names.map((name) => view.children(`/${name}`).catch(() => ({ names: [] })))
+    return (await Promise.all(children)).flatMap((child) => child.names)
+  }
+  expect(await records()).toEqual(['latch', 'latch'])
+  skipAhead()
+  await expect.poll(records).toEqual([])
 })

@@ -7,8 +7,12 @@ import type { ScriptRunner } from './script-runner.js'
 
 /** The handlers for count-down latch operations. */
 export const latchHandlers: Handlers<LatchOperation, [ScriptRunner, Delivery], true> = {
-  'latch.set': ({ count, ttlMs, requestMs, ...target }, runner, delivery) =>
-    runner.send(scripts.latchSet, { ...commonArgs(target, runner), count, ttlMs, requestMs }, delivery),
+  'latch.set': ({ count, ttlMs, requestMs, overwrites, ...target }, runner, delivery) =>
+    runner.send(
+      scripts.latchSet,
+      { ...commonArgs(target, runner), count, ttlMs, requestMs, overwrites: overwrites === true ? 1 : 0 },
+      delivery,
+    ),
   'latch.countDown': ({ requestMs, ...target }, runner, delivery) =>
     runner
       .send(scripts.latchCountDown, { ...commonArgs(target, runner), requestMs }, delivery)

@@ -4,6 +4,7 @@ import { abandonedError, type Topic } from '../../../engine/engine.js'
 import * as latch from '../../../engine/model/latch.js'
 import { withoutExpired, type KeyState, type Transition } from '../../../engine/model/state.js'
 import type { LatchOperation, Replies, ReplyOf } from '../../../engine/operations.js'
+import { RELEASE_REQUEST_PREFIX, RELEASE_REQUEST_TTL_MS } from '../../../engine/operations/latch.js'
 import type { WakeUpDispatcher } from './wake-ups.js'
 import type { QueueDependencies } from './shared.js'
 import type { SessionManager } from './session-manager.js'
@@ -28,6 +29,7 @@ export class Counters {
   readonly #clock: Clock
   readonly #sessions: SessionManager
   readonly #wakeUps: WakeUpDispatcher
+  #isSweepScheduled = false
 
   constructor({ clock, sessions, wakeUps }: QueueDependencies) {
     this.#clock = clock
@@ -39,6 +41,7 @@ export class Counters {
   async apply<R>({ name, kind, step }: CounterUpdate<R>, delivery: Delivery): Promise<R> {
     const session = await this.#sessions.ready(delivery)
     const topic: Topic = { family: kind === 'latch' ? 'latch' : 'semaphore', name }
+    if (name.startsWith(RELEASE_REQUEST_PREFIX)) this.#scheduleSweep()
     for (;;) {
       if (delivery.abandoned) throw abandonedError()
       const watch = this.#wakeUps.watchFor(topic, kind)
@@ -68,22 +71,50 @@ export class Counters {
   #scheduleCleanup(name: string, kind: CounterKind, { value, expiresAtMs, requests, round }: KeyState): void {
     const recordExpiryTimes = Array.from(requests ?? [], ([, { endMs }]) => endMs)
     const endMs = Math.max(round?.endMs ?? 0, value === undefined ? 0 : expiresAtMs, ...recordExpiryTimes)
-    const cleanUp = async (): Promise<void> => {
-      const { counters } = this.#sessions.current
-      const previous = await counters.read(name, kind)
-      const state = withoutExpired(decodeCounter(previous), this.#clock.wall())
-      if (previous.json !== undefined && encodeCounter(state) === undefined)
-        await counters.write(name, kind, { json: undefined, persistent: false, previous })
-    }
     this.#clock.setTimer(
       () => {
         // Ignore a failed deletion. A counter node without a value is ephemeral, so ZooKeeper deletes it when
         // this session ends.
-        cleanUp().catch(() => undefined)
+        this.#deleteIfExpired(name, kind).catch(() => undefined)
       },
       endMs + CLOCK_SKEW_MS - this.#clock.wall(),
       false,
     )
+  }
+
+  /**
+   * Deletes the expired release requests of all processes. A request must outlive its sender's session, so its node is
+   * persistent, and nobody may ever use its name again.
+   */
+  #scheduleSweep(): void {
+    if (this.#isSweepScheduled) return
+    this.#isSweepScheduled = true
+    const sweep = async (): Promise<void> => {
+      this.#isSweepScheduled = false
+      for (const name of await this.#sessions.current.listNames())
+        if (
+          name.startsWith(RELEASE_REQUEST_PREFIX) &&
+          (await this.#deleteIfExpired(name, 'latch')) === 'kept'
+        )
+          this.#scheduleSweep()
+    }
+    // After a failure, the next use of a release request schedules another sweep.
+    this.#clock.setTimer(
+      () => void sweep().catch(() => undefined),
+      RELEASE_REQUEST_TTL_MS + CLOCK_SKEW_MS,
+      false,
+    )
+  }
+
+  async #deleteIfExpired(name: string, kind: CounterKind): Promise<'gone' | 'kept'> {
+    const { counters } = this.#sessions.current
+    const previous = await counters.read(name, kind)
+    if (previous.json === undefined) return 'gone'
+    if (encodeCounter(withoutExpired(decodeCounter(previous), this.#clock.wall())) !== undefined)
+      return 'kept'
+    return (await counters.write(name, kind, { json: undefined, persistent: false, previous }))
+      ? 'gone'
+      : 'kept'
   }
 }
 

@@ -47,7 +47,7 @@ const commonArgs = {
   publish: 'PUBLISH',
 }
 const set = (value: number, via?: Raw, request = RECORD_KEY) =>
-  run(scripts.latchSet, { ...commonArgs, request, count: value, ttlMs: 0 }, via)
+  run(scripts.latchSet, { ...commonArgs, request, count: value, ttlMs: 0, overwrites: 0 }, via)
 const countDown = (request = RECORD_KEY, via?: Raw) =>
   run(scripts.latchCountDown, { ...commonArgs, request }, via)
 const cancel = (request = RECORD_KEY) => run(scripts.latchCancel, { ...commonArgs, request })

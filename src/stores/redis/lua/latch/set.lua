@@ -1,6 +1,6 @@
--- Sets the count of an open latch and notifies subscribers that it is closed. Leaves a closed latch unchanged.
+-- Sets the count of a latch and notifies subscribers that it is closed. A closed latch changes only if overwrites is 1.
 -- KEYS: latch, request, round
--- ARGV: count:integer, requestMs:integer, channel:string, publish:string, ttlMs:integer
+-- ARGV: count:integer, requestMs:integer, channel:string, publish:string, ttlMs:integer, overwrites:integer
 -- RETURNS 1: set
 -- RETURNS 2: unannounced
 -- RETURNS 0: kept
@@ -21,8 +21,9 @@ local count = parseInteger(value or '0')
 if not count then
   return -3
 end
-redis.call('set', request, count > 0 and 'kept' or 'set', 'px', ARGV[2])
-if count > 0 then
+local isKept = count > 0 and ARGV[6] == '0'
+redis.call('set', request, isKept and 'kept' or 'set', 'px', ARGV[2])
+if isKept then
   return 0
 end
 -- A latch with a count of zero is stored as a missing key. An existing key would prevent setting it again.
