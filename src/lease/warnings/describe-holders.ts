@@ -1,8 +1,9 @@
 import { printable } from '../../identity.js'
-import type { HolderInfoRuntime, LockCall } from '../waiting/lock-call.js'
+import type { HolderInfoRuntime, LockCall, LockGroup } from '../waiting/lock-call.js'
 import { inspectHolders } from '../acquire/holders.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { typeOf, type Target } from '../targets/target.js'
+import { mostFrequentOwner } from '../groups/quorum/quorum.js'
 import { HeldLease } from '../hold/lease.js'
 import { SITE_NOT_CAPTURED } from '../commands/call-sites.js'
 
@@ -43,7 +44,27 @@ export async function describeHolders(runtime: LockRuntime, call: LockCall): Pro
   const { target, group } = call
   if (typeOf(target).shared !== undefined) return describePermits(runtime, call)
   if (group === undefined) return describeLock(runtime, target)
-  const { locks } = group
+  return group.type === 'redLock' ? describeMajority(group) : describeMembers(group.locks)
+}
+
+/** Describes a red lock by a member that the owner of the majority holds. Unreachable members have no vote. */
+async function describeMajority({ locks, quorum }: LockGroup): Promise<string> {
+  const replies = await Promise.allSettled(
+    locks.map(({ runtime, target }) => inspectHolders(runtime, target)),
+  )
+  const owners = replies.map((reply) =>
+    reply.status === 'fulfilled' ? reply.value?.holders.keys().next().value : undefined,
+  )
+  const { owner, count } = mostFrequentOwner(owners)
+  if (count >= quorum) return describeMembers(locks.filter((_, index) => index === owners.indexOf(owner)))
+  const failure = replies.find((reply) => reply.status === 'rejected')
+  if (failure !== undefined) throw failure.reason
+  if (count === 0) return NOT_HELD_PHRASE
+  const heldCount = owners.filter((voter) => voter !== undefined).length
+  return `is taken on ${String(heldCount)} of ${String(locks.length)} servers, but no owner has a majority`
+}
+
+async function describeMembers(locks: LockGroup['locks']): Promise<string> {
   const statuses = await Promise.all(
     locks.map(async (member) => ({
       displayName: member.target.displayName,

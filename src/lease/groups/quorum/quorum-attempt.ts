@@ -12,6 +12,7 @@ import { findMemberLease } from '../group-lease.js'
 import {
   memberTimeoutMs,
   createQuorumError,
+  mostFrequentOwner,
   type QuorumLockConfig,
   type QuorumMember,
   type UnansweredAttempt,
@@ -19,10 +20,14 @@ import {
 } from './quorum.js'
 import { HeldQuorumLease } from './quorum-lease.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
+import { DEFAULT_MAX_POLL_MS } from '../../waiting/poll-schedule.js'
 
 /** How long a member that did not answer is skipped, provided that the others can form a quorum. */
 const SKIP_UNRESPONSIVE_MS = 1_000
 const skipUntilMsByRuntime = new WeakMap<LockRuntime, number>()
+
+/** The poll limits of a plain lock, for a waiter that is blocked by votes of different owners. */
+const SPLIT_VOTE_DELAYS = { minDelayMs: 5, maxDelayMs: DEFAULT_MAX_POLL_MS }
 
 /** The holders that blocked a call's earlier attempts, by member index. */
 const previousBlockers = new WeakMap<LockCall, Map<number, string | undefined>>()
@@ -30,6 +35,7 @@ const previousBlockers = new WeakMap<LockCall, Map<number, string | undefined>>(
 interface BusyMemberReply {
   readonly index: number
   readonly holder: string | undefined
+  readonly ttlMs: number
 }
 
 /**
@@ -46,7 +52,8 @@ type QuorumAttemptResult = HeldQuorumLease | Busy | 'retry'
 /**
  * One attempt to acquire a quorum lock. It requests the lock from all member servers at once, with the same
  * new owner ID. The attempt succeeds as soon as a majority has granted the lock, and fails when a majority is
- * no longer possible. Grants that arrive later are added to the lease, or released if the attempt failed.
+ * no longer possible and it is clear who holds the lock. Grants that arrive later are added to the lease, or
+ * released if the attempt failed.
  */
 export class QuorumAttempt {
   readonly #runtime: LockRuntime
@@ -216,9 +223,23 @@ export class QuorumAttempt {
       return
     }
     const grantedCount = this.#votes.filter(({ result }) => result.outcome === 'granted').length
-    const busyCount = this.#votes.filter(({ result }) => result.outcome === 'busy').length
     if (grantedCount >= quorum) resolve(this.#createLease())
-    else if (allVoted || busyCount > members.length - quorum) this.#rollBack().then(resolve, reject)
+    else if (allVoted || this.#isRefusalClear()) this.#rollBack().then(resolve, reject)
+  }
+
+  /** Whether the missing votes can change neither that the attempt fails nor which owner has a majority. */
+  #isRefusalClear(): boolean {
+    const { members, quorum } = this.#lock
+    const busyReplies = this.#busyReplies()
+    if (busyReplies.length <= members.length - quorum) return false
+    const { count } = mostFrequentOwner(busyReplies.map(({ holder }) => holder))
+    return count >= quorum || count + members.length - this.#votes.length < quorum
+  }
+
+  #busyReplies(): readonly BusyMemberReply[] {
+    return this.#votes.flatMap(({ result, ttlMs = -1 }) =>
+      result.outcome === 'busy' ? [{ index: result.member, holder: result.holder, ttlMs }] : [],
+    )
   }
 
   #handleLateVote({ lease, result }: Vote): void {
@@ -306,21 +327,23 @@ export class QuorumAttempt {
   /**
    * Chooses how to continue when too many servers were busy. Returns `Busy` if a single caller holds the
    * lock, so that this call waits. Returns `retry` if several competing attempts each got a minority of the
-   * servers, because those attempts are about to release them.
+   * servers, because those attempts are about to release them. Only the owner of a majority is reported as the
+   * holder.
    */
   #chooseBusyOrRetry(): Busy | 'retry' {
-    const votes = this.#votes.flatMap(({ result, ttlMs = -1 }) =>
-      result.outcome === 'busy' ? [{ index: result.member, holder: result.holder, ttlMs }] : [],
-    )
+    const votes = this.#busyReplies()
     const ttls = votes.map(({ ttlMs }) => (ttlMs < 0 ? Infinity : ttlMs)).sort((a, b) => a - b)
     const votesNeeded = this.#lock.quorum - this.#grantedLeases().length
     const ttlMs = ttls[Math.min(votesNeeded, ttls.length) - 1] ?? Infinity
-    const [holder] = votes.map((vote) => vote.holder)
-    const blocker = holder === undefined ? undefined : { holder, ttlMs: ttlMs === Infinity ? -1 : ttlMs }
+    const expiresInMs = ttlMs === Infinity ? -1 : ttlMs
+    const { owner, count } = mostFrequentOwner(votes.map(({ holder }) => holder))
+    const blocker =
+      owner !== undefined && count >= this.#lock.quorum ? { holder: owner, ttlMs: expiresInMs } : undefined
     this.#call.recordBlocker(blocker)
     const hasStableHolder = this.#hasStableHolder(votes)
-    return (hasStableHolder && blocker !== undefined) || this.#call.options.waitTimeMs === 0
-      ? new Busy(blocker)
+    if (blocker !== undefined) return new Busy(blocker)
+    return (hasStableHolder && owner !== undefined) || this.#call.options.waitTimeMs === 0
+      ? new Busy(undefined, { ...SPLIT_VOTE_DELAYS, expiresInMs })
       : 'retry'
   }
 

@@ -61,6 +61,21 @@ export function initialTtlMs(lock: QuorumLockConfig, leaseMs: number | undefined
 }
 
 /**
+ * Returns the owner that is listed most often, and how often. Undefined entries stand for unknown owners and
+ * do not count.
+ */
+export function mostFrequentOwner(owners: readonly (string | undefined)[]): {
+  readonly owner: string | undefined
+  readonly count: number
+} {
+  const tallies = owners.map((owner) => ({
+    owner,
+    count: owner === undefined ? 0 : owners.filter((other) => other === owner).length,
+  }))
+  return tallies.sort((a, b) => b.count - a.count)[0] ?? { owner: undefined, count: 0 }
+}
+
+/**
  * Creates the error for an operation that too few members completed. With a single member, returns that
  * member's own error.
  */
