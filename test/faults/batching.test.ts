@@ -1,4 +1,5 @@
 /** Calls made in the same tick are batched. One call's error or abort must not affect the others. */
+import { Redis as Redis5 } from 'ioredis5'
 import { describe, expect, test } from 'vitest'
 import { UnavailableError, type Holdfast, type Lease } from '../../src/index.js'
 import { simulateEachTest } from '../sim/each-test.js'
@@ -67,6 +68,58 @@ test('the first batch of fair lock acquires that a server sees is not overtaken 
   const callers = Array.from({ length: 34 }, (_, index) => index)
   await Promise.all(callers.map((index) => lock.using(() => order.push(index))))
   expect(order).toEqual(callers)
+})
+
+test.each([IOREDIS_6, NODE_REDIS_6])(
+  'with $name, fair lock calls keep their order when the ACL forbids another key in their batch',
+  async (variant) => {
+    await using fixture = await openFixture()
+    await loadScripts(fixture)
+    await fixture.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', '+@all', '&*', '~*orders:*')
+    const client = await open(variant, fixture.port, { username: 'app', password: 'secret' })
+    fixture.defer(() => client.destroy())
+    const holdfast = fixture.holdfast({}, client.raw as object)
+    await holdfast.fairLock('orders:first').using(() => undefined)
+    const callers = Array.from({ length: 80 }, (_, index) => index)
+    const orders: number[][] = [[], []]
+    const refused = Promise.allSettled([1, 2].map((n) => holdfast.fairLock(`private:${n}`).acquire()))
+    await Promise.all(
+      callers.flatMap((index) =>
+        orders.map((order, n) => holdfast.fairLock(`orders:${n}`).using(() => order.push(index))),
+      ),
+    )
+    expect(orders).toEqual([callers, callers])
+    expect(await refused).toMatchObject([{ status: 'rejected' }, { status: 'rejected' }])
+  },
+)
+
+test('an unanswered batch of fair lock acquires holds back only later acquires of its own locks', async () => {
+  await using fixture = await openFixture()
+  await loadScripts(fixture)
+  const proxy = await fixture.proxy()
+  const holdfast = fixture.holdfast({}, fixture.ioredis({ port: proxy.port }))
+  await holdfast.fairLock('first').using(() => undefined)
+  const gate = proxy.holdReplies()
+  const calls = Promise.all(NAMES.map((name) => holdfast.fairLock(name).acquire()))
+  await eventually(async () => (await held(fixture)) === NAMES.length, 'every batch has run')
+  gate.release()
+  await calls
+})
+
+test('a fair lock can be acquired after the client has dropped its batch without an error', async () => {
+  await using fixture = await openFixture()
+  await loadScripts(fixture)
+  const proxy = await fixture.proxy()
+  // ioredis 5 never settles the commands that it does not resend.
+  const client = new Redis5({ host: '127.0.0.1', port: proxy.port, autoResendUnfulfilledCommands: false })
+  client.on('error', () => undefined)
+  fixture.defer(() => client.disconnect())
+  const holdfast = fixture.holdfast({}, client)
+  await holdfast.fairLock('first').using(() => undefined)
+  proxy.dropRequest(sends('acquire'))
+  const names = NAMES.slice(0, 5)
+  await Promise.all(names.map((name) => holdfast.fairLock(name).acquire()))
+  expect(await held(fixture)).toBe(names.length)
 })
 
 test('each call in a batch gets its own result when other calls hit an ACL error, a busy lock or a key of the wrong type', async () => {

@@ -9,6 +9,7 @@ import { afterTick } from '../../util/defer.js'
 import { AdapterError, type ClientAdapter } from './clients/adapter.js'
 import type { RawReply, Script, ScriptRun, ScriptCall } from './clients/adapter.js'
 import type { BatchLimits } from './script.js'
+import { fairAcquire } from './scripts.js'
 import type { Topology } from './topology.js'
 
 /** Error kinds that concern the server or the connection, not an individual call. */
@@ -18,7 +19,8 @@ const CONNECTION_WIDE_ERRORS: ReadonlySet<string> = new Set(['connection', 'unav
  * Combines calls to the same script that are made in one tick into a single command, because starting a
  * script costs the server more than running most of them. Calls are sent in the order in which they are
  * made. If the server refuses a batch, its calls are resent, and later calls may overtake them. That is safe,
- * because an owner's release either follows the reply to its acquire or leaves a tombstone.
+ * because an owner's release either follows the reply to its acquire or leaves a tombstone. Acquires of one
+ * fair lock must keep their order, so they wait for a batch that may be refused because of another lock.
  */
 export class ScriptBatcher {
   readonly #adapter: ClientAdapter
@@ -30,6 +32,8 @@ export class ScriptBatcher {
   #callCountThisTick = 0
   /** The previous value of `#callCountThisTick`. Ticks without batchable calls are not counted. */
   #callCountLastTick = 0
+  /** The fair locks that have an acquire in an unanswered batch with other locks, by name. */
+  readonly #unansweredFairLocks = new Map<string | undefined, UnansweredAcquire>()
 
   /** `onRefused` is called if the server rejects a batch, whose calls are then sent individually. */
   constructor(adapter: ClientAdapter, topology: Topology, onRefused: (error: unknown) => void) {
@@ -43,6 +47,11 @@ export class ScriptBatcher {
    * undefined if the call was not queued, in which case the caller must send it immediately.
    */
   enqueue<R>(call: ScriptCall, run: ScriptRun<R>, limits: BatchLimits | undefined): Promise<R> | undefined {
+    const heldBack = call.script === fairAcquire.script ? this.#heldBackCalls(call.keys[0]) : undefined
+    if (heldBack !== undefined)
+      return new Promise((resolve, reject) => {
+        heldBack.push(new BatchedCall(this.#adapter, { call, run, resolve, reject }))
+      })
     if (limits?.argCount !== call.args.length || !this.#topology.mayBeSingleServer) {
       this.#flush()
       return undefined
@@ -60,14 +69,44 @@ export class ScriptBatcher {
     })
   }
 
-  #add(call: AnyBatchedCall, { maxCalls }: BatchLimits): void {
+  /** Returns the list in which an acquire of this fair lock must wait, or undefined if it can be sent. */
+  #heldBackCalls(name: string | undefined): AnyBatchedCall[] | undefined {
+    const unanswered = this.#unansweredFairLocks.get(name)
+    if (unanswered === undefined) return undefined
+    if (unanswered.batch.some(({ delivery }) => !delivery.abandoned)) return unanswered.heldBack
+    // Nothing will be resent, and a client may never settle a command that was lost with its connection.
+    this.#sendHeldBack(unanswered.batch)
+    return undefined
+  }
+
+  /** Holds back later acquires of the batch's locks. Returns false if the batch has only one lock. */
+  #holdBackBehind(batch: readonly AnyBatchedCall[]): boolean {
+    if (batch.every(({ call }) => call.keys[0] === batch[0]?.call.keys[0])) return false
+    for (const { call } of batch) this.#unansweredFairLocks.set(call.keys[0], { batch, heldBack: [] })
+    return true
+  }
+
+  /** Sends the acquires that waited for a batch. Each lock gets batches of its own, so no call waits twice. */
+  #sendHeldBack(batch: readonly AnyBatchedCall[]): void {
+    for (const { call } of batch) {
+      const unanswered = this.#unansweredFairLocks.get(call.keys[0])
+      if (unanswered?.batch !== batch) continue
+      this.#unansweredFairLocks.delete(call.keys[0])
+      if (unanswered.heldBack.length === 0) continue
+      this.#flush()
+      for (const laterCall of unanswered.heldBack) this.#add(laterCall, fairAcquire.batch)
+      this.#flush()
+    }
+  }
+
+  #add(call: AnyBatchedCall, limits: BatchLimits | undefined): void {
     const { script } = call.call
     if (this.#batch?.script !== script) {
       this.#flush()
       this.#batch = { script, calls: [] }
     }
     this.#batch.calls.push(call)
-    if (this.#batch.calls.length === maxCalls) this.#flush()
+    if (this.#batch.calls.length === limits?.maxCalls) this.#flush()
   }
 
   readonly #endTick = (): void => {
@@ -101,6 +140,7 @@ export class ScriptBatcher {
       args.push(...call.args)
     }
     const batchCall = { script, keys, args }
+    const holdsBack = script === fairAcquire.script && this.#holdBackBehind(calls)
     void this.#adapter.run<undefined>(batchCall, {
       delivery,
       decode: (reply) => {
@@ -111,6 +151,7 @@ export class ScriptBatcher {
           // be resent, so it must not be recorded as having run at most once.
           call.complete(callReply, callReply !== null && delivery.atMostOnce)
         }
+        if (holdsBack) this.#sendHeldBack(calls)
         return undefined
       },
       failed: (error) => {
@@ -123,6 +164,7 @@ export class ScriptBatcher {
           if (affectsAllCalls) call.fail(error, delivery.atMostOnce)
           else call.complete(null, delivery.atMostOnce)
         }
+        if (holdsBack) this.#sendHeldBack(calls)
         return undefined
       },
     })
@@ -133,6 +175,12 @@ export class ScriptBatcher {
 interface Batch {
   readonly script: Script
   readonly calls: AnyBatchedCall[]
+}
+
+interface UnansweredAcquire {
+  readonly batch: readonly AnyBatchedCall[]
+  /** The later acquires of the same lock. */
+  readonly heldBack: AnyBatchedCall[]
 }
 
 type AnyBatchedCall = Pick<
