@@ -23,7 +23,7 @@ import { openGlide } from './glide/connect.js'
 import { openIoredis } from './ioredis/connect.js'
 import { openNodeRedis } from './node-redis/connect.js'
 import { withTimeout } from '../../../util/timeouts.js'
-import { diagnoseConnection } from './diagnose.js'
+import { diagnoseConnection, withLiveSentinelFirst } from './diagnose.js'
 
 /** A connected client that Holdfast created and must close. */
 export interface OwnedClient {
@@ -148,7 +148,11 @@ export async function connectTo(
         throw new UnsupportedAddressError(
           `connect() cannot use the installed version of ${name}: install ${name} ${testedRangeOf(name)}`,
         )
-      return await connectWithRetry((handshake) => open(library as never, address, handshake), timeoutMs)
+      const deadlineMs = systemClock.now() + timeoutMs
+      // node-redis waits forever for a frozen Sentinel. Its `socketTimeout` would also end the idle subscription
+      // to the Sentinel, and commands to a healthy primary wait while that is replaced.
+      const target = open === openNodeRedis ? await withLiveSentinelFirst(address, deadlineMs) : address
+      return await connectWithRetry((handshake) => open(library as never, target, handshake), deadlineMs)
     } catch (error) {
       if (!(error instanceof UnsupportedAddressError)) throw await withDiagnosis(error, address, name)
       unsupportedError ??= error
@@ -187,8 +191,7 @@ interface FailedAttempt {
   readonly blamesHandshake: boolean
 }
 
-async function connectWithRetry(open: OpenClient, timeoutMs: number): Promise<OwnedClient> {
-  const deadlineMs = systemClock.now() + timeoutMs
+async function connectWithRetry(open: OpenClient, deadlineMs: number): Promise<OwnedClient> {
   let reason: unknown
   for (let backoffMs = INITIAL_BACKOFF_MS; ; backoffMs = Math.min(2 * backoffMs, MAX_BACKOFF_MS)) {
     const result = await negotiateHandshake(open, deadlineMs)

@@ -5,6 +5,7 @@ import { connectionErrorOf } from './errors.js'
 import { RespConnection } from './shared/resp-connection.js'
 import { ReplyError, type RespReply } from './shared/resp.js'
 import { withAdvice } from './shared/advice.js'
+import { systemClock } from '../../../util/clock.js'
 import { withTimeout } from '../../../util/timeouts.js'
 
 /**
@@ -31,6 +32,24 @@ export async function diagnoseConnection(address: RedisAddress): Promise<string 
   const reasons = await Promise.all(address.hosts.map((host) => diagnoseHost(host, address)))
   const distinctReasons = [...new Set(reasons.filter((reason) => reason !== undefined))]
   return distinctReasons.length === 0 ? undefined : withAdvice(distinctReasons.join(', '))
+}
+
+/**
+ * Returns the address with the first Sentinel that answers at the front. The order stays if none answers by
+ * the deadline.
+ */
+export async function withLiveSentinelFirst(
+  address: RedisAddress,
+  deadlineMs: number,
+): Promise<RedisAddress> {
+  if (address.kind !== 'sentinel' || address.hosts.length === 1) return address
+  const { hosts, sentinel } = address
+  for (const [index, host] of hosts.entries()) {
+    if (systemClock.now() >= deadlineMs) break
+    const failure = await probeServer(host, { ...sentinel, tls: address.tls }, (send) => send(['PING']))
+    if (failure === undefined) return { ...address, hosts: [...hosts.slice(index), ...hosts.slice(0, index)] }
+  }
+  return address
 }
 
 async function diagnoseHost(host: Host, address: RedisAddress): Promise<string | undefined> {

@@ -119,16 +119,16 @@ describe('a URL that does not match the server', () => {
   )
 })
 
-it(
-  'connect() with ioredis queries the next Sentinel if the first one never replies',
-  async () => {
+it.each(['ioredis', 'redis', 'redis5'])(
+  'connect() with %s queries the next Sentinel if the first one never replies',
+  async (library) => {
     await using primary = await startRedis()
     const sentinel = [`sentinel monitor ${PRIMARY_NAME} 127.0.0.1 ${primary.port} 1`]
     await using frozen = await startRedis({ sentinel })
     await using healthy = await startRedis({ sentinel })
     frozen.pause()
     const url = `redis+sentinel://127.0.0.1:${frozen.port},127.0.0.1:${healthy.port}/${PRIMARY_NAME}`
-    expect(await runConnect('ioredis', [url])).toEqual(['released'])
+    expect(await runConnect(library, [url])).toEqual(['released'])
   },
   TIMEOUT_MS,
 )
