@@ -2,13 +2,14 @@ import { setMaxListeners } from 'node:events'
 import type { Credentials, RedisAddress } from '../../../address/redis.js'
 import type { Host } from '../../../address/syntax.js'
 import { serverNameOf, tlsOptions } from '../../../address/tls-options.js'
+import { systemClock } from '../../../../util/clock.js'
 import { hostAndPort } from '../replies.js'
 import { watchConnectErrors, type Handshake, type PendingClient } from '../shared/connecting.js'
 import { defaultsToResp3 } from './client.js'
 
 interface ConnectableNodeRedis {
   connect(): Promise<unknown>
-  on(event: 'error', listener: (error: unknown) => void): unknown
+  on(event: 'error' | 'connect' | 'ready', listener: (error: unknown) => void): unknown
   destroy(): unknown
 }
 
@@ -38,12 +39,35 @@ export function openNodeRedis(
     signal: sockets.signal,
   })
   const errors = watchConnectErrors(client, address)
+  if (address.kind === 'server' || address.kind === 'socket')
+    reconnectAfterLostHandshake(client, sockets.signal)
   const connectAndPing = async (): Promise<object> => {
     await client.connect()
     await ping()
     return client
   }
   return { client: connectAndPing(), errors, close: () => destroyQuietly(client).then(() => sockets.abort()) }
+}
+
+/** The pause before reconnecting, in case the server resets every handshake. */
+const LOST_HANDSHAKE_PAUSE_MS = 200
+
+/**
+ * Reconnects a client whose connection was lost during its handshake. node-redis 5.9 ignores every error of
+ * CLIENT SETINFO, so it then reports that it is ready, and never reconnects.
+ */
+function reconnectAfterLostHandshake(client: ConnectableNodeRedis, closed: AbortSignal): void {
+  let isLost = false
+  const reconnect = (): void => {
+    if (closed.aborted || !isLost) return
+    void destroyQuietly(client)
+    client.connect().catch(() => undefined)
+  }
+  client.on('connect', () => (isLost = false))
+  client.on('error', () => (isLost = true))
+  client.on('ready', () => {
+    if (isLost) systemClock.setTimer(reconnect, LOST_HANDSHAKE_PAUSE_MS, false)
+  })
 }
 
 /**
