@@ -1,9 +1,16 @@
 /** A process that takes the named kinds of lease, each on a lock of that name, prints a line, and stays alive. */
-import { ok } from 'node:assert'
+import { equal, ok } from 'node:assert'
+import { subscribe } from 'node:diagnostics_channel'
 import { cpSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { connect, Holdfast, ManualClock, type AcquireOptions } from '../../../../src/index.js'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import {
+  connect,
+  Holdfast,
+  ManualClock,
+  type AcquireOptions,
+  type WakeupEvent,
+} from '../../../../src/index.js'
 
 const [path = '', ...kinds] = process.argv.slice(2)
 const url = `sqlite:${path}`
@@ -23,18 +30,27 @@ async function nest(name: string, inner: AcquireOptions): Promise<void> {
   await lock.acquire({ ...inner, within: await lock.acquire() })
 }
 
+/** Why the waiter for each lock last woke up. */
+const wakeups = new Map<string, WakeupEvent['cause']>()
+subscribe('holdfast:wakeup', (event) => {
+  const { lock, cause } = event as WakeupEvent
+  wakeups.set(lock, cause)
+})
+
 async function handOff(name: string, first: AcquireOptions, second: AcquireOptions, inner?: AcquireOptions) {
   // Hand-offs take place only within 10 ms of a grant, so time must stand still.
   const clock = new ManualClock()
-  const lock = (await connect(url, { ...options, clock })).lock(name)
+  const instance = await connect(url, { ...options, clock })
+  const lock = instance.lock(name)
   const lease = await lock.acquire(first)
   if (inner !== undefined) await lock.using({ ...inner, within: lease }, () => undefined)
   const next = lock.acquire(second)
   // Only a caller that has subscribed and gone to sleep gets a hand-off.
-  await sleep(100)
+  while (wakeups.get(name) !== 'resync' || instance.stats().pending > 0) await nextTurn()
   await clock.advance(2)
   await lease.release()
   await next
+  equal(wakeups.get(name), 'hand-off')
 }
 
 async function readInsideWrite(name: string, write: AcquireOptions, read: AcquireOptions): Promise<void> {
