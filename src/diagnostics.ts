@@ -204,8 +204,11 @@ export interface TickEvent extends ObjectEvent {
    * - `done`: this tick or a later one had already started.
    * - `running`: the call skipped the tick, because an earlier run still held the lock.
    * - `failed`: the call rejected, because of the job or of the store.
+   * - `unknown`: the task ran under the cron coordinator, which cannot see whether it threw.
    */
-  readonly outcome: 'ran' | 'done' | 'running' | 'failed'
+  readonly outcome: 'ran' | 'done' | 'running' | 'failed' | 'unknown'
+  /** When the job last succeeded on any host, in epoch milliseconds, if that is on record. */
+  readonly lastSuccessAt?: number | undefined
   /** What the call rejects with, if it failed. */
   readonly error: unknown
 }
@@ -241,6 +244,7 @@ export interface DiagnosisEvent extends NamedEvent {
    * - `members`: a red lock has one member, an even number of members, or members that are not independent.
    * - `term-lost`: a leader lost its term and campaigns again.
    * - `permits`: a semaphore's count differs from its `permits` option.
+   * - `run-unrecorded`: the start or end of a job's run could not be stored.
    * - `watch-callback`: a watch's callback failed.
    * - `watch-trouble`: a watch cannot read its keys.
    * - `watch-polling`: a watch polls because it gets no notifications.
@@ -261,6 +265,7 @@ export interface DiagnosisEvent extends NamedEvent {
     | 'members'
     | 'term-lost'
     | 'permits'
+    | 'run-unrecorded'
     | 'watch-callback'
     | 'watch-trouble'
     | 'watch-polling'

@@ -5,8 +5,9 @@ import type { LockTable, Topic } from './engine/engine.js'
 import { ClosedError, UnavailableError } from './errors.js'
 import { adopt, type AdoptedLease, type AdoptOptions } from './lease/acquire/adopt.js'
 import { createCronCoordinator, type CronCoordinator } from './jobs/cron-coordinator.js'
-import type { JobOptions, OnceOptions } from './jobs/once-options.js'
-import { runOnce, type OnceResult } from './jobs/once.js'
+import { listJobs, resetJob, type JobsOptions, type JobStatus } from './jobs/job-status.js'
+import { checkCoordinatorOptions, type JobOptions, type OnceOptions } from './jobs/once-options.js'
+import { runOnce, type JobLease, type OnceResult } from './jobs/once.js'
 import { checkPolicy, exponentialBackoff } from './lease/targets/backoff.js'
 import type { Lease } from './lease/hold/lease.js'
 import { Runtime } from './lease/runtime.js'
@@ -463,10 +464,10 @@ export class Holdfast implements AsyncDisposable {
 
   /**
    * Runs one tick of a scheduled job, unless any host has already started that tick or a later one. The job
-   * holds `lock(name)`, so runs do not overlap. A tick that has started is never repeated, even if the job
-   * throws or its process crashes. Times are in milliseconds.
+   * holds `lock(name)`, so runs do not overlap. A tick that has started is not repeated, even if the job
+   * throws or its process crashes, unless you set `attempts`. Times are in milliseconds.
    * @throws what the job throws, or LeaseLostError if the lock was lost while it ran
-   * @throws TypeError or RangeError for an invalid argument, or a tick over 60 s ahead of the store's clock
+   * @throws TypeError or RangeError for an invalid argument, or a new or stored tick over 60 s ahead of the store's clock
    * @throws UnavailableError, ReplicationError, WrongTypeError, ClosedError
    * @example
    * ```ts
@@ -474,13 +475,13 @@ export class Holdfast implements AsyncDisposable {
    * if (!run.ran && run.reason === 'running') console.warn('The previous report is still running')
    * ```
    */
-  async once<T>(name: string, options: OnceOptions, job: UnderLease<T>): Promise<OnceResult<T>> {
+  async once<T>(name: string, options: OnceOptions, job: UnderLease<T, JobLease>): Promise<OnceResult<T>> {
     return runOnce(this.#runtime, this.#createTarget('lock', name), { options, callback: job })
   }
 
   /**
    * Returns a run coordinator for node-cron 4, which runs each tick of a `distributed` task through
-   * {@link Holdfast.once}, under the task's name.
+   * {@link Holdfast.once}, under the task's name. It cannot see whether a task throws, so it records no success.
    * @throws TypeError or RangeError for an invalid option
    * @example
    * ```ts
@@ -491,7 +492,44 @@ export class Holdfast implements AsyncDisposable {
    * ```
    */
   cronCoordinator(options: JobOptions = {}): CronCoordinator {
-    return createCronCoordinator(this.once.bind(this), options)
+    checkCoordinatorOptions(options, this.#settings)
+    return createCronCoordinator(
+      async (name, tickOptions, callback) =>
+        runOnce(this.#runtime, this.#createTarget('lock', name), {
+          options: tickOptions,
+          callback,
+          hidesErrors: true,
+        }),
+      options,
+    )
+  }
+
+  /**
+   * Lists the jobs that {@link Holdfast.once} has started on any host, each with its last run, sorted by name.
+   * A pattern with wildcards scans the store, like {@link Holdfast.locks}.
+   * @throws TypeError or RangeError for an invalid pattern
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   * @example
+   * ```ts
+   * for (const job of await holdfast.jobs()) console.log(job.name, job.outcome, job.lastSuccessAt)
+   * ```
+   */
+  async jobs(options: JobsOptions = {}): Promise<readonly JobStatus[]> {
+    const prefix = this.#backend.engine.keyPrefix + this.#settings.keyPrefix
+    return listJobs(this.#runtime, resolvePattern(options, prefix, 'jobs options'), prefix)
+  }
+
+  /**
+   * Forgets a job's last tick and last run, so that even the current tick runs again. A run in progress keeps its
+   * lock. Resolves to false if there is no such job.
+   * @throws UnavailableError, ReplicationError, WrongTypeError, ClosedError
+   * @example
+   * ```ts
+   * await holdfast.resetJob('report')
+   * ```
+   */
+  async resetJob(name: string): Promise<boolean> {
+    return resetJob(this.#runtime, this.#createTarget('lock', name))
   }
 
   /**

@@ -10,7 +10,7 @@ type GrantingOp = {
 }[Operation['op']]
 
 /**
- * The operations that can grant a lock, permits or a tick. The type is a record rather than a set, so that the
+ * The operations that can grant a lock, permits, a tick or another attempt at it. The type is a record rather than a set, so that the
  * compiler reports a missing operation.
  */
 const GRANTING_OPS: Readonly<Record<GrantingOp, true>> = {
@@ -27,6 +27,7 @@ const GRANTING_OPS: Readonly<Record<GrantingOp, true>> = {
   'permits.acquire': true,
   'semaphore.acquire': true,
   'tick.claim': true,
+  'record.replace': true,
 }
 
 /** Whether an operation can give a lock or permits to a new owner. A re-entry does not count. */

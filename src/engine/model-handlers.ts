@@ -145,6 +145,9 @@ export const objectHandlers: Handlers<ObjectOperation, [StateStore], false> = {
       tick.claim(state, operation, store.clock.wall()),
     ),
   'tick.inspect': ({ name }, store) => tick.inspect(store.read(name)).reply,
+  'record.inspect': ({ name }, store) => tick.inspectRecord(store.read(name)),
+  'record.replace': createHandler('lock', tick.replaceRecord),
+  'clock.inspect': ({ name }, store) => tick.inspectClock(store.read(name), store.clock.wall()),
 
   'reservation.set': (operation, store) => createHandler(operation.family, reserve)(operation, store),
 

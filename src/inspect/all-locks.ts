@@ -62,8 +62,8 @@ interface LockLabel {
 const OPTION_KEYS: ReadonlySet<string> = new Set<keyof LocksOptions>(['pattern'])
 
 /** Validates the options and returns the prefixed pattern. @throws TypeError or RangeError */
-export function resolvePattern(options: LocksOptions, prefix: string): string {
-  rejectUnknownKeys(options, OPTION_KEYS, 'locks options')
+export function resolvePattern(options: LocksOptions, prefix: string, label = 'locks options'): string {
+  rejectUnknownKeys(options, OPTION_KEYS, label)
   const { pattern = '*' } = options
   if (typeof pattern !== 'string')
     throw new TypeError(`pattern must be a string, but is ${describeValue(pattern)}`)

@@ -1,5 +1,5 @@
 import { describeValue } from '../util/errors.js'
-import { resolveJobOptions, type JobOptions, type OnceOptions } from './once-options.js'
+import type { JobOptions, OnceOptions } from './once-options.js'
 
 /** A run coordinator for node-cron 4, which calls these methods around each tick of a `distributed` task. */
 export interface CronCoordinator {
@@ -12,7 +12,8 @@ export interface CronCoordinator {
    */
   shouldRun(key: string, ttlMs?: number): Promise<boolean>
   /**
-   * Releases the lock of a tick that has run.
+   * Releases the lock of a tick that has run. node-cron does not say whether the task threw, so the outcome is
+   * `unknown`.
    * @throws LeaseLostError if the lock was lost during the run
    */
   onComplete(key: string): Promise<void>
@@ -22,12 +23,9 @@ type Once = (name: string, options: OnceOptions, job: () => Promise<void>) => Pr
 
 const KEY_PATTERN = /^(.+):(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z)$/s
 
-/**
- * Creates a coordinator. Each tick is a call of `once` whose job lasts from `shouldRun` to `onComplete`.
- * @throws TypeError or RangeError for an invalid option
- */
+/** Creates a coordinator. Each tick is a call of `once` whose job lasts from `shouldRun` to `onComplete`. */
 export function createCronCoordinator(once: Once, options: JobOptions): CronCoordinator {
-  const jobOptions = resolveJobOptions(options)
+  const jobOptions = { ...options }
   const finishByKey = new Map<string, () => Promise<unknown>>()
   return {
     shouldRun: (key) =>

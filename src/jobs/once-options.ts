@@ -1,5 +1,10 @@
 import { isDate } from 'node:util/types'
 import { checkDuration, checkInteger, rejectUnknownKeys } from '../options/option-checks.js'
+import {
+  resolveAcquireOptions,
+  type ResolvedAcquireOptions,
+  type ResolvedHoldfastOptions,
+} from '../options/options.js'
 import { describeValue } from '../util/errors.js'
 
 /** The options for each scheduled run (tick) of a job, as taken by `holdfast.cronCoordinator()`. */
@@ -15,6 +20,19 @@ export interface JobOptions {
    * @defaultValue the `maxHold` option of the `Holdfast`
    */
   readonly maxHold?: number | undefined
+  /**
+   * The TTL of the job's lock in milliseconds, which is how long it outlives a crashed run. It is always renewed.
+   * Range: 100 to 2^53−1.
+   * @defaultValue the `lockWatchdogTimeout` option of the `Holdfast`
+   */
+  readonly leaseTime?: number | undefined
+  /** May be given with `leaseTime`, as for a lock. A job's lease cannot be fixed. */
+  readonly renew?: true | undefined
+  /**
+   * How long to retry an unreachable store, in milliseconds, but at least one `commandTimeout`. Range: 0 to `Infinity`.
+   * @defaultValue the `unavailableAfter` option of the `Holdfast`
+   */
+  readonly unavailableAfter?: number | undefined
 }
 
 /** Options of `holdfast.once()`. Set either `at` or `every`. */
@@ -30,46 +48,86 @@ export interface OnceOptions extends JobOptions {
    * to the next one, because timers can fire early.
    */
   readonly every?: number | undefined
+  /**
+   * How often a tick may run. Above 1, a call for the latest tick runs it again if the recorded attempt failed or
+   * crashed. A crash just after the work counts too, so the job must be idempotent.
+   * @defaultValue 1
+   */
+  readonly attempts?: number | undefined
 }
 
 /** Validated {@link JobOptions}. */
-export interface ResolvedJobOptions {
+interface ResolvedJobOptions {
   readonly overlap: boolean
-  readonly maxHold: number | undefined
+  readonly unavailableAfter: number
+  readonly lockOptions: ResolvedAcquireOptions
 }
 
 /** Validated {@link OnceOptions}. */
 export interface ResolvedOnceOptions extends ResolvedJobOptions {
   /** The tick, in epoch milliseconds. */
   readonly atMs: number
+  readonly every: number | undefined
+  readonly attempts: number
 }
 
-const JOB_KEYS: ReadonlySet<string> = new Set<keyof JobOptions>(['overlap', 'maxHold'])
-const ONCE_KEYS: ReadonlySet<string> = new Set(['at', 'every', ...JOB_KEYS])
+const JOB_KEYS: ReadonlySet<string> = new Set<keyof JobOptions>([
+  'overlap',
+  'maxHold',
+  'leaseTime',
+  'renew',
+  'unavailableAfter',
+])
+const ONCE_KEYS: ReadonlySet<string> = new Set(['at', 'every', 'attempts', ...JOB_KEYS])
 const MAX_EARLY_MS = 1_000
 
 /** Validates the options of `cronCoordinator()`. @throws TypeError or RangeError */
-export function resolveJobOptions(options: JobOptions): ResolvedJobOptions {
+export function checkCoordinatorOptions(options: JobOptions, settings: ResolvedHoldfastOptions): void {
   rejectUnknownKeys(options, JOB_KEYS, 'cron coordinator options')
-  return checkJobOptions(options)
+  resolveJobOptions(options, settings)
 }
 
 /** Validates the options of `once()`. `wallMs` is the caller's clock. @throws TypeError or RangeError */
-export function resolveOnceOptions(options: OnceOptions, wallMs: number): ResolvedOnceOptions {
+export function resolveOnceOptions(
+  options: OnceOptions,
+  settings: ResolvedHoldfastOptions,
+  wallMs: number,
+): ResolvedOnceOptions {
   rejectUnknownKeys(options, ONCE_KEYS, 'once options')
-  const { at, every } = options
+  const { at, every, attempts = 1 } = options
   if ((at === undefined) === (every === undefined))
     throw new TypeError(
       `once() needs either the at or the every option, but got ${at === undefined ? 'neither' : 'both'}`,
     )
   const atMs = at === undefined ? windowStart(wallMs, checkInteger(every, 'every')) : checkTime(at)
-  return { ...checkJobOptions(options), atMs }
+  return {
+    ...resolveJobOptions(options, settings),
+    atMs,
+    every,
+    attempts: checkInteger(attempts, 'attempts'),
+  }
 }
 
-function checkJobOptions({ overlap = false, maxHold }: JobOptions): ResolvedJobOptions {
+function resolveJobOptions(options: JobOptions, settings: ResolvedHoldfastOptions): ResolvedJobOptions {
+  const { overlap = false, maxHold, leaseTime } = options
+  const renew: unknown = options.renew
   if (typeof overlap !== 'boolean')
     throw new TypeError(`overlap must be a boolean, but is ${describeValue(overlap)}`)
-  return { overlap, maxHold: checkDuration(maxHold, 'maxHold', { min: 1, max: Infinity }) }
+  // A fixed lease, even the default one, would end under a long job and let the next tick overlap it.
+  if (renew !== undefined && renew !== true)
+    throw new TypeError(
+      `renew must be true, because a job's lease is always renewed, but is ${describeValue(renew)}`,
+    )
+  const lockOptions = resolveAcquireOptions(
+    { maxHold, leaseTime, renew: true, waitTime: Infinity },
+    { ...settings, leaseTime: undefined },
+    true,
+  )
+  const unavailableAfter = checkDuration(options.unavailableAfter, 'unavailableAfter', {
+    min: 0,
+    max: Infinity,
+  })
+  return { overlap, lockOptions, unavailableAfter: unavailableAfter ?? settings.unavailableAfter }
 }
 
 function checkTime(at: unknown): number {

@@ -1,29 +1,27 @@
-/**
- * Runs each tick of a scheduled job at most once. The stored tick prevents repeats, and the job's lock prevents
- * overlap:
- *
- *     read tick ──▶ try lock ──▶ claim tick ──▶ run ──▶ release
- *         ▲ │           │ busy       └──▶ done
- *         │ └──▶ done   ├──▶ running, if the holder claimed the stored tick
- *         └── back off ─┘
- *
- * The lock comes before the claim, so a host that cannot get the lock leaves the tick to the other hosts.
- */
+/** Runs one tick of a scheduled job, and records and publishes how it went. */
 import { events, serialisable, type TickEvent } from '../diagnostics.js'
-import { ClosedError } from '../errors.js'
-import { acquire } from '../lease/acquire/acquire.js'
-import { inspectHolders } from '../lease/acquire/holders.js'
-import { RetryDelays } from '../lease/commands/retry.js'
 import type { HeldLease, Lease } from '../lease/hold/lease.js'
 import type { Target } from '../lease/targets/target.js'
-import { Busy } from '../lease/waiting/lock-call.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import type { UnderLease } from '../locks/lock.js'
-import { runWithLease } from '../locks/run-with-lease.js'
-import { resolveAcquireOptions } from '../options/options.js'
+import { runWithLease, type RunnableLease } from '../locks/run-with-lease.js'
+import type { AddedMethods } from '../util/added-methods.js'
 import { describeValue } from '../util/errors.js'
-import { resolveOnceOptions, type OnceOptions, type ResolvedOnceOptions } from './once-options.js'
-import { claimTick, fetchLastTick } from './tick-record.js'
+import { resolveOnceOptions, type OnceOptions } from './once-options.js'
+import type { RunRecord } from './run-record.js'
+import { limitStarts } from './start-limit.js'
+import { RunStarter } from './start-run.js'
+
+/** The tick that a job is running. */
+export interface Tick {
+  /** The scheduled time, or the start of the window, in epoch milliseconds. */
+  readonly at: number
+  /** The number of this attempt, from 1. */
+  readonly attempt: number
+}
+
+/** The lease that the job of `holdfast.once()` receives, with its {@link Tick}. */
+export interface JobLease extends Lease, AddedMethods<{ readonly tick: Tick }> {}
 
 /**
  * Why `once()` did not run the job:
@@ -47,90 +45,82 @@ export type OnceResult<T> =
       readonly reason: SkipReason
     }
 
-interface Tick extends ResolvedOnceOptions {
-  /** The job's lock, after which its tick record is named. */
-  readonly job: Target
+interface OnceRequest<T> {
+  readonly options: OnceOptions
+  readonly callback: UnderLease<T, JobLease>
+  /** Set if the callback returns whether or not the work has succeeded. */
+  readonly hidesErrors?: boolean
 }
 
 /** Implements `Holdfast.once`. */
 export async function runOnce<T>(
   runtime: LockRuntime,
   job: Target,
-  { options, callback }: { readonly options: OnceOptions; readonly callback: UnderLease<T> },
+  { options: givenOptions, callback, hidesErrors = false }: OnceRequest<T>,
 ): Promise<OnceResult<T>> {
-  const tick = { ...resolveOnceOptions(options, runtime.clock.wall()), job }
+  const { settings, clock, commands } = runtime
+  const options = resolveOnceOptions(givenOptions, settings, clock.wall())
   if (typeof callback !== 'function')
     throw new TypeError(`The job must be a function, but is ${describeValue(callback)}`)
+  const starter = new RunStarter(runtime, job, options)
+  const { recorder } = starter
+  const publish = (outcome: TickEvent['outcome'], error?: unknown): void => {
+    if (!events.tick.hasSubscribers) return
+    const event = {
+      lock: job.displayName,
+      type: 'lock',
+      engine: commands.engine.name,
+      at: options.atMs,
+    } as const
+    events.tick.publish(
+      serialisable({ ...event, outcome, error, lastSuccessAt: recorder.last?.success?.ended }),
+    )
+  }
   try {
-    const lease = await start(runtime, tick)
-    if (typeof lease === 'string') {
-      publish(runtime, tick, { outcome: lease, error: undefined })
-      return { ran: false, reason: lease }
+    const started = await limitStarts(runtime, () => starter.start())
+    if (typeof started === 'string') {
+      publish(started)
+      return { ran: false, reason: started }
     }
-    const value = await runWithLease<T, Lease>(lease, lease, { callback, settings: runtime.settings })
-    publish(runtime, tick, { outcome: 'ran', error: undefined })
+    const { lease, run } = started
+    let outcome: RunRecord['outcome'] = hidesErrors ? 'unknown' : 'succeeded'
+    // A job that has lost its lease may have returned early because of its signal.
+    const recordEnd = (): Promise<void> =>
+      recorder.end(run, outcome === 'succeeded' && lease.lossReason !== undefined ? 'unknown' : outcome)
+    // The tick is not a second argument, because a job may have an optional parameter of its own.
+    const jobLease = Object.assign(lease, { tick: { at: run.tick, attempt: run.attempt } })
+    const value = await runWithLease<T, JobLease>(releasingAfter(recordEnd, lease), jobLease, {
+      callback,
+      settings,
+      onFailure: () => (outcome = 'failed'),
+    })
+    publish(hidesErrors ? 'unknown' : 'ran')
     return { ran: true, value }
   } catch (error) {
-    publish(runtime, tick, { outcome: 'failed', error })
+    publish('failed', error)
     throw error
   }
 }
 
-/** Resolves to the lease under which this call must run the tick, or to the reason why it must not. */
-async function start(runtime: LockRuntime, tick: Tick): Promise<HeldLease | SkipReason> {
-  const { clock, commands } = runtime
-  const deadlineMs = clock.now() + commands.timeoutMs
-  const delays = new RetryDelays()
-  if (runtime.closing) throw new ClosedError(tick.job.displayName)
-  // Read first, so that a late host does not hold the lock at the moment when the next tick needs it.
-  let last = await fetchLastTick(runtime, tick.job)
-  while (last === undefined || last.atMs < tick.atMs) {
-    // A call from inside the running job must not re-enter its lock.
-    if (runtime.scope.find(lockOf(tick)) !== undefined) return 'running'
-    const lease = await tryLock(runtime, tick)
-    if (!(lease instanceof Busy)) return claimOrRelease(runtime, tick, lease)
-    const holders = (await inspectHolders(runtime, lockOf(tick)))?.holders
-    last = await fetchLastTick(runtime, tick.job)
-    if (last !== undefined && last.atMs >= tick.atMs) break
-    if (last !== undefined && holders?.has(last.owner) === true) return 'running'
-    // The holder has not started a run. It is about to claim a tick or to release, unless it is a plain
-    // `lock()` caller or has crashed.
-    if (clock.now() >= deadlineMs) return 'running'
-    await commands.pause(delays.next(), true)
+/** Returns a view of the lease that is released after `step`. If it runs out during that step, the job has not lost it. */
+function releasingAfter(step: () => Promise<void>, lease: HeldLease): RunnableLease {
+  lease.muteLossWarning()
+  return {
+    lock: lease.lock,
+    origin: lease.origin,
+    fixedLeaseMs: undefined,
+    get lossReason() {
+      return lease.lossReason
+    },
+    get confirmed() {
+      return lease.confirmed
+    },
+    runCallback: (callback, traits) => lease.runCallback(callback, traits),
+    release: async () => {
+      await step()
+      const hasRunOut = lease.lossReason !== undefined && lease.lossReason !== 'stolen'
+      const outcome = await lease.release()
+      return hasRunOut ? 'unknown' : outcome
+    },
   }
-  return 'done'
-}
-
-/** With `overlap`, each tick has its own lock, so that the run still has a lease and `close()` waits for it. */
-function lockOf({ job, atMs, overlap }: Tick): Target {
-  return overlap ? { ...job, name: `${job.name}:tick:${String(atMs)}` } : job
-}
-
-/** Never waits: a hand-off can give two callers the same owner, and both would be granted the same tick. */
-function tryLock(runtime: LockRuntime, tick: Tick): Promise<HeldLease | Busy> {
-  // A default lease time would end the lease under a long job, and let the next tick overlap it.
-  const settings = { ...runtime.settings, leaseTime: undefined }
-  const options = resolveAcquireOptions({ maxHold: tick.maxHold }, settings, true)
-  const request = { target: lockOf(tick), options, reentrant: false, callerPath: runtime.scope.current }
-  return acquire(runtime, request, (result) => result)
-}
-
-async function claimOrRelease(
-  runtime: LockRuntime,
-  tick: Tick,
-  lease: HeldLease,
-): Promise<HeldLease | 'done'> {
-  let isClaimed = false
-  try {
-    isClaimed = await claimTick(runtime, tick.job, { atMs: tick.atMs, owner: lease.owner })
-    return isClaimed ? lease : 'done'
-  } finally {
-    if (!isClaimed) await lease.release()
-  }
-}
-
-function publish(runtime: LockRuntime, { job, atMs }: Tick, end: Pick<TickEvent, 'outcome' | 'error'>): void {
-  if (!events.tick.hasSubscribers) return
-  const engine = runtime.commands.engine.name
-  events.tick.publish(serialisable({ lock: job.displayName, type: 'lock', engine, at: atMs, ...end }))
 }

@@ -1,32 +1,26 @@
 /** Reads and advances the stored tick of a job. */
-import { EngineError } from '../engine/engine.js'
-import type { ReplyOf, TickOperation, TickRecord } from '../engine/operations.js'
+import type { TickRecord } from '../engine/operations.js'
 import { tickNameOf } from '../engine/operations/tick.js'
-import { ClosedError, WrongTypeError } from '../errors.js'
-import type { CallRuntime } from '../lease/commands/call-runtime.js'
-import { toEngineError, toUnavailableError } from '../lease/commands/failures.js'
-import { RetriedRequest } from '../lease/commands/request.js'
-import type { Target } from '../lease/targets/target.js'
 import { ManualClock } from '../util/clock.js'
+import type { JobStore } from './job-store.js'
 
 /** How far a tick may be ahead of the store's clock. A wrong clock can suppress ticks for at most this long. */
 const TOLERANCE_MS = 60_000
 
-/** Fetches the latest tick that has started, if any. @throws UnavailableError, WrongTypeError, ClosedError */
-export async function fetchLastTick(runtime: CallRuntime, job: Target): Promise<TickRecord | undefined> {
-  const reply = await send(runtime, job, { op: 'tick.inspect', name: tickNameOf(job.name) })
-  if (reply.outcome === 'wrongType') throw wrongTypeError(job)
+/** Fetches the latest tick that has started, if any. @throws what {@link JobStore.send} throws */
+export async function fetchLastTick(store: JobStore): Promise<TickRecord | undefined> {
+  const reply = await store.send({ op: 'tick.inspect', name: tickNameOf(store.job.name) })
   return reply.outcome === 'known' ? reply : undefined
 }
 
 /**
  * Records a tick as started. Resolves to false if it or a later tick has started already.
- * @throws RangeError if the tick is too far ahead; UnavailableError, ReplicationError, WrongTypeError, ClosedError
+ * @throws RangeError if the tick is too far ahead; what {@link JobStore.send} throws
  */
-export async function claimTick(runtime: CallRuntime, job: Target, tick: TickRecord): Promise<boolean> {
+export async function claimTick(store: JobStore, tick: TickRecord): Promise<boolean> {
+  const { job, runtime } = store
   const name = tickNameOf(job.name)
-  const reply = await send(runtime, job, { op: 'tick.claim', name, ...tick, toleranceMs: TOLERANCE_MS })
-  if (reply.outcome === 'wrongType') throw wrongTypeError(job)
+  const reply = await store.send({ op: 'tick.claim', name, ...tick, toleranceMs: TOLERANCE_MS })
   if (reply.outcome !== 'ahead') return reply.outcome === 'granted'
   const { clock } = runtime
   const advice =
@@ -38,32 +32,12 @@ export async function claimTick(runtime: CallRuntime, job: Target, tick: TickRec
   )
 }
 
-async function send<O extends TickOperation>(
-  runtime: CallRuntime,
-  job: Target,
-  operation: O,
-): Promise<ReplyOf<O>> {
-  const { clock, commands } = runtime
-  const request = new RetriedRequest(
-    runtime,
-    (delivery, options) => commands.send(operation, delivery, options),
-    true,
-  )
-  try {
-    return await request.sendUntil(clock.now() + commands.timeoutMs, true)
-  } catch (error) {
-    const { message, kind, cause, shortfall } = toEngineError(error)
-    // Any attempt may have recorded the tick, even if the last one was never sent.
-    const outcome = operation.op === 'tick.claim' && request.outcomeUnknown ? 'unknown' : 'not-applied'
-    if (runtime.closed && outcome === 'not-applied') throw new ClosedError(job.displayName)
-    throw toUnavailableError(
-      new EngineError(message, { kind, outcome, cause, shortfall }),
-      job.displayName,
-      'Job',
+/** @throws RangeError if the stored tick is too far ahead, as after the store's clock was corrected */
+export async function rejectFutureTick(store: JobStore, { atMs }: TickRecord): Promise<void> {
+  const { name, displayName } = store.job
+  const { aheadMs } = await store.send({ op: 'clock.inspect', name: tickNameOf(name) })
+  if (aheadMs > TOLERANCE_MS)
+    throw new RangeError(
+      `The stored tick of '${displayName}' is in the future (${new Date(atMs).toJSON()}), so the job cannot run until then. If the store's clock is right, call resetJob() or run: holdfast jobs '${displayName}' --reset`,
     )
-  }
-}
-
-function wrongTypeError({ name, displayName }: Target): WrongTypeError {
-  return new WrongTypeError(displayName, tickNameOf(name), "a job's last tick")
 }

@@ -1,12 +1,20 @@
 /** What `once()` and the cron coordinator promise on every store. */
 import { describe, expect, test } from 'vitest'
-import { ManualClock, type Holdfast, type OnceOptions, type OnceResult } from '../../src/index.js'
+import {
+  ManualClock,
+  type Holdfast,
+  type JobLease,
+  type JobStatus,
+  type OnceOptions,
+  type OnceResult,
+} from '../../src/index.js'
 import { collectEvents } from './events.js'
 import type { Harness } from './harness.js'
 
 const DONE = { ran: false, reason: 'done' }
 const RUNNING = { ran: false, reason: 'running' }
 const RAN = { ran: true, value: 'sent' }
+const RETRY = { attempts: 3 }
 const HOUR_MS = 3_600_000
 
 const job = (): string => 'sent'
@@ -29,6 +37,23 @@ class JobFixture {
     return this.#harness.env.settled(holdfast.once(this.name, { at, ...options }, job))
   }
 
+  /** Runs a job that throws. */
+  async fail(holdfast: Holdfast, at: number, options?: OnceOptions): Promise<void> {
+    const run = holdfast.once(this.name, { at, ...options }, () => Promise.reject(new Error('secret')))
+    await expect(this.#harness.env.settled(run)).rejects.toThrow('secret')
+  }
+
+  /** Starts a job and takes its lock away, as its process's death would. Resolves to the function that ends the job. */
+  async crash(holdfast: Holdfast, options: OnceOptions): Promise<() => Promise<unknown>> {
+    const end = await this.begin(holdfast, options)
+    await this.#harness.env.settled((await this.#harness.env.holdfast()).lock(this.name).forceRelease())
+    return () => expect(end()).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
+  }
+
+  async status(holdfast: Holdfast): Promise<JobStatus | undefined> {
+    return (await this.#harness.env.settled(holdfast.jobs({ pattern: this.name })))[0]
+  }
+
   /** Starts a long job, and resolves to the function that ends it. */
   async begin(holdfast: Holdfast, options: OnceOptions): Promise<() => Promise<OnceResult<string>>> {
     const { env } = this.#harness
@@ -47,6 +72,8 @@ export function onceSuite(harness: Harness): void {
     declareAtMostOnce(harness)
     declareOverlap(harness)
     declareFailures(harness)
+    declareRecord(harness)
+    declareAttempts(harness)
     declareCoordinator(harness)
   })
 }
@@ -111,12 +138,12 @@ function declareAtMostOnce(harness: Harness): void {
     expect(await fixture.tick(right, fixture.nowMs + 59_000)).toEqual(RAN)
   })
 
-  test('does not list the stored tick as a lock', async () => {
+  test('does not list the records of a job as locks', async () => {
     const [fixture, holdfast] = await setUp(harness)
     await fixture.tick(holdfast, 1)
     const listed = []
-    for await (const lock of holdfast.locks({ pattern: `*${fixture.name}` })) listed.push(lock)
-    expect(listed).toEqual([])
+    for await (const lock of holdfast.locks({ pattern: `*${fixture.name}*` })) listed.push(lock)
+    expect(listed.filter(({ name }) => name.includes('holdfast_tick'))).toEqual([])
   })
 }
 
@@ -180,6 +207,113 @@ function declareFailures(harness: Harness): void {
   })
 }
 
+function declareRecord(harness: Harness): void {
+  test('records the last run for all hosts, and keeps the time of the last success', async () => {
+    const [fixture, reader] = await setUp(harness)
+    const runner = await harness.env.holdfast({ identity: { name: 'billing', host: 'höst-1' } })
+    expect(await fixture.status(reader)).toBeUndefined()
+    const end = await fixture.begin(runner, { at: 1 })
+    expect(await fixture.status(reader)).toEqual({
+      name: fixture.name,
+      tick: 1,
+      attempt: 1,
+      outcome: 'running',
+      startedAt: expect.any(Number) as number,
+      process: { name: 'billing', host: 'höst-1', pid: process.pid },
+    })
+    await end()
+    const { outcome, startedAt = NaN, endedAt, lastSuccessAt } = (await fixture.status(reader)) ?? {}
+    expect([outcome, lastSuccessAt]).toEqual(['succeeded', endedAt])
+    expect(endedAt).toBeGreaterThanOrEqual(startedAt)
+    const events = collectEvents('holdfast:tick', fixture.name)
+    await fixture.fail(reader, 2)
+    expect(await fixture.status(runner)).toMatchObject({ tick: 2, outcome: 'failed', lastSuccessAt })
+    await fixture.tick(runner, 2)
+    expect(events).toMatchObject([{ lastSuccessAt }, { outcome: 'done', lastSuccessAt }])
+  })
+
+  test('lists the jobs that match a pattern by name', async () => {
+    const { env } = harness
+    const [fixture, holdfast] = await setUp(harness)
+    const names = ['/a', '/a:run', '/b ü*'].map((suffix) => fixture.name + suffix)
+    for (const name of [fixture.name, ...names].reverse())
+      await env.settled(holdfast.once(name, { at: 1 }, job))
+    const jobs = await env.settled(holdfast.jobs({ pattern: `${fixture.name}/*` }))
+    expect(jobs).toMatchObject(names.map((name) => ({ name, outcome: 'succeeded' })))
+  })
+
+  test('with `overlap`, an earlier run that ends later counts as a success, but not as the last run', async () => {
+    const [fixture, one, other] = await setUp(harness)
+    const end = await fixture.begin(one, { at: 1, overlap: true })
+    expect(await fixture.status(other)).toMatchObject({ outcome: 'running' })
+    await fixture.fail(other, 2, { overlap: true })
+    await end()
+    const lastSuccessAt = expect.any(Number) as number
+    expect(await fixture.status(other)).toMatchObject({ tick: 2, outcome: 'failed', lastSuccessAt })
+  })
+
+  test('after a reset, the job is not listed and its tick runs again, even if a run was in progress', async () => {
+    const [fixture, one, operator] = await setUp(harness)
+    const reset = () => harness.env.settled(operator.resetJob(fixture.name))
+    expect(await reset()).toBe(false)
+    await fixture.tick(one, 1)
+    const end = await fixture.begin(one, { at: 2 })
+    expect(await reset()).toBe(true)
+    expect(await end()).toEqual(RAN)
+    expect(await fixture.status(operator)).toBeUndefined()
+    await fixture.fail(one, 2)
+    expect(await fixture.status(operator)).toMatchObject({ attempt: 1, lastSuccessAt: undefined })
+  })
+
+  harness.testWithoutSessions("runs the job although unrelated data has the run record's name", async () => {
+    const [fixture, holdfast] = await setUp(harness)
+    await harness.env.writeUnrelatedData(`holdfast_tick:${fixture.name}:holdfast_run`, 'list')
+    expect(await fixture.tick(holdfast, 1)).toEqual(RAN)
+    expect(await fixture.status(holdfast)).toMatchObject({ tick: 1, outcome: 'unknown' })
+  })
+}
+
+function declareAttempts(harness: Harness): void {
+  test('runs a failed tick up to `attempts` times, and only while it is the latest', async () => {
+    const [fixture, one, other] = await setUp(harness)
+    for (const holdfast of [one, other, one]) await fixture.fail(holdfast, 1, RETRY)
+    expect(await fixture.tick(other, 1, RETRY)).toEqual(DONE)
+    expect(await fixture.status(other)).toMatchObject({ attempt: 3, outcome: 'failed' })
+    await fixture.fail(one, 2, RETRY)
+    expect(await fixture.tick(other, 1, { attempts: 9 })).toEqual(DONE)
+  })
+
+  test('gives the next attempt to one of several concurrent callers, and never repeats its success', async () => {
+    const [fixture, one, other] = await setUp(harness)
+    await fixture.fail(one, 1)
+    const attempt = (holdfast: Holdfast) =>
+      holdfast.once(fixture.name, { at: 1, ...RETRY }, (lease: JobLease) => lease.tick)
+    const results = await harness.env.settled(Promise.all([one, other, one, other].map(attempt)))
+    expect(results.filter(({ ran }) => ran)).toEqual([{ ran: true, value: { at: 1, attempt: 2 } }])
+    expect(await fixture.tick(other, 1, RETRY)).toEqual(DONE)
+  })
+
+  test('does not retry a run that is in progress, whichever lock it holds', async () => {
+    const [fixture, one, other] = await setUp(harness)
+    await fixture.fail(one, 1)
+    const end = await fixture.begin(one, { at: 1, ...RETRY })
+    expect(await fixture.tick(other, 1, RETRY)).toEqual(DONE)
+    expect(await fixture.tick(other, 1, { ...RETRY, overlap: true })).toEqual(DONE)
+    expect(await fixture.tick(other, 2, RETRY)).toEqual(RUNNING)
+    await end()
+  })
+
+  test('reports a run without its lock as crashed, and retries it only with `attempts`', async () => {
+    const [fixture, one, other] = await setUp(harness)
+    const end = await fixture.crash(one, { at: 1 })
+    expect(await fixture.status(other)).toMatchObject({ outcome: 'crashed', endedAt: undefined })
+    expect(await fixture.tick(other, 1)).toEqual(DONE)
+    expect(await fixture.tick(other, 1, RETRY)).toEqual(RAN)
+    await end()
+    expect(await fixture.status(other)).toMatchObject({ attempt: 2, outcome: 'succeeded' })
+  })
+}
+
 function declareCoordinator(harness: Harness): void {
   test('the cron coordinator elects one host for each key, and holds the lock until `onComplete`', async () => {
     const { env } = harness
@@ -189,7 +323,11 @@ function declareCoordinator(harness: Harness): void {
     expect(await env.settled(one.shouldRun(keyAt(1)))).toBe(true)
     expect(await env.settled(other.shouldRun(keyAt(1)))).toBe(false)
     expect(await env.settled(other.shouldRun(keyAt(2)))).toBe(false)
+    const events = collectEvents('holdfast:tick', fixture.name)
     await env.settled(one.onComplete(keyAt(1)))
+    expect(events).toMatchObject([{ outcome: 'unknown' }])
+    expect(await fixture.status(second)).toMatchObject({ outcome: 'unknown', lastSuccessAt: undefined })
+    expect(await fixture.tick(second, 1, RETRY)).toEqual(DONE)
     expect(await env.settled(second.lock(fixture.name).isLocked())).toBe(false)
     expect(await env.settled(other.shouldRun(keyAt(1)))).toBe(false)
     expect(await env.settled(other.shouldRun(keyAt(3)))).toBe(true)

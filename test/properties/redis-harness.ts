@@ -335,6 +335,8 @@ export function toRedisValue(value: NonNullable<KeyState['value']>): {
       return { type: 'string', value: value.owner }
     case 'tick':
       return { type: 'string', value: encodeTick(value) }
+    case 'run':
+      return { type: 'string', value: value.text }
     case 'count':
       return { type: 'string', value: String(value.count) }
     case 'unrelated':

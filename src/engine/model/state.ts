@@ -20,6 +20,7 @@ export interface KeyState {
     | UnrelatedValue
     | ReadWriteValue
     | TickValue
+    | RunValue
     | undefined
   /** When the key expires; `Infinity` for a key without TTL. Meaningless without a value. */
   readonly expiresAtMs: number
@@ -99,6 +100,12 @@ export interface TickValue {
   readonly kind: 'tick'
   readonly atMs: number
   readonly owner: string
+}
+
+/** The last run of a scheduled job. It never expires. */
+export interface RunValue {
+  readonly kind: 'run'
+  readonly text: string
 }
 
 /** The counter of a semaphore or a latch. */

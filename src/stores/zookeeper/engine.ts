@@ -28,6 +28,7 @@ import { permitsHandlers } from './sequential/permits/handlers.js'
 import { deleteTotal } from './sequential/permits/totals.js'
 import { Permits } from './sequential/permits/permits.js'
 import { Reservations } from './sequential/permits/reservations.js'
+import { tickNameOf } from '../../engine/operations/tick.js'
 import { applyToTick } from './sequential/ticks.js'
 import type { SessionAdapter, StoreAdapter } from './sequential/adapter.js'
 import { SessionManager } from './sequential/session-manager.js'
@@ -61,6 +62,8 @@ const READ_ONLY_OPS: ReadonlySet<Operation['op']> = new Set<Operation['op']>([
   'latch.inspect',
   'fenced.token',
   'tick.inspect',
+  'record.inspect',
+  'clock.inspect',
   'permits.count',
   'permits.ttl',
   'list.describe',
@@ -215,7 +218,9 @@ export class ZooKeeperEngine implements Engine {
 
   async *scanNames(pattern: string): AsyncGenerator<readonly string[], void, undefined> {
     const matchesPattern = globMatcher(pattern)
-    const names = (await (await this.#connectedSession()).listNames()).filter(matchesPattern)
+    const session = await this.#connectedSession()
+    const allNames = pattern.startsWith(tickNameOf('')) ? session.ticks.list() : session.listNames()
+    const names = (await allNames).filter(matchesPattern)
     for (let offset = 0; offset < names.length; offset += NAMES_PER_PAGE)
       yield names.slice(offset, offset + NAMES_PER_PAGE)
   }
@@ -316,6 +321,9 @@ export class ZooKeeperEngine implements Engine {
         return this.#reservations.set(operation, delivery)
       case 'tick.claim':
       case 'tick.inspect':
+      case 'record.inspect':
+      case 'record.replace':
+      case 'clock.inspect':
         return applyToTick(operation, delivery, {
           session: await this.#sessions.ready(delivery),
           clock: this.#clock,

@@ -1,4 +1,4 @@
-/** Checks that a release neither erases nor misreads the tick that today's version stores. */
+/** Checks that a release neither erases nor misreads the records of a job that today's version stores. */
 import { expect, onTestFinished, test } from 'vitest'
 import type { Holdfast } from '../../../src/index.js'
 import { systemClock } from '../../../src/util/clock.js'
@@ -20,6 +20,26 @@ export function storedTickSuite(release: Library, store: Store): void {
   test("the release shares the job's lock, and neither lists nor erases the tick", async () => {
     await shareJob(await store.holdfast(release), await store.holdfast(CURRENT))
   })
+
+  if ('once' in release.Holdfast.prototype)
+    test('a tick that the release has run has an unknown outcome, and no attempt repeats it', async () => {
+      const [old, current] = [await store.holdfast(release), await store.holdfast(CURRENT)]
+      const name = `mixed:${++jobCount}`
+      const fail = () => Promise.reject(new Error('failed'))
+      await expect(current.once(name, { at: 1 }, fail)).rejects.toThrow('failed')
+      const retry = await current.once(name, { at: 1, attempts: 3 }, () => old.once(name, { at: 1 }, job))
+      expect(retry).toEqual({ ran: true, value: DONE })
+      await expect(current.once(name, { at: 2 }, fail)).rejects.toThrow('failed')
+      await expect(old.once(name, { at: 3 }, fail)).rejects.toThrow('failed')
+      for (const at of [2, 3]) expect(await current.once(name, { at, attempts: 3 }, job)).toEqual(DONE)
+      expect(await current.jobs({ pattern: `${name}*` })).toMatchObject([
+        { tick: 3, outcome: 'unknown', lastSuccessAt: expect.any(Number) as number },
+      ])
+      expect(JSON.stringify((await old.doctor()).findings)).not.toContain('holdfast_tick')
+
+      await current.resetJob(name)
+      expect(await old.once(name, { at: 3 }, job)).toMatchObject({ ran: true })
+    })
 
   // The first release cannot list locks, and no later version can open a memory store that it has created.
   if (store.kind === 'redis' && canListLocks(release.Holdfast.prototype))
@@ -75,4 +95,5 @@ async function sweep(library: Library, { kind, url }: ServerStore): Promise<void
     code: 'HOLDFAST_WRONG_TYPE',
   })
   expect(await current.once('report', { at: 1 }, job)).toEqual(DONE)
+  expect(await current.jobs()).toMatchObject([{ name: 'report', outcome: 'succeeded' }])
 }

@@ -50,7 +50,8 @@ function record(job: string, event: string, atMs: number): void {
 
 subscribe('holdfast:tick', (message) => {
   const { lock, outcome, at } = message as TickEvent
-  record(lock, outcome, at)
+  // The coordinator cannot see how a task has ended.
+  record(lock, outcome === 'unknown' && lock.startsWith('node-cron') ? 'ran' : outcome, at)
 })
 
 /** A short job returns at once. A long job lasts until every host has skipped the second tick. */
@@ -68,8 +69,9 @@ const tasks = ['short', 'long'].flatMap((length) => {
   const [name, cronerName] = [`node-cron:${length}`, `croner:${length}`]
   return [
     cron.schedule(SCHEDULE, () => work(name), { name, distributed: true }),
-    new Cron(SCHEDULE, { catch: console.error }, async () => {
-      await holdfast.once(cronerName, { every: PERIOD_MS }, () => work(cronerName))
+    new Cron(SCHEDULE, { catch: console.error }, async (job) => {
+      const [at] = job.previousRuns(1, new Date(Date.now() + 1))
+      await holdfast.once(cronerName, { at }, () => work(cronerName))
     }),
   ]
 })

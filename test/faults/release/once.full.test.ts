@@ -23,3 +23,19 @@ test('the tick of a killed process is never repeated, and the next one runs once
   expect(await runTick(1)).toEqual(DONE)
   expect(await runTick(2)).toEqual({ ran: true, value: 2 })
 })
+
+test('with `attempts`, the tick of a killed process runs again once its lock has expired', async () => {
+  await using fixture = await openFixture()
+  const holdfast = fixture.holdfast()
+  const retry = () => holdfast.once('report', { at: 1, attempts: 2 }, ({ tick }) => tick.attempt)
+  const dying = fixture.spawn('dying')
+  await new Promise((running) => {
+    void dying.process.run(() =>
+      dying.holdfast.once('report', { at: 1, leaseTime: 4_000 }, () => new Promise(running)),
+    )
+  })
+  dying.process.kill()
+  expect(await retry()).toEqual(DONE)
+  await eventually(async () => (await holdfast.jobs())[0]?.outcome === 'crashed', 'the run counts as crashed')
+  expect(await retry()).toEqual({ ran: true, value: 2 })
+})

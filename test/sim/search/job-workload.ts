@@ -1,12 +1,16 @@
 /** The calls on jobs, latches and watches. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Lease } from '../../../src/index.js'
+import type { JobLease, Lease } from '../../../src/index.js'
 import { Operation, type Plan } from './calls.js'
 import type { Hold } from './history.js'
 import type { Run, Worker } from './run.js'
 
 export const LATCH_COUNT = 20
 const TICK_MS = 1_000
+/** Long enough for the lock of a crashed attempt to expire within its tick. */
+const RETRIED_TICK_MS = 6_000
+const ATTEMPTS = 4
+const JOB_ERROR = new Error('the job failed')
 const WATCH_INTERVAL_MS = 200
 const NO_CLAIM = { names: [], share: 0 }
 
@@ -28,6 +32,7 @@ async function runJob(
 
 export async function useOnce(run: Run, worker: Worker, plan: Plan): Promise<void> {
   if (worker.version === 'c80bc81') return
+  if (plan.fraction < 0.6) return useAttempts(run, worker, plan)
   const operation = new Operation(run, worker, { ...plan, waitTimeMs: 0 }, { names: [plan.object], share: 1 })
   const at = Math.floor(Date.now() / TICK_MS) * TICK_MS
   const key = `tick ${at}`
@@ -38,6 +43,48 @@ export async function useOnce(run: Run, worker: Worker, plan: Plan): Promise<voi
       return job(lease)
     }),
   )
+}
+
+/** Calls a job that often fails, with `attempts`, and compares its record with what has happened. */
+async function useAttempts(run: Run, worker: Worker, plan: Plan): Promise<void> {
+  const name = 'retried'
+  const operation = new Operation(run, worker, { ...plan, waitTimeMs: 0 }, { names: [name], share: 1 })
+  const at = Math.floor(Date.now() / RETRIED_TICK_MS) * RETRIED_TICK_MS
+  const isCurrent = worker.version === undefined
+  const options = isCurrent ? { at, attempts: ATTEMPTS, leaseTime: 2_000 } : { at }
+  const { doneWork } = run
+  const hasHappened = (event: string, attempt: number, tick = at) =>
+    doneWork.has(`${event} ${tick} ${attempt}`)
+  await runJob(operation, `tick ${at} with attempts`, async (job) => {
+    const attemptOnce = async (lease: JobLease) => {
+      const attempt = isCurrent ? lease.tick.attempt : 1
+      const follows = (event: string) =>
+        Array.from({ length: attempt }, (_, i) => i).some((i) => hasHappened(event, i))
+      if (hasHappened('started', attempt) || attempt > ATTEMPTS || follows('final'))
+        operation.report('repeated', `runs attempt ${attempt} of tick ${at}, which is not due`)
+      // A run that has returned looks like a crash if its end could not be recorded in time.
+      if (follows('returned'))
+        operation.reportUnlessFaulty('repeated', `repeats tick ${at} after its success`)
+      doneWork.add(`started ${at} ${attempt}`)
+      if (!isCurrent) doneWork.add(`final ${at} ${attempt}`)
+      await job(lease)
+      if (plan.fraction < 0.35) throw JOB_ERROR
+      doneWork.add(`returned ${at} ${attempt}`)
+    }
+    await worker.holdfast.once(name, options, attemptOnce).catch((error: unknown) => {
+      if (error !== JOB_ERROR) throw error
+    })
+    const [status] = isCurrent ? await worker.holdfast.jobs({ pattern: name }) : []
+    if (status?.outcome === 'crashed') operation.reportUnlessFaulty('lost', 'is told of a crash')
+    if (status?.outcome !== 'succeeded') return
+    const { tick, attempt = 0 } = status
+    if (!hasHappened('returned', attempt, tick) || hasHappened('started', attempt + 1, tick))
+      operation.report(
+        'repeated',
+        `is told that attempt ${attempt} of tick ${tick} was the last, and succeeded`,
+      )
+    doneWork.add(`final ${tick} ${attempt}`)
+  })
 }
 
 export async function useSingleFlight(run: Run, worker: Worker, plan: Plan): Promise<void> {

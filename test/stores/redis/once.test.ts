@@ -1,10 +1,11 @@
 /** What is specific to `once()` on Redis: the scripts, the stored key, ACLs and lost replies. */
+import { hostname } from 'node:os'
 import fc from 'fast-check'
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { newDelivery } from '../../../src/engine/engine.js'
 import { FREE } from '../../../src/engine/model/state.js'
-import { claim, decodeTick, inspect } from '../../../src/engine/model/tick.js'
+import { claim, decodeTick, inspect, inspectRecord, replaceRecord } from '../../../src/engine/model/tick.js'
 import { Holdfast } from '../../../src/index.js'
 import { createAdapter } from '../../../src/stores/redis/clients/detect.js'
 import { RedisEngine } from '../../../src/stores/redis/engine.js'
@@ -59,11 +60,64 @@ test('the scripts agree with the model on random stored text and claims', async 
   await fc.assert(property)
 })
 
-test('a job leaves one key without a TTL, however many ticks have run', async () => {
+test('the scripts agree with the model on random replacements of a run record', async () => {
+  const engine = new RedisEngine(createAdapter(open()), { clock: systemClock, subscriber: undefined })
+  const name = 'holdfast_tick:model:holdfast_run'
+  const text = fc.constantFrom('', 'a', '{"ü":1}')
+  let state = FREE
+  for (const change of fc.sample(fc.record({ expected: text, text }), 100)) {
+    const operation = { op: 'record.replace', name, ...change } as const
+    const expected = replaceRecord(state, operation)
+    state = expected.state
+    expect(await engine.execute(operation, newDelivery())).toEqual(expected.reply)
+    expect(await engine.execute({ op: 'record.inspect', name }, newDelivery())).toEqual(inspectRecord(state))
+  }
+})
+
+test("a stored tick is an error only if it is ahead of the server's clock", async () => {
+  await using holdfast = new Holdfast(open())
+  await server.send('SET', 'holdfast_tick:future', `${Date.now() + 30_000} owner`)
+  expect(await holdfast.once('future', { at: 1 }, job)).toMatchObject({ reason: 'done' })
+  await server.send('SET', 'holdfast_tick:future', `${Date.now() + 3_600_000} owner`)
+  await expect(holdfast.once('future', { at: 1 }, job)).rejects.toThrow('is in the future')
+})
+
+test("the manual's rules for once() cover the run record, retries and resets, even for one prefix", async () => {
+  const rules = rulesFor('once').map((rule) => rule.replace('holdfast_tick:*', 'holdfast_tick:app:*'))
+  await server.send('ACL', 'SETUSER', 'jobs', 'reset', 'on', '>secret', ...rules)
+  await using holdfast = new Holdfast(open({ username: 'jobs', password: 'secret' }))
+  await expect(
+    holdfast.once('app:acl', { at: 1 }, () => Promise.reject(new Error('secret'))),
+  ).rejects.toThrow('secret')
+  expect(await server.send('GET', 'holdfast_tick:app:acl:holdfast_run')).not.toContain('secret')
+  expect(await holdfast.once('app:acl', { at: 1, attempts: 2 }, job)).toMatchObject({ ran: true })
+  expect(await holdfast.jobs({ pattern: 'app:acl' })).toMatchObject([{ outcome: 'succeeded' }])
+  expect(await holdfast.resetJob('app:acl')).toBe(true)
+  expect(await server.send('KEYS', 'holdfast_tick:app:acl*')).toEqual([])
+})
+
+test('a job leaves two keys without a TTL, however many ticks have run', async () => {
   await using holdfast = new Holdfast(open(), { keyPrefix: 'app:' })
   let owner = ''
   for (let at = 1; at <= 20; at++) await holdfast.once('stored', { at }, (lease) => (owner = lease.owner))
-  expect(await server.send('KEYS', '*stored*')).toEqual(['holdfast_tick:app:stored'])
+  const runKey = 'holdfast_tick:app:stored:holdfast_run'
+  expect(new Set((await server.send('KEYS', '*stored*')) as string[])).toEqual(
+    new Set(['holdfast_tick:app:stored', runKey]),
+  )
+  expect(await server.send('PTTL', runKey)).toBe(-1)
+  const time = expect.any(Number) as number
+  expect(JSON.parse(String(await server.send('GET', runKey)))).toEqual({
+    tick: 20,
+    claim: owner,
+    owner,
+    attempt: 1,
+    outcome: 'succeeded',
+    started: time,
+    ended: time,
+    overlap: false,
+    process: { host: hostname(), pid: process.pid },
+    success: { tick: 20, ended: time },
+  })
   expect(await server.send('GET', 'holdfast_tick:app:stored')).toBe(`20 ${owner}`)
   expect(await server.send('PTTL', 'holdfast_tick:app:stored')).toBe(-1)
 })

@@ -1,12 +1,26 @@
 /** The parts of `once()` that do not depend on the store. The rest is in test/contract/once.suite.ts. */
-import { expect, test } from 'vitest'
-import { ManualClock, type OnceOptions } from '../../../src/index.js'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { connect, ManualClock, type OnceOptions } from '../../../src/index.js'
+import { listJobs, resetJob } from '../../../src/jobs/job-status.js'
 import { runOnce } from '../../../src/jobs/once.js'
 import { collectEvents } from '../../contract/events.js'
 import { runtimeFixture, trackPromise, unavailable } from '../../support/intercepting-engine.js'
 import { inMemory, MetricsCollector } from '../otel/metrics-collector.js'
 
 const job = (): string => 'sent'
+const RAN = { ran: true, value: 'sent' }
+const DONE = { ran: false, reason: 'done' }
+const DAY_MS = 86_400_000
+
+/** A job on an engine whose replies the test controls. */
+function interceptedJob() {
+  const fixture = runtimeFixture()
+  const target = { type: 'lock', name: 'x', displayName: 'x' } as const
+  const run = (options: OnceOptions, callback: () => unknown = job) =>
+    runOnce(fixture.runtime, target, { options, callback })
+  const status = async () => (await listJobs(fixture.runtime, 'x', ''))[0]
+  return { ...fixture, run, status }
+}
 
 test.for([
   { every: 60_000, wallMs: 120_000, at: 120_000 },
@@ -32,6 +46,10 @@ test.for([
   [{ every: '1h' }, /every must be a number/],
   [{ at: 1, overlap: 1 }, /overlap must be a boolean/],
   [{ at: 1, maxHold: 0 }, /maxHold must be from 1/],
+  [{ at: 1, attempts: 0 }, /attempts must be a whole number from 1/],
+  [{ at: 1, leaseTime: 99 }, /leaseTime with renew: true must be from 100/],
+  [{ at: 1, leaseTime: 500, renew: false }, /renew must be true/],
+  [{ at: 1, unavailableAfter: -1 }, /unavailableAfter must be from 0/],
   [{ at: 1, waitTime: 1 }, /Unknown key 'waitTime' in once options/],
 ] as const)('rejects the options %j before any I/O', async ([options, message]) => {
   const { runtime, engine } = runtimeFixture()
@@ -109,9 +127,167 @@ test('a claim that is never answered has an unknown outcome, runs no job and rel
   }
   const target = { type: 'lock', name: 'x', displayName: 'x' } as const
   const run = trackPromise(runOnce(runtime, target, { options: { at: 1 }, callback: job }))
-  await clock.advance(3_000)
+  await clock.advance(10_000)
   expect(run.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' })
   expect(await lock().isLocked()).toBe(false)
+})
+
+test.for(['tick.inspect', 'lock.acquire', 'tick.claim'])(
+  'retries %s for `unavailableAfter`, and publishes one failure after that',
+  async (failing) => {
+    const { engine, clock, run } = interceptedJob()
+    const [events, failures] = [
+      collectEvents('holdfast:tick', 'x'),
+      collectEvents('holdfast:acquire:failed', 'x'),
+    ]
+    const during = async (outageMs: number, options: OnceOptions) => {
+      const endMs = clock.now() + outageMs
+      engine.interceptor = ({ op }, send) =>
+        op === failing && clock.now() < endMs ? unavailable('not-applied') : send()
+      const result = trackPromise(run(options))
+      await clock.advance(outageMs + 2_000)
+      return result.value ?? result.error
+    }
+    expect(await during(8_000, { at: 1 })).toEqual(RAN)
+    expect(await during(50_000, { at: 2, unavailableAfter: 60_000 })).toEqual(RAN)
+    expect(failures).toEqual([])
+    expect(await during(11_000, { at: 3 })).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
+    expect(events.map(({ outcome }) => outcome)).toEqual(['ran', 'ran', 'failed'])
+  },
+)
+
+test('starts a burst of jobs 100 at a time, but does not let each batch wait out an outage', async () => {
+  const { runtime, engine, clock } = runtimeFixture()
+  const runAll = (at: number) =>
+    Promise.allSettled(
+      Array.from({ length: 350 }, (_, i) =>
+        runOnce(
+          runtime,
+          { type: 'lock', name: `x${i}`, displayName: 'x' },
+          { options: { at }, callback: job },
+        ),
+      ),
+    )
+  engine.interceptor = () => unavailable('not-applied')
+  const failing = trackPromise(runAll(1))
+  await clock.advance(1)
+  expect(engine.requests.filter(({ op }) => op === 'tick.inspect')).toHaveLength(100)
+  await clock.advance(20_000)
+  expect(failing.settled).toBe(true)
+  engine.interceptor = (_, send) => send()
+  expect(await runAll(2)).toEqual(Array.from({ length: 350 }, () => ({ status: 'fulfilled', value: RAN })))
+})
+
+test('runs the tick under a new lease if an outage during the claim has outlasted the first', async () => {
+  const { engine, clock, run, status } = interceptedJob()
+  const endMs = clock.now() + 5_000
+  engine.interceptor = ({ op }, send) =>
+    ['tick.claim', 'lock.renew'].includes(op) && clock.now() < endMs ? unavailable('not-applied') : send()
+  const result = trackPromise(run({ at: 1, leaseTime: 1_000 }))
+  await clock.advance(7_000)
+  expect([result.error, result.value]).toEqual([undefined, RAN])
+  expect(await status()).toMatchObject({ outcome: 'succeeded' })
+})
+
+test('a run that cannot be recorded succeeds, has an unknown outcome, and is not repeated', async () => {
+  const { engine, clock, run, status } = interceptedJob()
+  await expect(run({ at: 1 }, () => Promise.reject(new Error('failed')))).rejects.toThrow('failed')
+  const diagnoses = collectEvents('holdfast:diagnosis', 'x')
+  engine.interceptor = ({ op }, send) => (op === 'record.replace' ? unavailable('not-applied') : send())
+  const result = trackPromise(run({ at: 2 }))
+  await clock.advance(15_000)
+  engine.interceptor = (_, send) => send()
+  expect(result.value).toEqual(RAN)
+  expect(diagnoses).toMatchObject([{ kind: 'run-unrecorded' }, { kind: 'run-unrecorded' }])
+  expect(await status()).toMatchObject({ tick: 2, outcome: 'unknown' })
+  expect(await run({ at: 2, attempts: 3 })).toEqual(DONE)
+})
+
+test('a job does not fail because its lease expires while its end is being recorded', async () => {
+  const { engine, clock, run, status } = interceptedJob()
+  const startOutage = () => {
+    const endMs = clock.now() + 5_000
+    engine.interceptor = (_, send) => (clock.now() < endMs ? unavailable('not-applied') : send())
+    return job()
+  }
+  const result = trackPromise(run({ at: 1, leaseTime: 1_000 }, startOutage))
+  await clock.advance(8_000)
+  expect([result.error, result.value]).toEqual([undefined, RAN])
+  expect(await status()).toMatchObject({ outcome: 'succeeded' })
+})
+
+test('late copies of all writes neither undo a success nor erase a tick that followed a reset', async () => {
+  const { runtime, engine, run, status } = interceptedJob()
+  const writes: (() => Promise<unknown>)[] = []
+  engine.interceptor = ({ op }, send) => {
+    if (op === 'record.replace') writes.push(send)
+    return send()
+  }
+  await run({ at: 1 })
+  await resetJob(runtime, { type: 'lock', name: 'x', displayName: 'x' })
+  await expect(run({ at: 1 }, () => Promise.reject(new Error('failed')))).rejects.toThrow('failed')
+  await run({ at: 1, attempts: 3 })
+  for (const resend of [...writes, ...[...writes].reverse()]) await resend()
+  expect(await status()).toMatchObject({ attempt: 2, outcome: 'succeeded' })
+  expect(await run({ at: 1, attempts: 3 })).toEqual(DONE)
+})
+
+test('a job that returns after losing its lease has an unknown outcome, and is not repeated', async () => {
+  const { clock, run, status } = interceptedJob()
+  await expect(run({ at: 1, maxHold: 1_000 }, () => clock.advance(2_000))).rejects.toMatchObject({
+    reason: 'max-hold',
+  })
+  expect(await status()).toMatchObject({ outcome: 'unknown', lastSuccessAt: undefined })
+  expect(await run({ at: 1, attempts: 3 })).toEqual(DONE)
+})
+
+test('the job gets one argument, a lease that is renewed to its own `leaseTime`', async () => {
+  const clock = new ManualClock()
+  const holdfast = await inMemory({ clock })
+  const run = await holdfast.once('x', { at: 1, leaseTime: 90_000 }, async (...args) => {
+    await clock.advance(200_000)
+    return [args.length, args[0].remaining > 30_000, args[0].tick.attempt]
+  })
+  expect(run).toEqual({ ran: true, value: [1, true, 1] })
+})
+
+test('a stored tick from the future is an error that names the reset', async () => {
+  const clock = new ManualClock(DAY_MS)
+  let offsetMs = 365 * DAY_MS
+  const wall = clock.wall.bind(clock)
+  vi.spyOn(clock, 'wall').mockImplementation(() => wall() + offsetMs)
+  const holdfast = await inMemory({ clock })
+  await holdfast.once('x', { every: 1_000 }, job)
+  offsetMs = 0
+  await expect(holdfast.once('x', { every: 1_000 }, job)).rejects.toThrow(
+    /is in the future \(1971-01-02T00:00:00.000Z\).* resetJob\(\) or run: holdfast jobs 'x' --reset/,
+  )
+  await holdfast.resetJob('x')
+  expect(await holdfast.once('x', { every: 1_000 }, job)).toEqual(RAN)
+})
+
+test.for([
+  ['inside the new window', 8],
+  ['at the start of the new window', 7],
+] as const)('warns if a wider `every` is skipped because of a tick %s', async ([, day]) => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined)
+  onTestFinished(() => warn.mockRestore())
+  const holdfast = await inMemory({ clock: new ManualClock(day * DAY_MS) })
+  for (const result of [RAN, DONE]) expect(await holdfast.once('x', { every: DAY_MS }, job)).toEqual(result)
+  expect(warn).not.toHaveBeenCalled()
+  expect(await holdfast.once('x', { every: 7 * DAY_MS }, job)).toEqual(DONE)
+  expect(warn.mock.calls).toMatchObject([
+    [expect.stringContaining('another schedule'), { code: 'HOLDFAST_SCHEDULE_CHANGED' }],
+  ])
+})
+
+test('jobs() leaves out the key prefix and the jobs of other prefixes, and honours `identity: false`', async () => {
+  const address = `memory:${crypto.randomUUID()}`
+  await using ours = await connect(address, { keyPrefix: 'a*:', identity: false })
+  await using theirs = await connect(address, { keyPrefix: 'ab:' })
+  await Promise.all([ours.once('x', { at: 1 }, job), theirs.once('y', { at: 1 }, job)])
+  expect(await ours.jobs()).toMatchObject([{ name: 'x', process: undefined }])
+  await expect(ours.jobs({ pattern: '[' })).rejects.toThrow('must be a glob pattern')
 })
 
 test('`holdfast.job.ticks` counts calls by outcome, and starts each outcome at 0', async () => {

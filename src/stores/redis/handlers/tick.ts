@@ -6,7 +6,7 @@ import type { ScriptRunner } from './script-runner.js'
 /** Matches an ACL denial, both of a script's key and of a command inside a script. */
 const ACL_DENIAL = /NOPERM|no permissions|can't run this command/i
 
-/** The handlers for the last tick of a scheduled job. */
+/** The handlers for the records of a scheduled job. */
 export const tickHandlers: Handlers<TickOperation, [ScriptRunner, Delivery], true> = {
   'tick.claim': ({ name, atMs, owner, toleranceMs }, runner, delivery) =>
     runner.send(scripts.tickClaim, { tick: name, atMs, owner, toleranceMs }, delivery).catch(withAclRules),
@@ -14,6 +14,12 @@ export const tickHandlers: Handlers<TickOperation, [ScriptRunner, Delivery], tru
     const reply = await runner.send(scripts.tickInspect, { tick: name }, delivery).catch(withAclRules)
     return reply.outcome === 'known' ? { ...reply, atMs: Number(reply.atMs) } : reply
   },
+  'record.inspect': ({ name }, runner, delivery) =>
+    runner.send(scripts.tickRead, { record: name }, delivery).catch(withAclRules),
+  'record.replace': ({ name, expected, text }, runner, delivery) =>
+    runner.send(scripts.tickReplace, { record: name, expected, text }, delivery).catch(withAclRules),
+  'clock.inspect': ({ name }, runner, delivery) =>
+    runner.send(scripts.tickClock, { tick: name }, delivery).catch(withAclRules),
 }
 
 /** Rethrows an error. An ACL denial gets the rules added, because users of plain locks do not have them. */

@@ -8,7 +8,7 @@
 import { bindingsOf } from '../process-bound.js'
 import { RequestRecords } from '../../../engine/model/request-records.js'
 import { FREE, isEmpty, type FairQueue, type KeyState, type LatchRound } from '../../../engine/model/state.js'
-import { decodeTick, encodeTick } from '../../../engine/model/tick.js'
+import { decodeRun, decodeTick, encodeTick } from '../../../engine/model/tick.js'
 import { FOREVER_MS, MAX_EXPIRY_MS, type RowColumns } from '../dialects/dialect.js'
 
 type Pairs<T> = readonly (readonly [string, T])[]
@@ -67,6 +67,8 @@ const UNRELATED_DATA: KeyState = { ...FREE, value: { kind: 'unrelated', hash: fa
 
 /** Starts the `doc` of a tick record. Earlier versions cannot parse it, so they leave the row alone. */
 const TICK_FORMAT = '2 '
+/** The same for a run record. */
+const RUN_FORMAT = '3 '
 
 /** Encodes a state as the columns of a row. */
 export function encode(state: KeyState): RowColumns {
@@ -74,6 +76,7 @@ export function encode(state: KeyState): RowColumns {
   if (isEmpty(state)) return { untilMs: 0, goneMs: 0, doc: '' }
   if (value?.kind === 'tick')
     return { untilMs: FOREVER_MS, goneMs: FOREVER_MS, doc: TICK_FORMAT + encodeTick(value) }
+  if (value?.kind === 'run') return { untilMs: FOREVER_MS, goneMs: FOREVER_MS, doc: RUN_FORMAT + value.text }
   const untilMs = value === undefined ? 0 : toStoredExpiry(expiresAtMs)
   return {
     untilMs,
@@ -86,6 +89,7 @@ export function encode(state: KeyState): RowColumns {
 export function decode({ untilMs, doc: text }: Omit<RowColumns, 'goneMs'>): KeyState {
   if (text === '') return FREE
   if (text.startsWith(TICK_FORMAT)) return decodeTick(text.slice(TICK_FORMAT.length))
+  if (text.startsWith(RUN_FORMAT)) return decodeRun(text.slice(RUN_FORMAT.length))
   const doc = parseDoc(text)
   if (doc === undefined) return UNRELATED_DATA
   const value = decodeValue(doc)

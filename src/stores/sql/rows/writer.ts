@@ -179,7 +179,7 @@ export class RowWriter {
         version: newVersion(),
         ...columns,
         goneMs: Math.max(columns.goneMs, nowMs),
-        mustSync: after.token !== undefined || after.value?.kind === 'tick',
+        mustSync: after.token !== undefined || after.value?.kind === 'tick' || after.value?.kind === 'run',
       }
       if (row === undefined) return newRow
       const notifications = isReservation

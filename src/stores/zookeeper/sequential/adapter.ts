@@ -240,15 +240,16 @@ export interface SessionAdapter {
   close(): Promise<void>
 }
 
-/** The data of a job's tick record, with the version needed to update it. */
+/** The data of a job's tick record or run record, with the version needed to update it. */
 export interface StoredTick {
   readonly text: string
   readonly version: number
 }
 
-/** Reads tick records, and writes them with compare-and-set. */
+/** Reads the records of jobs, and writes them with compare-and-set. */
 export interface TickStore {
+  list(): Promise<readonly string[]>
   read(name: string): Promise<StoredTick | undefined>
-  /** Resolves to false if the record has changed since `previous` was read. */
+  /** An empty text deletes the record. Resolves to false if the record has changed since `previous` was read. */
   write(name: string, text: string, previous: StoredTick | undefined): Promise<boolean>
 }

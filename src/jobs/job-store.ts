@@ -1,0 +1,51 @@
+import { EngineError } from '../engine/engine.js'
+import type { ReplyOf, TickOperation, WrongTypeReply } from '../engine/operations.js'
+import { ClosedError, WrongTypeError } from '../errors.js'
+import type { CallRuntime } from '../lease/commands/call-runtime.js'
+import { toEngineError, toUnavailableError } from '../lease/commands/failures.js'
+import { RetriedRequest } from '../lease/commands/request.js'
+import type { Target } from '../lease/targets/target.js'
+
+/** Sends the operations on one job's records. All of them are safe to repeat. */
+export class JobStore {
+  readonly runtime: CallRuntime
+  /** The job's lock, after which its records are named. */
+  readonly job: Target
+  /** How long an operation is retried. It is at least one `commandTimeout`. */
+  readonly retryMs: number
+
+  constructor(runtime: CallRuntime, job: Target, retryMs = 0) {
+    this.runtime = runtime
+    this.job = job
+    this.retryMs = Math.max(retryMs, runtime.commands.timeoutMs)
+  }
+
+  /** @throws UnavailableError, ReplicationError, WrongTypeError, ClosedError */
+  async send<O extends TickOperation>(operation: O): Promise<Exclude<ReplyOf<O>, WrongTypeReply>> {
+    const { runtime, job } = this
+    const { clock, commands } = runtime
+    const request = new RetriedRequest(
+      runtime,
+      (delivery, options) => commands.send(operation, delivery, options),
+      true,
+    )
+    const reply = await request.sendUntil(clock.now() + this.retryMs, true).catch((error: unknown) => {
+      const { message, kind, cause, shortfall } = toEngineError(error)
+      // Any attempt may have been applied, even if the last one was never sent.
+      const outcome = !operation.op.endsWith('.inspect') && request.outcomeUnknown ? 'unknown' : 'not-applied'
+      if (runtime.closed && outcome === 'not-applied') throw new ClosedError(job.displayName)
+      throw toUnavailableError(
+        new EngineError(message, { kind, outcome, cause, shortfall }),
+        job.displayName,
+        'Job',
+      )
+    })
+    if (reply.outcome === 'wrongType') throw this.wrongTypeError(operation.name)
+    return reply as Exclude<ReplyOf<O>, WrongTypeReply>
+  }
+
+  /** Returns the error for a record's name that holds other data. */
+  wrongTypeError(name: string): WrongTypeError {
+    return new WrongTypeError(this.job.displayName, name, "a job's last tick or run")
+  }
+}

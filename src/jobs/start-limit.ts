@@ -1,0 +1,33 @@
+import { isTransient } from '../lease/commands/failures.js'
+import { ConcurrencyLimiter } from '../lease/groups/concurrency-limiter.js'
+
+/** The calls of one `Holdfast` that are starting a job, or are queued to do so. */
+interface Burst {
+  readonly limiter: ConcurrencyLimiter
+  size: number
+}
+
+const burstsByRuntime = new WeakMap<object, Burst>()
+
+/**
+ * Limits how many jobs start at once. Thousands that are due in the same second would otherwise time out in the queue
+ * for a connection, and their retries would keep it full.
+ */
+export async function limitStarts<T>(runtime: object, start: () => Promise<T>): Promise<T> {
+  const burst = burstsByRuntime.get(runtime) ?? { limiter: new ConcurrencyLimiter(), size: 0 }
+  burstsByRuntime.set(runtime, burst)
+  burst.size += 1
+  // The limiter only grants the turn, so that `start` runs in its caller's async context.
+  const endTurn = await new Promise<(isOutage: boolean) => void>((grant) => {
+    void burst.limiter.run(() => new Promise<boolean>(grant), 1, Boolean)
+  })
+  try {
+    return await start()
+  } catch (error) {
+    endTurn(isTransient(error))
+    throw error
+  } finally {
+    endTurn(false)
+    if (--burst.size === 0) burstsByRuntime.delete(runtime)
+  }
+}

@@ -1,0 +1,171 @@
+/**
+ * Decides whether a call of `once()` runs the job. The stored tick prevents repeats, and the job's lock prevents
+ * overlap:
+ *
+ *     read records ──▶ try lock ──▶ claim the tick, or the next attempt ──▶ run
+ *         ▲ │             │ busy       └──▶ done
+ *         │ └──▶ done     ├──▶ running, if the holder has started a run
+ *         └─── back off ──┘
+ *
+ * The lock comes before the claim, so a host that cannot get the lock leaves the tick to the other hosts.
+ */
+import { warn } from '../diagnostics.js'
+import type { TickRecord } from '../engine/operations.js'
+import { ClosedError } from '../errors.js'
+import { acquire, type AcquireRequest } from '../lease/acquire/acquire.js'
+import { inspectHolders } from '../lease/acquire/holders.js'
+import { attemptOnce, EXCLUSIVE_STRATEGY } from '../lease/acquire/wait.js'
+import { isRetryable, isTransient } from '../lease/commands/failures.js'
+import { retry, RetryDelays } from '../lease/commands/retry.js'
+import type { HeldLease } from '../lease/hold/lease.js'
+import type { Target } from '../lease/targets/target.js'
+import { Busy } from '../lease/waiting/lock-call.js'
+import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
+import { JobStore } from './job-store.js'
+import type { ResolvedOnceOptions } from './once-options.js'
+import { describesTick, holdsLock, lockOf, type RunRecord } from './run-record.js'
+import { RunRecorder } from './run-recorder.js'
+import { claimTick, fetchLastTick, rejectFutureTick } from './tick-record.js'
+
+/** A run that this call must execute. */
+export interface StartedRun {
+  readonly lease: HeldLease
+  readonly run: RunRecord
+}
+
+/** What is left to do for a tick: its first attempt, the attempt after a run, or nothing. */
+type Due = 'first' | RunRecord | 'done'
+
+/** The start of one call of `once()`. Each step is retried for `unavailableAfter`. */
+export class RunStarter {
+  readonly recorder: RunRecorder
+  readonly #runtime: LockRuntime
+  readonly #store: JobStore
+  readonly #options: ResolvedOnceOptions
+  readonly #lock: Target
+  #lastTick: TickRecord | undefined
+
+  constructor(runtime: LockRuntime, job: Target, options: ResolvedOnceOptions) {
+    this.#runtime = runtime
+    this.#store = new JobStore(runtime, job, options.unavailableAfter)
+    this.#options = options
+    this.#lock = lockOf(job, { tick: options.atMs, overlap: options.overlap })
+    this.recorder = new RunRecorder(this.#store, options)
+  }
+
+  /** Resolves to the run that this call must execute, or to the reason why it must not. */
+  async start(): Promise<StartedRun | 'done' | 'running'> {
+    const { clock, commands, scope, closing } = this.#runtime
+    if (closing) throw new ClosedError(this.#lock.displayName)
+    const delays = new RetryDelays()
+    let busyUntilMs: number | undefined
+    // Read first, so that a late host does not hold the lock at the moment when the next tick needs it.
+    let due = await this.#readDue()
+    while (due !== 'done') {
+      // A call from inside the running job must not re-enter its lock.
+      if (scope.find(this.#lock) !== undefined) return 'running'
+      const lease = await this.#tryLock()
+      if (!(lease instanceof Busy)) return this.#claimOrRelease(lease, due)
+      busyUntilMs ??= clock.now() + commands.timeoutMs
+      const holders = (await this.#patiently(() => inspectHolders(this.#runtime, this.#lock)))?.holders
+      due = await this.#readDue()
+      if (due === 'done') break
+      const runOwners = due === 'first' ? [this.#lastTick?.owner, this.recorder.last?.owner] : []
+      if (runOwners.some((owner) => owner !== undefined && holders?.has(owner) === true)) return 'running'
+      // The holder is about to claim a tick or to release, unless it is a plain `lock()` caller or has crashed.
+      if (clock.now() >= busyUntilMs) return 'running'
+      await commands.pause(delays.next(), true)
+    }
+    return 'done'
+  }
+
+  async #readDue(): Promise<Due> {
+    const { atMs, attempts } = this.#options
+    const { recorder } = this
+    const [last] = await Promise.all([fetchLastTick(this.#store), recorder.read(false)])
+    this.#lastTick = last
+    if (last === undefined || last.atMs < atMs) return 'first'
+    if (last.atMs > atMs) await rejectFutureTick(this.#store, last)
+    this.#warnOfOtherSchedule(last)
+    if (last.atMs > atMs || attempts === 1) return 'done'
+    if (recorder.last === undefined) await recorder.read(true)
+    const run = recorder.last
+    if (!describesTick(run, last) || !recorder.allowsRetry(run)) return 'done'
+    return run.outcome === 'running' && (await this.#patiently(() => holdsLock(this.#store, run)))
+      ? 'done'
+      : run
+  }
+
+  #warnOfOtherSchedule(last: TickRecord): void {
+    const { every } = this.#options
+    const run = this.recorder.last
+    if (every === undefined) return
+    if (last.atMs % every === 0 && (!describesTick(run, last) || (run.every ?? every) === every)) return
+    const name = this.#lock.displayName
+    warn(
+      'HOLDFAST_SCHEDULE_CHANGED',
+      `'${name}' was skipped because of a tick from another schedule (${new Date(last.atMs).toJSON()}). Give each schedule its own name. After changing the window, call resetJob() or run: holdfast jobs '${name}' --reset`,
+      name,
+    )
+  }
+
+  /** Never queues: a hand-off can give two callers the same owner, and both would be granted the same tick. */
+  #tryLock(): Promise<HeldLease | Busy> {
+    const runtime = this.#runtime
+    const customWait: AcquireRequest['customWait'] = (_, call) =>
+      this.#patiently(() => attemptOnce(runtime, call, EXCLUSIVE_STRATEGY))
+    const options = this.#options.lockOptions
+    const request = {
+      target: this.#lock,
+      options,
+      reentrant: false,
+      callerPath: runtime.scope.current,
+      customWait,
+    }
+    return acquire(runtime, request, (result) => result)
+  }
+
+  async #claimOrRelease(lease: HeldLease, due: Exclude<Due, 'done'>): Promise<StartedRun | 'done'> {
+    let started: StartedRun | undefined
+    try {
+      started = await (due === 'first' ? this.#claimFirst(lease) : this.#claimNext(lease, due))
+      return started ?? 'done'
+    } finally {
+      if (started?.lease !== lease) await lease.release()
+    }
+  }
+
+  async #claimFirst(claimLease: HeldLease): Promise<StartedRun | undefined> {
+    const claim = claimLease.owner
+    if (!(await claimTick(this.#store, { atMs: this.#options.atMs, owner: claim }))) return undefined
+    // No other host can run this tick any more, so replace a lease that has expired during an outage.
+    const hasExpired = this.#runtime.clock.now() >= claimLease.hold.deadlineMs
+    const lease = hasExpired ? await this.#replace(claimLease) : claimLease
+    return { lease, run: await this.recorder.startFirst(claim, lease.owner) }
+  }
+
+  async #replace(expired: HeldLease): Promise<HeldLease> {
+    await expired.release()
+    const lease = await this.#tryLock()
+    return lease instanceof Busy ? expired : lease
+  }
+
+  async #claimNext(lease: HeldLease, failed: RunRecord): Promise<StartedRun | undefined> {
+    // An older version may have run a later tick just before this call got the lock. It leaves the run record alone.
+    const last = await fetchLastTick(this.#store)
+    if (last === undefined || !describesTick(failed, last)) return undefined
+    const run = await this.recorder.startAfter(failed, lease.owner)
+    return run && { lease, run }
+  }
+
+  #patiently<T>(attempt: () => Promise<T>): Promise<T> {
+    const runtime = this.#runtime
+    const deadlineMs = runtime.clock.now() + this.#store.retryMs
+    return retry(runtime.commands, {
+      attempt,
+      shouldRetry: (error, atMs) =>
+        !runtime.closing && atMs < deadlineMs && (isRetryable(error) || isTransient(error)),
+      keepAlive: true,
+    })
+  }
+}

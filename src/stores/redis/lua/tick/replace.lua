@@ -1,0 +1,16 @@
+-- Replaces a job's record if it still has the expected text. An empty text stands for no record.
+-- KEYS: record
+-- ARGV: expected:string, text:string
+-- RETURNS 1: granted
+-- RETURNS 0: taken text:string
+local stored = redis.call('get', KEYS[1]) or ''
+if stored ~= ARGV[1] and stored ~= ARGV[2] then
+  return {0, stored}
+end
+-- A repeated request writes again, so that the WAIT that follows it covers the record.
+if ARGV[2] == '' then
+  redis.call('del', KEYS[1])
+else
+  redis.call('set', KEYS[1], ARGV[2])
+end
+return 1
