@@ -1,4 +1,4 @@
-import { WrongTypeError, type Holdfast, type LockInUse } from 'holdfast'
+import { WrongTypeError, type Holdfast, type JobStatus, type LockInUse } from 'holdfast'
 import { EXIT_CODES, Exit } from './exit.js'
 import { isInteractive, logIfInteractive } from './output/print.js'
 import { quoted, formatDuration } from './output/text.js'
@@ -21,8 +21,22 @@ export async function listLocks(
  * hold the lock.
  */
 export async function lockNamed(holdfast: Holdfast, name: string): Promise<LockInUse | undefined> {
-  const [lock] = await listLocks(holdfast, name.replace(/[\\*?[\]^]/g, '\\$&'))
+  const [lock] = await listLocks(holdfast, patternOf(name))
   return lock
+}
+
+/** Returns the job with exactly this name, or undefined if there is none or it cannot be read. */
+export async function jobNamed(holdfast: Holdfast, name: string): Promise<JobStatus | undefined> {
+  const [job] = await holdfast.jobs({ pattern: patternOf(name) }).catch(() => [])
+  return job
+}
+
+function patternOf(name: string): string {
+  return name.replace(/[\\*?[\]^]/g, '\\$&')
+}
+
+function jobHint(name: string): string {
+  return `See its last run with "holdfast jobs ${quoted(name)}", or add --reset to let it run again`
 }
 
 /**
@@ -43,10 +57,16 @@ export async function findLock(holdfast: Holdfast, name: string): Promise<LockIn
  * Returns the error for a lock that is not held. The message names the store (`storeDescription`) only in
  * non-interactive use, because on a terminal the store has already been printed.
  */
-export function notHeldError(name: string, storeDescription: string): Exit {
+export async function notHeldError(
+  holdfast: Holdfast,
+  name: string,
+  storeDescription: string,
+): Promise<Exit> {
+  const hint =
+    (await jobNamed(holdfast, name)) === undefined ? '' : `. It is a scheduled job. ${jobHint(name)}`
   return new Exit(
     EXIT_CODES.busy,
-    `Nobody holds ${quoted(name)}${isInteractive() ? '' : ` (${storeDescription})`}`,
+    `Nobody holds ${quoted(name)}${isInteractive() ? '' : ` (${storeDescription})`}${hint}`,
   )
 }
 
@@ -55,6 +75,9 @@ export function notHeldError(name: string, storeDescription: string): Exit {
  * value, which may be a secret.
  */
 async function wrongTypeError(holdfast: Holdfast, name: string): Promise<Exit> {
+  const job = /^holdfast_tick:(.+?)(?::holdfast_run)?$/s.exec(name)?.[1]
+  if (job !== undefined)
+    return new Exit(EXIT_CODES.unavailable, `${quoted(name)} is a record of a scheduled job. ${jobHint(job)}`)
   const ttl = await ttlOfString(holdfast, name)
   const messageStart = `${quoted(name)} does not hold a Holdfast lock. It holds`
   if (ttl === undefined)

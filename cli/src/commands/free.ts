@@ -12,7 +12,7 @@ import type { OutputOptions } from './inspect.js'
 export async function free(name: string, options: OutputOptions & { readonly yes?: true }): Promise<void> {
   await withInspection(options, async (holdfast, storeDescription) => {
     const lock = await findLock(holdfast, name)
-    if (lock === undefined) throw notHeldError(name, storeDescription)
+    if (lock === undefined) throw await notHeldError(holdfast, name, storeDescription)
     if (options.yes !== true) {
       await confirm(lock)
       const currentLock = await findLock(holdfast, name)

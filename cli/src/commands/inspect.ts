@@ -31,7 +31,7 @@ export async function list(pattern: string | undefined, options: OutputOptions):
 export async function show(name: string, options: OutputOptions): Promise<void> {
   const lock = await withInspection(options, async (holdfast, storeDescription) => {
     const heldLock = await findLock(holdfast, name)
-    if (heldLock === undefined) throw notHeldError(name, storeDescription)
+    if (heldLock === undefined) throw await notHeldError(holdfast, name, storeDescription)
     return { ...heldLock, token: await readToken(holdfast, heldLock) }
   })
   if (options.json === true) print(formatJson(lock))

@@ -1,48 +1,108 @@
-/** Implements `holdfast run --every`. */
-import { LeaseLostError, type Holdfast } from 'holdfast'
+/** Implements `holdfast run` with `--every` or `--at`. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Holdfast, JobLease, ReleaseOutcome, SkipReason } from 'holdfast'
 import { EXIT_CODES, Exit } from '../exit.js'
+import { jobNamed } from '../find-lock.js'
+import { unlessAborted } from '../interruptible.js'
 import { isInteractive } from '../output/print.js'
 import { quoted } from '../output/text.js'
 import { supervise, type CommandOutcome, type SupervisedCommand } from '../running/supervise.js'
 
-interface TickRequest {
+/** The flags that select a tick. */
+export interface TickOptions {
   /** The length of a window, in seconds. */
-  readonly every: number
+  readonly every?: number
+  /** The scheduled time, in epoch milliseconds. */
+  readonly at?: number
+  readonly attempts?: number
+}
+
+interface TickRequest extends TickOptions {
   readonly supervised: SupervisedCommand
   readonly signal: AbortSignal
   readonly conflictExitCode: number
   readonly verbose?: true
 }
 
+interface StartedJob {
+  readonly lease: JobLease
+  /** Ends the job, so that `once` records its outcome and then releases the lease. */
+  readonly end: (hasSucceeded: boolean) => Promise<ReleaseOutcome>
+}
+
 const SECOND_MS = 1_000
 
-/** Runs a command, unless any host has already started it in the current window. @throws Exit */
+/** Runs a command, unless any host has already started its tick. @throws Exit */
 export async function runTick(
   holdfast: Holdfast,
   name: string,
   request: TickRequest,
 ): Promise<CommandOutcome> {
-  const { every, supervised, signal, conflictExitCode, verbose } = request
+  const { every, at, attempts, supervised, signal } = request
   // Validate the name now, so that a later RangeError can only mean a wrong clock.
   holdfast.lock(name)
   signal.throwIfAborted()
-  const run = await holdfast
-    .once(name, { every: Math.round(every * SECOND_MS) }, (lease) => {
-      signal.throwIfAborted()
-      return supervise(lease, supervised)
-    })
-    .catch(recoverOutcome)
-  if (run.ran) return run.value
-  if (run.reason === 'running')
-    throw new Exit(conflictExitCode, `${quoted(name)} was skipped, because the previous run has not ended`)
-  // Stay silent by default: all hosts but one end here, and cron mails any output.
-  const isVerbose = verbose === true || isInteractive()
-  throw new Exit(conflictExitCode, isVerbose ? `${quoted(name)} has already run in this window` : '')
+  const options = { at, attempts, every: every === undefined ? undefined : Math.round(every * SECOND_MS) }
+  const start = new Promise<StartedJob | SkipReason>((resolve, reject) => {
+    const run: Promise<unknown> = holdfast
+      .once(name, options, (lease) => {
+        signal.throwIfAborted()
+        return new Promise<void>((succeed, fail) => {
+          const end = (hasSucceeded: boolean): Promise<ReleaseOutcome> => {
+            if (hasSucceeded) succeed()
+            else fail(new Error('The command failed'))
+            return run.then(() => lease.release())
+          }
+          resolve({ lease, end })
+        })
+      })
+      // These have no effect once the job has started. From then on, `supervise` reports what goes wrong.
+      .then((result) => resolve(result.ran ? 'done' : result.reason), reject)
+  })
+  const job = await unlessAborted(signal, start.catch(rethrowAsExit))
+  if (typeof job === 'string') throw await skipExit(holdfast, name, { ...request, reason: job })
+  const { lease, end } = job
+  const env = {
+    HOLDFAST_TICK: new Date(lease.tick.at).toJSON(),
+    HOLDFAST_ATTEMPT: String(lease.tick.attempt),
+  }
+  return supervise(lease, { ...supervised, env }, end).catch(async (error: unknown) => {
+    // The error may stand for a signal, so do not wait long for a store that is unreachable.
+    await Promise.race([end(false), sleep(SECOND_MS, undefined, { ref: false })])
+    throw error
+  })
 }
 
-function recoverOutcome(error: unknown): { readonly ran: true; readonly value: CommandOutcome } {
-  // `supervise` has already decided whether the loss came before the end of the command.
-  if (error instanceof LeaseLostError && error.value !== undefined)
-    return { ran: true, value: error.value as CommandOutcome }
+function rethrowAsExit(error: unknown): never {
   throw error instanceof RangeError ? new Exit(EXIT_CODES.unavailable, error.message) : error
+}
+
+async function skipExit(
+  holdfast: Holdfast,
+  name: string,
+  {
+    reason,
+    every,
+    at,
+    attempts = 1,
+    conflictExitCode,
+    verbose,
+  }: TickRequest & { readonly reason: SkipReason },
+): Promise<Exit> {
+  if (reason === 'running')
+    return new Exit(
+      conflictExitCode,
+      `${quoted(name)} was skipped, because the previous run has not ended, or its lock is held by hand`,
+    )
+  const job = attempts > 1 ? await jobNamed(holdfast, name) : undefined
+  const hasFailed = job?.outcome === 'failed' || job?.outcome === 'crashed'
+  // With `-E 0`, the caller would take this skip for a success.
+  if (hasFailed && (at ?? job.tick) === job.tick && (job.attempt ?? 0) >= attempts)
+    return new Exit(
+      conflictExitCode || EXIT_CODES.busy,
+      `${quoted(name)} has ${job.outcome}, and has no attempts left`,
+    )
+  // Stay silent by default: all hosts but one end here, and cron mails any output.
+  const message = `${quoted(name)} has already run ${every === undefined ? 'for this time or a later one' : 'in this window'}`
+  return new Exit(conflictExitCode, verbose === true || isInteractive() ? message : '')
 }

@@ -7,10 +7,11 @@ import { isInteractive, log } from '../output/print.js'
 import { quoted } from '../output/text.js'
 import { abortIfAwaitedLater, isNested, nestedMessage } from '../running/nesting.js'
 import { monotonicMs } from '../running/protocol.js'
+import { checkStartable } from '../running/startable.js'
 import { supervise } from '../running/supervise.js'
 import { describeHolders, isHeldByParent } from './holders.js'
 import { acquireSelected, type AnyLease, type LockKindOptions } from './lock-options.js'
-import { runTick } from './run-tick.js'
+import { runTick, type TickOptions } from './run-tick.js'
 import {
   exitCodeOf,
   prepareCommand,
@@ -20,10 +21,10 @@ import {
 } from './wrapped-command.js'
 
 /** The options of `holdfast run`. Durations are in seconds. */
-export interface RunOptions extends StoreOptions, LockKindOptions, HolderOptions {
+export interface RunOptions extends StoreOptions, LockKindOptions, HolderOptions, TickOptions {
   readonly nonblock?: true
   readonly wait?: number
-  readonly every?: number
+  readonly unavailableAfter?: number
   readonly stay?: true
   readonly maxHold?: number
   readonly conflictExitCode: number
@@ -45,18 +46,22 @@ const MAX_TIMER_MS = 2 ** 31 - 1
 
 /** Runs a command while holding a lock, and returns the exit code. @throws Exit */
 export async function run(name: string, argv: CommandArgv, options: RunOptions): Promise<number> {
-  const { stay, minHold, every } = options
+  const { stay, minHold, attempts, unavailableAfter } = options
+  const isTick = (options.every ?? options.at) !== undefined
+  if (!isTick && (attempts ?? unavailableAfter) !== undefined)
+    throw new Exit(EXIT_CODES.usage, '--attempts and --unavailable-after need --every or --at')
   if (stay === true && minHold === undefined) throw new Exit(EXIT_CODES.usage, '--stay needs --min-hold')
   if (stay !== true) process.on('warning', suggestStay)
   const { command, settings } = prepareCommand(argv, options)
-  const waitSeconds = options.nonblock === true ? 0 : options.wait
+  if (isTick) checkStartable(argv)
+  const waitSeconds = unavailableAfter ?? (options.nonblock === true ? 0 : options.wait)
   const deadlineMs = monotonicMs() + (waitSeconds ?? Infinity) * SECOND_MS
   const maxHoldMs = options.maxHold === undefined ? undefined : options.maxHold * SECOND_MS
   const storeOptions = waitSeconds === undefined ? options : { ...options, wait: waitSeconds }
   const outcome = await withConnection(storeOptions, settings, (holdfast) =>
     interruptible(async (signal) => {
-      if (every !== undefined)
-        return runTick(holdfast, name, { ...options, every, signal, supervised: { ...command, maxHoldMs } })
+      if (isTick)
+        return runTick(holdfast, name, { ...options, signal, supervised: { ...command, maxHoldMs } })
       const lease = await acquire(holdfast, name, { ...options, signal, deadlineMs })
       signal.throwIfAborted()
       const stayUntilMs = monotonicMs() + (minHold ?? 0) * SECOND_MS + STAY_MARGIN_MS

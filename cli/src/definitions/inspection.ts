@@ -1,4 +1,4 @@
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import type { DoctorCommandOptions } from '../commands/doctor.js'
 import { addSimpleCommand, withWait } from './simple-command.js'
 import { parseSeconds } from './values.js'
@@ -10,6 +10,22 @@ const UNAVAILABLE_EXIT = { 69: 'the server is unavailable, or the name holds dat
 export function addInspection(holdfast: Command): void {
   addListCommands(holdfast)
   addLockCommands(holdfast)
+  addSimpleCommand(holdfast, {
+    usage: 'jobs [pattern]',
+    description: 'list scheduled jobs with their last run, or reset one',
+    example: 'jobs report --max-age 26h',
+    exits: {
+      0: 'success',
+      1: 'a last success is older than --max-age, or that flag or --reset found no job',
+    },
+    load: async () => (await import('../commands/jobs.js')).jobs,
+  })
+    .option('--max-age <duration>', 'fail unless each job has succeeded within this time', parseSeconds)
+    .addOption(
+      new Option('--reset', 'forget the job with this exact name, so that its tick runs again').conflicts(
+        'maxAge',
+      ),
+    )
   addSimpleCommand(holdfast, {
     usage: 'doctor',
     description: 'check the server configuration',

@@ -2,7 +2,7 @@ import { InvalidArgumentError, Option, type Command } from 'commander'
 import { EXIT_CODES, Exit } from '../exit.js'
 import { preforkGuardian } from '../running/guardian-process.js'
 import { commandOf } from './command-arguments.js'
-import { integerParser, parseSeconds } from './values.js'
+import { integerParser, parseSeconds, parseTime } from './values.js'
 
 const DEFAULT_LEASE_S = 30
 const MAX_HOLDER_NAME_LENGTH = 64
@@ -24,7 +24,7 @@ Examples:
 
 Exit codes:
   the command's own, or 128 plus the signal that killed it
-  1         the lock is busy, or --every skipped the command (see -E)
+  1         the lock is busy, or --every or --at skipped the command (see -E)
   64        the command line is wrong
   69        the server is unreachable or refuses the request
   70        holdfast failed
@@ -74,11 +74,6 @@ export function addRun(holdfast: Command): void {
       integerParser(0, 255),
       EXIT_CODES.busy,
     )
-    .addOption(
-      new Option('--every <seconds>', 'run at most once per window of this length, across all hosts')
-        .argParser(parseEvery)
-        .conflicts(['wait', 'minHold', 'stay', 'fair', 'read', 'write', 'fenced', 'permits']),
-    )
     .option('--min-hold <seconds>', 'hold the lock for at least this long', parseSeconds)
     .option('--stay', 'do not exit until --min-hold is over (needed on ZooKeeper)')
     .option('--max-hold <seconds>', 'terminate the command after this time', parseMaxHold)
@@ -86,6 +81,7 @@ export function addRun(holdfast: Command): void {
     .addOption(new Alias('--timeout <seconds>', 'wait').argParser(parseSeconds))
     .addOption(new Alias('--nb, --nonblocking', 'nonblock'))
     .addHelpText('after', RUN_HELP)
+  addTickOptions(command)
   addLockKindOptions(command)
   addHolderOptions(command)
   command.action(
@@ -130,6 +126,31 @@ function addWrapperCommand(holdfast: Command, subcommand: string, nameHelp: stri
           `${subcommand} cannot stop its command on Windows, so two could hold the lock. Run holdfast under WSL`,
         )
     })
+}
+
+function addTickOptions(command: Command): void {
+  const conflicts = ['wait', 'minHold', 'stay', 'fair', 'read', 'write', 'fenced', 'permits']
+  command
+    .addOption(
+      new Option('--every <seconds>', 'run at most once per window of this length, across all hosts')
+        .argParser(parseEvery)
+        .conflicts(conflicts),
+    )
+    .addOption(
+      new Option('--at <time>', 'run at most once for this scheduled time (ISO 8601, or Unix seconds)')
+        .argParser(parseTime)
+        .conflicts([...conflicts, 'every']),
+    )
+    .option(
+      '--attempts <n>',
+      'with --every or --at, run a failed tick again, up to n times in all',
+      integerParser(1),
+    )
+    .option(
+      '--unavailable-after <seconds>',
+      'with --every or --at, retry an unreachable server for this long (at least 10)',
+      parseSeconds,
+    )
 }
 
 function addLockKindOptions(command: Command): void {

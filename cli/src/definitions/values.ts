@@ -23,3 +23,15 @@ export function integerParser(min: number, max = Number.MAX_SAFE_INTEGER): (text
     throw new InvalidArgumentError(`It must be a whole number ${range}.`)
   }
 }
+
+/** Parses a time into epoch milliseconds. A zone is required, because hosts may differ. @throws InvalidArgumentError */
+export function parseTime(text: string): number {
+  const day = /^(\d{4}-\d\d-\d\d)(T\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:?\d\d))?$/.exec(text)?.[1]
+  // `Date` would turn February 30 into a day of March.
+  const isValidDay = day !== undefined && Date.parse(day) >= 0 && new Date(day).toJSON().startsWith(day)
+  const timeMs = /^\d{1,11}$/.test(text) ? Number(text) * 1_000 : isValidDay ? Date.parse(text) : NaN
+  if (timeMs >= 0) return timeMs
+  throw new InvalidArgumentError(
+    'It must be Unix seconds, or a time with a zone such as 2030-01-31T03:00:00Z.',
+  )
+}

@@ -1,4 +1,4 @@
-import type { Holder, LockInUse, Waiter } from 'holdfast'
+import type { Holder, JobStatus, LockInUse, Waiter } from 'holdfast'
 import { formatDuration } from './text.js'
 
 /** The column headings for the table of locks whose rows `terminalRow` builds. */
@@ -40,7 +40,7 @@ export function describeProcess({
   process,
   owner,
   detached,
-}: Pick<Holder | Waiter, 'process' | 'owner'> & Pick<Holder, 'detached'>): string {
+}: Pick<JobStatus, 'process'> & Pick<Waiter, 'owner'> & Pick<Holder, 'detached'>): string {
   if (detached === true) return 'a detached lease'
   if (process === undefined) return owner ?? 'an unknown process'
   const { name, host, pid } = process

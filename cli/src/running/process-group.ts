@@ -57,7 +57,8 @@ export function runInGroup(spec: CommandSpec, onStart: OnStart): Promise<Command
     : runInOwnSession(spec, onStart)
 }
 
-function canExecuteCommand({ file, env }: CommandSpec): boolean {
+/** Whether the file is an executable, or names one in the `PATH`. */
+export function canExecuteCommand({ file, env }: Pick<CommandSpec, 'file' | 'env'>): boolean {
   if (file.includes('/')) return isExecutable(file)
   return searchPathOf(env).some((folder) => isExecutable(join(folder, file)))
 }

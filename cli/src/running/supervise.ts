@@ -46,6 +46,8 @@ export interface SupervisedCommand {
   readonly graceMs: number
   /** The maximum run time of the command, after which it is terminated. */
   readonly maxHoldMs?: number | undefined
+  /** Further variables for the command's environment. */
+  readonly env?: NodeJS.ProcessEnv
 }
 
 /** How a supervised command ended. */
@@ -81,7 +83,11 @@ type GuardianResult = Pick<CommandOutcome, 'code' | 'lost' | 'interrupted'>
  * Runs a command and releases the lock when the command ends. Terminates the command if the lock is lost.
  * @throws Exit if the command cannot be started
  */
-export async function supervise(lease: SupervisedLease, command: SupervisedCommand): Promise<CommandOutcome> {
+export async function supervise(
+  lease: SupervisedLease,
+  command: SupervisedCommand,
+  release: (hasSucceeded: boolean) => Promise<ReleaseOutcome> = () => lease.release(),
+): Promise<CommandOutcome> {
   const forwardedSignals = new Set<NodeJS.Signals>()
   const forwardSignal = (signal: NodeJS.Signals): void => {
     forwardedSignals.add(signal)
@@ -107,7 +113,9 @@ export async function supervise(lease: SupervisedLease, command: SupervisedComma
     const isLeaseValid = lease.remaining > 0
     // Keep handling signals during the release: exiting now would leave the lock held until its lease
     // expires.
-    const releaseOutcome = await releaseLease(lease)
+    const releaseOutcome = await releaseLease(() =>
+      release(outcome.code === 0 && !wasLost && !outcome.exceededMaxHold),
+    )
     return {
       ...outcome,
       lost: wasLost || (releaseOutcome === 'expired' && !isLeaseValid) || releaseOutcome === 'stolen',
@@ -151,7 +159,7 @@ async function runWithGuardian(
     const spec = {
       file,
       args,
-      env: buildCommandEnvironment(lease),
+      env: { ...buildCommandEnvironment(lease), ...command.env },
       descriptors: inheritedDescriptors(),
       foreground,
       graceMs,
@@ -184,9 +192,9 @@ async function runWithGuardian(
  * `RELEASE_TIMEOUT_MS` for the release to complete.
  * @throws Exit if a signal arrived
  */
-function releaseLease(lease: SupervisedLease): Promise<ReleaseOutcome> {
+function releaseLease(release: () => Promise<ReleaseOutcome>): Promise<ReleaseOutcome> {
   return interruptible(async (signal) => {
-    const pendingRelease = lease.release()
+    const pendingRelease = release()
     const timeout = once(signal, 'abort').then(() => sleep(RELEASE_TIMEOUT_MS, undefined, { ref: false }))
     await Promise.race([pendingRelease, timeout])
     signal.throwIfAborted()

@@ -98,6 +98,8 @@ test('with --json, the output of every command matches its documented format, an
   await linesOf('semaphore set', 'seats', '2')
   await linesOf('semaphore show', 'seats')
   await linesOf('doctor')
+  await holder.once('report', { at: 1 }, () => undefined)
+  await linesOf('jobs')
 
   expect([...untested]).toEqual([])
   expect([...SHAPES.values()].flatMap(fieldsOf).filter(({ id }) => !seen.has(id))).toEqual([])

@@ -1,0 +1,89 @@
+/** Tests `holdfast jobs`, and the ticks and attempts of `holdfast run`. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { startRedis, type RedisServer } from '../../support/server.js'
+import { holdfast } from './shell.js'
+
+const AT = '2025-01-31T03:00:00Z'
+
+let server: RedisServer
+beforeAll(async () => {
+  server = await startRedis()
+})
+afterAll(() => server.stop())
+
+const cli = (...argv: readonly string[]) => holdfast(server.url, ...argv)
+const containing = (text: string): string => expect.stringContaining(text) as string
+
+test('retries a failed command, tells it the tick and attempt, and lists, checks and resets the job', async () => {
+  const attempt = (at: string, code: number) =>
+    cli(
+      'run',
+      'report',
+      '--at',
+      at,
+      '--attempts',
+      '3',
+      '-E',
+      '0',
+      '-c',
+      `echo $HOLDFAST_TICK $HOLDFAST_ATTEMPT; exit ${code}`,
+    )
+  expect(await attempt(AT, 3)).toMatchObject({ code: 3, out: '2025-01-31T03:00:00.000Z 1\n' })
+  expect(await cli('jobs', 'report', '--max-age', '26h')).toMatchObject({
+    code: 1,
+    out: containing(`report\t${AT}\tfailed\t1\t`),
+    err: containing('has no success on record'),
+  })
+  expect(await attempt('1738292400', 0)).toMatchObject({ code: 0, out: '2025-01-31T03:00:00.000Z 2\n' })
+  const [again, recent, old, missing, shown] = await Promise.all([
+    attempt('2025-01-31T04:00+01:00', 0),
+    cli('jobs', 'rep*', '--max-age', '26h'),
+    cli('jobs', 'report', '--max-age', '0'),
+    cli('jobs', 'misspelt', '--max-age', '26h'),
+    cli('show', 'report'),
+  ])
+  expect(again).toMatchObject({ code: 0, out: '', err: '' })
+  expect(recent).toMatchObject({ code: 0, out: containing('\tsucceeded\t2\t') })
+  expect(old).toMatchObject({ code: 1, err: containing("'report' last succeeded") })
+  expect(missing).toMatchObject({ code: 1, err: containing('No job matches') })
+  expect(shown).toMatchObject({ code: 1, err: containing("holdfast jobs 'report'") })
+  expect(await cli('jobs', 'report', '--reset')).toMatchObject({ code: 0 })
+  expect(await attempt(AT, 0)).toMatchObject({ out: containing('Z 1\n') })
+})
+
+test('fails even with -E 0 when a failed tick has no attempts left', async () => {
+  const attempt = () => cli('run', 'doomed', '--at', AT, '--attempts', '2', '-E', '0', '--', 'false')
+  await attempt()
+  await attempt()
+  expect(await attempt()).toMatchObject({ code: 1, err: containing('has failed, and has no attempts left') })
+})
+
+test('a host that cannot start the command leaves the tick to the others', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-jobs-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const script = (name: string, text: string, mode = 0o755): string => {
+    writeFileSync(join(folder, name), text, { mode })
+    return join(folder, name)
+  }
+  const run = (...command: readonly string[]) => cli('run', 'rollout', '--at', AT, ...command)
+  const results = await Promise.all([
+    run('--', script('plain', '#!/bin/sh\n', 0o644)),
+    run('--', 'not-deployed'),
+    run('-c', './not-deployed.sh > /dev/null 2>&1'),
+    run('--', script('python', '#!/usr/bin/env not-installed\n')),
+  ])
+  expect(results.map(({ code }) => code)).toEqual([126, 127, 127, 127])
+  expect(await run('-c', 'cd / && echo ran')).toMatchObject({ code: 0, out: 'ran\n' })
+})
+
+test.for([
+  [['run', 'x', '--at', '2025-01-31T03:00', '--', 'true'], 'a time with a zone'],
+  [['run', 'x', '--at', '2025-02-30', '--', 'true'], 'a time with a zone'],
+  [['run', 'x', '--attempts', '2', '--', 'true'], 'need --every or --at'],
+  [['jobs', '--reset'], 'needs the name of a job'],
+] as const)('rejects %j', async ([argv, message]) => {
+  expect(await cli(...argv)).toMatchObject({ code: 64, err: containing(message) })
+})
