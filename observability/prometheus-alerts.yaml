@@ -75,3 +75,31 @@ groups:
         annotations:
           summary: 'No process of {{ $labels.job }} leads {{ $labels.holdfast_lock_name }}'
           description: The leader's work is not being done.
+
+      # The second part catches a failure in a process's first call, whose counter starts at 1.
+      - alert: HoldfastJobFailed
+        expr: >-
+          sum by (job, holdfast_lock_name) (
+            increase(holdfast_job_ticks_total{holdfast_outcome="failed"}[1h])
+            > 0 or (
+              holdfast_job_ticks_total{holdfast_outcome="failed"}
+              unless last_over_time(holdfast_job_ticks_total{holdfast_outcome="failed"}[1h] offset 1h)
+            )
+          ) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A scheduled job of {{ $labels.job }} failed or could not start: {{ $labels.holdfast_lock_name }}'
+          description: Its last run is shown by "holdfast jobs".
+
+      # 26 hours fit daily jobs. Successes are remembered for a week, so that the alert survives restarts.
+      - alert: HoldfastJobMissed
+        expr: >-
+          time() - max by (job, holdfast_lock_name) (
+            last_over_time({__name__=~"holdfast_job_last_success(_seconds)?"}[7d])
+          ) > 26 * 3600
+        labels:
+          severity: critical
+        annotations:
+          summary: 'A scheduled job of {{ $labels.job }} is overdue: {{ $labels.holdfast_lock_name }}'
+          description: 'It last succeeded {{ $value | humanizeDuration }} ago.'

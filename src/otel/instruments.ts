@@ -23,6 +23,7 @@ export interface Instruments {
   readonly waiting: UpDownCounter
   readonly wakeups: Counter
   readonly ticks: Counter
+  readonly lastSuccess: Observable
   readonly unawaitedEntries: Counter
   /**
    * A gauge that records nothing. Its callback is used to flush queued events just before metrics are
@@ -77,6 +78,10 @@ export function createInstruments(meter: Meter): Instruments {
     ticks: meter.createCounter('holdfast.job.ticks', {
       unit: '{call}',
       description: 'Calls of once(), by whether they ran the job',
+    }),
+    lastSuccess: meter.createObservableGauge('holdfast.job.last_success', {
+      unit: 's',
+      description: 'Unix time at which a job of once() last succeeded on any host',
     }),
     unawaitedEntries: createCounter(
       'unawaited_entries',

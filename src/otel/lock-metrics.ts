@@ -1,10 +1,11 @@
-import type { Attributes, Meter } from '@opentelemetry/api'
+import type { Attributes, Meter, ObservableResult } from '@opentelemetry/api'
 import type {
   AcquireGrantedEvent,
   AcquireWaitEvent,
   LostEvent,
   ObjectEvent,
   ReleaseEvent,
+  TickEvent,
   WaitedEvent,
 } from '../diagnostics.js'
 import type { LossReason } from '../errors.js'
@@ -75,13 +76,7 @@ export class LockMetrics implements EventObserver {
       this.#endHold(event, this.#holders.leave(event))
     },
     'holdfast:tick': (event) => {
-      const attributes = this.#attributesOf(event)
-      // Record 0 for the other outcomes, so that the first skipped or failed tick shows as an increase.
-      for (const outcome of ['ran', 'done', 'running', 'failed'])
-        this.#instruments.ticks.add(Number(outcome === event.outcome), {
-          ...attributes,
-          'holdfast.outcome': outcome,
-        })
+      this.#onTick(event)
     },
     'holdfast:unawaited': (event) => {
       const attributes = { ...this.#attributesOf(event), 'holdfast.outcome': event.outcome }
@@ -102,6 +97,7 @@ export class LockMetrics implements EventObserver {
   readonly #attributesByWaitingCall = new Map<object, Attributes>()
   readonly #holders = new Holders<Attributes>()
   readonly #initialisedAttributes = new Set<Attributes>()
+  readonly #lastSuccessByAttributes = new Map<Attributes, number>()
   readonly #eventQueue = new BatchQueue(() => {
     this.#createdInstruments?.acquisitions.flush()
     this.#createdInstruments?.held.flush()
@@ -121,6 +117,7 @@ export class LockMetrics implements EventObserver {
     })
     this.#eventQueue.flush()
     this.#createdInstruments?.collectionHook.removeCallback(this.#eventQueue.flush)
+    this.#createdInstruments?.lastSuccess.removeCallback(this.#observeLastSuccess)
   }
 
   get #instruments(): Instruments {
@@ -130,6 +127,7 @@ export class LockMetrics implements EventObserver {
   #createInstruments(): Instruments {
     const instruments = createInstruments(this.#getMeter())
     instruments.collectionHook.addCallback(this.#eventQueue.flush)
+    instruments.lastSuccess.addCallback(this.#observeLastSuccess)
     return instruments
   }
 
@@ -149,6 +147,29 @@ export class LockMetrics implements EventObserver {
         },
       ]),
     )
+  }
+
+  #onTick(event: TickEvent): void {
+    const attributes = this.#attributesOf(event)
+    // Record 0 for the other outcomes, so that the first skipped or failed tick shows as an increase.
+    for (const outcome of new Set(['ran', 'done', 'running', 'failed', event.outcome]))
+      this.#instruments.ticks.add(Number(outcome === event.outcome), {
+        ...attributes,
+        'holdfast.outcome': outcome,
+      })
+    const times = this.#lastSuccessByAttributes
+    // Jobs without a name share a series, which has the latest success of any of them.
+    if (
+      event.lastSuccessAt !== undefined &&
+      (times.has(attributes) || times.size < MAX_INITIALISED_ATTRIBUTE_SETS)
+    )
+      times.set(attributes, Math.max(times.get(attributes) ?? 0, event.lastSuccessAt))
+  }
+
+  readonly #observeLastSuccess = (result: ObservableResult): void => {
+    this.#eventQueue.flush()
+    for (const [attributes, timeMs] of this.#lastSuccessByAttributes)
+      result.observe(toSeconds(timeMs), attributes)
   }
 
   #onWait(event: AcquireWaitEvent): void {

@@ -71,6 +71,7 @@ async function generateLoad(server: RedisServer): Promise<void> {
     const callers = Array.from({ length: 20 }, (_, i) => (i % 2 === 0 ? one : other).lock('busy').using(work))
     await Promise.all(callers)
     await one.leader('elected').run(work)
+    await one.once('report', { at: 1 }, work)
     const stolen = await one.lock('stolen').acquire()
     await redis.set('foreign', 'data')
     await one

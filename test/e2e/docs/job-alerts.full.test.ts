@@ -1,0 +1,110 @@
+/** Evaluates the shipped job alerts and panels with Prometheus's own engine, on what the exporter serves for real calls. */
+import { execFile } from 'node:child_process'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { PrometheusExporter, PrometheusSerializer } from '@opentelemetry/exporter-prometheus'
+import { MeterProvider } from '@opentelemetry/sdk-metrics'
+import { expect, onTestFinished, test } from 'vitest'
+import { ManualClock } from '../../../src/index.js'
+import { observeLocks } from '../../../src/otel/index.js'
+import { ensurePromtool } from '../../../tools/servers/prometheus.mjs'
+import { samplesOf } from '../../unit/otel/exposition.js'
+import { inMemory } from '../../unit/otel/metrics-collector.js'
+
+const SCRAPE_MINUTES = 5
+const SCRAPES_PER_HOUR = 60 / SCRAPE_MINUTES
+const pathOf = (file: string): string =>
+  fileURLToPath(new URL(`../../../observability/${file}`, import.meta.url))
+
+/**
+ * Scrapes 28 hours of hourly jobs, from the epoch, where promtool's clock starts. `healthy` always succeeds, `flaky`
+ * fails in hour 5, `stopped` is called only once, and `unstartable` is refused in its only call, in hour 10.
+ */
+async function scrapeSeries(): Promise<readonly { series: string; values: string }[]> {
+  const exporter = new PrometheusExporter({ preventServerStart: true })
+  const provider = new MeterProvider({ readers: [exporter] })
+  const stop = observeLocks({ meter: provider.getMeter('holdfast'), tracer: false, names: true })
+  onTestFinished(() => (stop(), provider.shutdown()))
+  const clock = new ManualClock(0)
+  const holdfast = await inMemory({ clock })
+  const valuesBySeries = new Map<string, (number | '_')[]>()
+  for (let scrape = 0; scrape <= 28 * SCRAPES_PER_HOUR; scrape++) {
+    const [hour, at] = [scrape / SCRAPES_PER_HOUR, clock.wall()]
+    const calls = [
+      Number.isInteger(hour) && holdfast.once('healthy', { at }, () => 0),
+      Number.isInteger(hour) &&
+        holdfast.once('flaky', { at }, () => hour === 5 && Promise.reject(new Error())),
+      hour === 0 && holdfast.once('stopped', { at }, () => 0),
+      hour === 10 && holdfast.once('unstartable', { at: 2 * at }, () => 0),
+    ]
+    await Promise.allSettled(calls.filter((call) => call !== false))
+    const text = new PrometheusSerializer().serialize((await exporter.collect()).resourceMetrics)
+    for (const { name, labels, value } of samplesOf(text, { job: 'app' })) {
+      if (!name.startsWith('holdfast_job')) continue
+      const pairs = Object.entries(labels).filter(([label]) => label !== '__name__')
+      const series = `${name}{${pairs.map(([label, text]) => `${label}="${text}"`).join()}}`
+      valuesBySeries.set(series, [...(valuesBySeries.get(series) ?? Array<'_'>(scrape).fill('_')), value])
+    }
+    await clock.advance(SCRAPE_MINUTES * 60_000)
+  }
+  return [...valuesBySeries].map(([series, values]) => ({ series, values: values.join(' ') }))
+}
+
+function firing(time: string, alert: string, ...names: readonly string[]): object {
+  return {
+    expr: `count by (holdfast_lock_name) (ALERTS{alertname="${alert}", alertstate="firing"})`,
+    eval_time: time,
+    exp_samples: names.map((name) => ({ labels: `{holdfast_lock_name="${name}"}`, value: 1 })),
+  }
+}
+
+function panelShows(title: string, time: string, valuesByName: Readonly<Record<string, number>>): object {
+  const { panels } = JSON.parse(readFileSync(pathOf('grafana-board.json'), 'utf8')) as {
+    panels: { title: string; targets: { expr: string }[] }[]
+  }
+  const expr = panels.find((panel) => panel.title === title)?.targets[0]?.expr.replace('$job', 'app')
+  const samples = Object.entries(valuesByName).map(([name, value]) => ({
+    labels: `{holdfast_lock_name="${name}"}`,
+    value,
+  }))
+  return { expr: `round(${String(expr)})`, eval_time: time, exp_samples: samples }
+}
+
+test(
+  'the alerts and panels show a failed run, a failure to start and a missed run',
+  { timeout: 180_000 },
+  async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'holdfast-alerts-'))
+    onTestFinished(() => rmSync(folder, { recursive: true }))
+    const interval = `${SCRAPE_MINUTES}m`
+    const expectations = [
+      firing('4h30m', 'HoldfastJobFailed'),
+      firing('5h30m', 'HoldfastJobFailed', 'flaky'),
+      firing('10h30m', 'HoldfastJobFailed', 'unstartable'),
+      firing('12h', 'HoldfastJobFailed'),
+      firing('25h', 'HoldfastJobMissed'),
+      firing('27h', 'HoldfastJobMissed', 'stopped'),
+      panelShows('Time since a job last succeeded', '5h30m', {
+        healthy: 1_800,
+        flaky: 5_400,
+        stopped: 19_800,
+      }),
+      panelShows('Failed job runs', '5h30m', { healthy: 0, flaky: 1, stopped: 0 }),
+    ]
+    const tests = [{ interval, input_series: await scrapeSeries(), promql_expr_test: expectations }]
+    const file = join(folder, 'tests.json')
+    writeFileSync(
+      file,
+      JSON.stringify({
+        rule_files: [pathOf('prometheus-alerts.yaml')],
+        evaluation_interval: interval,
+        tests,
+      }),
+    )
+    const { stdout } = await promisify(execFile)(await ensurePromtool(), ['test', 'rules', file])
+    expect(stdout).toContain('SUCCESS')
+  },
+)
