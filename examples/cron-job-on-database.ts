@@ -3,8 +3,8 @@
 import { connect } from 'holdfast'
 
 const url = process.env['DATABASE_URL'] ?? 'postgres://postgres@127.0.0.1:5432/postgres'
-// A scheduler passes the same time to every host.
-const scheduledTime = new Date()
+// A scheduler passes the same time to every host. Never pass the current time, which differs between hosts.
+const scheduledTime = new Date('2025-01-31T03:00:00Z')
 let runCount = 0
 
 async function runHost(name: string): Promise<void> {
@@ -18,6 +18,10 @@ async function runHost(name: string): Promise<void> {
     await holdfast.close()
   }
 }
+
+// Forget earlier runs of this example.
+const operator = await connect(url)
+await operator.resetJob('cron:nightly-report').finally(() => operator.close())
 
 await Promise.all([runHost('host A'), runHost('host B')])
 if (runCount !== 1) throw new Error(`The job ran ${String(runCount)} times`)

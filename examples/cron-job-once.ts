@@ -4,8 +4,8 @@
 import { connect } from 'holdfast'
 
 const url = process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379'
-// A scheduler passes the same time to every host.
-const scheduledTime = new Date()
+// A scheduler passes the same time to every host. Never pass the current time, which differs between hosts.
+const scheduledTime = new Date('2025-01-31T03:00:00Z')
 let runCount = 0
 
 async function runHost(name: string): Promise<void> {
@@ -19,6 +19,10 @@ async function runHost(name: string): Promise<void> {
     await holdfast.close()
   }
 }
+
+// Forget earlier runs of this example.
+const operator = await connect(url)
+await operator.resetJob('cron:nightly-report').finally(() => operator.close())
 
 await Promise.all([runHost('host A'), runHost('host B')])
 await runHost('the late host')
