@@ -7,6 +7,7 @@ import {
   isSingleLock,
   NETWORK_FAULTS,
   OBJECT_KINDS,
+  PREEMPTIBLE_LOCKS,
   PROCESS_FAULTS,
   VARIATIONS,
   VERSIONS,
@@ -40,6 +41,9 @@ const WEIGHTED_KINDS: readonly ObjectKind[] = [
 
 const WEIGHTED_STORES: readonly StoreName[] = ['memory', 'memory', 'redis', 'redis', 'redis', 'postgres']
 
+/** CI depends on the workloads of the seeds up to this one, so they get release requests only on demand. */
+const LAST_FIXED_SEED = 10_000
+
 /** Databases have no `watch`, and only one PostgreSQL server is started. */
 function supports(store: StoreName, object: ObjectKind | undefined): boolean {
   return store !== 'postgres' || (object !== 'watch' && object !== 'redLock')
@@ -49,6 +53,8 @@ function supports(store: StoreName, object: ObjectKind | undefined): boolean {
 export interface Focus {
   readonly store?: StoreName | undefined
   readonly object?: ObjectKind | undefined
+  /** Adds release requests. */
+  readonly requests?: boolean | undefined
 }
 
 export function generateScenario(seed: number, focus: Focus = {}): Scenario {
@@ -63,7 +69,11 @@ export function generateScenario(seed: number, focus: Focus = {}): Scenario {
     WEIGHTED_KINDS.filter((kind) => supports(store, kind)),
     2,
   )
-  const objects = focus.object === undefined ? kinds : [focus.object]
+  const requestRandom = new Random(`release requests ${seed}`)
+  const hasReleaseRequests = focus.requests === true || (seed > LAST_FIXED_SEED && requestRandom.chance(0.25))
+  const onlyObject =
+    focus.object ?? (focus.requests === true ? requestRandom.pick(PREEMPTIBLE_LOCKS) : undefined)
+  const objects = onlyObject === undefined ? kinds : [onlyObject]
   const chances = Object.fromEntries(VARIATIONS.map((name) => [name, random.pick([0, 0, 0, 0.1, 0.5])]))
   const waitTimes = random.pick([[Infinity], [Infinity], [Infinity, 0, 400, 2_000]])
   const durationMs = random.pick([4_000, 8_000, 16_000])
@@ -112,5 +122,6 @@ export function generateScenario(seed: number, focus: Focus = {}): Scenario {
   // A long hold beside short ones is what makes waiters reserve, give way and time out.
   if (random.chance(0.2))
     processes.push({ callers: [{ object: random.pick(objects), ...LOAD_PATTERNS.long }] })
-  return { seed, store, durationMs, options, processes, faults: faults.sort((a, b) => a.atMs - b.atMs) }
+  faults.sort((a, b) => a.atMs - b.atMs)
+  return { seed, store, durationMs, options, processes, faults, hasReleaseRequests }
 }

@@ -11,6 +11,8 @@ export const CHECKS = {
   fence: 'a guard refuses a token below one that it has accepted',
   force: 'a renewed lease notices a forced release at its next renewal',
   repeated: "a tick or a count-down is applied at most once, and a semaphore's permits all return",
+  misdirected: 'a release request reaches no call that began after it',
+  unreached: 'a release request reaches every call that began before it, promptly unless there are faults',
   error: 'a call fails only with a documented error, and no error goes unhandled',
   stuck: 'every call ends',
   leftover: 'nothing stays in the store but tokens, ticks, counters and records that expire',

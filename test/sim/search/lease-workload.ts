@@ -58,18 +58,21 @@ export function lockOf(
 }
 
 export async function useLock(run: Run, worker: Worker, plan: Plan): Promise<void> {
+  const { requests } = run
+  if (requests !== undefined && (await requests.stop(worker, plan))) return
   const { lock, claim } = lockOf(worker, plan.object, plan.isLarge ? 'large' : 'small', plan.fraction) as {
     lock: Lock
     claim: Claim
   }
   const operation = new Operation(run, worker, plan, claim)
   const leaseTime = leaseTimeOf(plan)
-  const options: AcquireOptions = { ...operation.waitOptions, leaseTime }
+  const options: AcquireOptions = { ...operation.waitOptions, leaseTime, ...requests?.optionsFor(operation) }
   operation.expectsLoss = plan.expire
   let hold: Hold | undefined
   const work = async (lease: Lease): Promise<void> => {
-    hold = operation.granted(lease, { isRenewed: leaseTime === undefined && !plan.extend })
-    await useLease(operation, lock, lease, hold)
+    const granted = (hold = operation.granted(lease, { isRenewed: leaseTime === undefined && !plan.extend }))
+    const use = () => useLease(operation, lock, lease, granted)
+    await (requests?.whileHolding(operation, lease, use) ?? use())
   }
   const title = `${plan.using ? 'using' : 'acquire'} ${claim.names.join(', ')}${claim.share < 1 ? ' (shared)' : ''}`
   await operation.perform(

@@ -22,13 +22,14 @@ ${Object.entries(CHECKS)
   --commands       include the servers' commands in the timeline
   --store NAME     only ${STORES.join(', ')}
   --object NAME    only ${OBJECT_KINDS.join(', ')}
+  --requests       only locks whose callers make release requests
   --release NAME   test ${VERSIONS.join(' or ')} instead of today's sources
   --mutant NAME    test a broken copy of the library from safety/mutants`
 
 const TEXT = { type: 'string' } as const
 const FLAG = { type: 'boolean' } as const
 /** The options that a replay must repeat. */
-const SCENARIO_OPTIONS = { store: TEXT, object: TEXT, release: TEXT, mutant: TEXT }
+const SCENARIO_OPTIONS = { store: TEXT, object: TEXT, release: TEXT, mutant: TEXT, requests: FLAG }
 
 function oneOf<T extends string>(
   option: string,
@@ -109,6 +110,7 @@ async function main(): Promise<boolean> {
   const options = {
     store: oneOf('store', values.store, STORES) ?? focus?.store,
     object: oneOf('object', values.object, OBJECT_KINDS) ?? focus?.object,
+    requests: values.requests,
     firstSeed: wholeNumber(
       values.seed === undefined ? 'from' : 'seed',
       values.seed ?? values.from ?? String(randomInt(1e9)),
@@ -119,7 +121,7 @@ async function main(): Promise<boolean> {
   await using servers = new Servers()
   if (values.seed !== undefined) return await replay(servers, options, values.commands === true)
   const flags = Object.entries(values).flatMap(([name, value]) =>
-    name in SCENARIO_OPTIONS ? ` --${name} ${value}` : [],
+    name in SCENARIO_OPTIONS ? ` --${name}${value === true ? '' : ` ${value}`}` : [],
   )
   return await searchFor(servers, options, wholeNumber('seconds', values.seconds ?? '60'), flags.join(''))
 }

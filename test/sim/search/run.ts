@@ -13,6 +13,7 @@ import { describeCall, History } from './history.js'
 import { LATCH_COUNT, useLatch, useOnce, useSingleFlight, useWatch } from './job-workload.js'
 import { GUARDED_KEY, PERMITS, useLeader, useLock, useSemaphore } from './lease-workload.js'
 import { libraryOf, type Library, type LoadLibrary } from './library.js'
+import { ReleaseRequests } from './release-requests.js'
 import {
   objectsOf,
   type Caller,
@@ -54,6 +55,7 @@ export async function runScenario(
     onError(error)
   } finally {
     process.off('unhandledRejection', onError)
+    run?.requests?.[Symbol.dispose]()
   }
   return (run as Run).history
 }
@@ -107,6 +109,7 @@ export class Run {
   readonly scenario: Scenario
   readonly history: History
   readonly leases: LeaseChecker
+  readonly requests: ReleaseRequests | undefined
   readonly deployments: Deployment[] = []
   readonly workers: Worker[] = []
   /** The ticks that have started, and the values that `singleFlight` has saved. */
@@ -122,6 +125,7 @@ export class Run {
     this.scenario = scenario
     this.history = new History(simulation)
     this.leases = new LeaseChecker(this.history)
+    this.requests = scenario.hasReleaseRequests === true ? new ReleaseRequests(this) : undefined
   }
 
   /** A process that no fault affects. It prepares and inspects the store. */
@@ -140,6 +144,7 @@ export class Run {
       await Promise.all([sleep(scenario.durationMs), ...scenario.faults.map((fault) => inject(this, fault))])
       if (await this.untilIdle()) await checkLeftovers(this)
     })
+    this.requests?.checkReached()
     if (scenario.faults.length === 0) checkWaits(history, scenario)
   }
 

@@ -11,6 +11,9 @@ export type Version = (typeof VERSIONS)[number]
 /** The locks with one name and one holder, by the method that creates them. */
 export const SINGLE_LOCKS = ['lock', 'fairLock', 'fencedLock', 'spinLock', 'mutex'] as const
 
+/** The locks that have release requests. */
+export const PREEMPTIBLE_LOCKS = ['lock', 'fairLock', 'fencedLock', 'mutex'] as const
+
 export const OBJECT_KINDS = [
   ...SINGLE_LOCKS,
   'readWriteLock',
@@ -103,6 +106,8 @@ export interface Scenario {
   readonly options: HoldfastOptions & { readonly lockWatchdogTimeout: number }
   readonly processes: readonly ProcessSpec[]
   readonly faults: readonly Fault[]
+  /** Whether the callers of {@link PREEMPTIBLE_LOCKS} make release requests and listen for them. */
+  readonly hasReleaseRequests?: boolean
 }
 
 export function objectsOf({ processes }: Scenario): ObjectKind[] {

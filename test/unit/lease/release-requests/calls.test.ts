@@ -86,6 +86,21 @@ test('the expiry of the record is no request, and the request that creates it ag
   expect(lease.releaseRequested.aborted).toBe(true)
 })
 
+test('a slow read does not pass an older request to a call that began meanwhile', async () => {
+  const { here, there, clock, engine } = setUp()
+  await there.requestRelease()
+  const first = await here.acquire(LISTENS)
+  const reply = new Gate()
+  interceptOnce(engine, 'latch.inspect', (_, run) => run().then((stale) => reply.opened.then(() => stale)))
+  await clock.advance(5_000)
+  const second = here.acquire(ASKS)
+  await clock.advance(0)
+  reply.open()
+  await clock.advance(0)
+  await first.release()
+  expect((await second).releaseRequested.aborted).toBe(false)
+})
+
 test('a lease that was handed off does not pass its signal on', async () => {
   const { here, clock } = setUp()
   const first = await here.acquire(LISTENS)
