@@ -427,9 +427,9 @@ function describeKey({ key, ttlMs, value }: RemainingKey): string {
  * counters, semaphores with all permits available, and records of past releases (tombstones) that have a TTL.
  */
 export function mayRemain(locks: readonly LockSpec[], { key, ttlMs, value }: RemainingKey): boolean {
-  // A `:reservation` key reserves a lock for a starving waiter and expires within seconds, so it must be gone
-  // by now. Test for it first, because the rule for tombstones below would also match its name.
-  if (key.endsWith(':reservation')) return false
+  // A reservation expires within seconds, so it must be gone by now, unless it is a pause and reserves nothing.
+  // Test for it first, because the rule for tombstones below would also match its name.
+  if (key.endsWith(':reservation')) return ttlMs >= 0 && value?.split(' ')[1] === '0'
   // A latch's own key may remain, even without a TTL, because a killed worker cannot delete it. Other keys of
   // latches and of semaphores without leases may remain only if they have a TTL.
   if (key.startsWith(LATCH_PREFIX)) return true

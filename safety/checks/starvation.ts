@@ -38,9 +38,8 @@ const RECOVERY_MS = 2_000
  */
 const RESERVATION_LOSING_STALL_MS = 1_000
 /**
- * A critical section of this length may make the library suspend a starving waiter's reservation of the lock.
- * The library does so after it has seen no release for one second. It may see a release up to 500 ms late, so
- * 500 ms of holding can be enough.
+ * A critical section of this length may make a writer or large request give way. It does so after a second, and
+ * may see a release up to 500 ms late.
  */
 const LONG_HOLD_MS = 500
 
@@ -82,7 +81,9 @@ function checkWaiter(history: History, waiter: Attempt, attempts: readonly Attem
       .map((other) => ({ from: other.invokedAt, to: waitEndOf(history, other) })),
     ...outageSpansOf(history.faultsOn(process), RECOVERY_MS),
     ...stalls.filter(({ from, to }) => to - from >= RESERVATION_LOSING_STALL_MS),
-    ...(waiter.side === 'write' || waiter.permits > 1 ? suspendedReservationSpans(history, lock) : []),
+    ...(attempts.some(({ side, permits }) => side === 'write' || permits > 1)
+      ? pauseSpans(history, lock)
+      : []),
   ]
   return gapsIn(waitSpan, exemptSpans).flatMap((span) => {
     const lateGrants = grantsAfterGrace(overtakingHolds, span, stalls)
@@ -108,19 +109,17 @@ function outageSpansOf(faults: readonly FaultSpan[], recoveryMs: number): Span[]
 }
 
 /**
- * Returns the periods in which other callers may overtake a waiting writer, or a waiter that needs several
- * permits. The library normally reserves the lock for such a waiter. It suspends the reservation during
- * another caller's long critical section, and afterwards for up to the length of that section. Fault periods
- * are also returned, because a fault can leave a holder on the server that the history does not show.
+ * Returns the periods in which a lock may have a pause, during which nobody can reserve it. A pause lasts twice as
+ * long as a writer or large request was blocked. A fault can leave a holder that the history does not show.
  */
-function suspendedReservationSpans(history: History, lock: string): Span[] {
+function pauseSpans(history: History, lock: string): Span[] {
   const longHolds = history
     .holdsOf(lock)
     .map(({ grantedAt, released, ownership }) => ({ from: grantedAt, to: released?.at ?? ownership.until }))
     .filter(({ from, to }) => to - from >= LONG_HOLD_MS)
   return [
-    ...longHolds.map(({ from, to }) => ({ from, to: to + (to - from) })),
-    ...outageSpansOf(history.faults, history.config.longestTtlMs),
+    ...longHolds.map(({ from, to }) => ({ from, to: to + 2 * (to - from) })),
+    ...outageSpansOf(history.faults, 3 * history.config.longestTtlMs),
   ]
 }
 

@@ -273,7 +273,7 @@ export interface Holder {
 /** A key that remained at the end of the run. */
 export interface RemainingKey {
   readonly key: string
-  /** The available permits, if the key is a semaphore's counter. */
+  /** The value of a semaphore's counter or of a reservation. */
   readonly value?: string | undefined
   /** The remaining TTL, or -1 if the key has none. */
   readonly ttlMs: number

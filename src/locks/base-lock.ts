@@ -70,7 +70,13 @@ export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
    */
   protected leaseOrThrow(result: H | Busy, waitTimeMs: number): H {
     if (!(result instanceof Busy)) return result
-    const { blocker } = result
+    const { blocker, isReserved } = result
+    if (isReserved)
+      throw new WaitTimeoutError(
+        this.name,
+        waitTimeMs,
+        `Lock '${this.name}' is still reserved for an earlier caller`,
+      )
     const holderDescription =
       blocker === undefined ? undefined : this.runtime.holderInfoCache.describe(blocker.holder)
     throw new WaitTimeoutError(this.name, waitTimeMs, blocker && { ...blocker, who: holderDescription })

@@ -1,4 +1,5 @@
-import { acquire, type AcquireRequest } from '../lease/acquire/acquire.js'
+import { acquire } from '../lease/acquire/acquire.js'
+import type { AcquireRequest } from '../lease/acquire/request.js'
 import type { BackoffPolicy } from '../lease/targets/backoff.js'
 import { Busy } from '../lease/waiting/lock-call.js'
 import type { HeldLease, Lease } from '../lease/hold/lease.js'

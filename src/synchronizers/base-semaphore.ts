@@ -8,8 +8,11 @@ import { parsePermitArguments, parsePermitUsingArguments, type PermitArguments }
 export class TooFewPermits {
   /** How many permits were free at the last attempt, if known. */
   readonly available: number | undefined
+  /** Whether enough permits were free, but reserved for an earlier caller. */
+  readonly isReserved: boolean
 
-  constructor(available?: number) {
+  constructor(available: number | undefined, isReserved: boolean) {
+    this.isReserved = isReserved
     this.available = available
   }
 }
@@ -62,7 +65,9 @@ export abstract class BaseSemaphore<Grant extends RunnableLease, Options extends
     const waitTimeMs = waitTimeOf(request.options, this.#settings)
     const result = await this.take(request, false)
     if (!(result instanceof TooFewPermits)) return result
-    const timeoutMessage = `Semaphore '${this.name}' ${this.describeShortage(request.permits, result)}`
-    throw new WaitTimeoutError(this.name, waitTimeMs, timeoutMessage)
+    const problem = result.isReserved
+      ? 'still has its free permits reserved for an earlier caller'
+      : this.describeShortage(request.permits, result)
+    throw new WaitTimeoutError(this.name, waitTimeMs, `Semaphore '${this.name}' ${problem}`)
   }
 }

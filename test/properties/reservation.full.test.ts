@@ -131,11 +131,7 @@ const OBJECTS: readonly (readonly [
     semaphoreHistories,
     'semaphore',
     COUNTS,
-    [
-      ignoreReservation('semaphore/acquire'),
-      { script: 'mutex/reserve', from: 'not borrows and', to: '' },
-      { script: 'mutex/reserve', from: 'lends or', to: '' },
-    ],
+    [ignoreReservation('semaphore/acquire'), { script: 'mutex/reserve', from: 'and 300', to: 'and 0' }],
   ],
 ]
 

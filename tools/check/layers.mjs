@@ -23,6 +23,8 @@ const allowedImports = {
   ...Object.fromEntries(
     leaseLayers.map((name, i) => [name, `${leaseLayers.slice(0, i + 1).join(' ')} contract base`]),
   ),
+  // Waiters apply the model's rule for who goes next.
+  'lease/waiting': 'lease/targets lease/commands lease/hold lease/waiting model contract base',
   index: `holdfast jobs inspect locks synchronizers guards watch doctor ${leaseLayers.join(' ')} contract stores base`,
   holdfast: `holdfast stores jobs inspect locks synchronizers watch doctor ${leaseLayers.join(' ')} contract base`,
   stores: 'stores memory redis clients sql zookeeper zookeeper-client sequential contract base',

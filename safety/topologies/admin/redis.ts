@@ -68,6 +68,9 @@ local semaphores, reply = {}, {}
 for _, name in ipairs(ARGV) do semaphores[name] = true end
 for _, key in ipairs(redis.call('keys', '*')) do
   local value = semaphores[key] and redis.call('get', key)
+  if string.find(key, ':reservation$') then
+    value = redis.call('type', key).ok == 'hash' and redis.call('hget', key, 'waiter') or redis.call('get', key)
+  end
   for _, word in ipairs({key, tostring(redis.call('pttl', key)), value or ''}) do reply[#reply + 1] = word end
 end
 return reply`

@@ -223,7 +223,13 @@ function toRemainingKeys(
     })),
     ...(reservation === undefined
       ? []
-      : [{ key: `{${name}}:reservation`, ttlMs: ttlUntil(reservation.endMs) }]),
+      : [
+          {
+            key: `{${name}}:reservation`,
+            ttlMs: ttlUntil(reservation.endMs),
+            value: `${reservation.waitedMs} ${reservation.permits} ${reservation.id}`,
+          },
+        ]),
     ...(token === undefined ? [] : [{ key: `redisson_lock_token:{${name}}`, ttlMs: -1 }]),
     ...[...(holds ?? [])].map(([hold, endMs]) => ({ key: `{${name}}:${hold}`, ttlMs: ttlUntil(endMs) })),
     ...(fair === undefined ? [] : [{ key: `redisson_lock_queue:{${name}}`, ttlMs: -1 }]),

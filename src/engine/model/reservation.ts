@@ -1,11 +1,16 @@
 /**
- * The model of the reservation, which prevents starvation. A waiter that is being overtaken stores how long it has
- * waited and how many permits it needs. Callers that have waited less are then refused those permits. Only durations
- * are compared, never the clocks of two hosts.
+ * The rule for who goes next. A waiter that is being overtaken stores a reservation: how long it has waited and how
+ * many permits it needs. Callers that have waited less are then refused those permits. Only durations are compared,
+ * never the clocks of two hosts.
+ *
+ * The reservation of a writer, or for several permits, also holds back callers for which there is room. The holders
+ * may be long-running, or may be waiting for those callers. So it lasts at most {@link holdBackLimitMs}, and unless
+ * its waiter is served, it ends in a pause of twice that length ({@link pauseAfter}). The pause is stored, so
+ * it binds every later waiter in every process.
  *
  *     none ──set──▶ reserved(id) ──set with TTL 0, expiry──▶ none
- *                     │    ▲
- *                     └────┘ set again by the same waiter, or taken over by another (see `shouldReplace`)
+ *                     │    ▲  └──set with 0 permits──▶ paused ──expiry──▶ none
+ *                     └────┘ set again by the same waiter, or taken over by one that has waited longer
  *
  * A reservation is advisory: it can only turn a grant into a refusal, so mutual exclusion never depends on it.
  */
@@ -35,6 +40,8 @@ const TAKEOVER_MARGIN_MS = 300
  */
 const LONG_WAIT_MS = 6_000
 const LONG_WAIT_TAKEOVER_MARGIN_MS = 1_300
+/** Callers without notifications notice a pause up to this much later. */
+const PAUSE_MARGIN_MS = 500
 const WAKE_ONE: WakeMessage = { hint: 'one', payload: '0' }
 
 /**
@@ -82,21 +89,25 @@ export function withElapsedWait<T extends Reservable>(request: T, elapsedMs: num
 }
 
 /**
- * Whether a waiter may take over another waiter's reservation. Normally the waiter that has waited longer
- * wins. However, a waiter that needs n permits can suspend its reservation by storing `permits: -n`. Any
- * waiter that needs fewer than n permits may then take the reservation over.
+ * How long a waiter may hold back callers for which there is room: as long as it has waited since it began, or last
+ * gave way. Its pauses count as waiting, so the limit doubles with each try until it exceeds the holds.
  */
-function shouldReplace(
-  { waitedMs, permits }: Pick<Reservation, 'waitedMs' | 'permits'>,
-  currentReservation: Reservation,
-): boolean {
-  if (permits > 0 && permits < -currentReservation.permits) return true
-  if (Math.abs(currentReservation.permits) < -permits) return false
-  return (
-    waitedMs >
-    currentReservation.waitedMs +
-      (currentReservation.waitedMs < LONG_WAIT_MS ? TAKEOVER_MARGIN_MS : LONG_WAIT_TAKEOVER_MARGIN_MS)
-  )
+export function holdBackLimitMs(waitedMs: number, minMs: number): number {
+  return Math.max(waitedMs, minMs)
+}
+
+/**
+ * Returns the command that turns a reservation into a pause. A pause reserves nothing. It claims the wait that its
+ * waiter would have reached at its end, so no later waiter can take it over.
+ */
+export function pauseAfter(reservation: ReservationSet, heldBackMs: number): ReservationSet {
+  const ttlMs = Math.ceil(2 * heldBackMs) + PAUSE_MARGIN_MS
+  return { ...reservation, waitedMs: reservation.waitedMs + ttlMs, permits: 0, ttlMs }
+}
+
+function mayTakeOver(waitedMs: number, current: Reservation): boolean {
+  const marginMs = current.waitedMs < LONG_WAIT_MS ? TAKEOVER_MARGIN_MS : LONG_WAIT_TAKEOVER_MARGIN_MS
+  return waitedMs > current.waitedMs + marginMs
 }
 
 /** Creates, refreshes or ends a reservation. Publishes a wake-up if the change may unblock other waiters. */
@@ -112,11 +123,7 @@ export function reserve(
     if (!isOwnReservation) return withoutWake(state, { outcome: 'ended' })
     return { state: { ...state, reservation: undefined }, reply: { outcome: 'ended' }, wake: WAKE_ONE }
   }
-  if (
-    currentReservation !== undefined &&
-    !isOwnReservation &&
-    !shouldReplace({ waitedMs, permits }, currentReservation)
-  )
+  if (currentReservation !== undefined && !isOwnReservation && !mayTakeOver(waitedMs, currentReservation))
     return withoutWake(state, { outcome: 'theirs' })
   const blocksFewerCallers =
     currentReservation !== undefined &&

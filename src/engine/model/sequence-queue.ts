@@ -111,20 +111,3 @@ export function holdersAndWaiters<Entry extends QueueEntry>(
   }
   return { holding, waiting }
 }
-
-/** Measures the time since a holder last released a shared lock or semaphore. */
-export class HolderStallTimer {
-  #holderIds: readonly string[] | undefined
-  #lastReleaseSeenAtMs = 0
-
-  /**
-   * Records the current holders. Returns the milliseconds since a holder last disappeared from the list. If
-   * none has disappeared yet, the time counts from the first call of this method.
-   */
-  observe(holders: readonly QueueEntry[], nowMs: number): number {
-    const ids = new Set(holders.map(({ id }) => id))
-    if (this.#holderIds?.every((id) => ids.has(id)) !== true) this.#lastReleaseSeenAtMs = nowMs
-    this.#holderIds = [...ids]
-    return nowMs - this.#lastReleaseSeenAtMs
-  }
-}

@@ -19,16 +19,13 @@ export interface ReservationSet {
   readonly op: 'reservation.set'
   readonly family: Family
   readonly name: string
-  /** Identifies the in-process queue of waiters that makes the reservation. */
   readonly id: string
   /** How long the oldest caller in the in-process queue has waited, in whole milliseconds. */
   readonly waitedMs: number
   /**
    * The number of permits to reserve. An exclusive lock counts as one permit. On a read/write lock, a reader
-   * reserves one permit and a writer reserves `ALL_PERMITS`.
-   *
-   * To suspend its reservation and let other callers acquire first, a waiter sends 0, or −n if it needs n
-   * permits. With −n, a waiter that needs fewer than n permits may also take over the reservation.
+   * reserves one permit and a writer reserves `ALL_PERMITS`. A pause has 0. Release 6cf754c3 also stores negative
+   * numbers, which reserve nothing either.
    */
   readonly permits: number
   /** How long the reservation lasts. 0 ends it. */

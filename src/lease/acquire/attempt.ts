@@ -21,12 +21,12 @@ import { holdsReadLease } from '../hold/scope.js'
 
 /** If this many grants expire before their replies arrive, the lease time is considered too short. */
 const MAX_LATE_GRANTS = 3
-/** The result when the lock is free but reserved for a caller that has waited longer. */
-const BUSY_RESERVED = new Busy(undefined, {
-  expiresInMs: RESERVED_RETRY_MS,
-  minDelayMs: 5,
-  maxDelayMs: DEFAULT_MAX_POLL_MS,
-})
+/** The result when there is room for the call, but it is reserved for a caller that has waited longer. */
+export const BUSY_RESERVED: Busy = new Busy(
+  undefined,
+  { expiresInMs: RESERVED_RETRY_MS, minDelayMs: 5, maxDelayMs: DEFAULT_MAX_POLL_MS },
+  true,
+)
 
 /**
  * Sends one acquire command. Resolves to `retry` if the grant had already expired on arrival, if the engine
@@ -77,18 +77,18 @@ function buildAcquireOperation(
   call: LockCall,
   { leaseMs, waitedMs }: AttemptParams,
 ): AcquireOperation {
-  const { target, owner, reader, options } = call
+  const { target, owner, writerOwner, options } = call
   const type = typeOf(target)
   const queueParams =
     type.engineQueue === true
       ? { waitMs: queueEntryTtlMs(runtime, call), join: options.waitTimeMs > 0, wasQueued: call.queued }
       : undefined
-  const holdsReadLock = reader !== undefined && holdsReadLease(call.callerPath, target)
+  const holdsReadLock = type.isReadLock === true && holdsReadLease(call.callerPath, target)
   return type.acquire(target, owner, {
     count: 1,
     leaseMs,
     queue: queueParams,
-    writer: reader?.writerOwner,
+    writer: writerOwner,
     holdsReadLock: holdsReadLock && runtime.commands.engine.ordered === true,
     waitedMs: holdsReadLock ? undefined : waitedMs,
   })

@@ -8,7 +8,6 @@ import { typeOf } from '../targets/target.js'
 /** The last attempt starts this long before `waitTime` ends, so that its reply can arrive in time. */
 const LAST_ATTEMPT_LEAD_MS = 250
 const MIN_POLL_MS = 50
-const WITH_JITTER = { jitter: true } as const
 /**
  * How long the first waiter in the engine's queue may take to acquire a free lock. After this time, other
  * waiters suspect that its process has crashed.
@@ -49,13 +48,8 @@ export function planRetryInEngineQueue(
   const entryCanExpire = typeOf(call.target).engineQueue === true && call.options.waitTimeMs === Infinity
   const maxDelayMs = Math.min(clampPollInterval(entryCanExpire ? entryTtlMs / 3 : Infinity), lastAttemptInMs)
   const needsJitter = ttlMs !== -2 && maxDelayMs < lastAttemptInMs
-  return new Busy(blocker, {
-    expiresInMs: headMs,
-    minDelayMs: MIN_POLL_MS,
-    maxDelayMs,
-    strictMax: true,
-    ...(needsJitter ? WITH_JITTER : {}),
-  })
+  const plan = { expiresInMs: headMs, minDelayMs: MIN_POLL_MS, maxDelayMs, strictMax: true } as const
+  return new Busy(blocker, needsJitter ? { ...plan, jitter: true } : plan, ttlMs === -2)
 }
 
 function clampPollInterval(intervalMs: number): number {

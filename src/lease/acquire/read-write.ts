@@ -1,37 +1,21 @@
 import { UpgradeError } from '../../errors.js'
-import { attempt } from './attempt.js'
+import { defer } from '../../util/defer.js'
+import { attempt, BUSY_RESERVED } from './attempt.js'
 import { Busy, type LockCall } from '../waiting/lock-call.js'
 import { ReadWriteOrder } from '../waiting/read-write-order.js'
 import type { HeldLease } from '../hold/lease.js'
-import type { RetryPlan } from '../waiting/poll-schedule.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { holdsReadLease, type EnclosingLease } from '../hold/scope.js'
 import { typeOf, type Target } from '../targets/target.js'
-import {
-  EXCLUSIVE_STRATEGY,
-  attemptThenQueue,
-  waitInQueue,
-  waitForSharedLock,
-  type AcquireStrategy,
-} from './wait.js'
+import { EXCLUSIVE_STRATEGY, attemptThenQueue, waitForSharedLock, type AcquireStrategy } from './wait.js'
 import { Outage } from '../waiting/outage.js'
 import { sleep } from '../commands/sleep.js'
-
-/**
- * The retry delays for the local queue of readers after its first reader has timed out behind a writer in
- * this process. Short delays do not load the store, because the next reader also waits for that writer before
- * it sends a command.
- */
-const BLOCKED_READER_RETRY_PLAN: RetryPlan = { expiresInMs: 0, minDelayMs: 50, maxDelayMs: 5_000 }
 
 /** The strategy for read locks. The lock is shared, so the first local reader to get it wakes the others. */
 export const READ_STRATEGY: AcquireStrategy<HeldLease> = {
   attempt: attemptToRead,
   onGranted: (_runtime, _call, queue) => {
     queue.recordReply()
-  },
-  onAdmitted: ({ reader }) => {
-    reader?.grantPrecedence()
   },
 }
 
@@ -50,16 +34,13 @@ export function strategyFor(target: Target): AcquireStrategy<HeldLease> {
 
 /**
  * Acquires a read lock. Readers in this process normally send their attempts concurrently. A reader joins the
- * local queue instead if other readers are already queued, or if a local writer must go first.
+ * local queue instead if other readers are already queued.
  */
 export function waitToRead(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy> {
   // A caller that already holds the read lock skips the local queue. The queued readers may be waiting for a
   // writer, which in turn is waiting for this caller.
   if (holdsReadLease(call.callerPath, call.target)) return attemptThenQueue(runtime, call, READ_STRATEGY)
-  const mustWaitForWriter = findReadWriteOrder(runtime, call.target)?.holdsBackReaders() === true
-  return mustWaitForWriter
-    ? waitInQueue(runtime, call, READ_STRATEGY)
-    : waitForSharedLock(runtime, call, READ_STRATEGY)
+  return waitForSharedLock(runtime, call, READ_STRATEGY)
 }
 
 /**
@@ -90,8 +71,7 @@ export async function downgrade(
   { hold }: HeldLease,
 ): Promise<HeldLease | Busy | 'closed'> {
   const { clock } = runtime
-  const { reader } = call
-  reader?.setWriterOwner(hold.owner)
+  call.setWriterOwner(hold.owner)
   if (hold.shareOwner()) call.setOwner(hold.owner)
   const outage = new Outage(runtime)
   for (;;) {
@@ -109,31 +89,15 @@ export async function downgrade(
 
   function handleLostWriteLock(): 'closed' {
     runtime.watchdog.renewSoon(hold)
-    reader?.setWriterOwner('')
+    call.setWriterOwner('')
     return 'closed'
   }
 }
 
 async function attemptToRead(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'retry'> {
-  const { target, options } = call
-  const readWriteOrder = findReadWriteOrder(runtime, target)
-  const hasPrecedence = call.reader?.takePrecedence() === true
-  // Let a writer in this process go first. Do not wait if the caller already holds the read lock: the writer
-  // is waiting for that lock to be released, so the two would deadlock.
-  if (
-    !hasPrecedence &&
-    readWriteOrder?.holdsBackReaders() === true &&
-    !holdsReadLease(call.callerPath, target)
-  ) {
-    if (options.waitTimeMs === 0) return new Busy(undefined)
-    runtime.waitMonitor.begin()
-    await readWriteOrder.waitForAdmission(call)
-    if (call.fired) throw call.reason
-    if (call.overdue) return new Busy(call.lastBlocker, BLOCKED_READER_RETRY_PLAN)
-    call.recordTurn()
-  }
-  const writeCountAtStart = readWriteOrder?.completedWrites ?? 0
-  const result = await attempt(runtime, call)
+  const { target } = call
+  const writeCountAtStart = findReadWriteOrder(runtime, target)?.completedWrites ?? 0
+  const result = mustWaitForLocalWriter(runtime, call) ? BUSY_RESERVED : await attempt(runtime, call)
   if (result === 'retry') return result
   if (result instanceof Busy) recordBusyReader(runtime, call, writeCountAtStart)
   else {
@@ -143,13 +107,22 @@ async function attemptToRead(runtime: LockRuntime, call: LockCall): Promise<Held
   return result
 }
 
+/** A caller that already reads or writes does not wait, because the writer is waiting for that caller. */
+function mustWaitForLocalWriter({ queues }: LockRuntime, call: LockCall): boolean {
+  const { target, startedMs, parent, writerOwner } = call
+  const isHeldBack = queues
+    .find({ type: 'write', name: target.name })
+    ?.holdsBackReader(parent?.startedMs ?? startedMs)
+  return isHeldBack === true && writerOwner === '' && !holdsReadLease(call.callerPath, target)
+}
+
 function recordBusyReader(runtime: LockRuntime, call: LockCall, writeCountAtStart: number): void {
   findReadWriteOrder(runtime, call.target)?.recordReaderRefusal(writeCountAtStart)
   if (call.options.waitTimeMs > 0) getOrCreateReadWriteOrder(runtime, call.target).addWaitingReader(call)
 }
 
 async function attemptToWrite(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'retry'> {
-  const { target, options } = call
+  const { target } = call
   const waitForReadersPromise = findReadWriteOrder(runtime, target)?.yieldToReaders(call)
   // Await only if necessary: an extra `await` would let later callers in the same tick overtake this one.
   if (waitForReadersPromise !== undefined) {
@@ -160,7 +133,6 @@ async function attemptToWrite(runtime: LockRuntime, call: LockCall): Promise<Hel
   const result = await attempt(runtime, call)
   if (result === 'retry') return result
   if (!(result instanceof Busy)) getOrCreateReadWriteOrder(runtime, target).recordGrant('write', result.hold)
-  else if (options.waitTimeMs > 0) getOrCreateReadWriteOrder(runtime, target).addWaitingWriter(call)
   return result
 }
 
@@ -174,11 +146,15 @@ function getOrCreateReadWriteOrder(runtime: LockRuntime, target: Target): ReadWr
   if (existingOrder !== undefined) return existingOrder
   const readWriteOrder = new ReadWriteOrder({
     clock: runtime.clock,
-    maxHoldBackMs: runtime.settings.lockWatchdogTimeout,
     attemptTimeoutMs: runtime.commands.timeoutMs,
     wakeWaiters: (type) => {
-      const readOrWriteTarget = { type, name, displayName }
-      if (runtime.queues.has(readOrWriteTarget)) runtime.queues.getOrCreate(readOrWriteTarget).wakeHead()
+      const queue =
+        runtime.queues.has({ type, name }) && runtime.queues.getOrCreate({ type, name, displayName })
+      // Wait for the release command to be sent, which happens later in this tick.
+      if (queue)
+        defer(() => {
+          queue.wakeHead()
+        })
     },
     onIdle: () => {
       if (runtime.readWriteOrders.get(name) === readWriteOrder) runtime.readWriteOrders.delete(name)

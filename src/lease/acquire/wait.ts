@@ -27,11 +27,6 @@ export interface AcquireStrategy<G extends object> {
   openQueue?(runtime: LockRuntime, call: LockCall): LockQueue
   /** Notifies the local queue that its first caller (the head) has acquired the lock. */
   onGranted(runtime: LockRuntime, call: LockCall, queue: LockQueue): void
-  /**
-   * Called just before a waiting call leaves the local queue to make its own attempt. This happens for shared
-   * locks: once one local reader has acquired the lock, all queued readers are let out to try.
-   */
-  onAdmitted?(call: LockCall): void
   /** Returns the grant that another local caller has handed off to this call, if any. */
   handedOffGrant?(call: LockCall): G | undefined
 }
@@ -188,7 +183,6 @@ async function waitBehindFirstCaller<G extends object>(context: WaitContext<G>):
   if ((await queue.waitForTurn(call)) === 'turn') {
     call.recordTurn()
     if (queue.has(call)) return waitAsHead({ ...context, firstAttemptAtMs: 0 })
-    context.strategy.onAdmitted?.(call)
     return attemptThenQueue(runtime, call, context.strategy)
   }
   // This call is giving up. A holder in this process may be waiting to hand the lock to it, so notify that
@@ -291,5 +285,5 @@ function endWait<G extends object>({ call, queue, strategy }: WaitContext<G>): G
   const handedOffGrant = strategy.handedOffGrant?.(call)
   if (handedOffGrant !== undefined) return handedOffGrant
   queue.throwIfFailed(call)
-  return new Busy(call.lastBlocker ?? queue.lastBlocker)
+  return queue.lastRefusal ?? new Busy(undefined)
 }

@@ -1,6 +1,6 @@
 import type { LossReason } from '../../errors.js'
 import type { ResolvedAcquireOptions } from '../../options/options.js'
-import type { SubCall } from '../acquire/acquire.js'
+import type { SubCall } from '../acquire/request.js'
 import type { Busy } from '../waiting/lock-call.js'
 import type { Lease } from '../hold/lease.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'

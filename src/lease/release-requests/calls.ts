@@ -10,7 +10,7 @@
  */
 import { EngineError } from '../../engine/engine.js'
 import { ClosedError } from '../../errors.js'
-import type { AcquireRequest } from '../acquire/acquire.js'
+import type { AcquireRequest } from '../acquire/request.js'
 import { attemptOnce, EXCLUSIVE_STRATEGY, waitInQueue } from '../acquire/wait.js'
 import { toUnavailableError } from '../commands/failures.js'
 import { Interrupt } from '../commands/interrupt.js'

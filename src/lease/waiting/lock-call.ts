@@ -20,8 +20,11 @@ export class Busy {
   readonly blocker: { readonly holder: string; readonly ttlMs: number; readonly readers?: true } | undefined
   /** When to retry. If undefined, the waiter retries when the blocker's TTL runs out. */
   readonly retryPlan: RetryPlan | undefined
+  /** Whether the call was refused in favour of an earlier caller, and not because of a holder. */
+  readonly isReserved: boolean
 
-  constructor(blocker: Busy['blocker'], retryPlan?: RetryPlan) {
+  constructor(blocker: Busy['blocker'], retryPlan?: RetryPlan, isReserved = false) {
+    this.isReserved = isReserved
     this.blocker = blocker
     this.retryPlan = retryPlan
   }
@@ -35,39 +38,6 @@ export interface PermitCount {
   readonly total: number | undefined
   /** The time until the next permit expires; `Infinity` if none will, undefined if not reported. */
   readonly nextExpiryMs: number | undefined
-}
-
-/** Tracks whether a call for a read lock may go ahead of the writers that are waiting in this process. */
-class ReaderPrecedence {
-  /**
-   * If the caller requests the read lock while it holds the write lock, the owner ID of that write lock.
-   * Otherwise empty.
-   */
-  writerOwner = ''
-  #hasPrecedence = false
-
-  /** Sets the owner of the outer write lock. An empty string clears it. */
-  setWriterOwner(owner: string): void {
-    this.writerOwner = owner
-  }
-
-  /**
-   * Lets this reader's next attempt go ahead of waiting writers. Called when another reader in this process
-   * has just acquired the lock.
-   */
-  grantPrecedence(): void {
-    this.#hasPrecedence = true
-  }
-
-  /**
-   * Returns whether this reader's next acquire attempt may go ahead of waiting writers. Clears the flag that
-   * `grantPrecedence` sets, so the flag applies to one attempt only.
-   */
-  takePrecedence(): boolean {
-    const hadPrecedence = this.#hasPrecedence
-    this.#hasPrecedence = false
-    return hadPrecedence || this.writerOwner !== ''
-  }
 }
 
 /**
@@ -131,8 +101,8 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
   readonly group: LockGroup | undefined
   readonly permits: number
   readonly backoff: BackoffDelays | undefined
-  /** Tracks whether this call may go ahead of waiting writers. Set only if the call is for a read lock. */
-  readonly reader: ReaderPrecedence | undefined
+  /** For a read inside a write lease, the owner ID of that write lease. Otherwise empty. */
+  writerOwner = ''
   /** The lock's holder, as reported in the store's latest reply to this call. */
   lastBlocker: Busy['blocker'] = undefined
   /** The permit counts in the last reply. */
@@ -153,7 +123,6 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     this.group = config.group
     this.permits = config.permits ?? 1
     this.backoff = config.backoff && new BackoffDelays(config.backoff)
-    this.reader = typeOf(target).isReadLock === true ? new ReaderPrecedence() : undefined
     this.#callerPath = config.callerPath
     this.#owner = config.owner
   }
@@ -166,12 +135,14 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     return this.nested ? undefined : this.#callerPath
   }
 
-  /** Records the holder that blocked an attempt. */
+  setWriterOwner(owner: string): void {
+    this.writerOwner = owner
+  }
+
   recordBlocker(blocker: Busy['blocker']): void {
     this.lastBlocker = blocker
   }
 
-  /** Records the permit counts that the store reported in its latest reply. */
   recordPermitCount(count: PermitCount): void {
     this.permitCount = count
   }
@@ -184,7 +155,6 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     return ++this.#lateGrantCount
   }
 
-  /** Accepts a lease that another local caller hands off. */
   receiveHandOff(lease: HeldLease): void {
     this.handedOffLease = lease
   }

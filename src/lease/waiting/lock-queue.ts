@@ -7,7 +7,7 @@ import type { Hold } from '../hold/hold.js'
 import type { HeldLease } from '../hold/lease.js'
 import { typeOf, type Target } from '../targets/target.js'
 import { WakeupSubscription } from './wakeup-subscription.js'
-import type { Busy, LockCall, PreviousHolder } from './lock-call.js'
+import { Busy, type LockCall, type PreviousHolder } from './lock-call.js'
 import { DEFAULT_MAX_POLL_MS, PollSchedule } from './poll-schedule.js'
 import { MissedReleaseDetector, type ObservedHolder } from './missed-release.js'
 import { Outage, type FailedAttempt, type WakeReason } from './outage.js'
@@ -16,7 +16,6 @@ import { HandOffBudget, HandOffCooldown } from './hand-off-fairness.js'
 
 type WakeupCause = WakeupEvent['cause']
 
-/** The services and callbacks that a {@link LockQueue} needs. */
 export interface LockQueueDependencies {
   readonly runtime: CallRuntime
   readonly pubSub: Pick<Engine, 'subscribe' | 'subscriberCount'>
@@ -55,7 +54,8 @@ export class LockQueue {
   #followers: Set<LockCall> | undefined
   readonly #sleepingFollowers: Sleepers<LockCall, WakeReason>
   #attemptDue = true
-  #attemptInFlight = false
+  /** When the first caller's attempt began. Undefined while none is in flight. */
+  #attemptAtMs: number | undefined
   /** Wakes the first caller from {@link LockQueue.sleep}. Undefined while that caller is not sleeping. */
   #wakeHead: ((cause: WakeupCause) => void) | undefined
   /** Remembers a wake-up, and its cause, that arrived while the first caller was not sleeping. */
@@ -82,7 +82,7 @@ export class LockQueue {
    * free but reserved for another waiter.
    */
   #lastHolder: string | undefined
-  #lastBlocker: Busy['blocker']
+  #lastRefusal: Busy | undefined
   /** Maps each explicit `pollInterval` to the number of callers that set it. */
   #callerCountByPollInterval: Map<number, number> | undefined
   #hasReportedMissingTtl = false
@@ -110,9 +110,14 @@ export class LockQueue {
     return this.#head === undefined ? 0 : 1 + (this.#followers?.size ?? 0)
   }
 
-  /** The last known holder, for the timeout errors of callers that made no attempt of their own. */
-  get lastBlocker(): Busy['blocker'] {
-    return this.#lastBlocker
+  /** Why the lock was last unavailable, for the timeout errors of all callers. */
+  get lastRefusal(): Busy | undefined {
+    return this.#lastRefusal
+  }
+
+  /** Whether this is a queue of writers that goes before a reader that began at `startedMs`. */
+  holdsBackReader(startedMs: number): boolean {
+    return this.#reserver?.holdsBackReader(startedMs) === true
   }
 
   /** Whether the first caller should try to acquire the lock now instead of sleeping. */
@@ -137,7 +142,6 @@ export class LockQueue {
     return false
   }
 
-  /** Whether the caller is in the queue. */
   has(call: LockCall): boolean {
     return this.#head === call || this.#followers?.has(call) === true
   }
@@ -156,10 +160,10 @@ export class LockQueue {
     if (wasHead) {
       // If the first caller leaves while its acquire command is in flight, the queue never learns the result.
       // The lock may be free, so the next caller must try to acquire it at once.
-      if (this.#attemptInFlight) this.#attemptDue = true
+      if (this.#attemptAtMs !== undefined) this.#attemptDue = true
       // On ZooKeeper, a waiter is woken through its own queue node, so the next caller must create one now.
       if (call.queued && call.handedOffLease === undefined) this.#attemptDue = true
-      this.#attemptInFlight = false
+      this.#attemptAtMs = undefined
     }
     this.#remove(call)
     if (wasHead) this.#reserver?.headChanged()
@@ -195,14 +199,14 @@ export class LockQueue {
    */
   beginAttempt(): void {
     this.#attemptDue = false
-    this.#attemptInFlight = true
+    this.#attemptAtMs = this.#dependencies.runtime.clock.now()
     if (this.#pendingWakeup !== undefined) this.#publishWakeup(this.#pendingWakeup)
     this.#pendingWakeup = undefined
   }
 
   /** Records that the store replied to the first caller's acquire command, which ends any outage. */
   recordReply(): void {
-    this.#attemptInFlight = false
+    this.#attemptAtMs = undefined
     this.#outage.recordReply()
   }
 
@@ -215,8 +219,9 @@ export class LockQueue {
     const head = this.#head
     this.#lastHolder = head?.owner
     // A red lock's attempt does not use the call's owner ID.
-    this.#lastBlocker = head === undefined || head.group ? undefined : { holder: head.owner, ttlMs: leaseMs }
-    this.#reserver?.setBehindReaders(false)
+    this.#lastRefusal =
+      head === undefined || head.group ? undefined : new Busy({ holder: head.owner, ttlMs: leaseMs })
+    this.#reserver?.recordSuccess()
     if (!this.#isHandOffCommandPending) this.#handOffBudget = undefined
     this.#isHandOffCommandPending = false
     this.#attemptDue = false
@@ -227,11 +232,12 @@ export class LockQueue {
    * Records that another owner holds the lock or is ahead in the engine's queue, and schedules the next
    * attempt.
    */
-  recordBusy({ blocker, retryPlan }: Busy): void {
+  recordBusy(refusal: Busy): void {
+    const { blocker, retryPlan } = refusal
     // A lock can be busy without a holder, for example when others are ahead in the engine's queue.
     if (blocker !== undefined) this.checkForMissedRelease(blocker)
     this.recordReply()
-    this.#lastBlocker = blocker
+    this.#lastRefusal = refusal
     this.#trackHolder(blocker)
     const expiresInMs = retryPlan?.expiresInMs ?? blocker?.ttlMs ?? -1
     this.#pollSchedule.recordReply(this.#dependencies.runtime.clock.now(), expiresInMs, retryPlan)
@@ -278,7 +284,7 @@ export class LockQueue {
    * @throws the error, if the call should not retry; see {@link Outage.handleFailure}
    */
   recordFailure(failedAttempt: FailedAttempt): void {
-    this.#attemptInFlight = false
+    this.#attemptAtMs = undefined
     this.#attemptDue = true
     this.#reserver?.reset()
     this.#outage.handleFailure(failedAttempt, () =>
@@ -372,7 +378,8 @@ export class LockQueue {
    */
   get #idleHead(): LockCall | undefined {
     const head = this.#head
-    const isIdle = !this.#attemptInFlight && !this.#attemptDue && head?.fired === false && !head.overdue
+    const isIdle =
+      this.#attemptAtMs === undefined && !this.#attemptDue && head?.fired === false && !head.overdue
     return isIdle && head.parent === undefined ? head : undefined
   }
 
@@ -384,34 +391,27 @@ export class LockQueue {
     const { runtime } = this.#dependencies
     const { reserves } = typeOf(this.target)
     if (reserves === undefined || runtime.commands.engine.ordered === true) return
-    if (this.#reserver === undefined) {
-      const head = (): ReservingWaiter | undefined => {
-        const call = this.#head
-        const canReserve = call !== undefined && call.parent === undefined && call.group === undefined
-        return canReserve ? { startedMs: call.startedMs, permits: reserves.permits } : undefined
-      }
-      const retry = (): void => {
+    this.#reserver ??= new Reserver({
+      runtime,
+      family: reserves.family,
+      name: this.target.name,
+      subscription: this.#subscription,
+      head: () => this.#reservingWaiter(reserves.permits),
+      retry: () => {
         this.wakeHead('poll')
-      }
-      const isSubscribed = (): boolean => this.#subscription.live
-      const { name } = this.target
-      this.#reserver = new Reserver({
-        runtime,
-        family: reserves.family,
-        name,
-        head,
-        subscribed: isSubscribed,
-        retry,
-      })
-    }
+      },
+    })
     const holder = blocker?.holder ?? ''
-    const previousHolder = this.#lastHolder
+    const wasOvertaken = this.#lastHolder !== undefined && this.#lastHolder !== holder
     this.#lastHolder = holder
-    if (previousHolder !== undefined && previousHolder !== holder) {
-      this.#reserver.recordProgress()
-      this.#reserver.recordOvertaken()
-    }
-    this.#reserver.setBehindReaders(blocker?.readers === true)
+    this.#reserver.recordRefusal(wasOvertaken, blocker?.readers === true)
+  }
+
+  /** A member of a multi-lock reserves with the wait of the whole call. A red lock has no single store to ask. */
+  #reservingWaiter(permits: number): ReservingWaiter | undefined {
+    const call = this.#head
+    if (call === undefined || call.group !== undefined) return undefined
+    return { startedMs: (call.parent ?? call).startedMs, permits, attemptAtMs: this.#attemptAtMs }
   }
 
   /** Stops passing the lock between local callers, and gives other processes a chance to acquire it. */

@@ -27,12 +27,11 @@ export class LockQueues {
   }
 
   /** Whether a caller in this process is acquiring the lock. */
-  has({ type, name }: Target): boolean {
+  has({ type, name }: Pick<Target, 'type' | 'name'>): boolean {
     return this.#queuesByLockType.get(type)?.has(name) === true
   }
 
-  /** Returns the queue for a lock, if one exists. */
-  find({ type, name }: Target): LockQueue | undefined {
+  find({ type, name }: Pick<Target, 'type' | 'name'>): LockQueue | undefined {
     const queueOrCall = this.#queuesByLockType.get(type)?.get(name)
     return queueOrCall instanceof LockQueue ? queueOrCall : undefined
   }

@@ -1,34 +1,10 @@
-import type { Clock, Timer } from '../../util/clock.js'
-import { defer } from '../../util/defer.js'
+import type { Clock } from '../../util/clock.js'
 import type { LockCall } from './lock-call.js'
 import { Sleepers } from '../commands/sleep.js'
 import type { Hold } from '../hold/hold.js'
 
-/** Once a writer in this process has waited this long, new readers in this process must wait for it. */
-const READER_BLOCK_DELAY_MS = 50
-/**
- * The upper limit for how long a writer waits before new readers are blocked in its favour. The delay starts
- * at `READER_BLOCK_DELAY_MS`. It doubles each time readers were blocked but the writer still did not acquire
- * the lock.
- */
-const MAX_READER_BLOCK_DELAY_MS = 5_000
-/**
- * How long new readers stay blocked after the last local reader has released. If the writer does not get the
- * lock in this time, another process is assumed to hold it.
- */
-const WRITER_GRACE_MS = 50
-/**
- * While new readers are blocked for a waiting writer, some active reader must release the lock within this
- * time. Otherwise this process stops blocking new readers, and only the writer's reservation in the store
- * protects the writer from starving.
- */
-const READER_STALL_TIMEOUT_MS = 1_000
-
-/** The time limits and callbacks of a {@link ReadWriteOrder}. */
 export interface ReadWriteOrderConfig {
   readonly clock: Clock
-  /** The longest continuous time for which new readers are blocked in favour of a waiting writer. */
-  readonly maxHoldBackMs: number
   /**
    * After a write, the next writer lets a waiting reader try to acquire the lock first. This is the maximum
    * time for which the writer waits for that reader's attempt.
@@ -41,40 +17,24 @@ export interface ReadWriteOrderConfig {
 }
 
 /**
- * Orders one process's readers and writers of a read/write lock, so that neither side starves.
- * - Once a writer has waited for 50 ms, new readers are blocked. They stay blocked until the active readers
- *   have released and the writer has had time to acquire the lock.
- * - New readers are also unblocked if no active reader releases in time, because an active reader may be
- *   waiting for a blocked one.
- * - After a write, waiting readers go before the next writer.
+ * Makes the readers and writers of one process alternate: after a write, waiting readers go before the next writer.
+ * The writer's reservation then keeps further readers out.
  */
 export class ReadWriteOrder {
   readonly #config: ReadWriteOrderConfig
   #activeReaderCount = 0
   #activeWriterCount = 0
   readonly #waitingReaders = new Set<LockCall>()
-  readonly #waitingWriters = new Set<LockCall>()
   /**
    * Whether waiting readers go before the next writer. Set when a local write lock ends, and cleared once a
    * reader has made an attempt.
    */
   #isReadersTurn = false
   #completedWriteCount = 0
-  /** The time at which new readers start being blocked in favour of a waiting writer. */
-  #blockReadersFromMs = Infinity
-  #readerBlockDelayMs = READER_BLOCK_DELAY_MS
-  #readerBlockTimer: Timer | undefined
-  /**
-   * The latest time until which new readers are blocked for a waiting writer, even if active readers keep
-   * releasing.
-   */
-  #readerBlockDeadlineMs = 0
-  readonly #blockedReaders: Sleepers<LockCall, 'resume'>
   readonly #yieldingWriters: Sleepers<LockCall, 'resume'>
 
   constructor(config: ReadWriteOrderConfig) {
     this.#config = config
-    this.#blockedReaders = new Sleepers(config.clock)
     this.#yieldingWriters = new Sleepers(config.clock)
   }
 
@@ -114,37 +74,6 @@ export class ReadWriteOrder {
     if (completedWritesAtStart >= this.#completedWriteCount) this.#endReadersTurn()
   }
 
-  /** Counts a writer that found the lock busy as waiting, until its call ends. */
-  addWaitingWriter(call: LockCall): void {
-    if (this.#waitingWriters.has(call)) return
-    if (this.#waitingWriters.size === 0) this.#blockReadersFromMs = this.#now() + this.#readerBlockDelayMs
-    this.#waitingWriters.add(call)
-    call.onceEnded(() => {
-      this.#waitingWriters.delete(call)
-      if (this.#waitingWriters.size === 0) this.#resetReaderBlocking()
-      this.#notifyIfIdle()
-    })
-  }
-
-  /**
-   * Returns whether new readers must wait for a writer in this process. If a writer has waited long enough,
-   * this call starts blocking new readers.
-   */
-  holdsBackReaders(): boolean {
-    if (this.#waitingWriters.size === 0 || this.#isReadersTurn) return false
-    if (this.#readerBlockTimer !== undefined) return true
-    if (this.#now() < this.#blockReadersFromMs) return false
-    this.#readerBlockDeadlineMs = this.#now() + this.#config.maxHoldBackMs
-    this.#blockNewReadersFor(this.#activeReaderCount === 0 ? WRITER_GRACE_MS : this.#stallTimeoutMs())
-    return true
-  }
-
-  /** Waits until readers are admitted again, or until the call times out or is interrupted. */
-  async waitForAdmission(call: LockCall): Promise<void> {
-    while (this.holdsBackReaders() && !call.fired && !call.overdue)
-      await this.#blockedReaders.sleep(call, call.remainingMs)
-  }
-
   /**
    * Gives readers priority after a writer in this process has released the lock. Returns a promise that the
    * next writer must await, which resolves once a waiting reader has tried to acquire the lock. Returns
@@ -161,10 +90,6 @@ export class ReadWriteOrder {
       })
   }
 
-  #now(): number {
-    return this.#config.clock.now()
-  }
-
   #endReadersTurn(): void {
     this.#isReadersTurn = false
     this.#yieldingWriters.wakeAll('resume')
@@ -172,74 +97,21 @@ export class ReadWriteOrder {
 
   #onReadEnded(): void {
     this.#activeReaderCount -= 1
-    if (this.#waitingWriters.size > 0) {
-      if (this.#readerBlockTimer !== undefined)
-        this.#blockNewReadersFor(this.#activeReaderCount === 0 ? WRITER_GRACE_MS : this.#stallTimeoutMs())
-      if (this.#activeReaderCount === 0) this.#wakeAfterRelease('write')
-    }
+    if (this.#activeReaderCount === 0) this.#config.wakeWaiters('write')
     this.#notifyIfIdle()
-  }
-
-  /** Returns how much longer new readers stay blocked if no active reader releases the lock. */
-  #stallTimeoutMs(): number {
-    const remainingMs = Math.max(0, this.#readerBlockDeadlineMs - this.#now())
-    return Math.min(READER_STALL_TIMEOUT_MS, remainingMs)
   }
 
   #onWriteEnded(): void {
     this.#activeWriterCount -= 1
     this.#completedWriteCount += 1
     this.#isReadersTurn = this.#waitingReaders.size > 0
-    if (this.#isReadersTurn) {
-      this.#wakeAfterRelease('read')
-      this.#blockedReaders.wakeAll('resume')
-    }
+    if (this.#isReadersTurn) this.#config.wakeWaiters('read')
     this.#notifyIfIdle()
-  }
-
-  // Wakes the waiting readers or writers after the release command has been sent, which happens later in this
-  // tick.
-  #wakeAfterRelease(side: 'read' | 'write'): void {
-    defer(() => {
-      this.#config.wakeWaiters(side)
-    })
-  }
-
-  #blockNewReadersFor(durationMs: number): void {
-    this.#readerBlockTimer?.cancel()
-    this.#readerBlockTimer = this.#config.clock.setTimer(
-      () => {
-        // Blocking new readers did not get the writer the lock. Another process holds it, or the active
-        // readers are slow to release it. Wait longer before blocking readers again.
-        this.#readerBlockDelayMs = Math.min(this.#readerBlockDelayMs * 2, MAX_READER_BLOCK_DELAY_MS)
-        this.#admitReaders()
-        this.#notifyIfIdle()
-      },
-      durationMs,
-      true,
-    )
-  }
-
-  #resetReaderBlocking(): void {
-    this.#readerBlockDelayMs = READER_BLOCK_DELAY_MS
-    this.#admitReaders()
-    this.#blockReadersFromMs = Infinity
-  }
-
-  #admitReaders(): void {
-    this.#readerBlockTimer?.cancel()
-    this.#readerBlockTimer = undefined
-    this.#blockReadersFromMs = this.#now() + this.#readerBlockDelayMs
-    this.#blockedReaders.wakeAll('resume')
   }
 
   #notifyIfIdle(): void {
     const activeCount = this.#activeReaderCount + this.#activeWriterCount
-    const waitingCount =
-      this.#waitingReaders.size +
-      this.#waitingWriters.size +
-      this.#blockedReaders.size +
-      this.#yieldingWriters.size
+    const waitingCount = this.#waitingReaders.size + this.#yieldingWriters.size
     if (activeCount + waitingCount === 0) this.#config.onIdle()
   }
 }

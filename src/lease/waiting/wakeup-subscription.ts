@@ -1,7 +1,9 @@
 import { diagnose } from '../../diagnostics.js'
 import type { Engine, WakeNotification, Subscription, Topic } from '../../engine/engine.js'
 
-/** The topic and callback of a {@link WakeupSubscription}. */
+/** Whether each instance's first subscription has started or failed. Absent until one is requested. */
+const hasConnected = new WeakMap<object, boolean>()
+
 export interface WakeupSubscriptionConfig {
   readonly pubSub: Pick<Engine, 'subscribe' | 'subscriberCount'>
   readonly displayName: string
@@ -36,6 +38,11 @@ export class WakeupSubscription {
     return this.#live
   }
 
+  /** Whether the instance is still opening its first subscriber connection, for this queue or an earlier one. */
+  get connecting(): boolean {
+    return hasConnected.get(this.#config.pubSub) === false
+  }
+
   /**
    * Subscribes, unless already subscribed. The queue is woken when the server confirms the subscription,
    * because it may have missed a notification until then.
@@ -46,7 +53,9 @@ export class WakeupSubscription {
     const { pubSub, displayName, about } = this.#config
     const subscription = pubSub.subscribe(topic, this.#onNotification)
     this.#subscription = subscription
+    if (!hasConnected.has(pubSub)) hasConnected.set(pubSub, false)
     void subscription.live.then((live) => {
+      if (live || this.#subscription === subscription) hasConnected.set(pubSub, true)
       if (this.#subscription !== subscription) return
       if (live) this.#onNotification('resync')
       else if (subscription.silent !== true)

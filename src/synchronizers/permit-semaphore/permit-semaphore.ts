@@ -470,7 +470,7 @@ type PermitChange = Extract<
 
 function asPermitLease(result: HeldLease | Busy): HeldPermitLease | TooFewPermits {
   if (result instanceof HeldPermitLease) return result
-  if (result instanceof Busy) return new TooFewPermits()
+  if (result instanceof Busy) return new TooFewPermits(undefined, result.isReserved)
   throw new TypeError('The lease is not a permit lease')
 }
 

@@ -9,7 +9,7 @@ import {
   getPermitQueue,
   waitForPermits,
   type PermitAttemptResult,
-} from '../../lease/waiting/wait-for-permits.js'
+} from '../../lease/waiting/permits/wait-for-permits.js'
 
 /**
  * Acquires leased permits. If `waitTime` is 0 it makes one attempt; otherwise it waits in this process's
@@ -18,13 +18,14 @@ import {
  */
 export function takePermits(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy> {
   if (call.options.waitTimeMs === 0) return attemptOnce(runtime, call, { attempt: tryAcquirePermits })
+  const queue = getPermitQueue(runtime, 'permits', call.target)
   return waitForPermits<HeldLease>({
     runtime,
-    queue: getPermitQueue(runtime, 'permits', call.target),
+    queue,
     call,
     attempt: () =>
       attempt(runtime, call).then((result) => toQueueResult(call, checkTotal(runtime, call, result))),
-  }).then((lease) => lease ?? new Busy(undefined))
+  }).then((lease) => lease ?? new Busy(undefined, undefined, queue.isReservedAgainst(call)))
 }
 
 type AttemptResult = HeldLease | Busy | 'retry'
@@ -33,6 +34,7 @@ function toQueueResult({ permitCount }: LockCall, result: AttemptResult): Permit
   const grant = result instanceof Busy ? undefined : result
   return {
     grant,
+    isReserved: result instanceof Busy && result.isReserved,
     releasable: typeof grant === 'object' ? grant.hold : undefined,
     free: permitCount?.free ?? 0,
     total: permitCount?.total,

@@ -16,7 +16,7 @@ import {
   getPermitQueue,
   waitForPermits,
   type PermitAttemptResult,
-} from '../../lease/waiting/wait-for-permits.js'
+} from '../../lease/waiting/permits/wait-for-permits.js'
 import {
   REQUEST_TTL_MS,
   RESEND_WINDOW_MS,
@@ -108,18 +108,21 @@ export async function acquirePermits(
 }
 
 async function tryOnce(runtime: LockRuntime, call: PermitCall): Promise<HeldPermits | TooFewPermits> {
-  const { left } = await attemptAcquire(runtime, call)
-  return left === undefined ? new TooFewPermits(call.available) : createGrant(runtime, call)
+  const { left, heldBack } = await attemptAcquire(runtime, call)
+  return left === undefined
+    ? new TooFewPermits(call.available, heldBack === true)
+    : createGrant(runtime, call)
 }
 
 async function waitInQueue(runtime: LockRuntime, call: PermitCall): Promise<HeldPermits | TooFewPermits> {
+  const queue = getPermitQueue(runtime, 'semaphore', call.subject)
   const grant = await waitForPermits<HeldPermits>({
     runtime,
-    queue: getPermitQueue(runtime, 'semaphore', call.subject),
+    queue,
     call,
     attempt: () => attemptFromQueue(runtime, call),
   })
-  return grant ?? new TooFewPermits(call.available)
+  return grant ?? new TooFewPermits(call.available, queue.isReservedAgainst(call))
 }
 
 async function attemptFromQueue(
@@ -127,7 +130,8 @@ async function attemptFromQueue(
   call: PermitCall,
 ): Promise<PermitAttemptResult<HeldPermits>> {
   const { left, heldBack } = await attemptAcquire(runtime, call)
-  if (heldBack === true) return { grant: undefined, free: 0, nextExpiryMs: RESERVED_RETRY_MS }
+  if (heldBack === true)
+    return { grant: undefined, free: 0, isReserved: true, nextExpiryMs: RESERVED_RETRY_MS }
   if (left === undefined) {
     if (call.takeSelfWaitCheck(runtime.settings.lockWatchdogTimeout)) {
       const blockingGrant = await findBlockingOwnGrant(runtime, call)

@@ -127,9 +127,17 @@ function checkProgress(
       ]),
   ]
   const heldShareOf = (call: Call) => shareOf([...held].filter((hold) => conflicts(hold.call, call)))
+  // The multi-locks of one process take turns if they share a member.
+  const isMulti = ({ claim }: Call) => claim.names.length > 1
+  const mayWaitForTurn = (call: Call) =>
+    isMulti(call) &&
+    [...waiting].some(
+      (other) =>
+        other.process === call.process && isMulti(other) && conflicts(other, call) && heldShareOf(other) > 0,
+    )
   const couldBeServed = {
-    idle: (call: Call) => heldShareOf(call) === 0,
-    'held back': (call: Call) => heldShareOf(call) + call.claim.share <= 1,
+    idle: (call: Call) => heldShareOf(call) === 0 && !mayWaitForTurn(call),
+    'held back': (call: Call) => heldShareOf(call) + call.claim.share <= 1 && !mayWaitForTurn(call),
   }
   for (const change of changes.sort((a, b) => a.atMs - b.atMs)) {
     change.apply()

@@ -1,6 +1,7 @@
 /** `npm run simulate`: searches for violations with random scenarios, or replays one. */
 import { randomInt } from 'node:crypto'
 import { inspect, parseArgs } from 'node:util'
+import { compareVersions } from '../fairness/compare.js'
 import { Servers } from './deployments.js'
 import { CHECKS } from './history.js'
 import { libraryOf } from './library.js'
@@ -24,7 +25,8 @@ ${Object.entries(CHECKS)
   --object NAME    only ${OBJECT_KINDS.join(', ')}
   --requests       only locks whose callers make release requests
   --release NAME   test ${VERSIONS.join(' or ')} instead of today's sources
-  --mutant NAME    test a broken copy of the library from safety/mutants`
+  --mutant NAME    test a broken copy of the library from safety/mutants
+  --compare        print how callers fare in fixed contended workloads, today and in each release`
 
 const TEXT = { type: 'string' } as const
 const FLAG = { type: 'boolean' } as const
@@ -93,6 +95,7 @@ async function main(): Promise<boolean> {
       from: TEXT,
       seed: TEXT,
       commands: FLAG,
+      compare: FLAG,
       help: { ...FLAG, short: 'h' },
     },
   })
@@ -119,6 +122,14 @@ async function main(): Promise<boolean> {
       mutant === undefined ? libraryOf(oneOf('release', values.release, VERSIONS)) : compileMutant(mutant),
   }
   await using servers = new Servers()
+  if (values.compare === true) {
+    await compareVersions(
+      servers,
+      options.store ?? 'redis',
+      values.seed === undefined ? 1 : options.firstSeed,
+    )
+    return true
+  }
   if (values.seed !== undefined) return await replay(servers, options, values.commands === true)
   const flags = Object.entries(values).flatMap(([name, value]) =>
     name in SCENARIO_OPTIONS ? ` --${name}${value === true ? '' : ` ${value}`}` : [],

@@ -2,11 +2,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { newDelivery } from '../../../src/engine/engine.js'
-import { LocalQueueEntry } from '../../../src/stores/zookeeper/sequential/local-entry.js'
-import { ReaderOvertakePolicy } from '../../../src/stores/zookeeper/sequential/stalled-readers.js'
+import { decideOvertake } from '../../../src/stores/zookeeper/sequential/stalled-readers.js'
 import type { ReservationSet } from '../../../src/engine/operations.js'
 import { ZnodeSession } from '../../../src/stores/zookeeper/znodes/session.js'
-import { ManualClock, type Holdfast } from '../../../src/index.js'
+import type { Holdfast } from '../../../src/index.js'
 import { engineOf } from '../../contract/latency-environment.js'
 import { eventually } from '../../support/eventually.js'
 import { openFixture, type ZookeeperFixture } from './faults/fixture.js'
@@ -47,11 +46,12 @@ describe.concurrent('a permit reservation, which protects a waiter from starvati
     await fixture.untilNodes('longest/locks', 0)
   })
 
-  test("is replaced by a newer waiter's reservation only while suspended, and only for fewer permits", async () => {
+  test("becomes a pause that no later waiter can replace, and that is last in Curator's queue", async () => {
     const [one, two] = [await fixture.holdfast(), await fixture.holdfast()]
-    expect(await reserve(one, 'suspended', { permits: -3 })).toBe('ours')
-    expect(await reserve(two, 'suspended', { id: 'two:1', waitedMs: 2_000, permits: 3 })).toBe('theirs')
-    expect(await reserve(two, 'suspended', { id: 'two:1', waitedMs: 2_000, permits: 2 })).toBe('ours')
+    await reserve(one, 'paused')
+    expect(await reserve(one, 'paused', { permits: 0 })).toBe('ours')
+    expect(await reserve(two, 'paused', { id: 'two:1', waitedMs: 2_000 })).toBe('theirs')
+    expect(await fixture.nodes('paused/locks')).toEqual([expect.stringMatching(/-last$/)])
   })
 
   test('does not block later callers from taking permits beyond the reserved number', async () => {
@@ -124,51 +124,42 @@ describe.concurrent('a permit reservation, which protects a waiter from starvati
 })
 
 describe.concurrent('a reader behind a waiting writer', () => {
-  /** Two active readers, a writer, and a reader that waits, with a manual clock for the last one. */
+  /** An active reader, a writer, and a reader that waits. */
   async function queue(name: string) {
-    const znodes = new ZnodeSession(fixture.other, 'elsewhere 1')
+    const session = new ZnodeSession(fixture.other, 'elsewhere 1')
     const entrant = (kind: 'read' | 'write') => ({ name, kind, id: crypto.randomUUID(), owner: 'other:1' })
-    const enter = async (kind: 'read' | 'write') => (await znodes.enqueue(entrant(kind))).node
-    const [first, second] = [
-      await enter('read'),
-      await enter('read'),
-      await enter('write'),
-      await enter('read'),
-    ]
-    const clock = new ManualClock()
-    const [readers, localEntry] = [
-      new ReaderOvertakePolicy(clock),
-      new LocalQueueEntry(entrant('read'), znodes),
-    ]
-    const checkAfter = async (ms: number) => {
-      await clock.advance(ms)
-      return readers.check(localEntry, await znodes.listQueue(name))
+    const enter = async (kind: 'read' | 'write') => (await session.enqueue(entrant(kind))).node
+    const [holder, writer, node] = [await enter('read'), await enter('write'), await enter('read')]
+    const createdMs = async (each: typeof node) => (await session.readCreationTime(each)) as number
+    /** Decides as if `since` had been created `ageMs` ago. */
+    const decideAt = async (since: typeof node, ageMs: number) => {
+      const waitedMs = (await createdMs(since)) + ageMs - (await createdMs(node))
+      return decideOvertake({ session, node, enqueuedAtMs: 0 }, await session.listQueue(name), waitedMs)
     }
-    return { znodes, entrant, first, second, checkAfter }
+    return { session, entrant, holder, writer, createdMs, decideAt }
   }
 
-  test('overtakes the writer only after five seconds in which no active reader has released', async () => {
-    const { znodes, first, second, checkAfter } = await queue('leaving')
-    expect(await checkAfter(0)).toEqual({ recheckAfterMs: 5_000 })
-    await znodes.deleteNode(first)
-    expect(await checkAfter(5_000)).toEqual({ recheckAfterMs: 5_000 })
-    expect(await checkAfter(5_000)).toEqual({ beside: second })
+  test('overtakes once the oldest active reader has held the lock for five seconds', async () => {
+    const { session, entrant, holder, decideAt } = await queue('long')
+    await session.createBeside(entrant('read'), holder)
+    expect(await decideAt(holder, 4_999)).toEqual({ recheckAfterMs: 1 })
+    expect(await decideAt(holder, 5_000)).toMatchObject({ beside: { sequence: holder.sequence } })
   })
 
-  test('waits longer before overtaking a writer that has already been overtaken once', async () => {
-    const { znodes, entrant, first, checkAfter } = await queue('doubling')
-    await sleep(2_700)
-    await znodes.createBeside(entrant('read'), first)
-    await checkAfter(0)
-    expect(await checkAfter(5_000)).toHaveProperty('recheckAfterMs')
-    expect(await checkAfter(LONG_MS)).toHaveProperty('beside')
+  test('waits as long as the writer had waited when it was overtaken by the oldest active reader', async () => {
+    const { session, entrant, holder, writer, createdMs, decideAt } = await queue('growing')
+    await sleep(5_100)
+    const overtaker = (await session.createBeside(entrant('read'), holder))?.node as typeof holder
+    await session.deleteNode(holder)
+    const limitMs = (await createdMs(overtaker)) - (await createdMs(writer))
+    expect(await decideAt(overtaker, limitMs - 1)).toEqual({ recheckAfterMs: 1 })
+    expect(await decideAt(overtaker, limitMs)).toHaveProperty('beside')
   })
 
   test('never joins a reader whose read lock is nested in a write lock', async () => {
-    const { znodes, entrant, first, checkAfter } = await queue('downgrade')
-    await znodes.createBeside(entrant('write'), first)
-    await checkAfter(0)
-    expect(await checkAfter(LONG_MS)).toEqual({ recheckAfterMs: Infinity })
+    const { session, entrant, holder, decideAt } = await queue('downgrade')
+    await session.createBeside(entrant('write'), holder)
+    expect(await decideAt(holder, LONG_MS)).toEqual({ recheckAfterMs: Infinity })
   })
 })
 

@@ -89,9 +89,9 @@ describe('the starvation check', () => {
     expect(starved(stalled(4_000))).toEqual([WAITER])
   })
 
-  test('tolerates overtaking a multi-permit request while a long-running holder blocks that request', () => {
+  test('tolerates overtaking a multi-permit request until the pause after a long hold has ended', () => {
     const beside = (waiter: Invoked, releasedAt: number) =>
-      overtaken({ spec: PERMITS, waiter })
+      overtaken({ spec: PERMITS, waiter, until: 7_500 })
         .grantWith(-10, '3.1#1', { owner: 'client-c:1', until: 9_000 })
         .release(releasedAt, '3.1#1')
     expect(starved(beside({ permits: 3 }, 2_500))).toEqual([])
@@ -105,4 +105,14 @@ test("the safety checker reports a reservation key left after a run, although it
     mayRemain([{ kind: 'lock', name: LOCK }], { key: `redisson_unlock_latch:{${LOCK}}:${owner}`, ttlMs: 500 })
   expect(remains(B)).toBe(true)
   expect(remains('reservation')).toBe(false)
+})
+
+test('the safety checker accepts a reservation key only if it is a pause that expires', () => {
+  const remains = (value: string, ttlMs: number) =>
+    mayRemain([], { key: `{${LOCK}}:reservation`, ttlMs, value })
+  expect([remains('3500 0 id', 500), remains('3500 0 id', -1), remains('3500 1 id', 500)]).toEqual([
+    true,
+    false,
+    false,
+  ])
 })

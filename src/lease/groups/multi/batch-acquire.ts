@@ -1,6 +1,12 @@
 import { newDelivery } from '../../../engine/engine.js'
 import type { MultiAcquireReply } from '../../../engine/operations.js'
-import { createLease, leaseMsOf, throwIfLeaseTooShort, replaceOwner } from '../../acquire/attempt.js'
+import {
+  BUSY_RESERVED,
+  createLease,
+  leaseMsOf,
+  throwIfLeaseTooShort,
+  replaceOwner,
+} from '../../acquire/attempt.js'
 import { Busy, LockCall } from '../../waiting/lock-call.js'
 import { maybeApplied } from '../../commands/failures.js'
 import type { HeldLease } from '../../hold/lease.js'
@@ -111,6 +117,7 @@ function toBusyResult(
 ): BatchResult {
   const member = members[reply.index]
   if (reply.outcome === 'wrongType' && member !== undefined) throw wrongLockTypeError(member.target, reply)
+  if (reply.outcome === 'reserved') return { busy: BUSY_RESERVED, index: reply.index }
   return { busy: new Busy(reply.outcome === 'busy' ? reply : undefined), index: reply.index }
 }
 

@@ -1,6 +1,7 @@
 import { EngineError } from '../../../engine/engine.js'
 import { ReplicationError, UnavailableError } from '../../../errors.js'
 import type { ResolvedAcquireOptions } from '../../../options/options.js'
+import { BUSY_RESERVED } from '../../acquire/attempt.js'
 import { Busy, type LockCall } from '../../waiting/lock-call.js'
 import { beginWait } from '../../commands/call-events.js'
 import { sleep } from '../../commands/sleep.js'
@@ -44,7 +45,7 @@ const ROUND_PAUSE: BackoffRange = { initialMs: 5, maxMs: 100 }
  */
 interface RoundFailure {
   readonly member: GroupMember | undefined
-  readonly blocker?: Busy['blocker']
+  readonly busy?: Busy
   /** Set if the server could not be reached or did not answer in time. */
   readonly error?: ServerFailure
 }
@@ -62,6 +63,7 @@ export class MultiLockRounds {
   readonly #outage: Outage<MemberFailure>
   #roundIndex = 0
   #lastRequestAtMs = 0
+  #lastRefusal: Busy | undefined
 
   constructor(runtime: LockRuntime, members: readonly GroupMember[], call: LockCall) {
     this.#runtime = runtime
@@ -114,10 +116,11 @@ export class MultiLockRounds {
    * Records the store's reply or error. If the call gives up, the last recorded outcome decides whether it
    * reports a busy lock or a server error. The callers queued after this one also inherit the outcome.
    */
-  #recordOutcome({ error, member, blocker }: Partial<RoundFailure>): void {
+  #recordOutcome({ error, member, busy }: Partial<RoundFailure>): void {
     if (error === undefined) {
       this.#outage.recordReply()
-      this.#call.recordBlocker(blocker)
+      this.#lastRefusal = busy ?? new Busy(undefined)
+      this.#call.recordBlocker(busy?.blocker)
     } else if (!this.#outage.wasCutShort(this.#call, this.#lastRequestAtMs))
       this.#outage.recordFailure(
         this.#toMemberFailure(error, member),
@@ -152,7 +155,8 @@ export class MultiLockRounds {
   #endWait(): Busy {
     const failure = this.#outage.error
     if (failure !== undefined) throw failure.error
-    return new Busy(this.#call.lastBlocker)
+    // A call that was never refused has spent its time behind earlier calls of this process.
+    return this.#lastRefusal ?? BUSY_RESERVED
   }
 
   /** Makes one attempt to acquire all locks. Returns their leases, or the reason why the attempt failed. */
@@ -164,7 +168,8 @@ export class MultiLockRounds {
     if (batchResult instanceof Map) return batchResult
     if (batchResult !== undefined && (this.#call.options.waitTimeMs === 0 || this.#call.overdue))
       return batchResult
-    if (batchResult?.blocker !== undefined) beginWait(this.#runtime, this.#call, batchResult.blocker)
+    if (batchResult?.busy?.blocker !== undefined)
+      beginWait(this.#runtime, this.#call, batchResult.busy.blocker)
     // Choose which lock to wait for first: the one that was busy in the previous attempt, or the one that the
     // batch command just found busy. Prefer whichever comes later in the acquire order. Otherwise multi-lock
     // callers would repeatedly acquire and release the earlier lock, and starve its other waiters.
@@ -192,7 +197,7 @@ export class MultiLockRounds {
     try {
       const result = await attemptBatch(first.runtime, call, this.#members)
       if ('leases' in result) return new Map(result.leases)
-      return { member: this.#members[result.index], blocker: result.busy.blocker }
+      return { member: this.#members[result.index], busy: result.busy }
     } catch (error) {
       if (call.fired || !(error instanceof EngineError)) throw error
       // This error may have revealed that the server is a proxy for a cluster, which cannot acquire several
@@ -280,7 +285,7 @@ export class MultiLockRounds {
       const subCall = { parent: this.#call, owner }
       const result = await member.acquire(optionsFor(member, { ...options, waitTimeMs, signal }), subCall)
       if (!this.#outage.hasOutcome) this.#outage.recordReply()
-      if (result instanceof Busy) return { failure: { member, blocker: result.blocker } }
+      if (result instanceof Busy) return { failure: { member, busy: result } }
       return { lease: muteMemberLoss(result) }
     } catch (error) {
       // The error may only mean that the short wait for this one lock timed out, so report it as a failure

@@ -233,7 +233,7 @@ export class LocalEntries {
   async recoverNode(entry: LocalQueueEntry): Promise<void> {
     const node = (await listAfterSync(entry)).find(({ id }) => id === entry.id)
     if (node === undefined) entry.reset()
-    else entry.markWaiting(node)
+    else entry.markWaiting(node, this.#clock.now())
   }
 
   #scheduleExpiry(entry: LocalQueueEntry): void {

@@ -66,10 +66,8 @@ export class LocalQueueEntry implements NodeSpec {
    * ignored, so that it cannot undo the new expiry.
    */
   expirySetAtMs: number = -Infinity
-  /** When the owner first joined the queue. */
+  /** When the entry's node was requested, or was found after a lost reply. */
   enqueuedAtMs = 0
-  /** How long this reader had waited when it overtook waiting writers, or 0 if it did not. */
-  overtookAfterMs = 0
   #expiryTimer: Timer | undefined
   #pathAllocation: PathAllocation | undefined
   #pendingDiscard: Promise<void> | undefined
@@ -159,11 +157,11 @@ export class LocalQueueEntry implements NodeSpec {
    */
   markEnqueued(node: QueueNode, confirmation: NodeCreationConfirmation, sentAtMs: number): void {
     this.creation = confirmation
-    this.enqueuedAtMs ||= sentAtMs
-    this.markWaiting(node)
+    this.markWaiting(node, sentAtMs)
   }
 
-  markWaiting(node: QueueNode): void {
+  markWaiting(node: QueueNode, atMs: number): void {
+    this.enqueuedAtMs = atMs
     this.#node = node
     this.#state = 'waiting'
   }
@@ -189,10 +187,6 @@ export class LocalQueueEntry implements NodeSpec {
 
   setCount(count: number): void {
     this.count = count
-  }
-
-  setOvertookAfter(waitedMs: number): void {
-    this.overtookAfterMs = waitedMs
   }
 
   /** Overrides the expiry, even with an earlier one. The caller must call `scheduleExpiry` again. */

@@ -15,7 +15,7 @@ import type { WakeUpDispatcher } from './wake-ups.js'
 import { isWrongType, confirmRenewal, remainingMs, UNKNOWN_TTL_MS, type QueueDependencies } from './shared.js'
 import type { QueueSnapshot, SessionAdapter, Confirmation, QueueNode } from './adapter.js'
 import type { SessionManager } from './session-manager.js'
-import { MIN_OVERTAKE_WAIT_MS, ReaderOvertakePolicy, type OvertakeDecision } from './stalled-readers.js'
+import { decideOvertake, type OvertakeDecision } from './stalled-readers.js'
 
 /** The parameters of an attempt to acquire a lock. */
 export interface LockRequest extends EntryKey {
@@ -80,14 +80,12 @@ export class QueueLocks {
   readonly #sessions: SessionManager
   readonly #entries: LocalEntries
   readonly #wakeUps: WakeUpDispatcher
-  readonly #stalledReaders: ReaderOvertakePolicy
 
   constructor({ clock, sessions, entries, wakeUps }: QueueDependencies) {
     this.#clock = clock
     this.#sessions = sessions
     this.#entries = entries
     this.#wakeUps = wakeUps
-    this.#stalledReaders = new ReaderOvertakePolicy(clock)
   }
 
   /** Joins the queue, or rechecks the owner's existing node, and grants the lock if that node is first. */
@@ -269,9 +267,7 @@ export class QueueLocks {
               delivery,
             }))
         if (result !== undefined) return result
-        // The other owner's node was deleted in the meantime, so list the queue again. Clear
-        // `overtookAfterMs` first, because this reader has not overtaken a writer after all.
-        entry.setOvertookAfter(0)
+        // The other owner's node was deleted in the meantime, so list the queue again.
       }
       queue = undefined
     }
@@ -331,30 +327,17 @@ export class QueueLocks {
     return new EngineError(message, { kind, outcome: 'unknown', cause })
   }
 
-  /**
-   * Decides whether a queued reader may overtake the waiting writers and share the lock with an active
-   * reader. Overtaking prevents a deadlock when the active reader is itself waiting for the queued reader. It
-   * is not allowed if the active reader also holds the write lock.
-   */
+  /** A caller that already reads joins its own process's reader at once, unless that one also writes. */
   async #decideOvertake(
     entry: LocalQueueEntry,
     { reads }: LockRequest,
     queue: QueueSnapshot,
   ): Promise<OvertakeDecision> {
-    const activeReader = this.#entries.findActiveReader(entry.name, queue.nodes)
-    if (activeReader?.node === undefined) return this.#stalledReaders.check(entry, queue)
-    const { node: beside, overtookAfterMs } = activeReader
-    const waitedMs = this.#clock.now() - entry.enqueuedAtMs
-    // `overtookAfterMs` is how long the reader that now holds the lock waited before it overtook a writer.
-    // Each further reader must wait twice as long, so that a stream of readers cannot starve the writer.
-    const isTooEarlyToOvertake =
-      reads !== true && waitedMs < Math.max(MIN_OVERTAKE_WAIT_MS, 2 * overtookAfterMs)
-    const readerHoldsWriteLock = queue.nodes.some(
-      ({ kind, sequence }) => kind === 'write' && sequence === beside.sequence,
+    const beside = reads === true ? this.#entries.findActiveReader(entry.name, queue.nodes)?.node : undefined
+    const alsoWrites = queue.nodes.some(
+      ({ kind, sequence }) => kind === 'write' && sequence === beside?.sequence,
     )
-    if (isTooEarlyToOvertake || readerHoldsWriteLock) return { recheckAfterMs: MIN_OVERTAKE_WAIT_MS }
-    entry.setOvertookAfter(reads === true ? overtookAfterMs : waitedMs)
-    return { beside }
+    return beside === undefined || alsoWrites ? decideOvertake(entry, queue, this.#clock.now()) : { beside }
   }
 
   /**

@@ -6,23 +6,22 @@ import { Hold, wallOffset } from '../../../../src/lease/hold/hold.js'
 import { resolveAcquireOptions, resolveHoldfastOptions } from '../../../../src/options/options.js'
 import { trackPromise } from '../../../support/intercepting-engine.js'
 
-function createFixture(maxHoldBackMs = 30_000) {
+function createFixture() {
   const clock = new ManualClock()
   const woken: string[] = []
   let idleCalls = 0
   const order = new ReadWriteOrder({
     clock,
-    maxHoldBackMs,
     attemptTimeoutMs: 3_000,
     wakeWaiters: (side) => woken.push(side),
     onIdle: () => {
       idleCalls += 1
     },
   })
-  const call = (type: 'read' | 'write', options = {}) =>
+  const call = (type: 'read' | 'write') =>
     new LockCall(
       { type, name: 'n', displayName: 'n' },
-      resolveAcquireOptions(options, resolveHoldfastOptions({ clock }), false),
+      resolveAcquireOptions({}, resolveHoldfastOptions({ clock }), false),
       { clock, owner: 'client:1' },
     )
   const grant = (type: 'read' | 'write') => {
@@ -39,130 +38,26 @@ function createFixture(maxHoldBackMs = 30_000) {
     order.recordGrant(type, hold)
     return hold
   }
-  const startReader = async (reader: LockCall) => {
-    let pending = true
-    const done = order.waitForAdmission(reader).then(() => {
-      pending = false
-    })
-    await clock.advance(0)
-    return {
-      done,
-      get waiting() {
-        return pending
-      },
-    }
-  }
   return {
     clock,
     order,
     woken,
     call,
     grant,
-    startReader,
     get idleCalls() {
       return idleCalls
     },
   }
 }
 
-describe('the period in which new readers wait so that a writer in the same process can acquire the lock', () => {
-  test('begins when a writer has waited for 50 ms, not before', () => {
-    const { clock, order, call, grant } = createFixture()
-    grant('read')
-    expect(order.holdsBackReaders()).toBe(false)
-    order.addWaitingWriter(call('write'))
-    clock.block(49)
-    expect(order.holdsBackReaders()).toBe(false)
-    clock.block(1)
-    expect(order.holdsBackReaders()).toBe(true)
-  })
-
-  test("ends when the writer's call ends", async () => {
-    const { clock, order, call, grant, startReader } = createFixture()
-    grant('read')
-    const writer = call('write')
-    order.addWaitingWriter(writer)
-    clock.block(50)
-    const reader = await startReader(call('read'))
-    expect(reader.waiting).toBe(true)
-    writer.end()
-    await reader.done
-    expect(order.holdsBackReaders()).toBe(false)
-  })
-
-  test('lasts until the active local readers have released, plus 50 ms for the writer to acquire the lock', async () => {
-    const { clock, order, call, grant, startReader, woken } = createFixture()
-    const activeReaders = [grant('read'), grant('read')]
-    order.addWaitingWriter(call('write'))
-    clock.block(50)
-    const reader = await startReader(call('read'))
-    await clock.advance(900)
-    activeReaders[0]?.end()
-    await clock.advance(900)
-    expect([reader.waiting, woken]).toEqual([true, []])
-    activeReaders[1]?.end()
-    await clock.advance(49)
-    expect([reader.waiting, woken]).toEqual([true, ['write']])
-    await clock.advance(1)
-    await reader.done
-  })
-
-  test('ends after maxHoldBackMs, and starts again after a delay that doubles each time', async () => {
-    const { clock, order, call, grant, startReader } = createFixture(1_000)
-    grant('read')
-    order.addWaitingWriter(call('write'))
-    for (const delayMs of [50, 100, 200, 400]) {
-      await clock.advance(delayMs - 1)
-      expect(order.holdsBackReaders()).toBe(false)
-      await clock.advance(1)
-      const reader = await startReader(call('read'))
-      await clock.advance(999)
-      expect(reader.waiting).toBe(true)
-      await clock.advance(1)
-      await reader.done
-    }
-  })
-
-  test('ends if no active reader releases for a second, which avoids a deadlock', async () => {
-    const { clock, order, call, grant, startReader } = createFixture()
-    grant('read')
-    order.addWaitingWriter(call('write'))
-    clock.block(50)
-    const reader = await startReader(call('read'))
-    await clock.advance(999)
-    expect(reader.waiting).toBe(true)
-    await clock.advance(1)
-    await reader.done
-  })
-
-  test('ends for a reader that times out or is aborted', async () => {
-    const { clock, order, call, grant, startReader } = createFixture()
-    grant('read')
-    order.addWaitingWriter(call('write'))
-    clock.block(50)
-    const limited = await startReader(call('read', { waitTime: 100 }))
-    const controller = new AbortController()
-    const aborted = await startReader(call('read', { signal: controller.signal }))
-    controller.abort()
-    await aborted.done
-    await clock.advance(99)
-    expect(limited.waiting).toBe(true)
-    await clock.advance(1)
-    await limited.done
-  })
-})
-
 describe('after a write lock is released', () => {
   test("waiting readers go first, and the next writer waits for the server's reply to the readers", async () => {
     const { clock, order, call, grant, woken } = createFixture()
     const writing = grant('write')
     order.addWaitingReader(call('read'))
-    order.addWaitingWriter(call('write'))
-    clock.block(80)
     writing.end()
     await clock.advance(0)
     expect(woken).toEqual(['read'])
-    expect(order.holdsBackReaders()).toBe(false)
     let yielding = true
     const done = order.yieldToReaders(call('write'))?.then(() => {
       yielding = false
@@ -171,7 +66,6 @@ describe('after a write lock is released', () => {
     expect(yielding).toBe(true)
     grant('read')
     await done
-    expect(order.holdsBackReaders()).toBe(true)
   })
 
   test('the next writer keeps yielding to readers when an outdated read request is refused', async () => {
@@ -212,14 +106,13 @@ describe('after a write lock is released', () => {
   })
 })
 
-test('ReadWriteOrder calls onIdle when the last holder or waiter is gone', () => {
+test('ReadWriteOrder wakes writers after the last reader, and calls onIdle when the last holder or waiter is gone', () => {
   const fixture = createFixture()
-  const reading = fixture.grant('read')
-  const writer = fixture.call('write')
-  fixture.order.addWaitingWriter(writer)
-  reading.end()
-  expect(fixture.idleCalls).toBe(0)
-  writer.end()
+  const [first, second] = [fixture.grant('read'), fixture.grant('read')]
+  first.end()
+  expect([fixture.idleCalls, fixture.woken]).toEqual([0, []])
+  second.end()
+  expect(fixture.woken).toEqual(['write'])
   expect(fixture.idleCalls).toBe(1)
   const reader = fixture.call('read')
   fixture.order.addWaitingReader(reader)

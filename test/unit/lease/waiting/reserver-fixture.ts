@@ -4,6 +4,7 @@ import { expect, onTestFinished } from 'vitest'
 import { ManualClock } from '../../../../src/util/clock.js'
 import { MemoryStore } from '../../../../src/stores/memory/store.js'
 import { Holdfast } from '../../../../src/index.js'
+import { abandonedError } from '../../../../src/engine/engine.js'
 import { PreparedBackend } from '../../../../src/engine/backend.js'
 import { InterceptingEngine, trackPromise } from '../../../support/intercepting-engine.js'
 
@@ -40,11 +41,24 @@ export function createFixture() {
   onTestFinished(() => {
     state.running = false
   })
-  /** Starts a simulated process whose commands take `delayMs` to arrive. */
-  const start = (delayMs = 0, { messages = true } = {}) => {
+  /** Starts a simulated process whose commands take `delayMs` to arrive, and whose subscriber takes `connectMs`. */
+  const start = (delayMs = 0, { messages = true, connectMs = 0 } = {}) => {
     const engine = new InterceptingEngine(store)
-    if (delayMs > 0) engine.interceptor = (_, run) => pause(delayMs).then(run)
+    if (delayMs > 0)
+      engine.interceptor = (_, run, delivery) =>
+        // The command counts as sent only when it runs, so like any unsent command it is dropped if abandoned.
+        pause(delayMs).then(() => (delivery.abandoned ? Promise.reject(abandonedError()) : run()))
     if (!messages) engine.subscribe = () => ({ live: Promise.resolve(false), close: () => undefined })
+    const subscribe = engine.subscribe.bind(engine)
+    const connected = connectMs > 0 && pause(connectMs)
+    if (connected)
+      engine.subscribe = (topic, listener) => {
+        const subscription = connected.then(() => subscribe(topic, listener))
+        return {
+          live: subscription.then(({ live }) => live),
+          close: () => void subscription.then((each) => each.close()),
+        }
+      }
     const backend = new PreparedBackend(() => ({
       engine,
       userSupplied: false,

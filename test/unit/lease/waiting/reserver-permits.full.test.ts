@@ -72,7 +72,7 @@ describe.each([
     async (options) => {
       const fixture = await blocked(options)
       expect(await fixture.slowestSecond(16)).toBeGreaterThan(50)
-      for (let i = 0; i < 60 && fixture.reservation()?.permits !== 4; i++) await fixture.clock.advance(100)
+      for (let i = 0; i < 120 && fixture.reservation()?.permits !== 4; i++) await fixture.clock.advance(100)
       await fixture.clock.advance(100)
       expect([fixture.large.settled, fixture.reservation()?.permits]).toEqual([false, 4])
       await fixture.job.value?.release()
@@ -82,7 +82,7 @@ describe.each([
   )
 
   it.each([1, 3])(
-    'keep other processes blocked until the reservation is suspended (%i loops)',
+    'keep other processes blocked until the reservation gives way (%i loops)',
     async (loops) => {
       const fixture = await blocked({ loops, delayMs: 1 })
       await fixture.clock.advance(1_200)
@@ -92,7 +92,7 @@ describe.each([
     },
   )
 
-  it("resume when the large request's reservation is suspended, even if one keeps its permit", async () => {
+  it("resume when the large request's reservation gives way, even if one keeps its permit", async () => {
     const fixture = await blocked()
     await fixture.clock.advance(1_200)
     expect(await fixture.timeToSettle(permits(1)(fixture.holdfast))).toBeLessThan(100)

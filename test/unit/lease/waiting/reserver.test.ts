@@ -3,7 +3,8 @@
  * A "distant" process has a higher latency than its competitors, so it loses every race.
  */
 import { describe, expect, it } from 'vitest'
-import { constantBackoff, type Holdfast } from '../../../../src/index.js'
+import { newDelivery } from '../../../../src/engine/engine.js'
+import { constantBackoff } from '../../../../src/index.js'
 import {
   type InterceptingEngine,
   noConnection,
@@ -14,14 +15,18 @@ import { createFixture, leased, lock, read, unleased, write, type Acquire } from
 
 const EXCLUSIVE: Readonly<Record<string, Acquire>> = {
   lock,
-  'lock with a leaseTime': (holdfast) => holdfast.lock('x').acquire({ leaseTime: 60_000 }),
-  'fenced lock': (holdfast) => holdfast.fencedLock('x').acquire(),
-  'spin lock': (holdfast) => holdfast.spinLock('x', { backoff: constantBackoff(900) }).acquire(),
-  mutex: (holdfast) => holdfast.mutex('x').acquire(),
+  'lock with a leaseTime': (holdfast, options) =>
+    holdfast.lock('x').acquire({ ...options, leaseTime: 60_000 }),
+  'fenced lock': (holdfast, options) => holdfast.fencedLock('x').acquire(options),
+  'spin lock': (holdfast, options) =>
+    holdfast.spinLock('x', { backoff: constantBackoff(900) }).acquire(options),
+  mutex: (holdfast, options) => holdfast.mutex('x').acquire(options),
   'write lock': write,
   semaphore: unleased(4),
   'permit semaphore': leased(4),
 }
+const multi: Acquire = (holdfast, options) =>
+  holdfast.multiLock([holdfast.lock('x'), holdfast.lock('y')]).acquire(options)
 /** Pairs of a shared acquire that other processes repeat, and the acquire that it would starve. */
 const SHARED: Readonly<Record<string, readonly [Acquire, Acquire]>> = {
   'a writer competing with readers': [read, write],
@@ -76,9 +81,46 @@ describe('starvation prevention', () => {
 
   it('lets a waiter on a slow connection acquire the lock while a multi-lock acquires it in a loop', async () => {
     const fixture = createFixture()
-    fixture.loop((holdfast) => holdfast.multiLock([holdfast.lock('x'), holdfast.lock('y')]).acquire(), 100)
+    fixture.loop(multi, 100)
     await fixture.clock.advance(30)
     expect(await fixture.timeToSettle(lock(fixture.start(10).holdfast))).toBeLessThan(1_500)
+  })
+
+  it.each(Object.entries(EXCLUSIVE).filter(([name]) => name !== 'spin lock'))(
+    'a process whose subscriber is still connecting gets its turns at a %s',
+    async (_, acquire) => {
+      const fixture = createFixture()
+      fixture.loop(acquire, 1)
+      let turns = 0
+      const counted: Acquire = (holdfast) => acquire(holdfast).finally(() => (turns += 1))
+      fixture.loop(counted, 1, fixture.start(0.5, { connectMs: 900 }).holdfast)
+      await fixture.clock.advance(890)
+      expect(turns / fixture.state.iterations).toBeGreaterThan(0.1)
+    },
+  )
+
+  it('serves a multi-lock on a slow connection while each member is acquired in a loop', async () => {
+    const fixture = createFixture()
+    fixture.loop(lock, 100)
+    fixture.loop((holdfast) => holdfast.lock('y').acquire(), 130)
+    await fixture.clock.advance(30)
+    const { holdfast } = fixture.start(10)
+    expect(await fixture.timeToSettle(multi(holdfast))).toBeLessThan(6_000)
+  })
+
+  it("does not let a waiter's own reservation refuse an attempt that it has passed on the way", async () => {
+    const fixture = await reserved()
+    const outcomes: unknown[] = []
+    fixture.far.engine.interceptor = async ({ op }, run) => {
+      if (op !== 'lock.acquire') return run()
+      await new Promise<void>((resolve) => fixture.clock.setTimer(resolve, 600))
+      const reply = await run()
+      outcomes.push((reply as { outcome: string }).outcome)
+      return reply
+    }
+    await fixture.holder.release()
+    await fixture.clock.advance(700)
+    expect(outcomes).toEqual(['granted'])
   })
 
   it('lets a waiter on a slow connection acquire the lock while two callers hand it to each other', async () => {
@@ -170,15 +212,12 @@ describe('no anti-starvation reservation is made', () => {
     expect(hasReserved(engine)).toBe(false)
   })
 
-  it.each<[string, (holdfast: Holdfast) => Promise<unknown>]>([
-    ['multi-lock', (holdfast) => holdfast.multiLock([holdfast.lock('x'), holdfast.lock('y')]).acquire()],
-    ['leader', (holdfast) => holdfast.leader('x').campaign()],
-  ])('by a waiting %s', async (_, acquire) => {
+  it('by a waiting leader', async () => {
     const fixture = createFixture()
     fixture.loop(lock, 100)
     await fixture.clock.advance(30)
     const { holdfast, engine } = fixture.start(10)
-    const waiter = trackPromise(acquire(holdfast))
+    const waiter = trackPromise(holdfast.leader('x').campaign())
     await fixture.clock.advance(4_000)
     expect([waiter.settled, hasReserved(engine)]).toEqual([false, false])
   })
@@ -270,18 +309,18 @@ describe.each(Object.entries(SHARED))('the anti-starvation reservation of %s', (
     }
     const holder = await fixture.inUnrelatedContext(() => small(holdfast))
     await first.release()
-    await fixture.clock.advance(1_200 - 100 * waiters)
+    while (fixture.reservation() === undefined) await fixture.clock.advance(10)
     return { ...fixture, holdfast, holder, processes }
   }
 
-  it.each([1, 3])('is suspended after about a second to avoid a deadlock (%i waiters)', async (waiters) => {
+  it.each([1, 3])('gives way after about a second to avoid a deadlock (%i waiters)', async (waiters) => {
     const fixture = await blocked(waiters)
     const waitedMs = await fixture.timeToSettle(small(fixture.start().holdfast))
     expect(waitedMs).toBeGreaterThan(500)
     expect(waitedMs).toBeLessThan(1_500)
   })
 
-  it("is suspended even if high-latency waiters keep replacing each other's reservation", async () => {
+  it("gives way even if high-latency waiters keep replacing each other's reservation", async () => {
     const fixture = createFixture()
     const pause = () => new Promise<void>((resolve) => fixture.clock.setTimer(resolve, 250))
     await fixture.inUnrelatedContext(() => small(fixture.start().holdfast))
@@ -308,7 +347,7 @@ describe.each(Object.entries(SHARED))('the anti-starvation reservation of %s', (
   })
 })
 
-it("a waiter's reservation is suspended on time even while other permit leases keep expiring", async () => {
+it("a waiter's reservation gives way on time even while other permit leases keep expiring", async () => {
   const fixture = createFixture()
   const { holdfast } = fixture.start(1)
   await leased(1)(fixture.start().holdfast)
@@ -326,7 +365,7 @@ it('a writer that waits for a long-running reader blocks other readers only once
   const long = await fixture.inUnrelatedContext(() => read(fixture.start().holdfast))
   fixture.loop(read, 100)
   const writer = write(fixture.start().holdfast)
-  await fixture.clock.advance(1_200)
+  await fixture.clock.advance(200)
   const iterations = fixture.state.iterations
   await fixture.clock.advance(700)
   expect(fixture.state.iterations).toBe(iterations)
@@ -341,13 +380,36 @@ it("a reader can re-enter while a writer's reservation blocks new readers", asyn
   const { holdfast } = fixture.start()
   const first = await fixture.inUnrelatedContext(() => read(fixture.start().holdfast))
   trackPromise(write(fixture.start().holdfast))
-  await fixture.clock.advance(100)
   await read(holdfast)
+  await fixture.clock.advance(100)
   await first.release()
-  await fixture.clock.advance(1_000)
   const other = trackPromise(fixture.inUnrelatedContext(() => read(holdfast)))
   await fixture.clock.advance(0)
   const again = trackPromise(read(holdfast))
   await fixture.clock.advance(0)
   expect([other.settled, again.settled]).toEqual([false, true])
+})
+
+describe('a timeout beside a reservation', () => {
+  it.each(Object.entries({ ...EXCLUSIVE, 'multi-lock': multi }))(
+    'does not call a free %s held',
+    async (_, acquire) => {
+      const fixture = createFixture()
+      await (await acquire(fixture.start().holdfast)).release()
+      const { engine, holdfast } = fixture.start()
+      const terms = {
+        family: 'lock',
+        name: 'x',
+        id: 'dead:1',
+        waitedMs: 9_000,
+        permits: 4,
+        ttlMs: 2_000,
+      } as const
+      await engine.execute({ op: 'reservation.set', ...terms }, newDelivery())
+      const calls = [0, 1].map(() => trackPromise(acquire(holdfast, { waitTime: 700 })))
+      await fixture.clock.advance(700)
+      for (const { error } of calls)
+        expect(String(error)).toMatch(/reserved for an earlier caller after waiting 700 ms/)
+    },
+  )
 })

@@ -14,16 +14,12 @@ local function reserve(current, write)
     return 2
   end
   if theirId and theirId ~= id then
-    -- A waiter suspends its reservation by storing its permit count as a negative number. While it is
-    -- suspended, a waiter that needs fewer permits may replace the reservation with its own.
-    local borrows = permits > 0 and permits < -tonumber(theirPermits)
-    local lends = math.abs(tonumber(theirPermits)) < -permits
     -- A caller takes over the reservation only if it has waited longer than the current reserver by a margin.
     -- The reserver's stored waiting time may be one refresh interval out of date, so without the margin two
     -- waiters would keep taking the reservation from each other. The margin is larger after 6 s of waiting,
     -- because refreshes may then be a second apart.
     local marginMs = tonumber(theirWaitedMs) < 6000 and 300 or 1300
-    if not borrows and (lends or waitedMs <= tonumber(theirWaitedMs) + marginMs) then
+    if waitedMs <= tonumber(theirWaitedMs) + marginMs then
       return 0
     end
   end

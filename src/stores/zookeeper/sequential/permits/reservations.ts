@@ -1,7 +1,8 @@
 import type { Clock } from '../../../../util/clock.js'
 import { recordSend, type Delivery } from '../../../../engine/delivery.js'
-import { isBefore, HolderStallTimer } from '../../../../engine/model/sequence-queue.js'
+import { isBefore } from '../../../../engine/model/sequence-queue.js'
 import {
+  holdBackLimitMs,
   isBlockedByReservation,
   reserve,
   withElapsedWait,
@@ -14,17 +15,12 @@ import type { LocalEntries } from '../local-entries.js'
 import type { WakeUpDispatcher } from '../wake-ups.js'
 import type { QueueDependencies } from '../shared.js'
 import type { SessionAdapter, PermitQueue, StoredReservation } from '../adapter.js'
+import { MIN_HOLD_BACK_MS } from '../stalled-readers.js'
 import type { SessionManager } from '../session-manager.js'
 
 type SetReservationReply = ReservationReplies['reservation.set']
 
 const kind = 'reservation'
-/**
- * How long a reservation may block the waiters of other libraries while no permit is released. After this
- * time, a deadlock is assumed and the reservation moves to the end of the queue. The timeout doubles after
- * each move.
- */
-const INITIAL_STALL_TIMEOUT_MS = 5_000
 
 /** How the current reservation affects one request. */
 export interface Admission {
@@ -54,10 +50,8 @@ export class Reservations {
   readonly #wakeUps: WakeUpDispatcher
   /** The paths of other processes' reservations that are being checked for expiry. */
   readonly #pathsWithExpiryCheck = new Set<string>()
-  readonly #stallTimers = new WeakMap<
-    LocalQueueEntry,
-    { readonly stall: HolderStallTimer; readonly limitMs: number }
-  >()
+  /** When each reservation moves behind the Curator clients that it blocks, which may use a larger total. */
+  readonly #requeueTimes = new WeakMap<LocalQueueEntry, number>()
 
   constructor({ clock, sessions, entries, wakeUps }: QueueDependencies) {
     this.#clock = clock
@@ -124,39 +118,22 @@ export class Reservations {
     }
     if (activeReservation !== undefined && activeReservation.id !== operation.id)
       await session.deleteNode(activeReservation.node)
-    if (entry.node !== undefined) {
-      const wasUpdatedInPlace =
-        !(await this.#shouldRequeue(entry, queue)) &&
-        (await session.reservations.update(entry.node, operation))
-      if (!wasUpdatedInPlace) this.#entries.abandonNode(entry)
+    const { node } = entry
+    if (node !== undefined) {
+      const mustRequeue =
+        this.#clock.now() >= (this.#requeueTimes.get(entry) ?? Infinity) &&
+        queue.otherWaiters.some(({ sequence }) => isBefore(node.sequence, sequence))
+      if (mustRequeue || !(await session.reservations.update(node, operation)))
+        this.#entries.abandonNode(entry)
     }
     if (entry.node === undefined) {
+      this.#requeueTimes.set(entry, this.#clock.now() + holdBackLimitMs(operation.waitedMs, MIN_HOLD_BACK_MS))
       entry.allocate()
       entry.markUnknown()
       entry.setNode(await session.reservations.create(entry, operation))
     }
     this.#entries.grant(entry, this.#clock.now() + operation.ttlMs)
     return reply
-  }
-
-  /**
-   * Whether to move the reservation to the end of the queue to break a possible deadlock. The permit holders
-   * may be waiting for a client that is itself blocked by the reservation.
-   */
-  async #shouldRequeue(entry: LocalQueueEntry, { otherWaiters }: PermitQueue): Promise<boolean> {
-    const { node, session, name } = entry
-    if (node === undefined || !otherWaiters.some(({ sequence }) => isBefore(node.sequence, sequence)))
-      return false
-    const { stall, limitMs } = this.#stallTimers.get(entry) ?? {
-      stall: new HolderStallTimer(),
-      limitMs: INITIAL_STALL_TIMEOUT_MS,
-    }
-    const isStalled = stall.observe(await session.permits.list(name), this.#clock.now()) >= limitMs
-    this.#stallTimers.set(
-      entry,
-      isStalled ? { stall: new HolderStallTimer(), limitMs: 2 * limitMs } : { stall, limitMs },
-    )
-    return isStalled
   }
 
   /**

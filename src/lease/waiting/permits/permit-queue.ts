@@ -1,15 +1,16 @@
-import type { WakeNotification, Topic } from '../../engine/engine.js'
-import type { ResolvedWaitOptions } from '../../options/options.js'
-import { defer } from '../../util/defer.js'
-import { publishWakeup } from '../commands/call-events.js'
-import type { CallRuntime } from '../commands/call-runtime.js'
-import type { Call } from '../commands/call.js'
-import { Sleepers } from '../commands/sleep.js'
-import { maybeApplied } from '../commands/failures.js'
-import { WakeupSubscription } from './wakeup-subscription.js'
-import { Outage, type FailedAttempt, type WakeReason } from './outage.js'
-import { Reserver, BackfillRounds, STARVATION_THRESHOLD_MS, type ObservableGrant } from './reserver.js'
-import { PollTimer, type PollCause } from './poll-timer.js'
+import type { WakeNotification, Topic } from '../../../engine/engine.js'
+import type { ResolvedWaitOptions } from '../../../options/options.js'
+import { defer } from '../../../util/defer.js'
+import { publishWakeup } from '../../commands/call-events.js'
+import type { CallRuntime } from '../../commands/call-runtime.js'
+import type { Call } from '../../commands/call.js'
+import { Sleepers } from '../../commands/sleep.js'
+import { maybeApplied } from '../../commands/failures.js'
+import { WakeupSubscription } from '../wakeup-subscription.js'
+import { Outage, type FailedAttempt, type WakeReason } from '../outage.js'
+import { Backfill, type ObservableGrant } from './backfill.js'
+import { PATIENCE_MS, Reserver, type ReservingWaiter } from '../reserver.js'
+import { PollTimer, type PollCause } from '../poll-timer.js'
 
 /** The maximum number of concurrent attempts while the number of free permits is unknown. */
 const MAX_INITIAL_ATTEMPTS = 64
@@ -20,7 +21,6 @@ const MAX_INITIAL_ATTEMPTS = 64
  */
 const RESERVATION_BYPASS_MARGIN_MS = 200
 
-/** A call that waits for permits. */
 export interface PermitWaiter extends Call<ResolvedWaitOptions> {
   readonly permits: number
 }
@@ -34,6 +34,8 @@ export interface PermitAvailability {
   readonly nextExpiryMs: number | undefined
   /** How many permits exist; undefined if not reported. */
   readonly total?: number | undefined
+  /** Whether enough permits were free, but reserved for an earlier caller. */
+  readonly isReserved?: boolean | undefined
   /** The grant, if the attempt succeeded. */
   readonly grant?: unknown
   /** Lets the queue register a listener that is called when the granted permits are released or lost. */
@@ -69,8 +71,8 @@ export class PermitQueue {
   /** All callers, in arrival order. */
   readonly #callers = new Set<PermitWaiter>()
   readonly #sleepingCallers: Sleepers<PermitWaiter, WakeReason>
-  /** The callers with an attempt in flight. */
-  readonly #callersInFlight = new Set<PermitWaiter>()
+  /** The callers with an attempt in flight, and when it began. */
+  readonly #callersInFlight = new Map<PermitWaiter, number>()
   /** The total permits requested by attempts in flight. */
   #permitsInFlight = 0
   /** The free permits according to the last reply, minus those requested by attempts in flight. */
@@ -90,7 +92,8 @@ export class PermitQueue {
    * use.
    */
   #reserver: Reserver | undefined
-  readonly #backfillRounds = new BackfillRounds<PermitWaiter>()
+  readonly #backfill = new Backfill<PermitWaiter>()
+  #wasLastReplyReserved = false
   /**
    * Whether a release notification has arrived since the store last replied to the first caller in the queue.
    */
@@ -133,7 +136,7 @@ export class PermitQueue {
       this.#outage.error === undefined
     // A new caller must queue if there is contention. It must also queue while permits are reserved for an
     // earlier caller.
-    if (!uncontended || this.#reserver?.reservesPermits === true) return false
+    if (!uncontended || this.#reserver?.isReserved === true) return false
     this.#beginAttempt(waiter)
     return true
   }
@@ -156,7 +159,7 @@ export class PermitQueue {
     this.#unansweredCallers.delete(waiter)
     if (wasReservingWaiter) {
       this.#reserver?.headChanged()
-      this.#backfillRounds.reset()
+      this.#backfill.reset()
     }
     // If the caller leaves during an attempt, the queue never learns the result. Permits may be free, so the
     // next caller must poll.
@@ -170,20 +173,26 @@ export class PermitQueue {
     this.#config.onEmpty()
   }
 
+  /** Whether the caller has to wait because of a reservation, and not for lack of free permits. */
+  isReservedAgainst({ permits }: PermitWaiter): boolean {
+    return this.#wasLastReplyReserved || (this.#reserver?.isReserved === true && permits <= this.#freePermits)
+  }
+
   /** Records a reply and the number of free permits that it reported. */
   recordReply(
     waiter: PermitWaiter,
-    { free, total = this.#totalPermits, nextExpiryMs, grant, releasable }: PermitAvailability,
+    { free, total = this.#totalPermits, nextExpiryMs, isReserved, grant, releasable }: PermitAvailability,
   ): void {
     if (total !== this.#totalPermits) {
       this.#totalPermits = total
       this.#reserver?.headChanged()
     }
-    if (releasable !== undefined && this.#backfillRounds.recordGrant(waiter))
-      this.#retryHeadAfterBackfill(waiter, releasable)
-    this.#endAttempt(waiter)
+    this.#wasLastReplyReserved = isReserved === true
+    if (grant !== undefined && this.#reserver !== undefined && waiter === this.#reservingWaiter)
+      this.#reserver.recordSuccess()
+    this.#endAttempt(waiter, releasable)
     if (waiter === this.#head) {
-      if (grant === undefined) this.#recordHeadRefusal(waiter, free)
+      if (grant === undefined) this.#recordHeadRefusal(free)
       this.#wasReleaseNotified = false
     } else if (grant !== undefined) this.#pollIfHeadStarves()
     if (waiter === this.#callerPollingWhileSubscribed && grant !== undefined)
@@ -235,18 +244,21 @@ export class PermitQueue {
   }
 
   #beginAttempt(waiter: PermitWaiter): void {
-    if (waiter === this.#head) this.#backfillRounds.recordHeadAttempt()
-    this.#callersInFlight.add(waiter)
+    if (waiter === this.#head) this.#backfill.recordHeadAttempt()
+    this.#callersInFlight.set(waiter, this.#clock.now())
     this.#unansweredCallers.delete(waiter)
     this.#permitsInFlight += waiter.permits
     this.#freePermits -= waiter.permits
     this.#pollTimer.beginPoll()
   }
 
-  #endAttempt(waiter: PermitWaiter): boolean {
+  #endAttempt(waiter: PermitWaiter, grant?: ObservableGrant): boolean {
     const wasInFlight = this.#callersInFlight.delete(waiter)
     if (wasInFlight) this.#permitsInFlight -= waiter.permits
-    this.#backfillRounds.recordAttemptEnd(waiter)
+    if (wasInFlight && this.#backfill.has(waiter)) {
+      if (grant === undefined) this.#backfill.remove(waiter)
+      else this.#retryHeadAfterBackfill(waiter, grant)
+    }
     waiter.inheritWait(0)
     return wasInFlight
   }
@@ -258,7 +270,7 @@ export class PermitQueue {
 
   #wakeCallersAndUpdateTimer(): void {
     const nowMs = this.#clock.now()
-    if (this.#reserver?.reservesPermits === false) this.#backfillRounds.reset()
+    if (this.#reserver?.isReserved === false) this.#backfill.reset()
     if (this.#sleepingCallers.size > 0 && !this.#pollTimer.isBackingOff(nowMs)) {
       if (this.#pollTimer.dueCause !== undefined && !this.#isHeadInFlight())
         this.#wakeFirstToPoll(this.#pollTimer.dueCause)
@@ -296,7 +308,7 @@ export class PermitQueue {
 
   /**
    * Wakes the callers for which enough permits are free, in arrival order. If permits are reserved for an
-   * earlier, larger request, smaller requests go ahead only when {@link BackfillRounds} allows it.
+   * earlier, larger request, smaller requests go ahead only when {@link Backfill} allows it.
    */
   #wakeSatisfiableCallers(): void {
     let overtakenWaiter: PermitWaiter | undefined
@@ -305,16 +317,16 @@ export class PermitQueue {
       if (!this.#sleepingCallers.has(waiter)) continue
       if (waiter.permits <= this.#freePermits) {
         if (overtakenWaiter !== undefined) {
-          this.#backfillRounds.admit(waiter)
+          this.#backfill.add(waiter)
           waiter.inheritWait(overtakenWaiter.waitedMs + RESERVATION_BYPASS_MARGIN_MS)
         }
         this.#wake(waiter)
       } else if (
         overtakenWaiter === undefined &&
         waiter.permits <= this.#totalPermits &&
-        this.#reserver?.reservesPermits
+        this.#reserver?.isReserved
       ) {
-        if (!this.#backfillRounds.canStart) return
+        if (!this.#backfill.canStart) return
         overtakenWaiter = waiter
       }
     }
@@ -322,13 +334,13 @@ export class PermitQueue {
 
   /**
    * Watches the permits of a small request that was allowed to go ahead of a larger one. Once all such small
-   * requests have released their permits, the larger request retries. See {@link BackfillRounds}.
+   * requests have released their permits, the larger request retries. See {@link Backfill}.
    */
   #retryHeadAfterBackfill(admittedCaller: PermitWaiter, releasable: ObservableGrant): void {
     releasable.onceEnded(() => {
       // Defer the retry until the release command has been sent, which happens later in this tick.
       defer(() => {
-        if (!this.#backfillRounds.recordRelease(admittedCaller)) return
+        if (!this.#backfill.remove(admittedCaller)) return
         this.#pollTimer.request()
         this.#wakeCallersAndUpdateTimer()
       })
@@ -338,28 +350,26 @@ export class PermitQueue {
   /**
    * Records that the store refused the first caller's request, and considers reserving permits for it if
    * other callers keep overtaking it. Replies do not show who holds the permits, so overtaking is inferred:
-   * either permits were released since the caller's last attempt, or it has waited long without a working
-   * subscription.
+   * either permits were released since the caller's last attempt, or it would not have heard of that.
    */
-  #recordHeadRefusal(head: PermitWaiter, free: number): void {
+  #recordHeadRefusal(free: number): void {
     const { runtime, topic } = this.#config
-    const wasOvertaken =
-      this.#wasReleaseNotified || (!this.#subscription.live && head.waitedMs >= STARVATION_THRESHOLD_MS)
-    const freePermitsIgnoringBackfill = this.#backfillRounds.recordHeadRefusal(free)
-    if (freePermitsIgnoringBackfill !== undefined) this.#reserver?.recordProgress(freePermitsIgnoringBackfill)
-    if (!wasOvertaken) return
+    this.#backfill.recordHeadRefusal()
+    this.#reserver?.recordFreePermits(free)
+    const wasOvertaken = this.#wasReleaseNotified || this.#hasPolledLong
+    if (!wasOvertaken && !this.#subscription.connecting) return
     this.#reserver ??= new Reserver({
       runtime,
       family: topic.family,
       name: topic.name,
-      head: () => this.#reservingWaiter,
-      subscribed: () => this.#subscription.live,
+      subscription: this.#subscription,
+      head: () => this.#describeReservingWaiter(),
       retry: () => {
         this.#pollTimer.request()
         this.#wakeCallersAndUpdateTimer()
       },
     })
-    this.#reserver.recordOvertaken()
+    this.#reserver.recordRefusal(wasOvertaken)
   }
 
   /**
@@ -368,8 +378,12 @@ export class PermitQueue {
    * another caller restarts that timer.
    */
   #pollIfHeadStarves(): void {
-    if (this.#subscription.live || this.#reserver?.reservesPermits === true) return
-    if ((this.#head?.waitedMs ?? 0) >= STARVATION_THRESHOLD_MS) this.#pollTimer.request()
+    if (this.#reserver?.isReserved !== true && this.#hasPolledLong) this.#pollTimer.request()
+  }
+
+  /** Whether the first caller has had to do without notifications for long enough to count as overtaken. */
+  get #hasPolledLong(): boolean {
+    return !this.#subscription.live && (this.#head?.waitedMs ?? 0) >= PATIENCE_MS
   }
 
   get #head(): PermitWaiter | undefined {
@@ -384,6 +398,16 @@ export class PermitQueue {
   get #reservingWaiter(): PermitWaiter | undefined {
     for (const waiter of this.#callers) if (waiter.permits <= this.#totalPermits) return waiter
     return undefined
+  }
+
+  #describeReservingWaiter(): ReservingWaiter | undefined {
+    const waiter = this.#reservingWaiter
+    if (waiter === undefined) return undefined
+    return {
+      startedMs: waiter.startedMs,
+      permits: waiter.permits,
+      attemptAtMs: this.#callersInFlight.get(waiter),
+    }
   }
 
   #firstSleeper(): PermitWaiter | undefined {

@@ -1,6 +1,6 @@
-import type { Topic } from '../../engine/engine.js'
-import { beginWait } from '../commands/call-events.js'
-import type { LockRuntime } from './lock-runtime.js'
+import type { Topic } from '../../../engine/engine.js'
+import { beginWait } from '../../commands/call-events.js'
+import type { LockRuntime } from '../lock-runtime.js'
 import { PermitQueue, type PermitAvailability, type PermitWaiter } from './permit-queue.js'
 
 /** The result of one attempt to acquire permits. */

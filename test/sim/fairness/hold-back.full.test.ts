@@ -1,0 +1,30 @@
+import { afterAll, expect, test } from 'vitest'
+import { Servers } from '../search/deployments.js'
+import { runScenario } from '../search/run.js'
+import type { StoreName } from '../search/scenario.js'
+import { serviceByCaller } from './compare.js'
+import { behindLongHolder, scenarioOf, type Workload } from './workloads.js'
+
+const servers = new Servers()
+afterAll(() => servers[Symbol.asyncDispose]())
+
+const OBJECTS = ['readWriteLock', 'permitSemaphore', 'semaphore'] as const
+const workloads = OBJECTS.flatMap((object) => Object.entries(behindLongHolder(object)))
+const cases: (readonly [string, StoreName, Workload])[] = [
+  ...workloads.map(([name, workload]) => [name, 'memory', workload] as const),
+  // The stores differ only in how they keep the pause, which matters most between processes.
+  ...(['redis', 'postgres'] as const).flatMap((store) =>
+    workloads
+      .filter(([name]) => /^(readWriteLock|permitSemaphore).*six processes/.test(name))
+      .map(([name, workload]) => [name, store, workload] as const),
+  ),
+]
+
+test.each(cases)('%s, on %s: others are held back at most half of the time', async (_, store, workload) => {
+  const scenario = { ...scenarioOf(workload, store, 1), durationMs: 25_000 }
+  const history = await runScenario(scenario, servers)
+  const { probes, small } = serviceByCaller(workload, history, scenario.durationMs)
+  expect(history.findings).toEqual([])
+  expect(probes?.served).toBeGreaterThanOrEqual(0.5)
+  expect(small?.served).toBeGreaterThanOrEqual(0.5)
+})

@@ -1,0 +1,111 @@
+/** Contended workloads without faults, on which versions of the library are compared. */
+import type { Caller, ObjectKind, ProcessSpec, Scenario, StoreName } from '../search/scenario.js'
+
+/** The processes of a workload, by the kind of caller that they run. */
+export type Workload = Readonly<Record<string, readonly ProcessSpec[]>>
+
+const DURATION_MS = 60_000
+
+const times = (count: number, ...callers: Caller[]): ProcessSpec[] =>
+  Array.from({ length: count }, () => ({ callers }))
+const loop = (object: ObjectKind, holdMs: number): Caller => ({
+  object,
+  holdMs: [0.8 * holdMs, holdMs],
+  pauseMs: [0, 1],
+})
+/** Independent requests, as a server has them. */
+const requests = (object: ObjectKind, everyMs: number, waitTimeMs: number): Caller => ({
+  object,
+  holdMs: [10, 30],
+  pauseMs: [everyMs / 2, 1.5 * everyMs],
+  waitTimes: [waitTimeMs],
+  overlapsCalls: true,
+})
+const large = (caller: Caller): Caller => ({ ...caller, isLarge: true })
+const occasional = (object: ObjectKind): Caller => ({ object, holdMs: [10, 30], pauseMs: [500, 1_500] })
+const far = (...callers: Caller[]): ProcessSpec[] => [{ callers, latencyMs: 10 }]
+
+/** Writers or large requests that cannot be served, by how they come and go. */
+function blockedWaiters(object: ObjectKind): Record<string, readonly ProcessSpec[]> {
+  return {
+    'one patient waiter': times(1, large(occasional(object))),
+    'four patient waiters': times(4, large(occasional(object))),
+    'timeouts in one process': times(1, large(requests(object, 500, 5_000))),
+    'timeouts in six processes': times(6, large({ ...occasional(object), waitTimes: [1_500, 3_000, 5_000] })),
+    'short timeouts': times(3, large(requests(object, 300, 400))),
+  }
+}
+
+/** Workloads in which a long holder leaves room for small requests only. `probes` try once, ten times a second. */
+export function behindLongHolder(
+  object: 'readWriteLock' | 'permitSemaphore' | 'semaphore',
+): Record<string, Workload> {
+  const long = times(2, { object, holdMs: [DURATION_MS, DURATION_MS], pauseMs: [0, 0] })
+  const probe: Caller = { ...requests(object, 100, 0), holdMs: [1, 1] }
+  const small = requests(object, 300, 3_000)
+  const workloads = Object.entries(blockedWaiters(object)).map(([name, waiters]) => [
+    `${object}, long holder, ${name}`,
+    { long, large: waiters, small: times(1, small), probes: times(1, probe) },
+  ])
+  const [{ callers }] = blockedWaiters(object)['timeouts in one process'] as [ProcessSpec]
+  const foreign = times(object === 'readWriteLock' ? 2 : 1, loop(object, 300)).map((spec) => ({
+    ...spec,
+    version: 'c80bc81',
+  }))
+  return {
+    ...(Object.fromEntries(workloads) as Record<string, Workload>),
+    [`${object}, long holder, all callers in one process`]: {
+      long,
+      local: times(1, ...callers, small, probe),
+    },
+    [`${object}, ${object === 'readWriteLock' ? '' : 'long holder, '}c80bc81 in a loop`]: {
+      ...(object === 'readWriteLock' ? {} : { long }),
+      c80bc81: foreign as ProcessSpec[],
+      large: times(1, large(occasional(object))),
+      small: times(1, small),
+      probes: times(1, probe),
+    },
+  }
+}
+
+function overlappingHolds(object: ObjectKind, holdMs: number): Record<string, Workload> {
+  return {
+    [`${object}, overlapping holds of ${holdMs} ms`]: {
+      small: times(3, loop(object, holdMs)),
+      large: times(1, large(occasional(object))),
+    },
+  }
+}
+
+export const WORKLOADS: Readonly<Record<string, Workload>> = {
+  'lock, a distant process': { near: times(2, loop('lock', 100)), distant: far(occasional('lock')) },
+  'lock, long holds': { near: times(1, loop('lock', 5_000)), distant: far(occasional('lock')) },
+  'multi-lock beside its members': {
+    members: times(6, loop('multiLock', 100)),
+    multi: far(large(occasional('multiLock'))),
+  },
+  'readWriteLock, writers in a loop': {
+    writers: times(2, large(loop('readWriteLock', 100))),
+    reader: far(occasional('readWriteLock')),
+  },
+  ...overlappingHolds('readWriteLock', 300),
+  ...overlappingHolds('readWriteLock', 3_000),
+  ...overlappingHolds('readWriteLock', 10_000),
+  ...behindLongHolder('readWriteLock'),
+  ...overlappingHolds('permitSemaphore', 300),
+  ...overlappingHolds('permitSemaphore', 3_000),
+  ...overlappingHolds('permitSemaphore', 10_000),
+  ...behindLongHolder('permitSemaphore'),
+}
+
+export function scenarioOf(workload: Workload, store: StoreName, seed: number): Scenario {
+  const processes = Object.values(workload).flat()
+  return {
+    seed,
+    store,
+    durationMs: DURATION_MS,
+    options: { lockWatchdogTimeout: 30_000 },
+    processes,
+    faults: [],
+  }
+}
