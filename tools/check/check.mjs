@@ -45,7 +45,7 @@ const checks = {
   ],
   'field owners': () => [FEWER_COLLECTIONS, 'tools/check/field-owners.mjs'],
   format: () => [executablePathOf('oxfmt'), '--check'],
-  docs: () => [FEWER_COLLECTIONS, 'tools/check/api-reference.mjs'],
+  docs: () => [FEWER_COLLECTIONS, executablePathOf('typedoc')],
   manual: () => ['tools/check/manual.mjs'],
   unused: () => [executablePathOf('knip')],
   package: () => [executablePathOf('publint'), '--strict'],
