@@ -43,7 +43,14 @@ export interface JobStatus {
   readonly endedAt: number | undefined
   /** The host, process id and application name, unless the process has `identity: false`. */
   readonly process:
-    | { readonly host: string; readonly pid: number; readonly name?: string | undefined }
+    | {
+        /** The machine's name. */
+        readonly host: string
+        /** The process id. */
+        readonly pid: number
+        /** The application's name, if set. */
+        readonly name?: string | undefined
+      }
     | undefined
   /** When the last successful run of any tick ended. */
   readonly lastSuccessAt: number | undefined

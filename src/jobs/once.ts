@@ -21,7 +21,13 @@ export interface Tick {
 }
 
 /** The lease that the job of `holdfast.once()` receives, with its {@link Tick}. */
-export interface JobLease extends Lease, AddedMethods<{ readonly tick: Tick }> {}
+export interface JobLease
+  extends
+    Lease,
+    AddedMethods<{
+      /** The tick and the attempt that this run is for. */
+      readonly tick: Tick
+    }> {}
 
 /**
  * Why `once()` did not run the job:
