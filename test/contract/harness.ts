@@ -184,6 +184,8 @@ interface HarnessOptions {
   readonly cluster?: boolean | undefined
   /** Whether the store delivers release messages. @defaultValue true */
   readonly messages?: boolean | undefined
+  /** Whether one poll per process stands in for messages, and so also reports a deleted lock. @defaultValue false */
+  readonly sharedPoll?: boolean | undefined
   /** Whether holds are tied to a session, as on ZooKeeper. @defaultValue false */
   readonly sessions?: boolean | undefined
 }
@@ -212,6 +214,8 @@ export class Harness {
   readonly cluster: boolean
   /** Whether the store delivers release messages. If not, waiters poll. */
   readonly messages: boolean
+  /** The causes with which a waiter may wake after a lock was deleted without a message. */
+  readonly causesAfterDeletion: readonly string[]
   /**
    * Whether holds are tied to a session, as on ZooKeeper. If so, only the holder's process knows lease times
    * and hold counts, and waiters are notified whenever a hold ends, even by expiry.
@@ -228,6 +232,7 @@ export class Harness {
       sessions = false,
     } = options
     this.messages = messages
+    this.causesAfterDeletion = options.sharedPoll === true ? ['poll', 'message'] : ['poll']
     this.sessions = sessions
     this.time = time
     this.realTime = time === 'real'

@@ -52,7 +52,7 @@ function mutexSpecifics(harness: Harness): void {
       )
       await harness.env.remove(name)
       expect((await harness.env.settled(waiter)).held).toBe(true)
-      expect(wakeups.at(-1)?.cause).toBe('poll')
+      expect(harness.causesAfterDeletion).toContain(wakeups.at(-1)?.cause)
       // The bound holds only on a manual clock: four poll intervals, starting at 20 ms.
       if (!harness.realTime) expect(harness.env.now() - startMs).toBeLessThanOrEqual(400)
     },

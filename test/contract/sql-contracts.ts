@@ -29,8 +29,8 @@ export const POOLS = {
 /** The options that adapt the suites to a database. */
 export interface SqlContractOptions {
   readonly time: 'simulated' | 'real'
-  /** Whether the database notifies waiters of releases. */
-  readonly messages: boolean
+  /** Set for MySQL and MariaDB. */
+  readonly sharedPoll?: boolean
   readonly objects: readonly ObjectName[]
   /** The depth for the objects other than the plain lock, which always runs its complete suite. */
   readonly depth: Depth
@@ -42,9 +42,9 @@ export const SQL_OBJECTS = OBJECT_NAMES.filter((name) => name !== 'watch')
 /** Declares the contract suites on a database server or a SQLite file. Each Holdfast opens its own connections. */
 export function declareSqlContracts(
   deployment: () => SqlDeployment,
-  { time, messages, objects, depth }: SqlContractOptions,
+  { time, sharedPoll, objects, depth }: SqlContractOptions,
 ): void {
-  const harness = new Harness(() => sqlEnvironment(deployment()), { time, redis: false, messages })
+  const harness = new Harness(() => sqlEnvironment(deployment()), { time, redis: false, sharedPoll })
   for (const object of objects)
     SUITES[object](harness, object === 'lock' || IS_FULL_MATRIX ? 'complete' : depth)
 }

@@ -256,7 +256,7 @@ export function waiting(locks: LockHarness): void {
       await harness.env.remove(name)
       await harness.env.settled(waiter)
       // On ZooKeeper, deleting the holder's node notifies the waiter.
-      if (!harness.sessions) expect(wakeups.at(-1)?.cause).toBe('poll')
+      if (!harness.sessions) expect(harness.causesAfterDeletion).toContain(wakeups.at(-1)?.cause)
     })
 
     // The limit needs the manual clock. The poll schedule is the same for every store.

@@ -53,7 +53,11 @@ export class TimeShift {
         }
         const steps = script?.steps.map((step) => ({ ...step, text: step.text.replaceAll(now, shiftedNow) }))
         // The histories lose no power, so they need no fsync.
-        return connection.run(text.replaceAll(now, shiftedNow), values, steps && { steps, durable: false })
+        return connection.run(
+          text.replaceAll(now, shiftedNow),
+          values,
+          steps && { ...script, steps, durable: false },
+        )
       },
       onClosed: (listener) => {
         connection.onClosed(listener)

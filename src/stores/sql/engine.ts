@@ -28,7 +28,8 @@ import { collectFacts, type FactsDependencies } from './doctor/collect-facts.js'
 import { LocalListeners, type Listeners } from './notifications/listeners.js'
 import { SnapshotStore } from './rows/snapshot-store.js'
 import { unescapeName, rowIdOf } from './dialects/names.js'
-import { DatabaseListeners } from './notifications/database-listeners.js'
+import { DatabaseListeners, type DatabaseListenersDependencies } from './notifications/database-listeners.js'
+import { PollingListeners } from './notifications/polling-listeners.js'
 import { MetadataRows } from './metadata-rows.js'
 import type { PrepareStep } from './rows/request.js'
 import { Rows } from './rows/rows.js'
@@ -46,7 +47,7 @@ export interface SqlEngineOptions extends TableOptions {
   readonly connections: number
   /** How long to wait for a connection, and for the result of a statement. */
   readonly timeoutMs: number
-  /** The driver that receives notifications. If undefined, waiters poll. */
+  /** The driver that receives notifications. If undefined, each waiter polls by itself. */
   readonly listener: EngineDriver | undefined
 }
 
@@ -93,7 +94,6 @@ export class SqlEngine implements Engine {
       clock,
     })
     this.#table = new Table(this.#connections, driver, options)
-    const { notifications } = this.#table
     const sharedDeps = { clock, table: this.#table }
     const processes = driver.dialect === 'sqlite' ? driver.processes : undefined
     this.#processes = processes
@@ -109,18 +109,10 @@ export class SqlEngine implements Engine {
         this.#listeners.onLocalWakeUp(wakeUp)
       },
     })
-    const onNotification = (name: string): void => {
-      this.#rows.presumeFree(name)
-    }
-    this.#listeners =
-      notifications === undefined || listener === undefined
-        ? new LocalListeners()
-        : new DatabaseListeners({
-            ...sharedDeps,
-            driver: listener,
-            notifications,
-            onNotification,
-          })
+    this.#listeners = createListeners(listener, {
+      ...sharedDeps,
+      onNotification: (name) => this.#rows.presumeFree(name),
+    })
     this.#metadata = new MetadataRows(this.#table)
     this.#heartbeat = new Heartbeat(clock, this.#table)
     this.#sweeper = new Sweeper(clock, this.#table)
@@ -266,6 +258,8 @@ export class SqlEngine implements Engine {
         return this.#metadata.execute(operation, delivery)
       case 'list.describe':
         return this.#describeLock(operation)
+      case 'multi.release':
+        return this.#rows.releaseAll(operation, delivery)
       case 'server.identify':
         return this.#metadata.identify(delivery)
       case 'watch.snapshot':
@@ -304,4 +298,15 @@ export class SqlEngine implements Engine {
     if (operation.op !== 'fair.acquire' || !operation.join) return undefined
     return () => this.#heartbeat.write(operation.owner).then(() => true)
   }
+}
+
+function createListeners(
+  driver: EngineDriver | undefined,
+  deps: Pick<DatabaseListenersDependencies, 'clock' | 'table' | 'onNotification'>,
+): Listeners {
+  if (driver === undefined) return new LocalListeners()
+  const { notifications } = deps.table
+  return notifications === undefined
+    ? new PollingListeners(deps)
+    : new DatabaseListeners({ ...deps, driver, notifications })
 }

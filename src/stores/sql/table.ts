@@ -57,6 +57,11 @@ export class Table {
     return (this.#locator.location ?? (await this.#locator.resolve())).dialect
   }
 
+  /** See {@link Dialect.returnsSkippedRows}. False until the table is located. */
+  get returnsSkippedRows(): boolean {
+    return this.#locator.location?.dialect.returnsSkippedRows === true
+  }
+
   /** PostgreSQL: the database that has the table; undefined until the table is located. */
   get database(): string | undefined {
     return this.#locator.location?.database

@@ -51,33 +51,54 @@ export function innodbFaults(profile: DatabaseProfile): void {
       expect(await fixture.queryNumber(profile.deadlocksQuery)).toBe(before)
     })
 
-    test('S15: a multi-lock acquire is retried after a deadlock', async () => {
-      const names = ['S15 a', 'S15 b'].sort((one, other) => (rowIdOf(one) < rowIdOf(other) ? -1 : 1))
-      const holdfast = fixture.holdfast()
-      const locks = names.map((name) => holdfast.lock(name))
-      const [first = '', second = ''] = names.map(
-        (name) => `INSERT INTO holdfast_locks VALUES (${profile.bytes(rowIdOf(name))}, '', 1, 0, 0, '')`,
+    // On MariaDB, NOWAIT applies to the whole statement, which therefore cannot deadlock.
+    if (profile.name === 'MySQL')
+      test('S15: a multi-lock acquire is retried after a deadlock', async () => {
+        const names = ['S15 a', 'S15 b'].sort((one, other) => (rowIdOf(one) < rowIdOf(other) ? -1 : 1))
+        const holdfast = fixture.holdfast()
+        const locks = names.map((name) => holdfast.lock(name))
+        const [first = ''] = names.map(rowIdOf)
+        const insert = (id: string) =>
+          `INSERT INTO holdfast_locks VALUES (${profile.bytes(id)}, '', 1, 0, 0, '')`
+        const refusals = () => fixture.queryNumber(profile.refusalsQuery ?? '')
+        const before = await refusals()
+        const connection = await fixture.connection()
+        await connection.query('BEGIN')
+        // InnoDB ends a deadlock by rolling back the transaction that has written less.
+        await connection.query('INSERT INTO much SELECT id FROM information_schema.collations')
+        // Holdfast waits for no row, only for a gap. This row keeps the first name out of the locked gap.
+        await fixture.query(insert(first.slice(0, -4) + 'ffff'))
+        await connection.query(`SELECT 1 FROM holdfast_locks ${fixture.where(names[1] ?? '')} FOR UPDATE`)
+        const observer = await fixture.connection()
+        await observer.query('SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED')
+        const acquiring = holdfast.multiLock(locks).acquire()
+        const inserted = `SELECT 1 FROM holdfast_locks ${fixture.where(names[0] ?? '')}`
+        await eventually(
+          async () => (await observer.query(inserted)).length > 0,
+          'the acquire inserts its first row',
+        )
+        await connection.query(insert(first))
+        await connection.query('COMMIT')
+        expect((await acquiring).held).toBe(true)
+        expect(await refusals()).toBeGreaterThan(before)
+      })
+
+    test('an acquire does not overwrite a row that is inserted after its statement has found none', async () => {
+      // The trigger holds the statement up between its check and its write.
+      await fixture.query(`CREATE TRIGGER gate BEFORE INSERT ON holdfast_locks FOR EACH ROW
+        SET @passed_gate = IF(NEW.name = 'appearing', GET_LOCK('gate', 30), 0)`)
+      await fixture.query("DO GET_LOCK('gate', 0)")
+      const trying = fixture.holdfast({ commandTimeout: 30_000 }).lock('appearing').tryAcquire()
+      const atGate = "SELECT count(*) FROM information_schema.processlist WHERE state = 'User lock'"
+      await eventually(async () => (await fixture.queryNumber(atGate)) > 0, 'the statement waits')
+      const [doc, never] = ['{"l":[["rival",1]]}', Number.MAX_SAFE_INTEGER]
+      await fixture.query(
+        `INSERT INTO holdfast_locks VALUES (${profile.bytes(rowIdOf('appearing'))}, '', 1, ${never}, ${never}, '${doc}')`,
       )
-      const refusals = () => fixture.queryNumber(profile.refusalsQuery ?? '')
-      const before = await refusals()
-      const connection = await fixture.connection()
-      await connection.query('BEGIN')
-      // InnoDB ends a deadlock by rolling back the transaction that has written less.
-      await connection.query('INSERT INTO much SELECT id FROM information_schema.collations')
-      // Only new rows can deadlock: Holdfast waits for no row that exists.
-      await connection.query(second)
-      const acquiring = holdfast.multiLock(locks).acquire()
-      const observer = await fixture.connection()
-      await observer.query('SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED')
-      const inserted = `SELECT 1 FROM holdfast_locks ${fixture.where(names[0] ?? '')}`
-      await eventually(
-        async () => (await observer.query(inserted)).length > 0,
-        'the acquire inserts its first row',
-      )
-      await connection.query(first)
-      await connection.query('COMMIT')
-      expect((await acquiring).held).toBe(true)
-      expect(await refusals()).toBeGreaterThan(before)
+      await fixture.query("DO RELEASE_LOCK('gate')")
+      expect(await trying).toBeNull()
+      expect(await fixture.row('appearing')).toMatchObject({ version: 1, doc })
+      await fixture.query('DROP TRIGGER gate')
     })
 
     test('S21: a row locked by another transaction does not block renewing or deleting other rows', async () => {
@@ -97,6 +118,22 @@ export function innodbFaults(profile: DatabaseProfile): void {
       }))
       await fixture.runQuery(profile.dialect.remove(await Promise.all(rows)))
       expect(await fixture.row('S21-0')).toBeUndefined()
+    })
+
+    test('releases in another process wake waiters that no longer poll by themselves', async () => {
+      const wakeups = recordEvents('holdfast:wakeup')
+      const [holder, waiter] = [fixture.holdfast(), fixture.holdfast()]
+      const names = Array.from({ length: 10 }, (_, i) => `polled ${i}`)
+      const causes = () => names.map((name) => wakeups.filter(({ lock }) => lock === name).at(-1)?.cause)
+      const leases = await Promise.all(names.map((name) => holder.lock(name).acquire({ leaseTime: 600_000 })))
+      const waiting = names.map((name) => waiter.lock(name).acquire({ pollInterval: 600_000 }))
+      await eventually(
+        () => causes().every((cause) => cause === 'resync'),
+        'the shared poll serves all waiters',
+      )
+      await Promise.all(leases.map((lease) => lease.release()))
+      await Promise.all(waiting)
+      expect(causes()).toEqual(names.map(() => 'message'))
     })
 
     test('S33: a release wakes waiters in the same process without a poll', async () => {

@@ -195,8 +195,8 @@ export class SimulatedPostgres implements Listener {
   #block(session: Session, { sql, parameters }: Statement): void {
     this.blockedCount += 1
     this.#blocked.add(session)
-    const [, parameterNumber] = /set_config\('lock_timeout', \$(\d+)/.exec(sql) ?? []
-    const lockTimeoutMs = Number(parameters[Number(parameterNumber) - 1] ?? Infinity)
+    const [, parameterNumber, literal] = /set_config\('lock_timeout', (?:\$(\d+)|'(\d+)')/.exec(sql) ?? []
+    const lockTimeoutMs = Number(literal ?? parameters[Number(parameterNumber) - 1] ?? Infinity)
     const timeoutMs = Math.min(lockTimeoutMs, session.timeoutsMs.statement)
     this.#setTimeout(session, timeoutMs, () =>
       this.#fail(session, timeoutMs === lockTimeoutMs ? LOCK_TIMEOUT : STATEMENT_TIMEOUT),

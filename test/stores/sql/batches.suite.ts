@@ -172,6 +172,88 @@ export function batchesOn(brand: DatabaseProfile): void {
       await commit()
     })
 
+    test.each([
+      ['locks', acquire],
+      [
+        'permits',
+        (name: string) => ({ op: 'permits.acquire', name, owner: 'me', leaseMs: HOUR_MS, total: 2 }) as const,
+      ],
+    ])('an uncommitted insert delays only its own name in a batch of %s', async (kind, take) => {
+      const { engine } = fixture.engine(undefined, { ...LONG_TIMEOUTS, connections: 1 })
+      const stalled = `uncommitted ${kind}`
+      const session = await fixture.connection()
+      await session.query('BEGIN')
+      await session.query(
+        `INSERT INTO holdfast_locks (id, name, version, until_ms, gone_ms, doc) VALUES (${brand.bytes(rowIdOf(stalled))}, '', 1, 0, 0, '')`,
+      )
+      const order: string[] = []
+      const blocked = executeAll(engine, [take(stalled)]).catch((error: unknown) => order.push(String(error)))
+      const free = times(30, (i) => take(`${stalled} ${i}`))
+      expect(await executeAll(engine, free)).toMatchObject(free.map(() => ({ outcome: 'granted' })))
+      order.push('granted')
+      await blocked
+      expect(order).toEqual(['granted', expect.stringContaining('keeps the row in the lock table locked')])
+      await session.query('ROLLBACK')
+      expect(await executeAll(engine, [take(stalled)])).toMatchObject([{ outcome: 'granted' }])
+    })
+
+    test.each(['new', 'used'])(
+      'a multi-lock writes no row if its %s name is taken after the read',
+      async (kind) => {
+        const { cable, engine } = await openMetered()
+        const rival = fixture.engine().engine
+        const names = ['contested', 'new', 'used'].map((name) => `${name} beside ${kind}`)
+        const [contested = '', fresh = '', used = ''] = names
+        for (const name of kind === 'used' ? [contested, used] : [used])
+          await executeAll(rival, [acquire(name), release(name)])
+        const reply = cable.holdReply(/./s)
+        const attempt = executeAll(engine, [{ op: 'multi.acquire', names, owner: 'me', leaseMs: HOUR_MS }])
+        await reply.reached
+        await executeAll(rival, [acquire(contested, 'rival')])
+        reply.release()
+        expect(await attempt).toMatchObject([{ outcome: 'busy', holder: 'rival' }])
+        expect([await fixture.row(fresh), (await fixture.row(used))?.doc]).toEqual([undefined, ''])
+      },
+    )
+
+    test("a reader granted without a read is stored with the database's time", async () => {
+      const { engine, statements } = await openMetered()
+      expect(await statements(() => executeAll(engine, [read('timed', 'me')]))).toBe(1)
+      const { doc = '', untilMs, goneMs } = (await fixture.row('timed')) ?? {}
+      expect(JSON.parse(doc)).toEqual({ r: [['me', 1]], h: [['me:rwlock_timeout:1', untilMs]] })
+      expect(goneMs).toBe(untilMs)
+      expect(await executeAll(engine, [{ op: 'read.inspect', name: 'timed' }])).toMatchObject([
+        { ttlMs: expect.closeTo(HOUR_MS, -5) as unknown },
+      ])
+    })
+
+    test('a reservation blocks a grant without a read, also on a name that has no row', async () => {
+      const { engine } = await openMetered()
+      const permit = (owner: string) =>
+        ({ op: 'permits.acquire', name: 'kept permit', owner, leaseMs: HOUR_MS, total: 1 }) as const
+      await executeAll(engine, [permit('first')])
+      await executeAll(engine, [{ ...release('kept permit', 'first'), op: 'permits.release' }])
+      const attempts = [acquire('kept lock'), read('kept read', 'me'), permit('me')]
+      const reservation = {
+        op: 'reservation.set',
+        family: 'lock',
+        id: 'far',
+        waitedMs: HOUR_MS,
+        permits: 2,
+        ttlMs: HOUR_MS,
+      } as const
+      await executeAll(
+        fixture.engine().engine,
+        attempts.map(({ name }) => ({ ...reservation, name })),
+      )
+      expect(
+        await executeAll(
+          engine,
+          attempts.map((attempt) => ({ ...attempt, waitedMs: 0 })),
+        ),
+      ).toEqual(attempts.map(() => ({ outcome: 'reserved' })))
+    })
+
     test('an acquire reports that another session has locked the whole table', async () => {
       const settings = brand.name === 'PostgreSQL' ? { options: '-c lock_timeout=1000' } : {}
       const lock = fixture

@@ -61,7 +61,7 @@ export const BINDERS: Binders<'sql'> = {
       const server = contractServer(db)
       declareSqlContracts(() => ({ openPool: () => POOLS[DRIVERS[db]](server().url) }), {
         time: db === 'postgres' ? 'simulated' : 'real',
-        messages: db === 'postgres',
+        sharedPoll: db !== 'postgres',
         objects: objectsOn(db),
         depth: 'store',
       })
@@ -71,8 +71,7 @@ export const BINDERS: Binders<'sql'> = {
   standby: (db) => standbySuite(contractServer(db)),
   batches: (db) => batchesOn(DATABASES[db]),
   table: (db) => tableSuite(fastServer(db), DRIVERS[db]),
-  // On PostgreSQL, each transaction also sets its idle timeout.
-  costs: (db) => costsOn(DATABASES[db], { multiLockStatements: db === 'postgres' ? 10 : 8 }),
+  costs: (db) => costsOn(DATABASES[db]),
   histories: (db) =>
     historiesOnDatabase(`on ${DATABASES[db].name}`, {
       start: fastServer(db),

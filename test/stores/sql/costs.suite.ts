@@ -8,60 +8,125 @@ import { PreparedBackend } from '../../../src/engine/backend.js'
 import { createSqlBackend } from '../../../src/stores/sql/backend.js'
 import { type DatabaseProfile, openFixture, type DatabaseFixture } from '../../faults/databases/fixture.js'
 
-const noop = () => undefined
+/** The statements of one acquire and of its release. */
+type Cost = readonly [acquire: number, release: number]
 
-type LockCycle = (holdfast: Holdfast) => Promise<unknown>
-
-/** The expected number of statements for one acquire and release of each type of lock. */
-const CYCLES: Readonly<Record<string, readonly [number, LockCycle]>> = {
-  lock: [2, (holdfast) => holdfast.lock('a').using(noop)],
-  mutex: [2, (holdfast) => holdfast.mutex('b').using(noop)],
-  fairLock: [2, (holdfast) => holdfast.fairLock('c').using(noop)],
-  'write lock': [2, (holdfast) => holdfast.readWriteLock('d').write.using(noop)],
-  fencedLock: [3, (holdfast) => holdfast.fencedLock('e').using(noop)],
-  'read lock': [4, (holdfast) => holdfast.readWriteLock('f').read.using(noop)],
-  permit: [4, (holdfast) => holdfast.permitSemaphore('g', { permits: 2 }).using(noop)],
+interface Lockable {
+  acquire(): Promise<{ release(): Promise<unknown> }>
+  tryAcquire(): Promise<{ release(): Promise<unknown> } | null>
 }
 
-/** `multiLockStatements` is the expected count for a multi-lock of two locks. */
-export function costsOn(
-  brand: DatabaseProfile,
-  { multiLockStatements }: { readonly multiLockStatements: number },
-): void {
+interface Costs {
+  readonly open: (holdfast: Holdfast, name: string) => Lockable
+  /** For a name that this process has just used, one that another process has used since, and a new one. */
+  readonly postgres: readonly [used: Cost, turns: Cost, fresh: Cost]
+  readonly mysql?: Costs['postgres']
+}
+
+const [ONE, TWO]: readonly [Cost, Cost] = [
+  [1, 1],
+  [2, 1],
+]
+
+const COSTS: Readonly<Record<string, Costs>> = {
+  lock: { open: (holdfast, name) => holdfast.lock(name), postgres: [ONE, ONE, ONE] },
+  mutex: { open: (holdfast, name) => holdfast.mutex(name), postgres: [ONE, ONE, ONE] },
+  // The first call of a process also writes its heartbeat.
+  fairLock: { open: (holdfast, name) => holdfast.fairLock(name), postgres: [ONE, ONE, TWO] },
+  'write lock': { open: (holdfast, name) => holdfast.readWriteLock(name).write, postgres: [ONE, ONE, ONE] },
+  'read lock': { open: (holdfast, name) => holdfast.readWriteLock(name).read, postgres: [ONE, ONE, ONE] },
+  fencedLock: {
+    open: (holdfast, name) => holdfast.fencedLock(name),
+    postgres: [ONE, TWO, ONE],
+    mysql: [TWO, TWO, TWO],
+  },
+  permit: {
+    open: (holdfast, name) => holdfast.permitSemaphore(name, { permits: 2 }),
+    postgres: [ONE, ONE, TWO],
+  },
+  'multi-lock of two': {
+    open: (holdfast, name) => holdfast.multiLock([holdfast.lock(`${name} a`), holdfast.lock(`${name} b`)]),
+    postgres: [TWO, TWO, TWO],
+  },
+  'multi-lock of a used name and another': {
+    open: (holdfast, name) => holdfast.multiLock([holdfast.lock('account'), holdfast.lock(name)]),
+    postgres: [TWO, TWO, TWO],
+  },
+}
+
+export function costsOn(brand: DatabaseProfile): void {
   let fixture: DatabaseFixture
   beforeAll(async () => {
     fixture = await openFixture(brand)
   })
   afterAll(() => fixture[Symbol.asyncDispose]())
 
-  const multiLockCycle: LockCycle = (holdfast) =>
-    holdfast.multiLock([holdfast.lock('h'), holdfast.lock('i')]).using(noop)
-  const uses = Object.entries({
-    ...CYCLES,
-    'multi-lock of two': [multiLockStatements, multiLockCycle] as const,
-  })
+  const isPostgres = brand.name === 'PostgreSQL'
 
-  test.each(uses)(
+  /** Opens a Holdfast with a function that returns a call's result and the number of its statements. */
+  async function openCounted() {
+    let sent = 0
+    const driver = countingDriver(fixture.openPool().pool, (text) => {
+      // The sweeper starts at a random time.
+      if (!text.includes('ORDER BY id LIMIT')) sent += 1
+    })
+    const backend = new PreparedBackend((settings) => createSqlBackend(driver, settings, true))
+    const holdfast = fixture.holdfastOn(backend, { commandTimeout: 30_000 })
+    await holdfast.lock('warm').isLocked()
+    const count = async <T>(call: () => Promise<T>): Promise<readonly [T, number]> => {
+      const before = sent
+      return [await call(), sent - before]
+    }
+    const cycle = async (object: Lockable): Promise<Cost> => {
+      const [lease, acquire] = await count(() => object.acquire())
+      return [acquire, (await count(() => lease.release()))[1]]
+    }
+    return { holdfast, count, cycle }
+  }
+
+  test.each(Object.entries(COSTS))(
     '%s: an acquire and release send the documented number of statements',
-    async (_name, [count, use]) => {
-      let sent = 0
-      const driver = countingDriver(fixture.openPool().pool, () => {
-        sent += 1
-      })
-      const holdfast = fixture.holdfastOn(
-        new PreparedBackend((settings) => createSqlBackend(driver, settings, true)),
-      )
-      // The first cycle creates the row. One of the later cycles may coincide with a sweep of old rows.
-      await use(holdfast)
-      const counts: number[] = []
-      while (counts.length < 3) {
-        sent = 0
-        await use(holdfast)
-        counts.push(sent)
-      }
-      expect(Math.min(...counts)).toBe(count)
+    async (name, { open, postgres, mysql = postgres }) => {
+      const [used, turns, fresh] = isPostgres ? postgres : mysql
+      const [one, other] = [await openCounted(), await openCounted()]
+      const cycleOf = ({ holdfast, cycle }: typeof one) => cycle(open(holdfast, name))
+      expect([await cycleOf(one), await cycleOf(one), await cycleOf(one)]).toEqual([fresh, used, used])
+      expect((await cycleOf(other))[0]).toBeLessThanOrEqual(2)
+      for (const process of [one, other, one, other]) expect(await cycleOf(process)).toEqual(turns)
     },
   )
+
+  test.each(['read lock', 'permit'])(
+    '%s: two processes whose holds overlap need at most two statements a call',
+    async (kind) => {
+      const open = (holdfast: Holdfast) => (COSTS[kind] as Costs).open(holdfast, `overlapping ${kind}`)
+      const processes = [await openCounted(), await openCounted()]
+      const round = async () => {
+        const [counts, releases]: [number[], (() => Promise<readonly [unknown, number]>)[]] = [[], []]
+        for (const { holdfast, count } of processes) {
+          const [lease, statements] = await count(() => open(holdfast).acquire())
+          counts.push(statements)
+          releases.push(() => count(() => lease.release()))
+        }
+        for (const release of releases) counts.push((await release())[1])
+        return counts
+      }
+      // On MySQL and MariaDB, each process learns of the other through one wasted statement.
+      const firstRounds = [...(await round()), ...(await round())]
+      expect(firstRounds.filter((count) => count > 2)).toEqual(isPostgres ? [] : [3, 3])
+      expect(await round()).toEqual([2, 2, 2, 2])
+    },
+  )
+
+  test('a refusal takes one statement on PostgreSQL and two elsewhere, and later ones take one', async () => {
+    await fixture.holdfast().lock('busy').acquire()
+    const { holdfast, count } = await openCounted()
+    const refuse = () => count(() => holdfast.lock('busy').tryAcquire())
+    expect([await refuse(), await refuse()]).toEqual([
+      [null, isPostgres ? 1 : 2],
+      [null, 1],
+    ])
+  })
 
   test('the renewals of 30 readers of one lock are batched, so they need fewer statements than renewing each reader separately', async () => {
     let sent = 0
@@ -82,7 +147,7 @@ export function costsOn(
   })
 }
 
-function countingDriver(pool: object, onSend: () => void): SqlDriver {
+function countingDriver(pool: object, onSend: (text: string) => void): SqlDriver {
   const driver = sqlDriverOf(pool)
   if (driver === undefined) throw new Error('The pool is not from a supported SQL library')
   return {
@@ -91,7 +156,7 @@ function countingDriver(pool: object, onSend: () => void): SqlDriver {
       const connection = await driver.connect(limitMs)
       const run = connection.run.bind(connection)
       connection.run = (...statement) => {
-        onSend()
+        onSend(statement[0])
         return run(...statement)
       }
       return connection

@@ -18,7 +18,7 @@ const READ_UNCOMMITTED = 'SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITT
 
 export const MYSQL_DEFAULTS: readonly SessionDefault[] = [
   ...COMMON,
-  [READ_UNCOMMITTED, '@@transaction_isolation', 'REPEATABLE-READ'],
+  [READ_UNCOMMITTED, '@@transaction_isolation', 'READ-COMMITTED'],
   ['SET max_execution_time = 1', '@@max_execution_time', '21000'],
 ]
 
@@ -26,7 +26,7 @@ export const MARIADB_DEFAULTS: readonly SessionDefault[] = [
   ...COMMON,
   // MySQL has no variable that shows an open transaction.
   ['START TRANSACTION', '@@in_transaction', '0'],
-  [READ_UNCOMMITTED, '@@tx_isolation', 'REPEATABLE-READ'],
+  [READ_UNCOMMITTED, '@@tx_isolation', 'READ-COMMITTED'],
   ["SET sql_mode = 'ORACLE,EMPTY_STRING_IS_NULL'", "'' IS NULL", '0'],
   ['SET max_statement_time = 0.5', '@@max_statement_time', '21'],
   ['SET idle_write_transaction_timeout = 1', '@@idle_write_transaction_timeout', '0'],

@@ -142,7 +142,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       expect((await reader.lockTable())?.exists).toBe(true)
     })
 
-    test('supports acquiring and releasing a large multi-lock without one transaction over all its rows', async () => {
+    test('supports acquiring and releasing a large multi-lock without one statement over all its rows', async () => {
       using cable = await startTcpProxy(server.port)
       await using holdfast = await Holdfast.connect(
         server.url.replace(String(server.port), String(cable.port)),
@@ -151,9 +151,9 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
         Array.from({ length: 202 }, (_, i) => holdfast.lock(`large:${String(i)}`)),
       )
       const lease = await multi.acquire()
-      expect(cable.count(/BEGIN/)).toBe(0)
+      const sentBefore = cable.sent.length
       expect(await lease.release()).toBe('released')
-      expect(cable.count(/BEGIN/)).toBeGreaterThanOrEqual(3)
+      expect(cable.sent.length - sentBefore).toBeGreaterThanOrEqual(3)
       expect(await multi.isLocked()).toBe(false)
     })
 

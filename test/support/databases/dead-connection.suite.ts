@@ -1,6 +1,11 @@
 /** Checks that a silently dropped connection does not leave rows locked. */
 import { expect, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
+import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.js'
+import { Connections } from '../../../src/stores/sql/connections/connections.js'
+import { rowIdOf } from '../../../src/stores/sql/dialects/names.js'
+import { Table } from '../../../src/stores/sql/table.js'
+import { systemClock } from '../../../src/util/clock.js'
 import { eventually } from '../eventually.js'
 import { startProxy } from '../proxy.js'
 import type { DatabaseServer } from './server.js'
@@ -17,13 +22,18 @@ export function deadConnectionTests(start: () => Promise<DatabaseServer>, openPo
     using proxy = await startProxy({ port: server.port, opaque: true })
     const far = openPool(server.url.replace(String(server.port), String(proxy.port)))
     const near = openPool(server.url)
-    const [silent, other] = [far, near].map(({ pool }) => new Holdfast(pool, { commandTimeout: 1_000 }))
-    if (silent === undefined || other === undefined) throw new Error('no instances')
+    const other = new Holdfast(near.pool, { commandTimeout: 1_000 })
+    const driver = sqlDriverOf(far.pool)
+    if (driver === undefined) throw new Error('The pool is not from a supported SQL library')
+    // The engine uses a transaction only under contention, so the test starts one itself.
+    const silent = new Connections(driver, { maxConnections: 1, timeoutMs: 3_000, clock: systemClock })
+    const table = new Table(silent, driver, { table: { name: 'holdfast_locks' }, createTable: true })
     try {
-      // The rows are written, but the COMMIT never reaches the server.
+      // The row is written, but the COMMIT never reaches the server.
+      const row = { id: rowIdOf('first'), name: 'first', version: 1, untilMs: 0, goneMs: 0, doc: '' }
+      await table.readRows([row.id])
       const commit = proxy.holdRequests(/COMMIT/)
-      const locks = ['first', 'second'].map((name) => silent.lock(name))
-      const lost = silent.multiLock(locks).tryAcquire().catch(String)
+      const lost = table.transaction((run) => run((dialect) => dialect.insert([row])), {}).catch(String)
       await commit.caught()
       proxy.blackHole()
       await lost

@@ -5,7 +5,7 @@ import type { Table } from '../../../src/stores/sql/table.js'
 /** Writes a row as another program would: only if it has the expected version, or does not exist. Resolves to whether it did. */
 export async function writeRow(table: Table, row: NewRow, expected?: number): Promise<boolean> {
   try {
-    const written = await table.run((dialect) =>
+    const { written } = await table.run((dialect) =>
       expected === undefined
         ? dialect.insert([row])
         : dialect.update([{ ...row, expected, notifications: [] }]),

@@ -34,9 +34,10 @@ export async function configureSession(connection: SqlConnection, timeoutMs: num
     `SET NAMES utf8mb4, SESSION ${SESSION_VARIABLES} ${mysqlTimeoutSql} ${mariadbTimeoutsSql}`,
     [],
   )
-  // Use REPEATABLE READ. READ UNCOMMITTED would show lock grants that may still be rolled back, and READ
-  // COMMITTED rejects writes if the binary log is statement-based.
-  await connection.run('SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ', [])
+  await connection.run(
+    `SET SESSION TRANSACTION ISOLATION LEVEL ${await selectIsolationLevel(connection)}`,
+    [],
+  )
   // End any transaction that the server's `init_connect` script has begun, so that autocommit applies.
   await connection.run('ROLLBACK', [])
   // The server's `init_connect` script may have frozen the session's clock by setting `timestamp`, so reset
@@ -45,6 +46,21 @@ export async function configureSession(connection: SqlConnection, timeoutMs: num
   await connection.run('SET SESSION timestamp = DEFAULT', []).catch((error: unknown) => {
     if (categoryOf(error, 'mysql') === undefined) throw error
   })
+}
+
+/**
+ * Prefers READ COMMITTED, which locks no gaps, so that concurrent inserts of new names neither deadlock nor wait for
+ * each other. A statement-based binary log rejects writes at that level. Our statements are correct at both.
+ */
+async function selectIsolationLevel(connection: SqlConnection): Promise<string> {
+  try {
+    const { rows } = await connection.run("SELECT @@log_bin AND @@binlog_format = 'STATEMENT'", [])
+    if (Number(rows[0]?.[0]) === 0) return 'READ COMMITTED'
+  } catch (error) {
+    // MySQL has deprecated `binlog_format`.
+    if (categoryOf(error, 'mysql') === undefined) throw error
+  }
+  return 'REPEATABLE READ'
 }
 
 /**

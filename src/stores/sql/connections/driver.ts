@@ -37,6 +37,8 @@ export interface WriteScript {
   readonly steps: readonly WriteStep[]
   /** Whether the commit must be on disk before it returns. */
   readonly durable: boolean
+  /** If set, a step that does not write its row fails the whole script with a write conflict. */
+  readonly allOrNothing?: boolean
 }
 
 /** A statement with its parameters. */

@@ -76,6 +76,7 @@ const POSTGRES_ERROR_CATEGORIES: Readonly<Record<string, ErrorCategory>> = {
 const MYSQL_ERROR_CATEGORIES: Readonly<Record<string, ErrorCategory>> = {
   1213: 'write-conflict', // ER_LOCK_DEADLOCK; also Galera's conflict at commit
   1062: 'write-conflict', // ER_DUP_ENTRY
+  1690: 'write-conflict', // ER_DATA_OUT_OF_RANGE: our INSERT's way to refuse a row that has just appeared
   1020: 'write-conflict', // ER_CHECKREAD: MariaDB, for a row that was changed since the transaction began
   3101: 'write-conflict', // ER_TRANSACTION_ROLLBACK_DURING_COMMIT: Group Replication
   1146: 'no-table', // ER_NO_SUCH_TABLE

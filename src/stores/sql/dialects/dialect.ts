@@ -64,10 +64,18 @@ export interface RowVersion {
   readonly version: number
 }
 
-/** The row to write when granting a lock that is presumed to be free. */
-export interface Grant extends Omit<NewRow, 'untilMs' | 'goneMs'> {
+/**
+ * The row to write when granting a lease on an object that is presumed to be idle. The database computes the end of
+ * the lease, raises `untilMs` and `goneMs` to it, and stores it in place of each {@link LEASE_END_MARK} in `doc`.
+ */
+export interface Grant extends NewRow {
   readonly leaseMs: number
+  /** What the row must contain. An empty `doc` matches a row that is missing or in which everything has expired. */
+  readonly presumed: Omit<RowColumns, 'goneMs'>
 }
+
+/** Stands for the end of the lease in the `doc` of a {@link Grant}. */
+export const LEASE_END_MARK = 'null'
 
 /** A compare-and-set: the row gets `version` only if it still has the version `expected`. */
 export interface CompareAndSet extends RowVersion {
@@ -83,9 +91,11 @@ export interface Update extends CompareAndSet, RowColumns, Pick<NewRow, 'mustSyn
 }
 
 /** The row to write when releasing a lock. */
-export interface Release extends Omit<Update, 'untilMs'> {
+export interface Release extends Update {
   /** If false, PostgreSQL may acknowledge the commit before it is on disk. */
   readonly durable: boolean
+  /** Whether another holder may have joined, so that the row is worth returning if it is skipped. */
+  readonly isShared: boolean
 }
 
 /** Extends a row's lease to at least `leaseMs` from now. */
@@ -93,14 +103,23 @@ export interface Renewal extends CompareAndSet {
   readonly leaseMs: number
 }
 
+/** A row to insert, or to update if it has the `expected` version. */
+export type ChangedRow = NewRow | (NewRow & Update)
+
+/** The result of a {@link Write}. */
+export interface WriteResult {
+  readonly written: ReadonlySet<RowId>
+  /** The rows that were not written, and their reservations. See {@link Dialect.returnsSkippedRows}. */
+  readonly skipped?: RowsSnapshot
+}
+
 /**
- * Builds one statement that writes several rows and returns the ids of the rows written. The rows must be
- * sorted by id.
+ * Builds one statement that writes several rows. The rows must be sorted by id.
  *
- * The statement never waits for a row that another transaction has locked. If some rows cannot be written,
- * the statement either skips those rows, or fails and writes nothing.
+ * The statement never waits for a row that another transaction has locked, and only briefly for an uncommitted
+ * insert. If some rows cannot be written, the statement either skips those rows, or fails and writes nothing.
  */
-export type Write<R> = (rows: readonly R[]) => Query<ReadonlySet<RowId>>
+export type Write<R> = (rows: readonly R[]) => Query<WriteResult>
 
 /** A row as returned when listing the table. */
 export interface NamedRow {
@@ -132,10 +151,11 @@ export interface Dialect {
   /** Adds rows that do not exist. */
   readonly insert: Write<NewRow>
   readonly update: Write<Update>
-  /**
-   * Acquires locks that are free. A lock is free if all data in its row has expired and it is not reserved
-   * for a waiter.
-   */
+  /** Writes all rows or none. */
+  readonly writeAll: Write<ChangedRow>
+  /** Set if `take` and `release` return the rows that they skip, so that a wrong presumption costs no round trip. */
+  readonly returnsSkippedRows?: true
+  /** Grants leases on the objects whose rows are as presumed and that are not reserved for a waiter. */
   readonly take: Write<Grant>
   /** Releases locks. A lock whose lease has already expired is not written. */
   readonly release: Write<Release>
@@ -203,6 +223,11 @@ export function parseSnapshot(
     rowsById.set(id, { version: Number(version), untilMs: Number(untilMs), doc })
   }
   return { nowMs, rows: rowsById }
+}
+
+/** Parses a result whose first column is the id of a row that was written. */
+export function parseWrittenIds({ rows }: StatementResult): WriteResult {
+  return { written: new Set(rows.map(([id]) => String(id))) }
 }
 
 /** Parses a result whose columns are `id` and `name`. */

@@ -2,15 +2,21 @@ import { SqlConflict } from '../connections/errors.js'
 import type { SqlValue } from '../connections/driver.js'
 import {
   EMPTY_ROW_RETENTION_MS,
+  FOREVER_MS,
+  LEASE_END_MARK,
   MAX_EXPIRY_MS,
   parseSnapshot,
   parseNames,
   PAGE_SIZE,
+  type ChangedRow,
   type Dialect,
+  type NewRow,
   type Query,
   type RowId,
   type RowVersion,
   type CompareAndSet,
+  type Write,
+  type WriteResult,
 } from './dialect.js'
 import { reservationIdOf } from './names.js'
 
@@ -24,6 +30,9 @@ const NOW_MS_SQL = `(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) 
  * wait for `innodb_lock_wait_timeout`.
  */
 const NOWAIT = 'FOR UPDATE /*!80001 NOWAIT */ /*M!100300 NOWAIT */'
+
+/** Adding this to a version overflows, which fails a statement in every `sql_mode`. */
+const MAX_BIGINT = '9223372036854775807'
 
 /**
  * Returns the statement builder for MySQL and MariaDB. Ids and strings are sent as bytes, which no `sql_mode`
@@ -52,8 +61,7 @@ class MysqlDialect implements Dialect {
   }
 
   // The SELECT names the primary key in an index hint, so that it fails if the table has none. Without a
-  // primary key, two processes could insert the same row and both hold the lock. Inserts need no such check,
-  // because a read always precedes them.
+  // primary key, two processes could insert the same row and both hold the lock. Writes have the same hint.
   readonly read: Dialect['read'] = (ids, cached = new Map()) => {
     const cachedVersionTuples = Array.from(cached, ([id, { version }]) => sql`(${[idBytes(id), version]})`)
     const docColumnSql =
@@ -80,16 +88,16 @@ class MysqlDialect implements Dialect {
     return { text: `${text.replace('SELECT', selectWithTimeout)} FOR UPDATE`, values, parse: parseSnapshot }
   }
 
-  readonly insert: Dialect['insert'] = (rows) => {
-    const tuples = rows.map(
-      ({ id, name, version, untilMs, goneMs, doc }) =>
-        sql`(${[idBytes(id), Buffer.from(name), version, untilMs, goneMs, Buffer.from(doc)]})`,
-    )
-    return toAllOrNothingQuery(
-      rows,
-      sql`INSERT INTO ${this.table} (id, name, version, until_ms, gone_ms, doc) VALUES ${tuples}`,
-    )
-  }
+  readonly writeAll: Write<ChangedRow> = (rows) =>
+    this.#upsertAll(rows, {
+      // No row has version 0.
+      isPresumed: sql`version = ${valueByRowId(rows, (row) => ('expected' in row ? row.expected : 0))}`,
+      existing: rows.filter((row) => 'expected' in row),
+      reservationIds: [],
+      columnsOf: ({ untilMs, goneMs, doc }) => sql`${[untilMs]} u, ${[goneMs]} g, ${[Buffer.from(doc)]} d`,
+    })
+
+  readonly insert: Dialect['insert'] = this.writeAll
 
   readonly update: Dialect['update'] = (rows) =>
     this.#updateAll(rows, {
@@ -98,21 +106,37 @@ class MysqlDialect implements Dialect {
       where: buildVersionCondition(rows),
     })
 
-  // This statement grants free locks by updating their existing rows. A lock that has no row yet is granted
-  // by `insert` instead.
   readonly take: Dialect['take'] = (rows) => {
-    const reservationIds = rows.map(({ id }) => idBytes(reservationIdOf(id)))
-    return this.#updateAll(rows, {
-      set: sql`until_ms = ${leaseEndExpression(rows)}, gone_ms = ${leaseEndExpression(rows)}, doc = ${docExpression(rows)}`,
-      where: sql`id IN (${idsOf(rows)}) AND gone_ms <= ${NOW_MS_SQL}`,
-      unless: sql`id IN (${reservationIds}) AND gone_ms > ${NOW_MS_SQL}`,
+    const existing = rows.filter(({ presumed }) => presumed.doc !== '')
+    const isEmpty = sql`gone_ms <= ${NOW_MS_SQL}`
+    const isPresumed =
+      existing.length === 0
+        ? isEmpty
+        : sql`IF(id IN (${idsOf(existing)}), doc = ${valueByRowId(existing, (row) => row.presumed.doc)}
+            AND until_ms = ${valueByRowId(existing, (row) => row.presumed.untilMs)}, ${isEmpty})`
+    return this.#upsertAll(rows, {
+      isPresumed,
+      existing,
+      reservationIds: rows.map(({ id }) => idBytes(reservationIdOf(id))),
+      columnsOf: (row) => {
+        const end = leaseEndExpression([row])
+        const doc = row.doc.includes(LEASE_END_MARK)
+          ? sql`REPLACE(${[Buffer.from(row.doc)]}, '${LEASE_END_MARK}', ${end})`
+          : Buffer.from(row.doc)
+        const [until, gone] = [
+          row.untilMs === FOREVER_MS ? FOREVER_MS : end,
+          row.goneMs === FOREVER_MS ? FOREVER_MS : end,
+        ]
+        return sql`${[until]} u, ${[gone]} g, ${[doc]} d`
+      },
     })
   }
 
   // Ignores the rows' `durable` flag, because InnoDB cannot commit a single transaction asynchronously.
   readonly release: Dialect['release'] = (rows) =>
     this.#updateAll(rows, {
-      set: sql`until_ms = 0, gone_ms = GREATEST(${valueByRowId(rows, (row) => row.goneMs)}, ${NOW_MS_SQL}), doc = ${docExpression(rows)}`,
+      set: sql`until_ms = ${valueByRowId(rows, (row) => row.untilMs)},
+          gone_ms = GREATEST(${valueByRowId(rows, (row) => row.goneMs)}, ${NOW_MS_SQL}), doc = ${docExpression(rows)}`,
       where: sql`${buildVersionCondition(rows)} AND until_ms > ${NOW_MS_SQL}`,
     })
 
@@ -163,12 +187,39 @@ class MysqlDialect implements Dialect {
    * another program may overwrite them first. The statement therefore locks and counts the matching rows
    * before it writes.
    */
-  #updateAll(rows: readonly RowVersion[], { set, where, unless }: UpdateClauses): Query<ReadonlySet<RowId>> {
-    const unlessClause = unless === undefined ? '' : sql`AND ${this.#lockAndCount(unless)} = 0`
+  #updateAll(rows: readonly RowVersion[], { set, where }: UpdateClauses): Query<WriteResult> {
     return toAllOrNothingQuery(
       rows,
       sql`UPDATE ${this.table} FORCE INDEX (PRIMARY) SET ${set}, version = ${valueByRowId(rows, (row) => row.version)}
-          WHERE ${this.#lockAndCount(where)} = ${[rows.length]} ${unlessClause} AND ${where}`,
+          WHERE ${this.#lockAndCount(where)} = ${[rows.length]} AND ${where}`,
+    )
+  }
+
+  /**
+   * Builds an INSERT that adds or overwrites either all given rows or none. It first locks the rows that exist, which
+   * also fails at once on an uncommitted insert, and checks that they are as presumed. If a missing row appears after
+   * that and is not as presumed, the overflow fails the statement. So does a duplicate in any other unique index.
+   */
+  #upsertAll<R extends NewRow>(rows: readonly R[], clauses: UpsertClauses<R>): Query<WriteResult> {
+    const { isPresumed, existing, reservationIds, columnsOf } = clauses
+    const selects = rows.map(
+      (row) =>
+        sql`SELECT ${[idBytes(row.id)]} i, ${[Buffer.from(row.name)]} n, ${[row.version]} v, ${columnsOf(row)}`,
+    )
+    const input = {
+      text: selects.map(({ text }) => text).join(' UNION ALL '),
+      values: selects.flatMap(({ values }) => values),
+    }
+    const where = sql`id IN (${[...idsOf(rows), ...reservationIds]})`
+    const allExist =
+      existing.length === 0 ? '' : sql`AND SUM(id IN (${idsOf(existing)})) = ${[existing.length]}`
+    const areAllPresumed = sql`COUNT(*) = COUNT(IF(${isPresumed}, 1, NULL)) ${allExist}`
+    return toAllOrNothingQuery(
+      rows,
+      sql`INSERT INTO ${this.table} (id, name, version, until_ms, gone_ms, doc)
+          SELECT * FROM (${input}) AS input WHERE ${this.#lockAndCount(where, areAllPresumed)}
+          ON DUPLICATE KEY UPDATE version = input.v + IF(id = input.i AND ${isPresumed}, 0, ${MAX_BIGINT}),
+            until_ms = input.u, gone_ms = input.g, doc = input.d`,
     )
   }
 
@@ -177,8 +228,8 @@ class MysqlDialect implements Dialect {
    * is nested twice, because MySQL otherwise forbids reading the table that is being updated. The index hint
    * keeps the server from scanning and locking other rows.
    */
-  #lockAndCount(where: Fragment): Fragment {
-    return sql`(SELECT n FROM (SELECT COUNT(*) AS n FROM ${this.table} FORCE INDEX (PRIMARY) WHERE ${where} ${NOWAIT}) AS locked)`
+  #lockAndCount(where: Fragment, aggregate: Fragment | string = 'COUNT(*)'): Fragment {
+    return sql`(SELECT locked.n FROM (SELECT ${aggregate} AS n FROM ${this.table} FORCE INDEX (PRIMARY) WHERE ${where} ${NOWAIT}) AS locked)`
   }
 }
 
@@ -191,10 +242,16 @@ interface Fragment {
 interface UpdateClauses {
   readonly set: Fragment
   readonly where: Fragment
-  /**
-   * An optional condition that cancels the UPDATE. If any row in the table matches it, nothing is written.
-   */
-  readonly unless?: Fragment
+}
+
+interface UpsertClauses<R> {
+  /** The condition that each of the rows and reservations must meet if it exists. */
+  readonly isPresumed: Fragment
+  /** The rows that must exist. */
+  readonly existing: readonly R[]
+  readonly reservationIds: readonly Buffer[]
+  /** Returns a row's `until_ms`, `gone_ms` and `doc`, named `u`, `g` and `d`. */
+  readonly columnsOf: (row: R) => Fragment
 }
 
 /**
@@ -219,14 +276,15 @@ function sql(
   return { text: String.raw({ raw: literals }, ...renderedParts), values }
 }
 
-function toAllOrNothingQuery(rows: readonly RowVersion[], statement: Fragment): Query<ReadonlySet<RowId>> {
+function toAllOrNothingQuery(rows: readonly RowVersion[], statement: Fragment): Query<WriteResult> {
   return {
     ...statement,
     parse: ({ count }) => {
       if (count === 0) throw new SqlConflict('write-conflict', undefined)
-      if (count !== rows.length)
+      // ON DUPLICATE KEY UPDATE counts an updated row twice.
+      if (count < rows.length)
         throw new Error(`The database wrote ${String(count)} of ${String(rows.length)} rows`)
-      return new Set(rows.map(({ id }) => id))
+      return { written: new Set(rows.map(({ id }) => id)) }
     },
   }
 }

@@ -2,10 +2,13 @@ import type { StatementResult } from '../connections/driver.js'
 import {
   WAITER_FLAG_TTL_MS,
   EMPTY_ROW_RETENTION_MS,
+  LEASE_END_MARK,
   MAX_EXPIRY_MS,
   parseSnapshot,
   parseNames,
+  parseWrittenIds,
   PAGE_SIZE,
+  type ChangedRow,
   type Dialect,
   type Grant,
   type NotificationStatements,
@@ -18,6 +21,7 @@ import {
   type CompareAndSet,
   type Update,
   type Write,
+  type WriteResult,
 } from './dialect.js'
 import { reservationIdOf } from './names.js'
 
@@ -49,10 +53,24 @@ const NOTIFY = `CASE WHEN t.wait_ms > ${NOW} THEN
   (SELECT count(pg_notify(left(m, -1), right(m, 1))) FROM unnest(string_to_array(v.messages, ' ')) AS m) END`
 
 /**
+ * How long an INSERT waits for another transaction's uncommitted row, which SKIP LOCKED cannot see. A batch that
+ * times out is halved up to seven times, so it waits less than a lone row.
+ */
+const INSERT_WAIT_MS = { row: 100, batch: 25 }
+
+/** Returns SQL that limits the waits for locks until the transaction ends. */
+function limitWait(waitMs: number): string {
+  return `set_config('lock_timeout', '${String(waitMs)}', true)`
+}
+
+/**
  * Describes the input columns of a statement. Maps each column name to its SQL type and to a function that
  * extracts the value from a row.
  */
 type Columns<R> = Readonly<Record<string, readonly ['text' | 'bigint', (row: R) => string | number]>>
+
+/** Builds a statement's SQL from the subquery for its input rows, and the time that an INSERT may wait. */
+type BuildSql = (inputRows: string, insertWaitMs: number) => string
 
 /** Builds the text and the values of a statement for some rows. */
 type StatementBuilder<R> = (rows: readonly R[]) => Pick<Query<unknown>, 'text' | 'values'>
@@ -67,16 +85,17 @@ type StatementBuilder<R> = (rows: readonly R[]) => Pick<Query<unknown>, 'text' |
  * The subquery's LIMIT never drops a row. It makes the planner expect one row and use the primary key, even
  * if the table was small when the statement was prepared.
  */
-function buildTemplate<R>(columns: Columns<R>, buildSql: (inputRows: string) => string): StatementBuilder<R> {
+function buildTemplate<R>(columns: Columns<R>, buildSql: BuildSql): StatementBuilder<R> {
   const columnSpecs = Object.values(columns)
   const alias = `v (${Object.keys(columns).join(', ')})`
   const scalarParameters = columnSpecs.map(([type], index) => `$${String(index + 1)}::${type}`).join(', ')
   const arrayParameters = columnSpecs
     .map(([type], index) => `$${String(index + 1)}::text::${type}[]`)
     .join(', ')
-  const singleRowSql = buildSql(`(SELECT ${scalarParameters}) AS ${alias}`)
+  const singleRowSql = buildSql(`(SELECT ${scalarParameters}) AS ${alias}`, INSERT_WAIT_MS.row)
   const multiRowSql = buildSql(
     `(SELECT * FROM unnest(${arrayParameters}) LIMIT $${String(columnSpecs.length + 1)}::bigint) AS ${alias}`,
+    INSERT_WAIT_MS.batch,
   )
   return (rows) => {
     const [row] = rows
@@ -123,19 +142,20 @@ const UPDATE_COLUMNS: Columns<Update> = {
   doc: DOC_COLUMN,
   messages: NOTIFICATIONS_COLUMN,
 }
+/** `expected` is 0 for a row to insert. */
+const CHANGE_COLUMNS: Columns<ChangedRow> = {
+  ...INSERT_COLUMNS,
+  expected: ['bigint', (row) => ('expected' in row ? row.expected : 0)],
+  messages: ['text', (row) => ('notifications' in row ? NOTIFICATIONS_COLUMN[1](row) : '')],
+}
 const GRANT_COLUMNS: Columns<Grant> = {
-  ...KEY_COLUMNS,
-  name: NAME_COLUMN,
+  ...INSERT_COLUMNS,
   lease_ms: LEASE_MS_COLUMN,
-  doc: DOC_COLUMN,
+  presumed_doc: ['text', ({ presumed }) => presumed.doc],
+  presumed_until_ms: ['bigint', ({ presumed }) => presumed.untilMs],
   reservation: RESERVATION_COLUMN,
 }
-const RELEASE_COLUMNS: Columns<Release> = {
-  ...COMPARE_AND_SET_COLUMNS,
-  gone_ms: GONE_MS_COLUMN,
-  doc: DOC_COLUMN,
-  messages: NOTIFICATIONS_COLUMN,
-}
+const SHARED_RELEASE_COLUMNS: Columns<Release> = { ...UPDATE_COLUMNS, reservation: RESERVATION_COLUMN }
 const RENEWAL_COLUMNS: Columns<Renewal> = { ...COMPARE_AND_SET_COLUMNS, lease_ms: LEASE_MS_COLUMN }
 
 /** Returns the statement builder for PostgreSQL. */
@@ -147,6 +167,8 @@ class PostgresDialect implements Dialect {
   readonly table: string
   readonly insert: Dialect['insert']
   readonly update: Dialect['update']
+  readonly writeAll: Write<ChangedRow>
+  readonly returnsSkippedRows = true
   readonly take: Dialect['take']
   readonly release: Dialect['release']
   readonly renew: Dialect['renew']
@@ -157,28 +179,28 @@ class PostgresDialect implements Dialect {
     this.table = table
     this.insert = createWriteBuilder(
       INSERT_COLUMNS,
-      (inputRows) => `${buildInsertSql(table, inputRows)}, ${SYNC_COMMIT}`,
+      (inputRows, waitMs) => `${buildInsertSql(table, inputRows, waitMs)}, ${SYNC_COMMIT}`,
     )
     this.update = createWriteBuilder(
       UPDATE_COLUMNS,
       (inputRows) => `${buildUpdateSql(table, inputRows)}, ${SYNC_COMMIT}`,
     )
+    this.writeAll = createWriteBuilder(CHANGE_COLUMNS, (inputRows, waitMs) =>
+      buildWriteAllSql(table, inputRows, waitMs),
+    )
     this.take = createWriteBuilder(
       GRANT_COLUMNS,
-      (inputRows) => `${buildGrantSql(table, inputRows)}, ${SYNC_COMMIT}`,
+      (inputRows, waitMs) => buildGrantSql(table, inputRows, waitMs),
+      parseWithSkipped,
     )
     this.renew = createWriteBuilder(
       RENEWAL_COLUMNS,
       (inputRows) => `${buildRenewSql(table, inputRows)}, ${SYNC_COMMIT}`,
     )
-    const durableRelease = createWriteBuilder(
-      RELEASE_COLUMNS,
-      (inputRows) => `${buildReleaseSql(table, inputRows)}, ${SYNC_COMMIT}`,
-    )
-    const asyncRelease = createWriteBuilder(
-      RELEASE_COLUMNS,
-      (inputRows) => `${buildReleaseSql(table, inputRows)}, ${ASYNC_COMMIT}`,
-    )
+    const [durableRelease, asyncRelease] = [
+      createRelease(table, SYNC_COMMIT),
+      createRelease(table, ASYNC_COMMIT),
+    ]
     this.release = (rows) => (rows.some(({ durable }) => durable) ? durableRelease(rows) : asyncRelease(rows))
     this.#readTemplate = buildTemplate<RowVersion>(KEY_COLUMNS, (inputRows) => buildReadSql(table, inputRows))
     this.#removeTemplate = buildTemplate<RowVersion>(KEY_COLUMNS, (inputRows) =>
@@ -268,9 +290,10 @@ function lockedIf(table: string, condition: string): string {
  * Builds the INSERT statement. It returns the `wait_ms` column only in order to fail on a table without that
  * column. Releasing a lock needs `wait_ms`, so a lock acquired in such a table could never be released.
  */
-function buildInsertSql(table: string, inputRows: string): string {
+function buildInsertSql(table: string, inputRows: string, waitMs: number): string {
   return `INSERT INTO ${table} (id, name, version, until_ms, gone_ms, doc)
       SELECT ${ROW_ID}, v.name, v.version, v.until_ms, v.gone_ms, v.doc FROM ${inputRows}
+      WHERE ${limitWait(waitMs)} IS NOT NULL
       ON CONFLICT (id) DO NOTHING RETURNING encode(id, 'hex'), wait_ms`
 }
 
@@ -281,26 +304,71 @@ function buildUpdateSql(table: string, inputRows: string): string {
 }
 
 /**
- * Builds the statement that grants free locks. ON CONFLICT would wait if another transaction had locked the
- * row. To avoid that wait, the WHERE clause keeps a row only if it does not exist yet or can be locked at
- * once.
+ * Builds the statement that writes all rows or none. It first locks the rows that have their expected versions, and
+ * writes only if those are all the rows to update. The INSERT has no ON CONFLICT clause, so a row that another
+ * process has added in the meantime fails the whole statement.
  */
-function buildGrantSql(table: string, inputRows: string): string {
-  return `INSERT INTO ${table} AS t (id, name, version, until_ms, gone_ms, doc)
-      SELECT ${ROW_ID}, v.name, v.version, ${LEASE_END}, ${LEASE_END}, v.doc FROM ${inputRows}
-      WHERE CASE
-        WHEN (SELECT gone_ms > ${NOW} FROM ${table} WHERE id = decode(v.reservation, 'hex')) THEN false
-        WHEN (SELECT true FROM ${table} WHERE id = ${ROW_ID} AND gone_ms <= ${NOW} FOR UPDATE SKIP LOCKED) THEN true
-        ELSE (SELECT true FROM ${table} WHERE id = ${ROW_ID}) IS NULL END
-      ON CONFLICT (id) DO UPDATE SET version = excluded.version,
-        until_ms = excluded.until_ms, gone_ms = excluded.gone_ms, doc = excluded.doc WHERE t.gone_ms <= ${NOW}
-      RETURNING encode(id, 'hex'), wait_ms`
+function buildWriteAllSql(table: string, inputRows: string, waitMs: number): string {
+  return `WITH v AS (SELECT *, ${limitWait(waitMs)} FROM ${inputRows}),
+      verified AS (SELECT count(*) = (SELECT count(*) FROM v WHERE expected > 0) AS ok
+        FROM v, ${lockedIf(table, 'v.expected = version')}),
+      inserted AS (INSERT INTO ${table} (id, name, version, until_ms, gone_ms, doc)
+        SELECT ${ROW_ID}, v.name, v.version, v.until_ms, v.gone_ms, v.doc FROM v
+        WHERE v.expected = 0 AND (SELECT ok FROM verified) RETURNING encode(id, 'hex') AS id, wait_ms, ${SYNC_COMMIT}),
+      updated AS (UPDATE ${table} AS t SET version = v.version, until_ms = v.until_ms, gone_ms = v.gone_ms, doc = v.doc
+        FROM v WHERE t.id = ${ROW_ID} AND v.expected > 0 AND (SELECT ok FROM verified)
+        RETURNING v.id, ${NOTIFY}, ${SYNC_COMMIT})
+      SELECT id FROM inserted UNION ALL SELECT id FROM updated`
 }
 
-function buildReleaseSql(table: string, inputRows: string): string {
-  return `UPDATE ${table} AS t SET version = v.version, until_ms = 0, gone_ms = greatest(v.gone_ms, ${NOW}), doc = v.doc
+/**
+ * Builds the statement that grants leases on idle objects. ON CONFLICT would wait if another transaction had locked
+ * the row. To avoid that wait, the WHERE clause keeps a row only if it can be locked at once, or is missing as
+ * presumed. ON CONFLICT then checks again, in case the missing row has just been inserted.
+ */
+function buildGrantSql(table: string, inputRows: string, waitMs: number): string {
+  const isPresumed = `CASE WHEN v.presumed_doc = '' THEN t.gone_ms <= ${NOW}
+      ELSE t.doc = v.presumed_doc AND t.until_ms = v.presumed_until_ms END`
+  return `WITH v AS (SELECT *, ${LEASE_END} AS end_ms, ${limitWait(waitMs)} FROM ${inputRows}),
+      written AS (INSERT INTO ${table} AS t (id, name, version, until_ms, gone_ms, doc)
+        SELECT ${ROW_ID}, v.name, v.version, greatest(v.until_ms, v.end_ms), greatest(v.gone_ms, v.end_ms),
+          replace(v.doc, '${LEASE_END_MARK}', v.end_ms::text) FROM v
+        WHERE CASE
+          WHEN (SELECT gone_ms > ${NOW} FROM ${table} WHERE id = decode(v.reservation, 'hex')) THEN false
+          WHEN (SELECT true FROM ${table} AS t WHERE id = ${ROW_ID} AND ${isPresumed} FOR UPDATE SKIP LOCKED) THEN true
+          ELSE v.presumed_doc = '' AND (SELECT true FROM ${table} WHERE id = ${ROW_ID}) IS NULL END
+        ON CONFLICT (id) DO UPDATE SET version = excluded.version,
+          until_ms = excluded.until_ms, gone_ms = excluded.gone_ms, doc = excluded.doc
+          WHERE (SELECT ${isPresumed} FROM v WHERE v.version = excluded.version AND t.id = ${ROW_ID})
+        RETURNING encode(id, 'hex') AS id, wait_ms, ${SYNC_COMMIT})
+      ${selectWrittenAndSkipped(table)}`
+}
+
+/** `commit` is the SQL that decides whether the commit waits for the disk. */
+function createRelease(table: string, commit: string): Write<Release> {
+  const update = (inputRows: string): string => `UPDATE ${table} AS t
+      SET version = v.version, until_ms = v.until_ms, gone_ms = greatest(v.gone_ms, ${NOW}), doc = v.doc
       FROM ${inputRows}, ${lockedIf(table, `version = v.expected AND until_ms > ${NOW}`)}
-      WHERE t.id = locked.id RETURNING v.id, ${NOTIFY}`
+      WHERE t.id = locked.id RETURNING v.id, ${NOTIFY}, ${commit}`
+  const exclusive = createWriteBuilder<Release>(UPDATE_COLUMNS, update)
+  const shared = createWriteBuilder(
+    SHARED_RELEASE_COLUMNS,
+    (inputRows) =>
+      `WITH v AS (SELECT * FROM ${inputRows}), written AS (${update('v')}) ${selectWrittenAndSkipped(table)}`,
+    parseWithSkipped,
+  )
+  return (rows) => (rows.some(({ isShared }) => isShared) ? shared(rows) : exclusive(rows))
+}
+
+/**
+ * Builds the query that lists the ids in `written`, without a time. For every other row of `v`, it returns what a read
+ * of the row and its reservation would have returned at the start of the statement.
+ */
+function selectWrittenAndSkipped(table: string): string {
+  return `SELECT NULL, id, NULL, NULL, NULL FROM written UNION ALL
+      SELECT ${NOW}, encode(t.id, 'hex'), t.version, t.until_ms, t.doc
+      FROM v LEFT JOIN ${table} AS t ON t.id = ANY (ARRAY[${ROW_ID}, decode(v.reservation, 'hex')])
+      WHERE v.id NOT IN (SELECT id FROM written)`
 }
 
 function buildRenewSql(table: string, inputRows: string): string {
@@ -310,16 +378,19 @@ function buildRenewSql(table: string, inputRows: string): string {
       WHERE t.id = locked.id RETURNING v.id`
 }
 
-function createWriteBuilder<R>(columns: Columns<R>, buildSql: (inputRows: string) => string): Write<R> {
+function createWriteBuilder<R>(columns: Columns<R>, buildSql: BuildSql, parse = parseWrittenIds): Write<R> {
   const buildStatement = buildTemplate(columns, buildSql)
   return (rows) => {
     const { text, values } = buildStatement(rows)
-    return { text, values, parse: parseIds }
+    return { text, values, parse }
   }
 }
 
-function parseIds({ rows }: StatementResult): ReadonlySet<RowId> {
-  return new Set(rows.map(([id]) => String(id)))
+function parseWithSkipped({ rows, count }: StatementResult): WriteResult {
+  return {
+    written: new Set(rows.filter(([time]) => time === null).map(([, id]) => String(id))),
+    skipped: parseSnapshot({ rows: rows.filter(([time]) => time !== null), count }),
+  }
 }
 
 /** The statements for LISTEN and NOTIFY. Channel names do not include the lock table's name. */
@@ -334,7 +405,8 @@ export const POSTGRES_NOTIFICATIONS: NotificationStatements = {
             INSERT INTO ${table} (id, name, version, until_ms, gone_ms, wait_ms, doc)
             SELECT ${ID_PARAMETER}, $2::text, $3::bigint, 0, 0, ${NOW} + ${String(WAITER_FLAG_TTL_MS)}, ''
             WHERE CASE (SELECT fresh FROM seen) WHEN true THEN false
-              WHEN false THEN EXISTS (SELECT 1 FROM ${table} WHERE id = ${ID_PARAMETER} FOR UPDATE SKIP LOCKED) ELSE true END
+              WHEN false THEN EXISTS (SELECT 1 FROM ${table} WHERE id = ${ID_PARAMETER} FOR UPDATE SKIP LOCKED)
+              ELSE ${limitWait(INSERT_WAIT_MS.row)} IS NOT NULL END
             ON CONFLICT (id) DO UPDATE SET wait_ms = excluded.wait_ms RETURNING ${ASYNC_COMMIT})
           SELECT 1 FROM seen WHERE fresh UNION ALL SELECT 1 FROM marked`,
       values: [id, name, version],

@@ -20,6 +20,9 @@ const DUPLICATE_COLUMN_CODES: ReadonlySet<string> = new Set(['42701', '1060'])
 /** The error of MySQL and MariaDB if the client has not selected a database. */
 const NO_DATABASE_CODE = '1046'
 
+/** Their error for a required column that the INSERT does not set, which has a finding of its own. */
+const NO_DEFAULT_CODE = '1364'
+
 /** The table to probe, and how to probe it. */
 export interface TableProbe {
   readonly dialect: Dialect
@@ -67,7 +70,8 @@ async function probeSchema(query: RunQuery, dialect: Dialect): Promise<string> {
   const row = { id: rowIdOf(''), name: '', version: newVersion(), untilMs: 0, goneMs: 0, doc: '' }
   for (const { text, values } of [dialect.read([row.id]), dialect.insert([row])]) {
     const error = await captureError(query, `EXPLAIN ${text}`, values)
-    if (error instanceof EngineError && error.kind === 'refused') return errorMessageOf(error)
+    if (error instanceof EngineError && error.kind === 'refused' && codeOf(error) !== NO_DEFAULT_CODE)
+      return errorMessageOf(error)
   }
   return ''
 }

@@ -3,6 +3,7 @@ import { backoffMs } from '../../../util/timeouts.js'
 import type { WakeNotification, Subscription, Topic } from '../../../engine/engine.js'
 import { Subscriber } from '../../../engine/subscriptions/subscriber.js'
 import { Subscriptions } from '../../../engine/subscriptions/subscriptions.js'
+import { isContended } from '../connections/errors.js'
 import type { EngineDriver } from '../sqlite-driver.js'
 import { WAITER_FLAG_TTL_MS, type NotificationStatements } from '../dialects/dialect.js'
 import type { Listeners } from './listeners.js'
@@ -125,7 +126,9 @@ export class DatabaseListeners implements Listeners {
     const { table, notifications, clock } = this.#deps
     const row = { id: rowIdOf(name), name: escapeName(name), version: newVersion() }
     for (let retryCount = 0; ; retryCount++) {
-      const isMarked = await table.run(notifications.markAwaited(row)).catch(() => undefined)
+      const isMarked = await table
+        .run(notifications.markAwaited(row))
+        .catch((error: unknown) => (isContended(error) ? false : undefined))
       if (isMarked !== false) return isMarked === true
       await pause(clock, backoffMs(retryCount, MIN_BACKOFF_MS, MAX_BACKOFF_MS), false)
       if (!this.#subscriptionCounts.has(name)) return false

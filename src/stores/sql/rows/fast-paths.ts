@@ -1,17 +1,30 @@
 /**
- * Fast paths that skip the initial read for three common operations: acquiring a free lock, releasing a
- * cached lock, and renewing a cached lock.
+ * Fast paths that skip the initial read for three common operations: acquiring an idle object, releasing its only
+ * hold, and renewing a cached lock.
  *
- * A fast path assumes the row's state and simulates the operation in memory. One SQL statement then verifies
- * the assumption and writes the result. The database's time is not known without a read, so the simulation
- * runs at time 0. This works only if the state contains no timestamp other than the lease's expiry.
+ * A fast path presumes the row's state and runs the model on it at time 0. One statement then verifies the presumption
+ * and writes the result. If it was wrong, nothing is written, and the request takes the usual path. So a fast path:
+ *
+ * - cannot grant twice or lose an update. The statement locks the row, and compares its version, or for a grant its
+ *   whole state, with the one that the model ran on.
+ * - stores no guessed time. The only time in a result is the end of the new lease, which the database computes.
+ * - skips no reservation. The model runs without one, and a grant's statement writes nothing while one is live.
  */
 import type { Clock } from '../../../util/clock.js'
+import { isGrant } from '../../../engine/grants.js'
 import { FREE, type KeyState } from '../../../engine/model/state.js'
-import { FOREVER_MS, type RowColumns } from '../dialects/dialect.js'
+import {
+  FOREVER_MS,
+  LEASE_END_MARK,
+  type Grant,
+  type RowColumns,
+  type RowId,
+  type RowsSnapshot,
+} from '../dialects/dialect.js'
 import { newVersion, escapeName } from '../dialects/names.js'
+import type { Table } from '../table.js'
 import { encode } from './codec.js'
-import type { CachedRow, RowCache } from './row-cache.js'
+import { hasLargeDoc, permanentDataCachedUntilMs, RowCache, type CachedRow } from './row-cache.js'
 import { SnapshotStore, toNotification, type WakeUp } from './snapshot-store.js'
 import type { RowRequest, RowKey } from './request.js'
 import { StatementTracker } from './send-tracker.js'
@@ -20,13 +33,14 @@ import type { RowStatements } from './statements.js'
 /** The dependencies of {@link FastPaths}. */
 export interface FastPathDependencies {
   readonly clock: Clock
+  readonly table: Table
   readonly cache: RowCache
   readonly statements: RowStatements
   /** Delivers a wake-up to the waiters in this process. */
   readonly onWakeUp: (wakeUp: WakeUp) => void
 }
 
-/** The result of simulating an operation in memory on the state that its row is assumed to have. */
+/** The result of simulating an operation in memory on the state that its row is presumed to have. */
 interface DryRun {
   readonly request: RowRequest
   readonly key: RowKey
@@ -36,15 +50,26 @@ interface DryRun {
   readonly wakeUp: WakeUp | undefined
 }
 
+/** Resolves when the statement has run. If it found another state and could return it, resolves to that. */
+type Attempt = Promise<RowsSnapshot | undefined>
+
 /**
  * A release is committed asynchronously if the lease has at most this long left. If a crash undoes the release, the
  * lock is blocked only for that time.
  */
 const MAX_ASYNC_RELEASE_MS = 30_000
+/** The model caps the expiry of a permit, which a longer lease could reach. This is about 30 years. */
+const MAX_SHARED_LEASE_MS = 1e12
+/**
+ * How long readers and permits read a row first after a wrong presumption has cost a round trip. Other processes are
+ * probably using the object at the same time.
+ */
+const READ_FIRST_MS = 10_000
 
 /** Tries to serve a request with a single statement. */
 export class FastPaths {
   readonly #deps: FastPathDependencies
+  readonly #recentMisses = new RowCache<Pick<CachedRow, 'cachedUntilMs'>>()
 
   constructor(deps: FastPathDependencies) {
     this.#deps = deps
@@ -54,65 +79,112 @@ export class FastPaths {
    * Tries to answer the request with a single SQL statement, and resolves the request if that works. Returns
    * undefined if the operation has no fast path.
    */
-  try(request: RowRequest, key: RowKey): Promise<void> | undefined {
+  try(request: RowRequest, key: RowKey): Attempt | undefined {
     const { cache, clock } = this.#deps
     const row = cache.get(key.id, clock.now())
-    if (row === undefined) {
-      const dryRunResult = dryRun(request, key, FREE)
-      return dryRunResult !== undefined && isPlainGrant(dryRunResult)
-        ? this.#acquireFreeLock(dryRunResult)
-        : undefined
-    }
-    if (row.state.value === undefined || row.expiresAtMs === Infinity) return undefined
-    // Assume that the lease has not expired. `dryRun` simulates the operation with the clock at 0, so any
-    // positive expiry time will do. The SQL statement later checks the real expiry.
-    const dryRunResult = dryRun(request, key, { ...row.state, expiresAtMs: Number.MIN_VALUE })
-    if (dryRunResult === undefined) return undefined
-    if (dryRunResult.columns.untilMs === 0) return this.#release(dryRunResult, row)
-    const isRenewed =
-      request.isRenewal && request.mustWrite(dryRunResult.reply) && dryRunResult.columns.doc === row.doc
-    return isRenewed ? this.#renew(dryRunResult, row) : undefined
+    if (row === undefined) return this.#tryGrant(request, key, FREE)
+    const { state } = row
+    if (hasOtherTimes(state)) return undefined
+    if (hasSharedHolds(state)) return this.#trySharedRelease(request, key, row)
+    if (state.value === undefined || state.expiresAtMs === Infinity)
+      return this.#tryGrant(request, key, state)
+    const result = dryRun(request, key, unexpired(state))
+    if (result === undefined || hasSharedHolds(result.state)) return undefined
+    if (result.columns.untilMs === 0) return this.#release(result, row)
+    const isRenewed = request.isRenewal && request.mustWrite(result.reply) && result.columns.doc === row.doc
+    return isRenewed ? this.#renew(result, row) : undefined
   }
 
-  async #acquireFreeLock(dryRunResult: DryRun): Promise<void> {
-    const { request, key, columns } = dryRunResult
+  /** `presumedState` has no times, so the model's decision is the same at any time. */
+  #tryGrant(request: RowRequest, key: RowKey, presumedState: KeyState): Attempt | undefined {
+    const { operation } = request
+    if (!isGrant(operation) || !('leaseMs' in operation)) return undefined
+    const result = dryRun(request, key, presumedState)
+    if (result === undefined || !hasOutcome(result, 'granted') || result.wakeUp !== undefined)
+      return undefined
+    // Every grant to another process changes the token, so presume it only where a miss costs nothing.
+    if (result.state.token !== undefined && !this.#deps.table.returnsSkippedRows) return undefined
+    const doc = docWithLeaseEndMarks(result, operation.leaseMs)
+    if (doc === undefined || (hasSharedHolds(result.state) && this.#hasMissed(key.id))) return undefined
+    return this.#grant(result, { doc, leaseMs: operation.leaseMs, presumed: encode(presumedState) })
+  }
+
+  /**
+   * Releases the last reader or permit. Releasing a permit does not depend on the time. A reader must not have
+   * expired, which the statement can verify only if the reader lasts as long as the row's `until_ms`.
+   */
+  #trySharedRelease(request: RowRequest, key: RowKey, row: CachedRow): Attempt | undefined {
+    const { state } = row
+    const { op } = request.operation
+    if ((op !== 'read.release' && op !== 'permits.release') || hasLargeDoc(row) || this.#hasMissed(key.id))
+      return undefined
+    if ([...(state.holds?.values() ?? [])].some((endMs) => endMs < state.expiresAtMs)) return undefined
+    const result = dryRun(request, key, unexpired(state))
+    if (result === undefined || !hasOutcome(result, 'released') || hasSharedHolds(result.state))
+      return undefined
+    return [0, FOREVER_MS].includes(result.columns.untilMs) ? this.#release(result, row) : undefined
+  }
+
+  async #grant(result: DryRun, lease: Pick<Grant, 'doc' | 'leaseMs' | 'presumed'>): Attempt {
+    const { request, key, state, columns } = result
+    const { doc, leaseMs, presumed } = lease
+    const { untilMs, goneMs } = columns
     const version = newVersion()
-    const row = {
-      id: key.id,
-      name: escapeName(key.name),
-      version,
-      leaseMs: columns.untilMs,
-      doc: columns.doc,
-    }
-    if (await this.#deps.statements.write('take', row, new StatementTracker([request], 'both')))
-      this.#cacheAndResolve(dryRunResult, version)
+    const row = { id: key.id, name: escapeName(key.name), version, untilMs, goneMs, doc, leaseMs, presumed }
+    const { isWritten, found } = await this.#deps.statements.write(
+      'take',
+      row,
+      new StatementTracker([request], 'both'),
+    )
+    if (isWritten) this.#cacheAndResolve(result, version)
+    else if ((found?.rows.get(key.id)?.doc ?? '') !== presumed.doc && found !== undefined) return found
+    else if (hasSharedHolds(state)) this.#recordMiss(key.id)
+    return undefined
   }
 
-  async #renew(dryRunResult: DryRun, cachedRow: CachedRow): Promise<void> {
-    const { request, key, columns } = dryRunResult
+  async #renew(result: DryRun, cachedRow: CachedRow): Attempt {
+    const { request, key, columns } = result
     const row = { id: key.id, expected: cachedRow.version, version: newVersion(), leaseMs: columns.untilMs }
-    if (await this.#deps.statements.write('renew', row, new StatementTracker([request], 'both')))
-      this.#cacheAndResolve(dryRunResult, row.version, cachedRow.expiresAtMs)
+    const { isWritten } = await this.#deps.statements.write(
+      'renew',
+      row,
+      new StatementTracker([request], 'both'),
+    )
+    if (isWritten) this.#cacheAndResolve(result, row.version, cachedRow.expiresAtMs)
+    return undefined
   }
 
-  async #release(
-    { request, key: { id }, reply, columns, wakeUp }: DryRun,
-    cachedRow: CachedRow,
-  ): Promise<void> {
+  async #release(result: DryRun, cachedRow: CachedRow): Attempt {
     const { statements, cache, clock, onWakeUp } = this.#deps
+    const {
+      request,
+      key: { id },
+      columns,
+      wakeUp,
+    } = result
     cache.delete(id)
     const row = {
       id,
       expected: cachedRow.version,
       version: newVersion(),
+      untilMs: columns.untilMs,
       goneMs: columns.goneMs,
       doc: columns.doc,
       notifications: wakeUp !== undefined && statements.notifies ? [toNotification(wakeUp)] : [],
       durable: cachedRow.expiresAtMs > clock.now() + MAX_ASYNC_RELEASE_MS,
+      isShared: hasSharedHolds(cachedRow.state),
     }
-    if (!(await statements.write('release', row, new StatementTracker([request], 'both')))) return
-    if (wakeUp !== undefined) onWakeUp(wakeUp)
-    request.resolve(reply)
+    const { isWritten, found } = await statements.write(
+      'release',
+      row,
+      new StatementTracker([request], 'both'),
+    )
+    if (isWritten) {
+      if (wakeUp !== undefined) onWakeUp(wakeUp)
+      this.#cacheAndResolve(result, row.version)
+    } else if (found !== undefined && found.rows.get(id)?.version !== row.expected) return found
+    else if (row.isShared) this.#recordMiss(id)
+    return undefined
   }
 
   #cacheAndResolve(
@@ -122,38 +194,63 @@ export class FastPaths {
   ): void {
     const { cache, clock } = this.#deps
     const nowMs = clock.now()
-    const expiresAtMs = Math.max(minExpiresAtMs, nowMs + columns.untilMs)
-    cache.set(key.id, { version, doc: columns.doc, state, expiresAtMs, cachedUntilMs: expiresAtMs }, nowMs)
+    const isPermanent = columns.untilMs === FOREVER_MS
+    const expiresAtMs = isPermanent ? Infinity : Math.max(minExpiresAtMs, nowMs + columns.untilMs)
+    const cachedUntilMs = Math.max(
+      isPermanent ? nowMs : expiresAtMs,
+      permanentDataCachedUntilMs(state, nowMs),
+    )
+    cache.set(key.id, { version, doc: columns.doc, state, expiresAtMs, cachedUntilMs }, nowMs)
     request.resolve(reply)
+  }
+
+  #hasMissed(id: RowId): boolean {
+    return this.#recentMisses.get(id, this.#deps.clock.now()) !== undefined
+  }
+
+  #recordMiss(id: RowId): void {
+    const nowMs = this.#deps.clock.now()
+    this.#recentMisses.set(id, { cachedUntilMs: nowMs + READ_FIRST_MS }, nowMs)
   }
 }
 
 function dryRun(request: RowRequest, key: RowKey, presumedState: KeyState): DryRun | undefined {
-  if (!hasNoTimestamps(presumedState)) return undefined
   const store = new SnapshotStore(0, new Map<string, KeyState>().set(key.name, presumedState))
   const reply = request.run(store)
   const change = store.changeOf(key.name)
-  if (change === undefined || !hasNoTimestamps(change.after)) return undefined
+  if (change === undefined || hasOtherTimes(change.after)) return undefined
   return { request, key, reply, state: change.after, columns: encode(change.after), wakeUp: change.wakeUp }
 }
 
-/**
- * Whether the simulated operation simply grants a lease. Results that store something permanent, such as a
- * fencing token, or that wake a waiter, cannot use the fast path.
- */
-function isPlainGrant({ columns, wakeUp }: DryRun): boolean {
-  return columns.untilMs > 0 && columns.goneMs < FOREVER_MS && wakeUp === undefined
+/** Presumes that the lease has not expired, which the statement verifies. At time 0, any positive expiry will do. */
+function unexpired(state: KeyState): KeyState {
+  return state.expiresAtMs === Infinity ? state : { ...state, expiresAtMs: Number.MIN_VALUE }
 }
 
-function hasNoTimestamps({
-  tombstones,
-  holds,
-  fair,
-  requests,
-  round,
-  permits,
-  reservation,
-}: KeyState): boolean {
-  const entryCount = tombstones.size + (holds?.size ?? 0) + (permits?.size ?? 0)
-  return entryCount === 0 && (fair ?? round ?? reservation) === undefined && requests?.empty !== false
+/**
+ * Returns the `doc` of a grant, with a mark in place of the expiry of each reader or permit. Returns undefined if the
+ * database could not restore the model's result from that.
+ */
+function docWithLeaseEndMarks({ state, columns }: DryRun, leaseMs: number): string | undefined {
+  if (columns.doc.includes(LEASE_END_MARK) || !Number.isInteger(leaseMs)) return undefined
+  if (!hasSharedHolds(state)) return columns.doc
+  // A read may use a large cached `doc` instead of the stored one, and ours lacks the real times.
+  if (leaseMs > MAX_SHARED_LEASE_MS || hasLargeDoc(columns)) return undefined
+  // JSON encodes NaN as the mark.
+  const mark = (expiries: KeyState['holds']): ReadonlyMap<string, number> =>
+    new Map(Array.from(expiries?.keys() ?? [], (key) => [key, Number.NaN]))
+  return encode({ ...state, holds: mark(state.holds), permits: mark(state.permits) }).doc
+}
+
+function hasOutcome({ reply }: DryRun, outcome: string): boolean {
+  return 'outcome' in reply && reply.outcome === outcome
+}
+
+function hasSharedHolds({ holds, permits }: KeyState): boolean {
+  return (holds?.size ?? 0) + (permits?.size ?? 0) > 0
+}
+
+/** Whether a state has times other than the ends of leases. */
+function hasOtherTimes({ tombstones, fair, requests, round, reservation }: KeyState): boolean {
+  return tombstones.size > 0 || (fair ?? round ?? reservation) !== undefined || requests?.empty === false
 }

@@ -12,7 +12,13 @@
 import type { Clock } from '../../../util/clock.js'
 import type { ObjectOperation } from '../../../engine/model-handlers.js'
 import { EngineError, type Delivery } from '../../../engine/engine.js'
-import type { RenewRequest, RenewReply } from '../../../engine/operations.js'
+import type {
+  MultiRelease,
+  MultiReleaseReply,
+  ReleaseReply,
+  RenewRequest,
+  RenewReply,
+} from '../../../engine/operations.js'
 import { asNotApplied } from '../connections/errors.js'
 import { FOREVER_MS, type RowsSnapshot } from '../dialects/dialect.js'
 import { reservationIdOf, rowIdOf } from '../dialects/names.js'
@@ -21,7 +27,13 @@ import type { Table } from '../table.js'
 import type { AnsweredRequests } from './answered-requests.js'
 import { encode } from './codec.js'
 import { applyRequestsInMemory, type Decision } from './decision.js'
-import { hasLargeDoc, RowCache, LARGE_DOC_TTL_MS, cacheExpiryMs } from './row-cache.js'
+import {
+  hasLargeDoc,
+  RowCache,
+  LARGE_DOC_TTL_MS,
+  cacheExpiryMs,
+  permanentDataCachedUntilMs,
+} from './row-cache.js'
 import { LockWaits } from './lock-waits.js'
 import { notificationsFor, type WakeUp } from './snapshot-store.js'
 import { RowRequest, type PrepareStep } from './request.js'
@@ -111,13 +123,27 @@ export class Rows {
         ? Promise.resolve(DEFERRED_RENEWAL_REPLY)
         : (this.#submit(request) as Promise<RenewReply>)
     })
-    await Promise.allSettled(renewals)
-    try {
-      return { results: (await Promise.all(renewals)).flatMap(({ results }) => results) }
-    } catch (error) {
-      if (!(error instanceof EngineError) || !tracker.isBatch || !tracker.hasWritten) throw error
-      throw new EngineError(error.message, { kind: error.kind, outcome: 'unknown', cause: error.cause })
-    }
+    return { results: (await joinParts(renewals, tracker)).flatMap(({ results }) => results) }
+  }
+
+  /**
+   * Releases the locks of a multi-lock. The model treats each lock separately, so each becomes a request of its own,
+   * which can take the fast path and share a statement with the others.
+   */
+  async releaseAll(
+    { names, owner, tombstoneMs }: MultiRelease,
+    delivery: Delivery,
+  ): Promise<MultiReleaseReply> {
+    const tracker = new SendTracker(delivery, this.#deps.clock)
+    const replies = new Map<string, Promise<ReleaseReply>>()
+    const releases = names.map((name) => {
+      const release = { op: 'lock.release', name, owner, keepMs: 0, tombstoneMs } as const
+      const reply =
+        replies.get(name) ?? (this.#submit(new RowRequest(release, tracker)) as Promise<ReleaseReply>)
+      replies.set(name, reply)
+      return reply
+    })
+    return { results: (await joinParts(releases, tracker)).map(({ outcome }) => outcome) }
   }
 
   #submit(request: RowRequest): Promise<unknown> {
@@ -133,9 +159,9 @@ export class Rows {
       if (group.isRetry && group.contention.lockedSinceMs < Infinity)
         for (const request of group.pending())
           if (request.tracker.isBatch) request.resolve(DEFERRED_RENEWAL_REPLY)
-      await this.#tryFastPath(group)
-      while (group.pending().length > 0) {
-        const pauseMs = await this.#readAndWriteOnce(group)
+      let found = await this.#tryFastPath(group)
+      for (; group.pending().length > 0; found = undefined) {
+        const pauseMs = await this.#readAndWriteOnce(group, found)
         if (pauseMs > 0) return pauseMs
       }
     } catch (error) {
@@ -144,7 +170,7 @@ export class Rows {
     return undefined
   }
 
-  #tryFastPath(group: RequestGroup): Promise<void> | undefined {
+  #tryFastPath(group: RequestGroup): Promise<RowsSnapshot | undefined> | undefined {
     const [request, secondRequest] = group.pending()
     const [key, secondKey] = group.rows
     if (request === undefined || key === undefined || (secondRequest ?? secondKey) !== undefined)
@@ -153,14 +179,16 @@ export class Rows {
   }
 
   /**
-   * Makes one attempt: reads the rows, applies the requests in memory, and writes the result. Resolves to the
-   * delay in ms before the next attempt.
+   * Makes one attempt: reads the rows unless a fast path has `found` them, applies the requests in memory, and writes
+   * the result. Resolves to the delay in ms before the next attempt.
    */
-  async #readAndWriteOnce(group: RequestGroup): Promise<number> {
-    const snapshot = await this.#statements.read(
-      this.#listRowsToRead(group),
-      new StatementTracker(group.pending(), 'read'),
-    )
+  async #readAndWriteOnce(group: RequestGroup, found: RowsSnapshot | undefined): Promise<number> {
+    const snapshot =
+      found ??
+      (await this.#statements.read(
+        this.#listRowsToRead(group),
+        new StatementTracker(group.pending(), 'read'),
+      ))
     // The read returns undefined if a database lock blocked it. A read never waits for row locks, so another
     // session must have locked the whole table. (It also returns undefined if all callers have given up, in
     // which case no caller receives this error.)
@@ -257,9 +285,26 @@ export class Rows {
       const expiresAtMs = untilMs === FOREVER_MS ? Infinity : toLocalMs(untilMs)
       const cachedUntilMs = hasLargeDoc(row)
         ? nowMs + LARGE_DOC_TTL_MS
-        : toLocalMs(cacheExpiryMs(writtenRow ?? encode(state)))
+        : Math.max(
+            toLocalMs(cacheExpiryMs(writtenRow ?? encode(state))),
+            permanentDataCachedUntilMs(state, nowMs),
+          )
       this.#cache.set(key.id, { version, doc, state, expiresAtMs, cachedUntilMs }, nowMs)
     }
+  }
+}
+
+/** Waits for all requests of one operation. If one fails while another has written, the outcome is unknown. */
+async function joinParts<Reply>(
+  parts: readonly Promise<Reply>[],
+  tracker: SendTracker,
+): Promise<readonly Reply[]> {
+  await Promise.allSettled(parts)
+  try {
+    return await Promise.all(parts)
+  } catch (error) {
+    if (!(error instanceof EngineError) || parts.length === 1 || !tracker.hasWritten) throw error
+    throw new EngineError(error.message, { kind: error.kind, outcome: 'unknown', cause: error.cause })
   }
 }
 

@@ -2,12 +2,14 @@ import type { Clock } from '../../../util/clock.js'
 import { SqlConflict, codeOf } from '../connections/errors.js'
 import type {
   CachedDoc,
+  ChangedRow,
   Dialect,
   RowsSnapshot,
   Notification,
   RowId,
   RowVersion,
   Write,
+  WriteResult,
 } from '../dialects/dialect.js'
 import type { Table } from '../table.js'
 import { Batcher, type BatchedStatement } from './batcher.js'
@@ -24,8 +26,15 @@ export interface RowRead {
   readonly cached?: CachedDoc | undefined
 }
 
+/** The result of writing one row. */
+export interface RowWriteResult {
+  readonly isWritten: boolean
+  /** If the row was not written: what the statement found instead, where the database can tell. */
+  readonly found?: RowsSnapshot | undefined
+}
+
 type WriteStatementBuilders = { readonly [Kind in keyof WriteRows]: Write<WriteRows[Kind]> }
-type BatchedWrite<Row> = BatchedStatement<Row, ReadonlySet<RowId>>
+type BatchedWrite<Row> = BatchedStatement<Row, WriteResult>
 
 /** The estimated size of a row in a statement, without its name and `doc`. */
 const ROW_OVERHEAD_BYTES = 200
@@ -41,6 +50,14 @@ export class RowStatements {
   readonly #batcher: Batcher
   readonly #batchedRead: BatchedStatement<readonly RowRead[], RowsSnapshot>
   readonly #batchedWrites: { readonly [Kind in keyof WriteRows]: BatchedWrite<WriteRows[Kind]> }
+  readonly #unbatchedWrite: BatchedWrite<readonly ChangedRow[]> = {
+    send: ([rows = []], options) =>
+      this.#table
+        .run((dialect) => dialect.writeAll(rows), options)
+        .catch((error: unknown) => this.rethrow(error, rows)),
+    sizeOf: () => Infinity,
+    splitsOnContention: false,
+  }
   #notifyPausedUntilMs = -Infinity
 
   constructor(table: Table, clock: Clock, maxConnections: number) {
@@ -76,16 +93,24 @@ export class RowStatements {
     return this.#batcher.submit(this.#batchedRead, rows, tracker)
   }
 
-  /** Writes one row as part of a batched statement. Resolves to false if the write had no effect. */
+  /** Writes one row as part of a batched statement. */
   async write<Kind extends keyof WriteRows>(
     kind: Kind,
     row: WriteRows[Kind],
     tracker: StatementTracker,
-  ): Promise<boolean> {
-    const wasWritten =
-      (await this.#batcher.submit(this.#batchedWrites[kind], row, tracker))?.has(row.id) === true
-    if (!wasWritten) tracker.recordNoWrite()
-    return wasWritten
+  ): Promise<RowWriteResult> {
+    const result = await this.#batcher.submit(this.#batchedWrites[kind], row, tracker)
+    if (result?.written.has(row.id) === true) return { isWritten: true }
+    tracker.recordNoWrite()
+    return { isWritten: false, found: result?.skipped }
+  }
+
+  /** Writes all rows or none, in a statement of their own. Resolves to false if the write had no effect. */
+  async writeAll(rows: readonly ChangedRow[], tracker: StatementTracker): Promise<boolean> {
+    const result = await this.#batcher.submit(this.#unbatchedWrite, rows, tracker)
+    const isWritten = result?.written.size === rows.length
+    if (!isWritten) tracker.recordNoWrite()
+    return isWritten
   }
 
   /**

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../util/clock.js'
 import { EngineError, abandonedError } from '../../../engine/engine.js'
 import { SqlConflict, isContended } from '../connections/errors.js'
-import type { RowsSnapshot, NewRow, Update } from '../dialects/dialect.js'
+import type { ChangedRow, RowsSnapshot } from '../dialects/dialect.js'
 import { newVersion, escapeName } from '../dialects/names.js'
 import type { Processes } from '../sqlite-driver.js'
 import type { RunStatement, Table } from '../table.js'
@@ -27,7 +27,7 @@ export interface WriterDependencies {
 /** The result of a successful write: the replies that were computed, and the rows that were stored. */
 export interface CommittedWrite {
   readonly decision: Decision
-  readonly rows: readonly (NewRow | (NewRow & Update))[]
+  readonly rows: readonly ChangedRow[]
 }
 
 /**
@@ -44,8 +44,8 @@ const LONG_WAIT_MS = 1_000
 const BLOCK_ON_ROW_LOCK_AFTER_MS = 50
 
 /**
- * Writes changed rows to the database. Uses a batched compare-and-set if possible, and otherwise a
- * transaction.
+ * Writes changed rows to the database with one compare-and-set. Under contention, it locks them in a transaction
+ * instead.
  */
 export class RowWriter {
   readonly #deps: WriterDependencies
@@ -75,12 +75,13 @@ export class RowWriter {
     if (hasRepeatedConflicts && !isLocked) return this.#lockAndWrite(group, snapshot, 0)
     const rows = this.#buildRowsToWrite(decision)
     const [row] = rows
-    if (row === undefined || rows.length > 1) return this.#transaction(group, () => Promise.resolve(decision))
     const tracker = trackWritingRequests(decision)
-    const wasWritten = await ('expected' in row
+    if (row === undefined || rows.length > 1)
+      return (await statements.writeAll(rows, tracker)) ? { decision, rows } : undefined
+    const { isWritten } = await ('expected' in row
       ? statements.write('update', row, tracker)
       : statements.write('insert', row, tracker))
-    return wasWritten ? { decision, rows } : undefined
+    return isWritten ? { decision, rows } : undefined
   }
 
   /**
@@ -202,13 +203,12 @@ function throwIfAbandoned({ abandoned }: StatementTracker): void {
   if (abandoned) throw abandonedError()
 }
 
-async function writeAll(rows: CommittedWrite['rows'], run: RunStatement): Promise<void> {
+async function writeAll(rows: readonly ChangedRow[], run: RunStatement): Promise<void> {
+  if (rows.length === 0) return
   const updates = rows.filter((row) => 'expected' in row)
-  const inserts = rows.filter((row) => !('expected' in row))
-  const allUpdated =
-    updates.length === 0 || (await run((dialect) => dialect.update(updates))).size === updates.length
-  const allWritten =
-    allUpdated &&
-    (inserts.length === 0 || (await run((dialect) => dialect.insert(inserts))).size === inserts.length)
-  if (!allWritten) throw new SqlConflict('write-conflict', undefined)
+  // The rows are locked while this runs, and the server plans a plain update faster.
+  const { written } = await run((dialect) =>
+    updates.length === rows.length ? dialect.update(updates) : dialect.writeAll(rows),
+  )
+  if (written.size !== rows.length) throw new SqlConflict('write-conflict', undefined)
 }

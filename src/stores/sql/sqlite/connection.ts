@@ -68,6 +68,6 @@ export class SqliteConnection implements SqlConnection {
 
   #commit(scripts: readonly WriteScript[]): void {
     const steps = scripts.flatMap((script) => script.steps)
-    this.#file.write({ steps, durable: scripts.some(({ durable }) => durable) }, true)
+    this.#file.write({ steps, durable: scripts.some(({ durable }) => durable), allOrNothing: true })
   }
 }

@@ -1,12 +1,15 @@
 import type { SqlValue, WriteStep } from '../connections/driver.js'
 import {
   EMPTY_ROW_RETENTION_MS,
+  LEASE_END_MARK,
   MAX_EXPIRY_MS,
   PAGE_SIZE,
   WAITER_FLAG_TTL_MS,
   parseNames,
   parseSnapshot,
+  parseWrittenIds,
   type Dialect,
+  type Grant,
   type Notification,
   type NotificationStatements,
   type Query,
@@ -15,6 +18,7 @@ import {
   type RowVersion,
   type Update,
   type Write,
+  type WriteResult,
 } from '../dialects/dialect.js'
 import { reservationIdOf } from '../dialects/names.js'
 
@@ -46,6 +50,7 @@ export function sqliteDialect(table: string): Dialect {
     values: [JSON.stringify(ids)],
     parse: parseSnapshot,
   })
+  const writes = rowWrites(table)
   return {
     table,
     // Not WITHOUT ROWID: a lookup would then read the overflow pages of every long row that it passes.
@@ -62,7 +67,9 @@ export function sqliteDialect(table: string): Dialect {
     // Rows cannot be locked. The transaction commits in the same turn of the event loop, or reports a conflict.
     lock: read,
     readTime: () => ({ text: `SELECT ${NOW} AS now, NULL AS id`, values: [], parse: parseSnapshot }),
-    ...rowWrites(table),
+    ...writes,
+    writeAll: (rows) =>
+      combine(rows.map((row) => ('expected' in row ? writes.update([row]) : writes.insert([row])))),
     upsert: ({ id, name, version, doc }, ttlMs) =>
       toCommand({
         text: `INSERT INTO ${table} ${COLUMNS} VALUES (?, ?, ?, ${LEASE_END}, ${LEASE_END}, ?) ${OVERWRITE}`,
@@ -113,7 +120,7 @@ function rowWrites(table: string): Pick<Dialect, 'insert' | 'update' | 'take' | 
     }
     return (rows) => {
       const script = { steps: rows.map(toStep), durable: rows.some(({ mustSync }) => mustSync) }
-      return { text, values: [], script, parse: (result) => new Set(result.rows.map(([id]) => String(id))) }
+      return { text, values: [], script, parse: parseWrittenIds }
     }
   }
   return {
@@ -125,17 +132,10 @@ function rowWrites(table: string): Pick<Dialect, 'insert' | 'update' | 'take' | 
       `UPDATE ${table} SET version = ?, until_ms = ?, gone_ms = ?, doc = ? WHERE id = ? AND version = ?`,
       (row) => [row.version, row.untilMs, row.goneMs, row.doc, row.id, row.expected],
     ),
-    // A reservation makes the id NULL, which skips the row. INSERT … SELECT would build a temporary table.
-    take: write(
-      `INSERT OR IGNORE INTO ${table} ${COLUMNS}
-          VALUES (iif(EXISTS (SELECT 1 FROM ${table} WHERE id = ? AND gone_ms > ${NOW}), NULL, ?),
-            ?, ?, ${LEASE_END}, ${LEASE_END}, ?)
-          ${OVERWRITE} WHERE gone_ms <= ${NOW}`,
-      (row) => [reservationIdOf(row.id), row.id, row.name, row.version, row.leaseMs, row.leaseMs, row.doc],
-    ),
+    take: write(buildGrantSql(table), grantValuesOf),
     release: write(
-      `UPDATE ${table} SET version = ?, until_ms = 0, gone_ms = max(?, ${NOW}), doc = ? ${IF_HELD}`,
-      (row) => [row.version, row.goneMs, row.doc, row.id, row.expected],
+      `UPDATE ${table} SET version = ?, until_ms = ?, gone_ms = max(?, ${NOW}), doc = ? ${IF_HELD}`,
+      (row) => [row.version, row.untilMs, row.goneMs, row.doc, row.id, row.expected],
     ),
     renew: write(
       `UPDATE ${table} SET version = ?, until_ms = max(until_ms, ${LEASE_END}),
@@ -143,6 +143,30 @@ function rowWrites(table: string): Pick<Dialect, 'insert' | 'update' | 'take' | 
       (row) => [row.version, row.leaseMs, row.leaseMs, row.id, row.expected],
     ),
   }
+}
+
+/** Joins writes into one that writes all of their rows or none. */
+function combine(writes: readonly Query<WriteResult>[]): Query<WriteResult> {
+  const steps = writes.flatMap(({ script }) => script?.steps ?? [])
+  const durable = writes.some(({ script }) => script?.durable)
+  return { text: '', values: [], script: { steps, durable, allOrNothing: true }, parse: parseWrittenIds }
+}
+
+/**
+ * A reservation, or a row that is not as presumed, makes the id NULL, which skips the row. INSERT … SELECT would build
+ * a temporary table. Writers take turns, so nothing can change between the check and the write.
+ */
+function buildGrantSql(table: string): string {
+  const isEmpty = `NOT EXISTS (SELECT 1 FROM ${table} WHERE id = ? AND gone_ms > ${NOW})`
+  const isUnchanged = `EXISTS (SELECT 1 FROM ${table} WHERE id = ? AND doc = ? AND until_ms = ?)`
+  return `INSERT OR IGNORE INTO ${table} ${COLUMNS}
+      VALUES (iif(${isEmpty} AND iif(? = '', ${isEmpty}, ${isUnchanged}), ?, NULL), ?, ?,
+        max(?, ${LEASE_END}), max(?, ${LEASE_END}), replace(?, '${LEASE_END_MARK}', CAST(${LEASE_END} AS INTEGER))) ${OVERWRITE}`
+}
+
+function grantValuesOf({ id, name, version, untilMs, goneMs, doc, leaseMs, presumed }: Grant): SqlValue[] {
+  const condition = [reservationIdOf(id), presumed.doc, id, id, presumed.doc, presumed.untilMs]
+  return [...condition, id, name, version, untilMs, leaseMs, goneMs, leaseMs, doc, leaseMs]
 }
 
 /** Builds a write that has no result and need not survive a power loss. */

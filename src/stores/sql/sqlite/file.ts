@@ -124,7 +124,7 @@ export class LockFile {
    * Runs a script in one transaction, and returns the ids of the rows that it wrote.
    * @throws SqlConflict if `allOrNothing` is set and a row was not written
    */
-  write({ steps, durable }: WriteScript, allOrNothing = false): readonly string[] {
+  write({ steps, durable, allOrNothing = false }: WriteScript): readonly string[] {
     this.#finishInterruptedRead()
     if (durable !== this.#isDurable)
       this.#database.exec(`PRAGMA synchronous = ${durable ? 'FULL' : 'NORMAL'}`)

@@ -11,6 +11,6 @@ export function declareContractShard(shard: 1 | 2 | 3): void {
   describe('on SQLite', () => {
     simulateLockFiles()
     const file = openForEachTest(() => Promise.resolve(new TempLockFile()))
-    declareSqlContracts(file, { time: 'simulated', messages: true, objects, depth: 'complete' })
+    declareSqlContracts(file, { time: 'simulated', objects, depth: 'complete' })
   })
 }

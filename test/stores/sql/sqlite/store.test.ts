@@ -158,7 +158,7 @@ describe("SQLite's write lock", () => {
       return result
     })
     await multi.using(() => undefined)
-    expect(spy.mock.calls.map(([text]) => text)).toContain('COMMIT')
+    expect(spy.mock.calls.map(([, , script]) => script?.steps.length)).toContain(2)
   })
 
   test('delays writes while another connection holds it, but neither reads nor the event loop', async () => {
