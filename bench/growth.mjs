@@ -1,9 +1,9 @@
 // Forecasts the load on a cluster from the measured cost of each operation: `npm run bench:growth -- --help`.
 // Each node is modelled as one thread with a FIFO queue, and names are spread over the nodes at random.
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 
-const RESULT_FILE = new URL('results/growth.json', import.meta.url)
+const COSTS_FILE = new URL('costs.json', import.meta.url)
 const SIMULATED_SECONDS = 2
 /** The interval at which a waiter polls. */
 const POLL_INTERVAL_SECONDS = 5
@@ -31,7 +31,8 @@ const USAGE = `usage: npm run bench:growth -- [options]
   --waiters N      waiting callers, each on its own lock (10000)
   --watchdog MS    lockWatchdogTimeout (30000)
 
-The cost of each operation comes from the last run of \`npm run bench -- growth\`, which takes two minutes.`
+The cost of each operation comes from bench/costs.json. To measure your own, run \`npm run bench -- growth\`, which
+takes two minutes, and then \`npm run bench -- --report\`.`
 
 /** Returns a seeded random number generator, so that the same input gives the same forecast. */
 function seededRandom(seed) {
@@ -128,13 +129,7 @@ function buildCostRow(serverLabel, { pair, renewal, batch, waiter }) {
 }
 
 function main() {
-  if (!existsSync(RESULT_FILE)) {
-    console.error('holdfast: no measurements found; run `npm run bench -- growth` first')
-    process.exitCode = 1
-    return
-  }
-  const { runInfo, findings } = JSON.parse(readFileSync(RESULT_FILE, 'utf8'))
-  const { standalone, cluster } = findings.raw.costs
+  const { date, standalone, cluster } = JSON.parse(readFileSync(COSTS_FILE, 'utf8'))
   const [locks, pairs, waiters, watchdog] = ['locks', 'pairs', 'waiters', 'watchdog'].map((name) =>
     Number(values[name]),
   )
@@ -143,7 +138,7 @@ function main() {
     const nodes = Number(text)
     return { nodes, cost: nodes === 1 ? standalone : cluster }
   })
-  console.log(`Server CPU time in microseconds, measured on ${runInfo.date}:`)
+  console.log(`Server CPU time in microseconds, measured on ${date}:`)
   console.table([buildCostRow('standalone', standalone), buildCostRow('in a cluster', cluster)])
   console.log('Forecast for the requested load:')
   console.table(clusterSizes.map(({ nodes, cost }) => forecastLoad(nodes, load, cost)))

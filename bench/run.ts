@@ -12,8 +12,10 @@ import { concurrent, sequential } from './cases/free-locks.js'
 import { growth } from './cases/growth.js'
 import { handOver } from './cases/hand-over.js'
 import { held } from './cases/held.js'
+import { latency } from './cases/latency.js'
 import { memory } from './cases/memory.js'
 import { metrics } from './cases/metrics.js'
+import { native } from './cases/native.js'
 import { objects } from './cases/objects.js'
 import { permits } from './cases/permits.js'
 import { sql } from './cases/sql.js'
@@ -31,6 +33,8 @@ const CASES: readonly Case[] = [
   ...commonCases,
   sequential,
   concurrent,
+  latency,
+  native,
   metrics,
   contention,
   handOver,

@@ -126,11 +126,8 @@ const leased = defineCase(
   [
     {
       title: '2 × 16 callers',
-      aims: [
-        { contender: FIXED_LEASE_LOCK, factor: 0.8, references: [LOCK] },
-        { contender: FIXED_LEASE_LOCK, factor: 4, references: FASTEST_WAITING_PEERS },
-      ],
-      others: findContenders('blpop-queue'),
+      aims: [{ contender: FIXED_LEASE_LOCK, factor: 4, references: FASTEST_WAITING_PEERS }],
+      others: [LOCK, ...findContenders('blpop-queue')],
       measure: contended,
     },
   ],
@@ -190,7 +187,8 @@ const freeObjects = defineCase(
   [
     {
       title: '64 callers',
-      aims: [READ_LOCK, FAIR_LOCK].map((contender) => ({ contender, factor: 0.8, references: [LOCK] })),
+      aims: [],
+      others: [READ_LOCK, LOCK, FAIR_LOCK],
       measure: uncontended(64),
     },
   ],

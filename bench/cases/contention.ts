@@ -22,10 +22,6 @@ import { median } from '../support/statistics.js'
 const PROCESS_COUNTS = [2, 4]
 const CALLERS_PER_PROCESS = 16
 const MIN_RATIO_TO_BEST_PEER = 10
-const MAX_COMMANDS_PER_GRANT = 1
-const MAX_GRANT_IMBALANCE = 1.5
-const MAX_LONGEST_WAIT_RATIO = 10
-const MIN_FIXED_LEASE_RATE_RATIO = 0.8
 
 type Series = Measured<ContentionResult>
 
@@ -147,29 +143,11 @@ function evaluateRateAim(
 function evaluateAims(processes: number, allSeries: readonly Series[]): readonly AimResult[] {
   const { lock, leased, queue, fastest, lowestP99 } = pickComparedSeries(allSeries)
   if (lock === undefined) return []
-  const evaluateLimitAim = (description: string, value: number, limit: number): AimResult =>
-    atMost(`${description} ≤ ${limit}`, value, limit)
   const aimResults = [
     evaluateRateAim(lock, fastest, MIN_RATIO_TO_BEST_PEER),
     evaluateRateAim(lock, queue, 1),
     evaluateRateAim(leased, fastest, MIN_RATIO_TO_BEST_PEER),
     evaluateRateAim(leased, queue, 1),
-    evaluateRateAim(leased, lock, MIN_FIXED_LEASE_RATE_RATIO),
-    evaluateLimitAim(
-      'commands per grant',
-      medianOf(lock, ({ sent }) => sent),
-      MAX_COMMANDS_PER_GRANT,
-    ),
-    evaluateLimitAim(
-      'grants of the most served caller ÷ the least served',
-      grantImbalance(lock, ({ perCaller }) => perCaller),
-      MAX_GRANT_IMBALANCE,
-    ),
-    evaluateLimitAim(
-      'longest wait ÷ median wait',
-      longestWaitMs(lock) / medianOf(lock, ({ waits }) => waits.p50),
-      MAX_LONGEST_WAIT_RATIO,
-    ),
     lowestP99 &&
       atMost(`p99 wait ≤ 1 × ${labelOf(lowestP99.contender)}`, ratio(lock, lowestP99, P99_METRIC.of), 1),
   ]

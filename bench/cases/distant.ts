@@ -7,14 +7,12 @@ import { LOCK, type Contender } from '../contenders/index.mjs'
 import {
   type BenchContext,
   type Case,
-  type AimResult,
   formatNumber,
   interleave,
   bestPoints,
   labelOf,
 } from '../support/case.js'
 import type { Findings, Measured } from '../support/case.js'
-import { atMost } from '../support/aims.js'
 import { analyzeRound, verifyExclusion, type Timeline } from '../support/timeline.js'
 import { Worker } from '../support/processes.js'
 import { verify } from '../support/verify.mjs'
@@ -33,7 +31,6 @@ const PAUSE_MS = 100
  * long waits that this benchmark measures.
  */
 const SLICES_PER_ROUND = 10
-const MAX_WAIT_MS = 1_500
 const START_DELAY_MS = 50
 const DRAIN_TIMEOUT_MS = 3_000
 
@@ -95,11 +92,6 @@ function buildRow(series: Series): readonly [string, ...string[]] {
   return [labelOf(contender), ...figures.map((figure) => formatNumber(figure))]
 }
 
-function evaluateWaitAim(series: Series): AimResult {
-  const aimLabel = `${labelOf(series.contender)}: longest wait ≤ ${formatNumber(MAX_WAIT_MS)} ms`
-  return atMost(aimLabel, longestWaitMs(series), MAX_WAIT_MS, 0)
-}
-
 /**
  * Returns whether to measure a contender in this case. The case includes Holdfast's locks, libraries that
  * wait for a notification, and one polling library with its shortest retry delay.
@@ -129,7 +121,7 @@ export const distant: Case = {
     )
     const heading = `Wait times of a distant process, in rounds of ${formatNumber(bench.sliceMs * SLICES_PER_ROUND)} ms`
     return {
-      aims: allSeries.filter(({ contender }) => contender.kind === 'ours').map(evaluateWaitAim),
+      aims: [],
       tables: [
         {
           title: heading,

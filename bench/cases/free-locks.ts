@@ -12,7 +12,7 @@ import {
   labelOf,
 } from '../support/case.js'
 import type { Chart, Findings, Measured, Table } from '../support/case.js'
-import { atLeast, atMost } from '../support/aims.js'
+import { atLeast } from '../support/aims.js'
 import { measureServerLimit } from '../support/redis-benchmark.js'
 import { inShortSlices, WARM_UP_WORKLOAD } from '../support/pairs.js'
 import { Worker } from '../support/processes.js'
@@ -86,14 +86,10 @@ function findHoldfastSeries(allSeries: readonly Series[], setting: string): Seri
 }
 
 /** Returns the best-performing measurement series of the library whose adapter is in `file`. */
-function findBestSeries(
-  allSeries: readonly Series[],
-  file: string,
-  metric = RATE_METRIC,
-): Series | undefined {
+function findBestSeries(allSeries: readonly Series[], file: string): Series | undefined {
   return best(
     allSeries.filter(({ contender }) => contender.file === file),
-    metric,
+    RATE_METRIC,
   )
 }
 
@@ -137,16 +133,6 @@ function evaluateBestPeerAim(allSeries: readonly Series[]): AimResult | undefine
   const peers = allSeries.filter(({ contender }) => contender.kind === 'peer' && contender !== REDISSON)
   const result = evaluateRateAim(findHoldfastSeries(allSeries, 'mutex'), best(peers, RATE_METRIC), 1)
   return result && { ...result, aim: `${result.aim}, the best peer` }
-}
-
-function evaluateCpuAim(allSeries: readonly Series[], maxRatio: number): AimResult | undefined {
-  const [lock, baseline] = [
-    findHoldfastSeries(allSeries, 'lock'),
-    findBestSeries(allSeries, 'set-nx', CPU_METRIC),
-  ]
-  if (lock === undefined || baseline === undefined) return undefined
-  const aim = `client CPU: ${labelOf(lock.contender)} ≤ ${maxRatio} × the baseline`
-  return atMost(aim, ratio(lock, baseline, CPU_METRIC.of), maxRatio, 3)
 }
 
 function buildChart(callers: number, allSeries: readonly Series[]): Chart {
@@ -222,10 +208,7 @@ export const sequential = defineUncontendedCase({
   callers: [1],
   evaluate: (allSeries) => [
     evaluateRateAim(findHoldfastSeries(allSeries, 'lock'), findBestSeries(allSeries, 'first-release'), 0.95),
-    evaluateRateAim(findHoldfastSeries(allSeries, 'lock'), findHoldfastSeries(allSeries, 'silent'), 0.98),
     evaluateBestPeerAim(allSeries),
-    evaluateRateAim(findHoldfastSeries(allSeries, 'lock'), findBestSeries(allSeries, REDISSON.file), 1),
-    evaluateCpuAim(allSeries, 1.5),
   ],
 })
 

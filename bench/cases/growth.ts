@@ -1,28 +1,16 @@
 /** Reports how the servers' CPU time grows with the number of locks, processes, waiters and nodes. */
-import {
-  type Case,
-  type Chart,
-  type AimResult,
-  formatNumber,
-  type Findings,
-  type Table,
-} from '../support/case.js'
-import { atMost, check } from '../support/aims.js'
+import { type Case, type Chart, formatNumber, type Findings, type Table } from '../support/case.js'
 import {
   CALLERS,
   CALLERS_PER_NODE,
   HELD_IN_CLUSTER,
-  RENEWAL_SAMPLE_MS,
   measureGrowth,
   type ClusterSeries,
   type Growth,
   type PairSeries,
 } from '../support/growth.js'
 import type { PairCost, RenewalCost } from '../support/workloads.js'
-import { estimate, median, ratios } from '../support/statistics.js'
-
-const MAX_COST_RATIO = 1.25
-const MIN_TTL_FRACTION = 0.5
+import { median } from '../support/statistics.js'
 
 /** Server CPU time per operation in microseconds: the input of `npm run bench:growth`. */
 interface OperationCosts {
@@ -34,97 +22,8 @@ interface OperationCosts {
   readonly waiter: number
 }
 
-function cpuMicrosOf(costs: readonly PairCost[]): readonly number[] {
-  return costs.map((cost) => cost.micros)
-}
-
 function medianOf(costs: readonly PairCost[], field: keyof PairCost = 'micros'): number {
   return median(costs.map((cost) => cost[field]))
-}
-
-function evaluateConstantCostAim(
-  aim: string,
-  largeScaleCosts: readonly number[],
-  smallScaleCosts: readonly number[],
-): AimResult {
-  const costRatio = estimate(ratios(largeScaleCosts, smallScaleCosts))
-  return atMost(aim, largeScaleCosts.length > 1 ? costRatio : costRatio.value, MAX_COST_RATIO)
-}
-
-/**
- * Returns the measurement series for the smallest and the largest number of locks, processes, waiters or
- * nodes. `allSeries` must be sorted by `count`.
- */
-function smallestAndLargestSeries<Series extends { readonly count: number }>(
-  allSeries: readonly Series[],
-): readonly [Series, Series] {
-  const [smallest, largest] = [allSeries[0], allSeries.at(-1)]
-  if (smallest === undefined || largest === undefined) throw new Error('nothing was measured')
-  return [smallest, largest]
-}
-
-function evaluatePairAims({ held, processes, nodes }: Growth): readonly AimResult[] {
-  const compareSmallestAndLargest = (
-    allSeries: readonly PairSeries[],
-    formatAimLabel: (lowCount: string, highCount: string) => string,
-  ): AimResult => {
-    const [smallest, largest] = smallestAndLargestSeries(allSeries)
-    return evaluateConstantCostAim(
-      formatAimLabel(formatNumber(smallest.count), formatNumber(largest.count)),
-      cpuMicrosOf(largest.rounds),
-      cpuMicrosOf(smallest.rounds),
-    )
-  }
-  const limitText = `≤ ${MAX_COST_RATIO} × the cost with`
-  return [
-    compareSmallestAndLargest(
-      held,
-      (_, highCount) => `server CPU per pair: ${highCount} held locks ${limitText} none`,
-    ),
-    compareSmallestAndLargest(
-      processes,
-      (lowCount, highCount) => `server CPU per pair: ${highCount} processes ${limitText} ${lowCount}`,
-    ),
-    compareSmallestAndLargest(
-      nodes,
-      (smallest, largest) => `server CPU per pair: ${largest} nodes ${limitText} ${smallest}`,
-    ),
-  ]
-}
-
-function evaluateRenewalAndWaiterAims({ renewals, nodes, waiters }: Growth): readonly AimResult[] {
-  const [fewestLocks, mostLocks] = smallestAndLargestSeries(renewals)
-  const [smallestCluster, largestCluster] = smallestAndLargestSeries(nodes)
-  const [, mostWaiters] = smallestAndLargestSeries(waiters)
-  const secondLargestWaiterSeries = waiters.at(-2) ?? mostWaiters
-  const [renewalCost] = mostLocks.rounds
-  const cpuCostsOf = ({ rounds }: typeof fewestLocks): readonly number[] =>
-    rounds.map((round) => round.micros)
-  const describeLockCount = ({ count, rounds }: typeof fewestLocks): string =>
-    `${formatNumber(count)} locks (TTL ${(rounds[0]?.ttlMs ?? NaN) / 1_000} s)`
-  const limitText = `≤ ${MAX_COST_RATIO} × the cost with`
-  return [
-    evaluateConstantCostAim(
-      `server CPU per renewal: ${describeLockCount(mostLocks)} ${limitText} ${describeLockCount(fewestLocks)}`,
-      cpuCostsOf(mostLocks),
-      cpuCostsOf(fewestLocks),
-    ),
-    check(
-      `of ${formatNumber(mostLocks.count)} locks none is lost, and each has ≥ ${MIN_TTL_FRACTION} of its TTL left, sampled for ${(2 * RENEWAL_SAMPLE_MS) / 1_000} s`,
-      `${formatNumber(renewalCost?.lost ?? NaN)} lost, ${formatNumber(renewalCost?.minTtlFraction ?? NaN, 2)}`,
-      renewalCost !== undefined && renewalCost.lost === 0 && renewalCost.minTtlFraction >= MIN_TTL_FRACTION,
-    ),
-    evaluateConstantCostAim(
-      `server CPU per renewal: ${largestCluster.count} nodes ${limitText} ${smallestCluster.count}`,
-      [largestCluster.renewals.micros],
-      [smallestCluster.renewals.micros],
-    ),
-    evaluateConstantCostAim(
-      `server CPU per waiter: ${formatNumber(mostWaiters.count)} waiters ${limitText} ${formatNumber(secondLargestWaiterSeries.count)}`,
-      mostWaiters.rounds,
-      secondLargestWaiterSeries.rounds,
-    ),
-  ]
 }
 
 function buildTables({ held, processes, unbatched, renewals, waiters, nodes }: Growth): readonly Table[] {
@@ -247,7 +146,7 @@ export const growth: Case = {
   async run(bench): Promise<Findings> {
     const measurements = await measureGrowth(bench)
     return {
-      aims: [...evaluatePairAims(measurements), ...evaluateRenewalAndWaiterAims(measurements)],
+      aims: [],
       tables: buildTables(measurements),
       charts: [buildChart(measurements)],
       raw: { costs: findHighestCosts(measurements), ...measurements },

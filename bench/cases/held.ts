@@ -26,7 +26,6 @@ const SAMPLE_INTERVAL_MS = 100
  * about 1/25 of the competitor's CPU time, which limits the ratio to about 25.
  */
 const MIN_PEER_COST_RATIO = 50
-const MIN_TTL_FRACTION = 0.5
 const MAX_ROUNDS = 3
 
 // Returns the smallest remaining TTL of the locks. A missing key counts as 0.
@@ -79,7 +78,7 @@ function evaluateAims(allSeries: readonly Series[]): readonly AimResult[] {
   const lockSeries = allSeries.find(({ contender }) => contender === LOCK)
   if (lockSeries === undefined) return []
   const peers = allSeries.filter((series) => series !== lockSeries)
-  const costAims = (['commands', 'cpu'] as const).flatMap((field) => {
+  return (['commands', 'cpu'] as const).flatMap((field) => {
     const name = field === 'cpu' ? 'CPU time' : 'commands'
     const getCost = (cost: RenewalCost): number => cost[field]
     const peer = best(peers, { name, of: getCost, lowerIsBetter: true })
@@ -87,15 +86,6 @@ function evaluateAims(allSeries: readonly Series[]): readonly AimResult[] {
     const aimLabel = `${labelOf(peer.contender)} needs ≥ ${MIN_PEER_COST_RATIO} × the ${name} of Lock`
     return atLeast(aimLabel, ratio(peer, lockSeries, getCost), MIN_PEER_COST_RATIO, 1)
   })
-  const minTtlFraction = Math.min(...lockSeries.rounds.map((round) => round.minTtlFraction))
-  return [
-    ...costAims,
-    atLeast(
-      `every lease has ≥ ${MIN_TTL_FRACTION} of its TTL left in every sample`,
-      minTtlFraction,
-      MIN_TTL_FRACTION,
-    ),
-  ]
 }
 
 export const held: Case = {

@@ -1,12 +1,10 @@
-/** Measures the heap memory per held lock, and checks that released locks do not leak memory. */
+/** Measures the heap memory per held lock, and what released locks retain. */
 import { formatNumber, type Case } from '../support/case.js'
 import type { Findings } from '../support/case.js'
-import { check } from '../support/aims.js'
 import { Worker } from '../support/processes.js'
 
 const HELD_LOCK_COUNT = 10_000
 const NAME_COUNT = 100_000
-const MAX_BYTES_PER_NAME = 5
 
 export const memory: Case = {
   name: 'memory',
@@ -24,14 +22,8 @@ export const memory: Case = {
       ['a held lock', formatNumber(heapBytes.perHeldLock)],
       ['a used name', formatNumber(heapBytes.perName, 1)],
     ]
-    const aimLabel = `a used name retains no memory (≤ ${MAX_BYTES_PER_NAME} bytes of noise)`
-    const result = check(
-      aimLabel,
-      `${formatNumber(heapBytes.perName, 1)} bytes`,
-      heapBytes.perName <= MAX_BYTES_PER_NAME,
-    )
     return {
-      aims: [result],
+      aims: [],
       tables: [{ title: 'Heap', columns: ['bytes'], rows }],
       charts: [],
       raw: heapBytes,

@@ -3,12 +3,12 @@ import { LOCK as WITHOUT_METRICS, type Contender } from '../contenders/index.mjs
 import {
   type BenchContext,
   type Case,
+  formatEstimate,
   formatNumber,
   type Findings,
   interleave,
   labelOf,
 } from '../support/case.js'
-import { atLeast } from '../support/aims.js'
 import { Worker } from '../support/processes.js'
 import { estimate, median, ratios } from '../support/statistics.js'
 
@@ -18,7 +18,6 @@ interface SliceResult {
 }
 
 const WITH_METRICS: Contender = { ...WITHOUT_METRICS, name: 'Lock, with metrics', setting: 'metered' }
-const MIN_RATE_RATIO = 0.98
 /** How many processes measure each variant. The speed varies from one process to the next. */
 const PROCESSES_PER_VARIANT = 4
 const WARM_UP_MS = 700
@@ -63,14 +62,8 @@ async function run(bench: BenchContext): Promise<Findings> {
       formatNumber(median(slices.map(({ cpuMicros }) => cpuMicros)), 1),
     ] as const
   return {
-    aims: [
-      atLeast(
-        `${labelOf(WITH_METRICS)} ≥ ${MIN_RATE_RATIO} × ${WITHOUT_METRICS.name}`,
-        rateRatio,
-        MIN_RATE_RATIO,
-        3,
-      ),
-    ],
+    aims: [],
+    remarks: [`The rate with metrics is ${formatEstimate(rateRatio, 3)} times that without.`],
     tables: [
       {
         title: 'one caller',

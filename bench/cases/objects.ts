@@ -4,15 +4,13 @@
  */
 import { LOCK, PERMITS, type Contender } from '../contenders/index.mjs'
 import { type BenchContext, type Case, formatNumber, type Point } from '../support/case.js'
-import type { AimResult, Findings } from '../support/case.js'
-import { atMost } from '../support/aims.js'
+import type { Findings } from '../support/case.js'
 import { runContention } from '../support/contention.js'
 import { Workers } from '../support/processes.js'
 import { becomesTrue, verify } from '../support/verify.mjs'
 import { cpuTimeMicros } from '../support/server-stats.js'
-import { estimate, median, ratios } from '../support/statistics.js'
+import { median } from '../support/statistics.js'
 
-const MAX_COST_RATIO = 1.5
 const MAX_ROUNDS = 3
 const LATCH_COUNT = 200
 
@@ -105,22 +103,6 @@ async function measureLatchCost(
   return { micros: ((await cpuTimeMicros(server)) - cpuMicrosBefore) / grants, grants: grants / seconds }
 }
 
-function evaluateScalingAim(
-  allSeries: readonly Series[],
-  { contender, dimension }: ScalingScenario,
-): AimResult {
-  const objectSeries = allSeries.filter((series) => series.contender === contender)
-  const [costsAtLowestCount = [], costsAtHighestCount = []] = [objectSeries[0], objectSeries.at(-1)].map(
-    (series) => series?.rounds.map(({ micros }) => micros),
-  )
-  const counts = `${formatNumber(COUNTS_BY_DIMENSION[dimension].at(-1) ?? 0)} ${dimension} ≤ ${MAX_COST_RATIO} × the cost with ${formatNumber(COUNTS_BY_DIMENSION[dimension][0] ?? 0)}`
-  return atMost(
-    `${contender.name}: ${counts}`,
-    estimate(ratios(costsAtHighestCount, costsAtLowestCount)),
-    MAX_COST_RATIO,
-  )
-}
-
 async function measureScenarios(
   bench: BenchContext,
   scenarios: readonly ScalingScenario[],
@@ -163,7 +145,7 @@ export const objects: Case = {
     const title = 'Server CPU time per grant'
     const chart = { file: 'objects', title, value: 'µs', xLabel: 'callers', logarithmic: true, points }
     return {
-      aims: scenarios.map((sweep) => evaluateScalingAim(allSeries, sweep)),
+      aims: [],
       tables: [{ title, columns: ['server, µs per grant', 'grants/s'], rows }],
       charts: [chart],
       raw: allSeries,

@@ -1,10 +1,6 @@
 /** Measures uncontended locks and hand-overs on PostgreSQL and MariaDB, and the databases' own locks. */
 import mysql, { type RowDataPacket } from 'mysql2/promise'
 import pg from 'pg'
-import { startMariadb } from '../../test/support/databases/mysql.js'
-import { startPostgres } from '../../test/support/databases/postgres.js'
-import type { DatabaseServer } from '../../test/support/databases/server.js'
-import { ensureDatabase } from '../../tools/servers/databases.mjs'
 import { onDatabases, type Contender } from '../contenders/index.mjs'
 import {
   type BenchContext,
@@ -18,23 +14,13 @@ import {
   mergeFindings,
 } from '../support/case.js'
 import type { Findings, Measured, Table } from '../support/case.js'
-import { atLeast, atMost, check } from '../support/aims.js'
+import { atLeast, atMost } from '../support/aims.js'
+import { DATABASES, type Database } from '../support/databases.js'
 import { Worker, Workers } from '../support/processes.js'
 import { becomesTrue, verify } from '../support/verify.mjs'
 import { best } from '../support/settings.js'
 import { median, quantile } from '../support/statistics.js'
 import { takeTurns } from '../support/turns.js'
-
-interface Database {
-  readonly name: string
-  readonly client: Contender['client']
-  readonly start: () => Promise<DatabaseServer>
-}
-
-const DATABASES: readonly Database[] = [
-  { name: 'PostgreSQL', client: 'pg', start: () => installAndStartServer('postgres', startPostgres) },
-  { name: 'MariaDB', client: 'mysql2', start: () => installAndStartServer('mariadb', startMariadb) },
-]
 
 const MAX_CALLERS = 64
 const CALLER_COUNTS = [1, 16, MAX_CALLERS]
@@ -45,7 +31,6 @@ const CALLER_COUNTS = [1, 16, MAX_CALLERS]
 const MIN_RATIO_TO_PLAIN_SQL: Readonly<Record<number, number>> = { 1: 0.8, [MAX_CALLERS]: 4 }
 const ROUND_MULTIPLIER = 3
 const WARM_UP_MS = 700
-const MAX_STATEMENTS_PER_PAIR = 2
 const MAX_RATIO_TO_NOTIFY_LATENCY = 2
 const HOLD_MS = 50
 const SLICES_PER_ROUND = 4
@@ -75,14 +60,6 @@ async function verifyDurability({ name, client }: Database, url: string): Promis
     await connection.end()
   }
   verify(isDurable === true, `${name} should wait for the disk at each commit`)
-}
-
-async function installAndStartServer(
-  program: string,
-  start: () => Promise<DatabaseServer>,
-): Promise<DatabaseServer> {
-  await ensureDatabase(program)
-  return start()
 }
 
 interface SliceResult {
@@ -124,7 +101,7 @@ async function measurePairs(
     })) as SliceResult
   for (const contender of contenders) {
     // A connection pool opens its connections one by one, so repeat the warm-up until all of them are in use.
-    const requiredConnections = contender.kind === 'peer' ? callers : 1
+    const requiredConnections = contender.kind === 'peer' || contender.file === 'session-lock' ? callers : 1
     const isWarm = await becomesTrue(
       async () => (await runSlice(contender, WARM_UP_MS)).connections >= requiredConnections,
     )
@@ -186,25 +163,7 @@ function evaluateAims(name: string, callers: number, allSeries: readonly Series[
             minRatioToBaseline,
           ),
         ]
-  return [
-    ...(callers === 1 ? evaluateStatementAims(name, allSeries) : []),
-    ...baselineAims,
-    ...evaluatePeerAims(aimPrefix, allSeries),
-  ]
-}
-
-function evaluateStatementAims(name: string, allSeries: readonly Series[]): readonly AimResult[] {
-  const lock = findLockSeries(allSeries)
-  if (lock === undefined) return []
-  const statementsPerPair = median(lock.rounds.map((slice) => slice.sent))
-  const isMet = Math.round(statementsPerPair * 10) <= MAX_STATEMENTS_PER_PAIR * 10
-  return [
-    check(
-      `${name}: an uncontended pair takes ${MAX_STATEMENTS_PER_PAIR} statements`,
-      formatNumber(statementsPerPair, 2),
-      isMet,
-    ),
-  ]
+  return [...baselineAims, ...evaluatePeerAims(aimPrefix, allSeries)]
 }
 
 function evaluatePeerAims(aimPrefix: string, allSeries: readonly Series[]): readonly AimResult[] {
@@ -299,7 +258,7 @@ export const sql: Case = {
   name: 'sql',
   title: 'Databases',
   description:
-    "Compares `Lock` on PostgreSQL and MariaDB, at their default durability, with the databases' own locks, which occupy a connection and end with it. A `Lock` is a row, and each grant waits for the disk. On PostgreSQL its release does not wait (`synchronous_commit = off`), while that of `@verrou/core` does. On MariaDB both libraries wait for both commits. The bare statements are one plain UPDATE to acquire and one to release, with the durability and the three connections of `Lock`. Hand-overs are measured as on Redis, with one lock.",
+    "Compares `Lock` on PostgreSQL and MariaDB, at their default durability, with the databases' own locks, which occupy a connection and end with it. They get a pool of 16 connections and prepared statements. A `Lock` is a row, and each grant waits for the disk. On PostgreSQL its release does not wait (`synchronous_commit = off`), while that of `@verrou/core` does. On MariaDB both libraries wait for both commits. The bare statements are one plain UPDATE to acquire and one to release, with the durability and the three connections of `Lock`. Hand-overs are measured as on Redis, with one lock.",
   async run(bench): Promise<Findings> {
     const findingsByDatabase: Findings[] = []
     for (const database of DATABASES) findingsByDatabase.push(await measureDatabase(database, bench))

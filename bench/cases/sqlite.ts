@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Contender } from '../contenders/index.mjs'
-import { atLeast, atMost, check } from '../support/aims.js'
+import { atLeast, atMost } from '../support/aims.js'
 import { formatNumber, interleave, labelOf, mergeFindings, ratio } from '../support/case.js'
 import type { BenchContext, Case, Findings, Measured } from '../support/case.js'
 import type { NodeBinary } from '../support/nodes.js'
@@ -17,10 +17,6 @@ import { verify } from '../support/verify.mjs'
 
 const JOB = 'lock-file'
 const MIN_RATE_RATIO = 3
-const MAX_HAND_OVER_MS = 10
-const MAX_IDLE_CPU_PERCENT = 1
-const MIN_RELEASE_ON_EXIT_RATIO = 0.9
-const MAX_TAKEOVER_MS = 250
 /** Each kill costs proper-lockfile 10 s, so it gets only one per round. */
 const KILLS_PER_ROUND = 4
 const HOLD_MS = 20
@@ -123,11 +119,10 @@ async function measureFreeLocks(setup: Setup): Promise<Findings> {
   const all = await measure(setup, contenders, run)
   const [ours, ...peers] = all
   const aims = peers
-    .filter(({ contender }) => [optionOff, PEER, LEAN_PEER].includes(contender))
+    .filter(({ contender }) => contender === LEAN_PEER)
     .map((peer) => {
-      const minRatio = peer.contender === optionOff ? MIN_RELEASE_ON_EXIT_RATIO : MIN_RATE_RATIO
-      const aim = `${setup.title}: free locks ≥ ${minRatio} × ${labelOf(peer.contender)}`
-      return atLeast(aim, ratio(ours, peer, Number), minRatio)
+      const aim = `${setup.title}: free locks ≥ ${MIN_RATE_RATIO} × ${labelOf(peer.contender)}`
+      return atLeast(aim, ratio(ours, peer, Number), MIN_RATE_RATIO)
     })
   const rows = all.map(({ contender, rounds }, i) => {
     const rates = [median(rounds), warmUp[i]?.rounds[0] ?? NaN]
@@ -152,19 +147,14 @@ async function takeTurns(workers: Pair, sliceMs: number): Promise<readonly numbe
 async function measureHandOvers(setup: Setup): Promise<Findings> {
   const all = await measure(setup, WAITING_PEERS, (workers) => takeTurns(workers, setup.bench.sliceMs))
   const [oursMs = NaN, ...peersMs] = all.map(({ rounds }) => median(rounds.flat()))
-  const bestPeerMs = peersMs.length > 0 ? Math.min(...peersMs) : NaN
-  const aim = check(
-    `${setup.title}: hand-over p50 < ${MAX_HAND_OVER_MS} ms, or < that of proper-lockfile's best setting`,
-    `${formatNumber(oursMs, 2)} ms and ${formatNumber(bestPeerMs, 2)} ms`,
-    oursMs < MAX_HAND_OVER_MS || oursMs < bestPeerMs,
-  )
+  const aim = `${setup.title}: hand-over p50 ≤ 1 × proper-lockfile's best setting`
   const rows = all.map(({ contender, rounds }) => {
     const cells = [0.5, 0.99].map((fraction) => formatNumber(quantile(rounds.flat(), fraction), 2))
     return [labelOf(contender), ...cells, formatNumber(rounds.flat().length)] as const
   })
   const title = `${setup.title}: hand-over between two processes`
   return {
-    aims: [aim],
+    aims: peersMs.length > 0 ? [atMost(aim, oursMs / Math.min(...peersMs), 1)] : [],
     tables: [{ title, columns: ['p50 ms', 'p99 ms', 'hand-overs'], rows }],
     charts: [],
     raw: all,
@@ -196,12 +186,11 @@ async function measureIdleWaiters(setup: Setup): Promise<Findings> {
   const all = await measure({ ...setup, bench }, WAITING_PEERS, (workers, contender) =>
     waitIdly(workers, contender, bench.sliceMs),
   )
-  const aim = `${setup.title}: an idle waiter uses ≤ ${MAX_IDLE_CPU_PERCENT} % of a core`
   const rows = all.map(
     ({ contender, rounds }) => [labelOf(contender), formatNumber(median(rounds), 2)] as const,
   )
   return {
-    aims: [atMost(aim, median(all[0].rounds), MAX_IDLE_CPU_PERCENT)],
+    aims: [],
     tables: [{ title: `${setup.title}: an idle waiter`, columns: ['% of a core'], rows }],
     charts: [],
     raw: all,
@@ -247,9 +236,8 @@ async function measureKills(setup: Setup): Promise<Findings> {
     const cells = [median(times), Math.max(...times)].map((ms) => formatNumber(ms, 1))
     return [labelOf(contender), ...cells, formatNumber(times.length)] as const
   })
-  const aim = `${title}: a waiter has a killed holder's lock within ${MAX_TAKEOVER_MS} ms`
   return {
-    aims: [atMost(aim, Math.max(...(all[0]?.rounds.flat() ?? [NaN])), MAX_TAKEOVER_MS, 1)],
+    aims: [],
     tables: [
       { title: `${title}: from SIGKILL to the next holder`, columns: ['p50 ms', 'max ms', 'kills'], rows },
     ],

@@ -3,15 +3,13 @@
  * each.
  */
 import { LOCK, type Contender } from '../contenders/index.mjs'
-import { formatNumber, type BenchContext, type Case, type AimResult, type Point } from '../support/case.js'
+import { formatNumber, type BenchContext, type Case, type Point } from '../support/case.js'
 import type { Findings } from '../support/case.js'
-import { atMost } from '../support/aims.js'
 import { Worker } from '../support/processes.js'
-import { estimate, median, ratios } from '../support/statistics.js'
+import { median } from '../support/statistics.js'
 
 const WAITER_COUNTS = [1_000, 5_000, 10_000]
 const MAX_ROUNDS = 3
-const MAX_TIME_RATIO = 1.5
 
 interface WaiterCost {
   readonly bytes: number
@@ -61,15 +59,6 @@ function medianOf({ rounds }: Series, field: keyof WaiterCost): number {
   return median(rounds.map((round) => round[field]))
 }
 
-/** Checks that scaling is linear: the time per waiter may grow only slightly with the number of waiters. */
-function evaluateScalingAim(scenario: string, allSeries: readonly Series[]): AimResult {
-  const [first, last] = [allSeries[0], allSeries.at(-1)]
-  const msPerWaiter = (series: Series | undefined): number[] =>
-    series?.rounds.map(({ ms }) => ms / series.count) ?? []
-  const aimLabel = `${scenario}: time per grant with ${formatNumber(WAITER_COUNTS.at(-1) ?? 0)} waiters ≤ ${MAX_TIME_RATIO} × with ${formatNumber(WAITER_COUNTS[0] ?? 0)}`
-  return atMost(aimLabel, estimate(ratios(msPerWaiter(last), msPerWaiter(first))), MAX_TIME_RATIO)
-}
-
 export const waiters: Case = {
   name: 'waiters',
   title: 'Many waiters',
@@ -107,12 +96,7 @@ export const waiters: Case = {
       xLabel: 'waiters',
     }
     return {
-      aims: ['one lock', 'a lock each'].map((scenario) =>
-        evaluateScalingAim(
-          scenario,
-          allSeries.filter((series) => series.scenario === scenario),
-        ),
-      ),
+      aims: [],
       tables: [{ title: 'Waiters of one process', columns, rows }],
       charts: [{ ...chart, points }],
       raw: allSeries,

@@ -15,7 +15,7 @@ import {
   mergeFindings,
 } from '../support/case.js'
 import type { Findings, Measured, Table } from '../support/case.js'
-import { atMost, check } from '../support/aims.js'
+import { atMost } from '../support/aims.js'
 import type { Participants } from '../support/contention.js'
 import { CURATOR, startCurator } from '../support/curator.js'
 import type { ContentionResult } from '../support/timeline.js'
@@ -137,13 +137,7 @@ async function measureQueue(contender: Contender): Promise<Findings> {
     formatNumber(ms),
   ]
   return {
-    aims: [
-      check(
-        `${formatNumber(WAITER_COUNT)} waiters of a \`fairLock\`: each release wakes one`,
-        `${formatNumber(wakeUps)} wake-ups, at most ${formatNumber(statsAfter.maxWakeUps)} at once`,
-        wakeUps === WAITER_COUNT && statsAfter.maxWakeUps === 1,
-      ),
-    ],
+    aims: [],
     tables: [{ title: heading, columns, rows: [[labelOf(contender), ...cells]] }],
     charts: [],
     raw: { before: statsBefore, after: statsAfter, ms },

@@ -86,12 +86,13 @@ const instrumentationByClient = {}
 
 async function connect(client, { url, pipelining }) {
   if (Object.hasOwn(PROTOTYPE_LOADERS, client)) {
-    instrumentationByClient[client] ??= PROTOTYPE_LOADERS[client]().then((prototype) =>
-      spyOnMethod(prototype, 'query', (connection) => {
-        commandCountByClient[client] += 1
-        usedConnections.add(connection)
-      }),
-    )
+    instrumentationByClient[client] ??= PROTOTYPE_LOADERS[client]().then((prototype) => {
+      for (const method of ['query', 'execute'].filter((name) => name in prototype))
+        spyOnMethod(prototype, method, (connection) => {
+          commandCountByClient[client] += 1
+          usedConnections.add(connection)
+        })
+    })
     await instrumentationByClient[client]
     return { end: () => undefined }
   }

@@ -1,53 +1,53 @@
-// A baseline: the database's own named locks, which end with the session. All callers share one connection.
+// A baseline: the database's own named locks, which end with the session. Each holder therefore keeps a connection
+// from a pool. The statements are prepared.
 import mysql from 'mysql2/promise'
 import pg from 'pg'
 
 export const settings = { default: {} }
 
-const connectorsByClient = {
-  async pg(url) {
-    const client = new pg.Client({ connectionString: url })
-    await client.connect()
-    let lastQuery
-    // Chain the queries, because the pg driver expects only one query at a time on a connection.
-    const callSqlFunction = async (sqlFunction, name) => {
-      const previousQuery = lastQuery
-      lastQuery = (async () => {
-        await previousQuery
-        return await client.query(`SELECT ${sqlFunction}(hashtextextended($1, 0)) AS done`, [name])
-      })()
-      const { rows } = await lastQuery
+const POOL_SIZE = 16
+
+const poolsByClient = {
+  pg(url) {
+    const pool = new pg.Pool({ connectionString: url, max: POOL_SIZE, idleTimeoutMillis: 0 })
+    const call = (sqlFunction) => async (connection, name) => {
+      const text = `SELECT ${sqlFunction}(hashtextextended($1, 0)) AS done`
+      const { rows } = await connection.query({ name: sqlFunction, text, values: [name] })
       return rows[0].done !== false
     }
     return {
-      take: (name) => callSqlFunction('pg_advisory_lock', name),
-      free: (name) => callSqlFunction('pg_advisory_unlock', name),
-      close: () => client.end(),
+      pool,
+      checkOut: () => pool.connect(),
+      take: call('pg_advisory_lock'),
+      free: call('pg_advisory_unlock'),
     }
   },
-  async mysql2(url) {
-    const connection = await mysql.createConnection(url)
-    const callSqlFunction = async (sqlFunction, values) => {
-      const [rows] = await connection.query(`SELECT ${sqlFunction} AS done`, values)
+  mysql2(url) {
+    const pool = mysql.createPool({ uri: url, connectionLimit: POOL_SIZE, trace: false })
+    const call = (expression) => async (connection, name) => {
+      const [rows] = await connection.execute(`SELECT ${expression} AS done`, [name])
       return rows[0].done === 1
     }
     return {
-      take: (name) => callSqlFunction('GET_LOCK(?, 30)', [name]),
-      free: (name) => callSqlFunction('RELEASE_LOCK(?)', [name]),
-      close: () => connection.end(),
+      pool,
+      checkOut: () => pool.getConnection(),
+      take: call('GET_LOCK(?, 30)'),
+      free: call('RELEASE_LOCK(?)'),
     }
   },
 }
 
-export async function createLocks({ client, url }) {
-  const { take, free, close } = await connectorsByClient[client](url)
+export function createLocks({ client, url }) {
+  const { pool, checkOut, take, free } = poolsByClient[client](url)
   return {
     async acquire(name) {
-      if (!(await take(name))) throw new Error(`${name} could not be acquired`)
+      const connection = await checkOut()
+      if (!(await take(connection, name))) throw new Error(`${name} could not be acquired`)
       return async () => {
-        if (!(await free(name))) throw new Error(`${name} was lost`)
+        if (!(await free(connection, name))) throw new Error(`${name} was lost`)
+        connection.release()
       }
     },
-    close,
+    close: () => pool.end(),
   }
 }

@@ -2,6 +2,7 @@
 import { commandsSent, connectionsUsed, disableAsyncStorages, openContender } from '../contenders/open.mjs'
 
 const openContenders = []
+let nameCount = 0
 
 export async function prepare({ contenders, url }) {
   for (const contender of contenders) openContenders.push(await openContender(contender, url))
@@ -9,9 +10,9 @@ export async function prepare({ contenders, url }) {
 
 /**
  * Measures acquire/release pairs per second, and the client's CPU time and commands per pair. Each caller
- * uses its own lock, unless `sharedName` is set.
+ * uses its own lock, unless `sharedName` is set. With `newNames`, each pair does.
  */
-export async function slice({ index, callers, sliceMs, sharedName = false }) {
+export async function slice({ index, callers, sliceMs, sharedName = false, newNames = false }) {
   const { acquire, pair } = openContenders[index]
   let pairCount = 0
   // Before Node.js 24, one contender's storage would slow down the promises of all.
@@ -20,8 +21,9 @@ export async function slice({ index, callers, sliceMs, sharedName = false }) {
   const [cpuBefore, sentBefore] = [process.cpuUsage(), commandsSent()]
   const startedAt = performance.now()
   const runCaller = async (_, i) => {
-    const name = `bench:${index}:${sharedName ? 0 : i}`
+    const ownName = `bench:${index}:${sharedName ? 0 : i}`
     while (performance.now() - startedAt < sliceMs) {
+      const name = newNames ? `bench:new:${++nameCount}` : ownName
       if (pair === undefined) {
         const release = await acquire(name)
         await release()

@@ -20,7 +20,7 @@ export const CALLERS = 64
 export const CALLERS_PER_NODE = 256
 const MAX_ROUNDS = 3
 const IDLE_SAMPLE_MS = 1_000
-export const RENEWAL_SAMPLE_MS = 3_000
+const RENEWAL_SAMPLE_MS = 3_000
 /** How long waiters are measured. A waiter polls every 5 s, so this period covers two polls. */
 const WAIT_SAMPLE_MS = 10_000
 export const HELD_IN_CLUSTER = 10_000

@@ -13,6 +13,7 @@ const RESULTS_FOLDER = new URL('bench/results/', ROOT)
 const SUMMARY_PAGE = new URL('docs/benchmarks.md', ROOT)
 const AIMS_PAGE = new URL('bench/aims.md', ROOT)
 const FIGURES_PAGE = new URL('bench/figures.md', ROOT)
+const COSTS_FILE = new URL('bench/costs.json', ROOT)
 const CHARTS_FOLDER = new URL('bench/charts/', ROOT)
 
 function readPackageVersion(file: string): string {
@@ -81,6 +82,14 @@ async function rewritePage(file: URL, update: (page: string) => string): Promise
   writeFileSync(file, await formatPage(file, update(readFileSync(file, 'utf8'))))
 }
 
+/** Publishes the measured costs from which `npm run bench:growth` makes its forecast. */
+async function updateCosts(): Promise<void> {
+  const result = loadResult('growth')
+  if (result === undefined) return
+  const { costs } = result.findings.raw as { readonly costs: object }
+  await rewritePage(COSTS_FILE, () => JSON.stringify({ date: result.runInfo.date, ...costs }, null, 2))
+}
+
 /**
  * Updates the benchmark pages and charts from the saved results. If a benchmark has no saved result, its
  * section is left unchanged.
@@ -105,5 +114,8 @@ export async function report(cases: readonly Case[]): Promise<void> {
   )
   await rewritePage(FIGURES_PAGE, (page) => updateSections(page, figuresSection))
   await rewritePage(SUMMARY_PAGE, (page) => updateSummary(page, readFileSync(FIGURES_PAGE, 'utf8')))
-  console.log('Updated bench/aims.md, bench/figures.md, bench/charts/ and docs/benchmarks.md')
+  await updateCosts()
+  console.log(
+    'Updated bench/aims.md, bench/figures.md, bench/costs.json, bench/charts/ and docs/benchmarks.md',
+  )
 }

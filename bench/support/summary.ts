@@ -1,5 +1,5 @@
 /** Derives the tables of docs/benchmarks.md from bench/figures.md, so that the two pages cannot disagree. */
-import { onDatabases, onRedis } from '../contenders/index.mjs'
+import { onDatabases, onRedis, semaphores } from '../contenders/index.mjs'
 import { formatNumber, type Table } from './case.js'
 import { findSection, markdownTable, replaceGenerated } from './pages.js'
 
@@ -22,7 +22,7 @@ interface Column {
  * competitors are ranked by the first entry of `columns`.
  */
 interface RowGroup {
-  /** Identifies the table in figures.md that the rows are read from, by a prefix of its title. */
+  /** Identifies the table in figures.md that the rows are read from, by a pattern for the start of its title. */
   readonly table: string
   /**
    * The labels of Holdfast's rows. Each competing library is compared with the first of these rows that uses
@@ -37,6 +37,8 @@ interface Section {
   readonly heading: string
   /** The heading of the section in figures.md. */
   readonly source: string
+  /** If set, the section is omitted until its case has been measured. */
+  readonly isOptional?: true
   readonly description: string
   readonly groups: readonly [RowGroup, ...RowGroup[]]
 }
@@ -48,7 +50,7 @@ const MAX_PEERS_SHOWN = 3
  * usable locks are left out.
  */
 const PEER_NAMES = new Set([
-  ...onRedis.filter(({ kind }) => kind === 'peer').map(({ name }) => name),
+  ...[...onRedis, ...semaphores].filter(({ kind }) => kind === 'peer').map(({ name }) => name),
   ...onDatabases
     .filter(({ kind, file }) => kind !== 'ours' && file !== 'bare-statements')
     .map(({ name }) => name),
@@ -80,7 +82,7 @@ function handOverGroup(processes: number): RowGroup {
   return {
     table: `${processes} processes`,
     labelPrefix: `${processes} processes: `,
-    holdfast: ['Lock (ioredis)'],
+    holdfast: ['Lock (ioredis)', 'Lock (node-redis)'],
     columns: [latencyColumn('p50 ms'), latencyColumn('p99 ms')],
   }
 }
@@ -98,16 +100,40 @@ function databaseGroup(database: string, client: string): RowGroup {
   }
 }
 
-function sqliteGroup(node: string, library: string): RowGroup {
+function latencyGroup(store: string, client: string): RowGroup {
   return {
-    table: node,
-    labelPrefix: `${node}: `,
-    holdfast: [`Lock (${library})`],
+    table: `${store}, one caller`,
+    labelPrefix: `${store}: `,
+    holdfast: [`Lock (${client})`],
     columns: [
-      { heading: 'ops/s', source: 'pairs per second' },
-      { heading: 'ops/s before the warm-up', source: 'before the warm-up' },
+      RATE_COLUMN,
+      ...[16, 64].map((callers) => ({
+        ...RATE_COLUMN,
+        heading: `ops/s, ${callers} callers`,
+        table: `${store}, ${callers} callers`,
+      })),
     ],
   }
+}
+
+function permitGroup(workload: string): RowGroup {
+  return {
+    table: `Node 20.*, ${workload}`,
+    labelPrefix: `${workload}: `,
+    holdfast: ['permitSemaphore (ioredis)'],
+    columns: [{ heading: 'ops/s', source: 'per second' }],
+  }
+}
+
+/** Returns one group for each tested version of Node.js, with the SQLite library that Holdfast uses there. */
+function sqliteGroups(table: string, columns: RowGroup['columns']): Section['groups'] {
+  const group = (node: string, library: string): RowGroup => ({
+    table: `${node}.*: ${table}`,
+    labelPrefix: `${node}: `,
+    holdfast: [`Lock (${library})`],
+    columns,
+  })
+  return [group('Node 20', 'libsql'), group('Node 24', 'node:sqlite')]
 }
 
 const HOLDFAST_LABELS = ['Lock (ioredis)', 'Lock (node-redis)']
@@ -130,10 +156,28 @@ const SECTIONS: readonly Section[] = [
     ],
   },
   {
+    heading: 'A server one millisecond away',
+    source: 'A server one millisecond away',
+    isOptional: true,
+    description:
+      'A relay adds 1 ms to each round trip. Each call uses a new name, and there is one caller unless noted.',
+    groups: [
+      latencyGroup('Redis', 'ioredis'),
+      latencyGroup('PostgreSQL', 'pg'),
+      latencyGroup('MariaDB', 'mysql2'),
+    ],
+  },
+  {
+    heading: 'Permits',
+    source: 'Free permits',
+    description: 'Callers acquire and release permits that are free, on Redis.',
+    groups: [permitGroup('one caller'), permitGroup('64 callers, one semaphore')],
+  },
+  {
     heading: 'Contention',
     source: 'Contention for one lock',
     description:
-      'Two processes with 16 callers each compete for one lock. Only grants to a different caller count. Latency is the wait; polling peers have a low median because the last holder often re-acquires. "Callers stuck" means that some were still waiting 1.5 s after a round.',
+      'Two processes with 16 callers each compete for one lock, and release it at once. Only grants to a different caller count. Latency is the wait; polling peers have a low median because the last holder often re-acquires. "Callers stuck" means that some were still waiting 1.5 s after a round.',
     groups: [
       {
         table: '2 processes',
@@ -164,7 +208,17 @@ const SECTIONS: readonly Section[] = [
     heading: 'SQLite',
     source: 'A SQLite file, beside proper-lockfile',
     description: 'One caller uses an uncontended lock.',
-    groups: [sqliteGroup('Node 20', 'libsql'), sqliteGroup('Node 24', 'node:sqlite')],
+    groups: sqliteGroups('a free lock', [
+      { heading: 'ops/s', source: 'pairs per second' },
+      { heading: 'ops/s before the warm-up', source: 'before the warm-up' },
+    ]),
+  },
+  {
+    heading: 'Hand-over on SQLite',
+    source: 'A SQLite file, beside proper-lockfile',
+    description:
+      'Two processes take turns. proper-lockfile polls, which takes over a tenth of a core at 1 ms.',
+    groups: sqliteGroups('hand-over', [latencyColumn('p50 ms'), latencyColumn('p99 ms')]),
   },
   {
     heading: 'ZooKeeper',
@@ -180,10 +234,10 @@ const SECTIONS: readonly Section[] = [
   },
 ]
 
-/** Parses the table whose title starts with `title`. Throws if the section has no such table. */
+/** Parses the table whose title starts with the pattern `title`. Throws if the section has no such table. */
 function parseTable(section: string, title: string): { labels: readonly string[]; read: ReadCell } {
   const blocks = section.split('\n\n')
-  const index = blocks.findIndex((block) => block.startsWith(`**${title}`))
+  const index = blocks.findIndex((block) => new RegExp(`^\\*\\*${title}`).test(block))
   if (index < 0) throw new Error(`bench/figures.md has no table that starts with "${title}"`)
   const [columns = [], , ...rows] = (blocks[index + 1] ?? '').split('\n').map((line) =>
     line
@@ -265,11 +319,14 @@ export function updateSummary(page: string, figures: string): string {
     if (text === undefined) throw new Error(`bench/figures.md has no section "${source}"`)
     return text
   }
-  const sections = SECTIONS.map((section) => {
+  const measuredSections = SECTIONS.filter(
+    ({ isOptional, source }) => !isOptional || findSection(figures, source) !== undefined,
+  )
+  const sections = measuredSections.map((section) => {
     const { heading, description, groups } = section
     const columns = groups[0].columns.map((column) => column.heading)
     const rows = groups.flatMap((group) => buildGroupRows(findSourceSection(section), group))
     return [`## ${heading}`, description, markdownTable({ columns, rows })].join('\n\n')
   })
-  return replaceGenerated(page, [describeRuns(SECTIONS.map(findSourceSection)), ...sections])
+  return replaceGenerated(page, [describeRuns(measuredSections.map(findSourceSection)), ...sections])
 }
