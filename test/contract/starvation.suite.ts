@@ -148,6 +148,7 @@ export function starvationSuite(options: StarvationOptions): void {
   }
   // The slowest tests start first.
   describe('starvation freedom', { concurrent }, () => {
+    for (const pair of SHARED.filter(({ large }) => applies(large))) declareTimeouts(scenario, pair)
     for (const pair of PARTIAL.filter(({ large }) => applies(large))) declareSlowAttempt(scenario, pair)
     for (const pair of PARTIAL.filter(({ large }) => applies(large))) declareSimultaneous(scenario, pair)
     for (const pair of SHARED.filter(({ large }) => applies(large))) declareShared(scenario, pair, ordered)
@@ -335,6 +336,41 @@ async function standoff(
     await grant.release()
   }
   return { name, holder, hold, newcomer, distant, waiting, giveUp: () => controller.abort() }
+}
+
+function declareTimeouts(scenario: Scenario, { large, small }: (typeof SHARED)[number]): void {
+  // Long enough to outweigh the 5 s for which a writer on ZooKeeper holds back readers at first.
+  const tries = 150
+  scenario(
+    `behind a long hold, waiters for '${large}' that keep timing out let most requests for '${small}' in`,
+    async (env) => {
+      const name = newName()
+      const [holder, other, ...processes] = await Promise.all([
+        env.near(),
+        env.near(),
+        env.near(),
+        env.near(),
+      ])
+      await requestOf(small).make(holder, name).acquire()
+      let isRunning = true
+      const waiters = processes.map(async (process, i) => {
+        const object = requestOf(large).make(process, name)
+        await env.sleep(i * 900)
+        while (isRunning) expect(await object.tryAcquire({ waitTime: 1_800 })).toBeNull()
+      })
+      const newcomer = requestOf(small).make(other, name)
+      let served = 0
+      for (let i = 0; i < tries; i++) {
+        const grant = await newcomer.tryAcquire()
+        if (grant !== null) served += 1
+        await Promise.all([grant?.release(), env.sleep(HOLD_MS)])
+      }
+      isRunning = false
+      await Promise.all(waiters)
+      expect(served).toBeGreaterThanOrEqual(tries / 2)
+      expect(served, 'the waiters never held anybody back').toBeLessThan(tries)
+    },
+  )
 }
 
 function declareShared(scenario: Scenario, pair: (typeof SHARED)[number], ordered: boolean): void {

@@ -285,5 +285,7 @@ function endWait<G extends object>({ call, queue, strategy }: WaitContext<G>): G
   const handedOffGrant = strategy.handedOffGrant?.(call)
   if (handedOffGrant !== undefined) return handedOffGrant
   queue.throwIfFailed(call)
-  return queue.lastRefusal ?? new Busy(undefined)
+  return call.lastBlocker === undefined
+    ? (queue.lastRefusal ?? new Busy(undefined))
+    : new Busy(call.lastBlocker)
 }
