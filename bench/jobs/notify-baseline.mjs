@@ -33,6 +33,9 @@ export async function open({ url }) {
       version: 1,
       doc: 'owner',
       leaseMs: LEASE_MS,
+      untilMs: LEASE_MS,
+      goneMs: LEASE_MS,
+      presumed: { doc: '', untilMs: 0 },
     }
     const { text, values } = take([row])
     await client.query(text, values)

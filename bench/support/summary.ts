@@ -100,20 +100,15 @@ function databaseGroup(database: string, client: string): RowGroup {
   }
 }
 
-function latencyGroup(store: string, client: string): RowGroup {
-  return {
-    table: `${store}, one caller`,
-    labelPrefix: `${store}: `,
+/** Returns a group for one caller and one for many, because a peer's best setting can differ between them. */
+function latencyGroups(store: string, client: string): Section['groups'] {
+  const group = (callers: string): RowGroup => ({
+    table: `${store}, ${callers}`,
+    labelPrefix: `${store}, ${callers}: `,
     holdfast: [`Lock (${client})`],
-    columns: [
-      RATE_COLUMN,
-      ...[16, 64].map((callers) => ({
-        ...RATE_COLUMN,
-        heading: `ops/s, ${callers} callers`,
-        table: `${store}, ${callers} callers`,
-      })),
-    ],
-  }
+    columns: [RATE_COLUMN],
+  })
+  return [group('one caller'), group('64 callers')]
 }
 
 function permitGroup(workload: string): RowGroup {
@@ -159,12 +154,11 @@ const SECTIONS: readonly Section[] = [
     heading: 'A server one millisecond away',
     source: 'A server one millisecond away',
     isOptional: true,
-    description:
-      'A relay adds 1 ms to each round trip. Each call uses a new name, and there is one caller unless noted.',
+    description: 'A relay adds 1 ms to each round trip. Each call uses a new name.',
     groups: [
-      latencyGroup('Redis', 'ioredis'),
-      latencyGroup('PostgreSQL', 'pg'),
-      latencyGroup('MariaDB', 'mysql2'),
+      ...latencyGroups('Redis', 'ioredis'),
+      ...latencyGroups('PostgreSQL', 'pg'),
+      ...latencyGroups('MariaDB', 'mysql2'),
     ],
   },
   {

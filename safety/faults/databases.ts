@@ -68,7 +68,7 @@ const lostWriteReplies = dropRepliesFault(
   /INSERT INTO|UPDATE/,
 )
 
-/** Drops the replies to COMMIT. The library sends COMMIT only for operations that change several rows. */
+/** Drops the replies to COMMIT. The library sends COMMIT only when it has locked a contended row. */
 const lostCommitReplies = dropRepliesFault('commit applied, connection cut before the reply', /COMMIT/)
 
 /**
