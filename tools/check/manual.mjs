@@ -1,22 +1,25 @@
-// Checks the documentation: its length, the width of table cells, and relative links.
+// Checks the documentation: its length, the width of table cells, and the links that lead to it from its own
+// pages, from messages and comments in the source, and from the README of each release.
+import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { RELEASES } from '../test/release.mjs'
 
 const MAX_README_LINES = 180
 const MAX_CELL_CHARACTERS = 150
-/** Folders whose Markdown files are not checked. */
-const IGNORED_FOLDERS = /^(\..*|node_modules|dist|coverage)$/
+/** Folders whose files are not checked. */
+const IGNORED_FOLDERS = /^(\..*|node_modules|dist|build|coverage)$/
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const readPage = (page) => readFileSync(join(root, page), 'utf8')
 
-function pagesUnder(folder) {
+function filesUnder(folder) {
   const entries = readdirSync(join(root, folder), { withFileTypes: true })
   return entries.flatMap((entry) => {
     const path = join(folder, entry.name)
-    if (entry.isDirectory()) return IGNORED_FOLDERS.test(entry.name) ? [] : pagesUnder(path)
-    return entry.name.endsWith('.md') ? [path] : []
+    if (entry.isDirectory()) return IGNORED_FOLDERS.test(entry.name) ? [] : filesUnder(path)
+    return [path]
   })
 }
 
@@ -45,17 +48,21 @@ function findWideCells(page) {
     })
 }
 
-/** Returns a page without its code blocks, which contain no links or headings. */
-const readWithoutCodeBlocks = (page) => readPage(page).replace(/^( *)```.*?^\1```$/gms, '')
+/** Returns Markdown without its code blocks, which contain no links or headings. */
+const withoutCodeBlocks = (text) => text.replace(/^( *)```.*?^\1```$/gms, '')
 
-/** Derives a page's anchors from its headings, as GitHub does. */
+/** Derives an anchor from a heading, as GitHub does. */
+function toAnchor(heading) {
+  return heading
+    .replace(/\[([^\]]*)\]\([^)]*\)/g, '$1')
+    .toLowerCase()
+    .replace(/[^\p{L}\p{N}_ -]/gu, '')
+    .replaceAll(' ', '-')
+}
+
 function listAnchors(page) {
-  const headings = [...readWithoutCodeBlocks(page).matchAll(/^#+ (.*)$/gm)].map(([, heading]) =>
-    heading
-      .replace(/\[([^\]]*)\]\([^)]*\)/g, '$1')
-      .toLowerCase()
-      .replace(/[^\p{L}\p{N}_ -]/gu, '')
-      .replaceAll(' ', '-'),
+  const headings = [...withoutCodeBlocks(readPage(page)).matchAll(/^#+ (.*)$/gm)].map(([, heading]) =>
+    toAnchor(heading),
   )
   const explicitAnchors = [...readPage(page).matchAll(/<a id="([^"]+)">/g)].map(([, id]) => id)
   const headingAnchors = headings.map((heading, i) => {
@@ -65,22 +72,50 @@ function listAnchors(page) {
   return [...headingAnchors, ...explicitAnchors]
 }
 
-function findDeadLinks(page) {
-  const text = readWithoutCodeBlocks(page).replace(/`[^`]*`/g, '')
-  return [...text.matchAll(/\]\((?!https?:|mailto:)([^)#\s]*)#?([^)\s]*)\)/g)].flatMap(([, path, anchor]) => {
-    const target = path === '' ? page : join(dirname(page), path)
-    if (!existsSync(join(root, target))) return [`${page}: broken link to ${target}`]
-    if (anchor === '' || !target.endsWith('.md') || listAnchors(target).includes(anchor)) return []
-    return [`${page}: ${target} has no section #${anchor}`]
-  })
+function checkLink(source, target, anchor) {
+  if (!existsSync(join(root, target))) return [`${source}: broken link to ${target}`]
+  if (anchor === '' || !target.endsWith('.md') || listAnchors(target).includes(anchor)) return []
+  return [`${source}: ${target} has no section #${anchor}`]
 }
 
-const pages = pagesUnder('.')
+function findDeadLinks(page, markdown = readPage(page), source = page) {
+  const text = withoutCodeBlocks(markdown).replace(/`[^`]*`/g, '')
+  return [...text.matchAll(/\]\((?!https?:|mailto:)([^)#\s]*)#?([^)\s]*)\)/g)].flatMap(([, path, anchor]) =>
+    checkLink(source, path === '' ? page : join(dirname(page), path), anchor),
+  )
+}
+
+/** Checks the pages that a source file names, as `docs/page.md#anchor` or as `"Heading" in docs/page.md`. */
+function findDeadMentions(file) {
+  const mentions = readPage(file).matchAll(
+    /(?:"([^"\n]+)" in `?)?(?<![\w/])(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g,
+  )
+  return [...mentions].flatMap(([, heading = '', page, anchor]) =>
+    checkLink(file, page, anchor ?? toAnchor(heading)),
+  )
+}
+
+function findDeadLinksOfRelease(commit) {
+  const { status, stdout } = spawnSync('git', ['show', `${commit}:README.md`], {
+    cwd: root,
+    encoding: 'utf8',
+  })
+  // A shallow clone lacks the releases, which the test run reports.
+  if (status !== 0) return []
+  // Links within that README do not depend on today's pages.
+  return findDeadLinks('README.md', stdout.replaceAll('](#', ''), `README.md of ${commit}`)
+}
+
+const files = filesUnder('.')
+const pages = files.filter((file) => file.endsWith('.md'))
 const docs = pages.filter((page) => dirname(page) === 'docs')
+const sources = files.filter((file) => /^(src|cli|examples|observability)\b/.test(file))
 const problems = [
   ...findLengthProblems(),
   ...['README.md', ...docs].flatMap(findWideCells),
-  ...pages.flatMap(findDeadLinks),
+  ...pages.flatMap((page) => findDeadLinks(page)),
+  ...sources.flatMap(findDeadMentions),
+  ...RELEASES.flatMap(findDeadLinksOfRelease),
 ]
 for (const problem of problems) console.log(problem)
 process.exitCode = problems.length === 0 ? 0 : 1
