@@ -330,8 +330,11 @@ async function standoff(
   for (let overtaken = 0; ; overtaken++) {
     expect(failure).toBeUndefined()
     expect(overtaken, 'grants that overtook the large request').toBeLessThan(100)
-    const grant = await newcomer.tryAcquire()
-    if (grant === null) break
+    const grant = await newcomer.acquire({ waitTime: 0 }).catch((error: unknown) => error as Error)
+    if (grant instanceof Error) {
+      expect(grant.message).toContain('reserved for an earlier caller')
+      break
+    }
     await env.sleep(HOLD_MS)
     await grant.release()
   }

@@ -23,6 +23,7 @@ const SLOW_REFRESH_AFTER_MS = 5_000
 const SLOW_REFRESH_INTERVAL_MS = 1_000
 /** A waiter that has the reservation polls this soon, because nobody else can use the lock once it is free. */
 const MIN_RETRY_MS = 20
+/** A hold-back lasts at least this long after each release, up to `SHORT_HOLD_BACK_MS` in all. */
 const MIN_HOLD_BACK_MS = 1_000
 /** The longest hold-back until there is a sign that the holders are slow, and not stuck or long-running. */
 const SHORT_HOLD_BACK_MS = 5_000
@@ -39,6 +40,14 @@ export interface ReservingWaiter {
   readonly permits: number
   /** When its attempt began, if one is in flight. */
   readonly attemptAtMs: number | undefined
+}
+
+interface HoldBack {
+  readonly sinceMs: number
+  lastReservedAtMs: number
+  /** When one of the holders was last seen to leave. */
+  lastReleaseAtMs: number
+  mostFreePermits: number
 }
 
 export interface ReserverConfig {
@@ -73,7 +82,7 @@ export class Reserver {
   #reservedAtMs: number | undefined
   #wasRefused = false
   /** Set once the reservation blocks callers for which there is room. */
-  #holdBack: { readonly sinceMs: number; lastReservedAtMs: number; mostFreePermits: number } | undefined
+  #holdBack: HoldBack | undefined
   #areHoldersSlow = false
   #timer: Timer | undefined
   #timerAtMs = Infinity
@@ -99,6 +108,8 @@ export class Reserver {
   /** Records a refusal of the first caller, and whether it shows that another caller has acquired ahead of it. */
   recordRefusal(wasOvertaken: boolean, isBehindReaders = false): void {
     if (wasOvertaken) this.#overtakenAtMs = this.#config.runtime.clock.now()
+    if (wasOvertaken && isBehindReaders && this.#holdBack !== undefined)
+      this.#holdBack.lastReleaseAtMs = this.#overtakenAtMs
     if (isBehindReaders && !this.#isBehindReaders) this.#isBehindReaders = this.#presumesOvertaken = true
     else if (!isBehindReaders && this.#isBehindReaders) this.recordSuccess()
     // The overtaker may have had the reservation, so do not wait for the next interval to ask for it.
@@ -110,7 +121,8 @@ export class Reserver {
     // Only a new maximum shows that a holder has left. Other rises come from clients that ignore reservations.
     if (this.#holdBack === undefined || free <= this.#holdBack.mostFreePermits) return
     this.#holdBack.mostFreePermits = free
-    this.#areHoldersSlow ||= this.#config.runtime.clock.now() - this.#holdBack.sinceMs > MIN_HOLD_BACK_MS
+    this.#holdBack.lastReleaseAtMs = this.#config.runtime.clock.now()
+    this.#areHoldersSlow ||= this.#holdBack.lastReleaseAtMs - this.#holdBack.sinceMs > MIN_HOLD_BACK_MS
   }
 
   /** Records that the holders have made room for the first caller, so that it owes the others no pause. */
@@ -174,17 +186,14 @@ export class Reserver {
     if (nowMs - (this.#holdBack?.lastReservedAtMs ?? nowMs) > RESERVATION_TTL_MS) this.#holdBack = undefined
     // There is no room for others beside a writer, or while not even one permit is free.
     if (!this.isReserved || (isWriter ? !this.#isBehindReaders : head.permits === 1)) return Infinity
-    this.#holdBack ??= { sinceMs: nowMs, lastReservedAtMs: nowMs, mostFreePermits: 0 }
+    this.#holdBack ??= { sinceMs: nowMs, lastReservedAtMs: nowMs, lastReleaseAtMs: nowMs, mostFreePermits: 0 }
     this.#holdBack.lastReservedAtMs = nowMs
-    const { sinceMs } = this.#holdBack
+    const { sinceMs, lastReleaseAtMs } = this.#holdBack
     const waitedMs = this.#overtakenAtMs < head.startedMs ? 0 : sinceMs - this.#claimedSinceMs(head)
     // A writer sees that it was overtaken only when the oldest reader has left, so its holders are not stuck.
     const slowMs = isWriter || this.#areHoldersSlow ? this.#config.runtime.settings.lockWatchdogTimeout : 0
-    const limitMs = Math.min(
-      holdBackLimitMs(waitedMs, MIN_HOLD_BACK_MS),
-      Math.max(SHORT_HOLD_BACK_MS, slowMs),
-    )
-    return sinceMs + limitMs - nowMs
+    const minMs = Math.min(lastReleaseAtMs - sinceMs + MIN_HOLD_BACK_MS, SHORT_HOLD_BACK_MS)
+    return sinceMs + Math.min(holdBackLimitMs(waitedMs, minMs), Math.max(SHORT_HOLD_BACK_MS, slowMs)) - nowMs
   }
 
   #refresh(head: ReservingWaiter, nowMs: number, requestNow: boolean): void {

@@ -38,6 +38,7 @@ export type AcquireResult =
   | { readonly outcome: 'granted'; readonly token: number }
   | QueuedReply
   | { readonly outcome: 'busy'; readonly ttlMs: number; readonly holder: string }
+  | { readonly outcome: 'reserved' }
   | { readonly outcome: 'lost' }
   | { readonly outcome: 'wrongType' }
 
@@ -68,6 +69,7 @@ interface BlockedWaiter {
 const MAX_CONFIRMATION_AGE_RATIO = 1 / 20
 const WRONG_TYPE_REPLY = { outcome: 'wrongType' } as const
 const NO_OVERTAKE_DECISION = { recheckAfterMs: Infinity } as const
+const NO_HOLDER = { holder: '', ttlMs: -2 } as const
 const LOCK_LOST_REPLY = { outcome: 'lost' } as const
 const BUSY_WITH_UNKNOWN_HOLDER_REPLY = { outcome: 'busy', ttlMs: UNKNOWN_TTL_MS, holder: '' } as const
 
@@ -379,11 +381,15 @@ export class QueueLocks {
       holder: holder ?? owner,
       ttlMs: heldEntry === undefined ? UNKNOWN_TTL_MS : remainingMs(heldEntry, this.#clock.now()),
     }
+    // Readers do not block a reader, so it is refused in favour of a waiting writer.
+    const isReserved =
+      entry.kind === 'read' && firstNode.kind === 'read' && predecessor.sequence !== firstNode.sequence
     if (!request.waits) {
       void this.#entries.discard(entry)
-      return { outcome: 'busy', ...holderInfo }
+      return isReserved ? { outcome: 'reserved' } : { outcome: 'busy', ...holderInfo }
     }
-    return { outcome: 'queued', untilMs: Infinity, head: owner, headMs: recheckAfterMs, ...holderInfo }
+    const blocker = isReserved ? NO_HOLDER : holderInfo
+    return { outcome: 'queued', untilMs: Infinity, head: owner, headMs: recheckAfterMs, ...blocker }
   }
 
   #watchPredecessor(entry: LocalQueueEntry, node: QueueNode): Promise<string | undefined> {

@@ -163,6 +163,15 @@ describe('starvation prevention', () => {
     expect(await fixture.timeToSettle(Promise.all(calls))).toBeLessThan(2_000)
   })
 
+  it.each(Object.entries(SHARED))(
+    'serves %s at its first try if holders keep leaving',
+    async (_, [small, large]) => {
+      const fixture = createFixture()
+      await fixture.startOverlappingLoops(small, 2_000)
+      expect(await fixture.timeToSettle(large(fixture.start().holdfast))).toBeLessThan(3_100)
+    },
+  )
+
   it.each(Object.entries(SHARED))('serves %s even if each hold takes 4.5 s', async (_, [small, large]) => {
     const fixture = createFixture()
     await fixture.startOverlappingLoops(small, 4_500)
