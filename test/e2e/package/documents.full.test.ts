@@ -74,8 +74,13 @@ async function run(program: Program, works: boolean): Promise<Awaited<ReturnType
 }
 
 const programs = codeBlocks.filter(isCompleteProgram)
-/** The programs to run on Redis. ZooKeeper programs run with the ZooKeeper tests. */
-const onRedis = programs.filter((program) => !program.text.includes('zookeeper://') && !campaigns(program))
+/** The programs to run here. ZooKeeper programs run with the ZooKeeper tests, and the tutorial has a test of its own. */
+const onRedis = programs.filter(
+  (program) =>
+    !program.text.includes('zookeeper://') &&
+    !campaigns(program) &&
+    !program.title.startsWith('docs/tutorial.md'),
+)
 
 describe.concurrent('a complete program in the documentation', () => {
   test.for(onRedis.map((program) => [program.title, program] as const))(

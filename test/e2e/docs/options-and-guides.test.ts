@@ -1,6 +1,7 @@
-/** docs/options.md lists every option, and the examples of docs/choosing.md run. */
+/** docs/options.md lists every option, and the examples in the guides to the objects run. */
 import { readFileSync } from 'node:fs'
 import { Redis } from 'ioredis'
+import ts from 'typescript'
 import { expect, test } from 'vitest'
 import { createHoldfast, RedisGuard } from '../../../src/index.js'
 import { resolveAcquireOptions, resolveHoldfastOptions } from '../../../src/options/options.js'
@@ -39,34 +40,52 @@ test('docs/options.md lists every acquire option', () => {
   )
 })
 
-/** Variables that the example in docs/choosing.md uses without declaring them. */
+/** Variables that the guides' examples use without declaring them. */
 const EXAMPLE_GLOBALS = {
-  url: '',
-  article: '',
-  entry: 'an entry',
-  parts: [],
-  download: () => undefined,
-  lookUp: () => undefined,
-  rebuild: () => undefined,
-  transfer: () => undefined,
+  doWork: () => undefined,
+  buildReport: () => 'a report',
+  chargeCustomer: () => undefined,
+  debit: () => undefined,
   runId: 'a run',
 }
 
-test('the "Which object" example in docs/choosing.md runs as written', async () => {
-  const example =
-    /```ts\n([^`]*)```/.exec(read('docs/choosing.md').split('\n## Which object\n')[1] ?? '')?.[1] ?? ''
-  expect(example).toContain('countDownLatch')
+/** Returns the `ts` blocks of a page as JavaScript. Complete programs are in `js` blocks, and run with the package. */
+function snippetsOf(guide: string): readonly string[] {
+  const compilerOptions = { target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.Preserve }
+  return [...read(`docs/${guide}.md`).matchAll(/^```ts\n(.*?)^```$/gms)].map(
+    ([, code = '']) => ts.transpileModule(code, { compilerOptions }).outputText,
+  )
+}
+
+test.each([
+  'using',
+  'fencing',
+  'fair-locks',
+  'read-write-locks',
+  'semaphores',
+  'multi-locks',
+  'latches',
+  'single-flight',
+  'queues',
+])('the examples in docs/%s.md run as written', async (guide) => {
+  const snippets = snippetsOf(guide)
+  expect(snippets).not.toEqual([])
   await using server = await startRedis()
   const redis = new Redis(server.url)
   const holdfast = createHoldfast(redis)
-  const scope = { ...EXAMPLE_GLOBALS, redis, holdfast, RedisGuard }
+  const job = { data: {} }
+  const queue = { add: (_name: string, data: object) => (job.data = data) }
+  const scope = { ...EXAMPLE_GLOBALS, redis, holdfast, RedisGuard, job, queue }
   const names = Object.keys(scope).join(', ')
-  // oxlint-disable-next-line typescript/no-implied-eval -- the code comes from this repository's docs
-  const run = new Function('scope', `return (async ({ ${names} }) => { ${example} })(scope)`) as (
-    scope: object,
-  ) => Promise<void>
   try {
-    await run(scope)
+    for (const snippet of snippets) {
+      // oxlint-disable-next-line typescript/no-implied-eval -- the code comes from this repository's docs
+      const run = new Function('scope', `return (async ({ ${names} }) => { ${snippet} })(scope)`) as (
+        scope: object,
+      ) => Promise<void>
+      await run(scope)
+    }
+    expect(holdfast.stats()).toMatchObject({ held: 0, waiting: 0 })
   } finally {
     await holdfast.close({ drain: 0 })
     redis.disconnect()

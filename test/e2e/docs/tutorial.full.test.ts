@@ -1,0 +1,147 @@
+/** Runs the README's example and the tutorial as a reader would, with the files and commands that the pages show. */
+import { spawn } from 'node:child_process'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { beforeAll, expect, onTestFinished, test } from 'vitest'
+import { eventually } from '../../support/eventually.js'
+import { startRedis } from '../../support/server.js'
+import build from '../package/build.js'
+
+const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+const STEP_TIMEOUT_MS = 60_000
+const TIMEOUT_MS = 300_000
+
+/** Creates the reader's folder, with the files that the page says to save and links to the given packages. */
+function createProject(page: string, packages: readonly string[]): string {
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-tutorial-'))
+  onTestFinished(() => {
+    rmSync(folder, { recursive: true, force: true })
+  })
+  mkdirSync(join(folder, 'node_modules'))
+  symlinkSync(ROOT, join(folder, 'node_modules/holdfast'))
+  for (const name of packages)
+    symlinkSync(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name))
+  for (const [, file = '', code = ''] of page.matchAll(/this\s+as\s+`(.+?)`.*?^```js\n(.*?)^```$/gms))
+    writeFileSync(join(folder, file), code)
+  return folder
+}
+
+/** A command that runs in a terminal. */
+interface Command {
+  /** Everything printed so far, on stdout and stderr. */
+  readonly output: () => string
+  readonly pressEnter: () => void
+  readonly pressCtrlC: () => Promise<void>
+  /** Resolves with the exit code or the signal. */
+  readonly ended: () => Promise<number | string | null>
+}
+
+function start(line: string, folder: string): Command {
+  const env = { PATH: process.env['PATH'], HOME: folder }
+  const child = spawn('sh', ['-c', `exec env ${line}`], { cwd: folder, env })
+  onTestFinished(() => void child.kill('SIGKILL'))
+  let output = ''
+  let isClosed = false
+  for (const stream of [child.stdout, child.stderr])
+    stream.on('data', (chunk: Buffer) => (output += String(chunk)))
+  child.on('close', () => (isClosed = true))
+  const ended = async () => {
+    await eventually(() => isClosed, `${line} ends`, STEP_TIMEOUT_MS)
+    return child.exitCode ?? child.signalCode
+  }
+  return {
+    output: () => output,
+    pressEnter: () => void child.stdin.write('\n'),
+    pressCtrlC: async () => {
+      child.kill('SIGINT')
+      expect(await ended()).toBe('SIGINT')
+    },
+    ended,
+  }
+}
+
+/** Follows the transcript of one terminal: types its commands, presses its keys, and waits for its output. */
+class Terminal {
+  readonly #folder: string
+  #command: Command | undefined
+  #expected = ''
+
+  constructor(folder: string) {
+    this.#folder = folder
+  }
+
+  async follow(line: string): Promise<void> {
+    if (line.startsWith('$ ')) {
+      await this.expectSuccess()
+      this.#command = start(line.slice(2), this.#folder)
+      this.#expected = ''
+      return
+    }
+    const command = this.#command
+    if (command === undefined) throw new Error(`No command is running at the line "${line}"`)
+    if (line === '(press Enter)') {
+      command.pressEnter()
+    } else if (line === '(press Ctrl-C)') {
+      await command.pressCtrlC()
+      this.#command = undefined
+    } else {
+      this.#expected += `${line}\n`
+      await eventually(() => command.output().length >= this.#expected.length, line, STEP_TIMEOUT_MS)
+      expect(command.output().slice(0, this.#expected.length)).toBe(this.#expected)
+    }
+  }
+
+  expectNoFurtherOutput(): void {
+    if (this.#command !== undefined) expect(this.#command.output()).toBe(this.#expected)
+  }
+
+  async expectSuccess(): Promise<void> {
+    if (this.#command === undefined) return
+    expect(await this.#command.ended(), this.#command.output()).toBe(0)
+    this.expectNoFurtherOutput()
+  }
+}
+
+beforeAll(build, TIMEOUT_MS)
+
+test(
+  "in the README's example, the waiter takes over when the holder is killed",
+  { timeout: TIMEOUT_MS },
+  async () => {
+    const page = readFileSync(join(ROOT, 'README.md'), 'utf8')
+    const folder = createProject(page, ['libsql'])
+    const [, line = ''] = /Run `(.+?)` in two terminals/.exec(page) ?? []
+    const both = [start(line, folder), start(line, folder)]
+    const printed = (text: string) => both.filter(({ output }) => output().includes(text))
+
+    const haveStarted = () => printed('Waiting').length === 2 && printed('Processing').length > 0
+    await eventually(haveStarted, 'one works and one waits', STEP_TIMEOUT_MS)
+    expect(printed('Processing')).toHaveLength(1)
+    await printed('Processing')[0]?.pressCtrlC()
+    await eventually(() => printed('Processing').length === 2, 'the other takes over', STEP_TIMEOUT_MS)
+  },
+)
+
+test("the tutorial's commands print what it shows", { timeout: TIMEOUT_MS }, async () => {
+  await using server = await startRedis()
+  const page = readFileSync(join(ROOT, 'docs/tutorial.md'), 'utf8')
+  const folder = createProject(page, ['libsql', 'ioredis'])
+  const transcript = [...page.matchAll(/^```console\n(.*?)^```$/gms)]
+    .flatMap(([, block = '']) => block.replaceAll('redis://localhost:6379', server.url).split('\n'))
+    .filter((line) => line !== '')
+  expect(transcript).toContain('The write was refused.')
+
+  const terminals = new Map(['# Terminal 1', '# Terminal 2'].map((title) => [title, new Terminal(folder)]))
+  let current: Terminal | undefined
+  for (const line of transcript) {
+    // Before each action of the reader, no program may have run ahead of the page.
+    if (/^(\$ |\(press )/.test(line))
+      for (const terminal of terminals.values()) terminal.expectNoFurtherOutput()
+    current = terminals.get(line) ?? current
+    if (current === undefined) throw new Error(`The line "${line}" names no terminal`)
+    if (!terminals.has(line)) await current.follow(line)
+  }
+  for (const terminal of terminals.values()) await terminal.expectSuccess()
+})
