@@ -1,4 +1,4 @@
-/** Type-checks the examples in the doc comments of `src/`, and requires one for each method of `Holdfast`. */
+/** Type-checks the examples in the manual and in the doc comments of `src/`, and requires one for each method of `Holdfast`. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -15,11 +15,24 @@ const PREAMBLE = `declare global {
   function buildReport(signal?: AbortSignal): Promise<string>
 }`
 
+/** What the manual's examples may use as well. */
+const MANUAL_PREAMBLE = `${PREAMBLE}
+declare global {
+  const redis: import('ioredis').Redis
+  const lease: import('holdfast').FencedLease
+  const lock: import('holdfast').FencedLock
+}`
+
+/** The errors for other undeclared names, which in the manual stand for the reader's own code. */
+const PLACEHOLDER_ERROR = /: (Cannot find name|No value exists in scope for the shorthand property) '/
+
 interface Example {
-  /** The file and line of the `@example` tag. */
+  /** The file and line of the `@example` tag or the code block. */
   readonly location: string
   /** Undefined if the tag is not followed by a `ts` code fence. */
   readonly code: string | undefined
+  /** The file extension to compile it with. @defaultValue `'ts'` */
+  readonly extension?: string
 }
 
 function parse(file: string): ts.SourceFile {
@@ -31,6 +44,15 @@ function examplesIn(file: string): readonly Example[] {
   return [...source.matchAll(/@example\b(.*?)(?=@example\b|\*\/)/gs)].map((match) => ({
     location: `${file}:${String(source.slice(0, match.index).split('\n').length)}`,
     code: /```ts\n(.*?)```/s.exec((match[1] ?? '').replace(/^ *\* ?/gm, ''))?.[1],
+  }))
+}
+
+function codeBlocksIn(page: string): readonly Example[] {
+  const text = readFileSync(join(ROOT, page), 'utf8')
+  return [...text.matchAll(/^ *```(ts|js)\n(.*?)^ *```$/gms)].map((match) => ({
+    location: `${page}:${String(text.slice(0, match.index).split('\n').length)}`,
+    code: match[2],
+    extension: match[1] ?? 'ts',
   }))
 }
 
@@ -63,10 +85,14 @@ function hasModifier(declaration: ts.Declaration, flags: ts.ModifierFlags): bool
 }
 
 /** Compiles each example as its own module, all in one program, and returns the errors. */
-function typeErrors(examples: readonly Example[]): readonly string[] {
-  const modules = new Map(
-    [{ location: 'preamble', code: PREAMBLE }, ...examples].map((example, i) => [
-      join(ROOT, `doc-example-${String(i)}.ts`),
+function typeErrors(
+  examples: readonly Example[],
+  preamble: string,
+  overrides: ts.CompilerOptions = {},
+): readonly string[] {
+  const modules = new Map<string, Example>(
+    [{ location: 'preamble', code: preamble }, ...examples].map((example: Example, i) => [
+      join(ROOT, `doc-example-${String(i)}.${example.extension ?? 'ts'}`),
       example,
     ]),
   )
@@ -80,11 +106,13 @@ function typeErrors(examples: readonly Example[]): readonly string[] {
     lib: ['lib.esnext.d.ts'],
     types: ['node'],
     paths: Object.fromEntries(Object.entries(ENTRY_POINTS).map(([name, file]) => [name, [join(ROOT, file)]])),
+    ...overrides,
   }
   const host = ts.createCompilerHost(options)
   host.readFile = (file) => {
     const code = modules.get(file)?.code
-    return code === undefined ? ts.sys.readFile(file) : withImports(code)
+    if (code === undefined) return ts.sys.readFile(file)
+    return file.endsWith('.ts') ? withImports(code) : code
   }
   const program = ts.createProgram([...modules.keys()], options, host)
   return [...modules].flatMap(([file, { location }]) => {
@@ -101,7 +129,20 @@ test('every @example in src/ type-checks', { timeout: 120_000 }, () => {
     .filter((file) => file.endsWith('.ts'))
     .flatMap((file) => examplesIn(join('src', file)))
   expect(examples).not.toEqual([])
-  expect(typeErrors(examples)).toEqual([])
+  expect(typeErrors(examples, PREAMBLE)).toEqual([])
+})
+
+test('every code block in the README and the manual type-checks', { timeout: 120_000 }, () => {
+  // The tutorial's files import each other. tutorial.full.test.ts runs them.
+  const pages = readdirSync(join(ROOT, 'docs')).filter(
+    (file) => file.endsWith('.md') && file !== 'tutorial.md',
+  )
+  const blocks = ['README.md', ...pages.map((page) => `docs/${page}`)].flatMap(codeBlocksIn)
+  expect(blocks).not.toEqual([])
+  // Plain JavaScript has no annotations, and does not check every index.
+  const options = { allowJs: true, checkJs: true, noImplicitAny: false, noUncheckedIndexedAccess: false }
+  const errors = typeErrors(blocks, MANUAL_PREAMBLE, options)
+  expect(errors.filter((error) => !PLACEHOLDER_ERROR.test(error))).toEqual([])
 })
 
 test('the constructor and every public method of Holdfast have an @example', () => {

@@ -80,9 +80,10 @@ test.each([
   try {
     for (const snippet of snippets) {
       // oxlint-disable-next-line typescript/no-implied-eval -- the code comes from this repository's docs
-      const run = new Function('scope', `return (async ({ ${names} }) => { ${snippet} })(scope)`) as (
-        scope: object,
-      ) => Promise<void>
+      const run = new Function(
+        'scope',
+        `const { ${names} } = scope; return (async () => { ${snippet} })()`,
+      ) as (scope: object) => Promise<void>
       await run(scope)
     }
     expect(holdfast.stats()).toMatchObject({ held: 0, waiting: 0 })
