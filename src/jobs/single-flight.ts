@@ -12,6 +12,7 @@ import { ClosedError, SelfHeldError, WaitTimeoutError } from '../errors.js'
 import { acquire } from '../lease/acquire/acquire.js'
 import type { AcquireRequest } from '../lease/acquire/request.js'
 import { EXCLUSIVE_STRATEGY, waitInQueue, type AcquireStrategy } from '../lease/acquire/wait.js'
+import { isTransient } from '../lease/commands/failures.js'
 import { checkCallMayStart } from '../lease/commands/run-call.js'
 import type { HeldLease } from '../lease/hold/lease.js'
 import type { Target } from '../lease/targets/target.js'
@@ -104,8 +105,8 @@ class FlightCall<T> extends FlightCaller {
     } catch (error) {
       // `close()` ends every wait for a lock, but lets the running work finish.
       if (error instanceof ClosedError) await flight.running
-      // The holder may have died after saving the value.
-      if (error instanceof WaitTimeoutError) await this.#checkAndShare([this])
+      // The holder may have died after saving the value, and the value may be readable while the store is not.
+      if (error instanceof WaitTimeoutError || isTransient(error)) await this.#checkAndShare([this])
       if (this.sharedResult === undefined) throw error
       return this.#adopt(this.sharedResult)
     }

@@ -1,5 +1,7 @@
 /** The arguments and metrics of `singleFlight`. Its behaviour is in test/contract/single-flight.suite.ts. */
 import { expect, test, vi } from 'vitest'
+import { SingleFlights } from '../../../src/jobs/single-flight.js'
+import { runtimeFixture, trackPromise, unavailable } from '../../support/intercepting-engine.js'
 import { inMemory, MetricsCollector } from '../otel/metrics-collector.js'
 
 test.for([
@@ -25,6 +27,16 @@ test('rejects an invalid name, and missing options or work', async () => {
   await expect(holdfast.singleFlight('n', { check }, 1 as never)).rejects.toThrow(
     'callback must be a function',
   )
+})
+
+test('checks once more before it reports an unavailable store', async () => {
+  const { runtime, engine, clock } = runtimeFixture()
+  engine.interceptor = () => unavailable('not-applied')
+  const check = vi.fn<() => string | undefined>(() => 'saved').mockReturnValueOnce(undefined)
+  const target = { type: 'lock', name: 'n', displayName: 'n' } as const
+  const call = trackPromise(new SingleFlights(runtime).join(target, { check, waitTime: 1_000 }, () => 'ran'))
+  await clock.advance(2_000)
+  expect(call.value).toBe('saved')
 })
 
 test('the `flights` metric counts each call by its outcome', async () => {
