@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { beforeAll, expect, onTestFinished, test } from 'vitest'
+import { connect } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import { startRedis } from '../../support/server.js'
 import build from '../package/build.js'
@@ -30,6 +31,7 @@ function createProject(page: string, packages: readonly string[]): string {
 
 /** A command that runs in a terminal. */
 interface Command {
+  readonly pid: number | undefined
   /** Everything printed so far, on stdout and stderr. */
   readonly output: () => string
   readonly pressEnter: () => void
@@ -52,6 +54,7 @@ function start(line: string, folder: string): Command {
     return child.exitCode ?? child.signalCode
   }
   return {
+    pid: child.pid,
     output: () => output,
     pressEnter: () => void child.stdin.write('\n'),
     pressCtrlC: async () => {
@@ -118,9 +121,16 @@ test(
 
     const haveStarted = () => printed('Waiting').length === 2 && printed('Processing').length > 0
     await eventually(haveStarted, 'one works and one waits', STEP_TIMEOUT_MS)
-    expect(printed('Processing')).toHaveLength(1)
-    await printed('Processing')[0]?.pressCtrlC()
+    await using observer = await connect(`sqlite:${join(folder, 'orders-locks.db')}`)
+    const holderPid = async () => (await observer.lock('orders:42').holder())?.process?.pid
+    const holder = printed('Processing')[0]
+    const waiter = both.find((command) => command !== holder)
+    expect(await holderPid()).toBe(holder?.pid)
+    expect(waiter?.output()).not.toContain('Processing')
+
+    await holder?.pressCtrlC()
     await eventually(() => printed('Processing').length === 2, 'the other takes over', STEP_TIMEOUT_MS)
+    expect(await holderPid()).toBe(waiter?.pid)
   },
 )
 
