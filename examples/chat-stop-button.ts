@@ -23,7 +23,7 @@ async function answer(chat: Lock, response: ServerResponse): Promise<void> {
   })
 }
 
-async function startServer(): Promise<AsyncDisposable & { url: string }> {
+async function startServer(): Promise<{ url: string; close(): Promise<void> }> {
   const holdfast = await connect(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379')
   const server = createServer((request, response) => {
     const [, id = '', action] = (request.url ?? '').split('/')
@@ -36,7 +36,7 @@ async function startServer(): Promise<AsyncDisposable & { url: string }> {
   await once(server.listen(0, '127.0.0.1'), 'listening')
   return {
     url: `http://127.0.0.1:${String((server.address() as AddressInfo).port)}`,
-    async [Symbol.asyncDispose]() {
+    async close() {
       server.close()
       server.closeAllConnections()
       await holdfast.close()
@@ -44,15 +44,19 @@ async function startServer(): Promise<AsyncDisposable & { url: string }> {
   }
 }
 
-await using one = await startServer()
-await using other = await startServer()
+const one = await startServer()
+const other = await startServer()
 const post = (url: string): Promise<Response> => fetch(url, { method: 'POST' })
 
-const first = await post(`${one.url}/42/message`)
-const second = await post(`${other.url}/42/message`)
-assert.match(await first.text(), /^(and )+\[stopped]$/)
-console.log('a message to the other server replaced the first answer')
+try {
+  const first = await post(`${one.url}/42/message`)
+  const second = await post(`${other.url}/42/message`)
+  assert.match(await first.text(), /^(and )+\[stopped]$/)
+  console.log('a message to the other server replaced the first answer')
 
-await post(`${one.url}/42/stop`)
-assert.match(await second.text(), /^(and )+\[stopped]$/)
-console.log('the Stop button on the first server ended the second answer')
+  await post(`${one.url}/42/stop`)
+  assert.match(await second.text(), /^(and )+\[stopped]$/)
+  console.log('the Stop button on the first server ended the second answer')
+} finally {
+  await Promise.all([one.close(), other.close()])
+}

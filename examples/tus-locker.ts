@@ -37,7 +37,7 @@ function createLocker(holdfast: Holdfast): Locker {
   }
 }
 
-async function startServer(directory: string): Promise<AsyncDisposable & { url: string }> {
+async function startServer(directory: string): Promise<{ url: string; close(): Promise<void> }> {
   const holdfast = await connect(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379')
   const tus = new Server({
     path: '/files',
@@ -48,7 +48,7 @@ async function startServer(directory: string): Promise<AsyncDisposable & { url: 
   await once(server, 'listening')
   return {
     url: `http://127.0.0.1:${String((server.address() as AddressInfo).port)}/files`,
-    async [Symbol.asyncDispose]() {
+    async close() {
       server.close()
       server.closeAllConnections()
       await holdfast.close()
@@ -59,9 +59,9 @@ async function startServer(directory: string): Promise<AsyncDisposable & { url: 
 const TUS = { 'tus-resumable': '1.0.0' }
 const PATCH = { ...TUS, 'content-type': 'application/offset+octet-stream' }
 const directory = await mkdtemp(join(tmpdir(), 'uploads-'))
+const one = await startServer(directory)
+const other = await startServer(directory)
 try {
-  await using one = await startServer(directory)
-  await using other = await startServer(directory)
   const created = await fetch(one.url, { method: 'POST', headers: { ...TUS, 'upload-length': '10' } })
   const id = basename(created.headers.get('location') ?? '')
   const uploaded = (): Promise<string> => readFile(join(directory, id), 'utf8')
@@ -83,5 +83,6 @@ try {
   assert.equal(await uploaded(), '0123456789')
   console.log(`the upload resumed on the other server at byte ${offset}`)
 } finally {
+  await Promise.all([one.close(), other.close()])
   await rm(directory, { recursive: true })
 }
