@@ -1,5 +1,5 @@
 /** Checks that the build preserves function names, source positions and the library's stack trace analysis. */
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { freePort } from '../../support/ports.js'
@@ -52,6 +52,12 @@ describe('a stack trace of the built package', () => {
     expect(file).toMatch(/^src\/.*\.ts$/)
     expect(readFileSync(join(root, file), 'utf8').split('\n')[Number(line) - 1]).toMatch(/throw new \w*Error/)
   })
+})
+
+it('the bundles have short lines, because Node prints the line of an uncaught error', () => {
+  const bundles = readdirSync(join(root, 'dist')).filter((name) => name.endsWith('.cjs'))
+  const lines = bundles.flatMap((name) => readFileSync(join(root, 'dist', name), 'utf8').split('\n'))
+  expect(lines.filter((line) => line.includes('throw ') && line.length > 2_000)).toEqual([])
 })
 
 describe.for([

@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { createServer, type AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { build } from 'esbuild'
@@ -51,7 +51,7 @@ function linksOf(page: string): readonly string[] {
 describe('the packed package', () => {
   it('contains only the build and the files meant for users', () => {
     const expected =
-      /^(dist\/((index|holdfast|otel|(sql|sqlite|zookeeper)-[\w-]{8})\.cjs(\.map)?|(index|otel)\.d\.cts)|observability\/[\w-]+\.(json|yaml)|docs\/[\w-]+\.md|examples\/[\w-]+\.m?[jt]s|[A-Z]+(\.md)?|package\.json)$/
+      /^(dist\/((index|holdfast|otel|(sql|sqlite|zookeeper)-[\w-]{8})\.cjs(\.map)?|(index|otel)\.d\.cts)|observability\/[\w-]+\.(json|yaml)|docs\/[\w-]+\.md|docs\/images\/[\w-]+\.svg|examples\/[\w-]+\.m?[jt]s|[A-Z]+(\.md)?|package\.json)$/
     expect(packed.files.filter((file) => !expected.test(file))).toEqual([])
     expect(packed.files).toEqual(expect.arrayContaining(['package.json', 'LICENSE', 'dist/index.cjs']))
   })
@@ -64,6 +64,16 @@ describe('the packed package', () => {
     const links = pages.flatMap((page) => linksOf(page).map((file) => ({ page, file })))
     expect(links.length).toBeGreaterThan(pages.length)
     expect(links.filter(({ file }) => !there(file))).toEqual([])
+  })
+
+  it('contains every page that its messages and doc comments name', () => {
+    const folders = [join(bare.folder, 'node_modules/holdfast/dist'), join(root, 'cli/dist')]
+    const files = folders.flatMap((folder) => readdirSync(folder).map((name) => join(folder, name)))
+    const pages = files
+      .filter((file) => !file.endsWith('.map'))
+      .flatMap((file) => readFileSync(file, 'utf8').match(/(?<![\w/])docs\/[\w/-]+\.md/g) ?? [])
+    expect(pages).toContain('docs/clients.md')
+    expect(pages.filter((page) => !packed.files.includes(page))).toEqual([])
   })
 
   it('installs no dependencies', () => {
