@@ -1,0 +1,55 @@
+import { cpSync } from 'node:fs'
+import { join } from 'node:path'
+import { slug } from 'github-slugger'
+import { defineConfig } from 'vitepress'
+import { readContents } from '../contents.mjs'
+import { pageOf, pagesFolder, PROJECT_PAGES } from '../pages.mjs'
+
+function toSidebarItem({ text, path, items }) {
+  return items === undefined ? { text, link: `/${pageOf(path)}` } : { text, items: items.map(toSidebarItem) }
+}
+
+export default defineConfig({
+  title: 'Holdfast',
+  description: 'Distributed locks for Node.js',
+  base: process.env.HOLDFAST_SITE_BASE ?? '/',
+  head: [['link', { rel: 'icon', href: 'data:,' }]],
+  srcDir: pagesFolder,
+  outDir: 'build/html',
+  cacheDir: 'build/cache',
+  markdown: {
+    // The pages are written for GitHub: they use its anchors, and braces are only text.
+    anchor: { slugify: (heading) => slug(heading) },
+    attrs: { disable: true },
+    config(markdown) {
+      const render = markdown.renderer.rules.code_inline
+      markdown.renderer.rules.code_inline = (...args) => render(...args).replace('<code', '<code v-pre')
+    },
+    languageAlias: { mjs: 'js', cjs: 'js' },
+  },
+  // Pictures stay files, and the search index is large but loads only on demand.
+  vite: { build: { assetsInlineLimit: 0, chunkSizeWarningLimit: 2_000 } },
+  themeConfig: {
+    nav: [
+      { text: 'Manual', link: '/docs/', activeMatch: '^/docs/' },
+      { text: 'Examples', link: '/examples/', activeMatch: '^/examples/' },
+      { text: 'API', link: '/api/', activeMatch: '^/api/' },
+    ],
+    sidebar: [...readContents(), { text: 'The project', items: PROJECT_PAGES }].map(toSidebarItem),
+    outline: [2, 3],
+    search: {
+      provider: 'local',
+      options: {
+        // Only the manual and the API reference are searched, so that reports and source files do not crowd them out.
+        _render: (text, env, markdown) =>
+          /^(index\.md|docs\/[^/]+|api\/.+)$/.test(env.relativePath) ? markdown.render(text, env) : '',
+        miniSearch: {
+          searchOptions: { combineWith: 'AND', boostDocument: (id) => (id.includes('/api/') ? 0.4 : 1) },
+        },
+      },
+    },
+  },
+  // llms.txt links to the Markdown.
+  buildEnd: ({ outDir }) =>
+    cpSync(pagesFolder, outDir, { recursive: true, filter: (path) => path !== join(pagesFolder, 'public') }),
+})

@@ -1,0 +1,185 @@
+// Tests the built site in Chromium. Run it with `npm run site:test`; the screenshots go to build/screenshots.
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import { delimiter, join } from 'node:path'
+import { after, test } from 'node:test'
+import { chromium } from 'playwright-core'
+import sirv from 'sirv'
+
+const built = join(import.meta.dirname, 'build/html')
+const PHONE = { width: 360, height: 740 }
+const PICTURES = readdirSync(join(import.meta.dirname, '../docs/images'))
+
+function findChromium() {
+  const onPath = process.env.PATH.split(delimiter).map((folder) => join(folder, 'chromium'))
+  const path = process.env.HOLDFAST_CHROMIUM ?? onPath.find((file) => existsSync(file))
+  assert.ok(path, 'Install Chromium (apt-get install chromium), or set HOLDFAST_CHROMIUM to its path.')
+  return path
+}
+
+const browser = await chromium.launch({ executablePath: findChromium() })
+const server = createServer(sirv(built)).listen(0, '127.0.0.1')
+await once(server, 'listening')
+const origin = `http://127.0.0.1:${server.address().port}`
+after(async () => {
+  await browser.close()
+  server.close()
+})
+
+const pages = readdirSync(built, { recursive: true, encoding: 'utf8' }).filter((file) =>
+  /(?<!404)\.html$/.test(file),
+)
+const htmlOf = (file) => readFileSync(join(built, file), 'utf8')
+
+/** Opens a tab, runs `use`, and fails if a script throws or a request fails or leaves the site. */
+async function withTab(options, use) {
+  const tab = await browser.newPage({ baseURL: origin, ...options })
+  const problems = []
+  tab.on('pageerror', (error) => problems.push(error.message))
+  tab.on('console', (message) => message.type() === 'error' && problems.push(message.text()))
+  await tab.route(
+    (url) => url.origin !== origin,
+    (route) => route.abort(),
+  )
+  try {
+    await use(tab)
+    assert.deepEqual(problems, [])
+  } finally {
+    await tab.close()
+  }
+}
+
+/** Opens a page, and waits until its scripts have made it interactive. */
+async function visit(tab, path) {
+  await tab.goto(path)
+  await tab.waitForFunction(() => document.querySelector('#app').__vue_app__ !== undefined)
+}
+
+function screenshot(target, name) {
+  return target.screenshot({ path: join(built, `../screenshots/${name}.png`), animations: 'disabled' })
+}
+
+void test('search leads to the manual and to the API reference', () =>
+  withTab({}, async (tab) => {
+    await visit(tab, '/')
+    for (const [query, page] of [
+      ['fencing token', '/docs/fencing.html'],
+      ['stuck', '/docs/stuck.html'],
+      ['LeaseLostError', '/classes/LeaseLostError.html'],
+    ]) {
+      await tab.getByRole('button', { name: 'Search' }).click()
+      await tab.getByRole('searchbox').fill(query)
+      const result = tab.locator(`.VPLocalSearchBox a[href*="${page}"]`).first()
+      await result.waitFor()
+      await screenshot(tab, `search-${query.replace(' ', '-')}`)
+      await result.click()
+      await tab.waitForURL((url) => url.pathname.endsWith(page))
+    }
+  }))
+
+void test('every link leads to a page and an anchor that exist', () =>
+  withTab({}, async (tab) => {
+    const documents = await tab.evaluate(
+      (texts) =>
+        texts.map((html) => {
+          const document = new DOMParser().parseFromString(html, 'text/html')
+          const valuesOf = (name) =>
+            [...document.querySelectorAll(`body [${name}]`)].map((node) => node.getAttribute(name))
+          return { links: valuesOf('href'), ids: valuesOf('id') }
+        }),
+      pages.map(htmlOf),
+    )
+    const links = documents.flatMap(({ links }, i) =>
+      links.map((link) => ({ from: pages[i], to: new URL(link, `${origin}/${pages[i]}`) })),
+    )
+    const exists = ({ pathname, hash }) => {
+      if (pathname.endsWith('.svg')) return existsSync(join(built, pathname))
+      const target = documents[pages.indexOf(pathname.slice(1).replace(/(^|\/)$/, '$1index.html'))]
+      return target !== undefined && (hash === '' || target.ids.includes(decodeURIComponent(hash.slice(1))))
+    }
+    const broken = links.filter(({ to }) => to.origin === origin && !exists(to))
+    assert.ok(links.length > pages.length)
+    assert.deepEqual(
+      broken.map(({ from, to }) => `${from}: ${to.pathname}${to.hash}`),
+      [],
+    )
+  }))
+
+void test('the navigation leads to the manual, the examples and the API reference', () =>
+  withTab({}, async (tab) => {
+    await visit(tab, '/')
+    await screenshot(tab, 'home')
+    for (const [area, name, heading] of [
+      ['.VPSidebar', 'Options', 'Options'],
+      ['.VPNavBar', 'Examples', 'examples'],
+      ['main', 'first-lock.mjs', 'examples/first-lock.mjs'],
+      ['.VPNavBar', 'API', 'API reference'],
+      ['main', 'holdfast', 'holdfast'],
+      ['main', 'Lease', 'Interface: Lease'],
+    ]) {
+      await tab.locator(area).getByRole('link', { name, exact: true }).first().click()
+      await tab.locator('h1', { hasText: heading }).waitFor()
+    }
+    await screenshot(tab, 'api')
+  }))
+
+for (const colorScheme of ['light', 'dark']) {
+  void test(`every picture and chart loads and has alternative text, in the ${colorScheme} theme`, () =>
+    withTab({ colorScheme }, async (tab) => {
+      const shown = new Set()
+      for (const page of pages.filter((file) => htmlOf(file).includes('<img'))) {
+        await visit(tab, page)
+        assert.equal(
+          await tab.evaluate(() => getComputedStyle(document.body).colorScheme === 'dark'),
+          colorScheme === 'dark',
+        )
+        for (const image of await tab.locator('main img').all()) {
+          await image.evaluate((node) => node.decode())
+          assert.ok(await image.getAttribute('alt'), `a picture in ${page} has no alternative text`)
+          const [, name] = /([\w-]+)\.[\w-]+\.svg$/.exec(await image.getAttribute('src'))
+          if (!shown.has(`${name}.svg`)) await screenshot(image, `${colorScheme}-${name}`)
+          shown.add(`${name}.svg`)
+        }
+      }
+      assert.deepEqual(
+        [...PICTURES, 'free-64.svg'].filter((name) => !shown.has(name)),
+        [],
+      )
+    }))
+}
+
+void test('no page of the manual is wider than a phone, and the menu opens', () =>
+  withTab({ viewport: PHONE }, async (tab) => {
+    const tooWide = []
+    for (const page of pages.filter((file) =>
+      /^(index\.html|docs\/|api\/.*\/(Holdfast|Lease)\.html)/.test(file),
+    )) {
+      await tab.goto(page)
+      if ((await tab.evaluate(() => document.documentElement.scrollWidth)) > PHONE.width) tooWide.push(page)
+    }
+    assert.deepEqual(tooWide, [])
+    await visit(tab, '/')
+    await screenshot(tab, 'phone-home')
+    await tab.getByRole('button', { name: 'Menu' }).click()
+    await screenshot(tab, 'phone-menu')
+    await tab.locator('.VPSidebar a[href="/docs/using.html"]').click()
+    await tab.locator('h1', { hasText: 'Using' }).waitFor()
+    await tab.locator('.VPBackdrop').waitFor({ state: 'hidden' })
+    await screenshot(tab, 'phone-guide')
+  }))
+
+void test('llms.txt lists every page of the manual, as Markdown', async () => {
+  const index = await (await fetch(`${origin}/llms.txt`)).text()
+  const listed = [...index.matchAll(/\]\((.+?)\)/g)].map(([, path]) => path)
+  for (const path of listed) assert.match(await (await fetch(`${origin}/${path}`)).text(), /^# /, path)
+  const manual = [...htmlOf('docs/index.md').matchAll(/\]\(\.\/([\w-]+\.md)/g)].map(
+    ([, name]) => `docs/${name}`,
+  )
+  assert.ok(manual.includes('docs/using.md'))
+  assert.deepEqual(
+    manual.filter((path) => !listed.includes(path)),
+    [],
+  )
+})
