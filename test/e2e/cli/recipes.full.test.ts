@@ -1,4 +1,4 @@
-/** Runs the recipes of docs/command-line.md as written, each with three simulated hosts. */
+/** Runs the shell recipes of docs/command-line.md and docs/jobs.md as written, with simulated hosts. */
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { spawn } from 'node:child_process'
 import { tmpdir } from 'node:os'
@@ -10,6 +10,7 @@ import { startRedis, type RedisServer } from '../../support/server.js'
 import { PROGRAM, RunningProcess } from './shell.js'
 
 const page = readFileSync(new URL('../../../docs/command-line.md', import.meta.url), 'utf8')
+const jobsPage = readFileSync(new URL('../../../docs/jobs.md', import.meta.url), 'utf8')
 const HOSTS = [1, 2, 3]
 
 let server: RedisServer
@@ -27,8 +28,8 @@ afterEach(() => {
 })
 
 /** Returns the first code block under a heading. */
-function recipe(heading: string): string {
-  return /```\w+\n([^]*?)```/.exec(page.split(`\n## ${heading}\n`)[1] ?? '')?.[1] ?? ''
+function recipe(heading: string, text = page): string {
+  return /```\w+\n([^]*?)```/.exec(text.split(`\n## ${heading}\n`)[1] ?? '')?.[1] ?? ''
 }
 
 /** Writes an executable script into the folder that is first on the recipe's PATH. */
@@ -58,6 +59,16 @@ test('the crontab recipe runs the job on only one of three hosts', async () => {
   const codes = (await Promise.all(hosts.map(({ ended }) => ended))).map(({ code }) => code)
   expect(codes.sort()).toEqual([0, 1, 1])
   expect(journal()).toBe('ran\n')
+})
+
+test('the alert recipe calls its script until the job has succeeded', async () => {
+  writeProgram('alert.sh', 'echo alert >>journal')
+  const [, entry = ''] = recipe('An alert', jobsPage).split('\n')
+  const line = entry.replace(/^(\S+ ){5}/, '').replace('/srv/app', folder)
+  const runJob = (command: string): string => `holdfast run report --at 1000000000 --attempts 2 -- ${command}`
+  const steps = [line, runJob('false'), line, runJob('true'), 'echo succeeded >>journal', line]
+  expect(await start('sh', '-c', steps.join('\n')).ended).toMatchObject({ code: 0 })
+  expect(journal()).toBe('alert\nalert\nsucceeded\n')
 })
 
 test('the migration recipe runs one migration at a time and then starts every container', async () => {

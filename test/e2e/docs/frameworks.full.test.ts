@@ -1,22 +1,19 @@
-/** Runs the Express recipe of docs/frameworks.md, as written, in a real application. */
-import { once } from 'node:events'
+/** Runs the Express recipes of docs/frameworks.md, as written, in a real application. */
+import { EventEmitter, once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import type { Server } from 'node:http'
+import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { runInThisContext } from 'node:vm'
-import express, { type Express, type RequestHandler } from 'express'
-import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
+import express, { type RequestHandler } from 'express'
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { connect, isHoldfastError, ManualClock, type Holdfast } from '../../../src/index.js'
 import { Gate } from '../../contract/concurrency.js'
+import { eventually } from '../../support/eventually.js'
 
 const page = readFileSync(new URL('../../../docs/frameworks.md', import.meta.url), 'utf8')
-const recipe = /## Express[^]*?```ts\n([^]*?)```/.exec(page)?.[1] ?? ''
-const apply = runInThisContext(`(holdfast, app, pay, isHoldfastError) => {${recipe}}`) as (
-  holdfast: Holdfast,
-  app: Express,
-  pay: RequestHandler,
-  isError: typeof isHoldfastError,
-) => void
+const [program = '', wrapper = ''] = [...page.matchAll(/```js\n([^]*?)```/g)].map(([, code]) => code)
+// The second recipe adds a route to the first, before its error handler.
+const source = program.replaceAll(/^import .*/gm, '').replace('// Register this', `${wrapper}//`)
 
 const clock = new ManualClock()
 let holdfast: Holdfast
@@ -25,59 +22,98 @@ let server: Server
 const events: string[] = []
 let gate = new Gate()
 
+const signals = new EventEmitter()
+let ended: Promise<void>
+
+async function work(id: string): Promise<string> {
+  events.push(`begin ${id}`)
+  await gate.opened
+  events.push(`end ${id}`)
+  if (id === 'bad') throw new Error('it cannot be paid')
+  return `${id} is paid`
+}
+
+const payHandler: RequestHandler = async ({ params }, response) => {
+  response.json(await work(String(params['id'])))
+}
+
 beforeAll(async () => {
   holdfast = await connect('memory:', { clock })
   const app = express()
-  const handler: RequestHandler = async ({ params }, response) => {
-    const id = String(params['id'])
-    events.push(`begin ${id}`)
-    await gate.opened
-    events.push(`end ${id}`)
-    if (id === 'bad') throw new Error('it cannot be paid')
-    response.send(`${id} is paid`)
+  server = createServer(app).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const scope = {
+    once,
+    isHoldfastError,
+    process: signals,
+    connect: () => holdfast,
+    express: () => Object.assign(app, { listen: () => server }),
+    chargeCustomer: ({ id }: { id: string }) => work(id),
+    pay: payHandler,
   }
-  apply(holdfast, app, handler, isHoldfastError)
+  const run = runInThisContext(`async ({ ${Object.keys(scope).join()} }) => {${source}}`) as (
+    variables: typeof scope,
+  ) => Promise<void>
+  ended = run(scope)
+  await eventually(() => signals.listenerCount('SIGTERM') === 1, 'the server has started')
   app.use(((error: Error, _request, response, next) => {
     if (response.headersSent) next(error)
     else response.status(500).send(error.message)
   }) satisfies express.ErrorRequestHandler)
-  server = app.listen(0, '127.0.0.1')
-  await once(server, 'listening')
 })
 beforeEach(() => {
   events.length = 0
   gate = new Gate()
 })
-afterAll(async () => {
-  server.close()
-  await holdfast.close()
+afterAll(() => {
+  signals.emit('SIGTERM')
+  return ended
 })
 
-async function pay(id: string): Promise<string> {
+async function post(path: string): Promise<string> {
   const { port } = server.address() as AddressInfo
-  const response = await fetch(`http://127.0.0.1:${String(port)}/orders/${id}/pay`, { method: 'POST' })
+  const response = await fetch(`http://127.0.0.1:${String(port)}${path}`, { method: 'POST' })
   return `${String(response.status)} ${await response.text()}`
 }
 
-test('the Express recipe serialises requests for one order without blocking other orders', async () => {
-  const answers = Promise.all([pay('1'), pay('1'), pay('2')])
-  await expect.poll(() => holdfast.stats()).toMatchObject({ held: 2, waiting: 1 })
-  expect([...events].sort()).toEqual(['begin 1', 'begin 2'])
-  gate.open()
-  expect(await answers).toEqual(['200 1 is paid', '200 1 is paid', '200 2 is paid'])
-  expect(events.filter((event) => event.endsWith('1'))).toEqual(['begin 1', 'end 1', 'begin 1', 'end 1'])
+describe.each([
+  ['user', '/users/:id/charge'],
+  ['order', '/orders/:id/pay'],
+])('the recipe with a lock per %s', (kind, route) => {
+  const pay = (id: string): Promise<string> => post(route.replace(':id', id))
+
+  test('serialises requests for one id without blocking other ids', async () => {
+    const answers = Promise.all([pay('1'), pay('1'), pay('2')])
+    await expect.poll(() => holdfast.stats()).toMatchObject({ held: 2, waiting: 1 })
+    expect([...events].sort()).toEqual(['begin 1', 'begin 2'])
+    gate.open()
+    expect(await answers).toEqual(['200 "1 is paid"', '200 "1 is paid"', '200 "2 is paid"'])
+    expect(events.filter((event) => event.endsWith('1'))).toEqual(['begin 1', 'end 1', 'begin 1', 'end 1'])
+  })
+
+  test('passes a thrown error to the error handler and releases the lock', async () => {
+    gate.open()
+    expect(await pay('bad')).toBe('500 it cannot be paid')
+    expect(holdfast.stats().held).toBe(0)
+  })
+
+  test('answers a busy lock with 409, and does not name the holder', async () => {
+    await using _lease = await holdfast.lock(`${kind}:3`).acquire()
+    const answer = pay('3')
+    await expect.poll(() => holdfast.stats().waiting).toBe(1)
+    await clock.advance(5_000)
+    expect(await answer).toBe('409 Busy, try again')
+  })
 })
 
-test('the Express recipe passes a thrown error to the error handler and releases the lock', async () => {
-  gate.open()
-  expect(await pay('bad')).toBe('500 it cannot be paid')
-  expect(holdfast.stats().held).toBe(0)
-})
-
-test('the Express recipe answers a busy lock with 409, and does not name the holder', async () => {
-  await using _lease = await holdfast.lock('order:3').acquire()
-  const answer = pay('3')
+test('on SIGTERM, the server finishes a running request and answers a waiting one with 503', async () => {
+  const running = post('/users/4/charge')
+  await expect.poll(() => events).toEqual(['begin 4'])
+  const waiting = post('/users/4/charge')
   await expect.poll(() => holdfast.stats().waiting).toBe(1)
-  await clock.advance(5_000)
-  expect(await answer).toBe('409 Busy, try again')
+  signals.emit('SIGTERM')
+  expect(await waiting).toBe('503 Try again later')
+  gate.open()
+  expect(await running).toBe('200 "4 is paid"')
+  await ended
 })

@@ -1,4 +1,4 @@
-/** Checks the statement counts that docs/databases.md gives for each type of lock. */
+/** Checks the statement counts that docs/stores.md gives for each type of lock. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { Holdfast } from '../../../src/index.js'

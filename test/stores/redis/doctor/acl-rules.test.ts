@@ -1,4 +1,5 @@
-/** The ACL rules in docs/deploy.md match what the scripts need, and each object works with only its own rules. */
+/** The ACL rules in docs/stores.md match what the scripts need, and each object works with only its own rules. */
+import { readFileSync } from 'node:fs'
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, describe, expect, it, test } from 'vitest'
 import { OBJECT_KINDS, type ObjectKind } from '../../../../src/engine/facts.js'
@@ -10,10 +11,16 @@ import { documentedAclRules } from '../../../support/acl-rules.js'
 /** The page grants this channel to every object described "as lock", including those that never publish on it. */
 const LOCK_CHANNEL = '&redisson_lock__channel:*'
 
-it.each(OBJECT_KINDS)('docs/deploy.md lists exactly the ACL rules that %s needs', (object) => {
+it.each(OBJECT_KINDS)('docs/stores.md lists exactly the ACL rules that %s needs', (object) => {
   const [needed, written] = [documentedAclRules([object], 'app:*'), rulesFor(object)]
   expect(needed.filter((rule) => !written.includes(rule))).toEqual([])
   expect(written.filter((rule) => !needed.includes(rule) && rule !== LOCK_CHANNEL)).toEqual([])
+})
+
+test('the user in docs/deploy.md has exactly the rules of a lock and of identity', () => {
+  const page = readFileSync(new URL('../../../../docs/deploy.md', import.meta.url), 'utf8')
+  const [, command = ''] = /ACL SETUSER(.*?)```/s.exec(page) ?? []
+  expect(command.match(/[+~&][^\s']+/g)?.sort()).toEqual([...rulesFor('lock', 'identity')].sort())
 })
 
 type Use = (one: Holdfast, other: Holdfast) => Promise<unknown>
