@@ -74,10 +74,11 @@ async function run(program: Program, works: boolean): Promise<Awaited<ReturnType
 }
 
 const programs = codeBlocks.filter(isCompleteProgram)
-/** The programs to run here. ZooKeeper programs run with the ZooKeeper tests, and the tutorial has a test of its own. */
+/** The programs to run here. ZooKeeper programs run with the ZooKeeper tests, and the tutorial and the Express server have their own. */
 const onRedis = programs.filter(
   (program) =>
     !program.text.includes('zookeeper://') &&
+    !program.text.includes('app.listen(') &&
     !campaigns(program) &&
     !program.title.startsWith('docs/tutorial.md'),
 )
