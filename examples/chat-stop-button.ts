@@ -16,11 +16,15 @@ async function generate(response: ServerResponse, signal: AbortSignal): Promise<
 }
 
 async function answer(chat: Lock, response: ServerResponse): Promise<void> {
-  await chat.using({ requestRelease: true, waitTime: 10_000 }, async (lease) => {
+  const { acquired } = await chat.tryUsing({ requestRelease: true, waitTime: 10_000 }, async (lease) => {
+    // A newer message arrived while this one was waiting, and may already have been answered.
+    if (lease.releaseRequested.aborted) return
     await generate(response, AbortSignal.any([lease.signal, lease.releaseRequested]))
     // The lock is still held: save the partial answer here, and the next one will see it.
     response.write('[stopped]')
   })
+  // Usually a newer message got the lock first, and its answer is still running.
+  if (!acquired) response.write('[not answered]')
 }
 
 async function startServer(): Promise<{ url: string; close(): Promise<void> }> {
