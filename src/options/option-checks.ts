@@ -90,7 +90,7 @@ export function rejectUnknownKeys(options: object, knownKeys: ReadonlySet<string
 /** Creates the error for an option or method of release requests on an object or call that has none. */
 export function noReleaseRequestsError(optionOrMethod: string): TypeError {
   return new TypeError(
-    `${optionOrMethod} is not supported here. A release request notifies the one caller that has acquired one name, so it needs lock(), mutex(), fencedLock() or fairLock()`,
+    `${optionOrMethod} is not supported here. A release request notifies the one caller that has acquired one name, so it needs lock(), mutex(), fencedLock() or fairLock(), where acquire() and using() take the options`,
   )
 }
 
