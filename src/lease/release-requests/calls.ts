@@ -33,6 +33,8 @@ export function supportsReleaseRequests({ type }: Target): boolean {
 export async function requestRelease(runtime: LockRuntime, target: Target): Promise<void> {
   if (runtime.closed) throw new ClosedError(target.displayName)
   const deadlineMs = runtime.clock.now() + runtime.commands.timeoutMs
+  // Makes `close()` wait for a request that is still waiting for its turn.
+  runtime.beginRelease()
   try {
     await RequestChannel.of(runtime, target).begin(
       { asks: true, listens: false },
@@ -40,6 +42,8 @@ export async function requestRelease(runtime: LockRuntime, target: Target): Prom
     )
   } catch (error) {
     throw error instanceof EngineError ? toUnavailableError(error, target.displayName) : error
+  } finally {
+    runtime.endRelease()
   }
 }
 

@@ -27,6 +27,14 @@ interface Listener {
   readonly abort: (reason: Error) => void
 }
 
+/** The result of a call's first command, which also serves the calls that were waiting for their turn when it was sent. */
+interface SharedReply {
+  readonly id: number
+  readonly isRequest: boolean
+  /** How many calls had been made when the command was sent. */
+  readonly callCount: number
+}
+
 const channelsByRuntime = new WeakMap<CallRuntime, Map<string, RequestChannel>>()
 
 /**
@@ -44,6 +52,8 @@ export class RequestChannel {
   readonly #listeners = new Set<Listener>()
   /** Resolves when the first commands of all calls so far have ended. Undefined if none is in progress. */
   #lastTurn: Promise<void> | undefined
+  #callCount = 0
+  #sharedReply: SharedReply | undefined
   #readCount = 0
   /** Whether a notification has arrived since the last read was sent. */
   #isReadDue = false
@@ -131,12 +141,13 @@ export class RequestChannel {
   ): Promise<RequestListener | undefined> {
     const { clock } = this.#runtime
     const { interrupt, deadlineMs, pollMs = DEFAULT_MAX_POLL_MS } = options
+    const callNumber = ++this.#callCount
     if (
       previousTurn !== undefined &&
       !(await untilSettled(previousTurn, interrupt, { clock, ms: deadlineMs - clock.now() }))
     )
       throw noReplyError()
-    const startId = await (asks ? this.#record.write(options) : this.#record.read(options))
+    const startId = await this.#getStartId(callNumber, asks, options)
     if (asks) this.#deliver([...this.#listeners])
     if (!listens || interrupt.fired) return undefined
     const controller = new AbortController()
@@ -154,6 +165,22 @@ export class RequestChannel {
       if (this.#listeners.delete(listener)) this.#planNextRead()
     }
     return { signal: controller.signal, stop }
+  }
+
+  /**
+   * Writes or reads the ID with which a call begins, unless a command sent after the call was made has done so. With a
+   * round trip each, the last calls of a burst would time out on a healthy store.
+   */
+  async #getStartId(callNumber: number, asks: boolean, limits: Limits): Promise<number> {
+    const shared = this.#sharedReply
+    if (shared !== undefined && callNumber <= shared.callCount && (shared.isRequest || !asks))
+      return shared.id
+    // A request that fails may still have replaced the ID.
+    this.#sharedReply = undefined
+    const callCount = this.#callCount
+    const id = await (asks ? this.#record.write(limits) : this.#record.read(limits))
+    this.#sharedReply = { id, isRequest: asks, callCount }
+    return id
   }
 
   #deliver(listeners: readonly Listener[]): void {

@@ -187,6 +187,108 @@ describe('a request', () => {
   })
 })
 
+describe('calls that are made at once', () => {
+  function setUpSlowRecord() {
+    const fixture = setUp()
+    fixture.interceptRecord((_, run) =>
+      new Promise<void>((resolve) => fixture.clock.setTimer(resolve, 10)).then(run),
+    )
+    return fixture
+  }
+
+  test.for([ASKS, LISTENS])('with %o find the lock busy, and not the store unavailable', async (options) => {
+    const { here, there, clock } = setUpSlowRecord()
+    await there.acquire()
+    const calls = Array.from({ length: 30 }, () => here.tryAcquire({ ...options, waitTime: 200 }))
+    const results = trackPromise(Promise.all(calls))
+    await clock.advance(200)
+    expect(results).toEqual({ settled: true, value: calls.map(() => null) })
+  })
+
+  test('share commands, and are still reached in the order in which they were made', async () => {
+    const { here, there, clock, engine } = setUpSlowRecord()
+    const first = await there.acquire(LISTENS)
+    const calls = [LISTENS, LISTENS, ASKS, LISTENS, ASKS, LISTENS].map((options) =>
+      here.using(options, (lease) => lease.releaseRequested.aborted),
+    )
+    await clock.advance(30)
+    expect([first.releaseRequested.aborted, requestsOf(engine, 'latch.set').length]).toEqual([true, 1])
+    await first.release()
+    await clock.advance(1_000)
+    expect(await Promise.all(calls)).toEqual([true, true, true, true, false, false])
+  })
+
+  test('do not share a command that was sent before they were made', async () => {
+    const { here, there, clock, engine } = setUp()
+    const reply = new Gate()
+    interceptOnce(engine, 'latch.set', (_, run) => run().then((result) => reply.opened.then(() => result)))
+    const requests = [here.requestRelease()]
+    await clock.advance(0)
+    const lease = await there.acquire(LISTENS)
+    requests.push(here.requestRelease())
+    reply.open()
+    await Promise.all(requests)
+    await clock.advance(0)
+    expect(lease.releaseRequested.aborted).toBe(true)
+  })
+
+  test('do not share a read from before a request that failed', async () => {
+    const { here, there, clock, interceptRecord } = setUp()
+    const first = await there.acquire()
+    interceptRecord((operation, run) =>
+      operation.op === 'latch.set' ? run().then(() => unavailable('unknown')) : run(),
+    )
+    const calls = [LISTENS, LISTENS, { ...ASKS, waitTime: 500 }, LISTENS].map((options) =>
+      trackPromise(here.using(options, (lease) => lease.releaseRequested.aborted)),
+    )
+    await clock.advance(500)
+    await first.release()
+    await clock.advance(1_000)
+    expect(calls).toMatchObject([
+      { value: true },
+      { value: true },
+      { error: { outcome: 'unknown' } },
+      { value: false },
+    ])
+  })
+
+  test('are all waited for by close(), if they only ask', async () => {
+    const { here, clock, runtime } = setUpSlowRecord()
+    const requests = [1, 2].map(() => trackPromise(here.requestRelease()))
+    const settledAtClose = runtime.close().then(() => requests.map(({ settled }) => settled))
+    await clock.advance(20)
+    expect(await settledAtClose).toEqual([true, true])
+  })
+})
+
+test('a notification that arrives during a read causes another read', async () => {
+  const fixture = runtimeFixture()
+  const { clock, engine } = fixture
+  const lease = await fixture.lock().acquire(LISTENS)
+  await clock.advance(0)
+  const reply = new Gate()
+  interceptOnce(engine, 'latch.inspect', (_, run) => run().then((stale) => reply.opened.then(() => stale)))
+  await clock.advance(5_000)
+  await lockInOtherProcess(fixture).requestRelease()
+  await clock.advance(0)
+  expect(lease.releaseRequested.aborted).toBe(false)
+  reply.open()
+  await clock.advance(0)
+  expect(lease.releaseRequested.aborted).toBe(true)
+})
+
+test('a poll that fails is repeated', async () => {
+  const { here, there, clock, engine } = setUp()
+  const lease = await here.acquire(LISTENS)
+  await clock.advance(0)
+  interceptOnce(engine, 'latch.inspect', () => unavailable('not-applied'))
+  await there.requestRelease()
+  await clock.advance(5_000)
+  expect(lease.releaseRequested.aborted).toBe(false)
+  await clock.advance(1_000)
+  expect(lease.releaseRequested.aborted).toBe(true)
+})
+
 describe('if the read after the grant gets no reply', () => {
   function setUpSilentReads() {
     const fixture = setUp()
@@ -244,6 +346,14 @@ describe('listening', () => {
     ])
     expect(await isQuiet()).toBe(true)
     await expect(here.requestRelease()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
+  })
+
+  test('ends its subscription', async () => {
+    const { here, engine, clock } = setUp()
+    const countSubscribers = () => engine.subscriberCount({ family: 'latch', name: RECORD })
+    expect(await here.using(LISTENS, countSubscribers)).toBe(1)
+    await clock.advance(60_000)
+    expect(await countSubscribers()).toBe(0)
   })
 
   test('continues while close() drains', async () => {
