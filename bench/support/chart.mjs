@@ -8,6 +8,11 @@ const LEGEND_LABELS = { ours: 'Holdfast', baseline: 'baseline', peer: 'peers' }
 const TEXT_COLOUR = '#7d8590'
 const FONT = 'system-ui, sans-serif'
 
+/** Gives the text full contrast in either theme, on a background of its own. */
+const THEME_STYLE =
+  '<style>svg { background: #fff } text { fill: #1f2328 } ' +
+  '@media (prefers-color-scheme: dark) { svg { background: #161b22 } text { fill: #e6edf3 } }</style>'
+
 const config = {
   background: 'transparent',
   font: FONT,
@@ -86,5 +91,6 @@ export async function draw(chart) {
     config,
   }
   const { spec: vegaSpec } = compile(spec)
-  return new View(parse(vegaSpec), { renderer: 'none' }).toSVG()
+  const svg = await new View(parse(vegaSpec), { renderer: 'none' }).toSVG()
+  return svg.replace(/<svg[^>]*>/, `$&${THEME_STYLE}`)
 }
