@@ -9,6 +9,10 @@ function toSidebarItem({ text, path, items }) {
   return items === undefined ? { text, link: `/${pageOf(path)}` } : { text, items: items.map(toSidebarItem) }
 }
 
+const pathsIn = ({ path, items }) => items?.flatMap(pathsIn) ?? [path]
+const contents = readContents()
+const guides = contents.filter(({ text }) => text !== 'Reference').flatMap(pathsIn)
+
 export default defineConfig({
   title: 'Holdfast',
   description: 'Distributed locks for Node.js',
@@ -25,17 +29,21 @@ export default defineConfig({
       const render = markdown.renderer.rules.code_inline
       markdown.renderer.rules.code_inline = (...args) => render(...args).replace('<code', '<code v-pre')
     },
-    languageAlias: { mjs: 'js', cjs: 'js' },
+    languageAlias: { mjs: 'js', cjs: 'js', crontab: 'sh' },
   },
   // Pictures stay files, and the search index is large but loads only on demand.
   vite: { build: { assetsInlineLimit: 0, chunkSizeWarningLimit: 2_000 } },
+  // Guides and examples are mostly code, which needs the room more than an outline does.
+  transformPageData({ relativePath, frontmatter }) {
+    if (guides.includes(relativePath) || relativePath.startsWith('examples/')) frontmatter.aside = false
+  },
   themeConfig: {
     nav: [
       { text: 'Manual', link: '/docs/', activeMatch: '^/docs/' },
       { text: 'Examples', link: '/examples/', activeMatch: '^/examples/' },
       { text: 'API', link: '/api/', activeMatch: '^/api/' },
     ],
-    sidebar: [...readContents(), { text: 'The project', items: PROJECT_PAGES }].map(toSidebarItem),
+    sidebar: [...contents, { text: 'The project', items: PROJECT_PAGES }].map(toSidebarItem),
     outline: [2, 3],
     search: {
       provider: 'local',
