@@ -11,7 +11,7 @@
  */
 import { warn } from '../diagnostics.js'
 import type { TickRecord } from '../engine/operations.js'
-import { ClosedError } from '../errors.js'
+import { ClosedError, LeaseLostError } from '../errors.js'
 import { acquire } from '../lease/acquire/acquire.js'
 import type { AcquireRequest } from '../lease/acquire/request.js'
 import { inspectHolders } from '../lease/acquire/holders.js'
@@ -146,9 +146,17 @@ export class RunStarter {
   }
 
   async #replace(expired: HeldLease): Promise<HeldLease> {
+    const { clock, commands } = this.#runtime
     await expired.release()
-    const lease = await this.#tryLock()
-    return lease instanceof Busy ? expired : lease
+    const delays = new RetryDelays()
+    const busyUntilMs = clock.now() + commands.timeoutMs
+    for (;;) {
+      const lease = await this.#tryLock()
+      if (!(lease instanceof Busy)) return lease
+      // The holder is probably another host, which is about to find the tick claimed.
+      if (clock.now() >= busyUntilMs) throw new LeaseLostError(expired.lock, 'expired')
+      await commands.pause(delays.next(), true)
+    }
   }
 
   async #claimNext(lease: HeldLease, failed: RunRecord): Promise<StartedRun | undefined> {

@@ -4,7 +4,12 @@ import { connect, ManualClock, type OnceOptions } from '../../../src/index.js'
 import { listJobs, resetJob } from '../../../src/jobs/job-status.js'
 import { runOnce } from '../../../src/jobs/once.js'
 import { collectEvents } from '../../contract/events.js'
-import { runtimeFixture, trackPromise, unavailable } from '../../support/intercepting-engine.js'
+import {
+  lockInOtherProcess,
+  runtimeFixture,
+  trackPromise,
+  unavailable,
+} from '../../support/intercepting-engine.js'
 import { inMemory, MetricsCollector } from '../otel/metrics-collector.js'
 
 const job = (): string => 'sent'
@@ -188,6 +193,25 @@ test('runs the tick under a new lease if an outage during the claim has outlaste
   expect([result.error, result.value]).toEqual([undefined, RAN])
   expect(await status()).toMatchObject({ outcome: 'succeeded' })
 })
+
+test.for([
+  [3_000, { value: RAN }],
+  [60_000, { error: { code: 'HOLDFAST_LEASE_LOST', reason: 'expired' } }],
+] as const)(
+  'waits briefly for that new lease if another host holds the lock for %i ms',
+  async ([leaseTime, end]) => {
+    const fixture = interceptedJob()
+    const { engine, clock, run } = fixture
+    const endMs = clock.now() + 5_000
+    engine.interceptor = ({ op }, send) =>
+      ['tick.claim', 'lock.renew'].includes(op) && clock.now() < endMs ? unavailable('not-applied') : send()
+    const result = trackPromise(run({ at: 1, leaseTime: 1_000 }))
+    await clock.advance(4_000)
+    await lockInOtherProcess(fixture).acquire({ leaseTime })
+    await clock.advance(8_000)
+    expect(result).toMatchObject(end)
+  },
+)
 
 test('a run that cannot be recorded succeeds, has an unknown outcome, and is not repeated', async () => {
   const { engine, clock, run, status } = interceptedJob()
