@@ -1,11 +1,12 @@
 /** Implements `holdfast run` with `--every` or `--at`. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Holdfast, JobLease, ReleaseOutcome, SkipReason } from 'holdfast'
+import type { Holdfast, JobLease, OnceOptions, ReleaseOutcome, SkipReason } from 'holdfast'
 import { EXIT_CODES, Exit } from '../exit.js'
 import { jobNamed } from '../find-lock.js'
 import { unlessAborted } from '../interruptible.js'
 import { isInteractive } from '../output/print.js'
 import { quoted } from '../output/text.js'
+import { checkStartable } from '../running/startable.js'
 import { supervise, type CommandOutcome, type SupervisedCommand } from '../running/supervise.js'
 
 /** The flags that select a tick. */
@@ -43,6 +44,13 @@ export async function runTick(
   holdfast.lock(name)
   signal.throwIfAborted()
   const options = { at, attempts, every: every === undefined ? undefined : Math.round(every * SECOND_MS) }
+  try {
+    checkStartable([supervised.file, ...supervised.args])
+  } catch (error) {
+    // A host that would skip the tick anyway does not need the command.
+    const reason = await unlessAborted(signal, findSkipReason(holdfast, name, options))
+    throw reason === undefined ? error : await skipExit(holdfast, name, { ...request, reason })
+  }
   const start = new Promise<StartedJob | SkipReason>((resolve, reject) => {
     const run: Promise<unknown> = holdfast
       .once(name, options, (lease) => {
@@ -71,6 +79,22 @@ export async function runTick(
     await Promise.race([end(false), sleep(SECOND_MS, undefined, { ref: false })])
     throw error
   })
+}
+
+/** Returns why `once` would skip the current window, without claiming it. */
+async function findSkipReason(
+  holdfast: Holdfast,
+  name: string,
+  { every, attempts = 1 }: OnceOptions,
+): Promise<SkipReason | undefined> {
+  if (every === undefined || attempts > 1) return undefined
+  // As in `once`, the end of a window belongs to the next one.
+  const tick = Math.floor((Date.now() + Math.min(SECOND_MS, every / 10)) / every) * every
+  // Read the lock first: a run that ends between the two reads has left its tick.
+  const isLocked = await holdfast.lock(name).isLocked()
+  const job = await jobNamed(holdfast, name)
+  if (job !== undefined && job.tick >= tick) return 'done'
+  return isLocked ? 'running' : undefined
 }
 
 function rethrowAsExit(error: unknown): never {

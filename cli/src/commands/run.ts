@@ -7,7 +7,6 @@ import { isInteractive, log } from '../output/print.js'
 import { quoted } from '../output/text.js'
 import { abortIfAwaitedLater, isNested, nestedMessage } from '../running/nesting.js'
 import { monotonicMs } from '../running/protocol.js'
-import { checkStartable } from '../running/startable.js'
 import { supervise } from '../running/supervise.js'
 import { describeHolders, isHeldByParent } from './holders.js'
 import { acquireSelected, type AnyLease, type LockKindOptions } from './lock-options.js'
@@ -53,7 +52,6 @@ export async function run(name: string, argv: CommandArgv, options: RunOptions):
   if (stay === true && minHold === undefined) throw new Exit(EXIT_CODES.usage, '--stay needs --min-hold')
   if (stay !== true) process.on('warning', suggestStay)
   const { command, settings } = prepareCommand(argv, options)
-  if (isTick) checkStartable(argv)
   const waitSeconds = unavailableAfter ?? (options.nonblock === true ? 0 : options.wait)
   const deadlineMs = monotonicMs() + (waitSeconds ?? Infinity) * SECOND_MS
   const maxHoldMs = options.maxHold === undefined ? undefined : options.maxHold * SECOND_MS

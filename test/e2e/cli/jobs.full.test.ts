@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { connect } from '../../../src/index.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 import { holdfast } from './shell.js'
 
@@ -77,6 +78,20 @@ test('a host that cannot start the command leaves the tick to the others', async
   ])
   expect(results.map(({ code }) => code)).toEqual([126, 127, 127, 127])
   expect(await run('-c', 'cd / && echo ran')).toMatchObject({ code: 0, out: 'ran\n' })
+})
+
+test('with --every, a host that lacks the command keeps the conflict exit code if it would skip anyway', async () => {
+  const missing = ['--every', '3650d', '-E', '0', '--', 'not-deployed']
+  const run = (name: string) => cli('run', name, ...missing)
+  expect(await run('due')).toMatchObject({ code: 127 })
+  expect(await cli('run', 'due', '--every', '3650d', '--', 'true')).toMatchObject({ code: 0 })
+  expect(await run('due')).toMatchObject({ code: 0, err: '' })
+
+  await using other = await connect(server.url)
+  await other.once('busy', { at: 1 }, async () => {
+    expect(await run('busy')).toMatchObject({ code: 0, err: containing('has not ended') })
+  })
+  expect(await run('busy')).toMatchObject({ code: 127 })
 })
 
 test.for([
