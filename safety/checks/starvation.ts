@@ -81,9 +81,7 @@ function checkWaiter(history: History, waiter: Attempt, attempts: readonly Attem
       .map((other) => ({ from: other.invokedAt, to: waitEndOf(history, other) })),
     ...outageSpansOf(history.faultsOn(process), RECOVERY_MS),
     ...stalls.filter(({ from, to }) => to - from >= RESERVATION_LOSING_STALL_MS),
-    ...(attempts.some(({ side, permits }) => side === 'write' || permits > 1)
-      ? pauseSpans(history, lock)
-      : []),
+    ...(waiter.side === 'write' || waiter.permits > 1 ? pauseSpans(history, lock) : []),
   ]
   return gapsIn(waitSpan, exemptSpans).flatMap((span) => {
     const lateGrants = grantsAfterGrace(overtakingHolds, span, stalls)
@@ -109,7 +107,7 @@ function outageSpansOf(faults: readonly FaultSpan[], recoveryMs: number): Span[]
 }
 
 /**
- * Returns the periods in which a lock may have a pause, during which nobody can reserve it. A pause lasts twice as
+ * Returns the periods in which a lock may have a pause, in which no writer or large request reserves. A pause lasts twice as
  * long as a writer or large request was blocked. A fault can leave a holder that the history does not show.
  */
 function pauseSpans(history: History, lock: string): Span[] {

@@ -89,6 +89,8 @@ export function toStoredEntry({ value, expiresAtMs }: KeyState, nowMs: number): 
       return { value: value.owner, ttlMs }
     case 'tick':
       return { value: encodeTick(value), ttlMs }
+    case 'run':
+      return { value: value.text, ttlMs }
     case 'count':
       return { value: String(value.count), ttlMs }
     case 'unrelated':

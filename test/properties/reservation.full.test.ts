@@ -131,7 +131,7 @@ const OBJECTS: readonly (readonly [
     semaphoreHistories,
     'semaphore',
     COUNTS,
-    [ignoreReservation('semaphore/acquire'), { script: 'mutex/reserve', from: 'and 300', to: 'and 0' }],
+    [ignoreReservation('semaphore/acquire'), { script: 'mutex/reserve', from: 'permits >= -tonumber(theirPermits) and', to: '' }],
   ],
 ]
 

@@ -5,11 +5,11 @@
  *
  * The reservation of a writer, or for several permits, also holds back callers for which there is room. The holders
  * may be long-running, or may be waiting for those callers. So it lasts at most {@link holdBackLimitMs}, and unless
- * its waiter is served, it ends in a pause of twice that length ({@link pauseAfter}). The pause is stored, so
- * it binds every later waiter in every process.
+ * its waiter is served, a pause of twice that length follows ({@link pauseAfter}). The pause is stored, so in every
+ * process no later waiter may hold back others until it ends. Other reservations go on as usual.
  *
  *     none ──set──▶ reserved(id) ──set with TTL 0, expiry──▶ none
- *                     │    ▲  └──set with 0 permits──▶ paused ──expiry──▶ none
+ *                     │    ▲
  *                     └────┘ set again by the same waiter, or taken over by one that has waited longer
  *
  * A reservation is advisory: it can only turn a grant into a refusal, so mutual exclusion never depends on it.
@@ -89,25 +89,34 @@ export function withElapsedWait<T extends Reservable>(request: T, elapsedMs: num
 }
 
 /**
- * How long a waiter may hold back callers for which there is room: as long as it has waited since it began, or last
- * gave way. Its pauses count as waiting, so the limit doubles with each try until it exceeds the holds.
+ * How long a waiter may now hold back callers for which there is room: until it has done so for half of its whole wait.
+ * Its pauses count as waiting, so the limit about doubles with each try, until it exceeds the holds.
  */
-export function holdBackLimitMs(waitedMs: number, minMs: number): number {
-  return Math.max(waitedMs, minMs)
+export function holdBackLimitMs(waitedMs: number, minMs: number, heldBackMs = 0): number {
+  return Math.max(waitedMs - 2 * heldBackMs, minMs)
 }
 
 /**
- * Returns the command that turns a reservation into a pause. A pause reserves nothing. It claims the wait that its
+ * Returns the command that stores a pause: an empty reservation under a name of its own. It claims the wait that its
  * waiter would have reached at its end, so no later waiter can take it over.
  */
 export function pauseAfter(reservation: ReservationSet, heldBackMs: number): ReservationSet {
   const ttlMs = Math.ceil(2 * heldBackMs) + PAUSE_MARGIN_MS
-  return { ...reservation, waitedMs: reservation.waitedMs + ttlMs, permits: 0, ttlMs }
+  return { ...pauseCheckFor(reservation), waitedMs: reservation.waitedMs + ttlMs, ttlMs }
 }
 
-function mayTakeOver(waitedMs: number, current: Reservation): boolean {
+/** Returns the command that must come before a reservation that holds back others. A pause answers `theirs`. */
+export function pauseCheckFor(reservation: ReservationSet): ReservationSet {
+  return { ...reservation, name: `${reservation.name}:holdfast_pause`, permits: 0, ttlMs: 1 }
+}
+
+/** Release 6cf754c3 gives way by storing -n for a request of n permits. A smaller request may then take over. */
+function mayTakeOver(
+  { waitedMs, permits }: Pick<Reservation, 'waitedMs' | 'permits'>,
+  current: Reservation,
+): boolean {
   const marginMs = current.waitedMs < LONG_WAIT_MS ? TAKEOVER_MARGIN_MS : LONG_WAIT_TAKEOVER_MARGIN_MS
-  return waitedMs > current.waitedMs + marginMs
+  return permits < -current.permits || waitedMs > current.waitedMs + marginMs
 }
 
 /** Creates, refreshes or ends a reservation. Publishes a wake-up if the change may unblock other waiters. */
@@ -123,7 +132,11 @@ export function reserve(
     if (!isOwnReservation) return withoutWake(state, { outcome: 'ended' })
     return { state: { ...state, reservation: undefined }, reply: { outcome: 'ended' }, wake: WAKE_ONE }
   }
-  if (currentReservation !== undefined && !isOwnReservation && !mayTakeOver(waitedMs, currentReservation))
+  if (
+    currentReservation !== undefined &&
+    !isOwnReservation &&
+    !mayTakeOver({ waitedMs, permits }, currentReservation)
+  )
     return withoutWake(state, { outcome: 'theirs' })
   const blocksFewerCallers =
     currentReservation !== undefined &&

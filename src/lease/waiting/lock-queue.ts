@@ -21,6 +21,8 @@ export interface LockQueueDependencies {
   readonly pubSub: Pick<Engine, 'subscribe' | 'subscriberCount'>
   /** The topic on which releases are published; undefined if they are not. */
   readonly topic: Topic | undefined
+  /** Wakes the local readers of the same lock. */
+  readonly wakeReaders?: () => void
   /** Called when the last caller has left. */
   readonly onEmpty: () => void
 }
@@ -396,6 +398,7 @@ export class LockQueue {
       family: reserves.family,
       name: this.target.name,
       subscription: this.#subscription,
+      wakeReaders: this.#dependencies.wakeReaders,
       head: () => this.#reservingWaiter(reserves.permits),
       retry: () => {
         this.wakeHead('poll')

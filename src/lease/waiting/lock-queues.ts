@@ -67,6 +67,7 @@ export class LockQueues {
       runtime: this.#runtime,
       pubSub: this.#runtime.commands,
       topic: typeOf(target).topic(target, caller?.owner),
+      wakeReaders: () => this.find({ type: 'read', name: target.name })?.wakeHead(),
       onEmpty: () => queues.delete(key),
     })
     queues.set(key, queue)

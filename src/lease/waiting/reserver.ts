@@ -1,6 +1,6 @@
 import type { Timer } from '../../util/clock.js'
 import { newDelivery, type Topic } from '../../engine/engine.js'
-import { holdBackLimitMs, pauseAfter } from '../../engine/model/reservation.js'
+import { holdBackLimitMs, pauseAfter, pauseCheckFor } from '../../engine/model/reservation.js'
 import { ALL_PERMITS, SINGLE_ATTEMPT, type ReservationSet } from '../../engine/operations/reservation.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
 import type { Call } from '../commands/call.js'
@@ -59,6 +59,8 @@ export interface ReserverConfig {
   readonly head: () => ReservingWaiter | undefined
   /** Makes the queue's first caller send another attempt. */
   readonly retry: () => void
+  /** Called when {@link Reserver.holdsBackReader} may have become false. */
+  readonly wakeReaders?: (() => void) | undefined
 }
 
 /**
@@ -66,12 +68,13 @@ export interface ReserverConfig {
  *
  *     waiting ──overtaken, out of patience──▶ requesting ◀──"theirs" / "ours"──▶ reserved
  *        ▲                                                                          │
- *        └──── granted, or left: delete it. Held others back in vain: store a pause ┘
+ *        └──── granted, left or gave way: delete it, and store a pause if in vain ──┘
  */
 export class Reserver {
   readonly #config: ReserverConfig
   #overtakenAtMs = -Infinity
   #gaveWayAtMs = -Infinity
+  #pausedUntilMs = -Infinity
   #isBehindReaders = false
   /** Readers overtake a writer unseen, so it counts as overtaken until it has given way once. */
   #presumesOvertaken = false
@@ -83,6 +86,8 @@ export class Reserver {
   #wasRefused = false
   /** Set once the reservation blocks callers for which there is room. */
   #holdBack: HoldBack | undefined
+  /** The length of the first caller's earlier hold-backs. */
+  #heldBackMs = 0
   #areHoldersSlow = false
   #timer: Timer | undefined
   #timerAtMs = Infinity
@@ -133,6 +138,7 @@ export class Reserver {
 
   headChanged(): void {
     if (this.#holdBack !== undefined) this.#endReservation()
+    this.#heldBackMs = 0
     this.#firstRequestedAtMs = this.#config.runtime.clock.now()
     this.#update()
   }
@@ -156,7 +162,8 @@ export class Reserver {
     if (holdBackLeftMs > 0) this.#startTimer(nowMs, holdBackLeftMs)
     else this.#endReservation()
     const sinceMs = this.#claimedSinceMs(head)
-    const dueInMs = sinceMs + this.#patienceMs(sinceMs) - nowMs
+    const pausedUntilMs = this.#holdsBackOthers(head.permits) ? this.#pausedUntilMs : -Infinity
+    const dueInMs = Math.max(sinceMs + this.#patienceMs(sinceMs), pausedUntilMs) - nowMs
     if (dueInMs <= 0) this.#refresh(head, nowMs, requestNow)
     else {
       this.#endReservation()
@@ -179,21 +186,31 @@ export class Reserver {
     return Math.max(startedMs, this.#gaveWayAtMs)
   }
 
+  /** There is no room for others beside a writer, or while not even one permit is free. */
+  #holdsBackOthers(permits: number): boolean {
+    return permits === ALL_PERMITS ? this.#isBehindReaders : permits > 1
+  }
+
   /** Returns how much longer the reservation may hold back others, or `Infinity` if it holds back nobody. */
   #continueHoldBack(head: ReservingWaiter, nowMs: number): number {
     const isWriter = head.permits === ALL_PERMITS
     // Distant waiters may keep taking the reservation from each other, so only a long interruption restarts the time.
     if (nowMs - (this.#holdBack?.lastReservedAtMs ?? nowMs) > RESERVATION_TTL_MS) this.#holdBack = undefined
-    // There is no room for others beside a writer, or while not even one permit is free.
-    if (!this.isReserved || (isWriter ? !this.#isBehindReaders : head.permits === 1)) return Infinity
+    if (!this.isReserved || !this.#holdsBackOthers(head.permits)) return Infinity
     this.#holdBack ??= { sinceMs: nowMs, lastReservedAtMs: nowMs, lastReleaseAtMs: nowMs, mostFreePermits: 0 }
     this.#holdBack.lastReservedAtMs = nowMs
     const { sinceMs, lastReleaseAtMs } = this.#holdBack
-    const waitedMs = this.#overtakenAtMs < head.startedMs ? 0 : sinceMs - this.#claimedSinceMs(head)
+    const waitedMs = this.#overtakenAtMs < head.startedMs ? 0 : sinceMs - head.startedMs
     // A writer sees that it was overtaken only when the oldest reader has left, so its holders are not stuck.
     const slowMs = isWriter || this.#areHoldersSlow ? this.#config.runtime.settings.lockWatchdogTimeout : 0
-    const minMs = Math.min(lastReleaseAtMs - sinceMs + MIN_HOLD_BACK_MS, SHORT_HOLD_BACK_MS)
-    return sinceMs + Math.min(holdBackLimitMs(waitedMs, minMs), Math.max(SHORT_HOLD_BACK_MS, slowMs)) - nowMs
+    // A writer starts early, which must not make it give way earlier.
+    const quietSinceMs = Math.max(lastReleaseAtMs, head.startedMs + PATIENCE_MS)
+    const minMs = Math.min(quietSinceMs - sinceMs + MIN_HOLD_BACK_MS, SHORT_HOLD_BACK_MS)
+    return (
+      sinceMs +
+      Math.min(holdBackLimitMs(waitedMs, minMs, this.#heldBackMs), Math.max(SHORT_HOLD_BACK_MS, slowMs)) -
+      nowMs
+    )
   }
 
   #refresh(head: ReservingWaiter, nowMs: number, requestNow: boolean): void {
@@ -222,7 +239,7 @@ export class Reserver {
 
   #send(terms: Pick<ReservationSet, 'waitedMs' | 'permits'>, nowMs: number): void {
     const { runtime, family, name } = this.#config
-    // Each reservation has its own id, so that it cannot overwrite the pause that the previous one left.
+    // Each reservation has its own id, so that it is bound by the pause that the previous one left.
     const id = this.#request?.operation.id ?? runtime.newOwner()
     const operation = {
       op: 'reservation.set',
@@ -234,27 +251,35 @@ export class Reserver {
     } as const
     const request = { operation, atMs: nowMs, answered: false }
     this.#request = request
-    const recordReply = (isOurs: boolean): void => {
+    void this.#askStore(operation).then((isOurs) => {
       request.answered = true
       if (this.#request !== request) return
+      if (!isOurs && this.#isBehindReaders && !this.#wasRefused) this.#config.wakeReaders?.()
       this.#wasRefused = !isOurs
       if (isOurs === this.isReserved) return
       this.#reservedAtMs = isOurs ? runtime.clock.now() : undefined
       this.#update()
-    }
-    const deadlineMs = nowMs + runtime.commands.timeoutMs
-    runtime.commands.send(operation, newDelivery(), { deadlineMs, keepAlive: false }).then(
-      ({ outcome }) => {
-        recordReply(outcome === 'ours')
-      },
-      // The caller's own attempts report an outage.
-      () => {
-        recordReply(false)
-      },
-    )
+    })
   }
 
-  /** Deletes the reservation, or replaces it with a pause if it has held others back in vain. */
+  /** Resolves to whether the store has granted the reservation. The caller's own attempts report an outage. */
+  async #askStore(operation: ReservationSet): Promise<boolean> {
+    const { clock, commands } = this.#config.runtime
+    const outcomeOf = (command: ReservationSet): Promise<string> =>
+      commands
+        .send(command, newDelivery(), { deadlineMs: clock.now() + commands.timeoutMs, keepAlive: false })
+        .then(
+          ({ outcome }) => outcome,
+          () => 'failed',
+        )
+    if (!this.isReserved && this.#holdsBackOthers(operation.permits)) {
+      const isPaused = (await outcomeOf(pauseCheckFor(operation))) === 'theirs'
+      if (isPaused || this.#request?.operation !== operation) return false
+    }
+    return (await outcomeOf(operation)) === 'ours'
+  }
+
+  /** Deletes the reservation, and stores a pause if it has held others back in vain. */
   #endReservation(): void {
     if (this.#request === undefined) return
     const { clock, compensations } = this.#config.runtime
@@ -266,8 +291,13 @@ export class Reserver {
       // If this process was stalled, its reservation has expired in the meantime.
       const { sinceMs, lastReservedAtMs } = this.#holdBack
       const heldBackMs = Math.min(clock.now(), lastReservedAtMs + RESERVATION_TTL_MS) - sinceMs
-      compensations.abandon(pauseAfter(operation, heldBackMs), RESERVATION_TTL_MS)
-    } else compensations.abandon({ ...operation, ttlMs: 0 }, RESERVATION_TTL_MS)
+      this.#heldBackMs += heldBackMs
+      const pause = pauseAfter(operation, heldBackMs)
+      this.#pausedUntilMs = clock.now() + pause.ttlMs
+      compensations.abandon(pause, RESERVATION_TTL_MS)
+    }
+    compensations.abandon({ ...operation, ttlMs: 0 }, RESERVATION_TTL_MS)
+    if (this.#isBehindReaders && !this.#wasRefused) this.#config.wakeReaders?.()
     this.#request = this.#reservedAtMs = this.#holdBack = undefined
     this.#wasRefused = false
   }

@@ -89,6 +89,10 @@ export const WORKLOADS: Readonly<Record<string, Workload>> = {
     reader: far(occasional('readWriteLock')),
   },
   ...overlappingHolds('readWriteLock', 300),
+  'readWriteLock, timed writers behind reads of 2 s': {
+    small: times(2, loop('readWriteLock', 2_000)),
+    large: times(1, large({ ...occasional('readWriteLock'), waitTimes: [5_000] })),
+  },
   ...overlappingHolds('readWriteLock', 3_000),
   ...overlappingHolds('readWriteLock', 10_000),
   ...behindLongHolder('readWriteLock'),

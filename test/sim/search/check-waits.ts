@@ -177,7 +177,7 @@ function checkBound({ history, call, rivals, holds, attemptMs, ttlMs }: Wait): v
     3 * attemptMs +
     longerWaiters * (2 * holdMs + 750) +
     exemptHolds * holdMs +
-    (isShared ? 6 * holdMs : 0)
+    (isShared ? 6 * holdMs + 2_000 : 0)
   // "After 6 s of waiting, these times and the fractions below grow by a second."
   const limitMs = boundMs > 6_000 ? boundMs + 1_000 * (1 + longerWaiters) : boundMs
   if (waitMsOf(call) > limitMs)

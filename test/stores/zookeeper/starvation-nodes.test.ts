@@ -46,7 +46,7 @@ describe.concurrent('a permit reservation, which protects a waiter from starvati
     await fixture.untilNodes('longest/locks', 0)
   })
 
-  test("becomes a pause that no later waiter can replace, and that is last in Curator's queue", async () => {
+  test("for no permits cannot be replaced by a later waiter, and is last in Curator's queue", async () => {
     const [one, two] = [await fixture.holdfast(), await fixture.holdfast()]
     await reserve(one, 'paused')
     expect(await reserve(one, 'paused', { permits: 0 })).toBe('ours')

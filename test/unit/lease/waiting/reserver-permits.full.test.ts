@@ -123,7 +123,7 @@ describe.each([
         fixture.loop(permits(1), holdMs, each)
         await fixture.clock.advance(holdMs / 4)
       }
-      const boundMs = Math.max(1_000, holdMs) + 2 * holdMs + 250 + (holdMs > 1_000 ? 5 * holdMs : 0)
+      const boundMs = Math.max(1_000, holdMs) + 2 * holdMs + 250 + (holdMs > 1_000 ? 5 * holdMs + 2_000 : 0)
       expect(await fixture.timeToSettle(permits(4)(holdfast), 60_000)).toBeLessThan(boundMs)
     },
   )

@@ -311,6 +311,7 @@ describe.each(Object.entries(SHARED))('the anti-starvation reservation of %s', (
     const fixture = createFixture()
     const { holdfast } = fixture.start()
     const first = await fixture.inUnrelatedContext(() => small(holdfast))
+    const startedMs = fixture.clock.now()
     const processes = Array.from({ length: waiters }, () => fixture.start())
     for (const each of processes) {
       trackPromise(large(each.holdfast))
@@ -319,15 +320,18 @@ describe.each(Object.entries(SHARED))('the anti-starvation reservation of %s', (
     const holder = await fixture.inUnrelatedContext(() => small(holdfast))
     await first.release()
     while (fixture.reservation() === undefined) await fixture.clock.advance(10)
-    return { ...fixture, holdfast, holder, processes }
+    return { ...fixture, holdfast, holder, processes, startedMs }
   }
 
-  it.each([1, 3])('gives way after about a second to avoid a deadlock (%i waiters)', async (waiters) => {
-    const fixture = await blocked(waiters)
-    const waitedMs = await fixture.timeToSettle(small(fixture.start().holdfast))
-    expect(waitedMs).toBeGreaterThan(500)
-    expect(waitedMs).toBeLessThan(1_500)
-  })
+  it.each([1, 3])(
+    'gives way once its waiter has waited two seconds, to avoid a deadlock (%i waiters)',
+    async (waiters) => {
+      const { startedMs, ...fixture } = await blocked(waiters)
+      const waitedMs = await fixture.timeToSettle(small(fixture.start().holdfast))
+      expect(waitedMs).toBeGreaterThan(500)
+      expect(fixture.clock.now() - startedMs).toBeLessThan(2_500)
+    },
+  )
 
   it("gives way even if high-latency waiters keep replacing each other's reservation", async () => {
     const fixture = createFixture()
@@ -366,7 +370,7 @@ it("a waiter's reservation gives way on time even while other permit leases keep
   await fixture.clock.advance(1_500)
   expect(fixture.reservation()?.permits).toBe(4)
   await fixture.clock.advance(1_300)
-  expect(fixture.reservation()?.permits).toBeLessThan(1)
+  expect(fixture.reservation()).toBeUndefined()
 })
 
 it('a writer that waits for a long-running reader blocks other readers only once, and acquires the lock soon after that reader releases', async () => {
@@ -376,7 +380,7 @@ it('a writer that waits for a long-running reader blocks other readers only once
   const writer = write(fixture.start().holdfast)
   await fixture.clock.advance(200)
   const iterations = fixture.state.iterations
-  await fixture.clock.advance(700)
+  await fixture.clock.advance(1_700)
   expect(fixture.state.iterations).toBe(iterations)
   await fixture.clock.advance(10_000)
   expect(fixture.state.iterations - iterations).toBeGreaterThan(90)
@@ -421,4 +425,48 @@ describe('a timeout beside a reservation', () => {
         expect(String(error)).toMatch(/reserved for an earlier caller after waiting 700 ms/)
     },
   )
+})
+
+describe('during a pause', () => {
+  /** Leaves a pause of several seconds, after a large request has given up behind a long holder. */
+  async function paused(small: Acquire, large: Acquire) {
+    const fixture = createFixture()
+    const long = await fixture.inUnrelatedContext(() => small(fixture.start().holdfast))
+    const waiter = trackPromise(large(fixture.start().holdfast, { waitTime: 1_900 }))
+    await fixture.clock.advance(100)
+    void fixture.inUnrelatedContext(async () => (await small(fixture.start().holdfast)).release())
+    await fixture.clock.advance(1_800)
+    expect(waiter.settled).toBe(true)
+    return { ...fixture, long }
+  }
+
+  it.each(Object.entries(SHARED))(
+    'a small request can still reserve, after %s',
+    async (_, [small, large]) => {
+      const fixture = await paused(small, large)
+      await fixture.long.release()
+      fixture.loop(large, 100)
+      await fixture.clock.advance(30)
+      expect(await fixture.timeToSettle(small(fixture.start(10).holdfast))).toBeLessThan(1_300)
+    },
+  )
+
+  it('a reader that its own process held back for a writer is woken when the store refuses that writer', async () => {
+    const fixture = await paused(read, write)
+    const { holdfast } = fixture.start(10)
+    trackPromise(write(holdfast))
+    await fixture.clock.advance(55)
+    const reader = trackPromise(fixture.inUnrelatedContext(() => read(holdfast)))
+    await fixture.clock.advance(30)
+    expect(reader.value).toBeDefined()
+  })
+})
+
+it('a writer behind two readers with holds of 2 s is served at its first try', async () => {
+  const fixture = createFixture()
+  fixture.loop(read, 2_000)
+  await fixture.clock.advance(600)
+  fixture.loop(read, 2_000)
+  await fixture.clock.advance(100)
+  expect(await fixture.timeToSettle(write(fixture.start().holdfast))).toBeLessThan(2_000)
 })

@@ -32,7 +32,7 @@ function holdEntry(
 ) {
   const entry = entries.getOrCreate(request, entrySession)
   const node = { id: entry.id, path: '/x/1', sequence: 1, kind: request.kind } as QueueNode
-  entry.markWaiting(node)
+  entry.markWaiting(node, 0)
   entries.hold(entry, 10_000)
   return { entry, node }
 }
