@@ -27,6 +27,11 @@ export interface JobLease
     AddedMethods<{
       /** The tick and the attempt that this run is for. */
       readonly tick: Tick
+      /**
+       * Records the run as `unknown` instead of `succeeded` if the job then returns. Call it when the work may be
+       * unfinished, as in a shutdown. The tick is not repeated.
+       */
+      markUnknown(): void
     }> {}
 
 /**
@@ -94,13 +99,18 @@ export async function runOnce<T>(
     const recordEnd = (): Promise<void> =>
       recorder.end(run, outcome === 'succeeded' && lease.lossReason !== undefined ? 'unknown' : outcome)
     // The tick is not a second argument, because a job may have an optional parameter of its own.
-    const jobLease = Object.assign(lease, { tick: { at: run.tick, attempt: run.attempt } })
+    const jobLease = Object.assign(lease, {
+      tick: { at: run.tick, attempt: run.attempt },
+      markUnknown: () => {
+        if (outcome === 'succeeded') outcome = 'unknown'
+      },
+    })
     const value = await runWithLease<T, JobLease>(releasingAfter(recordEnd, lease), jobLease, {
       callback,
       settings,
       onFailure: () => (outcome = 'failed'),
     })
-    publish(hidesErrors ? 'unknown' : 'ran')
+    publish(outcome === 'unknown' ? 'unknown' : 'ran')
     return { ran: true, value }
   } catch (error) {
     publish('failed', error)

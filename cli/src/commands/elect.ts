@@ -6,15 +6,14 @@ import { interruptible, unlessAborted } from '../interruptible.js'
 import { log } from '../output/print.js'
 import { quoted } from '../output/text.js'
 import { abortIfAwaitedLater, nestedMessage } from '../running/nesting.js'
-import { supervise, type SupervisedCommand, type CommandOutcome } from '../running/supervise.js'
-import { isHeldByParent } from './holders.js'
 import {
-  exitCodeOf,
-  prepareCommand,
+  supervise,
   wasAskedToEnd,
-  type HolderOptions,
-  type CommandArgv,
-} from './wrapped-command.js'
+  type SupervisedCommand,
+  type CommandOutcome,
+} from '../running/supervise.js'
+import { isHeldByParent } from './holders.js'
+import { exitCodeOf, prepareCommand, type HolderOptions, type CommandArgv } from './wrapped-command.js'
 
 const REFUSAL_RETRY_DELAY_MS = 1_000
 

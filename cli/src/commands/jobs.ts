@@ -1,6 +1,7 @@
 import type { JobStatus } from 'holdfast'
 import { withInspection } from '../connection.js'
 import { EXIT_CODES, Exit } from '../exit.js'
+import { jobNamed } from '../find-lock.js'
 import { describeProcess } from '../output/locks.js'
 import { log, logIfInteractive, print } from '../output/print.js'
 import { formatTable, printRows } from '../output/table.js'
@@ -39,12 +40,18 @@ export async function jobs(pattern: string | undefined, options: JobsOptions): P
 
 async function reset(name: string | undefined, options: JobsOptions): Promise<void> {
   if (name === undefined) throw new Exit(EXIT_CODES.usage, '--reset needs the name of a job')
-  await withInspection(options, async (holdfast, storeDescription) => {
+  const wasRunning = await withInspection(options, async (holdfast, storeDescription) => {
+    const job = await jobNamed(holdfast, name)
     if (!(await holdfast.resetJob(name)))
       throw new Exit(EXIT_CODES.busy, `No job is named ${quoted(name)} (${storeDescription})`)
+    return job?.outcome === 'running'
   })
   if (options.json === true) print(formatJson({ name, reset: true }))
-  else log(`${quoted(name)} was reset: the next call runs it`)
+  else if (wasRunning)
+    log(
+      `${quoted(name)} was reset during a run. Calls are skipped until that run ends, and its outcome will not be recorded`,
+    )
+  else log(`${quoted(name)} was reset: the next call that finds its lock free runs it`)
 }
 
 function rowOf(job: JobStatus, format: (timeMs: number) => string): readonly string[] {

@@ -1,13 +1,19 @@
 /** Implements `holdfast run` with `--every` or `--at`. */
+import { subscribe } from 'node:diagnostics_channel'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Holdfast, JobLease, OnceOptions, ReleaseOutcome, SkipReason } from 'holdfast'
+import type { DiagnosisEvent, Holdfast, JobLease, OnceOptions, ReleaseOutcome, SkipReason } from 'holdfast'
 import { EXIT_CODES, Exit } from '../exit.js'
 import { jobNamed } from '../find-lock.js'
 import { unlessAborted } from '../interruptible.js'
-import { isInteractive } from '../output/print.js'
+import { isInteractive, log } from '../output/print.js'
 import { quoted } from '../output/text.js'
 import { checkStartable } from '../running/startable.js'
-import { supervise, type CommandOutcome, type SupervisedCommand } from '../running/supervise.js'
+import {
+  supervise,
+  type CommandOutcome,
+  type SupervisedCommand,
+  type WorkOutcome,
+} from '../running/supervise.js'
 
 /** The flags that select a tick. */
 export interface TickOptions {
@@ -28,7 +34,7 @@ interface TickRequest extends TickOptions {
 interface StartedJob {
   readonly lease: JobLease
   /** Ends the job, so that `once` records its outcome and then releases the lease. */
-  readonly end: (hasSucceeded: boolean) => Promise<ReleaseOutcome>
+  readonly end: (work: WorkOutcome) => Promise<ReleaseOutcome>
 }
 
 const SECOND_MS = 1_000
@@ -56,9 +62,12 @@ export async function runTick(
       .once(name, options, (lease) => {
         signal.throwIfAborted()
         return new Promise<void>((succeed, fail) => {
-          const end = (hasSucceeded: boolean): Promise<ReleaseOutcome> => {
-            if (hasSucceeded) succeed()
-            else fail(new Error('The command failed'))
+          const end = (work: WorkOutcome): Promise<ReleaseOutcome> => {
+            // Subscribe only now, because the record of the end makes up for a start that was not recorded.
+            subscribe('holdfast:diagnosis', warnIfUnrecorded)
+            if (work === 'unknown') lease.markUnknown()
+            if (work === 'failed') fail(new Error('The command failed'))
+            else succeed()
             return run.then(() => lease.release())
           }
           resolve({ lease, end })
@@ -76,7 +85,7 @@ export async function runTick(
   }
   return supervise(lease, { ...supervised, env }, end).catch(async (error: unknown) => {
     // The error may stand for a signal, so do not wait long for a store that is unreachable.
-    await Promise.race([end(false), sleep(SECOND_MS, undefined, { ref: false })])
+    await Promise.race([end('failed'), sleep(SECOND_MS, undefined, { ref: false })])
     throw error
   })
 }
@@ -95,6 +104,12 @@ async function findSkipReason(
   const job = await jobNamed(holdfast, name)
   if (job !== undefined && job.tick >= tick) return 'done'
   return isLocked ? 'running' : undefined
+}
+
+function warnIfUnrecorded(event: unknown): void {
+  const { kind, lock, message } = event as DiagnosisEvent
+  if (kind === 'run-unrecorded')
+    log(`${message}. ${quoted(lock)} may show as crashed, and --attempts may run it again`)
 }
 
 function rethrowAsExit(error: unknown): never {

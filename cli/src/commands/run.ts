@@ -7,17 +7,11 @@ import { isInteractive, log } from '../output/print.js'
 import { quoted } from '../output/text.js'
 import { abortIfAwaitedLater, isNested, nestedMessage } from '../running/nesting.js'
 import { monotonicMs } from '../running/protocol.js'
-import { supervise } from '../running/supervise.js'
+import { supervise, wasAskedToEnd } from '../running/supervise.js'
 import { describeHolders, isHeldByParent } from './holders.js'
 import { acquireSelected, type AnyLease, type LockKindOptions } from './lock-options.js'
 import { runTick, type TickOptions } from './run-tick.js'
-import {
-  exitCodeOf,
-  prepareCommand,
-  wasAskedToEnd,
-  type HolderOptions,
-  type CommandArgv,
-} from './wrapped-command.js'
+import { exitCodeOf, prepareCommand, type HolderOptions, type CommandArgv } from './wrapped-command.js'
 
 /** The options of `holdfast run`. Durations are in seconds. */
 export interface RunOptions extends StoreOptions, LockKindOptions, HolderOptions, TickOptions {

@@ -5,7 +5,6 @@ import { codeOfSignal, EXIT_CODES, Exit } from '../exit.js'
 import { log } from '../output/print.js'
 import { quoted } from '../output/text.js'
 import { checkEncoding } from '../running/encoding.js'
-import { TERMINATING_SIGNALS } from '../running/protocol.js'
 import type { SupervisedCommand, CommandOutcome } from '../running/supervise.js'
 import { parseLeaseTimes, type LeaseFlags } from './lock-options.js'
 
@@ -36,13 +35,6 @@ export function prepareCommand(
     command: { file, args, graceMs },
     settings: { lockWatchdogTimeout: leaseMs, identity: { name: options.holder ?? holderNameOf(file) } },
   }
-}
-
-/**
- * Returns whether the user pressed Ctrl-C, or holdfast forwarded SIGINT, SIGTERM or SIGQUIT to the command.
- */
-export function wasAskedToEnd({ interrupted, forwardedSignals }: CommandOutcome): boolean {
-  return interrupted || TERMINATING_SIGNALS.some((signal) => forwardedSignals.has(signal))
 }
 
 /**

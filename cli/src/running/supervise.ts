@@ -77,6 +77,9 @@ const REPORT_INTERVAL_RATIO = 1 / 20
 /** How long to keep waiting for the lock to be released after a signal such as SIGINT has arrived. */
 const RELEASE_TIMEOUT_MS = 1_000
 
+/** What is known of a command's work. It is `unknown` if the command exited with 0 after it was asked to end. */
+export type WorkOutcome = 'succeeded' | 'failed' | 'unknown'
+
 type GuardianResult = Pick<CommandOutcome, 'code' | 'lost' | 'interrupted'>
 
 /**
@@ -86,7 +89,7 @@ type GuardianResult = Pick<CommandOutcome, 'code' | 'lost' | 'interrupted'>
 export async function supervise(
   lease: SupervisedLease,
   command: SupervisedCommand,
-  release: (hasSucceeded: boolean) => Promise<ReleaseOutcome> = () => lease.release(),
+  release: (work: WorkOutcome) => Promise<ReleaseOutcome> = () => lease.release(),
 ): Promise<CommandOutcome> {
   const forwardedSignals = new Set<NodeJS.Signals>()
   const forwardSignal = (signal: NodeJS.Signals): void => {
@@ -114,7 +117,7 @@ export async function supervise(
     // Keep handling signals during the release: exiting now would leave the lock held until its lease
     // expires.
     const releaseOutcome = await releaseLease(() =>
-      release(outcome.code === 0 && !wasLost && !outcome.exceededMaxHold),
+      release(workOutcomeOf({ ...outcome, lost: wasLost, forwardedSignals })),
     )
     return {
       ...outcome,
@@ -125,6 +128,18 @@ export async function supervise(
     for (const signal of FORWARDED_SIGNALS) process.off(signal, forwardSignal)
     for (const signal of STOP_SIGNALS) process.off(signal, resumeGuardian)
   }
+}
+
+/**
+ * Returns whether the user pressed Ctrl-C, or holdfast forwarded SIGINT, SIGTERM or SIGQUIT to the command.
+ */
+export function wasAskedToEnd({ interrupted, forwardedSignals }: CommandOutcome): boolean {
+  return interrupted || TERMINATING_SIGNALS.some((signal) => forwardedSignals.has(signal))
+}
+
+function workOutcomeOf(outcome: CommandOutcome): WorkOutcome {
+  if (outcome.code !== 0 || outcome.lost || outcome.exceededMaxHold) return 'failed'
+  return wasAskedToEnd(outcome) ? 'unknown' : 'succeeded'
 }
 
 function send(guardian: ChildProcess, message: SupervisorMessage): void {

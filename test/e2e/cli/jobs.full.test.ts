@@ -1,11 +1,12 @@
 /** Tests `holdfast jobs`, and the ticks and attempts of `holdfast run`. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { connect } from '../../../src/index.js'
+import { startProxy } from '../../support/proxy.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { holdfast } from './shell.js'
+import { holdfast, PROGRAM, startHoldfast, startInNewSession } from './shell.js'
 
 const AT = '2025-01-31T03:00:00Z'
 
@@ -92,6 +93,71 @@ test('with --every, a host that lacks the command keeps the conflict exit code i
     expect(await run('busy')).toMatchObject({ code: 0, err: containing('has not ended') })
   })
   expect(await run('busy')).toMatchObject({ code: 127 })
+})
+
+test.for(['SIGTERM', 'SIGINT'] as const)(
+  'a command that exits with 0 after %s has an unknown outcome, and is not repeated',
+  async (signal) => {
+    const argv = ['run', signal, '--at', AT, '--attempts', '3', '-c']
+    const run = startHoldfast(
+      server.url,
+      ...argv,
+      'trap "exit 0" TERM INT; echo started; while :; do sleep 0.1; done',
+    )
+    await run.waitForOutput('started')
+    run.kill(signal)
+    expect(await run.ended).toMatchObject({ code: 0 })
+    expect(await cli('jobs', signal, '--max-age', '26h')).toMatchObject({
+      code: 1,
+      out: containing('\tunknown\t1\t'),
+    })
+    expect(await cli(...argv, 'echo again')).toMatchObject({ code: 1, out: '' })
+  },
+)
+
+test('warns if the outcome cannot be recorded, and keeps the exit code', { timeout: 90_000 }, async () => {
+  using proxy = await startProxy({ port: server.port })
+  const url = `redis://127.0.0.1:${proxy.port}`
+  const run = startHoldfast(
+    url,
+    'run',
+    'cut-off',
+    '--at',
+    AT,
+    '--lease',
+    '300',
+    '-c',
+    'echo started; read line',
+  )
+  await run.waitForOutput('started')
+  proxy.close()
+  run.type('\n')
+  expect(await run.ended).toMatchObject({ code: 0, err: containing('The run could not be recorded') })
+})
+
+test('--reset during a run says that calls are skipped until it ends, and that its outcome is lost', async () => {
+  const argv = ['run', 'busy', '--at', AT, '-c']
+  const run = startHoldfast(server.url, ...argv, 'echo started; read line')
+  await run.waitForOutput('started')
+  expect(await cli('jobs', 'busy', '--reset')).toMatchObject({
+    code: 0,
+    err: containing('Calls are skipped until that run ends, and its outcome will not be recorded'),
+  })
+  expect(await cli(...argv, 'echo again')).toMatchObject({ code: 1, out: '' })
+  run.type('\n')
+  await run.ended
+  expect(await cli('jobs', 'busy')).toMatchObject({ out: '' })
+  expect(await cli(...argv, 'echo again')).toMatchObject({ code: 0, out: 'again\n' })
+  expect((await cli('jobs', 'busy', '--reset')).err).not.toContain('skipped')
+})
+
+test("the manual's run by hand records its success after a failed tick", async () => {
+  const manual = readFileSync(new URL('../../../docs/jobs.md', import.meta.url), 'utf8')
+  const flags = /^holdfast run report (.*) -- \.\/report\.sh$/m.exec(manual)?.[1] ?? ''
+  await cli('run', 'by-hand', '--at', AT, '--', 'false')
+  const script = `"$0" "$1" run by-hand ${flags} -- true`
+  await startInNewSession('sh', ['-c', script, process.execPath, PROGRAM], server.url).ended
+  expect(await cli('jobs', 'by-hand', '--max-age', '26h')).toMatchObject({ code: 0 })
 })
 
 test.for([
