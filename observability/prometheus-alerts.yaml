@@ -93,13 +93,19 @@ groups:
           description: Its last run is shown by "holdfast jobs".
 
       # 26 hours fit daily jobs. Successes are remembered for a week, so that the alert survives restarts.
+      # The gauge is 0 for a job that has never succeeded, and -1 for one that was reset.
       - alert: HoldfastJobMissed
         expr: >-
-          time() - max by (job, holdfast_lock_name) (
+          time() - (max by (job, holdfast_lock_name) (
             last_over_time({__name__=~"holdfast_job_last_success(_seconds)?"}[7d])
-          ) > 26 * 3600
+          ) > 0) > 26 * 3600
+          or max by (job, holdfast_lock_name) (
+            last_over_time({__name__=~"holdfast_job_last_success(_seconds)?"}[7d])
+          ) == 0 and max by (job, holdfast_lock_name) (
+            last_over_time({__name__=~"holdfast_job_last_success(_seconds)?"}[7d] offset 26h)
+          ) == 0
         labels:
           severity: critical
         annotations:
           summary: 'A scheduled job of {{ $labels.job }} is overdue: {{ $labels.holdfast_lock_name }}'
-          description: 'It last succeeded {{ $value | humanizeDuration }} ago.'
+          description: Its last success, if any, is shown by "holdfast jobs".

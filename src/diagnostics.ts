@@ -204,11 +204,14 @@ export interface TickEvent extends ObjectEvent {
    * - `done`: this tick or a later one had already started.
    * - `running`: the call skipped the tick, because an earlier run still held the lock.
    * - `failed`: the call rejected, because of the job or of the store.
-   * - `unknown`: the task ran under the cron coordinator, which cannot see whether it threw.
+   * - `unknown`: the task ran under the cron coordinator, which cannot see whether it threw, or the job called
+   *   `markUnknown()`.
    */
   readonly outcome: 'ran' | 'done' | 'running' | 'failed' | 'unknown'
   /** When the job last succeeded on any host, in epoch milliseconds, if that is on record. */
   readonly lastSuccessAt?: number | undefined
+  /** Set for a call by the cron coordinator, which never records a success. */
+  readonly coordinated?: true | undefined
   /** What the call rejects with, if it failed. */
   readonly error: unknown
 }
@@ -304,6 +307,8 @@ export interface HoldfastEvents {
   'holdfast:wakeup': WakeupEvent
   /** A scheduled job ran or skipped a tick. */
   'holdfast:tick': TickEvent
+  /** A call of `resetJob()` finished. */
+  'holdfast:reset': ObjectEvent
   /** A call re-entered a lock, but the holder does not appear to await it. */
   'holdfast:unawaited': UnawaitedEvent
   /** Holdfast detected a problem that does not fail a call. */
@@ -364,6 +369,7 @@ const CHANNELS = {
   flight: 'holdfast:flight',
   wakeup: 'holdfast:wakeup',
   tick: 'holdfast:tick',
+  reset: 'holdfast:reset',
   unawaited: 'holdfast:unawaited',
 } as const
 

@@ -1,4 +1,5 @@
 /** Implements `Holdfast.jobs` and `Holdfast.resetJob`. */
+import { events } from '../diagnostics.js'
 import { runNameOf, tickNameOf } from '../engine/operations/tick.js'
 import { ClosedError, UnavailableError, WrongTypeError } from '../errors.js'
 import type { CallRuntime } from '../lease/commands/call-runtime.js'
@@ -90,9 +91,11 @@ export async function resetJob(runtime: CallRuntime, job: Target): Promise<boole
   let run: StoredRun
   do run = await fetchRunIfReadable(store)
   while (run.text !== '' && (await forget(runNameOf(job.name), run.text)).outcome === 'taken')
-  if (!TICK_PATTERN.test(tick)) return false
-  await forget(tickNameOf(job.name), tick)
-  return true
+  const hadTick = TICK_PATTERN.test(tick)
+  if (hadTick) await forget(tickNameOf(job.name), tick)
+  // Another process may have deleted the records, while this one still reports the job's last success.
+  events.reset.publish({ lock: job.displayName, type: 'lock', engine: runtime.commands.engine.name })
+  return hadTick
 }
 
 async function scanJobNames(runtime: CallRuntime, pattern: string): Promise<string[]> {
@@ -108,7 +111,8 @@ async function scanJobNames(runtime: CallRuntime, pattern: string): Promise<stri
   return [...names]
 }
 
-async function fetchStatus(store: JobStore): Promise<JobStatus | undefined> {
+/** Resolves to undefined if the job has no tick. @throws what {@link JobStore.send} throws */
+export async function fetchStatus(store: JobStore): Promise<JobStatus | undefined> {
   let [tickText, stored] = await Promise.all([fetchTickText(store), fetchRunIfReadable(store)])
   for (;;) {
     const [, digits, owner] = TICK_PATTERN.exec(tickText) ?? []

@@ -7,6 +7,8 @@ import type { UnderLease } from '../locks/lock.js'
 import { runWithLease, type RunnableLease } from '../locks/run-with-lease.js'
 import type { AddedMethods } from '../util/added-methods.js'
 import { describeValue } from '../util/errors.js'
+import { fetchStatus, type JobOutcome } from './job-status.js'
+import { JobStore } from './job-store.js'
 import { resolveOnceOptions, type OnceOptions } from './once-options.js'
 import type { RunRecord } from './run-record.js'
 import { limitStarts } from './start-limit.js'
@@ -54,6 +56,11 @@ export type OnceResult<T> =
       readonly ran: false
       /** Why the job was skipped. */
       readonly reason: SkipReason
+      /**
+       * How this tick went, if `reason` is `done` and `attempts` is above 1. `failed` and `crashed` normally mean that no
+       * attempts are left. It is also `unknown` if a later tick has replaced the record.
+       */
+      readonly outcome?: JobOutcome
     }
 
 interface OnceRequest<T> {
@@ -82,6 +89,7 @@ export async function runOnce<T>(
       type: 'lock',
       engine: commands.engine.name,
       at: options.atMs,
+      coordinated: hidesErrors || undefined,
     } as const
     events.tick.publish(
       serialisable({ ...event, outcome, error, lastSuccessAt: recorder.last?.success?.ended }),
@@ -91,7 +99,12 @@ export async function runOnce<T>(
     const started = await limitStarts(runtime, () => starter.start())
     if (typeof started === 'string') {
       publish(started)
-      return { ran: false, reason: started }
+      if (started === 'running' || options.attempts === 1) return { ran: false, reason: started }
+      const hasSucceeded = recorder.last?.success?.tick === options.atMs
+      const outcome = hasSucceeded
+        ? 'succeeded'
+        : await fetchOutcome(new JobStore(runtime, job), options.atMs)
+      return { ran: false, reason: started, outcome }
     }
     const { lease, run } = started
     let outcome: RunRecord['outcome'] = hidesErrors ? 'unknown' : 'succeeded'
@@ -116,6 +129,12 @@ export async function runOnce<T>(
     publish('failed', error)
     throw error
   }
+}
+
+/** Never rejects, because the call has already been skipped. */
+async function fetchOutcome(store: JobStore, atMs: number): Promise<JobOutcome> {
+  const status = await fetchStatus(store).catch(() => undefined)
+  return status?.tick === atMs ? status.outcome : 'unknown'
 }
 
 /** Returns a view of the lease that is released after `step`. If it runs out during that step, the job has not lost it. */

@@ -30,6 +30,14 @@ const LOSS_REASONS: Readonly<Record<LossReason, true>> = {
  */
 const MAX_INITIALISED_ATTRIBUTE_SETS = 2_000
 
+/** A series of the gauge `holdfast.job.last_success`. */
+interface LastSuccess {
+  /** Unix time, 0 if no success is on record, or -1 after a reset. */
+  seconds: number
+  /** Undefined if several jobs share the series. */
+  readonly onlyJob: string | undefined
+}
+
 /**
  * Records lock metrics. Events are queued and processed in batches. The queue is also flushed just before
  * OpenTelemetry collects the metrics, so the values are up to date.
@@ -78,6 +86,9 @@ export class LockMetrics implements EventObserver {
     'holdfast:tick': (event) => {
       this.#onTick(event)
     },
+    'holdfast:reset': (event) => {
+      this.#onReset(event)
+    },
     'holdfast:unawaited': (event) => {
       const attributes = { ...this.#attributesOf(event), 'holdfast.outcome': event.outcome }
       this.#instruments.unawaitedEntries.add(1, attributes)
@@ -97,7 +108,7 @@ export class LockMetrics implements EventObserver {
   readonly #attributesByWaitingCall = new Map<object, Attributes>()
   readonly #holders = new Holders<Attributes>()
   readonly #initialisedAttributes = new Set<Attributes>()
-  readonly #lastSuccessByAttributes = new Map<Attributes, number>()
+  readonly #lastSuccessByAttributes = new Map<Attributes, LastSuccess>()
   readonly #eventQueue = new BatchQueue(() => {
     this.#createdInstruments?.acquisitions.flush()
     this.#createdInstruments?.held.flush()
@@ -157,19 +168,26 @@ export class LockMetrics implements EventObserver {
         ...attributes,
         'holdfast.outcome': outcome,
       })
-    const times = this.#lastSuccessByAttributes
+    const timeMs = event.lastSuccessAt ?? (event.coordinated === true ? undefined : 0)
+    const all = this.#lastSuccessByAttributes
+    const last = all.get(attributes)
+    if (timeMs === undefined || (last === undefined && all.size >= MAX_INITIALISED_ATTRIBUTE_SETS)) return
     // Jobs without a name share a series, which has the latest success of any of them.
-    if (
-      event.lastSuccessAt !== undefined &&
-      (times.has(attributes) || times.size < MAX_INITIALISED_ATTRIBUTE_SETS)
-    )
-      times.set(attributes, Math.max(times.get(attributes) ?? 0, event.lastSuccessAt))
+    all.set(attributes, {
+      seconds: Math.max(last?.seconds ?? 0, toSeconds(timeMs)),
+      onlyJob: last === undefined || last.onlyJob === event.lock ? event.lock : undefined,
+    })
+  }
+
+  #onReset(event: ObjectEvent): void {
+    const last = this.#lastSuccessByAttributes.get(this.#attributesOf(event))
+    // Ending the series would not do, because the alert remembers its last value for a week.
+    if (last?.onlyJob === event.lock) last.seconds = -1
   }
 
   readonly #observeLastSuccess = (result: ObservableResult): void => {
     this.#eventQueue.flush()
-    for (const [attributes, timeMs] of this.#lastSuccessByAttributes)
-      result.observe(toSeconds(timeMs), attributes)
+    for (const [attributes, { seconds }] of this.#lastSuccessByAttributes) result.observe(seconds, attributes)
   }
 
   #onWait(event: AcquireWaitEvent): void {

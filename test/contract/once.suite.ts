@@ -277,10 +277,10 @@ function declareAttempts(harness: Harness): void {
   test('runs a failed tick up to `attempts` times, and only while it is the latest', async () => {
     const [fixture, one, other] = await setUp(harness)
     for (const holdfast of [one, other, one]) await fixture.fail(holdfast, 1, RETRY)
-    expect(await fixture.tick(other, 1, RETRY)).toEqual(DONE)
+    expect(await fixture.tick(other, 1, RETRY)).toEqual({ ...DONE, outcome: 'failed' })
     expect(await fixture.status(other)).toMatchObject({ attempt: 3, outcome: 'failed' })
     await fixture.fail(one, 2, RETRY)
-    expect(await fixture.tick(other, 1, { attempts: 9 })).toEqual(DONE)
+    expect(await fixture.tick(other, 1, { attempts: 9 })).toEqual({ ...DONE, outcome: 'unknown' })
   })
 
   test('gives the next attempt to one of several concurrent callers, and never repeats its success', async () => {
@@ -290,15 +290,15 @@ function declareAttempts(harness: Harness): void {
       holdfast.once(fixture.name, { at: 1, ...RETRY }, (lease: JobLease) => lease.tick)
     const results = await harness.env.settled(Promise.all([one, other, one, other].map(attempt)))
     expect(results.filter(({ ran }) => ran)).toEqual([{ ran: true, value: { at: 1, attempt: 2 } }])
-    expect(await fixture.tick(other, 1, RETRY)).toEqual(DONE)
+    expect(await fixture.tick(other, 1, RETRY)).toEqual({ ...DONE, outcome: 'succeeded' })
   })
 
   test('does not retry a run that is in progress, whichever lock it holds', async () => {
     const [fixture, one, other] = await setUp(harness)
     await fixture.fail(one, 1)
     const end = await fixture.begin(one, { at: 1, ...RETRY })
-    expect(await fixture.tick(other, 1, RETRY)).toEqual(DONE)
-    expect(await fixture.tick(other, 1, { ...RETRY, overlap: true })).toEqual(DONE)
+    expect(await fixture.tick(other, 1, RETRY)).toEqual({ ...DONE, outcome: 'running' })
+    expect(await fixture.tick(other, 1, { ...RETRY, overlap: true })).toEqual({ ...DONE, outcome: 'running' })
     expect(await fixture.tick(other, 2, RETRY)).toEqual(RUNNING)
     await end()
   })
@@ -311,6 +311,14 @@ function declareAttempts(harness: Harness): void {
     expect(await fixture.tick(other, 1, RETRY)).toEqual(RAN)
     await end()
     expect(await fixture.status(other)).toMatchObject({ attempt: 2, outcome: 'succeeded' })
+  })
+
+  test('tells a skipped caller that the last attempt has crashed', async () => {
+    const [fixture, one, other] = await setUp(harness)
+    await fixture.fail(one, 1)
+    const end = await fixture.crash(one, { at: 1, attempts: 2 })
+    expect(await fixture.tick(other, 1, { attempts: 2 })).toEqual({ ...DONE, outcome: 'crashed' })
+    await end()
   })
 }
 
@@ -327,7 +335,7 @@ function declareCoordinator(harness: Harness): void {
     await env.settled(one.onComplete(keyAt(1)))
     expect(events).toMatchObject([{ outcome: 'unknown' }])
     expect(await fixture.status(second)).toMatchObject({ outcome: 'unknown', lastSuccessAt: undefined })
-    expect(await fixture.tick(second, 1, RETRY)).toEqual(DONE)
+    expect(await fixture.tick(second, 1, RETRY)).toEqual({ ...DONE, outcome: 'unknown' })
     expect(await env.settled(second.lock(fixture.name).isLocked())).toBe(false)
     expect(await env.settled(other.shouldRun(keyAt(1)))).toBe(false)
     expect(await env.settled(other.shouldRun(keyAt(3)))).toBe(true)

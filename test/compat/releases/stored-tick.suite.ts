@@ -31,7 +31,8 @@ export function storedTickSuite(release: Library, store: Store): void {
       expect(retry).toEqual({ ran: true, value: DONE })
       await expect(current.once(name, { at: 2 }, fail)).rejects.toThrow('failed')
       await expect(old.once(name, { at: 3 }, fail)).rejects.toThrow('failed')
-      for (const at of [2, 3]) expect(await current.once(name, { at, attempts: 3 }, job)).toEqual(DONE)
+      for (const at of [2, 3])
+        expect(await current.once(name, { at, attempts: 3 }, job)).toEqual({ ...DONE, outcome: 'unknown' })
       expect(await current.jobs({ pattern: `${name}*` })).toMatchObject([
         { tick: 3, outcome: 'unknown', lastSuccessAt: expect.any(Number) as number },
       ])

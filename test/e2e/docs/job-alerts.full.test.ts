@@ -21,15 +21,23 @@ const pathOf = (file: string): string =>
 
 /**
  * Scrapes 28 hours of hourly jobs, from the epoch, where promtool's clock starts. `healthy` always succeeds, `flaky`
- * fails in hour 5, `stopped` is called only once, and `unstartable` is refused in its only call, in hour 10.
+ * fails in hour 5, `stopped` is called only once, and `unstartable` is refused in its only call, in hour 10. `crashed`
+ * never records an end, `retired` is reset in hour 1, and `coordinated` cannot record a success.
  */
 async function scrapeSeries(): Promise<readonly { series: string; values: string }[]> {
   const exporter = new PrometheusExporter({ preventServerStart: true })
   const provider = new MeterProvider({ readers: [exporter] })
   const stop = observeLocks({ meter: provider.getMeter('holdfast'), tracer: false, names: true })
   onTestFinished(() => (stop(), provider.shutdown()))
-  const clock = new ManualClock(0)
+  const clock = new ManualClock(1)
   const holdfast = await inMemory({ clock })
+  const coordinator = holdfast.cronCoordinator()
+  const key = `coordinated:${new Date(0).toJSON()}`
+  await coordinator.shouldRun(key)
+  await coordinator.onComplete(key)
+  await coordinator.shouldRun(key)
+  await new Promise((started) => void holdfast.once('crashed', { at: 0 }, () => new Promise(started)))
+  await holdfast.lock('crashed').forceRelease()
   const valuesBySeries = new Map<string, (number | '_')[]>()
   for (let scrape = 0; scrape <= 28 * SCRAPES_PER_HOUR; scrape++) {
     const [hour, at] = [scrape / SCRAPES_PER_HOUR, clock.wall()]
@@ -38,6 +46,9 @@ async function scrapeSeries(): Promise<readonly { series: string; values: string
       Number.isInteger(hour) &&
         holdfast.once('flaky', { at }, () => hour === 5 && Promise.reject(new Error())),
       hour === 0 && holdfast.once('stopped', { at }, () => 0),
+      hour === 0 && holdfast.once('crashed', { at: 0 }, () => 0),
+      hour === 0 && holdfast.once('retired', { at }, () => 0),
+      hour === 1 && holdfast.resetJob('retired'),
       hour === 10 && holdfast.once('unstartable', { at: 2 * at }, () => 0),
     ]
     await Promise.allSettled(calls.filter((call) => call !== false))
@@ -86,13 +97,20 @@ test(
       firing('10h30m', 'HoldfastJobFailed', 'unstartable'),
       firing('12h', 'HoldfastJobFailed'),
       firing('25h', 'HoldfastJobMissed'),
-      firing('27h', 'HoldfastJobMissed', 'stopped'),
+      firing('27h', 'HoldfastJobMissed', 'stopped', 'crashed'),
       panelShows('Time since a job last succeeded', '5h30m', {
         healthy: 1_800,
         flaky: 5_400,
         stopped: 19_800,
       }),
-      panelShows('Failed job runs', '5h30m', { healthy: 0, flaky: 1, stopped: 0 }),
+      panelShows('Failed job runs', '5h30m', {
+        healthy: 0,
+        flaky: 1,
+        stopped: 0,
+        crashed: 0,
+        retired: 0,
+        coordinated: 0,
+      }),
     ]
     const tests = [{ interval, input_series: await scrapeSeries(), promql_expr_test: expectations }]
     const file = join(folder, 'tests.json')

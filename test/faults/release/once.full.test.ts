@@ -35,7 +35,7 @@ test('with `attempts`, the tick of a killed process runs again once its lock has
     )
   })
   dying.process.kill()
-  expect(await retry()).toEqual(DONE)
+  expect(await retry()).toEqual({ ...DONE, outcome: 'running' })
   await eventually(async () => (await holdfast.jobs())[0]?.outcome === 'crashed', 'the run counts as crashed')
   expect(await retry()).toEqual({ ran: true, value: 2 })
 })

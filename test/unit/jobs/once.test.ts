@@ -224,7 +224,7 @@ test('a run that cannot be recorded succeeds, has an unknown outcome, and is not
   expect(result.value).toEqual(RAN)
   expect(diagnoses).toMatchObject([{ kind: 'run-unrecorded' }, { kind: 'run-unrecorded' }])
   expect(await status()).toMatchObject({ tick: 2, outcome: 'unknown' })
-  expect(await run({ at: 2, attempts: 3 })).toEqual(DONE)
+  expect(await run({ at: 2, attempts: 3 })).toEqual({ ...DONE, outcome: 'unknown' })
 })
 
 test('a job does not fail because its lease expires while its end is being recorded', async () => {
@@ -253,7 +253,7 @@ test('late copies of all writes neither undo a success nor erase a tick that fol
   await run({ at: 1, attempts: 3 })
   for (const resend of [...writes, ...[...writes].reverse()]) await resend()
   expect(await status()).toMatchObject({ attempt: 2, outcome: 'succeeded' })
-  expect(await run({ at: 1, attempts: 3 })).toEqual(DONE)
+  expect(await run({ at: 1, attempts: 3 })).toEqual({ ...DONE, outcome: 'succeeded' })
 })
 
 test('a job that returns after losing its lease has an unknown outcome, and is not repeated', async () => {
@@ -262,7 +262,7 @@ test('a job that returns after losing its lease has an unknown outcome, and is n
     reason: 'max-hold',
   })
   expect(await status()).toMatchObject({ outcome: 'unknown', lastSuccessAt: undefined })
-  expect(await run({ at: 1, attempts: 3 })).toEqual(DONE)
+  expect(await run({ at: 1, attempts: 3 })).toEqual({ ...DONE, outcome: 'unknown' })
 })
 
 test('the job gets one argument, a lease that is renewed to its own `leaseTime`', async () => {
