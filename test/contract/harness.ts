@@ -216,6 +216,8 @@ export class Harness {
   readonly messages: boolean
   /** The causes with which a waiter may wake after a lock was deleted without a message. */
   readonly causesAfterDeletion: readonly string[]
+  /** The same after a lease has expired. A shared poll may see that before the waiter's own timer fires. */
+  readonly causesAfterExpiry: readonly string[]
   /**
    * Whether holds are tied to a session, as on ZooKeeper. If so, only the holder's process knows lease times
    * and hold counts, and waiters are notified whenever a hold ends, even by expiry.
@@ -233,6 +235,9 @@ export class Harness {
     } = options
     this.messages = messages
     this.causesAfterDeletion = options.sharedPoll === true ? ['poll', 'message'] : ['poll']
+    this.causesAfterExpiry = sessions
+      ? ['message']
+      : ['expiry', ...(options.sharedPoll === true ? ['message'] : [])]
     this.sessions = sessions
     this.time = time
     this.realTime = time === 'real'

@@ -415,6 +415,6 @@ export function concurrentReaders(harness: Harness): void {
       expect(reader.held).toBe(true)
       return wakeups.at(-1)?.cause
     })
-    expect(cause).toBe(harness.sessions ? 'message' : 'expiry')
+    expect(harness.causesAfterExpiry).toContain(cause)
   })
 }

@@ -235,7 +235,7 @@ export function waiting(locks: LockHarness): void {
         return wakeups.at(-1)?.cause
       }
       if (isWokenByMessage(locks))
-        expect(await wakeupCauseIgnoringPolls(outlast)).toBe(harness.sessions ? 'message' : 'expiry')
+        expect(harness.causesAfterExpiry).toContain(await wakeupCauseIgnoringPolls(outlast))
       else await outlast()
     })
 

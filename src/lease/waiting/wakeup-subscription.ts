@@ -53,7 +53,8 @@ export class WakeupSubscription {
     const { pubSub, displayName, about } = this.#config
     const subscription = pubSub.subscribe(topic, this.#onNotification)
     this.#subscription = subscription
-    if (!hasConnected.has(pubSub)) hasConnected.set(pubSub, false)
+    // A silent subscription stands for polling, and has no connection to wait for.
+    if (!hasConnected.has(pubSub)) hasConnected.set(pubSub, subscription.silent === true)
     void subscription.live.then((live) => {
       if (live || this.#subscription === subscription) hasConnected.set(pubSub, true)
       if (this.#subscription !== subscription) return
