@@ -131,7 +131,10 @@ const OBJECTS: readonly (readonly [
     semaphoreHistories,
     'semaphore',
     COUNTS,
-    [ignoreReservation('semaphore/acquire'), { script: 'mutex/reserve', from: 'permits >= -tonumber(theirPermits) and', to: '' }],
+    [
+      ignoreReservation('semaphore/acquire'),
+      { script: 'mutex/reserve', from: 'permits >= -tonumber(theirPermits) and', to: '' },
+    ],
   ],
 ]
 
