@@ -311,7 +311,11 @@ export class LockQueue {
     // The call switches to a new owner ID after it has released a grant that it could not use. A fair lock
     // notifies each owner ID on its own channel, so subscribe with the current ID.
     this.#subscription.switchOwner(call.owner)
-    await this.#pause(call, Math.min(this.#outage.nextBackoffMs(), this.#outage.remainingGraceMs(call)))
+    const cause = await this.#pause(
+      call,
+      Math.min(this.#outage.nextBackoffMs(), this.#outage.remainingGraceMs(call)),
+    )
+    if (cause === 'message' || cause === 'resync') this.#publishWakeup(cause)
     return !call.overdue && !call.fired
   }
 
