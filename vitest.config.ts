@@ -80,7 +80,10 @@ class LongFilesFirst extends BaseSequencer {
     const sortKeyOf = ({ moduleId, project: { name } }: TestSpecification): number => {
       const projectIndex = name === 'holdfast' ? projects.length : projects.indexOf(name)
       return (
-        2 * projectIndex + (/\/\.cache\/test\/|contract[^/]*$|\/contract\/memory\./.test(moduleId) ? 0 : 1)
+        2 * projectIndex +
+        (/\/\.cache\/test\/|contract[^/]*$|\/contract\/memory\.|\/test\/sim\/.*\.full\./.test(moduleId)
+          ? 0
+          : 1)
       )
     }
     return sortedFiles.sort((a, b) => sortKeyOf(a) - sortKeyOf(b))
