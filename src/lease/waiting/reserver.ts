@@ -54,7 +54,7 @@ export interface ReserverConfig {
   readonly runtime: Pick<CallRuntime, 'clock' | 'settings' | 'commands' | 'compensations' | 'newOwner'>
   readonly family: Topic['family']
   readonly name: string
-  readonly subscription: Pick<WakeupSubscription, 'live' | 'connecting'>
+  readonly subscription: Pick<WakeupSubscription, 'live' | 'isLate'>
   /** Returns the queue's first caller, or undefined if there is none or it cannot reserve. */
   readonly head: () => ReservingWaiter | undefined
   /** Makes the queue's first caller send another attempt. */
@@ -177,7 +177,7 @@ export class Reserver {
     const isOvertaken = this.#presumesOvertaken || this.#overtakenAtMs >= sinceMs
     if (this.#isBehindReaders) return isOvertaken ? WRITER_PATIENCE_MS : Infinity
     // Until its subscriber has connected, a waiter hears of no release and would lose every race.
-    if (this.#config.subscription.connecting) return 1
+    if (this.#config.subscription.isLate) return 1
     return isOvertaken ? PATIENCE_MS : Infinity
   }
 
@@ -227,7 +227,7 @@ export class Reserver {
       this.#send({ waitedMs, permits }, nowMs)
     const refreshInMs = (this.#request?.atMs ?? nowMs) + intervalMs - nowMs
     this.#startTimer(nowMs, refreshInMs > 0 ? refreshInMs : intervalMs)
-    const minRetryMs = this.#config.subscription.connecting ? 1 : MIN_RETRY_MS
+    const minRetryMs = this.#config.subscription.isLate ? 1 : MIN_RETRY_MS
     if (this.#reservedAtMs !== undefined)
       this.#startTimer(nowMs, Math.max(minRetryMs, (nowMs - this.#reservedAtMs) / 2))
   }

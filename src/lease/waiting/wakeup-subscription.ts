@@ -1,8 +1,8 @@
 import { diagnose } from '../../diagnostics.js'
 import type { Engine, WakeNotification, Subscription, Topic } from '../../engine/engine.js'
 
-/** Whether each instance's first subscription has started or failed. Absent until one is requested. */
-const hasConnected = new WeakMap<object, boolean>()
+/** The state of each instance's first subscription. Absent until one is requested. */
+const firstConnections = new WeakMap<object, 'pending' | 'overtaken' | 'settled'>()
 
 export interface WakeupSubscriptionConfig {
   readonly pubSub: Pick<Engine, 'subscribe' | 'subscriberCount'>
@@ -38,9 +38,14 @@ export class WakeupSubscription {
     return this.#live
   }
 
-  /** Whether the instance is still opening its first subscriber connection, for this queue or an earlier one. */
-  get connecting(): boolean {
-    return hasConnected.get(this.#config.pubSub) === false
+  /** Whether the instance is still opening its first subscriber connection, and has lost a race in the meantime. */
+  get isLate(): boolean {
+    return firstConnections.get(this.#config.pubSub) === 'overtaken'
+  }
+
+  recordOvertaken(): void {
+    const { pubSub } = this.#config
+    if (firstConnections.get(pubSub) === 'pending') firstConnections.set(pubSub, 'overtaken')
   }
 
   /**
@@ -54,9 +59,10 @@ export class WakeupSubscription {
     const subscription = pubSub.subscribe(topic, this.#onNotification)
     this.#subscription = subscription
     // A silent subscription stands for polling, and has no connection to wait for.
-    if (!hasConnected.has(pubSub)) hasConnected.set(pubSub, subscription.silent === true)
+    if (!firstConnections.has(pubSub))
+      firstConnections.set(pubSub, subscription.silent ? 'settled' : 'pending')
     void subscription.live.then((live) => {
-      if (live || this.#subscription === subscription) hasConnected.set(pubSub, true)
+      if (live || this.#subscription === subscription) firstConnections.set(pubSub, 'settled')
       if (this.#subscription !== subscription) return
       if (live) this.#onNotification('resync')
       else if (subscription.silent !== true)
