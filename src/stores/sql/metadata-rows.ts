@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import type { Delivery } from '../../engine/engine.js'
 import type { PresenceOperation, ReplyOf, ServerIdentifyReply } from '../../engine/operations.js'
-import { ignoreWriteConflict } from './connections/errors.js'
+import { isContended } from './connections/errors.js'
 import type { RowId } from './dialects/dialect.js'
 import { newVersion, rowIdOf, escapeName } from './dialects/names.js'
 import type { Table } from './table.js'
@@ -60,7 +60,12 @@ export class MetadataRows {
         doc: randomUUID(),
         ...neverExpiringColumns,
       }
-      await this.#table.run((dialect) => dialect.insert([row]), { delivery }).catch(ignoreWriteConflict)
+      try {
+        await this.#table.run((dialect) => dialect.insert([row]), { delivery })
+      } catch (error) {
+        // Another instance is inserting the row, and may not have committed yet.
+        if (!isContended(error)) throw error
+      }
     }
   }
 }

@@ -197,6 +197,24 @@ export function batchesOn(brand: DatabaseProfile): void {
       expect(await executeAll(engine, [take(stalled)])).toMatchObject([{ outcome: 'granted' }])
     })
 
+    test('identifies the table while another instance is still inserting its id', async () => {
+      const { cable, engine } = await openMetered()
+      const id = brand.bytes('0'.repeat(64))
+      const session = await fixture.connection()
+      await session.query(`DELETE FROM holdfast_locks WHERE id = ${id}`)
+      await session.query('BEGIN')
+      await session.query(
+        `INSERT INTO holdfast_locks (id, name, version, until_ms, gone_ms, doc) VALUES (${id}, 'holdfast', 1, 0, 0, 'theirs')`,
+      )
+      const sentBefore = cable.sent.length
+      const replies = executeAll(engine, [{ op: 'server.identify', name: 'any' }])
+      await Promise.race([
+        replies,
+        eventually(() => cable.sent.length - sentBefore > 6, 'the insert has failed and is repeated'),
+      ]).finally(() => session.query('COMMIT'))
+      expect(await replies).toMatchObject([{ runId: 'theirs' }])
+    })
+
     test.each(['new', 'used'])(
       'a multi-lock writes no row if its %s name is taken after the read',
       async (kind) => {
