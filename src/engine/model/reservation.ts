@@ -40,6 +40,14 @@ const TAKEOVER_MARGIN_MS = 300
  */
 const LONG_WAIT_MS = 6_000
 const LONG_WAIT_TAKEOVER_MARGIN_MS = 1_300
+/** How long an overtaken caller waits before it reserves the lock or permits. */
+export const PATIENCE_MS = 1_000
+/** A writer is less patient behind readers, which would let each other in for as long as their holds overlap. */
+const WRITER_PATIENCE_MS = 50
+/** A hold-back lasts at least this long after each release, up to `SHORT_HOLD_BACK_MS` in all. */
+export const MIN_HOLD_BACK_MS = 1_000
+/** The longest hold-back until there is a sign that the holders are slow, and not stuck or long-running. */
+const SHORT_HOLD_BACK_MS = 5_000
 /** Callers without notifications notice a pause up to this much later. */
 const PAUSE_MARGIN_MS = 500
 const WAKE_ONE: WakeMessage = { hint: 'one', payload: '0' }
@@ -88,12 +96,49 @@ export function withElapsedWait<T extends Reservable>(request: T, elapsedMs: num
   return { ...request, waitedMs: waitedMs + Math.ceil(elapsedMs) }
 }
 
+/** Returns how long a caller waits before it reserves, or `Infinity` if nobody has overtaken it. */
+export function patienceMs(
+  isOvertaken: boolean,
+  isBehindReaders: boolean,
+  isSubscriberLate: boolean,
+): number {
+  if (isBehindReaders) return isOvertaken ? WRITER_PATIENCE_MS : Infinity
+  // Until its subscriber has connected, a waiter hears of no release and would lose every race.
+  if (isSubscriberLate) return 1
+  return isOvertaken ? PATIENCE_MS : Infinity
+}
+
 /**
  * How long a waiter may now hold back callers for which there is room: until it has done so for half of its whole wait.
  * Its pauses count as waiting, so the limit about doubles with each try, until it exceeds the holds.
  */
 export function holdBackLimitMs(waitedMs: number, minMs: number, heldBackMs = 0): number {
   return Math.max(waitedMs - 2 * heldBackMs, minMs)
+}
+
+export interface HoldBackTimes {
+  readonly sinceMs: number
+  /** When one of the holders was last seen to leave. */
+  readonly lastReleaseAtMs: number
+}
+
+interface HoldingWaiter {
+  readonly startedMs: number
+  readonly wasOvertaken: boolean
+  /** The length of its earlier hold-backs. */
+  readonly heldBackMs: number
+  /** The longest hold to wait for if the holders are known to leave, and otherwise 0. */
+  readonly slowHoldMs: number
+}
+
+/** Returns when a waiter must give way to the callers that it holds back. */
+export function holdBackEndMs({ sinceMs, lastReleaseAtMs }: HoldBackTimes, waiter: HoldingWaiter): number {
+  const { startedMs, wasOvertaken, heldBackMs, slowHoldMs } = waiter
+  // A writer starts early, which must not make it give way earlier.
+  const quietSinceMs = Math.max(lastReleaseAtMs, startedMs + PATIENCE_MS)
+  const minMs = Math.min(quietSinceMs - sinceMs + MIN_HOLD_BACK_MS, SHORT_HOLD_BACK_MS)
+  const limitMs = holdBackLimitMs(wasOvertaken ? sinceMs - startedMs : 0, minMs, heldBackMs)
+  return sinceMs + Math.min(limitMs, Math.max(SHORT_HOLD_BACK_MS, slowHoldMs))
 }
 
 /**

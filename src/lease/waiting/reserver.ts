@@ -1,15 +1,18 @@
 import type { Timer } from '../../util/clock.js'
 import { newDelivery, type Topic } from '../../engine/engine.js'
-import { holdBackLimitMs, pauseAfter, pauseCheckFor } from '../../engine/model/reservation.js'
+import {
+  holdBackEndMs,
+  MIN_HOLD_BACK_MS,
+  patienceMs,
+  pauseAfter,
+  pauseCheckFor,
+  type HoldBackTimes,
+} from '../../engine/model/reservation.js'
 import { ALL_PERMITS, SINGLE_ATTEMPT, type ReservationSet } from '../../engine/operations/reservation.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
 import type { Call } from '../commands/call.js'
 import type { WakeupSubscription } from './wakeup-subscription.js'
 
-/** How long an overtaken caller waits before it reserves the lock or permits. */
-export const PATIENCE_MS = 1_000
-/** A writer is less patient behind readers, which would let each other in for as long as their holds overlap. */
-const WRITER_PATIENCE_MS = 50
 /**
  * How often a caller repeats an attempt or a reservation that another waiter's reservation has refused. It must
  * poll, because nothing is published when a reservation expires.
@@ -23,10 +26,6 @@ const SLOW_REFRESH_AFTER_MS = 5_000
 const SLOW_REFRESH_INTERVAL_MS = 1_000
 /** A waiter that has the reservation polls this soon, because nobody else can use the lock once it is free. */
 const MIN_RETRY_MS = 20
-/** A hold-back lasts at least this long after each release, up to `SHORT_HOLD_BACK_MS` in all. */
-const MIN_HOLD_BACK_MS = 1_000
-/** The longest hold-back until there is a sign that the holders are slow, and not stuck or long-running. */
-const SHORT_HOLD_BACK_MS = 5_000
 
 /** Returns the waiting time that an attempt sends to the engine, which compares it with that of a reservation. */
 export function waitedMsOf({ options, parent, startedMs, inheritedWaitMs }: Call, nowMs: number): number {
@@ -42,10 +41,8 @@ export interface ReservingWaiter {
   readonly attemptAtMs: number | undefined
 }
 
-interface HoldBack {
-  readonly sinceMs: number
+interface HoldBack extends HoldBackTimes {
   lastReservedAtMs: number
-  /** When one of the holders was last seen to leave. */
   lastReleaseAtMs: number
   mostFreePermits: number
 }
@@ -163,22 +160,15 @@ export class Reserver {
     else this.#endReservation()
     const sinceMs = this.#claimedSinceMs(head)
     const pausedUntilMs = this.#holdsBackOthers(head.permits) ? this.#pausedUntilMs : -Infinity
-    const dueInMs = Math.max(sinceMs + this.#patienceMs(sinceMs), pausedUntilMs) - nowMs
+    const isOvertaken = this.#presumesOvertaken || this.#overtakenAtMs >= sinceMs
+    const dueAtMs = sinceMs + patienceMs(isOvertaken, this.#isBehindReaders, this.#config.subscription.isLate)
+    const dueInMs = Math.max(dueAtMs, pausedUntilMs) - nowMs
     if (dueInMs <= 0) this.#refresh(head, nowMs, requestNow)
     else {
       this.#endReservation()
       // A release by one of several readers is not published, so a writer polls to see them change.
       this.#startTimer(nowMs, Math.min(dueInMs, this.#isBehindReaders ? SLOW_REFRESH_INTERVAL_MS : Infinity))
     }
-  }
-
-  /** Returns how long the first caller waits before it reserves, or `Infinity` if nobody has overtaken it. */
-  #patienceMs(sinceMs: number): number {
-    const isOvertaken = this.#presumesOvertaken || this.#overtakenAtMs >= sinceMs
-    if (this.#isBehindReaders) return isOvertaken ? WRITER_PATIENCE_MS : Infinity
-    // Until its subscriber has connected, a waiter hears of no release and would lose every race.
-    if (this.#config.subscription.isLate) return 1
-    return isOvertaken ? PATIENCE_MS : Infinity
   }
 
   /** A waiter that has given way counts its wait from then, so that those it held back can reserve before it. */
@@ -199,16 +189,13 @@ export class Reserver {
     if (!this.isReserved || !this.#holdsBackOthers(head.permits)) return Infinity
     this.#holdBack ??= { sinceMs: nowMs, lastReservedAtMs: nowMs, lastReleaseAtMs: nowMs, mostFreePermits: 0 }
     this.#holdBack.lastReservedAtMs = nowMs
-    const { sinceMs, lastReleaseAtMs } = this.#holdBack
-    const waitedMs = this.#overtakenAtMs < head.startedMs ? 0 : sinceMs - head.startedMs
+    const { startedMs } = head
     // A writer sees that it was overtaken only when the oldest reader has left, so its holders are not stuck.
-    const slowMs = isWriter || this.#areHoldersSlow ? this.#config.runtime.settings.lockWatchdogTimeout : 0
-    // A writer starts early, which must not make it give way earlier.
-    const quietSinceMs = Math.max(lastReleaseAtMs, head.startedMs + PATIENCE_MS)
-    const minMs = Math.min(quietSinceMs - sinceMs + MIN_HOLD_BACK_MS, SHORT_HOLD_BACK_MS)
+    const slowHoldMs =
+      isWriter || this.#areHoldersSlow ? this.#config.runtime.settings.lockWatchdogTimeout : 0
+    const wasOvertaken = this.#overtakenAtMs >= startedMs
     return (
-      sinceMs +
-      Math.min(holdBackLimitMs(waitedMs, minMs, this.#heldBackMs), Math.max(SHORT_HOLD_BACK_MS, slowMs)) -
+      holdBackEndMs(this.#holdBack, { startedMs, wasOvertaken, heldBackMs: this.#heldBackMs, slowHoldMs }) -
       nowMs
     )
   }

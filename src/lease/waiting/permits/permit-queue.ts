@@ -1,4 +1,5 @@
 import type { WakeNotification, Topic } from '../../../engine/engine.js'
+import { PATIENCE_MS } from '../../../engine/model/reservation.js'
 import type { ResolvedWaitOptions } from '../../../options/options.js'
 import { defer } from '../../../util/defer.js'
 import { publishWakeup } from '../../commands/call-events.js'
@@ -9,7 +10,7 @@ import { maybeApplied } from '../../commands/failures.js'
 import { WakeupSubscription } from '../wakeup-subscription.js'
 import { Outage, type FailedAttempt, type WakeReason } from '../outage.js'
 import { Backfill, type ObservableGrant } from './backfill.js'
-import { PATIENCE_MS, Reserver, type ReservingWaiter } from '../reserver.js'
+import { Reserver, type ReservingWaiter } from '../reserver.js'
 import { PollTimer, type PollCause } from '../poll-timer.js'
 
 /** The maximum number of concurrent attempts while the number of free permits is unknown. */
