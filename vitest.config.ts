@@ -35,18 +35,6 @@ const serverProjects = {
   zookeeper: 'test/stores/zookeeper',
 }
 
-/**
- * The test projects for native compare-and-delete commands. The `native` project uses the default Redis
- * server. One more project is added for each server that tools/test/test.mjs supplies.
- */
-const nativeProjects = [
-  { name: 'native' },
-  ...Object.entries(jsonFromEnv('HOLDFAST_NATIVE_SERVERS')).map(([name, path]) => ({
-    name: `native-${name}`,
-    env: { HOLDFAST_REDIS_SERVER: path },
-  })),
-]
-
 /** Files that the quick run omits: see CONTRIBUTING.md. */
 const fullRunOnlyPatterns = process.env['HOLDFAST_TESTS'] === 'quick' ? ['**/*.full.test.ts'] : []
 
@@ -135,7 +123,6 @@ export default defineConfig({
           exclude: [
             'test/e2e/{package,cli}/**',
             'test/compat/{redisson,releases}/**',
-            'test/stores/redis/native/**',
             ...Object.values(serverProjects).flatMap((folder) => withGeneratedTests(`${folder}/**`)),
             ...fullRunOnlyPatterns,
           ],
@@ -150,14 +137,6 @@ export default defineConfig({
           exclude: [...fullRunOnlyPatterns, ...missingReleasePatterns, ...repeatedSqlitePatterns],
           testTimeout: 60_000,
           hookTimeout: 120_000,
-        },
-      })),
-      // Needs a server with a native compare-and-delete command (DELIFEQ or DELEX).
-      ...nativeProjects.map((project) => ({
-        extends: true as const,
-        test: {
-          ...project,
-          include: ['test/stores/redis/native/**/*.test.ts', 'test/properties/model-and-lua-mutex.test.ts'],
         },
       })),
       // Runs against the real Redisson. Needs Java and Maven.

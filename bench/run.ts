@@ -15,7 +15,7 @@ import { held } from './cases/held.js'
 import { latency } from './cases/latency.js'
 import { memory } from './cases/memory.js'
 import { metrics } from './cases/metrics.js'
-import { native } from './cases/native.js'
+import { mutex } from './cases/mutex.js'
 import { objects } from './cases/objects.js'
 import { permits } from './cases/permits.js'
 import { sql } from './cases/sql.js'
@@ -34,7 +34,7 @@ const CASES: readonly Case[] = [
   sequential,
   concurrent,
   latency,
-  native,
+  mutex,
   metrics,
   contention,
   handOver,

@@ -128,9 +128,7 @@ class AdminClient {
     }
   }
 
-  /**
-   * Counts script calls and native compare-and-delete commands. A retry after NOSCRIPT is not counted twice.
-   */
+  /** Counts script calls. A retry after NOSCRIPT is not counted twice. */
   async #scriptCount(): Promise<number> {
     const infos = await this.onAllPrimaries(['INFO', 'commandstats', 'errorstats'])
     return infos.map((info) => countScriptCalls(String(info))).reduce((sum, count) => sum + count, 0)
@@ -159,7 +157,7 @@ class AdminClient {
 }
 
 function countScriptCalls(info: string): number {
-  const calls = [...info.matchAll(/^cmdstat_(?:eval(?:sha)?|delifeq|delex):calls=(\d+)/gm)]
+  const calls = [...info.matchAll(/^cmdstat_eval(?:sha)?:calls=(\d+)/gm)]
   const all = calls.reduce((sum, [, count]) => sum + Number(count), 0)
   return all - Number(/^errorstat_NOSCRIPT:count=(\d+)/m.exec(info)?.[1] ?? 0)
 }

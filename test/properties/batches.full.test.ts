@@ -26,7 +26,7 @@ const MUTANTS: readonly (readonly [what: string, ScriptMutation])[] = [
 ]
 
 describe('batched Lua scripts', () => {
-  const test = testWithHarness(() => RedisHarness.openWithoutNativeCommands())
+  const test = testWithHarness(() => RedisHarness.open())
 
   test('match the model on random sequences of re-entrant lock operations', ({ harness }) =>
     expectAgreement(lockHistories, (history) => harness.send(history, { batched: true }), { numRuns: 500 }))

@@ -1,4 +1,3 @@
-/** Also runs on the servers that release a mutex with a native command: see vitest.config.ts. */
 import { describe } from 'vitest'
 import { expectAgreement } from './compare-histories.js'
 import { mixedHistories, mutexHistories } from './history.js'

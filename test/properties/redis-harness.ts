@@ -8,7 +8,6 @@ import type { KeyState, Reservation } from '../../src/engine/model/state.js'
 import { encodeTick } from '../../src/engine/model/tick.js'
 import type { Operation, Replies } from '../../src/engine/operations.js'
 import { RedisEngine } from '../../src/stores/redis/engine.js'
-import { findCompareAndDelete } from '../support/native-commands.js'
 import type { ScriptMutation } from './script-mutation.js'
 import {
   TIME_UNIT_MS,
@@ -91,28 +90,13 @@ interface PendingStep {
 /** Compares the Lua scripts, optionally mutated, on a real server with the model. */
 export class RedisHarness implements AsyncDisposable {
   readonly #server: ScriptServer
-  /** Whether the server has native commands that replace some mutex scripts. */
-  readonly #native: boolean
 
-  private constructor(server: ScriptServer, native: boolean) {
+  private constructor(server: ScriptServer) {
     this.#server = server
-    this.#native = native
   }
 
   static async open(): Promise<RedisHarness> {
-    const server = await ScriptServer.open()
-    const native = (await findCompareAndDelete((...args) => server.redis.call(...args))) !== undefined
-    return new RedisHarness(server, native)
-  }
-
-  /**
-   * Opens a harness whose engine cannot detect native commands, and so always uses scripts. A native command that has
-   * no effect is followed by a script, which runs after the other operations of its tick.
-   */
-  static async openWithoutNativeCommands(): Promise<RedisHarness> {
-    const server = await ScriptServer.open()
-    await server.redis.acl('SETUSER', 'default', '-command')
-    return new RedisHarness(server, false)
+    return new RedisHarness(await ScriptServer.open())
   }
 
   /** Sends a history. The returned function throws at the first step where the scripts and the model differ. */
@@ -129,16 +113,10 @@ export class RedisHarness implements AsyncDisposable {
     for (const [i, { actions, outcome, expected }] of steps.entries()) {
       const { replies, snapshot, messages } = await outcome
       const slackMs = SLACK_MS + performance.now() - startMs
-      const expectedMessages = expected.messages
-      // With native commands, every release attempt publishes a message, even one that releases nothing.
-      const mayNotify =
-        this.#native && actions.some(({ op }) => op === 'mutex.release' || op === 'mutex.force')
-      const received =
-        mayNotify && messages.length === expectedMessages.length + 1 ? messages.slice(1) : messages
       const found: StepResult = {
         replies: replies.map((reply) => normalizeReply(reply, slackMs)),
         keys: keysOf(snapshot, slackMs),
-        messages: received,
+        messages,
       }
       compare(found, expected, { number: i + 1, actions })
     }
@@ -158,8 +136,8 @@ export class RedisHarness implements AsyncDisposable {
     const steps: PendingStep[] = []
     for (const actions of batched ? batchesOf(history) : history.map((act) => [act])) {
       const replies = Promise.all(actions.map((act) => this.#act(engine, act).catch(errorAsReply)))
-      // A batch or a native command may fall back to a second command, which must precede the snapshot.
-      if (batched || this.#native) await replies
+      // A batch may fall back to a second command, which must precede the snapshot.
+      if (batched) await replies
       const outcome = this.#server.after(replies)
       const expectedReplies: unknown[] = []
       for (const act of actions) expectedReplies.push(normalizeReply(await model.act(act), 0))

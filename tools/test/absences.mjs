@@ -66,18 +66,12 @@ export const RUN_SEPARATELY = {
 }
 
 /**
- * Suites that CI may skip if their server cannot be downloaded. Redis 8.6 comes from Debian's development
- * branches, which can drop a package version at any time.
- */
-const OPTIONAL_SUITES = ['native commands of redis-8.6']
-
-/**
  * Returns whether CI may pass without running this suite.
  * @param {string} suite
  * @returns {boolean}
  */
 export function isAllowedAbsence(suite) {
-  return Object.hasOwn(RUN_SEPARATELY, suite) || OPTIONAL_SUITES.includes(suite)
+  return Object.hasOwn(RUN_SEPARATELY, suite)
 }
 
 /**

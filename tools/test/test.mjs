@@ -24,8 +24,6 @@ import { runLanes, runNode } from './vitest.mjs'
 const FULL_ONLY_FILTER = '.full.test.'
 const LIBRARY_PROJECTS = ['holdfast', 'sqlite']
 const PROGRAM_PROJECTS = ['cli', 'package']
-/** Servers with a native compare-and-delete command: DELIFEQ in Valkey 9, and DELEX in Redis 8.6. */
-const NATIVE_SERVERS = ['valkey-9', 'redis-8.6']
 /**
  * The SQL servers to test. `needs` lists the programs to download. `shapes` lists the server topologies on
  * which the short safety test runs.
@@ -133,26 +131,9 @@ async function provideStores() {
   return stores
 }
 
-/**
- * Finds or downloads the named Redis and Valkey servers, and returns their paths by name. vitest.config.ts
- * creates one test project for each server.
- */
-async function provideNativeServers(names) {
-  const paths = {}
-  for (const name of names) {
-    const path = await tryProvide(`native commands of ${name}`, () => ensureServer(name))
-    if (path !== undefined) paths[name] = path
-  }
-  return paths
-}
-
-/**
- * Returns the vitest arguments and environment variables that run the tests for `stores`, and the tests for
- * native compare-and-delete commands.
- */
+/** Returns the vitest arguments and environment variables that run the tests for `stores`. */
 async function selectServerProjects(stores, hasReleases) {
-  const nativeServers = await provideNativeServers(NATIVE_SERVERS)
-  const env = { HOLDFAST_NATIVE_SERVERS: JSON.stringify(nativeServers) }
+  const env = {}
   // If ZooKeeper 3.9 cannot be downloaded, the tests for version 3.8 still run.
   if (stores.some(({ project }) => project === 'zookeeper')) {
     await ensureZookeeper('3.9').catch((error) => {
@@ -160,10 +141,7 @@ async function selectServerProjects(stores, hasReleases) {
       env.HOLDFAST_MISSING = 'ZooKeeper 3.9'
     })
   }
-  const args = projectFlags([
-    ...stores.map(({ project }) => project),
-    ...Object.keys(nativeServers).map((name) => `native-${name}`),
-  ])
+  const args = projectFlags(stores.map(({ project }) => project))
   if (!hasReleases) env.HOLDFAST_MISSING_RELEASES = '1'
   return { args, env }
 }
@@ -212,8 +190,6 @@ async function runMatrixTests(names) {
     const server = await tryProvide(`the tests on ${name}`, () => ensureServer(name))
     if (server === undefined) continue
     const env = { HOLDFAST_REDIS_SERVER: server }
-    if (NATIVE_SERVERS.includes(name))
-      await runVitestStep(`native commands of ${name}`, ['--project', 'native'], env)
     await runVitestStep(`${name} (${versionOf(server)})`, ['--project', 'holdfast', ...MATRIX_FOLDERS], env)
   }
 }

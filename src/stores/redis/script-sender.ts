@@ -13,7 +13,6 @@ import {
 import { parseConfigValue } from './clients/replies.js'
 import { withReplyTimeout, translateError, isCrossSlot } from './errors.js'
 import type { ScriptRunner } from './handlers/script-runner.js'
-import { NativeCommands } from './native-commands.js'
 import { withRoutingKey, type ScriptDefinition } from './script.js'
 import { SHARDED_PUBSUB_PROBE, type Topology } from './topology.js'
 
@@ -43,7 +42,6 @@ export interface DedicatedSender {
 export class ScriptRouter {
   readonly adapter: ClientAdapter
   readonly clock: Clock
-  readonly nativeCommands: NativeCommands
   readonly batcher: ScriptBatcher
   /** Whether sharded pub/sub is used, or undefined until the servers have been probed. */
   sharded: boolean | undefined
@@ -54,7 +52,6 @@ export class ScriptRouter {
   constructor(adapter: ClientAdapter, { clock, topology, sharded, onReadonly }: ScriptRouterOptions) {
     this.adapter = adapter
     this.clock = clock
-    this.nativeCommands = new NativeCommands(adapter)
     this.sharded = sharded
     this.topology = topology
     this.#onReadonly = onReadonly
@@ -109,14 +106,12 @@ export class ScriptRouter {
  */
 export class ScriptSender implements ScriptRunner {
   readonly cluster: boolean
-  readonly nativeCommands: NativeCommands
   readonly topology: Topology
   readonly #router: ScriptRouter
   readonly #dedicatedSender: DedicatedSender | undefined
 
   constructor(router: ScriptRouter, dedicatedSender?: DedicatedSender) {
     this.cluster = router.adapter.cluster
-    this.nativeCommands = router.nativeCommands
     this.#router = router
     this.topology = router.topology
     this.#dedicatedSender = dedicatedSender

@@ -15,7 +15,7 @@ const SUBSCRIBE_TO_MARKER = Buffer.concat([
 ])
 
 /** The commands of Holdfast and its tests that `CLIENT PAUSE … WRITE` postpones. */
-const WRITES = /^(EVAL|EVALSHA|SET|DEL|DELEX|DELIFEQ|HSET|PEXPIRE|PUBLISH)$/i
+const WRITES = /^(EVAL|EVALSHA|SET|DEL|HSET|PEXPIRE|PUBLISH)$/i
 
 /** A simulated connection and the real one that carries its commands. */
 interface Session {

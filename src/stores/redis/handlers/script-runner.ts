@@ -1,7 +1,6 @@
 import { EngineError, type Delivery } from '../../../engine/engine.js'
 import type { WrongTypeReply, HoldId, RenewReply, RenewResult } from '../../../engine/operations.js'
 import type { RawReply } from '../clients/adapter.js'
-import type { NativeCommands } from '../native-commands.js'
 import type { ScriptDefinition } from '../script.js'
 import type { Topology } from '../topology.js'
 
@@ -11,8 +10,6 @@ export interface ScriptRunner {
   readonly cluster: boolean
   /** The command with which scripts publish: PUBLISH or SPUBLISH. */
   readonly publish: string
-  /** Sends the built-in Redis commands that newer servers offer as a replacement for some scripts. */
-  readonly nativeCommands: NativeCommands
   /** Determines which locks are on the same server, so that one script call can operate on all of them. */
   readonly topology: Topology
   /**

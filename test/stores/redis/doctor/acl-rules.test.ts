@@ -98,8 +98,8 @@ describe('with only its documented ACL rules', () => {
       await other.close()
       for (const client of clients) client.disconnect()
       const log = JSON.stringify(await server.send('ACL', 'LOG'))
-      // Ignore the client's own handshake and the optional probe for native mutex commands.
-      expect(log.replaceAll(/(?:client|command)\|[a-z]+/g, '')).not.toMatch(/"object","[a-z+~&]/)
+      // Ignore the client's own handshake.
+      expect(log.replaceAll(/client\|[a-z]+/g, '')).not.toMatch(/"object","[a-z+~&]/)
     },
   )
 })

@@ -4,7 +4,6 @@ import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
 import { Holdfast } from '../../../../src/index.js'
 import { eventually } from '../../../support/eventually.js'
 import '../../../support/glide.js'
-import { findCompareAndDelete } from '../../../support/native-commands.js'
 import { freePort } from '../../../support/ports.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 
@@ -21,7 +20,7 @@ async function startSingleNodeCluster(args: readonly string[]): Promise<RedisSer
 
 async function supportsClusterDatabases(): Promise<boolean> {
   await using server = await startRedis()
-  return (await findCompareAndDelete((...words) => server.send(...words))) === 'delifeq'
+  return String(await server.send('CONFIG', 'GET', 'cluster-databases')) !== ''
 }
 
 test.each(['redis', '@valkey/valkey-glide'])(
