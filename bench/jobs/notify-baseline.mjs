@@ -59,6 +59,10 @@ export async function run({ pids, endAt }) {
   return latenciesMs
 }
 
+/** A late notification may still have started a statement, which closing its connection would fail. */
 export async function close() {
-  await Promise.all(connections.map((connection) => connection.end()))
+  const [sender, client, listener] = connections
+  await listener.end()
+  await client.query('SELECT 1')
+  await Promise.all([sender.end(), client.end()])
 }
