@@ -411,7 +411,7 @@ export class LockQueue {
     const holder = blocker?.holder ?? ''
     const wasOvertaken = this.#lastHolder !== undefined && this.#lastHolder !== holder
     this.#lastHolder = holder
-    if (wasOvertaken) this.#subscription.recordOvertaken()
+    if (wasOvertaken) this.#subscription.recordOvertaken(this.#head?.waitedMs ?? 0)
     this.#reserver.recordRefusal(wasOvertaken, blocker?.readers === true)
   }
 

@@ -1,6 +1,9 @@
 import { diagnose } from '../../diagnostics.js'
 import type { Engine, WakeNotification, Subscription, Topic } from '../../engine/engine.js'
 
+/** A connection that opens faster than this costs its waiter less than early reservations would cost all others. */
+const SLOW_CONNECTION_MS = 100
+
 /** The state of each instance's first subscription. Absent until one is requested. */
 const firstConnections = new WeakMap<object, 'pending' | 'overtaken' | 'settled'>()
 
@@ -43,9 +46,11 @@ export class WakeupSubscription {
     return firstConnections.get(this.#config.pubSub) === 'overtaken'
   }
 
-  recordOvertaken(): void {
+  /** Records that a caller has lost a race after waiting for `waitedMs`. */
+  recordOvertaken(waitedMs: number): void {
     const { pubSub } = this.#config
-    if (firstConnections.get(pubSub) === 'pending') firstConnections.set(pubSub, 'overtaken')
+    if (waitedMs >= SLOW_CONNECTION_MS && firstConnections.get(pubSub) === 'pending')
+      firstConnections.set(pubSub, 'overtaken')
   }
 
   /**

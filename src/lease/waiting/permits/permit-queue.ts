@@ -21,8 +21,6 @@ const MAX_INITIAL_ATTEMPTS = 64
  * plus this margin. The margin covers the time that passes until the request reaches the store.
  */
 const RESERVATION_BYPASS_MARGIN_MS = 200
-/** A caller that has waited this long for its subscriber to connect counts as overtaken. */
-const SLOW_CONNECTION_MS = 100
 
 export interface PermitWaiter extends Call<ResolvedWaitOptions> {
   readonly permits: number
@@ -360,7 +358,7 @@ export class PermitQueue {
     this.#backfill.recordHeadRefusal()
     this.#reserver?.recordFreePermits(free)
     const wasOvertaken = this.#wasReleaseNotified || this.#hasPolledLong
-    if ((this.#head?.waitedMs ?? 0) >= SLOW_CONNECTION_MS) this.#subscription.recordOvertaken()
+    this.#subscription.recordOvertaken(this.#head?.waitedMs ?? 0)
     if (!wasOvertaken && !this.#subscription.isLate) return
     this.#reserver ??= new Reserver({
       runtime,

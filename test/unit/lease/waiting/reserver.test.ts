@@ -99,6 +99,19 @@ describe('starvation prevention', () => {
     },
   )
 
+  it.each(Object.entries(EXCLUSIVE))(
+    'a process whose subscriber connects promptly does not reserve a %s in the meantime',
+    async (_, acquire) => {
+      const fixture = createFixture()
+      fixture.loop(acquire, 1)
+      fixture.loop(acquire, 1, fixture.start(0.5, { connectMs: 80 }).holdfast)
+      for (let ms = 0; ms < 200; ms++) {
+        await fixture.clock.advance(1)
+        expect(fixture.reservation()).toBeUndefined()
+      }
+    },
+  )
+
   it('serves a multi-lock on a slow connection while each member is acquired in a loop', async () => {
     const fixture = createFixture()
     fixture.loop(lock, 100)
