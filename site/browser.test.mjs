@@ -61,20 +61,33 @@ function screenshot(target, name) {
   return target.screenshot({ path: join(built, `../screenshots/${name}.png`), animations: 'disabled' })
 }
 
-void test('search leads to the manual and to the API reference', () =>
+/** Returns whether most of a screenshot is dark. */
+function isDark(tab, png) {
+  return tab.evaluate(async (base64) => {
+    const image = await createImageBitmap(await (await fetch(`data:image/png;base64,${base64}`)).blob())
+    const canvas = new OffscreenCanvas(image.width, image.height).getContext('2d')
+    canvas.drawImage(image, 0, 0)
+    const greens = canvas.getImageData(0, 0, image.width, image.height).data.filter((_, i) => i % 4 === 1)
+    return greens.filter((green) => green < 128).length > greens.length / 2
+  }, png.toString('base64'))
+}
+
+void test('the first search result is the page about the subject', () =>
   withTab({}, async (tab) => {
     await visit(tab, '/')
     for (const [query, page] of [
       ['fencing token', '/docs/fencing.html'],
       ['stuck', '/docs/stuck.html'],
+      ['semaphore', '/docs/semaphores.html'],
+      ['HOLDFAST_WRONG_TYPE', '/docs/errors.html'],
       ['LeaseLostError', '/classes/LeaseLostError.html'],
     ]) {
       await tab.getByRole('button', { name: 'Search' }).click()
       await tab.getByRole('searchbox').fill(query)
-      const result = tab.locator(`.VPLocalSearchBox a[href*="${page}"]`).first()
-      await result.waitFor()
+      const first = tab.locator(`.VPLocalSearchBox .results li:first-child a[href*="${page}"]`)
+      await first.waitFor()
       await screenshot(tab, `search-${query.replace(' ', '-')}`)
-      await result.click()
+      await first.click()
       await tab.waitForURL((url) => url.pathname.endsWith(page))
     }
   }))
@@ -125,21 +138,26 @@ void test('the navigation leads to the manual, the examples and the API referenc
     await screenshot(tab, 'api')
   }))
 
-for (const colorScheme of ['light', 'dark']) {
-  void test(`every picture and chart loads and has alternative text, in the ${colorScheme} theme`, () =>
+for (const [theme, colorScheme] of [
+  ['light', 'dark'],
+  ['dark', 'light'],
+]) {
+  void test(`every picture and chart has alternative text, and follows the site's ${theme} theme`, () =>
     withTab({ colorScheme }, async (tab) => {
+      // The system has the other theme, so the pictures must follow the site's own switch.
+      await visit(tab, '/')
+      await tab.locator('.VPNavBarAppearance').getByRole('switch').click()
       const shown = new Set()
       for (const page of pages.filter((file) => htmlOf(file).includes('<img'))) {
         await visit(tab, page)
-        assert.equal(
-          await tab.evaluate(() => getComputedStyle(document.body).colorScheme === 'dark'),
-          colorScheme === 'dark',
-        )
+
         for (const image of await tab.locator('main img').all()) {
           await image.evaluate((node) => node.decode())
           assert.ok(await image.getAttribute('alt'), `a picture in ${page} has no alternative text`)
           const [, name] = /([\w-]+)\.[\w-]+\.svg$/.exec(await image.getAttribute('src'))
-          if (!shown.has(`${name}.svg`)) await screenshot(image, `${colorScheme}-${name}`)
+          if (shown.has(`${name}.svg`)) continue
+          const png = await screenshot(image, `${theme}-${name}`)
+          assert.equal(await isDark(tab, png), theme === 'dark', `${name}.svg is not ${theme}`)
           shown.add(`${name}.svg`)
         }
       }
@@ -174,9 +192,9 @@ void test('llms.txt lists every page of the manual, as Markdown', async () => {
   const index = await (await fetch(`${origin}/llms.txt`)).text()
   const listed = [...index.matchAll(/\]\((.+?)\)/g)].map(([, path]) => path)
   for (const path of listed) assert.match(await (await fetch(`${origin}/${path}`)).text(), /^# /, path)
-  const manual = [...htmlOf('docs/index.md').matchAll(/\]\(\.\/([\w-]+\.md)/g)].map(
-    ([, name]) => `docs/${name}`,
-  )
+  const manual = readdirSync(join(import.meta.dirname, '../docs'))
+    .map((name) => `docs/${name}`)
+    .filter((path) => path.endsWith('.md') && path !== 'docs/index.md')
   assert.ok(manual.includes('docs/using.md'))
   assert.deepEqual(
     manual.filter((path) => !listed.includes(path)),

@@ -38,7 +38,12 @@ export function llmsIndex() {
       'The installed package has the manual too, in `node_modules/holdfast/docs`.',
     ...readContents().flatMap((section) => list(section)),
     '## Optional',
-    '- [API reference](api/index.md)\n- [Examples](examples/index.md)',
+    [
+      '- [API reference](api/index.md)',
+      '- [Examples](examples/index.md)',
+      '- [Benchmarks](docs/benchmarks.md)',
+      '- [Architecture](docs/architecture.md)',
+    ].join('\n'),
   ]
   return `${paragraphs.join('\n\n')}\n`
 }

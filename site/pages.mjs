@@ -30,11 +30,24 @@ export function pageOf(path) {
   return path.endsWith('.md') || isImage(path) ? path : `${path}.md`
 }
 
+/** Returns a colon and the first sentence of the comment with which an example starts. */
+function summaryOf(path) {
+  if (!path.startsWith('examples/')) return ''
+  const comment = /^(\/\/.*\n)*/.exec(readFileSync(join(root, path), 'utf8'))[0]
+  return `: ${
+    comment
+      .replaceAll(/\s*\/\/ /g, ' ')
+      .trim()
+      .split(/(?<=\.) /)[0]
+  }`
+}
+
 /** Returns the Markdown for a path: a page as it is, a folder as a list, and any other file as a code block. */
 function markdownOf(path) {
   if (isFolder(path)) {
     // Folders of tests only name their files, which would otherwise be a large part of the site.
-    const toItem = (name) => (path.startsWith('test/') ? `- \`${name}\`\n` : `- [${name}](${name})\n`)
+    const toItem = (name) =>
+      path.startsWith('test/') ? `- \`${name}\`\n` : `- [${name}](${name})${summaryOf(`${path}/${name}`)}\n`
     return `# ${path}\n\n${readdirSync(join(root, path)).map(toItem).join('')}`
   }
   const text = readFileSync(join(root, path), 'utf8')

@@ -33,9 +33,10 @@ export default defineConfig({
   },
   // Pictures stay files, and the search index is large but loads only on demand.
   vite: { build: { assetsInlineLimit: 0, chunkSizeWarningLimit: 2_000 } },
-  // Guides and examples are mostly code, which needs the room more than an outline does.
+  // Code and the wide tables of events need the room more than an outline does.
   transformPageData({ relativePath, frontmatter }) {
-    if (guides.includes(relativePath) || relativePath.startsWith('examples/')) frontmatter.aside = false
+    if (guides.includes(relativePath) || /^(examples\/|docs\/events)/.test(relativePath))
+      frontmatter.aside = false
   },
   themeConfig: {
     nav: [
@@ -52,7 +53,18 @@ export default defineConfig({
         _render: (text, env, markdown) =>
           /^(index\.md|docs\/[^/]+|api\/.+)$/.test(env.relativePath) ? markdown.render(text, env) : '',
         miniSearch: {
-          searchOptions: { combineWith: 'AND', boostDocument: (id) => (id.includes('/api/') ? 0.4 : 1) },
+          // An error code is one word.
+          options: { tokenize: (text) => text.match(/[\p{L}\p{N}_]+/gu) ?? [] },
+          searchOptions: {
+            combineWith: 'AND',
+            // One wrong letter turns a short word into another: "stuck" would find "stock".
+            fuzzy: (term) => (term.length > 6 ? 0.2 : false),
+            boostDocument: (id, term, { titles }) => {
+              if (term.startsWith('holdfast_') && id.includes('/errors.html')) return 10
+              // The top of a page comes before its sections, and the manual before the API reference.
+              return (titles.length === 0 ? 3 : 1) * (id.includes('/api/') ? 0.4 : 1)
+            },
+          },
         },
       },
     },
