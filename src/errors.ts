@@ -421,7 +421,7 @@ for (const [name, { prototype }] of Object.entries(ERROR_CLASSES))
   Object.defineProperty(prototype, 'name', { value: name, configurable: true, writable: true })
 
 function formatHolder({ holder, ttlMs, who }: SeenHolder): string {
-  const ttlText = ttlMs < 0 ? 'no TTL' : `TTL ${String(ttlMs)} ms`
+  const ttlText = ttlMs < 0 ? 'no TTL' : `TTL ${String(ttlMs)} ms when last seen`
   const owner = printable(holder)
   return who === undefined ? `${owner} (${ttlText})` : `${who} (owner ${owner}, ${ttlText})`
 }

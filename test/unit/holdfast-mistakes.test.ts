@@ -25,8 +25,14 @@ it('the timeout error explains that times are in milliseconds when waitTime is v
     return call
   }
   expect(await wait(5)).toMatch(/after waiting 5 ms; times are in milliseconds$/)
-  expect(await wait(5_000)).toMatch(/after waiting 5000 ms$/)
+  expect(await wait(5_000)).toMatch(/TTL \d+ ms when last seen\) after waiting 5000 ms$/)
   await holdfast.close({ drain: 0 })
+})
+
+it('a lock on the key of a SET NX lock says how to share that lock', async () => {
+  await using holdfast = await Holdfast.connect('memory:')
+  await using _ = await holdfast.mutex('x').acquire()
+  await expect(holdfast.lock('x').acquire()).rejects.toThrow(/SET NX lock, use mutex\(\)/)
 })
 
 it('release() on a lock instead of its lease says what to call', async () => {

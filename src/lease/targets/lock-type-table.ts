@@ -17,7 +17,7 @@ const EXPIRY_NOTIFICATION_WINDOW_MS = 10_000
 const hashLock: LockType = {
   eventType: 'lock',
   keyspace: 'lock',
-  expectedData: 'a lock (a hash of owners)',
+  expectedData: "a lock (a hash of owners; to share another library's SET NX lock, use mutex())",
   polls: false,
   topic: ({ name }) => ({ family: 'lock', name }),
   acquire: ({ name }, owner, { count, leaseMs, waitedMs }) => ({
