@@ -63,7 +63,8 @@ test('the crontab recipe runs the job on only one of three hosts', async () => {
 
 test('the alert recipe calls its script until the job has succeeded', async () => {
   writeProgram('alert.sh', 'echo alert >>journal')
-  const [, entry = ''] = recipe('An alert', jobsPage).split('\n')
+  const [path = '', , entry = ''] = recipe('An alert', jobsPage).split('\n')
+  expect(path).toMatch(/^PATH=/)
   const line = entry.replace(/^(\S+ ){5}/, '').replace('/srv/app', folder)
   const runJob = (command: string): string => `holdfast run report --at 1000000000 --attempts 2 -- ${command}`
   const steps = [line, runJob('false'), line, runJob('true'), 'echo succeeded >>journal', line]

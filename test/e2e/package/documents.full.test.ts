@@ -147,8 +147,8 @@ test("the README's first example is examples/first-lock.mjs", () => {
   expect(example?.text.replace(/^\/\/.*\n/, '')).toBe(codeBlocksOf('README.md')[0]?.text)
 })
 
-test('the example in docs/testing.md is examples/unit-test.ts', () => {
-  const example = examples.find(({ title }) => title === 'examples/unit-test.ts')
+test('the example in docs/testing.md is examples/unit-test.mjs', () => {
+  const example = examples.find(({ title }) => title === 'examples/unit-test.mjs')
   expect(example?.text.replace(/^\/\/.*\n/, '')).toBe(codeBlocksOf('docs/testing.md')[0]?.text)
 })
 

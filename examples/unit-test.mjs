@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { test } from 'node:test'
-import { connect, isHoldfastError, ManualClock, type Holdfast } from 'holdfast'
+import { connect, isHoldfastError, ManualClock } from 'holdfast'
 
 /** The code under test. */
-async function pay(holdfast: Holdfast, charge: (signal: AbortSignal) => Promise<unknown>): Promise<string> {
+async function pay(holdfast, charge) {
   try {
     await holdfast.lock('orders:42').using({ waitTime: 5_000 }, (lease) => charge(lease.signal))
     return 'paid'
