@@ -37,13 +37,18 @@ export class PreparedStatements {
 }
 
 /**
- * Gives a statement a new name on one connection if its first execution there fails. pg prepares a statement again
- * after a failed Parse, for example if the table was missing. PgBouncer has already recorded the name by then, and
- * closes a connection that prepares a name twice.
+ * Gives a statement a new name on one connection if its Parse fails there, for example because the table was missing.
+ * pg then prepares the statement again. PgBouncer has already recorded the name by then, and closes a connection that
+ * prepares a name twice.
  */
 export class ConnectionStatements {
   readonly #preparedNames = new Map<string, string>()
+  readonly #wasParsed: (localName: string) => boolean
   #failureCount = 0
+
+  constructor(wasParsed: (localName: string) => boolean) {
+    this.#wasParsed = wasParsed
+  }
 
   /** Calls `send` with the name that the statement has on this connection. */
   async run<R>(name: string, send: (localName: string) => Promise<R>): Promise<R> {
@@ -55,7 +60,8 @@ export class ConnectionStatements {
       this.#preparedNames.set(name, localName)
       return result
     } catch (error) {
-      this.#failureCount++
+      if (this.#wasParsed(localName)) this.#preparedNames.set(name, localName)
+      else this.#failureCount++
       throw error
     }
   }

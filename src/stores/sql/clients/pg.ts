@@ -161,7 +161,9 @@ class PgConnection extends BaseConnection {
  * plan our statements than to execute them.
  */
 function adaptPgClient(client: Client, statements: PreparedStatements): PostgresWire {
-  const prepared = new ConnectionStatements()
+  // pg does not document this record. Without it, each failed first execution would leave a statement behind.
+  const parsedStatements = (): unknown => fieldOf(fieldOf(client, 'connection'), 'parsedStatements')
+  const prepared = new ConnectionStatements((name) => fieldOf(parsedStatements(), name) !== undefined)
   const send = async (text: string, values: readonly SqlValue[], name?: string): Promise<StatementResult> => {
     const { rows, rowCount } = await client.query({
       ...{ name, text, values, rowMode: 'array', queryMode: 'extended' },
