@@ -197,6 +197,49 @@ export function batchesOn(brand: DatabaseProfile): void {
       expect(await executeAll(engine, [take(stalled)])).toMatchObject([{ outcome: 'granted' }])
     })
 
+    if (brand.name === 'PostgreSQL')
+      test('the retries of a stalled insert reuse its prepared statement', async () => {
+        const { cable, engine } = await openMetered()
+        const session = await fixture.connection()
+        await session.query('BEGIN')
+        await session.query(
+          `INSERT INTO holdfast_locks (id, name, version, until_ms, gone_ms, doc) VALUES (${brand.bytes(rowIdOf('retried'))}, '', 1, 0, 0, '')`,
+        )
+        const failure = await executeAll(engine, [acquire('retried')]).catch(String)
+        await session.query('ROLLBACK')
+        expect(failure).toContain('keeps the row in the lock table locked')
+        const names = [...new Set(cable.sent.join().match(/holdfast_[\da-f]{32}_\d+/g))]
+        expect(names.length).toBeGreaterThan(1)
+        expect(new Set(names.map((name) => name.replace(/_\d+$/, ''))).size).toBe(names.length)
+      })
+
+    if (brand.name === 'MySQL')
+      test('a batch that has waited for a locked gap is retried name by name', async () => {
+        const { engine } = fixture.engine(undefined, LONG_TIMEOUTS)
+        const prefix = rowIdOf('in the gap').slice(0, -4)
+        for (const end of ['0000', 'ffff'])
+          await fixture.query(
+            `INSERT INTO holdfast_locks VALUES (${brand.bytes(prefix + end)}, '', 1, 0, 0, '')`,
+          )
+        const lockWaits = () =>
+          fixture.queryNumber(
+            "SELECT count FROM information_schema.innodb_metrics WHERE name = 'lock_timeouts'",
+          )
+        const before = await lockWaits()
+        const session = await fixture.connection()
+        await session.query('BEGIN')
+        await session.query(`SELECT 1 FROM holdfast_locks ${fixture.where('in the gap')} FOR UPDATE`)
+        const blocked = executeAll(engine, [acquire('in the gap')]).catch(String)
+        const free = times(30, (i) => acquire(`outside the gap ${i}`))
+        const replies = await executeAll(engine, free).catch(String)
+        const waits = (await lockWaits()) - before
+        await session.query('ROLLBACK')
+        await blocked
+        expect(replies).toMatchObject(free.map(() => ({ outcome: 'granted' })))
+        // The batch waits twice, and the blocked name alone up to three times. Halving 31 names takes six waits.
+        expect(waits).toBeLessThan(6)
+      })
+
     test('identifies the table while another instance is still inserting its id', async () => {
       const { cable, engine } = await openMetered()
       const id = brand.bytes('0'.repeat(64))

@@ -1,3 +1,4 @@
+import type { Clock } from '../../../util/clock.js'
 import { EngineError, abandonedError } from '../../../engine/engine.js'
 import { isContended } from '../connections/errors.js'
 import type { StatementOptions } from '../table.js'
@@ -34,6 +35,11 @@ const MAX_BATCH_ITEMS = 100
 const EARLY_DISPATCH_ITEMS = 32
 /** The maximum size of a batch. An item that exceeds it is sent in a statement of its own. */
 const MAX_BATCH_BYTES = 128 * 1_024
+/**
+ * MySQL's NOWAIT does not cover an insert into a gap that another session has locked, which waits for a second. A
+ * batch that fails so slowly is split into single items, because each halving would wait again.
+ */
+const SLOW_FAILURE_MS = 900
 
 /**
  * Combines the items that arrive in one turn of the event loop, or while all connections are busy, into shared
@@ -44,13 +50,15 @@ export class Batcher {
   /** The waiting batches that accept more items. Keys are never deleted, because that makes V8 rehash the map. */
   readonly #openBatches = new Map<object, Batch | undefined>()
   readonly #beforeBatch: () => Promise<void>
+  readonly #clock: Clock
   #freeConnectionCount: number
   #isDispatchScheduled = false
 
   /** `maxConnections` is the maximum number of statements in flight. */
-  constructor(maxConnections: number, beforeBatch: () => Promise<void>) {
+  constructor(maxConnections: number, beforeBatch: () => Promise<void>, clock: Clock) {
     this.#freeConnectionCount = maxConnections
     this.#beforeBatch = beforeBatch
+    this.#clock = clock
   }
 
   /**
@@ -119,18 +127,19 @@ export class Batcher {
       for (const { tracker } of jobs) tracker.recordSend()
     }
     this.#freeConnectionCount--
+    const startedAtMs = this.#clock.now()
     try {
       const items = jobs.map(({ item }) => item)
       const result = await batch.statement.send(items, { urgent: batch.urgent, onSend })
       for (const { resolve } of jobs) resolve(result)
     } catch (error) {
-      this.#handleBatchFailure({ ...batch, jobs }, error)
+      this.#handleBatchFailure({ ...batch, jobs }, error, this.#clock.now() - startedAtMs >= SLOW_FAILURE_MS)
     }
     this.#freeConnectionCount++
     this.#scheduleDispatch()
   }
 
-  #handleBatchFailure(batch: Batch, error: unknown): void {
+  #handleBatchFailure(batch: Batch, error: unknown, wasSlow: boolean): void {
     const { jobs, statement } = batch
     const hasContention = isContended(error)
     const errorKind = error instanceof EngineError && error.outcome === 'not-applied' ? error.kind : undefined
@@ -140,7 +149,8 @@ export class Batcher {
     const shouldSplit =
       jobs.length > 1 && (hasContention ? statement.splitsOnContention : errorKind === 'refused')
     if (errorKind === 'abandoned') this.#waitingBatches.unshift(batch)
-    else if (shouldSplit) this.#waitingBatches.unshift(...splitInHalves(batch))
+    else if (shouldSplit)
+      this.#waitingBatches.unshift(...split(batch, wasSlow ? 1 : Math.ceil(jobs.length / 2)))
     else if (hasContention) for (const { resolve } of jobs) resolve(undefined)
     else for (const { reject } of jobs) reject(error)
   }
@@ -156,7 +166,9 @@ function withoutAbandoned(jobs: readonly Job[]): Job[] {
   })
 }
 
-function splitInHalves(batch: Batch): readonly Batch[] {
-  const middle = Math.ceil(batch.jobs.length / 2)
-  return [batch.jobs.slice(0, middle), batch.jobs.slice(middle)].map((jobs) => ({ ...batch, jobs }))
+function split(batch: Batch, size: number): readonly Batch[] {
+  return Array.from({ length: Math.ceil(batch.jobs.length / size) }, (_, i) => ({
+    ...batch,
+    jobs: batch.jobs.slice(i * size, (i + 1) * size),
+  }))
 }
