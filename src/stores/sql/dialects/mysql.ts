@@ -1,5 +1,4 @@
 import { SqlConflict } from '../connections/errors.js'
-import type { SqlValue } from '../connections/driver.js'
 import {
   EMPTY_ROW_RETENTION_MS,
   FOREVER_MS,
@@ -31,12 +30,15 @@ const NOW_MS_SQL = `(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) 
  */
 const NOWAIT = 'FOR UPDATE /*!80001 NOWAIT */ /*M!100300 NOWAIT */'
 
+/** Does for a whole statement on MariaDB what NOWAIT does. MySQL has no such setting. */
+const MARIADB_NOWAIT = '/*M!100300 SET STATEMENT innodb_lock_wait_timeout = 0, lock_wait_timeout = 0 FOR */'
+
 /** Adding this to a version overflows, which fails a statement in every `sql_mode`. */
 const MAX_BIGINT = '9223372036854775807'
 
 /**
- * Returns the statement builder for MySQL and MariaDB. Ids and strings are sent as bytes, which no `sql_mode`
- * reinterprets.
+ * Returns the statement builder for MySQL and MariaDB. The statements have no placeholders, which the drivers would
+ * only fill in again. Every value is a number or a hexadecimal literal, which no `sql_mode` reinterprets.
  */
 export function mysqlDialect(table: string): Dialect {
   return new MysqlDialect(table)
@@ -63,10 +65,19 @@ class MysqlDialect implements Dialect {
   // The SELECT names the primary key in an index hint, so that it fails if the table has none. Without a
   // primary key, two processes could insert the same row and both hold the lock. Writes have the same hint.
   readonly read: Dialect['read'] = (ids, cached = new Map()) => {
-    const cachedVersionTuples = Array.from(cached, ([id, { version }]) => sql`(${[idBytes(id), version]})`)
+    const cachedVersionTuples = Array.from(
+      cached,
+      ([id, { version }]) => `(${idLiteral(id)}, ${literal(version)})`,
+    )
     const docColumnSql =
-      cachedVersionTuples.length === 0 ? 'doc' : sql`IF((id, version) IN (${cachedVersionTuples}), NULL, doc)`
-    return { ...this.#select(ids, docColumnSql), parse: (result) => parseSnapshot(result, cached) }
+      cachedVersionTuples.length === 0
+        ? 'doc'
+        : `IF((id, version) IN (${cachedVersionTuples.join(', ')}), NULL, doc)`
+    return {
+      text: this.#select(ids, docColumnSql),
+      values: [],
+      parse: (result) => parseSnapshot(result, cached),
+    }
   }
 
   readonly readTime: Dialect['readTime'] = () => ({
@@ -79,55 +90,60 @@ class MysqlDialect implements Dialect {
   // only whole seconds. The `/*M!` comment sets the timeout on MariaDB, and the `/*+` hint sets it on MySQL.
   // MySQL never waits longer than one second, which is the `innodb_lock_wait_timeout` of our sessions.
   readonly lock: Dialect['lock'] = (ids, waitMs) => {
-    const { text, values } = this.#select(ids, 'doc')
-    if (waitMs === 0) return { text: `${text} ${NOWAIT}`, values, parse: parseSnapshot }
+    const text = this.#select(ids, 'doc')
+    if (waitMs === 0) return { text: `${text} ${NOWAIT}`, values: [], parse: parseSnapshot }
     const waitSeconds = waitMs / 1_000
     const selectWithTimeout = `/*M!100102 SET STATEMENT max_statement_time = ${String(waitSeconds)},
           innodb_lock_wait_timeout = ${String(Math.ceil(waitSeconds))} FOR */
         SELECT /*+ MAX_EXECUTION_TIME(${String(waitMs)}) */`
-    return { text: `${text.replace('SELECT', selectWithTimeout)} FOR UPDATE`, values, parse: parseSnapshot }
+    return {
+      text: `${text.replace('SELECT', selectWithTimeout)} FOR UPDATE`,
+      values: [],
+      parse: parseSnapshot,
+    }
   }
 
   readonly writeAll: Write<ChangedRow> = (rows) =>
     this.#upsertAll(rows, {
       // No row has version 0.
-      isPresumed: sql`version = ${valueByRowId(rows, (row) => ('expected' in row ? row.expected : 0))}`,
+      isPresumed: `version = ${valueByRowId(rows, (row) => ('expected' in row ? row.expected : 0))}`,
       existing: rows.filter((row) => 'expected' in row),
       reservationIds: [],
-      columnsOf: ({ untilMs, goneMs, doc }) => sql`${[untilMs]} u, ${[goneMs]} g, ${[Buffer.from(doc)]} d`,
+      columnsOf: ({ untilMs, goneMs, doc }) =>
+        `${literal(untilMs)} u, ${literal(goneMs)} g, ${literal(doc)} d`,
     })
 
   readonly insert: Dialect['insert'] = this.writeAll
 
   readonly update: Dialect['update'] = (rows) =>
     this.#updateAll(rows, {
-      set: sql`until_ms = ${valueByRowId(rows, (row) => row.untilMs)}, gone_ms = ${valueByRowId(rows, (row) => row.goneMs)},
+      set: `until_ms = ${valueByRowId(rows, (row) => row.untilMs)}, gone_ms = ${valueByRowId(rows, (row) => row.goneMs)},
           doc = ${docExpression(rows)}`,
       where: buildVersionCondition(rows),
     })
 
   readonly take: Dialect['take'] = (rows) => {
     const existing = rows.filter(({ presumed }) => presumed.doc !== '')
-    const isEmpty = sql`gone_ms <= ${NOW_MS_SQL}`
+    const isEmpty = `gone_ms <= ${NOW_MS_SQL}`
     const isPresumed =
       existing.length === 0
         ? isEmpty
-        : sql`IF(id IN (${idsOf(existing)}), doc = ${valueByRowId(existing, (row) => row.presumed.doc)}
+        : `IF(id IN (${idsOf(existing)}), doc = ${valueByRowId(existing, (row) => row.presumed.doc)}
             AND until_ms = ${valueByRowId(existing, (row) => row.presumed.untilMs)}, ${isEmpty})`
     return this.#upsertAll(rows, {
       isPresumed,
       existing,
-      reservationIds: rows.map(({ id }) => idBytes(reservationIdOf(id))),
+      reservationIds: rows.map(({ id }) => reservationIdOf(id)),
       columnsOf: (row) => {
         const end = leaseEndExpression([row])
         const doc = row.doc.includes(LEASE_END_MARK)
-          ? sql`REPLACE(${[Buffer.from(row.doc)]}, '${LEASE_END_MARK}', ${end})`
-          : Buffer.from(row.doc)
+          ? `REPLACE(${literal(row.doc)}, '${LEASE_END_MARK}', ${end})`
+          : literal(row.doc)
         const [until, gone] = [
-          row.untilMs === FOREVER_MS ? FOREVER_MS : end,
-          row.goneMs === FOREVER_MS ? FOREVER_MS : end,
+          row.untilMs === FOREVER_MS ? literal(FOREVER_MS) : end,
+          row.goneMs === FOREVER_MS ? literal(FOREVER_MS) : end,
         ]
-        return sql`${[until]} u, ${[gone]} g, ${[doc]} d`
+        return `${until} u, ${gone} g, ${doc} d`
       },
     })
   }
@@ -135,50 +151,51 @@ class MysqlDialect implements Dialect {
   // Ignores the rows' `durable` flag, because InnoDB cannot commit a single transaction asynchronously.
   readonly release: Dialect['release'] = (rows) =>
     this.#updateAll(rows, {
-      set: sql`until_ms = ${valueByRowId(rows, (row) => row.untilMs)},
+      set: `until_ms = ${valueByRowId(rows, (row) => row.untilMs)},
           gone_ms = GREATEST(${valueByRowId(rows, (row) => row.goneMs)}, ${NOW_MS_SQL}), doc = ${docExpression(rows)}`,
-      where: sql`${buildVersionCondition(rows)} AND until_ms > ${NOW_MS_SQL}`,
+      where: `${buildVersionCondition(rows)} AND until_ms > ${NOW_MS_SQL}`,
     })
 
   readonly renew: Dialect['renew'] = (rows) =>
     this.#updateAll(rows, {
-      set: sql`until_ms = GREATEST(until_ms, ${leaseEndExpression(rows)}), gone_ms = GREATEST(gone_ms, ${leaseEndExpression(rows)})`,
-      where: sql`${buildVersionCondition(rows)} AND until_ms > ${NOW_MS_SQL}`,
+      set: `until_ms = GREATEST(until_ms, ${leaseEndExpression(rows)}), gone_ms = GREATEST(gone_ms, ${leaseEndExpression(rows)})`,
+      where: `${buildVersionCondition(rows)} AND until_ms > ${NOW_MS_SQL}`,
     })
 
   readonly upsert: Dialect['upsert'] = ({ id, name, version, doc }, ttlMs) => ({
     text: `INSERT INTO ${this.table} (id, name, version, until_ms, gone_ms, doc)
-        VALUES (?, ?, ?, ${NOW_MS_SQL} + ?, ${NOW_MS_SQL} + ?, ?)
+        VALUES (${idLiteral(id)}, ${literal(name)}, ${literal(version)},
+          ${NOW_MS_SQL} + ${literal(ttlMs)}, ${NOW_MS_SQL} + ${literal(ttlMs)}, ${literal(doc)})
         ON DUPLICATE KEY UPDATE version = VALUES(version), until_ms = VALUES(until_ms), gone_ms = VALUES(gone_ms),
           doc = VALUES(doc)`,
-    values: [idBytes(id), Buffer.from(name), version, ttlMs, ttlMs, Buffer.from(doc)],
+    values: [],
     parse: () => undefined,
   })
 
   readonly listNames: Dialect['listNames'] = (afterId) => ({
     text: `SELECT LOWER(HEX(id)), IF(until_ms > ${NOW_MS_SQL}, CAST(name AS BINARY), NULL) FROM ${this.table}
-        WHERE id > ? ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
-    values: [idBytes(afterId)],
+        WHERE id > ${idLiteral(afterId)} ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
+    values: [],
     parse: parseNames,
   })
 
   readonly listStale: Dialect['listStale'] = (afterId) => ({
     text: `SELECT LOWER(HEX(id)), version FROM ${this.table}
-        WHERE id > ? AND gone_ms < ${NOW_MS_SQL} - ${String(EMPTY_ROW_RETENTION_MS)} ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
-    values: [idBytes(afterId)],
+        WHERE id > ${idLiteral(afterId)} AND gone_ms < ${NOW_MS_SQL} - ${String(EMPTY_ROW_RETENTION_MS)} ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
+    values: [],
     parse: ({ rows }) => rows.map(([id, version]) => ({ id: String(id), version: Number(version) })),
   })
 
   // Use the multi-table syntax (`DELETE t FROM`), because a plain DELETE does not accept an index hint.
   readonly remove: Dialect['remove'] = (rows) => {
-    const where = sql`id IN (${idsOf(rows)}) AND version IN (${rows.map(({ version }) => version)})`
-    const statement = sql`DELETE t FROM ${this.table} AS t FORCE INDEX (PRIMARY) WHERE ${where} AND ${this.#lockAndCount(where)} > 0`
-    return { ...statement, parse: () => undefined }
+    const where = `id IN (${idsOf(rows)}) AND version IN (${rows.map(({ version }) => version).join(', ')})`
+    const text = `DELETE t FROM ${this.table} AS t FORCE INDEX (PRIMARY) WHERE ${where} AND ${this.#lockAndCount(where)} > 0`
+    return { text, values: [], parse: () => undefined }
   }
 
-  #select(ids: readonly RowId[], doc: Fragment | string): Fragment {
-    return sql`SELECT ${NOW_MS_SQL}, LOWER(HEX(id)), version, until_ms, ${doc}
-        FROM (SELECT 1) AS one LEFT JOIN ${this.table} FORCE INDEX (PRIMARY) ON id IN (${ids.map(idBytes)})`
+  #select(ids: readonly RowId[], doc: string): string {
+    return `SELECT ${NOW_MS_SQL}, LOWER(HEX(id)), version, until_ms, ${doc}
+        FROM (SELECT 1) AS one LEFT JOIN ${this.table} FORCE INDEX (PRIMARY) ON id IN (${ids.map(idLiteral).join(', ')})`
   }
 
   /**
@@ -188,11 +205,14 @@ class MysqlDialect implements Dialect {
    * before it writes.
    */
   #updateAll(rows: readonly RowVersion[], { set, where }: UpdateClauses): Query<WriteResult> {
-    return toAllOrNothingQuery(
-      rows,
-      sql`UPDATE ${this.table} FORCE INDEX (PRIMARY) SET ${set}, version = ${valueByRowId(rows, (row) => row.version)}
-          WHERE ${this.#lockAndCount(where)} = ${[rows.length]} AND ${where}`,
-    )
+    const update = `UPDATE ${this.table} FORCE INDEX (PRIMARY) SET ${set}, version = ${valueByRowId(rows, (row) => row.version)}`
+    // One row needs no count, so MariaDB skips the subquery, which is a third of its work. MySQL needs it for NOWAIT.
+    // An asterisk in the table's name could end the comment.
+    const text =
+      rows.length === 1 && !this.table.includes('*')
+        ? `${MARIADB_NOWAIT} ${update} WHERE /*!80001 ${this.#lockAndCount(where, 'COUNT(*)', 'FOR UPDATE NOWAIT')} = 1 AND */ ${where}`
+        : `${update} WHERE ${this.#lockAndCount(where)} = ${literal(rows.length)} AND ${where}`
+    return toAllOrNothingQuery(rows, text)
   }
 
   /**
@@ -204,20 +224,16 @@ class MysqlDialect implements Dialect {
     const { isPresumed, existing, reservationIds, columnsOf } = clauses
     const selects = rows.map(
       (row) =>
-        sql`SELECT ${[idBytes(row.id)]} i, ${[Buffer.from(row.name)]} n, ${[row.version]} v, ${columnsOf(row)}`,
+        `SELECT ${idLiteral(row.id)} i, ${literal(row.name)} n, ${literal(row.version)} v, ${columnsOf(row)}`,
     )
-    const input = {
-      text: selects.map(({ text }) => text).join(' UNION ALL '),
-      values: selects.flatMap(({ values }) => values),
-    }
-    const where = sql`id IN (${[...idsOf(rows), ...reservationIds]})`
+    const where = `id IN (${[idsOf(rows), ...reservationIds.map(idLiteral)].join(', ')})`
     const allExist =
-      existing.length === 0 ? '' : sql`AND SUM(id IN (${idsOf(existing)})) = ${[existing.length]}`
-    const areAllPresumed = sql`COUNT(*) = COUNT(IF(${isPresumed}, 1, NULL)) ${allExist}`
+      existing.length === 0 ? '' : `AND SUM(id IN (${idsOf(existing)})) = ${literal(existing.length)}`
+    const areAllPresumed = `COUNT(*) = COUNT(IF(${isPresumed}, 1, NULL)) ${allExist}`
     return toAllOrNothingQuery(
       rows,
-      sql`INSERT INTO ${this.table} (id, name, version, until_ms, gone_ms, doc)
-          SELECT * FROM (${input}) AS input WHERE ${this.#lockAndCount(where, areAllPresumed)}
+      `INSERT INTO ${this.table} (id, name, version, until_ms, gone_ms, doc)
+          SELECT * FROM (${selects.join(' UNION ALL ')}) AS input WHERE ${this.#lockAndCount(where, areAllPresumed)}
           ON DUPLICATE KEY UPDATE version = input.v + IF(id = input.i AND ${isPresumed}, 0, ${MAX_BIGINT}),
             until_ms = input.u, gone_ms = input.g, doc = input.d`,
     )
@@ -228,57 +244,30 @@ class MysqlDialect implements Dialect {
    * is nested twice, because MySQL otherwise forbids reading the table that is being updated. The index hint
    * keeps the server from scanning and locking other rows.
    */
-  #lockAndCount(where: Fragment, aggregate: Fragment | string = 'COUNT(*)'): Fragment {
-    return sql`(SELECT locked.n FROM (SELECT ${aggregate} AS n FROM ${this.table} FORCE INDEX (PRIMARY) WHERE ${where} ${NOWAIT}) AS locked)`
+  #lockAndCount(where: string, aggregate = 'COUNT(*)', lock = NOWAIT): string {
+    return `(SELECT locked.n FROM (SELECT ${aggregate} AS n FROM ${this.table} FORCE INDEX (PRIMARY) WHERE ${where} ${lock}) AS locked)`
   }
 }
 
-/** Part of a statement, with the values of its placeholders. */
-interface Fragment {
-  readonly text: string
-  readonly values: readonly SqlValue[]
-}
-
 interface UpdateClauses {
-  readonly set: Fragment
-  readonly where: Fragment
+  readonly set: string
+  readonly where: string
 }
 
 interface UpsertClauses<R> {
   /** The condition that each of the rows and reservations must meet if it exists. */
-  readonly isPresumed: Fragment
+  readonly isPresumed: string
   /** The rows that must exist. */
   readonly existing: readonly R[]
-  readonly reservationIds: readonly Buffer[]
+  readonly reservationIds: readonly RowId[]
   /** Returns a row's `until_ms`, `gone_ms` and `doc`, named `u`, `g` and `d`. */
-  readonly columnsOf: (row: R) => Fragment
+  readonly columnsOf: (row: R) => string
 }
 
-/**
- * A template tag that builds a SQL fragment. An interpolated array becomes a comma-separated list. Numbers
- * and Buffers in that array are sent as parameters.
- */
-function sql(
-  literals: TemplateStringsArray,
-  ...parts: readonly (string | Fragment | readonly (number | Buffer | Fragment)[])[]
-): Fragment {
-  const values: SqlValue[] = []
-  const render = (part: string | number | Buffer | Fragment): string => {
-    if (typeof part === 'string') return part
-    const { text, values: partValues } =
-      typeof part === 'number' || Buffer.isBuffer(part) ? { text: '?', values: [part] } : part
-    values.push(...partValues)
-    return text
-  }
-  const renderedParts = parts.map((part) =>
-    typeof part === 'string' || 'text' in part ? render(part) : part.map(render).join(', '),
-  )
-  return { text: String.raw({ raw: literals }, ...renderedParts), values }
-}
-
-function toAllOrNothingQuery(rows: readonly RowVersion[], statement: Fragment): Query<WriteResult> {
+function toAllOrNothingQuery(rows: readonly RowVersion[], text: string): Query<WriteResult> {
   return {
-    ...statement,
+    text,
+    values: [],
     parse: ({ count }) => {
       if (count === 0) throw new SqlConflict('write-conflict', undefined)
       // ON DUPLICATE KEY UPDATE counts an updated row twice.
@@ -291,41 +280,38 @@ function toAllOrNothingQuery(rows: readonly RowVersion[], statement: Fragment): 
 
 /**
  * Builds a SQL expression that gives each row its own value in a multi-row UPDATE. The expression is a CASE
- * on the row id, or a single placeholder if all rows get the same value.
+ * on the row id, or a single literal if all rows get the same value.
  */
 function valueByRowId<R extends RowVersion>(
   rows: readonly R[],
   valueOf: (row: R) => number | string,
-): Fragment {
-  const toSqlValue = (row: R): SqlValue => {
-    const value = valueOf(row)
-    return typeof value === 'string' ? Buffer.from(value) : value
-  }
+): string {
   const [first] = rows
   if (first !== undefined && rows.every((row) => valueOf(row) === valueOf(first)))
-    return { text: '?', values: [toSqlValue(first)] }
-  return {
-    text: `CASE id ${'WHEN ? THEN ? '.repeat(rows.length)}END`,
-    values: rows.flatMap((row) => [idBytes(row.id), toSqlValue(row)]),
-  }
+    return literal(valueOf(first))
+  return `CASE id ${rows.map((row) => `WHEN ${idLiteral(row.id)} THEN ${literal(valueOf(row))}`).join(' ')} END`
 }
 
-function buildVersionCondition(rows: readonly CompareAndSet[]): Fragment {
-  return sql`id IN (${idsOf(rows)}) AND version = ${valueByRowId(rows, (row) => row.expected)}`
+function buildVersionCondition(rows: readonly CompareAndSet[]): string {
+  return `id IN (${idsOf(rows)}) AND version = ${valueByRowId(rows, (row) => row.expected)}`
 }
 
-function leaseEndExpression(rows: readonly (RowVersion & { readonly leaseMs: number })[]): Fragment {
-  return sql`LEAST(${NOW_MS_SQL} + ${valueByRowId(rows, (row) => row.leaseMs)}, ${String(MAX_EXPIRY_MS)})`
+function leaseEndExpression(rows: readonly (RowVersion & { readonly leaseMs: number })[]): string {
+  return `LEAST(${NOW_MS_SQL} + ${valueByRowId(rows, (row) => row.leaseMs)}, ${String(MAX_EXPIRY_MS)})`
 }
 
-function docExpression(rows: readonly (RowVersion & { readonly doc: string })[]): Fragment {
+function docExpression(rows: readonly (RowVersion & { readonly doc: string })[]): string {
   return valueByRowId(rows, (row) => row.doc)
 }
 
-function idsOf(rows: readonly RowVersion[]): readonly Buffer[] {
-  return rows.map(({ id }) => idBytes(id))
+function idsOf(rows: readonly RowVersion[]): string {
+  return rows.map(({ id }) => idLiteral(id)).join(', ')
 }
 
-function idBytes(id: RowId): Buffer {
-  return Buffer.from(id, 'hex')
+function idLiteral(id: RowId): string {
+  return `X'${id}'`
+}
+
+function literal(value: number | string): string {
+  return typeof value === 'number' ? String(value) : `X'${Buffer.from(value).toString('hex')}'`
 }
