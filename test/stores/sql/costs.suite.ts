@@ -1,7 +1,7 @@
 /** Checks the statement counts that docs/stores.md gives for each type of lock. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import type { Holdfast } from '../../../src/index.js'
+import { ManualClock, type Holdfast, type HoldfastOptions } from '../../../src/index.js'
 import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.js'
 import type { SqlDriver } from '../../../src/stores/sql/connections/driver.js'
 import { PreparedBackend } from '../../../src/engine/backend.js'
@@ -64,14 +64,14 @@ export function costsOn(brand: DatabaseProfile): void {
   const isPostgres = brand.name === 'PostgreSQL'
 
   /** Opens a Holdfast with a function that returns a call's result and the number of its statements. */
-  async function openCounted() {
+  async function openCounted(options: HoldfastOptions = {}) {
     let sent = 0
     const driver = countingDriver(fixture.openPool().pool, (text) => {
       // The sweeper starts at a random time.
       if (!text.includes('ORDER BY id LIMIT')) sent += 1
     })
     const backend = new PreparedBackend((settings) => createSqlBackend(driver, settings, true))
-    const holdfast = fixture.holdfastOn(backend, { commandTimeout: 30_000 })
+    const holdfast = fixture.holdfastOn(backend, { commandTimeout: 30_000, ...options })
     await holdfast.lock('warm').isLocked()
     const count = async <T>(call: () => Promise<T>): Promise<readonly [T, number]> => {
       const before = sent
@@ -100,7 +100,8 @@ export function costsOn(brand: DatabaseProfile): void {
     '%s: two processes whose holds overlap need at most two statements a call',
     async (kind) => {
       const open = (holdfast: Holdfast) => (COSTS[kind] as Costs).open(holdfast, `overlapping ${kind}`)
-      const processes = [await openCounted(), await openCounted()]
+      const clock = new ManualClock()
+      const processes = [await openCounted({ clock }), await openCounted({ clock })]
       const round = async () => {
         const [counts, releases]: [number[], (() => Promise<readonly [unknown, number]>)[]] = [[], []]
         for (const { holdfast, count } of processes) {
@@ -114,7 +115,10 @@ export function costsOn(brand: DatabaseProfile): void {
       // On MySQL and MariaDB, each process learns of the other through one wasted statement.
       const firstRounds = [...(await round()), ...(await round())]
       expect(firstRounds.filter((count) => count > 2)).toEqual(isPostgres ? [] : [3, 3])
-      expect(await round()).toEqual([2, 2, 2, 2])
+      for (let turn = 0; turn < 4; turn++) {
+        expect(await round()).toEqual([2, 2, 2, 2])
+        await clock.advance(4_000)
+      }
     },
   )
 

@@ -95,6 +95,11 @@ export class FastPaths {
     return isRenewed ? this.#renew(result, row) : undefined
   }
 
+  /** Keeps reading a row first while it has several holders, so that a busy object costs only one miss. */
+  recordState(id: RowId, { holds, permits }: KeyState): void {
+    if ((holds?.size ?? 0) + (permits?.size ?? 0) > 1 && this.#hasMissed(id)) this.#recordMiss(id)
+  }
+
   /** `presumedState` has no times, so the model's decision is the same at any time. */
   #tryGrant(request: RowRequest, key: RowKey, presumedState: KeyState): Attempt | undefined {
     const { operation } = request

@@ -272,8 +272,9 @@ export class Rows {
     const { clock, answered } = this.#deps
     const nowMs = clock.now()
     const toLocalMs = (databaseMs: number): number => nowMs + (databaseMs - decision.nowMs)
-    for (const { key, row: previousRow, after: state } of decision.outcomes) {
+    for (const { key, row: previousRow, before, after: state } of decision.outcomes) {
       if (key.isReservation) continue
+      for (const each of [before, state]) this.#fastPaths.recordState(key.id, each)
       const writtenRow = rows.find(({ id }) => id === key.id)
       if (writtenRow !== undefined) answered.forget(key.name)
       const row = writtenRow ?? previousRow
