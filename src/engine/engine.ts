@@ -95,6 +95,8 @@ export interface Subscription {
   readonly live: Promise<boolean>
   /** Set if the engine never sends wake-up messages, so that their absence is not reported as a fault. */
   readonly silent?: true
+  /** Set if the engine watches the stored object itself, and so also notices a release that nobody publishes. */
+  readonly readsStore?: true
   /**
    * Tests the subscriber connection. Call it when an expected wake-up message did not arrive. If the
    * connection is dead, the method reconnects and resolves to false. Never rejects.

@@ -214,6 +214,8 @@ export class Harness {
   readonly cluster: boolean
   /** Whether the store delivers release messages. If not, waiters poll. */
   readonly messages: boolean
+  /** Whether one poll per process stands in for messages. A mutex then needs no polls of its own. */
+  readonly sharedPoll: boolean
   /** The causes with which a waiter may wake after a lock was deleted without a message. */
   readonly causesAfterDeletion: readonly string[]
   /** The same after a lease has expired. A shared poll may see that before the waiter's own timer fires. */
@@ -234,10 +236,9 @@ export class Harness {
       sessions = false,
     } = options
     this.messages = messages
-    this.causesAfterDeletion = options.sharedPoll === true ? ['poll', 'message'] : ['poll']
-    this.causesAfterExpiry = sessions
-      ? ['message']
-      : ['expiry', ...(options.sharedPoll === true ? ['message'] : [])]
+    this.sharedPoll = options.sharedPoll === true
+    this.causesAfterDeletion = this.sharedPoll ? ['poll', 'message'] : ['poll']
+    this.causesAfterExpiry = sessions ? ['message'] : ['expiry', ...(this.sharedPoll ? ['message'] : [])]
     this.sessions = sessions
     this.time = time
     this.realTime = time === 'real'

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { collectEvents } from './events.js'
+import { untilAsleep, collectEvents } from './events.js'
 import { expectAllToReject } from './concurrency.js'
 import { commonLockTests } from './common-lock.suite.js'
 import { lockHarness, type Depth, type Harness } from './harness.js'
@@ -46,10 +46,13 @@ function mutexSpecifics(harness: Harness): void {
           () => wakeups.some(({ cause }) => cause === 'resync'),
           'the waiter has subscribed',
         )
-      await harness.env.until(
-        () => wakeups.filter(({ cause }) => cause === 'poll').length > 2 && wakeups.at(-1)?.cause === 'poll',
-        'the waiter polls',
-      )
+      if (harness.sharedPoll) await untilAsleep(harness.env, wakeups, () => holdfast.mutex(name).isLocked())
+      else
+        await harness.env.until(
+          () =>
+            wakeups.filter(({ cause }) => cause === 'poll').length > 2 && wakeups.at(-1)?.cause === 'poll',
+          'the waiter polls',
+        )
       await harness.env.remove(name)
       expect((await harness.env.settled(waiter)).held).toBe(true)
       expect(harness.causesAfterDeletion).toContain(wakeups.at(-1)?.cause)

@@ -16,7 +16,7 @@ const POLLS = 4
 
 /** Whether this lock type's waiters rely on release messages in this environment. */
 function isWokenByMessage({ harness, kind }: LockHarness): boolean {
-  return harness.messages && TRAITS[kind].wokenByMessage
+  return harness.messages && (TRAITS[kind].wokenByMessage || (kind === 'mutex' && harness.sharedPoll))
 }
 
 /**
@@ -24,7 +24,7 @@ function isWokenByMessage({ harness, kind }: LockHarness): boolean {
  */
 async function untilWaiterSleeps(locks: LockHarness, wakeups: readonly WakeupEvent[], mine: ExclusiveLock) {
   const { harness, kind } = locks
-  if (kind === 'mutex')
+  if (kind === 'mutex' && !harness.sharedPoll)
     await harness.env.until(() => wakeups.length >= MUTEX_POLLS, 'the poll interval has grown')
   if (isWokenByMessage(locks)) await untilAsleep(harness.env, wakeups, () => mine.tryAcquire())
   else await harness.env.until(() => wakeups.length > 0, 'the waiter has polled')

@@ -104,7 +104,9 @@ export class LockQueue {
         this.#onNotification(notification)
       },
     })
-    this.#pollSchedule = new PollSchedule(() => this.#subscription.live && !typeOf(target).polls)
+    this.#pollSchedule = new PollSchedule(() =>
+      typeOf(target).polls ? this.#subscription.readsStore : this.#subscription.live,
+    )
   }
 
   /** The number of callers, including the head. */
@@ -333,7 +335,11 @@ export class LockQueue {
       this.#callerCountByPollInterval &&
       Math.min(call.options.pollMs ?? DEFAULT_MAX_POLL_MS, ...this.#callerCountByPollInterval.keys())
     const nowMs = this.#dependencies.runtime.clock.now()
-    const nextPoll = this.#pollSchedule.next(nowMs, { pollMs, backoff })
+    const nextPoll = this.#pollSchedule.next(nowMs, {
+      pollMs,
+      backoff,
+      aligned: this.#subscription.readsStore,
+    })
     const wakeReason = await this.#pause(call, nextPoll.atMs - nowMs)
     const pollIsDue = wakeReason === 'timeout' && nextPoll.atMs < deadlineMs
     this.#pollSchedule.recordPoll(pollIsDue ? nextPoll.cause : undefined)

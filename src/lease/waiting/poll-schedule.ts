@@ -17,6 +17,7 @@ const UNSUBSCRIBED_MAX_POLL_MS = 500
  * time such a poll finds the lock still held with almost no TTL left.
  */
 const MIN_EXPIRY_DELAY_MS = 5
+const ALIGNMENT_MS = 1_000
 
 /** The timing limits for a waiter's next attempt, which apply if no release notification wakes it earlier. */
 export interface RetryPlan {
@@ -41,6 +42,8 @@ export interface PollOptions {
   readonly pollMs: number | undefined
   /** The delays between polls, for lock types that publish no release notifications, such as spin locks. */
   readonly backoff?: BackoffDelays | undefined
+  /** Brings a poll at the default interval forward to a whole second, so that the polls of many queues share a batch. */
+  readonly aligned?: boolean
 }
 
 /** The time and the cause of the next poll. */
@@ -130,7 +133,9 @@ export class PollSchedule {
     const { pollMs } = options
     const maxIntervalMs =
       this.#delayLimits.strictMax === true ? Math.min(maxDelayMs, pollMs ?? Infinity) : (pollMs ?? maxDelayMs)
-    const pollAtMs = startMs + Math.min(intervalMs, maxIntervalMs)
+    const delayMs = Math.min(intervalMs, maxIntervalMs)
+    let pollAtMs = startMs + delayMs
+    if (options.aligned === true && delayMs === DEFAULT_MAX_POLL_MS) pollAtMs -= pollAtMs % ALIGNMENT_MS
     return this.#expiryAtMs < pollAtMs && options.backoff === undefined
       ? { atMs: this.#expiryAtMs, cause: 'expiry' }
       : { atMs: pollAtMs, cause: 'poll' }

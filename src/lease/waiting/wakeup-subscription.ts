@@ -41,6 +41,11 @@ export class WakeupSubscription {
     return this.#live
   }
 
+  /** Whether the subscription is live, and notices every change. See {@link Subscription.readsStore}. */
+  get readsStore(): boolean {
+    return this.#live && this.#subscription?.readsStore === true
+  }
+
   /** Whether the instance is still opening its first subscriber connection, and has lost a race in the meantime. */
   get isLate(): boolean {
     return firstConnections.get(this.#config.pubSub) === 'overtaken'

@@ -1,4 +1,5 @@
 /** Faults specific to MySQL and MariaDB. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { newDelivery } from '../../../src/engine/engine.js'
 import { rowIdOf } from '../../../src/stores/sql/dialects/names.js'
@@ -21,7 +22,7 @@ export function innodbFaults(profile: DatabaseProfile): void {
   describe(`on ${profile.name}`, () => {
     test('S10: the time read from the server keeps increasing when daylight saving time ends', async () => {
       const times = ['2026-10-25T00:30:00Z', '2026-10-25T01:30:00Z'].map((text) => Date.parse(text))
-      const readSql = profile.dialect.read([rowIdOf('first')]).text.replace('(?)', "('')")
+      const readSql = profile.dialect.read([rowIdOf('first')]).text
       const [seen, local]: [number[], unknown[]] = [[], []]
       for (const ms of times) {
         await fixture.query(`SET timestamp = ${ms / 1_000}`)
@@ -134,6 +135,48 @@ export function innodbFaults(profile: DatabaseProfile): void {
       await Promise.all(leases.map((lease) => lease.release()))
       await Promise.all(waiting)
       expect(causes()).toEqual(names.map(() => 'message'))
+    })
+
+    test('a waiter for a mutex leaves polling to the shared poll', async () => {
+      const wakeups = recordEvents('holdfast:wakeup')
+      const lease = await fixture.holdfast().mutex('polled mutex').acquire({ leaseTime: 600_000 })
+      const waiting = fixture.holdfast().mutex('polled mutex').acquire({ pollInterval: 600_000 })
+      await eventually(() => wakeups.some(({ cause }) => cause === 'resync'), 'the shared poll has started')
+      const staysAsleep = async () => {
+        const before = wakeups.length
+        // Longer than the interval at which a mutex is polled on other stores.
+        await sleep(700)
+        return wakeups.length === before
+      }
+      await eventually(staysAsleep, 'the waiter stops polling')
+      await lease.release()
+      await waiting
+      expect(wakeups.at(-1)?.cause).toBe('message')
+    })
+
+    test.each([1, 2])('a renewal of %i rows fails at once if one of them is locked', async (count) => {
+      const names = Array.from({ length: count }, (_, i) => `locked ${i} of ${count}`)
+      for (const name of names) await fixture.holdfast().lock(name).acquire({ leaseTime: 600_000 })
+      const rows = names.map(async (name) => {
+        const expected = (await fixture.row(name))?.version ?? 0
+        return { id: rowIdOf(name), expected, version: 1, leaseMs: 1_000 }
+      })
+      const { text } = profile.dialect.renew(await Promise.all(rows))
+      const connection = await fixture.connection()
+      await connection.query('SET innodb_lock_wait_timeout = 3600')
+      await fixture.query('BEGIN')
+      try {
+        await fixture.query(profile.dialect.lock(names.slice(0, 1).map(rowIdOf), 0).text)
+        await expect(connection.query(text)).rejects.toThrow(/Lock wait timeout|NOWAIT/)
+      } finally {
+        await fixture.query('ROLLBACK')
+      }
+    })
+
+    test('a table name may contain the signs of comments and placeholders', async () => {
+      const lock = fixture.holdfast({ table: '"a*/b/*c?"' }).lock('odd table')
+      expect(await (await lock.acquire()).release()).toBe('released')
+      expect(await lock.isLocked()).toBe(false)
     })
 
     test('S33: a release wakes waiters in the same process without a poll', async () => {

@@ -13,6 +13,8 @@ import { LocalListeners, type Listeners } from './listeners.js'
 const POLL_INTERVAL_MS = 50
 /** If more names have waiters, they take turns. */
 const MAX_NAMES_PER_POLL = 100
+/** Matches the `doc` of a held lock or mutex. */
+const EXCLUSIVE_HOLD = /^\{"[lm]":/
 
 /** The dependencies of {@link PollingListeners}. */
 export interface PollingListenersDependencies {
@@ -76,7 +78,7 @@ export class PollingListeners implements Listeners {
       confirm(waiter, false)
       if (object.waiters.delete(waiter) && object.waiters.size === 0) this.#objects.delete(id)
     }
-    return { ...subscription, live, close }
+    return { ...subscription, live, close, readsStore: true }
   }
 
   onLocalWakeUp(wakeUp: WakeUp): void {
@@ -145,7 +147,8 @@ function unsubscribe(waiter: Waiter): void {
 
 /**
  * Returns a text that changes whenever a refused attempt might succeed. It has the rows' versions, because an object
- * can be taken and released between two polls. Refreshing a reservation does not change it.
+ * can be taken and released between two polls. Renewing an exclusive hold or refreshing a reservation does not change
+ * it: owners are never reused, so the same `doc` means the same hold.
  */
 function summarize(id: RowId, snapshot: RowsSnapshot): string {
   const { rows, nowMs } = snapshot
@@ -154,7 +157,8 @@ function summarize(id: RowId, snapshot: RowsSnapshot): string {
   const reserved = reservation
     ? [reservation.id, reservation.permits]
     : rows.get(reservationIdOf(id))?.version
-  return [row?.version, row !== undefined && row.untilMs > nowMs, reserved].join()
+  const isLive = row !== undefined && row.untilMs > nowMs
+  return [isLive && EXCLUSIVE_HOLD.test(row.doc) ? row.doc : row?.version, isLive, reserved].join()
 }
 
 function stateOf(id: RowId, { rows, nowMs }: RowsSnapshot): KeyState {

@@ -101,6 +101,13 @@ describe('PollSchedule', () => {
     expect(unsubscribed.next(0, NO_POLL_INTERVAL).atMs).toBeLessThan(26)
   })
 
+  test('aligns polls at the default interval to a whole second, but obeys another pollInterval exactly', () => {
+    const pollTimes = (pollMs: number | undefined) =>
+      [100, 900].map((nowMs) => new PollSchedule(() => true).next(nowMs, { pollMs, aligned: true }).atMs)
+    expect(pollTimes(undefined)).toEqual([5_000, 5_000])
+    expect(pollTimes(2_000)).toEqual([2_100, 2_900])
+  })
+
   test('keeps a planned poll time until a new reply or a shorter pollInterval changes it', () => {
     const schedule = new PollSchedule(() => true)
     schedule.recordReply(0, -1)

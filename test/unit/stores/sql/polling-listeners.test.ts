@@ -62,6 +62,21 @@ test('the next poll wakes a waiter after a release, even if the lock was also fr
   expect([waiter.take(), other.take()]).toEqual([['resync', 'all', 'all'], ['resync']])
 })
 
+test.each<KeyState['value']>([HELD.value, { kind: 'mutex', owner: 'holder' }])(
+  'the renewal of a $kind wakes no waiter, but its expiry does',
+  async (value) => {
+    const { clock, write, subscribe, poll } = setUp()
+    const waiter = subscribe({ name: 'a' })
+    for (let turn = 0; turn < 3; turn++) {
+      write(rowIdOf('a'), { ...FREE, value, expiresAtMs: clock.now() + 75 })
+      await poll()
+    }
+    expect(waiter.take()).toEqual(['resync'])
+    await poll()
+    expect(waiter.take()).toEqual(['all'])
+  },
+)
+
 test('the end of a reservation wakes a waiter, but its refresh does not', async () => {
   const { clock, write, subscribe, poll } = setUp()
   const reserve = (waitedMs: number) =>
