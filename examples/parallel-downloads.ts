@@ -49,7 +49,10 @@ async function downloadFiles(fileCount: number): Promise<number> {
   }
 }
 
-/** Simulates a crash: acquires a permit with a one-second lease, and disconnects without releasing it. */
+/**
+ * Simulates a crash: acquires a permit with a one-second lease, and disconnects without releasing it. The others have
+ * only two permits for that second. Unlike a dead process, this one then warns that it has lost its lease.
+ */
 async function crash(): Promise<void> {
   const redis = new Redis(url)
   const lease = await createHoldfast(redis, { lockWatchdogTimeout: 1_000 })

@@ -48,7 +48,8 @@ function markdownOf(path) {
     // Folders of tests only name their files, which would otherwise be a large part of the site.
     const toItem = (name) =>
       path.startsWith('test/') ? `- \`${name}\`\n` : `- [${name}](${name})${summaryOf(`${path}/${name}`)}\n`
-    return `# ${path}\n\n${readdirSync(join(root, path)).map(toItem).join('')}`
+    const intro = path === 'examples' ? '[The manual](../docs/index.md) says how to run an example.\n\n' : ''
+    return `# ${path}\n\n${intro}${readdirSync(join(root, path)).map(toItem).join('')}`
   }
   const text = readFileSync(join(root, path), 'utf8')
   if (path.endsWith('.md')) return text
