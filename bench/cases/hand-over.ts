@@ -130,7 +130,7 @@ function evaluateAims(allSeries: readonly Series[], { processes }: Scenario): re
 
 export const handOver: Case = {
   name: 'hand-over',
-  title: 'Hand-over between processes',
+  title: 'Wake-up time between processes',
   description:
     'Each hold lasts 50 ms. A caller requests the lock again about 25 ms after its release, so it is waiting when the next hold ends. The latency runs from the release in one process to the acquisition in another. The baseline is one message and the acquire script. Two processes share four locks, and each release wakes one waiter. Four processes share eight locks, and each release wakes three waiters, which compete for the cores.',
   async run(bench): Promise<Findings> {
@@ -165,8 +165,8 @@ function buildFindings(allSeries: readonly Series[], trialsTable: Table, scenari
     aims: evaluateAims(allSeries, scenario),
     tables: [
       {
-        title: `${processes} processes, holds of ${HOLD_MS} ms: hand-over latency`,
-        columns: ['p50 ms', 'p99 ms', 'longest ms', 'hand-overs'],
+        title: `${processes} processes, holds of ${HOLD_MS} ms: wake-up time`,
+        columns: ['p50 ms', 'p99 ms', 'longest ms', 'wake-ups'],
         rows: allSeries.map(buildRow),
       },
       trialsTable,
@@ -174,7 +174,7 @@ function buildFindings(allSeries: readonly Series[], trialsTable: Table, scenari
     charts: [
       {
         file,
-        title: `Hand-over latency, ${processes} processes`,
+        title: `Wake-up time, ${processes} processes`,
         value: 'median, ms',
         logarithmic: true,
         lowerIsBetter: true,

@@ -212,15 +212,15 @@ async function measureHandOvers(bench: BenchContext, { database, url }: Database
       : (await takeTurns(workers, contender, handOverOptions)).handOvers
   for (const contender of contenders) await run(contender)
   const showProgress = (message: string): void =>
-    bench.showProgress(`${database.name}, hand-overs, ${message}`)
+    bench.showProgress(`${database.name}, wake-up times, ${message}`)
   const allSeries = await interleave(contenders, { rounds: bench.rounds, showProgress }, run)
   const rows = allSeries.map(({ contender, rounds }): Table['rows'][number] => {
     const latencies = rounds.flat()
     const quantileCells = [0.5, 0.99, 1].map((fraction) => formatNumber(quantile(latencies, fraction), 1))
     return [labelOf(contender), ...quantileCells, formatNumber(latencies.length)]
   })
-  const heading = `${database.name}, 2 processes, holds of ${HOLD_MS} ms: hand-over latency`
-  const columns = ['p50 ms', 'p99 ms', 'longest ms', 'hand-overs']
+  const heading = `${database.name}, 2 processes, holds of ${HOLD_MS} ms: wake-up time`
+  const columns = ['p50 ms', 'p99 ms', 'longest ms', 'wake-ups']
   return {
     aims: evaluateHandOverAims(allSeries),
     tables: [{ title: heading, columns, rows }],
@@ -234,7 +234,7 @@ function evaluateHandOverAims(allSeries: readonly Measured<Latencies>[]): readon
     allSeries.find(({ contender }) => contender.kind === kind),
   )
   if (baseline === undefined || lock === undefined) return []
-  const aim = `PostgreSQL, 2 processes: a hand-over ≤ ${MAX_RATIO_TO_NOTIFY_LATENCY} × ${NOTIFY_BASELINE.name}`
+  const aim = `PostgreSQL, 2 processes: the wake-up time ≤ ${MAX_RATIO_TO_NOTIFY_LATENCY} × ${NOTIFY_BASELINE.name}`
   return [atMost(aim, ratio(lock, baseline, median), MAX_RATIO_TO_NOTIFY_LATENCY)]
 }
 
@@ -258,7 +258,7 @@ export const sql: Case = {
   name: 'sql',
   title: 'Databases',
   description:
-    "Compares `Lock` on PostgreSQL and MariaDB, at their default durability, with the databases' own locks, which occupy a connection and end with it. They get a pool of 16 connections and prepared statements. A `Lock` is a row, and each grant waits for the disk. On PostgreSQL its release does not wait (`synchronous_commit = off`), while that of `@verrou/core` does. On MariaDB both libraries wait for both commits. The bare statements are one plain UPDATE to acquire and one to release, with the durability and the three connections of `Lock`. Hand-overs are measured as on Redis, with one lock.",
+    "Compares `Lock` on PostgreSQL and MariaDB, at their default durability, with the databases' own locks, which occupy a connection and end with it. They get a pool of 16 connections and prepared statements. A `Lock` is a row, and each grant waits for the disk. On PostgreSQL its release does not wait (`synchronous_commit = off`), while that of `@verrou/core` does. On MariaDB both libraries wait for both commits. The bare statements are one plain UPDATE to acquire and one to release, with the durability and the three connections of `Lock`. Wake-up times are measured as on Redis, with one lock.",
   async run(bench): Promise<Findings> {
     const findingsByDatabase: Findings[] = []
     for (const database of DATABASES) findingsByDatabase.push(await measureDatabase(database, bench))

@@ -147,15 +147,15 @@ async function takeTurns(workers: Pair, sliceMs: number): Promise<readonly numbe
 async function measureHandOvers(setup: Setup): Promise<Findings> {
   const all = await measure(setup, WAITING_PEERS, (workers) => takeTurns(workers, setup.bench.sliceMs))
   const [oursMs = NaN, ...peersMs] = all.map(({ rounds }) => median(rounds.flat()))
-  const aim = `${setup.title}: hand-over p50 ≤ 1 × proper-lockfile's best setting`
+  const aim = `${setup.title}: wake-up p50 ≤ 1 × proper-lockfile's best setting`
   const rows = all.map(({ contender, rounds }) => {
     const cells = [0.5, 0.99].map((fraction) => formatNumber(quantile(rounds.flat(), fraction), 2))
     return [labelOf(contender), ...cells, formatNumber(rounds.flat().length)] as const
   })
-  const title = `${setup.title}: hand-over between two processes`
+  const title = `${setup.title}: wake-up time between two processes`
   return {
     aims: peersMs.length > 0 ? [atMost(aim, oursMs / Math.min(...peersMs), 1)] : [],
-    tables: [{ title, columns: ['p50 ms', 'p99 ms', 'hand-overs'], rows }],
+    tables: [{ title, columns: ['p50 ms', 'p99 ms', 'wake-ups'], rows }],
     charts: [],
     raw: all,
   }
@@ -256,7 +256,7 @@ export const sqlite: Case = {
   name: 'sqlite',
   title: 'A SQLite file, beside proper-lockfile',
   description:
-    'Both libraries keep their files in the temporary folder (`TMPDIR`), whose file system largely determines the rate of proper-lockfile. The bare statements are one upsert and one update on the same library, in WAL mode with `synchronous=NORMAL`. In the hand-over, two processes take turns with holds of 20 to 30 ms. The latency runs from the start of a release until the waiter holds the lock. `lockSync` is shown without an aim, because it cannot wait for a lock. In the last part, a holder is killed while another process waits. The time of flock includes starting `echo`.',
+    'Both libraries keep their files in the temporary folder (`TMPDIR`), whose file system largely determines the rate of proper-lockfile. The bare statements are one upsert and one update on the same library, in WAL mode with `synchronous=NORMAL`. For the wake-up time, two processes take turns with holds of 20 to 30 ms. The latency runs from the start of a release until the waiter holds the lock. `lockSync` is shown without an aim, because it cannot wait for a lock. In the last part, a holder is killed while another process waits. The time of flock includes starting `echo`.',
   async run(bench): Promise<Findings> {
     const parts: Findings[] = []
     for (const node of bench.nodes) {

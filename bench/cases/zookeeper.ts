@@ -1,5 +1,5 @@
 /**
- * Measures requests, hand-over latency and wake-ups of locks on ZooKeeper, and compares them with Curator.
+ * Measures requests, wake-up time and wake-ups of locks on ZooKeeper, and compares them with Curator.
  */
 import { startZookeeper } from '../../test/support/zookeeper/server.js'
 import { ensureZookeeper } from '../../tools/servers/zookeeper.mjs'
@@ -92,10 +92,10 @@ function buildHandOverTable(allSeries: readonly Series[]): Table {
       formatNumber(latencies.length),
     ]
   })
-  const heading = `2 processes, holds of ${HOLD_MS} ms: hand-over latency`
+  const heading = `2 processes, holds of ${HOLD_MS} ms: wake-up time`
   return {
     title: heading,
-    columns: ['requests per grant', 'p50 ms', 'p99 ms', 'longest ms', 'hand-overs'],
+    columns: ['requests per grant', 'p50 ms', 'p99 ms', 'longest ms', 'wake-ups'],
     rows,
   }
 }
@@ -106,7 +106,7 @@ function evaluateCuratorAims(allSeries: readonly Series[]): readonly AimResult[]
   )
   if (lock === undefined || curator === undefined) return []
   const latencyRatio = ratio(lock, curator, ({ handOvers }) => median(handOvers))
-  return [atMost(`2 processes: a hand-over of \`lock\` ≤ 1 × Curator's`, latencyRatio, 1)]
+  return [atMost(`2 processes: the wake-up time of \`lock\` ≤ 1 × Curator's`, latencyRatio, 1)]
 }
 
 /**
@@ -166,7 +166,7 @@ export const zookeeper: Case = {
   name: 'zookeeper',
   title: 'ZooKeeper',
   description:
-    "Compares Holdfast's locks with Apache Curator's on one ZooKeeper server with default durability. The server counts requests and notifications. Hand-overs are measured as on Redis, with one lock.",
+    "Compares Holdfast's locks with Apache Curator's on one ZooKeeper server with default durability. The server counts requests and notifications. Wake-up times are measured as on Redis, with one lock.",
   async run(bench): Promise<Findings> {
     await ensureZookeeper()
     const partialFindings = [await measureLocks(bench)]

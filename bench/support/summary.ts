@@ -37,10 +37,10 @@ interface Section {
   readonly heading: string
   /** The heading of the section in figures.md. */
   readonly source: string
-  /** If set, the section is omitted until its case has been measured. */
-  readonly isOptional?: true
   readonly description: string
   readonly groups: readonly [RowGroup, ...RowGroup[]]
+  /** The name of a chart in the source section, to show below the table. */
+  readonly chart?: string
 }
 
 const MAX_PEERS_SHOWN = 3
@@ -75,7 +75,7 @@ function meanLatencyColumn(callers: number): Column {
 }
 
 function handOverLatencyColumn(table: string): Column {
-  return { ...latencyColumn('p50 ms', 'hand-over p50 ms'), table }
+  return { ...latencyColumn('p50 ms', 'wake-up p50 ms'), table }
 }
 
 function handOverGroup(processes: number): RowGroup {
@@ -100,7 +100,7 @@ function databaseGroup(database: string, client: string): RowGroup {
   }
 }
 
-/** Returns a group for one caller and one for many, because a peer's best setting can differ between them. */
+/** Returns a group for each number of callers, because a peer's best setting can differ between them. */
 function latencyGroups(store: string, client: string): Section['groups'] {
   const group = (callers: string): RowGroup => ({
     table: `${store}, ${callers}`,
@@ -108,7 +108,7 @@ function latencyGroups(store: string, client: string): Section['groups'] {
     holdfast: [`Lock (${client})`],
     columns: [RATE_COLUMN],
   })
-  return [group('one caller'), group('64 callers')]
+  return [group('one caller'), group('16 callers'), group('64 callers')]
 }
 
 function permitGroup(workload: string): RowGroup {
@@ -137,6 +137,7 @@ const SECTIONS: readonly Section[] = [
   {
     heading: 'One caller',
     source: 'One caller, no contention',
+    chart: 'free-1',
     description: 'One caller uses an uncontended lock on Redis.',
     groups: [
       { table: 'one caller', holdfast: HOLDFAST_LABELS, columns: [RATE_COLUMN, meanLatencyColumn(1)] },
@@ -145,6 +146,7 @@ const SECTIONS: readonly Section[] = [
   {
     heading: '64 callers',
     source: 'Many callers, no contention',
+    chart: 'free-64',
     description: 'Each caller in one process uses its own lock. Holdfast batches their commands.',
     groups: [
       { table: '64 callers', holdfast: HOLDFAST_LABELS, columns: [RATE_COLUMN, meanLatencyColumn(64)] },
@@ -153,8 +155,8 @@ const SECTIONS: readonly Section[] = [
   {
     heading: 'A server one millisecond away',
     source: 'A server one millisecond away',
-    isOptional: true,
-    description: 'A relay adds 1 ms to each round trip. Each call uses a new name.',
+    description:
+      'A relay adds 1 ms to each round trip, and each call uses a new name. On databases, Holdfast has its default of three connections and the others have 16, which limits the built-in locks to 16 holders.',
     groups: [
       ...latencyGroups('Redis', 'ioredis'),
       ...latencyGroups('PostgreSQL', 'pg'),
@@ -168,8 +170,21 @@ const SECTIONS: readonly Section[] = [
     groups: [permitGroup('one caller'), permitGroup('64 callers, one semaphore')],
   },
   {
+    heading: 'Contended permits',
+    source: 'Permits',
+    description: 'Two processes with 16 callers each share four permits on Redis, and hold them for 5 ms.',
+    groups: [
+      {
+        table: '2 processes',
+        holdfast: ['permitSemaphore (ioredis)'],
+        columns: [{ heading: 'ops/s', source: 'grants/s' }, latencyColumn('p99 wait, ms')],
+      },
+    ],
+  },
+  {
     heading: 'Contention',
     source: 'Contention for one lock',
+    chart: 'contention-2',
     description:
       'Two processes with 16 callers each compete for one lock, and release it at once. Only grants to a different caller count. Latency is the wait; polling peers have a low median because the last holder often re-acquires. "Callers stuck" means that some were still waiting 1.5 s after a round.',
     groups: [
@@ -186,8 +201,9 @@ const SECTIONS: readonly Section[] = [
     ],
   },
   {
-    heading: 'Hand-over',
-    source: 'Hand-over between processes',
+    heading: 'Wake-up time',
+    source: 'Wake-up time between processes',
+    chart: 'hand-over',
     description: 'The time from a release in one process to the acquisition in another, on Redis.',
     groups: [handOverGroup(2), handOverGroup(4)],
   },
@@ -195,7 +211,7 @@ const SECTIONS: readonly Section[] = [
     heading: 'Databases',
     source: 'Databases',
     description:
-      'PostgreSQL (pg) and MariaDB (mysql2) with default durability, and one caller unless noted. The built-in locks occupy a connection and end with it.',
+      "PostgreSQL (pg) and MariaDB (mysql2) with default durability, and one caller unless noted. The built-in locks have a pool of 16 connections and prepared statements. Holdfast and `@verrou/core` both wait for the disk at each grant and release, except that Holdfast's release on PostgreSQL does not. The wake-up time follows a wait of about 25 ms. After a longer wait on MariaDB, it is half of the 50 ms between polls on average, plus two round trips.",
     groups: [databaseGroup('PostgreSQL', 'pg'), databaseGroup('MariaDB', 'mysql2')],
   },
   {
@@ -208,11 +224,11 @@ const SECTIONS: readonly Section[] = [
     ]),
   },
   {
-    heading: 'Hand-over on SQLite',
+    heading: 'Wake-up time on SQLite',
     source: 'A SQLite file, beside proper-lockfile',
     description:
       'Two processes take turns. proper-lockfile polls, which takes over a tenth of a core at 1 ms.',
-    groups: sqliteGroups('hand-over', [latencyColumn('p50 ms'), latencyColumn('p99 ms')]),
+    groups: sqliteGroups('wake-up time', [latencyColumn('p50 ms'), latencyColumn('p99 ms')]),
   },
   {
     heading: 'ZooKeeper',
@@ -294,6 +310,13 @@ function buildGroupRows(
   })
 }
 
+/** Returns a section's image of a chart, with its path as seen from docs/. Throws if the section has none. */
+function linkChart(section: string, chart: string): string {
+  const image = section.split('\n\n').find((block) => block.endsWith(`](charts/${chart}.svg)`))
+  if (image === undefined) throw new Error(`bench/figures.md has no chart "${chart}"`)
+  return image.replace('](charts/', '](../bench/charts/')
+}
+
 /**
  * Returns a sentence that states when the benchmarks in `sections` were run, on which hardware, and with
  * which Node and Redis versions.
@@ -313,14 +336,13 @@ export function updateSummary(page: string, figures: string): string {
     if (text === undefined) throw new Error(`bench/figures.md has no section "${source}"`)
     return text
   }
-  const measuredSections = SECTIONS.filter(
-    ({ isOptional, source }) => !isOptional || findSection(figures, source) !== undefined,
-  )
-  const sections = measuredSections.map((section) => {
-    const { heading, description, groups } = section
+  const sections = SECTIONS.map((section) => {
+    const { heading, description, groups, chart } = section
+    const source = findSourceSection(section)
     const columns = groups[0].columns.map((column) => column.heading)
-    const rows = groups.flatMap((group) => buildGroupRows(findSourceSection(section), group))
-    return [`## ${heading}`, description, markdownTable({ columns, rows })].join('\n\n')
+    const rows = groups.flatMap((group) => buildGroupRows(source, group))
+    const image = chart === undefined ? [] : [linkChart(source, chart)]
+    return [`## ${heading}`, description, markdownTable({ columns, rows }), ...image].join('\n\n')
   })
-  return replaceGenerated(page, [describeRuns(measuredSections.map(findSourceSection)), ...sections])
+  return replaceGenerated(page, [describeRuns(SECTIONS.map(findSourceSection)), ...sections])
 }
