@@ -132,6 +132,8 @@ export function innodbFaults(profile: DatabaseProfile): void {
         () => causes().every((cause) => cause === 'resync'),
         'the shared poll serves all waiters',
       )
+      // These queue behind the attempts that the resync has started, which would otherwise find the locks free.
+      await Promise.all(names.map((name) => waiter.lock(name).tryAcquire()))
       await Promise.all(leases.map((lease) => lease.release()))
       await Promise.all(waiting)
       expect(causes()).toEqual(names.map(() => 'message'))
@@ -140,7 +142,8 @@ export function innodbFaults(profile: DatabaseProfile): void {
     test('a waiter for a mutex leaves polling to the shared poll', async () => {
       const wakeups = recordEvents('holdfast:wakeup')
       const lease = await fixture.holdfast().mutex('polled mutex').acquire({ leaseTime: 600_000 })
-      const waiting = fixture.holdfast().mutex('polled mutex').acquire({ pollInterval: 600_000 })
+      const mutex = fixture.holdfast().mutex('polled mutex')
+      const waiting = mutex.acquire({ pollInterval: 600_000 })
       await eventually(() => wakeups.some(({ cause }) => cause === 'resync'), 'the shared poll has started')
       const staysAsleep = async () => {
         const before = wakeups.length
@@ -149,6 +152,7 @@ export function innodbFaults(profile: DatabaseProfile): void {
         return wakeups.length === before
       }
       await eventually(staysAsleep, 'the waiter stops polling')
+      await mutex.tryAcquire()
       await lease.release()
       await waiting
       expect(wakeups.at(-1)?.cause).toBe('message')

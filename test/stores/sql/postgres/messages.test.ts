@@ -106,12 +106,15 @@ test('S7: notifications wake a waiter again after a server restart', async () =>
   const wakeups = recordEvents('holdfast:wakeup')
   const causes = () => wakeups.map(({ cause }) => cause)
   const resyncs = () => causes().filter((cause) => cause === 'resync').length
-  const waiting = fixture.holdfast().lock('S7').acquire()
+  const lock = fixture.holdfast().lock('S7')
+  const waiting = lock.acquire()
   await eventually(() => resyncs() > 0, 'the subscription is live')
   const before = resyncs()
   await fixture.server.restart()
   await fixture.reconnect()
   await eventually(() => resyncs() > before, 'the waiter has resubscribed')
+  // This queues behind the attempt that the resync has started, which would otherwise find the lock free.
+  await lock.tryAcquire()
   await lease.release()
   await (await waiting).release()
   expect(causes().at(-1)).toBe('message')
