@@ -113,7 +113,7 @@ export class SqlEngine implements Engine {
       ...sharedDeps,
       onNotification: (name) => this.#rows.presumeFree(name),
     })
-    this.#metadata = new MetadataRows(this.#table)
+    this.#metadata = new MetadataRows(this.#table, clock)
     this.#heartbeat = new Heartbeat(clock, this.#table)
     this.#sweeper = new Sweeper(clock, this.#table)
     const connections = this.#connections

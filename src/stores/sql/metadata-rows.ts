@@ -1,7 +1,8 @@
 import { randomUUID } from 'node:crypto'
+import { pause, type Clock } from '../../util/clock.js'
 import type { Delivery } from '../../engine/engine.js'
 import type { PresenceOperation, ReplyOf, ServerIdentifyReply } from '../../engine/operations.js'
-import { isContended } from './connections/errors.js'
+import { isContended, SqlConflict } from './connections/errors.js'
 import type { RowId } from './dialects/dialect.js'
 import { newVersion, rowIdOf, escapeName } from './dialects/names.js'
 import type { Table } from './table.js'
@@ -15,15 +16,18 @@ const PRESENCE_PREFIX = 'holdfast_process:'
  * practice none of them is all zeros.
  */
 const IDENTITY_ROW_ID: RowId = '0'.repeat(64)
+const IDENTITY_RETRY_MS = 20
 
 /** Reads and writes the rows that are not locks: the presence records of processes, and the table's id. */
 export class MetadataRows {
   /** A glob pattern that matches the names of all presence rows. */
   readonly presencePattern: string = `${PRESENCE_PREFIX}*`
   readonly #table: Table
+  readonly #clock: Clock
 
-  constructor(table: Table) {
+  constructor(table: Table, clock: Clock) {
     this.#table = table
+    this.#clock = clock
   }
 
   clientIdOf(name: string): string {
@@ -65,6 +69,7 @@ export class MetadataRows {
       } catch (error) {
         // Another instance is inserting the row, and may not have committed yet.
         if (!isContended(error)) throw error
+        if (!(error instanceof SqlConflict)) await pause(this.#clock, IDENTITY_RETRY_MS, true)
       }
     }
   }

@@ -4,6 +4,7 @@ import { MetadataRows } from '../../../../src/stores/sql/metadata-rows.js'
 import { Table } from '../../../../src/stores/sql/table.js'
 import { SqlConflict } from '../../../../src/stores/sql/connections/errors.js'
 import type { Connections } from '../../../../src/stores/sql/connections/connections.js'
+import { ManualClock } from '../../../../src/util/clock.js'
 
 test('MetadataRows.identify() rejects without retrying if the user may not write', async () => {
   const refusal = new EngineError('permission denied', { kind: 'refused', outcome: 'not-applied' })
@@ -17,7 +18,7 @@ test('MetadataRows.identify() rejects without retrying if the user may not write
     },
     run: () => Promise.reject(refusal),
   }
-  const metadata = new MetadataRows(table as unknown as Table)
+  const metadata = new MetadataRows(table as unknown as Table, new ManualClock())
   await expect(metadata.identify(newDelivery())).rejects.toBe(refusal)
   expect(reads).toBe(1)
 })
