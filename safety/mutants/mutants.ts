@@ -151,8 +151,8 @@ export const MUTANTS: readonly Mutant[] = [
       // find the released lock and hide the injected bug.
       {
         file: 'lease/waiting/lock-queue.ts',
-        from: `() => this.#subscription.live && !typeOf`,
-        to: `() => !typeOf`,
+        from: `this.#subscription.readsStore : this.#subscription.live`,
+        to: `this.#subscription.readsStore : true`,
       },
     ],
     faults: [],
