@@ -101,15 +101,20 @@ function installClients(oldestOrNewest) {
   return folders
 }
 
-/**
- * For old releases of valkey-glide, returns vitest arguments that skip the tests that use TLS and a
- * restricted user. Those releases accept no custom CA certificate, and always send INFO, which that user may
- * not run.
- */
-function argsToSkipSecureGlide(folder) {
-  if (createRequire(import.meta.url)(folder).NodeDiscoveryMode !== undefined) return []
-  tally.leaveOut('valkey-glide with TLS and a restricted user', 'its oldest release supports neither')
-  return ['-t', '^(?!secure topology with valkey-glide)']
+/** Returns vitest arguments that skip what old releases cannot do. docs/clients.md has these limits. */
+function argsToSkipUnsupported(folders) {
+  const require = createRequire(import.meta.url)
+  const titles = []
+  // These releases accept no custom CA certificate, and always send INFO, which the restricted user may not run.
+  if (require(folders[GLIDE]).NodeDiscoveryMode === undefined) {
+    tally.leaveOut('valkey-glide with TLS and a restricted user', 'its oldest release supports neither')
+    titles.push('secure topology with valkey-glide')
+  }
+  if (require(folders.redis5).createClientPool === undefined) {
+    tally.leaveOut('the pool of the oldest node-redis 5', 'it is faulty before 5.9, which npm test uses')
+    titles.push('.*node-redis 5 pool')
+  }
+  return titles.length === 0 ? [] : ['-t', `^(?!${titles.join('|')})`]
 }
 
 /** Runs the SQLite tests with node:sqlite hidden, so that Holdfast finds better-sqlite3 through `NODE_PATH`. */
@@ -140,7 +145,7 @@ for (const age of CLIENT_RELEASE_CHOICES.filter(isChosen)) {
     '--project',
     'holdfast',
     ...TEST_FILES_BY_CLIENT_RELEASE[age],
-    ...argsToSkipSecureGlide(folders[GLIDE]),
+    ...argsToSkipUnsupported(folders),
   ]
   tally.add(await runVitest(args, { HOLDFAST_CLIENTS: JSON.stringify(folders) }))
 }
