@@ -1,5 +1,4 @@
 /** Faults specific to MySQL and MariaDB. */
-import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { newDelivery } from '../../../src/engine/engine.js'
 import { rowIdOf } from '../../../src/stores/sql/dialects/names.js'
@@ -137,25 +136,6 @@ export function innodbFaults(profile: DatabaseProfile): void {
       await Promise.all(leases.map((lease) => lease.release()))
       await Promise.all(waiting)
       expect(causes()).toEqual(names.map(() => 'message'))
-    })
-
-    test('a waiter for a mutex leaves polling to the shared poll', async () => {
-      const wakeups = recordEvents('holdfast:wakeup')
-      const lease = await fixture.holdfast().mutex('polled mutex').acquire({ leaseTime: 600_000 })
-      const mutex = fixture.holdfast().mutex('polled mutex')
-      const waiting = mutex.acquire({ pollInterval: 600_000 })
-      await eventually(() => wakeups.some(({ cause }) => cause === 'resync'), 'the shared poll has started')
-      const staysAsleep = async () => {
-        const before = wakeups.length
-        // Longer than the interval at which a mutex is polled on other stores.
-        await sleep(700)
-        return wakeups.length === before
-      }
-      await eventually(staysAsleep, 'the waiter stops polling')
-      await mutex.tryAcquire()
-      await lease.release()
-      await waiting
-      expect(wakeups.at(-1)?.cause).toBe('message')
     })
 
     test.each([1, 2])('a renewal of %i rows fails at once if one of them is locked', async (count) => {

@@ -28,13 +28,17 @@ function setUp() {
     const received: WakeNotification[] = []
     const subscription = listeners.add({ family: 'lock', ...topic }, (each) => received.push(each))
     void subscription.live.then((isLive) => isLive && received.push('resync'))
-    return { take: () => received.splice(0), close: () => subscription.close() }
+    return { subscription, take: () => received.splice(0), close: () => subscription.close() }
   }
   const poll = async (count = 1) => {
     for (let i = 0; i < count; i++) await clock.advance(50)
   }
   return { clock, server, write, subscribe, poll }
 }
+
+test('a subscription says that it reads the store, so that a mutex needs no polls of its own', () => {
+  expect(setUp().subscribe({ name: 'a' }).subscription.readsStore).toBe(true)
+})
 
 test.each([1, 100, 250])(
   'waiting for %i locks takes 20 reads a second, and none afterwards',
