@@ -2,6 +2,7 @@
 import { createClient as createClient6 } from 'redis'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
+import { simulateRedis, startForSuite } from '../../../contract/servers.js'
 import { nodeRedis5 } from '../../../support/node-redis-5.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 
@@ -74,5 +75,24 @@ describe.each(VERSIONS)('over a node-redis %s pool whose user may not run INFO',
     const change = watch[Symbol.asyncIterator]().next()
     await (await openPool(3)).set('job:watched', 'new')
     expect((await change).value).toMatchObject({ key: 'job:watched' })
+  })
+})
+
+describe.each(VERSIONS)('over a node-redis %s pool with several connections', (_, createClient) => {
+  const server = startForSuite(startRedis)
+  simulateRedis(() => ({ primaries: [server()] }))
+
+  test('calls that are made together join a fair queue in their order', async () => {
+    const pool = createClient({ url: server().url }).createPool({ minimum: 8 })
+    await pool.connect()
+    onTestFinished(() => pool.close())
+    await using holdfast = new Holdfast(pool)
+    const calls = Array.from({ length: 8 }, (_, i) => i)
+    // Only the first round has to load the script.
+    for (const name of ['first', 'second']) {
+      const served: number[] = []
+      await Promise.all(calls.map((i) => holdfast.fairLock(name).using(() => served.push(i))))
+      expect(served).toEqual(calls)
+    }
   })
 })

@@ -17,7 +17,7 @@ import { openNodeRedisConnection, nodeRedisWaitSource } from './wait-connection.
 import { onClientEvents } from '../shared/client-events.js'
 import { reconnectCount } from '../shared/connection-generation.js'
 import { connectionOptionsOf, PLAIN_COMMAND } from './options.js'
-import { sendOverPool } from './pool.js'
+import { PoolSender } from './pool.js'
 import { ReplyStagger } from './reply-stagger.js'
 import { sendOnce } from './send-once.js'
 import { harmfulNodeRedisSettings } from './settings.js'
@@ -302,7 +302,10 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
 function createSendFunction(client: AnyNodeRedis): Send {
   if (isCluster(client)) return (firstKey, args) => client.sendCommand(firstKey, false, args, PLAIN_COMMAND)
   if (isSentinel(client)) return (_firstKey, args) => sendOnce(client, args)
-  if (isPool(client)) return (_firstKey, args) => sendOverPool(client, args)
+  if (isPool(client)) {
+    const sender = new PoolSender(client)
+    return (_firstKey, args) => sender.send(args)
+  }
   return (_firstKey, args) => unsentCommandsOf(client).send(args)
 }
 

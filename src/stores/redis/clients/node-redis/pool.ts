@@ -1,13 +1,33 @@
+import { afterTick } from '../../../../util/defer.js'
 import type { NodeRedisPool } from './client.js'
 import { learnConnectionOptions, PLAIN_COMMAND } from './options.js'
 
-/** Sends a command on one of the pool's clients. */
-export async function sendOverPool(pool: NodeRedisPool, args: readonly string[]): Promise<unknown> {
-  const [result] = await pool.execute((client) => {
-    learnConnectionOptions(pool, client)
-    // Before node-redis 5.7, a task that rejects also causes an unhandled rejection, which ends the process.
-    return Promise.allSettled([client.sendCommand(args, PLAIN_COMMAND)])
-  })
-  if (result.status === 'rejected') throw result.reason
-  return result.value
+/** Sends commands over a pool. Those of one tick share a connection, because several would not keep their order. */
+export class PoolSender {
+  readonly #pool: NodeRedisPool
+  #commands: (readonly string[])[] = []
+  #results: Promise<PromiseSettledResult<unknown>[]> | undefined
+
+  constructor(pool: NodeRedisPool) {
+    this.#pool = pool
+  }
+
+  async send(args: readonly string[]): Promise<unknown> {
+    const index = this.#commands.push(args) - 1
+    this.#results ??= new Promise<void>(afterTick).then(() => this.#flush())
+    const result = (await this.#results)[index]
+    if (result?.status === 'rejected') throw result.reason
+    return result?.value
+  }
+
+  #flush(): Promise<PromiseSettledResult<unknown>[]> {
+    const commands = this.#commands
+    this.#commands = []
+    this.#results = undefined
+    return this.#pool.execute((client) => {
+      learnConnectionOptions(this.#pool, client)
+      // Before node-redis 5.7, a task that rejects also causes an unhandled rejection, which ends the process.
+      return Promise.allSettled(commands.map((args) => client.sendCommand(args, PLAIN_COMMAND)))
+    })
+  }
 }
