@@ -27,22 +27,25 @@ const MEMORY_REFUSED =
 const PRELOAD_IN_GUARDIAN =
   'it delays the guardian through NODE_OPTIONS, which contradicts 6cf754c3: its guardian runs no preloads, and its startup-races tests check the same behaviour'
 
+/** Only the full matrix has this combination. */
+const MULTI_LOCK_WITHOUT_INFO: Exceptions['changed'] = IS_FULL_MATRIX
+  ? {
+      'secure, over ioredis 6 > MultiLock > costs two scripts, however many locks there are, where they share a slot':
+        'this user may not run INFO, so the server could be a sharding proxy and each member gets its own script; only the cost differs',
+    }
+  : {}
+
 /** The exceptions by release and test file. Unlisted files have none. */
 export const EXCEPTIONS: Readonly<Record<string, Exceptions>> = {
   'c336cac contract/ioredis6': {
-    // Only the full matrix has this combination.
-    changed: IS_FULL_MATRIX
-      ? {
-          'secure, over ioredis 6 > MultiLock > costs two scripts, however many locks there are, where they share a slot':
-            'this user may not run INFO, so the server could be a sharding proxy and each member gets its own script; only the cost differs',
-        }
-      : {},
+    changed: MULTI_LOCK_WITHOUT_INFO,
     timingSensitiveGroups: {
       'in the course of time':
         'its tests run concurrently with leases and waits of 40 to 1,000 ms, so they run only in memory, with a manual ' +
         'clock. One of them checks nothing in memory and is obsolete: a fair waiter also subscribes to the common channel',
     },
   },
+  'c80bc81 contract/ioredis6.full': { changed: MULTI_LOCK_WITHOUT_INFO },
   'c80bc81 cli/moments': {
     changed: {
       'Ctrl-C ends that, and the script around it': PRELOAD_IN_GUARDIAN,
