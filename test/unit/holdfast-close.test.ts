@@ -1,7 +1,7 @@
 /** How `close()` affects work that is still running. */
 import { once } from 'node:events'
 import { expect, it, vi } from 'vitest'
-import { Holdfast, ManualClock } from '../../src/index.js'
+import { ClosedError, Holdfast, ManualClock } from '../../src/index.js'
 
 it('close() releases the permits of a callback that stops when its signal aborts', async () => {
   const holdfast = await Holdfast.connect('memory:closing permits')
@@ -48,4 +48,10 @@ it('close() called from a `closing` listener waits for the same shutdown as the 
   await closed
   await holdfast.close()
   expect(resolved.sort()).toEqual(['first', 'listener'])
+})
+
+it('locks() throws after close()', async () => {
+  const holdfast = await Holdfast.connect('memory:')
+  await holdfast.close()
+  expect(() => holdfast.locks()).toThrow(ClosedError)
 })

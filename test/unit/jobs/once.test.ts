@@ -1,21 +1,29 @@
 /** The parts of `once()` that do not depend on the store. The rest is in test/contract/once.suite.ts. */
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { EngineError, newDelivery } from '../../../src/engine/engine.js'
+import { runNameOf, tickNameOf } from '../../../src/engine/operations/tick.js'
 import { connect, ManualClock, type OnceOptions } from '../../../src/index.js'
 import { listJobs, resetJob } from '../../../src/jobs/job-status.js'
 import { runOnce } from '../../../src/jobs/once.js'
+import { Gate } from '../../contract/concurrency.js'
 import { collectEvents } from '../../contract/events.js'
 import {
   lockInOtherProcess,
   runtimeFixture,
   trackPromise,
   unavailable,
+  type Interceptor,
 } from '../../support/intercepting-engine.js'
+import { interceptOnce, replyWith } from '../../support/interceptors.js'
 import { inMemory, MetricsCollector } from '../otel/metrics-collector.js'
 
 const job = (): string => 'sent'
 const RAN = { ran: true, value: 'sent' }
 const DONE = { ran: false, reason: 'done' }
 const DAY_MS = 86_400_000
+
+const refuse: Interceptor = () =>
+  Promise.reject(new EngineError('NOPERM', { kind: 'refused', outcome: 'not-applied' }))
 
 /** A job on an engine whose replies the test controls. */
 function interceptedJob() {
@@ -325,4 +333,80 @@ test('`holdfast.job.ticks` counts calls by outcome, and starts each outcome at 0
     series.map(({ attributes, value }) => [String(attributes['holdfast.outcome']), value]),
   )
   expect(counts).toEqual({ ran: 1, running: 1, done: 2, failed: 0 })
+})
+
+test('markUnknown() records a run that returns as unknown, and its tick is not repeated', async () => {
+  const holdfast = await inMemory()
+  await holdfast.once('x', { at: 1 }, (lease) => {
+    lease.markUnknown()
+  })
+  expect(await holdfast.jobs()).toMatchObject([{ outcome: 'unknown', lastSuccessAt: undefined }])
+  expect(await holdfast.once('x', { at: 1, attempts: 3 }, job)).toEqual({ ...DONE, outcome: 'unknown' })
+})
+
+test.for([
+  ['that the user may not read', refuse, 'HOLDFAST_UNAVAILABLE'],
+  ['whose tick record holds other data', replyWith({ outcome: 'wrongType' }), 'HOLDFAST_WRONG_TYPE'],
+] as const)('jobs() leaves out a job %s, unless the pattern names it', async ([, interceptor, code]) => {
+  const { runtime, engine, run, status } = interceptedJob()
+  await run({ at: 1 })
+  await runOnce(runtime, { type: 'lock', name: 'y', displayName: 'y' }, { options: { at: 1 }, callback: job })
+  engine.interceptor = (operation, send, delivery) =>
+    'name' in operation && operation.name === tickNameOf('x')
+      ? interceptor(operation, send, delivery)
+      : send()
+  expect(await listJobs(runtime, '*', '')).toMatchObject([{ name: 'y' }])
+  await expect(status()).rejects.toMatchObject({ code })
+})
+
+test('jobs() rejects instead of leaving out a job whose run cannot be read during an outage', async () => {
+  const { runtime, engine, clock, run } = interceptedJob()
+  await run({ at: 1 })
+  engine.interceptor = (operation, send) =>
+    'name' in operation && operation.name === runNameOf('x') ? unavailable('not-applied') : send()
+  const listing = trackPromise(listJobs(runtime, '*', ''))
+  await clock.advance(10_000)
+  expect(listing.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', lock: 'x' })
+})
+
+test.for([
+  ['an outage', 'HOLDFAST_UNAVAILABLE'],
+  ['close()', 'HOLDFAST_CLOSED'],
+])('jobs() rejects if %s interrupts the search for names', async ([cause, code]) => {
+  const { runtime, engine } = interceptedJob()
+  vi.spyOn(engine, 'scanNames').mockImplementation(async function* () {
+    if (cause === 'close()') await runtime.close()
+    yield await unavailable('not-applied')
+  })
+  await expect(listJobs(runtime, '*', '')).rejects.toMatchObject({ code })
+})
+
+test('jobs() does not report a crash for a run that ends between its reads', async () => {
+  const { engine, clock, run, status } = interceptedJob()
+  const finish = new Gate()
+  const running = run({ at: 1 }, () => finish.opened)
+  await clock.advance(0)
+  interceptOnce(engine, 'lock.inspect', async (_operation, send) => {
+    finish.open()
+    await running
+    return send()
+  })
+  expect(await status()).toMatchObject({ outcome: 'succeeded' })
+})
+
+test('a run record in an unknown format is kept, and prevents retries but not the next tick', async () => {
+  const { engine, run, status } = interceptedJob()
+  const [name, text] = [runNameOf('x'), '{"version":2}']
+  await engine.execute({ op: 'record.replace', name, expected: '', text }, newDelivery())
+  expect(await run({ at: 1 })).toEqual(RAN)
+  expect(await status()).toMatchObject({ tick: 1, outcome: 'unknown' })
+  await expect(run({ at: 1, attempts: 3 })).rejects.toMatchObject({ code: 'HOLDFAST_WRONG_TYPE', key: name })
+  expect(await engine.execute({ op: 'record.inspect', name }, newDelivery())).toMatchObject({ text })
+})
+
+test('jobs() and resetJob() reject after close()', async () => {
+  const holdfast = await inMemory()
+  await holdfast.close()
+  await expect(holdfast.jobs()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
+  await expect(holdfast.resetJob('x')).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED', lock: 'x' })
 })

@@ -86,3 +86,21 @@ it('a fenced acquire fails and holds nothing if the token counter is at its maxi
   fixture.store.write('x', { ...fixture.store.read('x'), token: 'unrelated' })
   await expect(lock.token()).rejects.toMatchObject(wrongType)
 })
+
+it('raiseToken() rejects, and changes nothing, if the token counter holds other data', async () => {
+  const fixture = runtimeFixture()
+  fixture.store.write('x', { ...fixture.store.read('x'), token: 'unrelated' })
+  await expect(fencedLock(fixture).raiseToken(5)).rejects.toMatchObject({
+    code: 'HOLDFAST_WRONG_TYPE',
+    key: 'redisson_lock_token:{x}',
+  })
+  expect(fixture.store.read('x').token).toBe('unrelated')
+})
+
+it('token() and raiseToken() reject after close()', async () => {
+  const fixture = runtimeFixture()
+  const lock = fencedLock(fixture)
+  await fixture.runtime.close()
+  await expect(lock.token()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
+  await expect(lock.raiseToken(5)).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
+})

@@ -137,6 +137,14 @@ test.each<[string, () => unknown]>([
     },
   ],
   ['a stream that is being read', () => file().on('data', () => undefined)],
+  [
+    'a web stream that has a reader',
+    () => {
+      const stream = new Blob(['text']).stream()
+      stream.getReader()
+      return stream
+    },
+  ],
 ])('using() does not treat %s as a lazy (not yet started) callback result', async (_, work) => {
   const lock = (await open({ lazyResults: 'error' })).lock('route')
   const result = await lock.using(() => work())
@@ -148,4 +156,12 @@ test("lazyResults accepts only 'warn' or 'error'", async () => {
   await expect(open({ lazyResults: true as never })).rejects.toThrow(
     "lazyResults must be 'warn' or 'error', but is true",
   )
+})
+
+test('the message about a lazy result quotes only the start of a long callback', async () => {
+  const lock = (await open({ lazyResults: 'error' })).lock('route')
+  const call = lock.using(() =>
+    defer(() => Promise.resolve('an answer that makes this callback too long to be quoted in full')),
+  )
+  await expect(call).rejects.toThrow(/The callback: \(\) => .{74}…$/)
 })

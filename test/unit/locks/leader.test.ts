@@ -6,6 +6,7 @@ import { Runtime } from '../../../src/lease/runtime.js'
 import { LeaderElection } from '../../../src/locks/leader.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../../src/options/options.js'
 import { runtimeFixture, unavailable, trackPromise } from '../../support/intercepting-engine.js'
+import { interceptOnce } from '../../support/interceptors.js'
 
 const TARGET = { type: 'leader', name: 'x', displayName: 'x' } as const
 
@@ -125,4 +126,48 @@ it.each(['abort', 'close()'])('leader.run() stops backing off immediately on %s'
   else controller.abort()
   await clock.advance(0)
   expect(leading).toMatchObject({ error: { name: how === 'close()' ? 'ClosedError' : 'AbortError' } })
+})
+
+it("leader.current() reports the new term's token if the leader changes between its reads", async () => {
+  const { engine, leader, operator } = election()
+  const first = await operator.campaign()
+  let second = first
+  interceptOnce(engine, 'lock.inspect', async (_operation, run) => {
+    const reply = await run()
+    await first.release()
+    second = await operator.campaign()
+    return reply
+  })
+  expect(await leader.current()).toMatchObject({ owner: second.owner, token: first.token + 1 })
+})
+
+it('leader.observe() yields nothing during an outage, and then the new leader', async () => {
+  const { clock, engine, leader, operator } = election()
+  const first = await operator.campaign()
+  const changes = leader.observe()
+  await changes.next()
+  engine.interceptor = () => unavailable('not-applied')
+  const next = trackPromise(changes.next())
+  await first.release()
+  const second = await operator.campaign()
+  await clock.advance(20_000)
+  expect(next.settled).toBe(false)
+  engine.interceptor = (_operation, run) => run()
+  await clock.advance(5_000)
+  expect(next.value?.value).toMatchObject({ owner: second.owner, token: second.token })
+})
+
+it('leader.observe() throws if the server refuses the query', async () => {
+  const { clock, engine, leader } = election()
+  engine.interceptor = () =>
+    Promise.reject(new EngineError('NOPERM', { kind: 'refused', outcome: 'not-applied' }))
+  const next = trackPromise(leader.observe().next())
+  await clock.advance(0)
+  expect(next.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', cause: { message: 'NOPERM' } })
+})
+
+it('leader.observe() throws the reason of a signal that is already aborted, without a query', async () => {
+  const { engine, leader } = election()
+  await expect(leader.observe({ signal: AbortSignal.abort('shutdown') }).next()).rejects.toBe('shutdown')
+  expect(engine.requests).toEqual([])
 })

@@ -26,3 +26,12 @@ test('lockTable() is undefined on a store without a table, and rejects after clo
   await holdfast.close()
   await expect(holdfast.lockTable()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
 })
+
+test('refuses a `table` that is not a string, and a fractional number of `connections`', () => {
+  expect(() => resolveDatabase({ table: ['app', 'locks'] as never })).toThrow(
+    new TypeError('table must be a string, but is an array'),
+  )
+  expect(() => resolveDatabase({ connections: 2.5 })).toThrow(
+    new RangeError('connections must be a whole number, but is 2.5'),
+  )
+})

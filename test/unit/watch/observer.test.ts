@@ -5,7 +5,15 @@ import type { Change, WatchKeys, WatchOptions } from '../../../src/index.js'
 import { WatchImpl } from '../../../src/watch/watch.js'
 import { resolveWatchKeys, resolveWatchOptions } from '../../../src/watch/watch-options.js'
 import { Gate } from '../../contract/concurrency.js'
-import { runtimeFixture, unavailable, type RuntimeFixture } from '../../support/intercepting-engine.js'
+import {
+  noConnection,
+  runtimeFixture,
+  trackPromise,
+  unavailable,
+  type Interceptor,
+  type RuntimeFixture,
+} from '../../support/intercepting-engine.js'
+import { replyWith } from '../../support/interceptors.js'
 
 /** Starts a watch on an engine whose replies the test controls. */
 async function startWatch(keys: WatchKeys, options: WatchOptions = {}) {
@@ -189,5 +197,90 @@ describe('errors in watch callbacks', () => {
     expect(calls).toBe(2)
     expect(warnings).toHaveBeenCalledTimes(1)
     expect(warnings.mock.calls[0]?.[0]).toContain('onError itself failed: Error: neither')
+  })
+})
+
+test('off() removes one registration of a callback, and ignores a callback that is not registered', async () => {
+  const { watch, changes, put, clock } = await startWatch('a', { keepAlive: false })
+  const callback = vi.fn<() => void>()
+  watch.on('change', callback).on('change', callback).off('change', callback)
+  watch.off('change', () => undefined)
+  put('a', 'one')
+  await clock.advance(1_000)
+  expect(changes).toEqual(['create a'])
+  expect(callback).toHaveBeenCalledTimes(1)
+})
+
+describe('a watch under a lock', () => {
+  /** Starts a watch of `a` under the lock `x`. The interceptor applies to one operation until `restore()`. */
+  async function startUnderLock(name: Operation['op'], interceptor: Interceptor) {
+    const { runtime, engine, clock, store, lock } = runtimeFixture()
+    engine.interceptor = (operation, run, delivery) =>
+      operation.op === name ? interceptor(operation, run, delivery) : run()
+    const errors: unknown[] = []
+    const changes: string[] = []
+    const watch = new WatchImpl(runtime, {
+      keys: ['a'],
+      options: resolveWatchOptions({
+        under: lock(),
+        onChange: ({ key }) => void changes.push(key),
+        onError: (error) => void errors.push(error),
+      }),
+      lockName: 'x',
+    })
+    const ready = trackPromise(watch.ready)
+    await clock.advance(0)
+    const restore = async () => {
+      engine.interceptor = (_operation, run) => run()
+      await clock.advance(1_000)
+    }
+    const change = async () => {
+      store.write('a', { ...FREE, value: { kind: 'mutex', owner: 'one' }, expiresAtMs: Infinity })
+      await clock.advance(1_000)
+    }
+    return { watch, ready, errors, changes, restore, change, clock, lock }
+  }
+
+  const wrongType = replyWith({ outcome: 'wrongType', key: 'checkpoints' })
+
+  test('reports that it cannot acquire the lock, and tries again', async () => {
+    const { errors, changes, restore, change } = await startUnderLock('lock.acquire', wrongType)
+    expect(errors).toMatchObject([{ code: 'HOLDFAST_WRONG_TYPE', lock: 'x' }])
+    await restore()
+    await change()
+    expect(changes).toEqual(['a'])
+  })
+
+  test('reports unreadable checkpoints once, and starts when it can read them', async () => {
+    const { ready, errors, restore, clock } = await startUnderLock('watch.readCheckpoints', wrongType)
+    await clock.advance(5_000)
+    expect(errors).toMatchObject([{ code: 'HOLDFAST_WRONG_TYPE', key: 'checkpoints' }])
+    expect(ready.settled).toBe(false)
+    await restore()
+    expect(ready).toEqual({ settled: true, value: undefined })
+  })
+
+  test('reports a malformed checkpoint, and releases the lock when it is closed', async () => {
+    const malformed = replyWith({ outcome: 'read', checkpoints: new Map([['keys a', 'nonsense']]) })
+    const { watch, errors, lock } = await startUnderLock('watch.readCheckpoints', malformed)
+    expect(String(errors)).toContain('malformed checkpoint: nonsense')
+    expect(await lock().isLocked()).toBe(true)
+    await watch.close()
+    expect(await lock().isLocked()).toBe(false)
+  })
+
+  test('reports that it cannot save its checkpoints, and still delivers changes', async () => {
+    const { ready, errors, changes, change } = await startUnderLock('watch.writeCheckpoints', wrongType)
+    expect(errors).toMatchObject([{ code: 'HOLDFAST_WRONG_TYPE', key: 'checkpoints' }])
+    expect(ready).toEqual({ settled: true, value: undefined })
+    await change()
+    expect(changes).toEqual(['a'])
+  })
+
+  test('reports no error if it is closed while it waits for the lock', async () => {
+    const { watch, errors, clock } = await startUnderLock('lock.acquire', noConnection)
+    await watch.close()
+    await clock.advance(10_000)
+    expect(errors).toEqual([])
   })
 })

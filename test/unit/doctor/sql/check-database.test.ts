@@ -108,6 +108,18 @@ const PROBLEMS: readonly (readonly [FindingCode, FindingSeverity, FactOverrides,
     /one replica, and synchronous_standby_names is empty/,
   ],
   [
+    'replication-async',
+    'warning',
+    { settings: { synchronous_standby_names: '' }, replicas: { value: { count: 2, synchronous: 0 } } },
+    /There are 2 replicas, and/,
+  ],
+  [
+    'table-ambiguous',
+    'warning',
+    { table: { sameNameTables: Array.from({ length: 12 }, (_, i) => `tenant${i}.holdfast_locks`) } },
+    /tenant9\.holdfast_locks and 2 more\.$/,
+  ],
+  [
     'replication-unmet',
     'error',
     { settings: { synchronous_standby_names: 'ANY 2 (a, b, c)' } },
@@ -178,4 +190,41 @@ test("the doctor reports when the databases of a red lock's members share a serv
   expect(codes(one, two, one)).toEqual(['member-same-server'])
   expect(codes(one, two, { ...three, replicaOf: { value: 'one:3306' } })).toEqual(['member-same-data'])
   expect(codes(one, two, { ...three, address: 'mysql://two:3307/app' })).toEqual(['member-same-host'])
+})
+
+test.for(['postgres', 'mysql'] as const)(
+  'the doctor only notes that %s did not report its settings and table',
+  (dialect) => {
+    const facts = { ...factsOf({ dialect }), settings: { why: 'denied' }, table: { why: 'late' } }
+    expect(checkDatabase(facts, DEFAULT_OPTIONS)).toMatchObject([
+      {
+        code: 'not-told',
+        what: 'The database did not report to user me: its settings (denied); how the table is stored (late).',
+      },
+    ])
+  },
+)
+
+test('the doctor does not compare the databases of red lock members that are down or report no identity', () => {
+  const anonymous = factsOf({ identity: { why: 'denied' } })
+  const databases = [anonymous, anonymous, { address: 'db:1', down: 'refused' }]
+  expect(checkMembers(databases.map((database) => toMemberFacts({ database })))).toEqual([])
+})
+
+test('the doctor warns about a SQLite lock file that is mounted without its folder', () => {
+  const facts = {
+    address: 'sqlite:/locks.db',
+    dialect: 'sqlite',
+    realPath: '/locks.db',
+    isInMemory: false,
+    sharedFileSystem: undefined,
+    logBytes: 0,
+    isMountedAlone: true,
+    linkCount: 1,
+    otherTables: [],
+    missingTable: undefined,
+  } as const
+  expect(checkDatabase(facts, DEFAULT_OPTIONS)).toMatchObject([
+    { code: 'file-sharing', severity: 'warning', remedy: 'mount the folder instead.' },
+  ])
 })

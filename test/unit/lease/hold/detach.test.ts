@@ -5,6 +5,7 @@ import type { Operation } from '../../../../src/engine/operations.js'
 import { Holdfast, type AdoptOptions, type HoldfastOptions } from '../../../../src/index.js'
 import { adopt } from '../../../../src/lease/acquire/adopt.js'
 import { issueTicket } from '../../../../src/lease/targets/ticket.js'
+import { FencedLockImpl } from '../../../../src/locks/fenced-lock.js'
 import { lockOf } from '../../../contract/harness.js'
 import {
   neverReply,
@@ -220,6 +221,26 @@ describe('adopt()', () => {
       expect(await adoptTicket(ticket)).toMatchObject({ held: true })
     },
   )
+
+  test('leaves a fenced lock with its ticket if the token counter holds other data', async () => {
+    const { runtime, store, adoptTicket } = await held()
+    const lock = new FencedLockImpl(runtime, { type: 'fenced', name: 'y', displayName: 'y' })
+    const ticket = await (await lock.acquire()).detach(LONG)
+    store.write('y', { ...store.read('y'), token: 'unrelated' })
+    await expect(adoptTicket(ticket)).rejects.toMatchObject({
+      code: 'HOLDFAST_WRONG_TYPE',
+      key: 'redisson_lock_token:{y}',
+    })
+    expect(await lock.holder()).toMatchObject({ detached: true })
+  })
+
+  test("rejects if the lock's name now holds other data", async () => {
+    const holdfast = await connect()
+    const ticket = await (await holdfast.lock('x').acquire()).detach(LONG)
+    await holdfast.lock('x').forceRelease()
+    await holdfast.semaphore('x').trySet(3)
+    await expect(holdfast.adopt(ticket)).rejects.toMatchObject({ code: 'HOLDFAST_WRONG_TYPE', lock: 'x' })
+  })
 
   test('refuses a ticket for another prefix, name mapping or kind of store, and leaves it valid', async () => {
     const sender = await connect('memory:detach', { keyPrefix: 'a:' })

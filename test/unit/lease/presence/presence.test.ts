@@ -1,7 +1,8 @@
-/** The presence record of a process that holds many locks. */
+/** The presence record of a process. */
 import { expect, it } from 'vitest'
 import { parsePresence } from '../../../../src/lease/targets/presence-record.js'
 import { runtimeFixture } from '../../../support/intercepting-engine.js'
+import { requestsOf } from '../../../support/interceptors.js'
 
 it('the presence record of a process lists its 100 oldest held locks and gives only the number of the others', async () => {
   const { clock, engine, lock } = runtimeFixture({ identity: undefined })
@@ -19,4 +20,17 @@ it('the presence record of a process lists its 100 oldest held locks and gives o
   const presence = parsePresence(last?.client ?? '', last?.record ?? '')
   expect(presence?.holding.map(({ name }) => name)).toEqual(names.slice(0, 100))
   expect(presence?.more).toBe(30)
+})
+
+it('a presence record with a malformed entry is ignored', async () => {
+  const { clock, engine, lock } = runtimeFixture({ identity: undefined })
+  await lock().acquire()
+  await clock.advance(3_000)
+  const { client = '', record = '' } = requestsOf(engine, 'presence.write').at(-1) ?? {}
+  const parseWith = (entry: unknown) =>
+    parsePresence(client, JSON.stringify({ ...(JSON.parse(record) as object), holding: [entry] }))
+  const entry = { type: 'lock', name: 'x', owner: 'a:1', since: 1 }
+  expect(parseWith(entry)?.holding).toEqual([entry])
+  for (const malformed of [null, { ...entry, name: 5 }, { ...entry, owner: {} }])
+    expect(parseWith(malformed)).toBeUndefined()
 })

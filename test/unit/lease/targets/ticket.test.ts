@@ -53,6 +53,7 @@ test('any other value is refused, even with a valid checksum', () => {
     fc.anything(),
     anyText.map((text) => `holdfast1.${text}`),
     anyText.map(withChecksum),
+    fc.constantFrom('null', '5', '{}').map(withChecksum),
     wrongField.map(([index, value]) =>
       withChecksum(
         JSON.stringify(['redis', 'lock', 'x', 'x', 1].map((field, i) => (i === index ? value : field))),

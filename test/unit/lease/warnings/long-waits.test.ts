@@ -153,6 +153,15 @@ describe('a call that has waited for 30 s', () => {
     )
   })
 
+  it('gets a warning that names three of many readers, and counts the others', async () => {
+    for (let i = 0; i < 5; i++) await (await open()).readWriteLock('many').read.acquire()
+    trackPromise((await open()).readWriteLock('many').write.acquire())
+    await clock.advance(32_000)
+    const warning = warnings.find(({ code }) => code === 'HOLDFAST_LONG_WAIT')?.message
+    expect(warning?.match(/which is this process/g)).toHaveLength(3)
+    expect(warning).toContain(' and 2 more (TTL')
+  })
+
   it("gets a warning that names the holder's call site if the holder is in this process", async () => {
     const [holder, waiter] = [await open(), await open()]
     await holder.lock('own').acquire()

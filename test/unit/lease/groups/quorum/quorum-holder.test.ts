@@ -2,7 +2,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { newDelivery } from '../../../../../src/engine/engine.js'
 import { collectEvents } from '../../../../contract/events.js'
-import { neverReply, trackPromise } from '../../../../support/intercepting-engine.js'
+import { neverReply, trackPromise, unavailable } from '../../../../support/intercepting-engine.js'
 import { quorumFixture, type QuorumFixture } from '../../../../support/quorum-fixture.js'
 
 /** Returns a red lock whose servers are held by these owners. */
@@ -67,3 +67,20 @@ it.each([
     expect(trying).toEqual({ settled: true, value: null })
   },
 )
+
+it.each([
+  { owners: ['stray:1', 'holder:1', 'holder:1'], holder: 'holder:1' },
+  { owners: ['stray:1', 'stray:2', 'stray:3'], holder: undefined },
+  { owners: ['stray:1'], holder: undefined },
+])('holder() reports $holder as the holder of $owners', async ({ owners, holder }) => {
+  const { red } = await heldBy(owners)
+  expect((await red.holder())?.owner).toBe(holder)
+})
+
+it('holder() rejects, and names the servers that failed, if only a minority answers', async () => {
+  const { clock, engines, red } = await heldBy(['holder:1', 'holder:1', 'holder:1'])
+  engines[0].interceptor = engines[2].interceptor = () => unavailable('not-applied')
+  const holder = trackPromise(red.holder())
+  await clock.advance(10_000)
+  expect(holder.error).toMatchObject({ name: 'QuorumError', members: [{ member: 0 }, { member: 2 }] })
+})
