@@ -57,6 +57,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       const found: string[] = []
       for await (const { name } of other.locks({ pattern: 'p*' })) found.push(name)
       expect(found.sort()).toEqual(['permits', 'plain'])
+      await holdfast.close({ drain: 0 })
     })
 
     test('can be listed without a separate read for each free fenced lock', async () => {
@@ -88,7 +89,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
 
     test('loses a row to the periodic cleanup only after that row has been unused for an hour', async () => {
       await using holdfast = await Holdfast.connect(server.url)
-      await holdfast.lock('held').acquire()
+      await using _held = await holdfast.lock('held').acquire()
       await holdfast.lock('released').using(() => undefined)
       await holdfast.readWriteLock('left').read.using(() => undefined)
       const { connections, driver, end } = openDirect()

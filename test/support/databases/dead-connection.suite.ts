@@ -15,6 +15,9 @@ type OpenPool = (url: string) => { readonly pool: object; readonly end: () => un
 
 const UNLOCK_TIMEOUT_MS = 40_000
 
+/** MySQL's idle timeout is the longest wait here. Shortens it, but only if Holdfast has set one that would pass. */
+const SHORTEN_IDLE_TIMEOUT = `SET wait_timeout = IF(@@wait_timeout * 1000 < ${UNLOCK_TIMEOUT_MS}, 4, @@wait_timeout)`
+
 /** Declares the tests for one database. */
 export function deadConnectionTests(start: () => Promise<DatabaseServer>, openPool: OpenPool): void {
   test('a transaction on a dead connection does not block its locks forever', async () => {
@@ -32,6 +35,7 @@ export function deadConnectionTests(start: () => Promise<DatabaseServer>, openPo
       // The row is written, but the COMMIT never reaches the server.
       const row = { id: rowIdOf('first'), name: 'first', version: 1, untilMs: 0, goneMs: 0, doc: '' }
       await table.readRows([row.id])
+      if (driver.dialect === 'mysql') await silent.run({ text: SHORTEN_IDLE_TIMEOUT, values: [] })
       const commit = proxy.holdRequests(/COMMIT/)
       const lost = table.transaction((run) => run((dialect) => dialect.insert([row])), {}).catch(String)
       await commit.caught()
@@ -46,7 +50,7 @@ export function deadConnectionTests(start: () => Promise<DatabaseServer>, openPo
       await expect(taken).resolves.toBeUndefined()
     } finally {
       proxy.cutAll()
-      await Promise.all([silent.close(), other.close()])
+      await Promise.all([silent.close(), other.close({ drain: 0 })])
       await Promise.all([far.end(), near.end()])
     }
   })
