@@ -30,6 +30,8 @@ export interface DatabaseProfile {
   readonly ids: string
   /** Blocks writes to the table `thing` until the connection ends. */
   readonly lockTable: readonly string[]
+  /** A query that counts the statements that wait for a lock. Omitted if the server itself ends such a wait. */
+  readonly countLockWaits?: string
   /** The error expected when another session has locked the row or table. */
   readonly lockTimeoutError: { readonly kind: string; readonly outcome: string }
 }
@@ -44,7 +46,8 @@ interface OpenOptions {
   readonly timeoutMs?: number
 }
 
-const TIMEOUT_MS = 2_500
+/** The timeout that tests reach with a manual clock. Shorter than the idle timeout, so that no other timer fires. */
+const TIMEOUT_MS = 9_000
 /** Longer than a server takes to start on a busy computer. */
 const LONG_TIMEOUT_MS = 30_000
 
@@ -58,7 +61,7 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
   const open = async (
     name: string,
     url: string,
-    { clock = systemClock, timeoutMs = TIMEOUT_MS }: OpenOptions = {},
+    { clock = systemClock, timeoutMs = LONG_TIMEOUT_MS }: OpenOptions = {},
   ) => {
     const client = await clients[name]?.(url)
     if (client === undefined) throw new Error(`no ${name}`)
@@ -76,6 +79,34 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
   const oneClientPerLibrary = [defaultClient, ...Object.keys(clients).slice(-1)]
   const query = (connections: Connections, text: string, values: readonly SqlValue[] = []) =>
     connections.run({ text, values })
+
+  /** Opens connections, of which one is established, whose timeouts pass only when the test says so. */
+  const openOnManualClock = async (name: string) => {
+    const clock = new ManualClock()
+    const connections = await open(name, server.url, { clock, timeoutMs: TIMEOUT_MS })
+    await query(connections, 'SELECT 1')
+    /** Lets a statement time out, and resolves to its error. */
+    const timeOut = async (text: string): Promise<unknown> => {
+      const result = query(connections, text).catch((error: unknown) => error)
+      await clock.advance(TIMEOUT_MS)
+      return result
+    }
+    /** Lets updates wait for a lock until the server or the client gives up, and resolves to their errors. */
+    const timeOutOnLock = async (updateCount: number): Promise<unknown[]> => {
+      const results = Array.from({ length: updateCount }, () =>
+        query(connections, 'UPDATE thing SET number = 6').catch((error: unknown) => error),
+      )
+      const { countLockWaits } = database
+      if (countLockWaits !== undefined) {
+        const watcher = await database.openOtherClient(server.url)
+        const allWait = async () => Number((await watcher.query(countLockWaits))[0]?.[0]) === updateCount
+        await eventually(allWait, 'the updates wait for the lock').finally(() => watcher.end())
+        await clock.advance(TIMEOUT_MS)
+      }
+      return Promise.all(results)
+    }
+    return { connections, timeOut, timeOutOnLock }
+  }
 
   let server: DatabaseServer
   beforeAll(async () => {
@@ -162,40 +193,44 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
     })
   })
 
-  describe.each(oneClientPerLibrary)('SQL connections using %s', (name) => {
-    it('recover after a statement times out (fault S4)', async () => {
-      const connections = await open(name, server.url)
-      const lost = query(connections, sleep(10))
-      await expect(lost).rejects.toMatchObject({ kind: 'unavailable', outcome: 'unknown' })
+  it.each(oneClientPerLibrary)(
+    'SQL connections using %s recover after a statement times out (fault S4)',
+    async (name) => {
+      const { connections, timeOut } = await openOnManualClock(name)
+      expect(await timeOut(sleep(10))).toMatchObject({ kind: 'unavailable', outcome: 'unknown' })
       await expect(query(connections, 'SELECT 1')).resolves.toMatchObject({ count: 1 })
-    })
+    },
+  )
 
-    it('recover from a server restart, during a statement or between statements (fault S5)', async () => {
-      const connections = await open(name, server.url)
-      await query(connections, 'SELECT 1')
-      const running = query(connections, sleep(10)).catch((error: unknown) => error)
-      await server.restart()
+  it('SQL connections of each library recover from a server restart, during a statement or between statements (fault S5)', async () => {
+    const pools = await Promise.all(
+      oneClientPerLibrary.map(async (name) => {
+        const [busy, idle] = [await open(name, server.url), await open(name, server.url)]
+        await Promise.all([query(busy, 'SELECT 1'), query(idle, 'SELECT 1')])
+        return { name, busy, idle, running: query(busy, sleep(10)).catch((error: unknown) => error) }
+      }),
+    )
+    await server.restart()
+    for (const { name, busy, idle, running } of pools) {
       const lost = await running
       // MySQL reports an interrupted sleep as a normal result.
-      if (lost instanceof Error) expect(lost).toMatchObject({ kind: 'unavailable' })
-      await expect(query(connections, 'SELECT 1')).resolves.toMatchObject({ count: 1 })
-      await server.restart()
-      await expect(query(connections, 'SELECT 1')).resolves.toMatchObject({ count: 1 })
-    })
+      if (lost instanceof Error) expect(lost, name).toMatchObject({ kind: 'unavailable' })
+      for (const connections of [busy, idle])
+        await expect(query(connections, 'SELECT 1'), name).resolves.toMatchObject({ count: 1 })
+    }
   })
 
   it.each(oneClientPerLibrary)(
     'with %s, no server session keeps waiting for a locked row after a timeout and close()',
     async (name) => {
-      const connections = await open(name, server.url)
+      const { connections, timeOutOnLock } = await openOnManualClock(name)
       await query(connections, 'INSERT INTO thing VALUES (1, NULL, 0)')
       const [blocker, watcher] = [await openOtherClient(server.url), await openOtherClient(server.url)]
       const connected = async () => Number((await watcher.query(count))[0]?.[0])
       const before = await connected()
       await blocker.query('BEGIN')
       await blocker.query('UPDATE thing SET number = 5')
-      const waits = [1, 2, 3].map(() => query(connections, 'UPDATE thing SET number = 6'))
-      for (const { status } of await Promise.allSettled(waits)) expect(status).toBe('rejected')
+      for (const result of await timeOutOnLock(3)) expect(result).toBeInstanceOf(Error)
       await connections.close()
       await eventually(async () => (await connected()) < before, 'the waiting sessions have ended', 5_000)
     },
@@ -223,14 +258,12 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
   })
 
   it('a statement times out on a row that another session has locked (fault S19)', async () => {
-    const connections = await open(defaultClient, server.url)
+    const { connections, timeOutOnLock } = await openOnManualClock(defaultClient)
     await query(connections, 'INSERT INTO thing VALUES (1, NULL, 0)')
     const blocker = await openOtherClient(server.url)
     await blocker.query('BEGIN')
     await blocker.query('UPDATE thing SET number = 5')
-    await expect(query(connections, 'UPDATE thing SET number = 6')).rejects.toMatchObject(
-      database.lockTimeoutError,
-    )
+    expect(await timeOutOnLock(1)).toMatchObject([database.lockTimeoutError])
     await blocker.query('ROLLBACK')
     await expect(query(connections, 'UPDATE thing SET number = 7')).resolves.toMatchObject({ count: 1 })
   })
@@ -251,7 +284,7 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
   })
 
   it('a pending statement succeeds once a killed server is back', async () => {
-    const connections = await open(defaultClient, server.url, { timeoutMs: LONG_TIMEOUT_MS })
+    const connections = await open(defaultClient, server.url)
     await query(connections, 'SELECT 1')
     await server.kill()
     await eventually(() => !connections.connected, 'the connection has closed')
@@ -276,18 +309,11 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
   )
 
   it('statements time out while the server is paused, and succeed after it resumes', async () => {
-    const connections = await open(defaultClient, server.url)
-    await query(connections, 'SELECT 1')
+    const { connections, timeOut } = await openOnManualClock(defaultClient)
     server.pause()
     try {
-      await expect(query(connections, 'SELECT 1')).rejects.toMatchObject({
-        kind: 'unavailable',
-        outcome: 'unknown',
-      })
-      await expect(query(connections, 'SELECT 1')).rejects.toMatchObject({
-        kind: 'unavailable',
-        outcome: 'not-applied',
-      })
+      expect(await timeOut('SELECT 1')).toMatchObject({ kind: 'unavailable', outcome: 'unknown' })
+      expect(await timeOut('SELECT 1')).toMatchObject({ kind: 'unavailable', outcome: 'not-applied' })
     } finally {
       server.resume()
     }
@@ -306,7 +332,7 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
   it.each([defaultClient, last])(
     'with %s, close() releases all sockets although the server does not respond',
     async (name) => {
-      const running = await open(name, server.url, { timeoutMs: LONG_TIMEOUT_MS })
+      const running = await open(name, server.url)
       // The handshake timeout must outlast the test, so that only close() can end the attempt.
       const connecting = await open(name, server.url, { timeoutMs: 10 * LONG_TIMEOUT_MS })
       await query(running, 'SELECT 1')
@@ -328,16 +354,14 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
   )
 
   it('a statement that times out on a locked table leaves no waiting thread on the server', async () => {
-    const connections = await open(defaultClient, server.url)
+    const { connections, timeOutOnLock } = await openOnManualClock(defaultClient)
     const [backup, watcher] = [await openOtherClient(server.url), await openOtherClient(server.url)]
     const connected = async () => Number((await watcher.query(count))[0]?.[0])
     const before = await connected()
     for (const statement of database.lockTable) await backup.query(statement)
-    await expect(query(connections, 'UPDATE thing SET number = 6')).rejects.toMatchObject(
-      database.lockTimeoutError,
-    )
+    expect(await timeOutOnLock(1)).toMatchObject([database.lockTimeoutError])
     await connections.close()
-    await eventually(async () => (await connected()) <= before, 'the thread has ended')
+    await eventually(async () => (await connected()) < before, 'the thread has ended')
   })
 
   it('a wrong password or an unknown database is reported as a refused connection', async () => {

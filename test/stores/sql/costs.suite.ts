@@ -1,5 +1,4 @@
 /** Checks the statement counts that docs/stores.md gives for each type of lock. */
-import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { ManualClock, type Holdfast, type HoldfastOptions } from '../../../src/index.js'
 import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.js'
@@ -7,6 +6,7 @@ import type { SqlDriver } from '../../../src/stores/sql/connections/driver.js'
 import { PreparedBackend } from '../../../src/engine/backend.js'
 import { createSqlBackend } from '../../../src/stores/sql/backend.js'
 import { type DatabaseProfile, openFixture, type DatabaseFixture } from '../../faults/databases/fixture.js'
+import { eventually } from '../../support/eventually.js'
 
 /** The statements of one acquire and of its release. */
 type Cost = readonly [acquire: number, release: number]
@@ -133,16 +133,16 @@ export function costsOn(brand: DatabaseProfile): void {
   })
 
   test('the renewals of 30 readers of one lock are batched, so they need fewer statements than renewing each reader separately', async () => {
-    let sent = 0
-    const driver = countingDriver(fixture.openPool().pool, () => {
-      sent += 1
-    })
-    const backend = new PreparedBackend((settings) => createSqlBackend(driver, settings, true))
-    const holdfast = fixture.holdfastOn(backend, { lockWatchdogTimeout: 6_000 })
+    const clock = new ManualClock()
+    const { holdfast, count } = await openCounted({ clock, lockWatchdogTimeout: 15_000 })
     const { read } = holdfast.readWriteLock('many')
     const leases = await Promise.all(Array.from({ length: 30 }, () => read.acquire()))
-    sent = 0
-    await sleep(5_000)
+    const [, sent] = await count(async () => {
+      for (let round = 0; round < 2; round++) {
+        await clock.advance(6_000)
+        await eventually(() => leases.every(({ remaining }) => remaining > 10_000), 'all readers are renewed')
+      }
+    })
     expect(sent).toBeGreaterThan(1)
     // Allows for two renewal rounds, which may be split, plus connection and table maintenance.
     expect(sent).toBeLessThan(60)

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { createPool } from 'mysql2'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
 import { systemClock } from '../../../../src/util/clock.js'
 import { openSql } from '../../../../src/stores/sql/clients/connect.js'
@@ -19,16 +19,19 @@ mysqlSessionTests(shared, MYSQL_DEFAULTS)
 
 describe('connections to MySQL', () => {
   let server: DatabaseServer
-  beforeAll(async () => {
-    server = await startMysql({ fast: true, settings: { autocommit: 0 } })
-  })
-  afterAll(() => server.stop())
+  beforeAll(() => void (server = shared()))
 
   const openConnections = (driver: SqlDriver) =>
     new Connections(driver, { maxConnections: 3, timeoutMs: TIMEOUT_MS, clock: systemClock })
   const query = (connections: Connections, text: string) => connections.run({ text, values: [] })
 
   it('commit their writes although the server has autocommit off (fault S22)', async () => {
+    const admin = await MYSQL.openOtherClient(server.url)
+    await admin.query('SET GLOBAL autocommit = 0')
+    onTestFinished(async () => {
+      await admin.query('SET GLOBAL autocommit = 1')
+      await admin.end()
+    })
     const [one, two] = [
       openConnections(driverOf(createPool(withPublicKeyRetrieval(server.url)))),
       openConnections(driverOf(createPool(withPublicKeyRetrieval(server.url)))),

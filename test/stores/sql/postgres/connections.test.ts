@@ -9,6 +9,7 @@ import { Connections } from '../../../../src/stores/sql/connections/connections.
 import { connectionsOn, type UserClient } from '../connections.suite.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'
+import { eventually } from '../../../support/eventually.js'
 
 /** Long enough for a client library to connect. */
 const TIMEOUT_MS = 5_000
@@ -55,6 +56,7 @@ connectionsOn({
   count: 'SELECT count(*) FROM pg_stat_activity WHERE usename = current_user',
   ids: 'SELECT pid FROM pg_stat_activity WHERE usename = current_user',
   lockTable: ['BEGIN', 'LOCK TABLE thing IN SHARE MODE'],
+  countLockWaits: "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock'",
   lockTimeoutError: { kind: 'unavailable', outcome: 'unknown' },
 })
 
@@ -102,9 +104,8 @@ describe('connections to PostgreSQL', () => {
     for (const client of others) await client.connect()
     const connections = openConnections(driverOf(new pg.Pool({ connectionString: server.url })))
     const waiting = connections.run({ text: 'SELECT 1', values: [] })
-    await vi.waitFor(() =>
-      expect(connections.lastError?.message).toMatch(/too many clients|remaining connection/),
-    )
+    await eventually(() => connections.lastError !== undefined, 'a connection attempt has failed')
+    expect(connections.lastError?.message).toMatch(/too many clients|remaining connection/)
     for (const client of others) await client.end()
     await expect(waiting).resolves.toMatchObject({ count: 1 })
     await connections.close()
