@@ -206,7 +206,9 @@ test('the doctor reports unreachable servers, a lost quorum, and ensemble member
       ...[first, second].map(({ port }) => ['unreachable', 'error', `127.0.0.1:${port}`]).sort(),
     ])
   }
-  await expectNoQuorum()
+  // This waits for `commandTimeout`, so it overlaps with the rest of the test.
+  const beforeReadOnly = expectNoQuorum()
+  beforeReadOnly.catch(() => undefined)
   // After a few seconds, the remaining server switches to read-only mode.
   await expect
     .poll(() => fourLetterCommand(third.port, 'srvr'), { timeout: 20_000 })
@@ -218,6 +220,7 @@ test('the doctor reports unreachable servers, a lost quorum, and ensemble member
       (error: unknown) => error as { stdout: string },
     ),
     expectNoQuorum(),
+    beforeReadOnly,
   ])
   expect(findingText(report, 'no-quorum')).toContain('The server is in read-only mode')
   expect(command).toMatchObject({

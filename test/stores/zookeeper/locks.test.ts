@@ -4,14 +4,16 @@ import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Holdfast, type HoldfastOptions } from '../../../src/index.js'
-import { systemClock } from '../../../src/util/clock.js'
+import { ManualClock, pause, systemClock } from '../../../src/util/clock.js'
 import { newDelivery, type WakeNotification } from '../../../src/engine/engine.js'
 import { ZooKeeperEngine } from '../../../src/stores/zookeeper/engine.js'
 import { parseZooKeeperAddress } from '../../../src/stores/zookeeper/clients/open-session.js'
 import type { Session } from '../../../src/stores/zookeeper/clients/session.js'
 import { ZooKeeperStore } from '../../../src/stores/zookeeper/store.js'
+import { ZnodeSession } from '../../../src/stores/zookeeper/znodes/session.js'
+import { TrackedPromise } from '../../contract/concurrency.js'
 import { startTcpProxy, type TcpProxy } from '../../support/databases/tcp-proxy.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { freePort } from '../../support/ports.js'
@@ -147,26 +149,26 @@ test('a process that resumes after SIGSTOP sees in its first tick that its lease
 })
 
 test('a lock outlives the restart of the only server', async () => {
-  await using own = await startZookeeper()
-  const longTimeout = { commandTimeout: 10_000 }
-  const [holder, next] = [await connect(own.url, longTimeout), await connect(own.url, longTimeout)]
-  const lease = await holder.lock('x').acquire()
-  await own.restart()
-  expect(await next.lock('x').tryAcquire()).toBeNull()
+  const [name, longTimeout] = [newName(), { commandTimeout: 10_000 }]
+  const [holder, next] = [await connect(server.url, longTimeout), await connect(server.url, longTimeout)]
+  const lease = await holder.lock(name).acquire()
+  await server.restart()
+  await other.whenUp(20_000)
+  expect(await next.lock(name).tryAcquire()).toBeNull()
   expect(lease.held).toBe(true)
   expect(await lease.release()).toBe('released')
 })
 
 test('calls to a paused server report a timeout, not a missing connection', async () => {
-  await using own = await startZookeeper()
-  const holdfast = await connect(own.url, { commandTimeout: 500 })
-  own.pause()
+  const holdfast = await connect(server.url, { commandTimeout: 500 })
+  server.pause()
   const results = await Promise.allSettled([
     holdfast.lock('x').isLocked(),
     holdfast.fencedLock('x').token(),
     holdfast.countDownLatch('latch').getCount(),
     holdfast.permitSemaphore('permits').available(),
   ])
+  server.resume()
   const reasons = results.map((one) => one.status === 'rejected' && String(one.reason))
   expect(reasons).toEqual(results.map(() => expect.stringContaining('No answer in time') as string))
 })
@@ -248,36 +250,74 @@ test('releasing a permit wakes a waiter only once, however many failed attempts 
   expect(notifications).toEqual(['one'])
 })
 
+/**
+ * Returns a manual clock, and a function that advances it by a second. The creation times that the server reports are
+ * converted to this clock.
+ */
+function steppedTime() {
+  const clock = new ManualClock(Date.now())
+  const stepTimesMs: number[] = []
+  // oxlint-disable-next-line typescript/unbound-method -- It is called with its `this`.
+  const { readCreationTime } = ZnodeSession.prototype
+  vi.spyOn(ZnodeSession.prototype, 'readCreationTime').mockImplementation(async function (
+    this: ZnodeSession,
+    node,
+  ) {
+    const createdMs = await readCreationTime.call(this, node)
+    return createdMs && 1_000 * stepTimesMs.filter((stepMs) => stepMs <= createdMs).length
+  })
+  onTestFinished(() => void vi.restoreAllMocks())
+  const step = async (...instances: readonly Holdfast[]): Promise<void> => {
+    // A session replies in order, so each round trip lets the calls in progress make one too.
+    for (let trip = 0; trip < 10; trip++)
+      await Promise.all(instances.map((holdfast) => holdfast.lock('round trip').isLocked()))
+    // The step must not share a millisecond with an earlier node.
+    await sleep(2)
+    stepTimesMs.push(Date.now())
+    await clock.advance(1_000)
+  }
+  return { clock, step }
+}
+
 test('a waiting reader is not admitted while another caller holds a read lock nested in a write lock', async () => {
   const inOuterContext = AsyncLocalStorage.snapshot()
-  const { read, write } = (await connect()).readWriteLock(newName())
+  const { clock, step } = steppedTime()
+  const holdfast = await connect(server.url, { clock })
+  const { read, write } = holdfast.readWriteLock(newName())
   await write.using(() =>
     read.using(async () => {
       // Without the enclosing write, this reader would join the active one after 5 s.
-      const otherReader = inOuterContext(() => read.tryAcquire({ waitTime: 7_000 }))
-      expect(await otherReader).toBeNull()
+      const otherReader = new TrackedPromise(inOuterContext(() => read.tryAcquire({ waitTime: 7_000 })))
+      while (otherReader.state === 'pending') await step(holdfast)
+      expect(await otherReader.promise).toBeNull()
     }),
   )
 })
 
 test("a writer acquires the lock although another instance's readers keep overlapping", async () => {
   const [name, inOuterContext] = [newName(), AsyncLocalStorage.snapshot()]
-  const { read } = (await connect()).readWriteLock(name)
-  const { write } = (await connect()).readWriteLock(name)
+  const { clock, step } = steppedTime()
+  const [readers, writer] = [await connect(server.url, { clock }), await connect(server.url, { clock })]
+  const { read } = readers.readWriteLock(name)
   const ended = new AbortController()
-  const keepReading = async (): Promise<void> => {
-    while (!ended.signal.aborted) {
-      const reading = inOuterContext(() =>
-        read.using({ signal: ended.signal }, () => sleep(8_000, undefined, ended)),
-      )
-      reading.catch(() => undefined)
-      await sleep(2_000)
-    }
+  const reads: TrackedPromise<void>[] = []
+  const startReader = () => {
+    const reading = inOuterContext(() =>
+      read.using({ signal: ended.signal }, () => pause(clock, 8_000, false)),
+    )
+    reads.push(new TrackedPromise(reading))
   }
-  const reads = keepReading()
-  await sleep(100)
-  const lease = await write.tryAcquire({ waitTime: 28_000 })
+  startReader()
+  await step(readers)
+  const writing = new TrackedPromise(writer.readWriteLock(name).write.tryAcquire({ waitTime: 28_000 }))
+  while (writing.state === 'pending') {
+    if (clock.now() % 2_000 === 0) startReader()
+    await step(readers, writer)
+  }
+  const states = reads.map(({ state }) => state)
   ended.abort()
-  await reads
-  expect(lease?.held).toBe(true)
+  expect((await writing.promise)?.held).toBe(true)
+  // The second reader arrived after the writer, so it has overtaken it.
+  expect(states[1]).toBe('fulfilled')
+  expect(states).not.toContain('rejected')
 })

@@ -148,7 +148,10 @@ describe.concurrent('a reader behind a waiting writer', () => {
 
   test('waits as long as the writer had waited when it was overtaken by the oldest active reader', async () => {
     const { session, entrant, holder, writer, createdMs, decideAt } = await queue('growing')
-    await sleep(5_100)
+    // Makes the writer older than the minimum hold-back.
+    const readCreationTime = session.readCreationTime.bind(session)
+    session.readCreationTime = async (node) =>
+      ((await readCreationTime(node)) as number) - (node.path === writer.path ? 8_000 : 0)
     const overtaker = (await session.createBeside(entrant('read'), holder))?.node as typeof holder
     await session.deleteNode(holder)
     const limitMs = (await createdMs(overtaker)) - (await createdMs(writer))

@@ -1,9 +1,10 @@
 /** A three-server ensemble in which one server is partitioned, paused or killed. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import type { Session } from '../../../../src/stores/zookeeper/clients/session.js'
 import { Holdfast } from '../../../../src/index.js'
 import { ZOOKEEPER_VERSIONS } from '../../../../tools/servers/zookeeper.mjs'
+import { startForSuite } from '../../../contract/servers.js'
 import { startTcpProxy } from '../../../support/databases/tcp-proxy.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'
 import { startEnsemble, type Ensemble } from '../../../support/zookeeper/ensemble.js'
@@ -127,55 +128,60 @@ test('fault 137: the queue node of a dead client expires even if a new leader is
   expect(await (await waiting).release()).toBe('released')
 })
 
-test('calls through a lagging follower see the changes that completed before them', async () => {
-  await using ensemble = await startEnsemble({ ...NO_FSYNC, settings: { tickTime: 2_000 } })
-  const [follower] = await followersOf(ensemble)
-  if (follower === undefined) throw new Error('there is no follower')
-  await using owner = await Holdfast.connect((await ensemble.leader()).url)
-  await owner.permitSemaphore('pool').trySet(1)
-  // Each call has its own session, because a request that waits for the leader delays all later ones.
-  const connect = () => Holdfast.connect(follower.url, { commandTimeout: 10_000, identity: false })
-  await using waiter = await connect()
-  await using caller = await connect()
-  await using observer = await connect()
-  await using verifier = await connect()
-  await using lister = await connect()
-  const listNames = async () => {
-    const names = []
-    for await (const { name } of lister.locks()) names.push(name)
-    return names
-  }
-  const callAll = () =>
-    Promise.all([
-      waiter.countDownLatch('gate').tryWait(),
-      caller
-        .permitSemaphore('pool')
-        .tryAcquire()
-        .then((permit) => permit?.release()),
-      observer.lock('job').isLocked(),
-      verifier.fencedLock('job').token(),
-      listNames().then((names) => names.includes('job')),
-    ])
-  expect(await callAll()).toEqual([true, 'released', false, 0, false])
+describe('with a follower that keeps serving for ten seconds without its leader,', () => {
+  const sharedEnsemble = startForSuite(() => startEnsemble({ ...NO_FSYNC, settings: { tickTime: 2_000 } }))
 
-  const catchUp = await ensemble.lag(follower)
-  await owner.countDownLatch('gate').trySetCount(1)
-  await owner.permitSemaphore('pool').set(0)
-  await using lease = await owner.fencedLock('job').acquire()
-  const [results] = await Promise.all([callAll(), sleep(500).then(catchUp)])
-  expect(results).toEqual([false, undefined, true, lease.token, true])
-})
+  test('calls through a lagging follower see the changes that completed before them', async () => {
+    const ensemble = sharedEnsemble()
+    const [follower] = await followersOf(ensemble)
+    if (follower === undefined) throw new Error('there is no follower')
+    await using owner = await Holdfast.connect((await ensemble.leader()).url)
+    await owner.permitSemaphore('pool').trySet(1)
+    // Each call has its own session, because a request that waits for the leader delays all later ones.
+    const connect = () => Holdfast.connect(follower.url, { commandTimeout: 10_000, identity: false })
+    await using waiter = await connect()
+    await using caller = await connect()
+    await using observer = await connect()
+    await using verifier = await connect()
+    await using lister = await connect()
+    const listNames = async () => {
+      const names = []
+      for await (const { name } of lister.locks()) names.push(name)
+      return names
+    }
+    const callAll = () =>
+      Promise.all([
+        waiter.countDownLatch('gate').tryWait(),
+        caller
+          .permitSemaphore('pool')
+          .tryAcquire()
+          .then((permit) => permit?.release()),
+        observer.lock('job').isLocked(),
+        verifier.fencedLock('job').token(),
+        listNames().then((names) => names.includes('job')),
+      ])
+    expect(await callAll()).toEqual([true, 'released', false, 0, false])
 
-test('a latch does not appear open on a follower that has missed its count', async () => {
-  await using ensemble = await startEnsemble({ ...NO_FSYNC, settings: { tickTime: 2_000 } })
-  const [follower] = await followersOf(ensemble)
-  if (follower === undefined) throw new Error('there is no follower')
-  await using owner = await Holdfast.connect((await ensemble.leader()).url)
-  await using waiter = await Holdfast.connect(follower.url, { commandTimeout: 1_000, identity: false })
-  expect(await waiter.countDownLatch('gate').tryWait()).toBe(true)
-  await ensemble.cutOff(follower)
-  await owner.countDownLatch('gate').trySetCount(1)
-  await expect(waiter.countDownLatch('gate').tryWait()).rejects.toMatchObject({
-    code: 'HOLDFAST_UNAVAILABLE',
+    const catchUp = await ensemble.lag(follower)
+    await owner.countDownLatch('gate').trySetCount(1)
+    await owner.permitSemaphore('pool').set(0)
+    await using lease = await owner.fencedLock('job').acquire()
+    const [results] = await Promise.all([callAll(), sleep(500).then(catchUp)])
+    expect(results).toEqual([false, undefined, true, lease.token, true])
+  })
+
+  // This test comes last, because it leaves the follower cut off.
+  test('a latch does not appear open on a follower that has missed its count', async () => {
+    const ensemble = sharedEnsemble()
+    const [follower] = await followersOf(ensemble)
+    if (follower === undefined) throw new Error('there is no follower')
+    await using owner = await Holdfast.connect((await ensemble.leader()).url)
+    await using waiter = await Holdfast.connect(follower.url, { commandTimeout: 1_000, identity: false })
+    expect(await waiter.countDownLatch('missed').tryWait()).toBe(true)
+    await ensemble.cutOff(follower)
+    await owner.countDownLatch('missed').trySetCount(1)
+    await expect(waiter.countDownLatch('missed').tryWait()).rejects.toMatchObject({
+      code: 'HOLDFAST_UNAVAILABLE',
+    })
   })
 })
