@@ -3,29 +3,15 @@
  * loss in time.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import { currentProcess } from '../../sim/core/process.js'
-import { simulateEachTest } from '../../sim/each-test.js'
-import { SimulatedPostgres, startPostgresForSimulation } from '../../sim/stores/postgres.js'
-import type { DatabaseServer } from '../../support/databases/server.js'
+import { describe, expect, test } from 'vitest'
 import { eventually, eventuallySlow } from '../../support/eventually.js'
-import { type DatabaseProfile, openFixtureOn, POSTGRES, type DatabaseFixture } from './fixture.js'
+import { openFixtureForEachTest } from './each-test.js'
+import type { DatabaseProfile, DatabaseFixture } from './fixture.js'
 
 /** Declares the connection tests for one database. On PostgreSQL they are simulated. */
 export function connectionFaults(profile: DatabaseProfile): void {
-  let server: DatabaseServer
   let fixture: DatabaseFixture
-  beforeAll(async () => {
-    server = await (profile === POSTGRES ? startPostgresForSimulation() : profile.start({ fast: true }))
-  })
-  afterAll(() => server.stop())
-  if (profile === POSTGRES) simulateEachTest()
-  beforeEach(async () => {
-    const simulation = currentProcess()?.simulation
-    if (simulation !== undefined) new SimulatedPostgres(simulation, server.port)
-    fixture = await openFixtureOn(profile, server)
-  })
-  afterEach(() => fixture.close())
+  openFixtureForEachTest(profile, (opened) => (fixture = opened))
 
   /** Resolves once the row's expiry has moved forward. */
   const untilRenewed = async (name: string) => {

@@ -1,9 +1,10 @@
 /** Mutual exclusion must hold whatever happens between the statements of one operation. */
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { systemClock } from '../../../src/util/clock.js'
 import { rowIdOf } from '../../../src/stores/sql/dialects/names.js'
 import { eventually } from '../../support/eventually.js'
-import { type DatabaseProfile, openFixture, type DatabaseFixture } from './fixture.js'
+import { openFixtureForEachTest } from './each-test.js'
+import type { DatabaseProfile, DatabaseFixture } from './fixture.js'
 
 const HOUR_MS = 3_600_000
 const WRITE = /UPDATE|INSERT/
@@ -11,10 +12,7 @@ const WRITE = /UPDATE|INSERT/
 /** Declares the tests of mutual exclusion for one database. */
 export function exclusionFaults(profile: DatabaseProfile): void {
   let fixture: DatabaseFixture
-  beforeAll(async () => {
-    fixture = await openFixture(profile)
-  })
-  afterAll(() => fixture[Symbol.asyncDispose]())
+  openFixtureForEachTest(profile, (opened) => (fixture = opened))
 
   /** Moves the expiry of a row by `ms`, which simulates a jump of the server's clock. */
   const shift = (name: string, ms: number) =>
@@ -72,7 +70,7 @@ export function exclusionFaults(profile: DatabaseProfile): void {
       expect(await fixture.holdfast().lock('S18').tryAcquire()).not.toBeNull()
     })
 
-    test('S20: an acquire sent while a release is in flight always runs after that release', async () => {
+    test('S20: an acquire sent while a release is in flight always runs after that release, on real time', async () => {
       const lock = fixture.holdfast({ handOff: false }).lock('S20')
       let lease = await lock.tryAcquire()
       for (let turn = 0; turn < 1_000; turn++) {

@@ -16,6 +16,7 @@ import type { Dialect, Query } from '../../../src/stores/sql/dialects/dialect.js
 import { mysqlDialect } from '../../../src/stores/sql/dialects/mysql.js'
 import { rowIdOf } from '../../../src/stores/sql/dialects/names.js'
 import { postgresDialect } from '../../../src/stores/sql/dialects/postgres.js'
+import type { SimulatedPostgres } from '../../sim/stores/postgres.js'
 import { type TcpProxy, startTcpProxy } from '../../support/databases/tcp-proxy.js'
 import { startMariadb, startMysql } from '../../support/databases/mysql.js'
 import { startPostgres } from '../../support/databases/postgres.js'
@@ -242,6 +243,8 @@ function driverOf({ pool }: UserPool): SqlDriver {
 export class DatabaseFixture implements AsyncDisposable {
   readonly profile: DatabaseProfile
   readonly server: DatabaseServer
+  /** Set if the test runs in a simulation. */
+  simulated: SimulatedPostgres | undefined
   readonly #cleanups: (() => unknown)[] = []
   #connection: SqlConnection
 
@@ -322,6 +325,11 @@ export class DatabaseFixture implements AsyncDisposable {
   /** Returns the first column of the first row as a number. */
   async queryNumber(text: string): Promise<number> {
     return Number((await this.query(text))[0]?.[0])
+  }
+
+  /** Returns the number of statements that may be waiting for a row lock. */
+  async waitingCount(): Promise<number> {
+    return this.simulated?.waitingCount ?? this.queryNumber(this.profile.waitingQuery)
   }
 
   /** Returns the URL for the unprivileged user. */

@@ -1,20 +1,18 @@
 /** Rows that other transactions lock or change, and batched renewals. */
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { newDelivery } from '../../../src/engine/engine.js'
 import type { Holdfast, Lease } from '../../../src/index.js'
 import type { TcpProxy } from '../../support/databases/tcp-proxy.js'
 import { eventually } from '../../support/eventually.js'
-import { type DatabaseProfile, openFixture, type DatabaseFixture } from './fixture.js'
+import { openFixtureForEachTest } from './each-test.js'
+import type { DatabaseProfile, DatabaseFixture } from './fixture.js'
 
 const HOUR_MS = 3_600_000
 
 /** Declares the row conflict tests for one database. */
 export function rowFaults(profile: DatabaseProfile): void {
   let fixture: DatabaseFixture
-  beforeAll(async () => {
-    fixture = await openFixture(profile)
-  })
-  afterAll(() => fixture[Symbol.asyncDispose]())
+  openFixtureForEachTest(profile, (opened) => (fixture = opened))
 
   describe(`on ${profile.name}`, () => {
     test('S15: acquire, extend and release are retried after a write conflict', async () => {
@@ -40,10 +38,7 @@ export function rowFaults(profile: DatabaseProfile): void {
       await connection.query('ROLLBACK')
       const lease = await fixture.holdfast().lock('S19').acquire({ waitTime: 15_000 })
       await lease.release()
-      await eventually(
-        async () => (await fixture.queryNumber(profile.waitingQuery)) === 0,
-        'no statement waits for the row',
-      )
+      await eventually(async () => (await fixture.waitingCount()) === 0, 'no statement waits for the row')
     })
 
     test.each([

@@ -154,6 +154,11 @@ export class SimulatedPostgres implements Listener {
     )
   }
 
+  /** How many statements are waiting for a row lock. */
+  get waitingCount(): number {
+    return this.#blocked.size
+  }
+
   accept(connection: Connection): Receiver {
     const split = messageSplitter()
     let session: Session | undefined

@@ -1,11 +1,12 @@
 /** Tests the cost of batched operations, and that one operation cannot fail or delay the others. */
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { abandon, newDelivery, type Engine } from '../../../src/engine/engine.js'
 import type { Operation } from '../../../src/engine/operations.js'
 import { reservationIdOf, rowIdOf } from '../../../src/stores/sql/dialects/names.js'
 import type { Holdfast } from '../../../src/index.js'
 import { recordEvents } from '../../faults/databases/events.js'
-import { type DatabaseProfile, openFixture, type DatabaseFixture } from '../../faults/databases/fixture.js'
+import { openFixtureForEachTest } from '../../faults/databases/each-test.js'
+import type { DatabaseProfile, DatabaseFixture } from '../../faults/databases/fixture.js'
 import { eventually } from '../../support/eventually.js'
 
 const HOUR_MS = 3_600_000
@@ -24,10 +25,7 @@ const executeAll = (engine: Engine, operations: readonly Operation[]) =>
 
 export function batchesOn(brand: DatabaseProfile): void {
   let fixture: DatabaseFixture
-  beforeAll(async () => {
-    fixture = await openFixture(brand)
-  })
-  afterAll(() => fixture[Symbol.asyncDispose]())
+  openFixtureForEachTest(brand, (opened) => (fixture = opened))
 
   /** Opens an engine through a proxy, with a function that counts the statements that some work sends. */
   async function openMetered() {
@@ -198,7 +196,7 @@ export function batchesOn(brand: DatabaseProfile): void {
     })
 
     if (brand.name === 'PostgreSQL')
-      test('the retries of a stalled insert reuse its prepared statement', async () => {
+      test('the retries of a stalled insert reuse its prepared statement, on real time', async () => {
         const { cable, engine } = await openMetered()
         const session = await fixture.connection()
         await session.query('BEGIN')
@@ -315,7 +313,7 @@ export function batchesOn(brand: DatabaseProfile): void {
       ).toEqual(attempts.map(() => ({ outcome: 'reserved' })))
     })
 
-    test('an acquire reports that another session has locked the whole table', async () => {
+    test('an acquire reports that another session has locked the whole table, on real time', async () => {
       const settings = brand.name === 'PostgreSQL' ? { options: '-c lock_timeout=1000' } : {}
       const lock = fixture
         .holdfast({ commandTimeout: 30_000, unavailableAfter: 0 }, undefined, settings)
@@ -344,7 +342,7 @@ export function batchesOn(brand: DatabaseProfile): void {
       ['with no other waiters', 0],
       ['while other callers wait for locked rows', 6],
     ])(
-      'a renewal succeeds although back-to-back transactions keep its row locked, %s',
+      'a renewal succeeds although back-to-back transactions keep its row locked, %s, on real time',
       async (name, count) => {
         const holdfast = fixture.holdfast(LONG_TIMEOUTS)
         const lease = await holdfast.readWriteLock(name).read.acquire()
@@ -355,6 +353,8 @@ export function batchesOn(brand: DatabaseProfile): void {
         let renewed = false
         const transactions = times(3, async () => {
           const session = await fixture.connection()
+          // The server is set up for the simulator, which lets no statement wait.
+          if (brand.name === 'PostgreSQL') await session.query('SET lock_timeout = 0')
           while (!renewed) {
             await session.query('BEGIN')
             await session.query(`SELECT 1 FROM holdfast_locks ${fixture.where(name)} FOR UPDATE`)
@@ -362,10 +362,7 @@ export function batchesOn(brand: DatabaseProfile): void {
             await session.query('COMMIT')
           }
         })
-        await eventually(
-          async () => (await fixture.queryNumber(brand.waitingQuery)) > 1,
-          'the transactions queue for the row',
-        )
+        await eventually(async () => (await fixture.waitingCount()) > 1, 'the transactions queue for the row')
         await lease.extend(2 * HOUR_MS).finally(() => (renewed = true))
         await commit()
         await Promise.all([...transactions, ...waiters])

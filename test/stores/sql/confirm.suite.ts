@@ -2,10 +2,12 @@
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
 import type { Pool } from 'mysql2'
 import type pg from 'pg'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { Holdfast, SqlGuard, type HoldfastOptions } from '../../../src/index.js'
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
+import { SqlGuard, type Holdfast, type HoldfastOptions } from '../../../src/index.js'
 import { POOLS, type OpenPool } from '../../contract/sql-contracts.js'
 import { TrackedPromise } from '../../contract/concurrency.js'
+import { openFixtureForEachTest } from '../../faults/databases/each-test.js'
+import type { DatabaseFixture, DatabaseProfile } from '../../faults/databases/fixture.js'
 import { startTcpProxy } from '../../support/databases/tcp-proxy.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { MYSQL_SHAPES, POSTGRES_SHAPES, type ConnectShaped } from './client-shapes.js'
@@ -22,50 +24,35 @@ interface ConfirmSuiteOptions {
   readonly connect: (url: string) => Promise<UserConnection>
 }
 
-export function confirmSuite(
-  start: () => Promise<DatabaseServer>,
-  { pool, connect }: ConfirmSuiteOptions,
-): void {
+export function confirmSuite(profile: DatabaseProfile, { pool, connect }: ConfirmSuiteOptions): void {
   describe('lease.confirm()', () => {
     let server: DatabaseServer
     let user: UserConnection
-    const opened: { readonly holdfast: Holdfast; readonly end: () => unknown }[] = []
+    let fixture: DatabaseFixture
     const open: OpenPool = POOLS[pool]
     const shapes = pool === 'pg' ? POSTGRES_SHAPES : MYSQL_SHAPES
     const guard = new SqlGuard({ dialect: pool === 'pg' ? 'postgres' : 'mysql' })
     const inTransaction = (text: string) => user.run(text) as Promise<unknown[]>
-    const begin = async (): Promise<void> => {
-      await user.run('BEGIN')
-      onTestFinished(async () => {
-        await user.run('ROLLBACK')
-      })
-    }
     const holdfastOf = (url = server.url, options?: HoldfastOptions): Holdfast => {
       const { pool: settings, end } = open(url)
-      const holdfast = new Holdfast(settings, options)
-      opened.push({ holdfast, end })
-      return holdfast
+      fixture.defer(end)
+      return fixture.holdfastOn(settings, { identity: undefined, ...options })
     }
-    beforeAll(async () => {
-      server = await start()
+    openFixtureForEachTest(profile, async (opened) => {
+      fixture = opened
+      server = opened.server
       user = await connect(server.url)
       await user.run(guard.schema)
     })
-    afterAll(async () => {
-      await user.end()
-      for (const { holdfast, end } of opened) {
-        await holdfast.close({ drain: 0 })
-        await end()
-      }
-      await server.stop()
-    })
+    // This ends an open transaction, which would block the releases when the fixture closes.
+    afterEach(() => user.end())
 
     test('blocks the next holder until the transaction ends, even after the lease expires', async () => {
-      const lease = await holdfastOf().lock('a').acquire({ leaseTime: 600 })
+      const lease = await holdfastOf().lock('a').acquire({ leaseTime: 3_000 })
       await user.run('BEGIN')
       await lease.confirm(inTransaction)
       const next = new TrackedPromise(holdfastOf().lock('a').acquire())
-      await sleep(1_200)
+      await sleep(3_600)
       expect(lease.held).toBe(false)
       expect(next.state).toBe('pending')
       await user.run('COMMIT')
@@ -81,7 +68,7 @@ export function confirmSuite(
       expect(ticket.state).toBe('pending')
       await user.run('COMMIT')
       const adopted = await holdfastOf().adopt(await ticket.promise)
-      await begin()
+      await user.run('BEGIN')
       await expect(lease.confirm(inTransaction)).rejects.toMatchObject({ code: 'HOLDFAST_NOT_HELD' })
       await adopted?.confirm(inTransaction)
       expect(adopted?.held).toBe(true)
@@ -130,7 +117,7 @@ export function confirmSuite(
     test('lets using() return inside the transaction, and frees the lock after COMMIT', async () => {
       const holdfast = holdfastOf(server.url, { commandTimeout: 1_000 })
       const other = holdfastOf().lock('inside')
-      await begin()
+      await user.run('BEGIN')
       await holdfast.lock('inside').using({ leaseTime: 3_600_000 }, (lease) => lease.confirm(inTransaction))
       expect(await other.isLocked()).toBe(true)
       await user.run('COMMIT')
@@ -166,7 +153,7 @@ export function confirmSuite(
       const shared = userPool.pool as pg.Pool | Pool
       const query = (text: string) =>
         'promise' in shared ? shared.promise().query(text) : shared.query(text)
-      await begin()
+      await user.run('BEGIN')
       await lease.confirm(inTransaction)
       for (const callers of [1, 30]) {
         const calls = Array.from({ length: callers }, () => lease.confirm(query).catch(String))
@@ -184,28 +171,32 @@ export function confirmSuite(
       await query('BEGIN', [])
       await Promise.all(leases.map((lease) => lease.confirm(query)))
       await Promise.all(leases.map(({ lock }) => guard.check(query, lock, 1)))
+      await query('ROLLBACK', [])
     })
 
-    test.each(Object.entries(shapes))('works with %s, as does SqlGuard', async (name, connectShaped) => {
-      const { query, end } = await connectShaped(server.url)
-      onTestFinished(async () => {
-        await end()
-      })
-      const holdfast = holdfastOf()
-      const permit = await holdfast.permitSemaphore(name, { permits: 2 }).acquire()
-      const lost = await holdfast.lock(`${name} lost`).acquire()
-      await holdfastOf().lock(lost.lock).forceRelease()
-      await expect(permit.confirm(query)).rejects.toThrow(/no transaction is open/)
-      await expect(guard.check(query, name, 5)).rejects.toThrow(/no transaction is open/)
-      await query('BEGIN', [])
-      await permit.confirm(query)
-      await expect(lost.confirm(query)).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
-      await guard.check(query, name, 5)
-      await expect(guard.check(query, name, 4)).rejects.toMatchObject({ floor: 5 })
-      await query('COMMIT', [])
-    })
+    test.each(Object.entries(shapes))(
+      'works with %s, as does SqlGuard, on real time',
+      async (name, connectShaped) => {
+        const { query, end } = await connectShaped(server.url)
+        onTestFinished(async () => {
+          await end()
+        })
+        const holdfast = holdfastOf()
+        const permit = await holdfast.permitSemaphore(name, { permits: 2 }).acquire()
+        const lost = await holdfast.lock(`${name} lost`).acquire()
+        await holdfastOf().lock(lost.lock).forceRelease()
+        await expect(permit.confirm(query)).rejects.toThrow(/no transaction is open/)
+        await expect(guard.check(query, name, 5)).rejects.toThrow(/no transaction is open/)
+        await query('BEGIN', [])
+        await permit.confirm(query)
+        await expect(lost.confirm(query)).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
+        await guard.check(query, name, 5)
+        await expect(guard.check(query, name, 4)).rejects.toMatchObject({ floor: 5 })
+        await query('COMMIT', [])
+      },
+    )
 
-    test("rejects a lease that has expired by the database's clock, even if the client returns rows in another format", async () => {
+    test("rejects a lease that has expired by the database's clock, even if the client returns rows in another format, on real time", async () => {
       const lease = await holdfastOf().lock('expired').acquire()
       await user.run("UPDATE holdfast_locks SET until_ms = 1 WHERE name = 'expired'")
       const { query, end } = await (Object.values(shapes)[1] as ConnectShaped)(server.url)
@@ -214,6 +205,7 @@ export function confirmSuite(
       })
       await query('BEGIN', [])
       await expect(lease.confirm(query)).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
+      await query('ROLLBACK', [])
     })
 
     test('rejects but keeps the lease if the query function returns no rows', async () => {
@@ -231,7 +223,7 @@ export function confirmSuite(
       const [held, lost] = [await holdfast.lock('f').acquire(), await holdfast.lock('g').acquire()]
       await user.run("DELETE FROM holdfast_locks WHERE name = 'g'")
       const stop = cable.holdRequest(/./)
-      await begin()
+      await user.run('BEGIN')
       await held.confirm(inTransaction)
       await expect(lost.confirm(inTransaction)).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
       await user.run('ROLLBACK')
@@ -251,7 +243,7 @@ export function confirmSuite(
           await holdfast.multiLock([holdfast.lock(member), holdfast.lock(`${method} other`)]).acquire(),
         ]
         for (const name of names) await holdfastOf().lock(name).forceRelease()
-        await begin()
+        await user.run('BEGIN')
         for (const lease of leases) {
           const call = method === 'confirm' ? lease.confirm(inTransaction) : lease.extend(60_000)
           await expect(call).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })

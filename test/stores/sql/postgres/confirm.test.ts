@@ -1,14 +1,12 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
+import { setTimeout as sleep } from 'node:timers/promises'
 import pg from 'pg'
-import { expect, test } from 'vitest'
-import { Holdfast } from '../../../../src/index.js'
-import { TrackedPromise } from '../../../contract/concurrency.js'
+import { describe, expect, test } from 'vitest'
+import { Holdfast, LeaseLostError } from '../../../../src/index.js'
+import { simulatePostgres } from '../../../contract/servers.js'
+import { POSTGRES } from '../../../faults/databases/fixture.js'
+import { currentSimulation } from '../../../sim/core/simulation.js'
+import { eventually } from '../../../support/eventually.js'
 import { confirmSuite, type UserConnection } from '../confirm.suite.js'
-import { startPostgres } from '../../../support/databases/postgres.js'
-import { TS_LOADER } from '../../../support/ts-loader.js'
 
 async function connect(connectionString: string): Promise<UserConnection> {
   const client = new pg.Client({ connectionString })
@@ -16,54 +14,83 @@ async function connect(connectionString: string): Promise<UserConnection> {
   return { run: (text) => client.query(text), end: () => client.end() }
 }
 
-confirmSuite(() => startPostgres({ fast: true }), { pool: 'pg', connect })
+confirmSuite(POSTGRES, { pool: 'pg', connect })
 
-const PROGRAM = fileURLToPath(new URL('../confirm.program.ts', import.meta.url))
+type Stage = 'read' | 'confirmed'
 
-test(
-  'S31: a holder paused past its lease before confirm() cannot commit a stale write',
-  () => pauseHolderAt('read'),
-  60_000,
-)
-test(
-  'S31: a holder paused between confirm() and COMMIT keeps the next owner out until it commits',
-  () => pauseHolderAt('confirmed'),
-  60_000,
-)
+describe('S31: a holder', () => {
+  const server = simulatePostgres()
+  const openLock = () =>
+    new Holdfast(new pg.Pool({ connectionString: server().url }), { lockWatchdogTimeout: 1_000 }).lock(
+      'ledger',
+    )
 
-/** Stops the holder's process for longer than its lease while another instance waits for the lock. */
-async function pauseHolderAt(stage: 'read' | 'confirmed'): Promise<void> {
-  await using server = await startPostgres({ fast: true })
-  const user = await connect(server.url)
-  await user.run('CREATE TABLE account (sum int)')
-  await user.run('INSERT INTO account VALUES (100)')
-  const child = spawn(process.execPath, ['--import', TS_LOADER, PROGRAM, server.url], {
-    stdio: ['pipe', 'pipe', 'inherit'],
-  })
-  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
-  const output: unknown[] = []
-  const holdfast = await Holdfast.connect(server.url)
-  const lock = holdfast.lock('ledger')
-  const withdrawFive = () => lock.using(() => user.run('UPDATE account SET sum = sum - 5'))
-  let other: TrackedPromise<unknown> | undefined
-  for (let line = await lines.next(); !line.done; line = await lines.next()) {
-    output.push(line.value)
-    if (line.value === stage) {
-      child.kill('SIGSTOP')
-      other = new TrackedPromise(withdrawFive())
-      // After `confirm`, no other caller gets the lock until the commit, however long that takes.
-      if (stage === 'read') await other.promise
-      else await new Promise((resolve) => setTimeout(resolve, 1_500))
-      expect(other.state).toBe(stage === 'read' ? 'fulfilled' : 'pending')
-      child.kill('SIGCONT')
-    }
-    child.stdin.write('\n')
+  /** Withdraws 10 from the account while holding the lock, and resolves to the outcome. */
+  async function withdrawTen(onStage: (stage: Stage) => Promise<void>): Promise<string> {
+    const client = new pg.Client(server().url)
+    await client.connect()
+    const transfer = openLock().using(async (lease) => {
+      const { rows: before } = await client.query<{ sum: number }>('SELECT sum FROM account')
+      await onStage('read')
+      try {
+        await client.query('BEGIN')
+        await client.query('UPDATE account SET sum = $1', [(before[0]?.sum ?? 0) - 10])
+        await lease.confirm((text) => client.query(text))
+        await onStage('confirmed')
+        await client.query('COMMIT')
+      } catch (error) {
+        if (!(error instanceof LeaseLostError)) throw error
+        await client.query('ROLLBACK')
+      }
+    })
+    return transfer.then(
+      () => 'done',
+      (error: unknown) => (error instanceof LeaseLostError ? error.reason : String(error)),
+    )
   }
-  await other?.promise
-  expect(child.exitCode ?? (await once(child, 'exit'))[0]).toBe(0)
-  const { rows } = (await user.run('SELECT sum FROM account')) as { rows: unknown }
-  expect(rows).toEqual([{ sum: stage === 'read' ? 95 : 85 }])
-  expect(output).toEqual(stage === 'read' ? ['read', 'expired'] : ['read', 'confirmed', 'done'])
-  await holdfast.close()
-  await user.end()
-}
+
+  /** Pauses the holder for longer than its lease, while another instance tries to withdraw 5. */
+  async function pauseHolderAt(pauseStage: Stage) {
+    const user = await connect(server().url)
+    await user.run('DROP TABLE IF EXISTS account, holdfast_locks; CREATE TABLE account AS SELECT 100 AS sum')
+    const holder = currentSimulation().spawn('holder')
+    const stages: Stage[] = []
+    const withdrawal = holder.run(() =>
+      withdrawTen(async (stage) => {
+        stages.push(stage)
+        if (stage === pauseStage) holder.pause()
+        await sleep(1)
+      }),
+    )
+    await eventually(() => holder.state === 'paused', 'the holder is paused')
+    let hasEntered = false
+    const other = openLock().using(() => {
+      hasEntered = true
+      return user.run('UPDATE account SET sum = sum - 5')
+    })
+    await sleep(3_000)
+    const otherEnteredDuringPause = hasEntered
+    holder.resume()
+    const [outcome] = await Promise.all([withdrawal, other])
+    const { rows } = (await user.run('SELECT sum FROM account')) as { rows: unknown }
+    return { otherEnteredDuringPause, stages, outcome, rows }
+  }
+
+  test('paused past its lease before confirm() cannot commit a stale write', async () => {
+    expect(await pauseHolderAt('read')).toEqual({
+      otherEnteredDuringPause: true,
+      stages: ['read'],
+      outcome: 'expired',
+      rows: [{ sum: 95 }],
+    })
+  })
+
+  test('paused between confirm() and COMMIT keeps the next owner out until it commits', async () => {
+    expect(await pauseHolderAt('confirmed')).toEqual({
+      otherEnteredDuringPause: false,
+      stages: ['read', 'confirmed'],
+      outcome: 'done',
+      rows: [{ sum: 85 }],
+    })
+  })
+})

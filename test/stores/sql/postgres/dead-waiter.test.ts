@@ -1,40 +1,37 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { fileURLToPath } from 'node:url'
 import pg from 'pg'
 import { expect, test } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
 import { startWaiting } from '../../../contract/events.js'
-import { startPostgres } from '../../../support/databases/postgres.js'
+import { simulatePostgres } from '../../../contract/servers.js'
+import { currentSimulation } from '../../../sim/core/simulation.js'
 import { eventually } from '../../../support/eventually.js'
-import { TS_LOADER } from '../../../support/ts-loader.js'
 
-const PROGRAM = fileURLToPath(new URL('../waiter.program.ts', import.meta.url))
+const server = simulatePostgres()
+const open = (table?: string) => new Holdfast(new pg.Pool({ connectionString: server().url }), { table })
 
 test("a killed waiter does not block a fair lock's queue for minutes", async () => {
-  await using server = await startPostgres({ fast: true })
-  await using holdfast = await Holdfast.connect(server.url)
+  await using holdfast = open()
   const lock = holdfast.fairLock('q')
   const lease = await lock.acquire()
-  const waiter = spawn(process.execPath, ['--import', TS_LOADER, PROGRAM, server.url, 'q'], {
-    stdio: 'ignore',
-  })
+  const waiter = currentSimulation().spawn('waiter')
+  void waiter.run(() => open().fairLock('q').acquire())
   await eventually(async () => {
     for await (const { queue } of holdfast.locks()) if (queue.length > 0) return true
     return false
-  }, 'the child process is queued')
+  }, 'the other process is queued')
   const next = await startWaiting({ until: eventually }, 'q', () => lock.acquire())
-  waiter.kill('SIGKILL')
-  await once(waiter, 'exit')
+  waiter.kill()
+  const killedAtMs = performance.now()
   await lease.release()
-  expect((await next.promise).held).toBe(true)
-}, 90_000)
+  await using granted = await next.promise
+  expect(granted.held).toBe(true)
+  expect(performance.now() - killedAtMs).toBeLessThan(60_000)
+})
 
 test("an instance writes its own heartbeat for a fair lock wait, even while it takes part in another instance's multi-lock", async () => {
-  await using server = await startPostgres({ fast: true })
-  await using holder = await Holdfast.connect(server.url)
-  await using coordinator = await Holdfast.connect(server.url)
-  await using member = await Holdfast.connect(server.url)
+  await using holder = open('shared')
+  await using coordinator = open('shared')
+  await using member = open('shared')
   const leases = [await holder.fairLock('a').acquire(), await holder.fairLock('b').acquire()]
   const untilQueued = (count: number) =>
     eventually(async () => {
@@ -47,10 +44,10 @@ test("an instance writes its own heartbeat for a fair lock wait, even while it t
   await untilQueued(1)
   const own = member.fairLock('b').using(() => undefined)
   await untilQueued(2)
-  const client = new pg.Client(server.url)
+  const client = new pg.Client(server().url)
   await client.connect()
   const { rows: heartbeats } = await client.query(
-    "SELECT name FROM holdfast_locks WHERE name LIKE 'holdfast_waits:%'",
+    "SELECT name FROM shared WHERE name LIKE 'holdfast_waits:%'",
   )
   await client.end()
 
