@@ -2,7 +2,7 @@ import { aroundEach, vi } from 'vitest'
 import { simulate } from './core/simulation.js'
 
 /** A simulation detects by itself that it is stuck. Real time must not decide its result on a busy machine. */
-const REAL_TIMEOUT_MS = 300_000
+export const REAL_TIMEOUT_MS = 300_000
 
 /**
  * Runs each test of the enclosing file or `describe` block in a simulation of its own, together with its `beforeEach`,

@@ -1,8 +1,11 @@
 /** Small scenarios for the faults that the search has found. `npm run simulate -- --help` explains the checks. */
-import { afterAll, describe, expect, test } from 'vitest'
+import { afterAll, describe, expect, test, vi } from 'vitest'
+import { REAL_TIMEOUT_MS } from './each-test.js'
 import { Servers } from './search/deployments.js'
 import { runScenario } from './search/run.js'
 import type { Caller, Scenario } from './search/scenario.js'
+
+vi.setConfig({ testTimeout: REAL_TIMEOUT_MS })
 
 const servers = new Servers()
 afterAll(() => servers[Symbol.asyncDispose]())

@@ -1,9 +1,12 @@
-import { afterAll, expect, test } from 'vitest'
+import { afterAll, expect, test, vi } from 'vitest'
+import { REAL_TIMEOUT_MS } from '../each-test.js'
 import { Servers } from '../search/deployments.js'
 import { runScenario } from '../search/run.js'
 import type { StoreName } from '../search/scenario.js'
 import { serviceByCaller } from './compare.js'
 import { behindLongHolder, scenarioOf, type Workload } from './workloads.js'
+
+vi.setConfig({ testTimeout: REAL_TIMEOUT_MS })
 
 const servers = new Servers()
 afterAll(() => servers[Symbol.asyncDispose]())

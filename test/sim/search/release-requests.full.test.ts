@@ -1,10 +1,11 @@
 /** Scenarios with release requests. `npm run simulate -- --requests` searches random ones. */
 import { afterAll, expect, test } from 'vitest'
+import { REAL_TIMEOUT_MS } from '../each-test.js'
 import { Servers } from './deployments.js'
 import { runScenario } from './run.js'
 import type { FaultKind, ObjectKind, Scenario, StoreName } from './scenario.js'
 
-const TIMEOUT = { timeout: 300_000 }
+const TIMEOUT = { timeout: REAL_TIMEOUT_MS }
 
 const servers = new Servers()
 afterAll(() => servers[Symbol.asyncDispose]())

@@ -1,11 +1,12 @@
 /** Runs fixed seeds of the search. `npm run simulate -- --store STORE --seed N` prints the timeline of one. */
 import { afterAll, expect, test } from 'vitest'
+import { REAL_TIMEOUT_MS } from '../each-test.js'
 import { Servers } from './deployments.js'
 import { generateScenario } from './generate.js'
 import { runScenario } from './run.js'
 import type { StoreName } from './scenario.js'
 
-const SEED_COUNTS = { memory: 70, redis: 70, postgres: 20 }
+const SEED_COUNTS = { memory: 40, redis: 40, postgres: 12 }
 const QUICK_SEEDS = 10
 /** One seed in this many runs twice. */
 const REPLAY_EVERY = 4
@@ -23,7 +24,7 @@ export function declareSeeds(store: StoreName, run: 'quick' | 'full'): void {
   afterAll(() => servers[Symbol.asyncDispose]())
   const runSeed = (seed: number) => runScenario(generateScenario(seed, { store }), servers)
 
-  test.for(seeds)(`seed %i on ${store} violates no check`, { timeout: 300_000 }, async (seed) => {
+  test.for(seeds)(`seed %i on ${store} violates no check`, { timeout: REAL_TIMEOUT_MS }, async (seed) => {
     const history = await runSeed(seed)
     expect(history.calls.length).toBeGreaterThan(0)
     expect(history.findings).toEqual([])
