@@ -85,13 +85,13 @@ function writeReport(
 }
 
 /**
- * Returns the mutants to run. `--mutant` selects one by name, regardless of its topology. Without that
- * option, all mutants of the selected topologies are returned, or only a few with `--short`.
+ * Returns the mutants to run. `--mutant` selects one by name, regardless of its topology. Without a
+ * name, all mutants of the selected topologies are returned, or only a few with `--short`.
  */
 function selectMutants(options: RunOptions): readonly Mutant[] {
   const { short, mutant, topologies } = options
   const runnableMutants = MUTANTS.filter(({ topology = 'single' }) => clientsOf(topology, options).length > 0)
-  if (mutant !== undefined) return runnableMutants.filter(({ name }) => name === mutant)
+  if (mutant !== undefined && mutant !== 'all') return runnableMutants.filter(({ name }) => name === mutant)
   const topologyMutants = runnableMutants.filter(({ topology = 'single' }) => topologies.includes(topology))
   return short ? topologyMutants.filter(({ name }) => SHORT_MUTANTS.includes(name)) : topologyMutants
 }

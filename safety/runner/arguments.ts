@@ -65,7 +65,7 @@ export const HELP = `usage: npm run test:safety -- [options]
   --fault WORDS        inject only faults whose names contain WORDS (repeatable)
   --mutant NAME        run only this mutant (a deliberately broken lock), which the checker must detect:
                        ${MUTANTS.map(({ name }) => name).join(', ')};
-                       none skips the mutants
+                       all runs every mutant and nothing else, and none skips the mutants
   --report FILE        write the report as Markdown; its links assume safety/report.md
   --figures FILE       write every overlap and the figures for each object and fault (about 3,000 lines)
   --histories FOLDER   keep the recorded histories, in one subfolder for each deployment`
@@ -114,7 +114,7 @@ export function parseArguments(args: readonly string[]): RunOptions | undefined 
     report: values.report,
     figures: values.figures,
     histories: values.histories,
-    mutant: parseChoice('mutant', values.mutant, [...MUTANTS.map(({ name }) => name), 'none']),
+    mutant: parseChoice('mutant', values.mutant, [...MUTANTS.map(({ name }) => name), 'all', 'none']),
   }
 }
 
