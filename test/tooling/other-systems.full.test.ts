@@ -15,7 +15,7 @@ function runTests(files: readonly string[], env: NodeJS.ProcessEnv) {
 
 describe.each([
   ['macOS', { HOLDFAST_PLATFORM: 'darwin' }, 'test/e2e/cli/processes.test', 'Linux'],
-  ['Windows', { HOLDFAST_PLATFORM: 'win32' }, 'test/tooling/stalls.test', 'a POSIX system'],
+  ['Windows', { HOLDFAST_PLATFORM: 'win32' }, 'test/tooling/ts-loader.test', 'a POSIX system'],
   [
     'a system without valkey-glide',
     { HOLDFAST_MISSING: '@valkey/valkey-glide' },
@@ -39,7 +39,7 @@ describe.each([
 test('on Windows, the files that need a POSIX system are not selected', { timeout: 120_000 }, () => {
   const filters = [
     'tooling/test-tally',
-    'tooling/stalls',
+    'tooling/ts-loader',
     'cli/run.test',
     'package/package.test',
     'sqlite/store.test',

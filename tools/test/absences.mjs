@@ -22,7 +22,7 @@ const FOLDER_REQUIREMENTS = [
       'test/e2e/{cli,demo,package}/**',
       'test/stores/**',
       '.cache/test/stores/**',
-      'test/tooling/{manual-links,redis-server-tool,stalls,support-*,test-record,ts-loader}.test.ts',
+      'test/tooling/{manual-links,redis-server-tool,support-*,test-record,ts-loader}.test.ts',
       'test/unit/stores/address/sqlite.test.ts',
       'test/unit/stores/zookeeper/clients/**',
     ],
