@@ -1,6 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { expectAgreement } from './compare-histories.js'
+import { NAMES, TIME_UNIT_MS } from './history.js'
 import { SEED_HALVES } from './seed-halves.js'
 import { testWithHarness } from './harness-fixture.js'
 import { READ_WRITE as view, readWriteAndLockHistories, readWriteHistories } from './read-write-history.js'
@@ -16,6 +17,22 @@ describe('the Lua scripts of the read/write lock', () => {
         numRuns: 300,
         ...seed,
       }),
+  )
+
+  harnessTest(
+    "match the model when a writer's minimum hold ends after the lock was deleted",
+    async ({ harness }) => {
+      const write = { name: NAMES[0], owner: 'client:1' }
+      const hold = { count: 1, leaseMs: TIME_UNIT_MS }
+      const history = [
+        { op: 'write.acquire', ...write, ...hold },
+        { op: 'read.acquire', name: write.name, owner: 'client:2', writer: write.owner, ...hold },
+        { op: 'write.release', ...write, keepMs: TIME_UNIT_MS, tombstoneMs: 0 },
+        { op: 'other.delete', name: write.name },
+        { op: 'write.release', ...write, keepMs: 0, tombstoneMs: 0 },
+      ] as const
+      await expectAgreement(fc.constant(history), (steps) => harness.send(steps, { view }), { numRuns: 1 })
+    },
   )
 
   harnessTest('match the model when operations are batched', ({ harness }) =>

@@ -22,7 +22,9 @@ if keepMs > 0 and found == 0 then
   found = redis.call('hexists', lock, minHoldField)
 elseif found == 0 then
   found = redis.call('hdel', lock, minHoldField)
-  redis.call('del', holdKey(lock, minHoldField, 1))
+  if found == 1 then
+    redis.call('del', holdKey(lock, minHoldField, 1))
+  end
   released = found
 elseif keepMs > 0 then
   local alone = redis.call('hlen', lock) == 1
