@@ -59,15 +59,8 @@ export function outages({ harness, kind, newLock }: LockHarness): void {
       // The timeouts let even a busy machine send the attempts. An unsent attempt would not have an unknown
       // outcome.
       const mine = await newLock(name, { commandTimeout: 500, unavailableAfter: 600 })
-      // Wait for the connection, so that the attempts are really sent.
-      await harness.env.until(
-        () =>
-          mine
-            .isLocked()
-            .then(() => true)
-            .catch(() => false),
-        'the client is connected',
-      )
+      // Before its first grant, an instance connects and asks about replicas, and sends no attempt until that is done.
+      await mine.using(() => undefined)
       await pause()
       await expectAllToReject([mine.tryAcquire(), mine.acquire({ waitTime: 300 }), mine.acquire()], {
         name: 'UnavailableError',
