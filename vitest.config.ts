@@ -94,6 +94,8 @@ export default defineConfig({
     execArgv: ['--no-warnings', '--max-semi-space-size=64'],
     testTimeout: 30_000,
     hookTimeout: 30_000,
+    // As long as `eventually()` waits. The default of one second would fail on a busy machine.
+    expect: { poll: { timeout: 15_000 } },
     // Never retry a failed test, because a retry could hide a real bug.
     retry: 0,
     allowOnly: false,
