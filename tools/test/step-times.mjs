@@ -2,7 +2,7 @@
 // The budgets assume a machine with two CPU cores.
 
 /** The time budget of each step, keyed by the first word of the step's title. */
-const BUDGET_MINUTES = { quick: 4, full: 24, interop: 3, safety: 4 }
+const BUDGET_MINUTES = { quick: 3, full: 12, interop: 3, safety: 4 }
 
 export class StepTimes {
   #steps = []

@@ -6,7 +6,7 @@
 //   --matrix [server …]                  each lock type, client and topology on other Redis/Valkey versions;
 //                                        without a server, also the repetitions on other stores, bundlers and the CLI
 // Any other arguments are passed to vitest, to select tests.
-import { relative } from 'node:path'
+import { relative, resolve } from 'node:path'
 import { ensureDatabase } from '../servers/databases.mjs'
 import { HOW_TO_INSTALL } from '../servers/redis-server.mjs'
 import { ensureServer, SERVER_NAMES, versionOf } from '../servers/redis-versions.mjs'
@@ -47,6 +47,9 @@ const MATRIX_FOLDERS = [
 const INTEROP_FILES = ['redisson-4', 'redisson-3', 'redisson-3-18'].map(
   (name) => `test/compat/redisson/${name}.test.ts`,
 )
+const HAS_NODE_SQLITE = process.allowedNodeEnvironmentFlags.has('--experimental-sqlite')
+/** The variables that make this Node use libsql for SQLite files. */
+const USE_LIBSQL = HAS_NODE_SQLITE ? { NODE_OPTIONS: '--no-experimental-sqlite' } : {}
 
 const [mode, ...rest] = process.argv.slice(2)
 const isCi = process.env.HOLDFAST_CI === '1'
@@ -202,9 +205,8 @@ async function runOtherMatrixTests() {
   await runVitestStep('complete suites on the other stores', [...projectFlags(projects), ...filters])
   if (await unpackEarlierReleases())
     await runVitestStep('the contracts of the releases on Redis', ['--project', 'all-releases', '/redis-'])
-  const sqliteRun = await provideOtherSqliteRun()
-  if (sqliteRun !== undefined)
-    await runVitestStep('SQLite with its other library', sqliteRun.args, sqliteRun.env)
+  const otherSqlite = HAS_NODE_SQLITE ? USE_LIBSQL : await provideNode24()
+  await runVitestStep('SQLite with its other library', projectFlags(['sqlite']), otherSqlite)
   await runVitestStep('the package and the CLI', projectFlags(PROGRAM_PROJECTS), await provideRuntimes())
 }
 
@@ -215,40 +217,46 @@ async function runQuickTests() {
   if (!isCi) tally.leaveOut('the slower tests', 'npm run test:full')
 }
 
-/** Returns a run of the SQLite tests with the library that this Node does not choose: node:sqlite or libsql. */
-async function provideOtherSqliteRun() {
-  const args = projectFlags(['sqlite'])
-  const env = { HOLDFAST_TESTS: 'other-sqlite' }
-  if (process.allowedNodeEnvironmentFlags.has('--experimental-sqlite'))
-    return { args, env: { ...env, NODE_OPTIONS: '--no-experimental-sqlite' } }
-  const node = await tryProvide('the tests on SQLite with Node 24', () => ensureRuntime('node24'))
-  return node === undefined ? undefined : { args, env: { ...env, HOLDFAST_TEST_NODE: node } }
+/** Returns the variables that run vitest on Node 24, unless this Node is as new. */
+async function provideNode24() {
+  if (Number.parseInt(process.versions.node) >= 24) return {}
+  const node = await tryProvide('the tests on Node 24', () => ensureRuntime('node24'))
+  return node === undefined ? {} : { HOLDFAST_TEST_NODE: node }
 }
 
 /**
- * Runs the tests in two lanes of about equal length. Tests of one kind tend to wait or to compute at the same
+ * Runs the tests in three lanes of about equal length. Tests of one kind tend to wait or to compute at the same
  * time, so a single lane would leave the processor idle for minutes.
+ *
+ * The library's tests run on Node 24, where they need a quarter less processor time. All others use this Node.
  */
 async function runFullTests(stores) {
   const hasReleases = await unpackEarlierReleases()
-  const releaseArgs = hasReleases ? ['--project', 'releases', 'test/compat/releases/'] : []
-  const serverRun = await selectServerProjects(stores, hasReleases)
-  const firstLane = [
-    { args: [...projectFlags(LIBRARY_PROJECTS), FULL_ONLY_FILTER, ...releaseArgs], env: {} },
-    await provideInteropRun(REDISSON_VERSIONS.slice(0, 1)),
+  const node24 = { ...(await provideNode24()), NODE_COMPILE_CACHE: resolve('.cache/compiled') }
+  const servers = await selectServerProjects(stores, hasReleases)
+  const libraryLane = [
+    { args: [...projectFlags(LIBRARY_PROJECTS), FULL_ONLY_FILTER, 'test/stores/sql/sqlite/'], env: node24 },
   ]
-  const secondLane = [
-    serverRun.args.length > 0 ? serverRun : undefined,
+  const serverLane = [
+    stores.length > 0 ? { args: servers.args, env: { ...servers.env, ...node24 } } : undefined,
+    hasReleases ? { args: projectFlags(['releases']), env: {} } : undefined,
+  ]
+  const programLane = [
     { args: [...projectFlags(PROGRAM_PROJECTS), FULL_ONLY_FILTER], env: await provideRuntimes() },
-    await provideOtherSqliteRun(),
+    await provideInteropRun(REDISSON_VERSIONS.slice(0, 1)),
+    {
+      args: [...projectFlags(['sqlite']), FULL_ONLY_FILTER],
+      env: { ...USE_LIBSQL, HOLDFAST_TESTS: 'other-sqlite' },
+    },
   ]
-  // Both lanes use the built package, so neither may rebuild it.
+  // All lanes use the built package, so none may rebuild it.
   await runNode(['tools/build/build.mjs', '--if-stale'])
-  // More than four workers on two cores delay replies enough to make tests flaky.
-  await runVitestLanes(
-    'full run',
-    [firstLane, secondLane].map((runs) => ({ workers: 2, runs: runs.filter((run) => run !== undefined) })),
-  )
+  // More workers on two cores would delay replies beyond the leases of the tests on real time.
+  await runVitestLanes('full run', [
+    { workers: 2, runs: libraryLane },
+    { workers: 2, runs: serverLane.filter((run) => run !== undefined) },
+    { workers: 1, runs: programLane.filter((run) => run !== undefined) },
+  ])
   for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
 }
 
@@ -296,8 +304,9 @@ switch (mode) {
     break
   case '--full': {
     const stores = await provideStores()
-    if (!rest.includes('--only-safety')) await runFullTests(stores)
+    // The safety runs come first, because the static checks of .ci/run use the processor time that they leave.
     if (!rest.includes('--no-safety')) await runSafetySteps(stores)
+    if (!rest.includes('--only-safety')) await runFullTests(stores)
     break
   }
   case '--coverage':
