@@ -138,9 +138,13 @@ function createWorkerLookup(history: History): (sighting: OwnerSighting) => Resp
     const isPermit = !sighting.field.includes(':')
     const process = isPermit ? undefined : processByClientId.get(clientIdOf(sighting.field))
     const state = 'never had a lease'
+    const absentAt = lastAbsence(history, sighting)
     if (
       sighting.queued &&
-      wasRestored(history, queueEntryOf(sighting, giveUpSpan(lockAttempts, sighting, process)))
+      wasRestored(
+        history,
+        queueEntryOf(sighting, giveUpSpan(lockAttempts, { ...sighting, absentAt }, process)),
+      )
     )
       return undefined
     if (process !== undefined)
@@ -152,6 +156,18 @@ function createWorkerLookup(history: History): (sighting: OwnerSighting) => Resp
       }
     return isPermit ? findWorkerForPermit(history, lockAttempts, sighting) : undefined
   }
+}
+
+/**
+ * Returns the last time before a sighting at which the owner is known to have been absent. A snapshot during lost
+ * writes does not count, because the owner's removal may be one of them.
+ */
+function lastAbsence(history: History, { lock, absentAt }: OwnerSighting): number {
+  const lostFromTimes = history
+    .rollbacksOf(lock)
+    .filter(({ to }) => to >= absentAt)
+    .map(({ from }) => from - REPLICATION_LAG_MS)
+  return Math.min(absentAt, ...lostFromTimes)
 }
 
 /**

@@ -166,6 +166,14 @@ describe('when fair lock queue entries reappear after a failover, the safety che
       expect(giveUp('1.1#2', 210, 500).failedChecks).toEqual([])
     })
 
+    test("does not trust the old primary's snapshots during the lost writes", () => {
+      // The entry came and went between the snapshots at 700 and 940, and only its arrival was replicated.
+      const checksOf = (invokedAt: number, endedAt: number) =>
+        giveUp('1.1#2', invokedAt, endedAt).snapshot(700, [], []).snapshot(940, [], []).failedChecks
+      expect(checksOf(880, 920)).toEqual([])
+      expect(checksOf(710, 790)).toEqual(['ghost'])
+    })
+
     test.for([
       ['its call gave up after the lost writes', '1.1#2', 210, 960],
       ['the only call gave up before the last snapshot', '1.1#2', 120, 190],
