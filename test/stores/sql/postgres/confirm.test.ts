@@ -18,7 +18,7 @@ confirmSuite(POSTGRES, { pool: 'pg', connect })
 
 type Stage = 'read' | 'confirmed'
 
-describe('S31: a holder', () => {
+describe('in a simulation', () => {
   const server = simulatePostgres()
   const openLock = () =>
     new Holdfast(new pg.Pool({ connectionString: server().url }), { lockWatchdogTimeout: 1_000 }).lock(
@@ -76,7 +76,7 @@ describe('S31: a holder', () => {
     return { otherEnteredDuringPause, stages, outcome, rows }
   }
 
-  test('paused past its lease before confirm() cannot commit a stale write', async () => {
+  test('S31: a holder paused past its lease before confirm() cannot commit a stale write', async () => {
     expect(await pauseHolderAt('read')).toEqual({
       otherEnteredDuringPause: true,
       stages: ['read'],
@@ -85,7 +85,7 @@ describe('S31: a holder', () => {
     })
   })
 
-  test('paused between confirm() and COMMIT keeps the next owner out until it commits', async () => {
+  test('S31: a holder paused between confirm() and COMMIT keeps the next owner out until it commits', async () => {
     expect(await pauseHolderAt('confirmed')).toEqual({
       otherEnteredDuringPause: false,
       stages: ['read', 'confirmed'],
