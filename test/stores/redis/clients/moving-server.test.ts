@@ -136,6 +136,7 @@ describe('when the server announces a new address with a MOVING notification', (
       await subscriber.subscribe('channel')
       before.inject(movingNotification(after.port), MAINTENANCE_OPT_IN)
       await log.expectRecovery(server)
+      expect(await server.send('PUBSUB', 'CHANNELS')).toEqual(['channel'])
     } finally {
       await subscriber.close()
       client.destroy()

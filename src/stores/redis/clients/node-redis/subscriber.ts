@@ -193,6 +193,9 @@ class NodeRedisUserSubscriber implements SubscriberConnection {
     this.#relay.target = this.#handlers
     for (const event of DROP_EVENTS) this.#client.on(event, this.#onPossibleDrop)
     this.#stopWatchingHandoffs = onConnectionHandoff(this.#client, () => {
+      // node-redis subscribes to a channel again only after it has unsubscribed from it. Valkey 8.0.1 and 8.0.0
+      // refuse that on a connection without subscriptions, so add one. `close()` removes it last.
+      this.subscribe('holdfast_handoff', 'channel').catch(() => undefined)
       this.#handlers.onDrop(new Error('The subscriber client switched to a new connection'))
     })
   }
