@@ -4,7 +4,8 @@ import { Cluster as Cluster6, Redis as Redis6 } from 'ioredis'
 import { Cluster as Cluster5, Redis as Redis5 } from 'ioredis5'
 import * as iovalkey from 'iovalkey'
 import * as nodeRedis6 from 'redis'
-import { GlideClient, GlideClusterClient, NodeDiscoveryMode } from '../support/glide.js'
+import { currentProcess } from '../sim/core/process.js'
+import { GLIDE_TIMEOUTS, GlideClient, GlideClusterClient, NodeDiscoveryMode } from '../support/glide.js'
 import { nodeRedis5 } from '../support/node-redis-5.js'
 import { reuseNodeRedisClasses } from './node-redis-classes.js'
 import type { ClientName } from './plan.js'
@@ -68,7 +69,7 @@ function ioredis(name: ClientName, { Redis, Cluster }: Ioredis): ClientKind {
         return new Redis({ sentinels, name: endpoint.name, lazyConnect: true })
       }
       case 'cluster':
-        return new Cluster([{ host: HOST, port: endpoint.port }], { lazyConnect: true })
+        return new Cluster([{ host: HOST, port: endpoint.port }], { lazyConnect: true, ...slotsTimeout() })
     }
   }
   const open = async (endpoint: Endpoint): Promise<OpenClient> => {
@@ -88,6 +89,11 @@ function ioredis(name: ClientName, { Redis, Cluster }: Ioredis): ClientKind {
     open,
     openSubscriber: (endpoint) => (endpoint.kind === 'cluster' ? undefined : open(endpoint)),
   }
+}
+
+/** On real time, the default of one second for loading the slot map would not outlast a pause of the process. */
+function slotsTimeout(): { slotsRefreshTimeout?: number } {
+  return currentProcess() === undefined ? { slotsRefreshTimeout: 3_000 } : {}
 }
 
 function ioredisAuthOptions(secrets: Credentials | undefined): object {
@@ -151,7 +157,7 @@ function glide(): ClientKind {
   const open = async (endpoint: Endpoint): Promise<OpenClient> => {
     if (endpoint.kind === 'sentinel') throw new Error('valkey-glide does not support Sentinel')
     const secrets = endpoint.kind === 'server' ? glideAuthOptions(endpoint.secrets) : {}
-    const options = { addresses: [{ host: HOST, port: endpoint.port }], requestTimeout: 2_000, ...secrets }
+    const options = { addresses: [{ host: HOST, port: endpoint.port }], ...GLIDE_TIMEOUTS, ...secrets }
     const client =
       endpoint.kind === 'cluster'
         ? await GlideClusterClient.createClient(options)
@@ -172,6 +178,9 @@ function glideAuthOptions(secrets: Credentials | undefined): object {
     // Node discovery sends INFO, which this user may not run.
     nodeDiscoveryMode: NodeDiscoveryMode.Static,
     credentials: { username, password },
-    advancedConfiguration: { tlsAdvancedConfiguration: { rootCertificates: ca } },
+    advancedConfiguration: {
+      ...GLIDE_TIMEOUTS.advancedConfiguration,
+      tlsAdvancedConfiguration: { rootCertificates: ca },
+    },
   }
 }

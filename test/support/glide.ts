@@ -11,6 +11,12 @@ export {
   ProtocolVersion,
 } from '@valkey/valkey-glide'
 
+/** Client options that outlast a pause of two seconds, which the default timeouts do not. */
+export const GLIDE_TIMEOUTS = {
+  requestTimeout: 3_000,
+  advancedConfiguration: { connectionTimeout: 3_000 },
+} as const
+
 Logger.init('off')
 
 process.on('exit', () => {

@@ -1,6 +1,7 @@
 /** Snapshots of a Redis server for layout tests: keys, types, values, TTLs and published messages. */
 import type { Message, Messages, Raw } from '../../support/raw.js'
 import type { Value } from '../../support/resp.js'
+import { ttlSetDuring, type Span } from '../../support/ttl.js'
 
 /** The type, value and expiry of one Redis key. */
 export interface StoredKey {
@@ -87,14 +88,9 @@ export interface Step<R> {
   readonly messages: readonly Message[]
 }
 
-// Redis truncates its time to milliseconds and caches it briefly.
-const CLOCK_TOLERANCE_MS = 2
-/** Tests that compare snapshots use only TTLs that are multiples of this. */
-const TTL_STEP_MS = 500
-
 /**
- * Runs one action at a time and takes a snapshot after each. A TTL is reported as the multiple of 500 ms that could
- * have been set during the action, or as the measured value if no multiple fits.
+ * Runs one action at a time and takes a snapshot after each. A TTL is reported as the round value that could have
+ * been set during the action, or as the measured value if none fits.
  */
 export class Recorder {
   readonly raw: Raw
@@ -141,16 +137,11 @@ export class Recorder {
   }
 
   /** A key whose expiry has not changed keeps the TTL first recorded for it, so that slow tests are stable. */
-  #ttl(
-    key: string,
-    expiresAt: number | undefined,
-    { start, end }: { start: number; end: number },
-  ): number | 'none' {
+  #ttl(key: string, expiresAt: number | undefined, during: Span): number | 'none' {
     if (expiresAt === undefined) return 'none'
     const known = this.#known.get(key)
     if (known?.expiresAt === expiresAt) return known.ttl
-    const rounded = Math.ceil((expiresAt - end - CLOCK_TOLERANCE_MS) / TTL_STEP_MS) * TTL_STEP_MS
-    const ttl = rounded <= expiresAt - start + CLOCK_TOLERANCE_MS ? rounded : expiresAt - start
+    const ttl = ttlSetDuring(during, expiresAt)
     this.#known.set(key, { expiresAt, ttl })
     return ttl
   }

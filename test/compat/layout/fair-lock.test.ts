@@ -36,8 +36,8 @@ describe('the Redis layout of a fair lock', () => {
   ])(
     "sets a waiter's deadline to the current time plus the wait time plus the holder's remaining lease (waitTime $waitTime)",
     async ({ waitTime, wait }) => {
-      await peer(A).tryWaiting({ leaseMs: 60_000 })
       const before = Date.now()
+      await peer(A).tryWaiting({ leaseMs: 60_000 })
       const waiting = (await ours()).acquire({ waitTime, leaseTime: 20_000 })
       await queued(1)
       const after = Date.now()

@@ -8,6 +8,7 @@ import { prefixed } from '../imitation/wire.js'
 import { eventually } from '../../support/eventually.js'
 import type { Raw } from '../../support/raw.js'
 import { A, B, openHoldfast, setUpLayoutFixture, collectEvents } from './fixture.js'
+import { REAL_TIME_LEASE_MS } from '../../faults/support/helpers.js'
 
 const fixture = setUpLayoutFixture()
 const act = <R>(action: () => Promise<R>) => fixture.recorder.act(action)
@@ -156,7 +157,10 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
   })
 
   test("reports the lease as stolen after Redisson's forceUnlock(), and leaves the next holder alone", async () => {
-    const lease = await create(await openHoldfast(fixture, { lockWatchdogTimeout: 3_000 }), 'n').acquire()
+    const lease = await create(
+      await openHoldfast(fixture, { lockWatchdogTimeout: REAL_TIME_LEASE_MS }),
+      'n',
+    ).acquire()
     const [peer, next] = [new Peer(fixture.raw, 'n', A), new Peer(fixture.raw, 'n', B)]
     const forced = await act(() => peer.forceUnlock())
     expect(forced).toMatchObject({ reply: true, messages: published('n') })
@@ -194,20 +198,7 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
   if (publishes) testReleaseMessages(kind)
 })
 
-// All these kinds share the renewal script and the handling of messages.
-test('a lock extends the TTL over three renewals without the key ever expiring', async () => {
-  const lease = await (await openHoldfast(fixture, { lockWatchdogTimeout: 1_800 })).lock('n').acquire()
-  let [raised, last] = [0, 1_800]
-  await eventually(async () => {
-    const ttl = Number(await fixture.raw.command('PTTL', 'n'))
-    expect(ttl).toBeGreaterThan(0)
-    if (ttl > last) raised += 1
-    last = ttl
-    return raised === 3
-  }, 'the third renewal')
-  expect(lease.held).toBe(true)
-})
-
+// All these kinds share the handling of messages.
 test.each(['1', '7', '-3', '', 'no number', '\u0000\u00ff'])(
   'a waiter still gets the lock after receiving the unexpected message %j',
   async (payload) => {

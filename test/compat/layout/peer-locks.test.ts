@@ -5,6 +5,7 @@ import { PeerFencedLock, PeerNonReentrantLock, PeerSpinLock } from '../imitation
 import { PeerReadWriteLock } from '../imitation/read-write-lock.js'
 import { hash, list, text, zset } from '../imitation/snapshot.js'
 import { A, B, C, setUpLayoutFixture } from './fixture.js'
+import { remainderOf } from '../../support/ttl.js'
 
 const fixture = setUpLayoutFixture()
 const act = <R>(action: () => Promise<R>) => fixture.recorder.act(action)
@@ -59,9 +60,10 @@ describe('the simulated Redisson fair lock', () => {
 
   test("bases each waiter's deadline on the previous waiter's deadline, and grants a free lock only to the first waiter", async () => {
     expect(await fair(A).tryWaiting({ now: NOW })).toBeUndefined()
+    const frozenAtMs = Date.now()
     await freeze()
     const first = Number(await fair(B).tryWaiting({ now: NOW + 10 }))
-    expect(first).toSatisfy((ttl: number) => ttl > 29_000 && ttl <= 30_000)
+    expect(first).toEqual(remainderOf(30_000, frozenAtMs))
     const deadline = Number(await fair(B).deadlineOf())
     expect(deadline).toBe(NOW + 10 + 300_000 + first)
     expect(await fair(C).tryWaiting({ now: NOW + 20 })).toBe(deadline - NOW - 20)
@@ -119,17 +121,19 @@ describe('the simulated Redisson fair lock', () => {
   )
 
   test('returns retry delays of 30, 35, 40 and 45 s to four waiters with a 5 s wait time when the lease is 30 s', async () => {
+    const startedAtMs = Date.now()
+    const about = (ms: number) => remainderOf(ms, startedAtMs)
     await fair(A).tryWaiting({ now: NOW })
     const delays = []
     for (const i of [1, 2, 3, 4]) {
       delays.push(Number(await fair(`${B}${i}`).tryWaiting({ now: NOW, waitMs: 5_000 })))
     }
-    expect(delays.map((ms) => Math.ceil(ms / 1_000))).toEqual([30, 35, 40, 45])
+    expect(delays).toEqual([30_000, 35_000, 40_000, 45_000].map(about))
     await fair(`${B}2`).acquireFailed(5_000)
     const again = await Promise.all(
       [1, 3, 4].map((i) => fair(`${B}${i}`).tryWaiting({ now: NOW, waitMs: 5_000 })),
     )
-    expect(again.map((ms) => Math.ceil(Number(ms) / 1_000))).toEqual([30, 30, 30])
+    expect(again).toEqual([30_000, 30_000, 30_000].map(about))
     await fair(A).unlock('1', { now: NOW })
     expect(await fair(`${B}1`).tryWaiting({ now: NOW, waitMs: 5_000 })).toBeUndefined()
   })
@@ -140,12 +144,13 @@ describe('the simulated Redisson read/write lock', () => {
   const holdOf = (owner: string, i: number) => `{n}:${owner}:rwlock_timeout:${i}`
 
   test('adds the new lease to the TTL when the writer re-enters, and downgrades to read mode without publishing', async () => {
+    const startedAtMs = Date.now()
     expect((await act(() => rw(A).write(20_000))).keys).toEqual({
       n: hash({ mode: 'write', [`${A}:write`]: 1 }, 20_000),
     })
     await rw(A).write(20_000)
     const ttl = Number(await fixture.raw.command('PTTL', 'n'))
-    expect(ttl).toSatisfy((ms: number) => ms > 38_000 && ms <= 40_000)
+    expect(ttl).toEqual(remainderOf(40_000, startedAtMs))
     await rw(A).read(10_000)
     expect((await act(() => rw(A).unlockWrite('1', 20_000))).keys).toEqual({
       n: hash({ mode: 'write', [`${A}:write`]: 1, [A]: 1 }, 20_000),

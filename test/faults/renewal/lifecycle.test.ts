@@ -21,6 +21,20 @@ simulateEachTest()
 const NAME = 'orders:42'
 const REASON = new Error('the caller went away')
 
+test('a lock extends the TTL over three renewals without the key ever expiring', async () => {
+  await using fixture = await openFixture()
+  const lease = await fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS }).lock(NAME).acquire()
+  let [raised, last] = [0, SHORT_LEASE_MS]
+  await eventually(async () => {
+    const remaining = await ttl(fixture, NAME)
+    expect(remaining).toBeGreaterThan(0)
+    if (remaining > last) raised += 1
+    last = remaining
+    return raised === 3
+  }, 'the third renewal')
+  expect(lease.held).toBe(true)
+})
+
 test("fault 3: when a renewal's reply arrives after the timeout, the lease is extended from the time the renewal was sent", async () => {
   await using fixture = await openFixture()
   await loadScripts(fixture)

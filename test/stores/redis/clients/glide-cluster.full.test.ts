@@ -5,7 +5,7 @@ import type { ClientAdapter, SubscriberEvents } from '../../../../src/stores/red
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import { eventually } from '../../../support/eventually.js'
-import { GlideClusterClient } from '../../../support/glide.js'
+import { GLIDE_TIMEOUTS, GlideClusterClient } from '../../../support/glide.js'
 import { failure, INCR, delivery, run, script } from './calls.js'
 
 const LONG_MS = 60_000
@@ -22,7 +22,7 @@ describe('the valkey-glide 2 cluster adapter', () => {
   beforeEach(async () => {
     client = await GlideClusterClient.createClient({
       addresses: [{ host: '127.0.0.1', port: cluster.port }],
-      requestTimeout: 2_000,
+      ...GLIDE_TIMEOUTS,
     })
     adapter = createAdapter(client)
   })

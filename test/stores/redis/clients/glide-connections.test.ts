@@ -8,7 +8,7 @@ import type { GlideConfig } from '../../../../src/stores/redis/clients/glide/cli
 import type { SubscriberAdapter } from '../../../../src/stores/redis/clients/adapter.js'
 import { commandCount, startReplicated, type Replicated } from '../replication/fixture.js'
 import { makeCertificates, type Certificates } from '../../../support/access.js'
-import { GlideClient, NodeDiscoveryMode } from '../../../support/glide.js'
+import { GLIDE_TIMEOUTS, GlideClient, NodeDiscoveryMode } from '../../../support/glide.js'
 import { startProxy } from '../../../support/proxy.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { open, VALKEY_GLIDE_2, type OpenClient } from './variants.js'
@@ -34,7 +34,10 @@ afterAll(async () => {
 
 /** Creates a subscriber from this config, regardless of where the client itself is connected. */
 function subscriberWith(config: GlideConfig): SubscriberAdapter {
-  const view = Object.create(client.raw as object, { config: { value: config } }) as object
+  const advancedConfiguration = { ...GLIDE_TIMEOUTS.advancedConfiguration, ...config.advancedConfiguration }
+  const view = Object.create(client.raw as object, {
+    config: { value: { ...config, advancedConfiguration } },
+  }) as object
   const subscriber = createAdapter(view).createSubscriber(NO_EVENTS, false)
   cleanups.push(() => subscriber.close())
   return subscriber
@@ -95,7 +98,7 @@ describe('a connection built from a valkey-glide config', () => {
     const reader = await GlideClient.createClient({
       addresses: [...addressesOf(...replicas.map(({ port }) => port), primary.port)] as { host: string }[],
       readFrom: 'preferReplica',
-      requestTimeout: 2_000,
+      ...GLIDE_TIMEOUTS,
     })
     cleanups.push(() => {
       reader.close()

@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { createAdapter, subscriberFrom } from '../../../../src/stores/redis/clients/detect.js'
 import { type ClientAdapter, passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
 import { eventually } from '../../../support/eventually.js'
-import { GlideClient } from '../../../support/glide.js'
+import { GLIDE_TIMEOUTS, GlideClient } from '../../../support/glide.js'
 import { startProxy, type Proxy } from '../../../support/proxy.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { failure, INCR, delivery, run } from './calls.js'
@@ -114,6 +114,7 @@ export function describeGlide(variant: Variant): void {
       const limited = await GlideClient.createClient({
         addresses: [{ host: '127.0.0.1', port: proxy.port }],
         inflightRequestsLimit: 1,
+        ...GLIDE_TIMEOUTS,
         requestTimeout: 5_000,
       })
       const limitedAdapter = createAdapter(limited)

@@ -3,8 +3,10 @@
  * words for every library.
  */
 import { createServer, type Server, type Socket } from 'node:net'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
+import { outside } from '../../../sim/core/simulation.js'
+import { simulateEachTest } from '../../../sim/each-test.js'
 import '../../../support/glide.js'
 import { freePort } from '../../../support/ports.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
@@ -17,12 +19,10 @@ const LONG_TIMEOUT_MS = 3_600_000
 export function describeNoConnection(libraries: readonly string[]): void {
   const sentinelLibraries = libraries.filter((library) => !library.includes('glide'))
   let dead: readonly string[]
-  let closing: Server
   let server: RedisServer
   let sentinel: RedisServer
   beforeAll(async () => {
     dead = [`127.0.0.1:${String(await freePort())}`, `127.0.0.1:${String(await freePort())}`]
-    closing = await listening((socket) => socket.destroy())
     server = await startRedis()
     await server.send('CONFIG', 'SET', 'requirepass', 'right')
     const monitor = [
@@ -32,8 +32,12 @@ export function describeNoConnection(libraries: readonly string[]): void {
     sentinel = await startRedis({ sentinel: monitor })
   })
   afterAll(async () => {
-    closing.close()
     await Promise.all([server.stop(), sentinel.stop()])
+  })
+  simulateEachTest()
+  beforeEach(() => {
+    server.joinSimulation()
+    sentinel.joinSimulation()
   })
 
   describe.each(libraries)('a failed connect with %s', (library) => {
@@ -50,6 +54,8 @@ export function describeNoConnection(libraries: readonly string[]): void {
     })
 
     it('names the address of a server that closes the connection', async () => {
+      const closing = await listening((socket) => socket.destroy())
+      onTestFinished(() => void closing.close())
       const at = addressOf(closing)
       const closedPattern = new RegExp(
         `${at}: .*(closed|ECONNRESET|EPIPE).* \\(the server closed the connection: `,
@@ -97,7 +103,7 @@ export function describeNoConnection(libraries: readonly string[]): void {
 async function connectError(library: string, url: string, limitMs: number): Promise<string> {
   const packageName = library.replace(/\d$/, '')
   const find = async (name: string): Promise<unknown> =>
-    name === packageName ? ((await import(library)) as unknown) : undefined
+    name === packageName ? outside((): Promise<unknown> => import(library)) : undefined
   const error: unknown = await connectTo(url, limitMs, find).then(
     () => 'connected',
     (thrown: unknown) => thrown,

@@ -3,7 +3,7 @@ import { Redis as Redis6 } from 'ioredis'
 import { Redis as Redis5 } from 'ioredis5'
 import { createClient as createClient6, type RedisClientOptions } from 'redis'
 import { eventually } from '../../../support/eventually.js'
-import { Decoder, GlideClient, ProtocolVersion } from '../../../support/glide.js'
+import { Decoder, GLIDE_TIMEOUTS, GlideClient, ProtocolVersion } from '../../../support/glide.js'
 import { nodeRedis5 } from '../../../support/node-redis-5.js'
 
 /** Library-independent client options. */
@@ -214,7 +214,7 @@ function glideClient(port: number, settings: Settings, lazyConnect = false): Ope
     connect: async () => {
       client = await GlideClient.createClient({
         addresses: [{ host: '127.0.0.1', port }],
-        requestTimeout: 2_000,
+        ...GLIDE_TIMEOUTS,
         lazyConnect,
         ...(password !== undefined && { credentials: { username: username ?? '', password } }),
         ...(database !== undefined && { databaseId: database }),

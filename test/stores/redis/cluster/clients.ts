@@ -3,7 +3,7 @@ import { Cluster as Cluster6 } from 'ioredis'
 import { Cluster as Cluster5 } from 'ioredis5'
 import { createCluster as createCluster6 } from 'redis'
 import { Holdfast, type HoldfastOptions } from 'holdfast'
-import { GlideClusterClient } from '../../../support/glide.js'
+import { GLIDE_TIMEOUTS, GlideClusterClient } from '../../../support/glide.js'
 import { nodeRedis5 } from '../../../support/node-redis-5.js'
 
 /** A connected cluster client. */
@@ -24,7 +24,7 @@ export const CLUSTER_CLIENTS: Readonly<Record<string, (port: number) => Promise<
 async function glide(port: number): Promise<ClusterClient> {
   const client = await GlideClusterClient.createClient({
     addresses: [{ host: '127.0.0.1', port }],
-    requestTimeout: 2_000,
+    ...GLIDE_TIMEOUTS,
   })
   return {
     raw: client,

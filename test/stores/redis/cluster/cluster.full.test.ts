@@ -1,11 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Holdfast, HoldfastOptions, Lease } from 'holdfast'
+import { ManualClock, type Holdfast, type HoldfastOptions, type Lease } from 'holdfast'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2 } from '../clients/variants.js'
 import { openInstance as memberOfOne } from '../doctor/fixture.js'
 import { commandCount } from '../replication/fixture.js'
-import { untilRenewed } from '../../../faults/support/helpers.js'
+import { REAL_TIME_LEASE_MS, untilRenewed, untilSettled } from '../../../faults/support/helpers.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import { eventually } from '../../../support/eventually.js'
 import { CLUSTER_CLIENTS, connectToCluster, type ClusterInstance } from './clients.js'
@@ -127,7 +127,10 @@ describe.each(NAMES)('Redis Cluster with %s', (client) => {
   it('keeps a lease and its waiter while their slot migrates', async () => {
     const name = `moves:${client}`
     const slot = slotOf(name)
-    const [one, other] = [await start(client, { lockWatchdogTimeout: 3_000 }), await start(client)]
+    const [one, other] = [
+      await start(client, { lockWatchdogTimeout: REAL_TIME_LEASE_MS }),
+      await start(client),
+    ]
     const lease = await one.lock(name).acquire()
     const waiting = other.lock(name).acquire(SLOW_POLLING)
     await untilSubscribed(name)
@@ -149,7 +152,7 @@ describe.each(NAMES)('Redis Cluster with %s', (client) => {
 it.each(['ioredis 6', ...inMatrixRun(...NAMES.filter((name) => name !== 'ioredis 6'))])(
   '%s acquires and renews a multiLock whose members are in different slots',
   async (client) => {
-    const holdfast = await start(client, { lockWatchdogTimeout: 3_000 })
+    const holdfast = await start(client, { lockWatchdogTimeout: REAL_TIME_LEASE_MS })
     const locks = ['m1', 'm2', 'm3', 'm4'].map((name) => holdfast.lock(name))
     const lease = await holdfast.multiLock(locks).acquire()
     await untilRenewed(locks.map(({ name }) => name))
@@ -166,10 +169,12 @@ it.each(NAMES.filter((name) => name.startsWith('ioredis')))(
       Promise.all(cluster.nodes.map((node) => node.send('ACL', 'SETUSER', 'default', rule)))
     await setUser('-cluster')
     try {
-      const holdfast = await start(client, { commandTimeout: 1_000 })
-      await expect(holdfast.lock('a').tryAcquire()).rejects.toThrow(
-        /did not connect within \d+ ms.*: .*cluster/i,
-      )
+      // This clock stands still while the process is paused, so the client has time to learn the cause.
+      const clock = new ManualClock()
+      const holdfast = await start(client, { clock, commandTimeout: 1_000 })
+      const attempt = holdfast.lock('a').tryAcquire()
+      await untilSettled(clock, attempt)
+      await expect(attempt).rejects.toThrow(/did not connect within \d+ ms.*: .*cluster/i)
     } finally {
       await setUser('+cluster')
     }

@@ -15,6 +15,8 @@ import type { LockTypeName } from '../../../../src/lease/targets/lock-type.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import type { Migration } from '../../../support/migration.js'
 import { CLUSTER_CLIENTS, type ClusterClient } from './clients.js'
+import { REAL_TIME_LEASE_MS, untilRenewed } from '../../../faults/support/helpers.js'
+import { eventually } from '../../../support/eventually.js'
 
 interface Held {
   release(): Promise<string>
@@ -24,7 +26,6 @@ interface Held {
 const LONG_TIMEOUT = { commandTimeout: 20_000 } as const
 const LEASE_MS = 60_000
 const MIN_HOLD_MS = 3 * LEASE_MS
-const WATCHDOG_MS = 3_000
 
 /** Acquires each kind of object under the given name. */
 const ACQUIRERS: Readonly<Record<string, (holdfast: Holdfast, name: string) => Promise<Held>>> = {
@@ -243,7 +244,7 @@ export function describeSlotMigration(clients: readonly string[]): void {
     it('all leases are renewed, except a read lease whose keys are split between two nodes', async () => {
       const holdfast = new Holdfast((await connect(client)).raw, {
         ...LONG_TIMEOUT,
-        lockWatchdogTimeout: WATCHDOG_MS,
+        lockWatchdogTimeout: REAL_TIME_LEASE_MS,
       })
       atEnd.push(() => holdfast.close({ drain: 0 }))
       const names = ['1', '2', '3'].map((end) => `{${client} kept}${end}`)
@@ -254,7 +255,8 @@ export function describeSlotMigration(clients: readonly string[]): void {
       const leases = await Promise.all(names.flatMap(take))
       const [first = ''] = names
       await (await migrate(first)).moveKeys([first, `${first} read`])
-      await sleep(2 * WATCHDOG_MS)
+      await eventually(() => leases.some((lease) => !lease.held), 'a lease is lost')
+      await untilRenewed(leases.filter((lease) => lease.held).map((lease) => lease.lock))
       expect(leases.map((lease) => lease.held)).toEqual([true, false, true, true, true, true])
     })
   })

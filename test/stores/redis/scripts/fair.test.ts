@@ -4,14 +4,19 @@ import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { PeerFairLock } from '../../../compat/imitation/fair-lock.js'
 import { evaluate, hash, ScriptFixture, text, type Entry, type Step } from './fixture.js'
 import { A, B, C, channel, CLIENT, D, deadlines, E, lock, queue, START } from './fair-names.js'
+import { remainderOf } from '../../../support/ttl.js'
 
 let fixture: ScriptFixture
+let startedAtMs: number
 
 beforeAll(async () => {
   fixture = await ScriptFixture.open()
 })
 afterAll(() => fixture[Symbol.asyncDispose]())
-beforeEach(() => fixture.clear())
+beforeEach(async () => {
+  await fixture.clear()
+  startedAtMs = Date.now()
+})
 
 const keys = { lock, queue, deadlines }
 const scratchKey = 'redisson_unlock_latch:{orders:42}:spare'
@@ -83,12 +88,8 @@ async function deadlineOf(owner: string): Promise<number> {
   return Number(await fixture.raw.command('ZSCORE', deadlines, owner))
 }
 
-/** The holder's TTL is read by the script itself, so it may be a little shorter than the lease. */
-const about = (ms: number): unknown =>
-  expect.toSatisfy((value: unknown) => {
-    const behind = ms - Number(value)
-    return behind >= 0 && behind <= 500
-  }, `at most 500 less than ${ms}`)
+/** The holder's TTL is read by the script itself, so it is shorter than the lease by the time that has passed. */
+const about = (ms: number): unknown => remainderOf(ms, startedAtMs)
 
 /** Removes the holder's TTL, so that elapsed real time does not affect the deadlines. */
 const freeze = () => fixture.raw.command('PERSIST', lock)
@@ -108,7 +109,7 @@ describe("fair lock deadlines follow Redisson's rules", () => {
     expect(second.messages).toEqual([])
     // The real time that elapsed on the TTL is missing from the first deadline and from all later ones.
     const lost = 1_330_010 - (await deadlineOf(B))
-    expect(lost).toBeLessThan(500)
+    expect(30_000 - lost).toEqual(about(30_000))
     const third = await acquire(C, { nowMs: START + 20 })
     expect(third.reply).toMatchObject({ outcome: 'queued', untilMs: 329_990 - lost, head: B })
     expect(third.keys).toMatchObject(queueKeys({ [B]: 1_330_010 - lost, [C]: 1_630_010 - lost }))
@@ -291,7 +292,7 @@ describe('the fair/acquire script', () => {
     expect(await Promise.all([B, C].map(deadlineOf))).toEqual(before)
     await acquire(B, { nowMs: START + 60_000 })
     const [b = NaN, c = NaN] = await Promise.all([B, C].map(deadlineOf))
-    expect(b).toSatisfy((ms: number) => ms > 1_389_000 && ms <= 1_390_000)
+    expect(b).toEqual(about(1_390_000))
     expect(c - b).toBe(300_000)
     await acquire(B, { nowMs: START + 60_000 })
     expect(await deadlineOf(B)).toBe(b)

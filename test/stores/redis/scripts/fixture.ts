@@ -5,6 +5,7 @@ import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
 import { raw, type Message, type Messages, type Raw } from '../../../support/raw.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import type { Value } from '../../../support/resp.js'
+import { ttlSetDuring, type Span } from '../../../support/ttl.js'
 
 /** A key's TTL in milliseconds, measured from the run that set it. */
 export type Ttl = number | 'none'
@@ -29,21 +30,12 @@ interface KeySnapshot {
   readonly expiresAt: number | undefined
 }
 
-/** Server time before and after a run, in epoch milliseconds. */
-interface Span {
-  readonly start: number
-  readonly end: number
-}
-
 export interface RunOptions {
   /** Runs the script on another connection, for example one with fewer permissions. */
   readonly via?: Raw | undefined
   /** Allows the script to shorten a TTL, as a release with a minimum hold or a read release does. */
   readonly mayShorten?: boolean | undefined
 }
-
-// Tolerance for the server's clock, which the server caches and the fixture truncates to milliseconds.
-const CLOCK_TOLERANCE_MS = 2
 
 /** Redisson gives these keys no TTL. */
 const KEYS_WITHOUT_TTL = /^redisson_lock_(queue|timeout|token):/
@@ -162,17 +154,8 @@ export class ScriptFixture implements AsyncDisposable {
     if (expiresAt === undefined) return { entry, expiresAt }
     const old = this.#snapshot.get(key)
     if (old?.expiresAt === expiresAt) return { entry: { ...entry, ttl: old.entry.ttl }, expiresAt }
-    return { entry: { ...entry, ttl: ttlOf(expiresAt, during) }, expiresAt }
+    return { entry: { ...entry, ttl: ttlSetDuring(during, expiresAt) }, expiresAt }
   }
-}
-
-/**
- * Returns the TTL that the run set: a whole number of seconds if one matches the span, otherwise the measured
- * value.
- */
-function ttlOf(expiresAt: number, { start, end }: Span): number {
-  const seconds = Math.ceil((expiresAt - end - CLOCK_TOLERANCE_MS) / 1000) * 1000
-  return seconds <= expiresAt - start + CLOCK_TOLERANCE_MS ? seconds : expiresAt - start
 }
 
 async function serverTimeMs(connection: Raw): Promise<number> {

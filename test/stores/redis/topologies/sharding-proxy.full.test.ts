@@ -8,7 +8,7 @@ import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
 import { Holdfast, ManualClock, type ExclusiveLock, type HoldfastOptions } from '../../../../src/index.js'
 import { CLIENTS } from '../../../contract/clients.js'
 import { openFixture } from '../../../faults/support/fixture.js'
-import { untilSettled } from '../../../faults/support/helpers.js'
+import { REAL_TIME_LEASE_MS, untilSettled } from '../../../faults/support/helpers.js'
 import { onlyInstalled } from '../../../support/addresses.js'
 import { eventually } from '../../../support/eventually.js'
 import { freePort } from '../../../support/ports.js'
@@ -233,7 +233,7 @@ test('behind twemproxy, each lock and permit is renewed on the shard that stores
   await using fixture = await openFixture()
   const renewed = fixture.record('holdfast:renew:ok')
   const lost = fixture.record('holdfast:lost')
-  const { holdfast } = await join('ioredis 6', { lockWatchdogTimeout: 3_000 })
+  const { holdfast } = await join('ioredis 6', { lockWatchdogTimeout: REAL_TIME_LEASE_MS })
   const leases = await Promise.all(
     NAMES.flatMap((name) => [
       holdfast.lock(`lock:${name}`).acquire(),
