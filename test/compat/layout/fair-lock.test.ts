@@ -40,13 +40,17 @@ describe('the Redis layout of a fair lock', () => {
       await peer(A).tryWaiting({ leaseMs: 60_000 })
       const waiting = (await ours()).acquire({ waitTime, leaseTime: 20_000 })
       await queued(1)
-      const after = Date.now()
       const [owner = ''] = await peer(A).queue()
-      const deadline = Number(await peer(A).deadlineOf(owner))
-      expect(deadline).toBeGreaterThanOrEqual(before + wait + 60_000 - (after - before) - 1_000)
-      expect(deadline).toBeLessThanOrEqual(after + wait + 60_000)
+      // The waiter's next attempt may correct the deadline between these two reads.
+      const deadline = await peer(A).deadlineOf(owner)
       const { keys } = await act(() => Promise.resolve())
-      expect(keys).toMatchObject({ [QUEUE]: list(owner), [DEADLINES]: { value: { [owner]: deadline } } })
+      const after = Date.now()
+      const expected: unknown = expect.toSatisfy(
+        (ms: number) =>
+          ms >= before + wait + 60_000 - (after - before) - 1_000 && ms <= after + wait + 60_000,
+      )
+      expect(deadline).toEqual(expected)
+      expect(keys).toMatchObject({ [QUEUE]: list(owner), [DEADLINES]: { value: { [owner]: expected } } })
       const freed = await act(() => peer(A).unlock('1'))
       expect(freed.messages).toContainEqual({ channel: `redisson_lock__channel:{n}:${owner}`, payload: '0' })
       const lease = await waiting

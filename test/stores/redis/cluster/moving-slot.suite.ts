@@ -1,6 +1,6 @@
 /** Tests lock operations while the lock's slot is being migrated. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Holdfast, type CountingLock, type Lease } from 'holdfast'
+import { Holdfast, ManualClock, type CountingLock, type Lease } from 'holdfast'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { systemClock } from '../../../../src/util/clock.js'
 import { newDelivery } from '../../../../src/engine/engine.js'
@@ -15,8 +15,7 @@ import type { LockTypeName } from '../../../../src/lease/targets/lock-type.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import type { Migration } from '../../../support/migration.js'
 import { CLUSTER_CLIENTS, type ClusterClient } from './clients.js'
-import { REAL_TIME_LEASE_MS, untilRenewed } from '../../../faults/support/helpers.js'
-import { eventually } from '../../../support/eventually.js'
+import { untilRenewed, untilSettled } from '../../../faults/support/helpers.js'
 
 interface Held {
   release(): Promise<string>
@@ -26,6 +25,7 @@ interface Held {
 const LONG_TIMEOUT = { commandTimeout: 20_000 } as const
 const LEASE_MS = 60_000
 const MIN_HOLD_MS = 3 * LEASE_MS
+const WATCHDOG_MS = 30_000
 
 /** Acquires each kind of object under the given name. */
 const ACQUIRERS: Readonly<Record<string, (holdfast: Holdfast, name: string) => Promise<Held>>> = {
@@ -242,10 +242,9 @@ export function describeSlotMigration(clients: readonly string[]): void {
     )
 
     it('all leases are renewed, except a read lease whose keys are split between two nodes', async () => {
-      const holdfast = new Holdfast((await connect(client)).raw, {
-        ...LONG_TIMEOUT,
-        lockWatchdogTimeout: REAL_TIME_LEASE_MS,
-      })
+      const clock = new ManualClock()
+      const options = { ...LONG_TIMEOUT, clock, lockWatchdogTimeout: WATCHDOG_MS }
+      const holdfast = new Holdfast((await connect(client)).raw, options)
       atEnd.push(() => holdfast.close({ drain: 0 }))
       const names = ['1', '2', '3'].map((end) => `{${client} kept}${end}`)
       const take = (name: string): Promise<Lease>[] => [
@@ -255,8 +254,14 @@ export function describeSlotMigration(clients: readonly string[]): void {
       const leases = await Promise.all(names.flatMap(take))
       const [first = ''] = names
       await (await migrate(first)).moveKeys([first, `${first} read`])
-      await eventually(() => leases.some((lease) => !lease.held), 'a lease is lost')
-      await untilRenewed(leases.filter((lease) => lease.held).map((lease) => lease.lock))
+      const intact = leases.map((lease) => lease.lock).filter((name) => name !== `${first} read`)
+      for (let round = 0; round < 3; round++) {
+        const renewed = untilRenewed(intact)
+        await clock.advance(WATCHDOG_MS / 3)
+        // Retries need the clock to move.
+        await untilSettled(clock, renewed)
+        await renewed
+      }
       expect(leases.map((lease) => lease.held)).toEqual([true, false, true, true, true, true])
     })
   })
