@@ -46,14 +46,8 @@ export const BINDINGS = {
     releases: { full: ['mariadb'] },
   },
   zookeeper: {
-    'contract-lock': { full: ['3.8'] },
-    'contract-fair': { full: ['3.8'] },
-    'contract-latch': { full: ['3.8'] },
-    'contract-fenced': { full: ['3.9'] },
-    'contract-group': { full: ['3.9'] },
-    'contract-leader': { full: ['3.9'] },
-    'contract-permits': { full: ['3.9'] },
-    'contract-read-write': { full: ['3.9'] },
+    // The versions divide the objects between them.
+    contract: { full: ['3.8', '3.9'] },
     // The default is 3.8, or the installation that HOLDFAST_ZOOKEEPER names.
     starvation: { full: ['default'] },
     standby: { full: ['default'] },

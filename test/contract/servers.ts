@@ -3,6 +3,7 @@ import { afterAll, beforeAll, beforeEach } from 'vitest'
 import { currentSimulation, outside } from '../sim/core/simulation.js'
 import { simulateEachTest } from '../sim/each-test.js'
 import { SimulatedPostgres, startPostgresForSimulation } from '../sim/stores/postgres.js'
+import type { SpareBackends } from '../sim/stores/postgres-backend.js'
 import { SimulatedRedis } from '../sim/stores/redis.js'
 import { simulateSqlite } from '../sim/stores/sqlite.js'
 import type { DatabaseServer } from '../support/databases/server.js'
@@ -58,7 +59,8 @@ export function simulateRedis(servers: () => RedisServers): void {
 export function simulatePostgres(): () => DatabaseServer {
   const server = startForSuite(startPostgresForSimulation)
   simulateEachTest()
-  beforeEach(() => new SimulatedPostgres(currentSimulation(), server().port))
+  const spares: SpareBackends = []
+  beforeEach(() => new SimulatedPostgres(currentSimulation(), server().port, spares))
   return server
 }
 

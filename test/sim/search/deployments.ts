@@ -9,6 +9,7 @@ import type { SimProcess } from '../core/process.js'
 import { outside, type Simulation } from '../core/simulation.js'
 import { SimulatedMemory } from '../stores/memory.js'
 import { SimulatedPostgres, startPostgresForSimulation } from '../stores/postgres.js'
+import type { SpareBackends } from '../stores/postgres-backend.js'
 import { SimulatedRedis } from '../stores/redis.js'
 import type { Library } from './library.js'
 import { OBJECT_KINDS, type ProcessSpec, type StoreName } from './scenario.js'
@@ -41,6 +42,7 @@ const PERMANENT_KEYS = `local keys = {}
 
 export class Servers implements AsyncDisposable {
   readonly #redis: RedisServer[] = []
+  readonly #spareBackends: SpareBackends = []
   #postgres: DatabaseServer | undefined
 
   /** Starts the real servers that are not running yet. Only a red lock needs more than one. */
@@ -84,7 +86,7 @@ export class Servers implements AsyncDisposable {
       })
     await query('DROP TABLE IF EXISTS holdfast_locks')
     return {
-      server: new SimulatedPostgres(simulation, port),
+      server: new SimulatedPostgres(simulation, port, this.#spareBackends),
       connect: async ({ Holdfast }, _, options) => {
         const pool = new pg.Pool({ connectionString: url })
         pool.on('error', () => undefined).on('connect', (client) => client.on('error', () => undefined))

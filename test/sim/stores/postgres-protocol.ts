@@ -37,6 +37,10 @@ export function messageSplitter(): (bytes: Buffer) => Message[] {
   }
 }
 
+export function isReady({ type }: Message): boolean {
+  return type === 'Z'
+}
+
 export function query(sql: string): Message {
   return { type: 'Q', body: `${sql}\0` }
 }

@@ -11,15 +11,16 @@ import type { DatabaseServer } from '../../support/databases/server.js'
 import type { Connection, Listener, Receiver } from '../core/network.js'
 import type { SimProcess } from '../core/process.js'
 import type { Simulation } from '../core/simulation.js'
+import { Backend, type SpareBackends } from './postgres-backend.js'
 import {
   encodeMessages,
   errorResponse,
+  isReady,
   messageSplitter,
   parseBind,
   query,
   type Message,
 } from './postgres-protocol.js'
-import { RealSocket } from './real-socket.js'
 
 const CANCEL_REQUEST = '\x04\xd2\x16\x2e'
 const SYNC: Message = { type: 'S', body: '' }
@@ -51,10 +52,6 @@ function withVirtualTime(message: Message): Message {
   return { ...message, body }
 }
 
-function isReady({ type }: Message): boolean {
-  return type === 'Z'
-}
-
 /** The messages that a client sends before it waits for a reply. */
 interface Statement {
   messages: readonly Message[]
@@ -67,7 +64,7 @@ interface Statement {
 /** A simulated connection and the real one that carries its statements. */
 class Session {
   readonly connection: Connection
-  readonly socket: RealSocket<Message>
+  readonly backend: Backend
   /** The statements without a reply. Only a wait for a row lock leaves any here. */
   readonly statements: Statement[] = []
   /** The process id and secret with which a client cancels a statement. */
@@ -80,9 +77,9 @@ class Session {
   readonly #preparedSql = new Map<string, string>()
   readonly #messages: Message[] = []
 
-  constructor(connection: Connection, port: number) {
+  constructor(connection: Connection, backend: Backend) {
     this.connection = connection
-    this.socket = new RealSocket(port, messageSplitter())
+    this.backend = backend
   }
 
   /** Adds a message, and returns the statement if it is now complete. */
@@ -105,7 +102,7 @@ class Session {
   }
 
   send(messages: readonly Message[]): Promise<Message[]> {
-    return this.socket.exchange(encodeMessages(messages), isReady)
+    return this.backend.send(messages)
   }
 
   /** Runs a statement and returns its replies, or returns undefined if it would wait for a row lock. */
@@ -136,21 +133,22 @@ export class SimulatedPostgres implements Listener {
   /** How many statements have waited for a row lock. */
   blockedCount = 0
   readonly #simulation: Simulation
-  readonly #port: number
+  readonly #openBackend: () => Backend
   readonly #sessions = new Set<Session>()
   /** The sessions that wait for a row lock, in order of arrival. */
   readonly #blocked = new Set<Session>()
-  #admin: RealSocket<Message> | undefined
+  #admin: Backend | undefined
+  #loginCount = 0
   #clockMs = 0
 
   /** Serves a server from {@link startPostgresForSimulation} on the same port of the simulated network. */
-  constructor(simulation: Simulation, port: number) {
+  constructor(simulation: Simulation, port: number, spares?: SpareBackends) {
     this.#simulation = simulation
-    this.#port = port
+    this.#openBackend = () => new Backend(port, spares)
     this.process = simulation.spawn('postgres')
     simulation.network.listeners.set(port, this)
     simulation.defer(() =>
-      Promise.all([this.#admin?.close(), ...[...this.#sessions].map(({ socket }) => socket.close())]),
+      Promise.all([this.#admin?.close(), ...[...this.#sessions].map(({ backend }) => backend.close())]),
     )
   }
 
@@ -170,7 +168,8 @@ export class SimulatedPostgres implements Listener {
             await this.#cancel(message.body.slice(CANCEL_REQUEST.length))
             continue
           }
-          if (session === undefined) this.#sessions.add((session = new Session(connection, this.#port)))
+          if (session === undefined)
+            this.#sessions.add((session = new Session(connection, this.#openBackend())))
           await this.#receive(session, message)
         }
       },
@@ -223,9 +222,11 @@ export class SimulatedPostgres implements Listener {
     const { sql } = session.statements.shift() as Statement
     const wasInTransaction = session.inTransaction
     this.#blocked.delete(session)
-    session.cancelKey ??= replies.find(({ type }) => type === 'K')?.body
     session.inTransaction = replies.at(-1)?.body === 'T'
-    this.#deliver(session, replies)
+    this.#deliver(
+      session,
+      replies.map((reply) => (reply.type === 'K' ? this.#issueCancelKey(session, reply) : reply)),
+    )
     const isIdle = replies.at(-1)?.body === 'I'
     this.#setTimeout(session, isIdle ? Infinity : session.timeoutsMs.idle_in_transaction_session, () => {
       this.#deliver(session, [IDLE_TIMEOUT])
@@ -233,9 +234,15 @@ export class SimulatedPostgres implements Listener {
     })
     if (isIdle && /pg_notify|^NOTIFY|^COMMIT/i.test(sql)) await this.#deliverNotifications()
     if (wasInTransaction && !session.inTransaction) await this.#retryBlocked()
-    await (session.isDisconnected || session.socket.isClosed
+    await (session.isDisconnected || session.backend.isClosed
       ? this.#close(session)
       : this.#runStatements(session))
+  }
+
+  /** Replaces the backend's secret, so that a late cancel request cannot hit the next session that uses the backend. */
+  #issueCancelKey(session: Session, { type, body }: Message): Message {
+    session.cancelKey = body.slice(0, 4) + (++this.#loginCount).toString(36).padStart(4)
+    return { type, body: session.cancelKey }
   }
 
   async #retryBlocked(): Promise<void> {
@@ -268,7 +275,7 @@ export class SimulatedPostgres implements Listener {
     if (!this.#sessions.delete(session)) return
     session.cancelTimeout?.()
     session.connection.replies.close()
-    await session.socket.close()
+    await session.backend.close()
     if (session.inTransaction) await this.#retryBlocked()
   }
 
@@ -281,14 +288,10 @@ export class SimulatedPostgres implements Listener {
     if (this.#clockMs === this.#simulation.wallMs) return
     this.#clockMs = this.#simulation.wallMs
     if (this.#admin === undefined) {
-      this.#admin = new RealSocket(this.#port, messageSplitter())
+      this.#admin = this.#openBackend()
       const startup = { type: '', body: `\0\x03\0\0user\0${USER}\0database\0postgres\0\0` }
-      for (const message of [startup, query(CREATE_CLOCK)])
-        await this.#admin.exchange(encodeMessages([message]), isReady)
+      for (const message of [startup, query(CREATE_CLOCK)]) await this.#admin.send([message])
     }
-    await this.#admin.exchange(
-      encodeMessages([query(`SELECT setval('sim.now_ms', ${this.#clockMs})`)]),
-      isReady,
-    )
+    await this.#admin.send([query(`SELECT setval('sim.now_ms', ${this.#clockMs})`)])
   }
 }

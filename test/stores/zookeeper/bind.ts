@@ -7,15 +7,13 @@ import { standbySuite } from '../../contract/standby.suite.js'
 import { starvationSuite } from '../../contract/starvation.suite.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
 
+const OBJECTS = {
+  '3.8': ['lock', 'fair', 'single-flight', 'latch', 'once'],
+  '3.9': ['fenced', 'group', 'leader', 'permits', 'read-write', 'multi-lock'],
+} as const
+
 export const BINDERS: Binders<'zookeeper'> = {
-  'contract-lock': (version) => declareZookeeperContracts(version, ['lock']),
-  'contract-fair': (version) => declareZookeeperContracts(version, ['fair', 'single-flight']),
-  'contract-latch': (version) => declareZookeeperContracts(version, ['latch', 'once']),
-  'contract-fenced': (version) => declareZookeeperContracts(version, ['fenced']),
-  'contract-group': (version) => declareZookeeperContracts(version, ['group']),
-  'contract-leader': (version) => declareZookeeperContracts(version, ['leader']),
-  'contract-permits': (version) => declareZookeeperContracts(version, ['permits']),
-  'contract-read-write': (version) => declareZookeeperContracts(version, ['read-write', 'multi-lock']),
+  contract: (version) => declareZookeeperContracts(version, OBJECTS[version]),
   starvation: () => {
     const start = () => startZookeeper({ properties: { 'zookeeper.forceSync': 'no' } })
     starvationSuite({ open: latencyEnvironmentsOn(startForSuite(start)), ordered: true, concurrent: true })
