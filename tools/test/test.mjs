@@ -228,25 +228,27 @@ async function provideNode24() {
  * Runs the tests in three lanes of about equal length. Tests of one kind tend to wait or to compute at the same
  * time, so a single lane would leave the processor idle for minutes.
  *
- * The library's tests run on Node 24, where they need a quarter less processor time. All others use this Node.
+ * Most tests run on Node 24, where they need a quarter less processor time. The package's use this Node.
  */
 async function runFullTests(stores) {
   const hasReleases = await unpackEarlierReleases()
   const node24 = { ...(await provideNode24()), NODE_COMPILE_CACHE: resolve('.cache/compiled') }
   const servers = await selectServerProjects(stores, hasReleases)
-  const libraryLane = [
-    { args: [...projectFlags(LIBRARY_PROJECTS), FULL_ONLY_FILTER, 'test/stores/sql/sqlite/'], env: node24 },
-  ]
+  const libraryLane = [{ args: [...projectFlags(['holdfast']), FULL_ONLY_FILTER], env: node24 }]
   const serverLane = [
-    stores.length > 0 ? { args: servers.args, env: { ...servers.env, ...node24 } } : undefined,
-    hasReleases ? { args: projectFlags(['releases']), env: {} } : undefined,
+    {
+      args: [...servers.args, ...projectFlags(['sqlite'])],
+      env: { ...servers.env, ...node24, HOLDFAST_TESTS: 'node:sqlite' },
+    },
   ]
   const programLane = [
-    { args: [...projectFlags(PROGRAM_PROJECTS), FULL_ONLY_FILTER], env: await provideRuntimes() },
+    { args: [...projectFlags(['cli']), FULL_ONLY_FILTER], env: node24 },
+    { args: [...projectFlags(['package']), FULL_ONLY_FILTER], env: await provideRuntimes() },
+    hasReleases ? { args: projectFlags(['releases']), env: node24 } : undefined,
     await provideInteropRun(REDISSON_VERSIONS.slice(0, 1)),
     {
       args: [...projectFlags(['sqlite']), FULL_ONLY_FILTER],
-      env: { ...USE_LIBSQL, HOLDFAST_TESTS: 'other-sqlite' },
+      env: { ...USE_LIBSQL, HOLDFAST_TESTS: 'libsql' },
     },
   ]
   // All lanes use the built package, so none may rebuild it.
@@ -254,7 +256,7 @@ async function runFullTests(stores) {
   // More workers on two cores would delay replies beyond the leases of the tests on real time.
   await runVitestLanes('full run', [
     { workers: 2, runs: libraryLane },
-    { workers: 2, runs: serverLane.filter((run) => run !== undefined) },
+    { workers: 2, runs: serverLane },
     { workers: 1, runs: programLane.filter((run) => run !== undefined) },
   ])
   for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
