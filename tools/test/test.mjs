@@ -228,7 +228,7 @@ async function provideNode24() {
  * Runs the tests in three lanes of about equal length. Tests of one kind tend to wait or to compute at the same
  * time, so a single lane would leave the processor idle for minutes.
  *
- * Most tests run on Node 24, where they need a quarter less processor time. The package's use this Node.
+ * Most tests run on Node 24, where they need a quarter less processor time. The others use this Node.
  */
 async function runFullTests(stores) {
   const hasReleases = await unpackEarlierReleases()
@@ -243,8 +243,8 @@ async function runFullTests(stores) {
   ]
   const programLane = [
     { args: [...projectFlags(['cli']), FULL_ONLY_FILTER], env: node24 },
-    { args: [...projectFlags(['package']), FULL_ONLY_FILTER], env: await provideRuntimes() },
     hasReleases ? { args: projectFlags(['releases']), env: node24 } : undefined,
+    { args: [...projectFlags(['package']), FULL_ONLY_FILTER], env: await provideRuntimes() },
     await provideInteropRun(REDISSON_VERSIONS.slice(0, 1)),
     {
       args: [...projectFlags(['sqlite']), FULL_ONLY_FILTER],

@@ -72,3 +72,17 @@ test('expires a lease on virtual time, and wakes a waiter by a notification', as
   await waiting
   expect(performance.now() - releasedAtMs).toBeLessThan(5)
 })
+
+test('gives a later session the same backend, without the state of the earlier one', async () => {
+  await blocker.end()
+  postgres = new SimulatedPostgres(currentSimulation(), server.port, [])
+  const state = `SELECT pg_backend_pid() AS pid, current_setting('work_mem') AS memory, (SELECT text FROM log),
+    (SELECT count(*) FROM pg_listening_channels()) AS channels, (SELECT count(*) FROM pg_prepared_statements) AS prepared`
+  const first = await openClient()
+  const { rows } = await first.query(state)
+  await first.query(`LISTEN news; SET work_mem = '9MB'`)
+  await first.query('BEGIN')
+  await append(first, 'b')
+  await first.end()
+  expect((await (await openClient()).query(state)).rows).toEqual(rows)
+})
