@@ -1,5 +1,22 @@
 import { systemClock, type Clock } from './clock.js'
 
+/** A timer that fires more than this many milliseconds late indicates that the event loop was stalled. */
+const STALL_THRESHOLD_MS = 5
+/**
+ * The longest extension of a deadline after an event-loop stall: enough to send a delayed command and read
+ * its reply.
+ */
+const MAX_STALL_GRACE_MS = 100
+
+/**
+ * How long to postpone a deadline that is checked late; 0 if the check is on time. While the event loop was
+ * stalled, the reply could not be read, and the command may not even have been written.
+ */
+export function stallGraceMs(deadlineMs: number, nowMs: number): number {
+  const latenessMs = nowMs - deadlineMs
+  return latenessMs > STALL_THRESHOLD_MS ? Math.min(latenessMs, MAX_STALL_GRACE_MS) : 0
+}
+
 /**
  * Awaits `work`, but rejects after `timeoutMs`. Without a timeout, a client library would wait forever for a
  * server that accepts connections and never replies.
@@ -9,7 +26,13 @@ export function withTimeout<T>(timeoutMs: number, work: Promise<T>, keepAlive: b
     const onTimeout = (): void => {
       reject(new Error(`no answer within ${String(timeoutMs)} ms`))
     }
-    const timer = systemClock.setTimer(onTimeout, timeoutMs, keepAlive)
+    const deadlineMs = systemClock.now() + timeoutMs
+    const onDeadline = (): void => {
+      const graceMs = stallGraceMs(deadlineMs, systemClock.now())
+      if (graceMs === 0) onTimeout()
+      else timer = systemClock.setTimer(onTimeout, graceMs, keepAlive)
+    }
+    let timer = systemClock.setTimer(onDeadline, timeoutMs, keepAlive)
     work
       .finally(() => {
         timer.cancel()

@@ -1,4 +1,5 @@
 import { canTimerStillFire, type Clock, type Timer } from '../../util/clock.js'
+import { stallGraceMs } from '../../util/timeouts.js'
 import { LinkedList, type ListNode } from './linked-list.js'
 
 /** A command that waits for its reply. */
@@ -8,23 +9,6 @@ export interface PendingCommand extends ListNode<PendingCommand> {
   readonly keepAlive: boolean
   /** Called once, when the deadline has passed. */
   onDeadline(): void
-}
-
-/** A timer that fires more than this many milliseconds late indicates that the event loop was stalled. */
-const STALL_THRESHOLD_MS = 5
-/**
- * The longest extension of a deadline after an event-loop stall: enough to send a delayed command and read
- * its reply.
- */
-const MAX_STALL_GRACE_MS = 100
-
-/**
- * How long to postpone a deadline that is checked late; 0 if the check is on time. While the event loop was
- * stalled, the reply could not be read, and the command may not even have been written.
- */
-export function stallGraceMs(deadlineMs: number, nowMs: number): number {
-  const latenessMs = nowMs - deadlineMs
-  return latenessMs > STALL_THRESHOLD_MS ? Math.min(latenessMs, MAX_STALL_GRACE_MS) : 0
 }
 
 /**

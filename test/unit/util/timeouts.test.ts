@@ -1,0 +1,28 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { expect, test } from 'vitest'
+import { withTimeout } from '../../../src/util/timeouts.js'
+import { currentSimulation } from '../../sim/core/simulation.js'
+import { simulateEachTest } from '../../sim/each-test.js'
+
+simulateEachTest()
+
+const never = new Promise<never>(() => undefined)
+
+test('withTimeout rejects at the deadline', async () => {
+  await expect(withTimeout(1_000, never, true)).rejects.toThrow('no answer within 1000 ms')
+  expect(performance.now()).toBe(1_000)
+})
+
+test('withTimeout accepts a reply that could not be read while the event loop was stalled', async () => {
+  const reply = sleep(1).then(() => sleep(1, 'reply'))
+  const result = withTimeout(1_000, reply, true)
+  currentSimulation().block(2_000)
+  expect(await result).toBe('reply')
+})
+
+test('withTimeout rejects soon after a stall if there is no reply', async () => {
+  const result = withTimeout(1_000, never, true)
+  currentSimulation().block(2_000)
+  await expect(result).rejects.toThrow('no answer within 1000 ms')
+  expect(performance.now()).toBe(2_100)
+})
