@@ -319,19 +319,23 @@ describe("a waiter's anti-starvation reservation", () => {
 })
 
 describe.each(Object.entries(SHARED))('the anti-starvation reservation of %s', (_, [small, large]) => {
-  /** Leaves one small holder that has overtaken the large waiters. */
+  /** Leaves one small holder, and large waiters that have made a reservation. */
   async function blocked(waiters: number) {
     const fixture = createFixture()
     const { holdfast } = fixture.start()
-    const first = await fixture.inUnrelatedContext(() => small(holdfast))
+    let holder = await fixture.inUnrelatedContext(() => small(holdfast))
     const startedMs = fixture.clock.now()
     const processes = Array.from({ length: waiters }, () => fixture.start())
     for (const each of processes) {
       trackPromise(large(each.holdfast))
       await fixture.clock.advance(100)
     }
-    const holder = await fixture.inUnrelatedContext(() => small(holdfast))
-    await first.release()
+    // A writer reserves at once, and a request for permits only after it has been overtaken.
+    if (small !== read) {
+      const first = holder
+      holder = await small(holdfast)
+      await first.release()
+    }
     while (fixture.reservation() === undefined) await fixture.clock.advance(10)
     return { ...fixture, holdfast, holder, processes, startedMs }
   }
