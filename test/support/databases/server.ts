@@ -208,7 +208,7 @@ export class DatabaseServer implements AsyncDisposable {
         return
       } catch (error) {
         lastError = error
-        await sleep(10)
+        await sleep(40)
       }
     }
     const lines = readFileSync(this.#log, 'utf8').trimEnd().split('\n').slice(-15).join('\n')

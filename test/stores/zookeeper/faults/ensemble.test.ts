@@ -14,6 +14,8 @@ import { SHORT_SESSION } from './fixture.js'
 
 const data = Buffer.from('data')
 const NO_FSYNC = { properties: { 'zookeeper.forceSync': 'no' } }
+/** A server that follows a candidate who then loses the election waits for `initLimit` ticks before it votes again. */
+const LONG_TICKS = { tickTime: 2_000, initLimit: 2 }
 
 async function followersOf(ensemble: Ensemble): Promise<DatabaseServer[]> {
   const leader = await ensemble.leader()
@@ -70,7 +72,7 @@ test.each(ZOOKEEPER_VERSIONS)(
   'fault 126: on %s, a client of a partitioned server distrusts its session before it expires',
   async (version) => {
     // The worst allowed case is a session timeout of two ticks. The follower keeps serving for ten more seconds.
-    await using ensemble = await startEnsemble({ version, settings: { tickTime: 2_000 } })
+    await using ensemble = await startEnsemble({ version, settings: LONG_TICKS })
     const [follower] = await followersOf(ensemble)
     if (follower === undefined) throw new Error('there is no follower')
     await using holder = await openTestSession(follower.url, { timeoutMs: 4_000 })
@@ -129,7 +131,7 @@ test('fault 137: the queue node of a dead client expires even if a new leader is
 })
 
 describe('with a follower that keeps serving for ten seconds without its leader,', () => {
-  const sharedEnsemble = startForSuite(() => startEnsemble({ ...NO_FSYNC, settings: { tickTime: 2_000 } }))
+  const sharedEnsemble = startForSuite(() => startEnsemble({ ...NO_FSYNC, settings: LONG_TICKS }))
 
   test('calls through a lagging follower see the changes that completed before them', async () => {
     const ensemble = sharedEnsemble()
