@@ -3,6 +3,7 @@ import { defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 import { currentSources } from './test/compat/releases/current-sources.js'
 import { BINDINGS } from './test/contract/bindings.js'
+import { IS_FULL_MATRIX } from './test/support/matrix.js'
 import { findUnmetRequirements } from './tools/test/absences.mjs'
 import { writeBindings } from './tools/test/write-bindings.mjs'
 
@@ -37,12 +38,11 @@ const serverProjects = {
 /** Files that the quick run omits: see CONTRIBUTING.md. */
 const fullRunOnlyPatterns = process.env['HOLDFAST_TESTS'] === 'quick' ? ['**/*.full.test.ts'] : []
 
-/** Every lock type sends the same statements, so the two SQLite libraries divide the shared suites between them. */
-const SUITES_OF_OTHER_SQLITE: Readonly<Record<string, string[]>> = {
-  'node:sqlite': ['**/sqlite/contract-1.full.test.ts'],
-  libsql: ['**/sqlite/{contract-[23],histories,starvation}.full.test.ts'],
-}
-const otherSqlitePatterns = SUITES_OF_OTHER_SQLITE[process.env['HOLDFAST_TESTS'] ?? ''] ?? []
+/** Every lock type sends the same statements, so CI runs only part of the shared suites on the second SQLite library. */
+const repeatedSqlitePatterns =
+  process.env['HOLDFAST_TESTS'] === 'other-sqlite' && !IS_FULL_MATRIX
+    ? ['**/{contract-[23],histories,starvation}.full.test.ts']
+    : []
 
 /** The smoke tests of the runtimes that tools/test/test.mjs could not download, and has reported as left out. */
 const missingRuntimePatterns = (process.env['HOLDFAST_MISSING_RUNTIMES']?.match(/\w+/g) ?? []).map(
@@ -136,7 +136,7 @@ export default defineConfig({
         test: {
           name,
           include: withGeneratedTests(`${folder}/**/*.test.ts`),
-          exclude: [...fullRunOnlyPatterns, ...missingReleasePatterns, ...otherSqlitePatterns],
+          exclude: [...fullRunOnlyPatterns, ...missingReleasePatterns, ...repeatedSqlitePatterns],
           testTimeout: 60_000,
           hookTimeout: 120_000,
         },

@@ -16,12 +16,17 @@ import type { Verdict } from '../test/faults/limits/fixture.js'
 import { clientsOf, crashHandler, type Counts, type Outcome } from './runner/trials.js'
 
 /**
- * The mutants that `--short` runs: one on a single Redis, and one for each kind of deployment that the simulator lacks.
- * CI finds the other single-server mutants with the simulator's search.
+ * The mutants that `--short` runs: one each for locks, read/write locks, permits, notifications, starvation,
+ * replicas and the other stores.
  */
 const SHORT_MUTANTS: readonly string[] = [
   'release-blind',
+  'writer-unasked',
+  'permit-short',
+  'release-mute',
+  'reservation-ignored',
   'no-wait',
+  'row-overwritten',
   'cancel-believed',
   'look-forgotten',
   'version-ignored',

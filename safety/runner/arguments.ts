@@ -48,7 +48,7 @@ const ALL_CLIENTS = [...CLIENTS, ...SQL_CLIENTS, ...SQLITE_CLIENTS, BUILT_IN_ZOO
 export const HELP = `usage: npm run test:safety -- [options]
 
   --short              inject each fault once on single and on replicas (default acks, slow faults skipped), and run
-                       a few mutants; takes about 2.5 minutes, or under a minute with --shape postgres,
+                       a few mutants; takes about 3.5 minutes, or 1 to 2 minutes with --shape postgres,
                        postgres-standby, mariadb, sqlite or zookeeper
   --shape NAME         topology to test (repeatable): ${TOPOLOGIES.join(', ')}
   --seconds N          how long to inject faults for each topology and --acks value (default: ${String(DEFAULT_SECONDS)})

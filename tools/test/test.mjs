@@ -236,10 +236,7 @@ async function runFullTests(stores) {
   const servers = await selectServerProjects(stores, hasReleases)
   const libraryLane = [{ args: [...projectFlags(['holdfast']), FULL_ONLY_FILTER], env: node24 }]
   const serverLane = [
-    {
-      args: [...servers.args, ...projectFlags(['sqlite'])],
-      env: { ...servers.env, ...node24, HOLDFAST_TESTS: 'node:sqlite' },
-    },
+    { args: [...servers.args, ...projectFlags(['sqlite'])], env: { ...servers.env, ...node24 } },
   ]
   const programLane = [
     { args: [...projectFlags(['cli']), FULL_ONLY_FILTER], env: node24 },
@@ -248,7 +245,7 @@ async function runFullTests(stores) {
     await provideInteropRun(REDISSON_VERSIONS.slice(0, 1)),
     {
       args: [...projectFlags(['sqlite']), FULL_ONLY_FILTER],
-      env: { ...USE_LIBSQL, HOLDFAST_TESTS: 'libsql' },
+      env: { ...USE_LIBSQL, HOLDFAST_TESTS: 'other-sqlite' },
     },
   ]
   // All lanes use the built package, so none may rebuild it.
