@@ -4,7 +4,7 @@ import { RealSocket } from './real-socket.js'
 
 interface Login {
   /** The client's first message, which has its user, database and settings. */
-  readonly startup: string
+  readonly startup: Buffer
   readonly greeting: readonly Message[]
   readonly socket: RealSocket<Message>
 }
@@ -32,7 +32,7 @@ export class Backend {
   /** Returns the replies up to ReadyForQuery. The first call must send the startup message. */
   async send(messages: readonly Message[]): Promise<Message[]> {
     if (this.#login !== undefined) return this.#login.socket.exchange(encodeMessages(messages), isReady)
-    this.#login = await this.#logIn(messages[0] as Message)
+    this.#login = await this.#logIn(messages)
     return [...this.#login.greeting]
   }
 
@@ -44,13 +44,17 @@ export class Backend {
     this.#spares.push(this.#login)
   }
 
-  async #logIn(startup: Message): Promise<Login> {
-    const index = this.#spares?.findIndex((spare) => spare.startup === startup.body) ?? -1
-    if (index >= 0) return this.#spares?.splice(index, 1)[0] as Login
+  async #logIn(messages: readonly Message[]): Promise<Login> {
+    const startup = encodeMessages(messages)
+    const spare = this.#spares?.find((login) => login.startup.equals(startup) && !login.socket.isClosed)
+    if (spare !== undefined) {
+      this.#spares?.splice(this.#spares.indexOf(spare), 1)
+      return spare
+    }
     const socket = new RealSocket(this.#port, messageSplitter())
     return {
-      startup: startup.body,
-      greeting: await socket.exchange(encodeMessages([startup]), isReady),
+      startup,
+      greeting: await socket.exchange(startup, isReady),
       socket,
     }
   }

@@ -23,6 +23,9 @@ import {
 } from './postgres-protocol.js'
 
 const CANCEL_REQUEST = '\x04\xd2\x16\x2e'
+/** The settings that are renamed, so that the real server ignores them. */
+const TIMEOUTS = ['lock_timeout', 'statement_timeout', 'idle_in_transaction_session_timeout']
+const TIMEOUT_PATTERN = new RegExp(`\\b(${TIMEOUTS.join('|')})\\b`, 'g')
 const SYNC: Message = { type: 'S', body: '' }
 const LOCK_TIMEOUT = errorResponse('ERROR', '55P03', 'canceling statement due to lock timeout')
 const STATEMENT_TIMEOUT = errorResponse('ERROR', '57014', 'canceling statement due to statement timeout')
@@ -40,15 +43,16 @@ const CREATE_CLOCK = `SET client_min_messages = error; CREATE SCHEMA IF NOT EXIS
 
 /** Starts a server for {@link SimulatedPostgres}. */
 export function startPostgresForSimulation(): Promise<DatabaseServer> {
+  // A backend never forgets a custom setting, so new and reused ones look alike only if all have them from the start.
+  const virtualTimeouts = Object.fromEntries(TIMEOUTS.map((name) => [`sim.${name}`, 0]))
   // Password checks would use Node's thread pool, and autovacuum takes locks at times of its own choosing.
-  return startPostgres({ fast: true, trust: true, settings: { lock_timeout: 1, autovacuum: 'off' } })
+  const settings = { ...virtualTimeouts, lock_timeout: 1, autovacuum: 'off' }
+  return startPostgres({ fast: true, trust: true, settings })
 }
 
 function withVirtualTime(message: Message): Message {
   if (message.type !== 'P' && message.type !== 'Q') return message
-  const body = message.body
-    .replaceAll('clock_timestamp()', 'sim.now()')
-    .replace(/\b(lock|statement|idle_in_transaction_session)_timeout\b/g, 'sim.$&')
+  const body = message.body.replaceAll('clock_timestamp()', 'sim.now()').replace(TIMEOUT_PATTERN, 'sim.$&')
   return { ...message, body }
 }
 

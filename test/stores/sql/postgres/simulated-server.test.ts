@@ -77,10 +77,11 @@ test('gives a later session the same backend, without the state of the earlier o
   await blocker.end()
   postgres = new SimulatedPostgres(currentSimulation(), server.port, [])
   const state = `SELECT pg_backend_pid() AS pid, current_setting('work_mem') AS memory, (SELECT text FROM log),
+    current_setting('statement_timeout', true) AS timeout,
     (SELECT count(*) FROM pg_listening_channels()) AS channels, (SELECT count(*) FROM pg_prepared_statements) AS prepared`
   const first = await openClient()
   const { rows } = await first.query(state)
-  await first.query(`LISTEN news; SET work_mem = '9MB'`)
+  await first.query(`LISTEN news; SET work_mem = '9MB'; SET statement_timeout = 9000`)
   await first.query('BEGIN')
   await append(first, 'b')
   await first.end()
