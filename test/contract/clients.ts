@@ -92,7 +92,7 @@ function ioredis(name: ClientName, { Redis, Cluster }: Ioredis): ClientKind {
 }
 
 /** On real time, the default of one second for loading the slot map would not outlast a pause of the process. */
-function slotsTimeout(): { slotsRefreshTimeout?: number } {
+export function slotsTimeout(): { slotsRefreshTimeout?: number } {
   return currentProcess() === undefined ? { slotsRefreshTimeout: 3_000 } : {}
 }
 

@@ -3,6 +3,7 @@ import { Cluster as Cluster6 } from 'ioredis'
 import { Cluster as Cluster5 } from 'ioredis5'
 import { createCluster as createCluster6 } from 'redis'
 import { Holdfast, type HoldfastOptions } from 'holdfast'
+import { slotsTimeout } from '../../../contract/clients.js'
 import { GLIDE_TIMEOUTS, GlideClusterClient } from '../../../support/glide.js'
 import { nodeRedis5 } from '../../../support/node-redis-5.js'
 
@@ -14,8 +15,9 @@ export interface ClusterClient {
 
 /** Client factories, keyed by library and version. */
 export const CLUSTER_CLIENTS: Readonly<Record<string, (port: number) => Promise<ClusterClient>>> = {
-  'ioredis 5': (port) => ioredis(new Cluster5([{ host: '127.0.0.1', port }]) as unknown as Cluster6),
-  'ioredis 6': (port) => ioredis(new Cluster6([{ host: '127.0.0.1', port }])),
+  'ioredis 5': (port) =>
+    ioredis(new Cluster5([{ host: '127.0.0.1', port }], slotsTimeout()) as unknown as Cluster6),
+  'ioredis 6': (port) => ioredis(new Cluster6([{ host: '127.0.0.1', port }], slotsTimeout())),
   'node-redis 5': (port) => nodeRedis(nodeRedis5.createCluster, port),
   'node-redis 6': (port) => nodeRedis(createCluster6, port),
   'valkey-glide 2': glide,

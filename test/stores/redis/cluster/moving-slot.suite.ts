@@ -253,7 +253,9 @@ export function describeSlotMigration(clients: readonly string[]): void {
       ]
       const leases = await Promise.all(names.flatMap(take))
       const [first = ''] = names
-      await (await migrate(first)).moveKeys([first, `${first} read`])
+      const migration = await migrate(first)
+      await migration.moveKeys([first, `${first} read`])
+      const unrenewedExpiryMs = Date.now() + WATCHDOG_MS
       const intact = leases.map((lease) => lease.lock).filter((name) => name !== `${first} read`)
       for (let round = 0; round < 3; round++) {
         const renewed = untilRenewed(intact)
@@ -263,6 +265,9 @@ export function describeSlotMigration(clients: readonly string[]): void {
         await renewed
       }
       expect(leases.map((lease) => lease.held)).toEqual([true, false, true, true, true, true])
+      await migration.end()
+      for (const name of intact)
+        expect(await migration.to.send('PEXPIRETIME', name), name).toBeGreaterThan(unrenewedExpiryMs)
     })
   })
 }
