@@ -15,6 +15,8 @@ export {
 export const GLIDE_TIMEOUTS = {
   requestTimeout: 3_000,
   advancedConfiguration: { connectionTimeout: 3_000 },
+  // After an outage of three seconds, the default delay between reconnects is longer than `requestTimeout`.
+  connectionBackoff: { factor: 100, exponentBase: 2, numberOfRetries: 2 },
 } as const
 
 Logger.init('off')
