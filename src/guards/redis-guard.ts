@@ -5,6 +5,7 @@ import { type ClientAdapter, passThroughRun, AdapterError } from '../stores/redi
 import { guardAccess, type GuardAccessReply } from '../stores/redis/scripts.js'
 import { StaleTokenError, UnavailableError, WrongTypeError } from '../errors.js'
 import { describeValue } from '../util/errors.js'
+import { setReplyTimer } from '../util/timeouts.js'
 import { checkDuration, rejectUnknownKeys } from '../options/option-checks.js'
 import { checkResource, checkToken } from './token-floor.js'
 
@@ -143,22 +144,12 @@ export class RedisGuard implements AsyncDisposable {
     const delivery = newDelivery()
     let cancelTimer = (): void => undefined
     const timeoutPromise = new Promise<never>((_, reject) => {
-      const timer = systemClock.setTimer(
-        () => {
-          abandon(delivery)
-          reject(
-            new UnavailableError(
-              `RedisGuard received no reply within ${String(this.#timeoutMs)} ms (commandTimeout)`,
-              undefined,
-              {
-                outcome: outcomeOf(delivery),
-              },
-            ),
-          )
-        },
-        this.#timeoutMs,
-        true,
-      )
+      const onTimeout = (): void => {
+        abandon(delivery)
+        const message = `RedisGuard received no reply within ${String(this.#timeoutMs)} ms (commandTimeout)`
+        reject(new UnavailableError(message, undefined, { outcome: outcomeOf(delivery) }))
+      }
+      const timer = setReplyTimer(onTimeout, this.#timeoutMs, { clock: systemClock, keepAlive: true })
       cancelTimer = () => {
         timer.cancel()
       }

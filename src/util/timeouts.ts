@@ -1,4 +1,4 @@
-import { systemClock, type Clock } from './clock.js'
+import { systemClock, type Clock, type Timer } from './clock.js'
 
 /** A timer that fires more than this many milliseconds late indicates that the event loop was stalled. */
 const STALL_THRESHOLD_MS = 5
@@ -17,6 +17,33 @@ export function stallGraceMs(deadlineMs: number, nowMs: number): number {
   return latenessMs > STALL_THRESHOLD_MS ? Math.min(latenessMs, MAX_STALL_GRACE_MS) : 0
 }
 
+interface TimerOptions {
+  readonly clock: Clock
+  readonly keepAlive: boolean
+}
+
+/** Sets the timeout of a wait for I/O. Unlike a plain timer, it grants {@link stallGraceMs} once. */
+export function setReplyTimer(
+  onTimeout: () => void,
+  timeoutMs: number,
+  { clock, keepAlive }: TimerOptions,
+): Timer {
+  const deadlineMs = clock.now() + timeoutMs
+  const onDeadline = (): void => {
+    const graceMs = stallGraceMs(deadlineMs, clock.now())
+    if (graceMs === 0) onTimeout()
+    else timer = clock.setTimer(onTimeout, graceMs, keepAlive)
+  }
+  let timer = clock.setTimer(onDeadline, timeoutMs, keepAlive)
+  return {
+    cancel: () => timer.cancel(),
+    keepAlive(on) {
+      keepAlive = on
+      timer.keepAlive(on)
+    },
+  }
+}
+
 /**
  * Awaits `work`, but rejects after `timeoutMs`. Without a timeout, a client library would wait forever for a
  * server that accepts connections and never replies.
@@ -26,13 +53,7 @@ export function withTimeout<T>(timeoutMs: number, work: Promise<T>, keepAlive: b
     const onTimeout = (): void => {
       reject(new Error(`no answer within ${String(timeoutMs)} ms`))
     }
-    const deadlineMs = systemClock.now() + timeoutMs
-    const onDeadline = (): void => {
-      const graceMs = stallGraceMs(deadlineMs, systemClock.now())
-      if (graceMs === 0) onTimeout()
-      else timer = systemClock.setTimer(onTimeout, graceMs, keepAlive)
-    }
-    let timer = systemClock.setTimer(onDeadline, timeoutMs, keepAlive)
+    const timer = setReplyTimer(onTimeout, timeoutMs, { clock: systemClock, keepAlive })
     work
       .finally(() => {
         timer.cancel()
@@ -42,13 +63,9 @@ export function withTimeout<T>(timeoutMs: number, work: Promise<T>, keepAlive: b
 }
 
 /** Resolves when `work` settles or after `timeoutMs`, whichever is first. Never rejects. */
-export function waitAtMost(
-  timeoutMs: number,
-  work: Promise<unknown>,
-  { clock, keepAlive }: { readonly clock: Clock; readonly keepAlive: boolean },
-): Promise<void> {
+export function waitAtMost(timeoutMs: number, work: Promise<unknown>, options: TimerOptions): Promise<void> {
   return new Promise((resolve) => {
-    const timer = clock.setTimer(resolve, timeoutMs, keepAlive)
+    const timer = setReplyTimer(resolve, timeoutMs, options)
     const onSettled = (): void => {
       timer.cancel()
       resolve()

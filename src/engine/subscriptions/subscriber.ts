@@ -1,6 +1,6 @@
 import { systemClock, type Timer } from '../../util/clock.js'
 import { isError } from '../../util/errors.js'
-import { backoffMs, withTimeout } from '../../util/timeouts.js'
+import { backoffMs, setReplyTimer, withTimeout } from '../../util/timeouts.js'
 import type { ChannelKind, SubscriberEvents, SubscriberAdapter } from './subscriber-adapter.js'
 
 /** The callbacks through which a connection reports to its {@link Subscriber}. */
@@ -44,11 +44,6 @@ const INITIAL_BACKOFF_MS = 50
 const MAX_BACKOFF_MS = 2_000
 /** A connection that does not reply within this time is replaced, because it may be half-open. */
 const REPLY_TIMEOUT_MS = 3_000
-/**
- * Extra time that is allowed after the reply timeout. A reply may have arrived while this process was blocked
- * or suspended, and still has to be read.
- */
-const REPLY_GRACE_MS = 100
 /**
  * How long the result of a ping is cached. When a waiter's poll finds that the lock was released but no
  * notification arrived, the waiter pings the subscriber connection. If holders never publish notifications,
@@ -264,9 +259,7 @@ export class Subscriber implements SubscriberAdapter {
     // is reported through `onDrop`.
     const result = connection.ping().catch(() => undefined)
     try {
-      await withTimeout(REPLY_TIMEOUT_MS, result, false).catch(() =>
-        withTimeout(REPLY_GRACE_MS, result, false),
-      )
+      await withTimeout(REPLY_TIMEOUT_MS, result, false)
       return true
     } catch {
       if (this.#connection === connection) this.#fail(new Error(NO_REPLY_MESSAGE))
@@ -279,13 +272,7 @@ export class Subscriber implements SubscriberAdapter {
     const giveUp = (): void => {
       if (this.#connection === connection) this.#fail(new Error(NO_REPLY_MESSAGE))
     }
-    let timer = systemClock.setTimer(
-      () => {
-        timer = systemClock.setTimer(giveUp, REPLY_GRACE_MS, false)
-      },
-      REPLY_TIMEOUT_MS,
-      false,
-    )
+    const timer = setReplyTimer(giveUp, REPLY_TIMEOUT_MS, { clock: systemClock, keepAlive: false })
     try {
       return await send()
     } finally {

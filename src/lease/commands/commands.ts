@@ -12,7 +12,7 @@ import {
 } from '../../engine/engine.js'
 import type { Operation, ReplyOf } from '../../engine/operations.js'
 import { isError } from '../../util/errors.js'
-import { stallGraceMs } from '../../util/timeouts.js'
+import { setReplyTimer } from '../../util/timeouts.js'
 import { Deadlines, type PendingCommand } from './deadlines.js'
 import type { Interrupt } from './interrupt.js'
 import { findContestedName, registerSibling, runFairly } from './sibling-instances.js'
@@ -186,7 +186,7 @@ class Command<R> implements PendingCommand {
   readonly #delivery: Delivery
   readonly #options: LateReplyOptions<R>
   readonly #commands: Commands
-  #timer: Timer | undefined
+  readonly #timer: Timer | undefined
   #isPending = true
   #reject: ((error: Error) => void) | undefined
 
@@ -197,23 +197,7 @@ class Command<R> implements PendingCommand {
     this.#options = options
     this.#commands = commands
     if (deadlines.canAppend(deadlineMs)) deadlines.add(this)
-    else
-      this.#timer = clock.setTimer(
-        () => {
-          const graceMs = stallGraceMs(deadlineMs, clock.now())
-          if (graceMs === 0) this.onDeadline()
-          else
-            this.#timer = clock.setTimer(
-              () => {
-                this.onDeadline()
-              },
-              graceMs,
-              keepAlive,
-            )
-        },
-        deadlineMs - clock.now(),
-        keepAlive,
-      )
+    else this.#timer = setReplyTimer(() => this.onDeadline(), deadlineMs - clock.now(), { clock, keepAlive })
     interrupt?.listen(this.#onInterrupt)
   }
 

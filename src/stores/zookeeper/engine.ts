@@ -1,4 +1,5 @@
 import type { Clock } from '../../util/clock.js'
+import { setReplyTimer } from '../../util/timeouts.js'
 import { globMatcher } from '../../util/glob.js'
 import type { ObjectType } from '../../diagnostics.js'
 import { abandon, newDelivery, recordReply, recordSend, type Delivery } from '../../engine/delivery.js'
@@ -234,7 +235,7 @@ export class ZooKeeperEngine implements Engine {
     const onTimeout = (): void => {
       abandon(delivery)
     }
-    const timer = this.#clock.setTimer(onTimeout, this.#listTimeoutMs, true)
+    const timer = setReplyTimer(onTimeout, this.#listTimeoutMs, { clock: this.#clock, keepAlive: true })
     try {
       return await this.#sessions.ready(delivery)
     } finally {

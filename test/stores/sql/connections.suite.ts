@@ -236,6 +236,19 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
     },
   )
 
+  it('running and queued statements do not time out because the event loop was stalled', async () => {
+    const clock = new ManualClock()
+    const connections = await open(defaultClient, server.url, { clock })
+    await query(connections, 'SELECT 1')
+    server.pause()
+    const results = Promise.allSettled([query(connections, 'SELECT 1'), query(connections, 'SELECT 2')])
+    await clock.advance(0)
+    clock.block(2 * LONG_TIMEOUT_MS)
+    await clock.advance(0)
+    server.resume()
+    expect(await results).toMatchObject([{ status: 'fulfilled' }, { status: 'fulfilled' }])
+  })
+
   it('a database deadlock is reported as a write conflict (fault S15)', async () => {
     const connections = await open(defaultClient, server.url)
     for (const id of [1, 2]) await query(connections, `INSERT INTO thing VALUES (${String(id)}, NULL, 0)`)

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { MAX_FRAME_BYTES } from '../../../src/stores/zookeeper/clients/jute.js'
 import { Holdfast } from '../../../src/index.js'
+import { ManualClock } from '../../../src/util/clock.js'
 import { resolveNames } from '../../support/zookeeper/dns.js'
 import { openTestSession } from '../../support/zookeeper/session.js'
 import { openFixture, makeUnreachable, type ZookeeperFixture } from './faults/fixture.js'
@@ -151,4 +152,17 @@ test('a getChildren reply that is too large fails only that request, and the con
   await expect(holdfast.locks().next()).rejects.toThrow(/too large to list \/crowded: \d+ bytes/)
   expect((await holdfast.doctor()).findings[0]).toMatchObject({ code: 'path-too-large' })
   expect(await lease.release()).toBe('released')
+})
+
+test('opening a session does not time out because the event loop was stalled', async () => {
+  const clock = new ManualClock()
+  const { cable, url } = await fixture.cable()
+  const handshake = cable.holdReply(/./s)
+  const opening = openTestSession(url, { clock })
+  await handshake.reached
+  clock.block(60_000)
+  await clock.advance(0)
+  handshake.release()
+  await using session = await opening
+  expect(session.state).toBe('up')
 })

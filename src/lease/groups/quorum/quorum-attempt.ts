@@ -1,6 +1,7 @@
 import { EngineError } from '../../../engine/engine.js'
 import { ClosedError, UnavailableError } from '../../../errors.js'
 import type { Timer } from '../../../util/clock.js'
+import { setReplyTimer } from '../../../util/timeouts.js'
 import { ownTtlOf, type ResolvedAcquireOptions } from '../../../options/options.js'
 import { acquire } from '../../acquire/acquire.js'
 import type { AcquireRequest } from '../../acquire/request.js'
@@ -102,14 +103,14 @@ export class QuorumAttempt {
     const timeoutMs = memberTimeoutMs(this.#lock, ownTtlOf(this.#call.options))
     const nowMs = clock.now()
     const deadlineMs = this.#call.attemptDeadline(timeoutMs, nowMs)
-    this.#timer = clock.setTimer(
+    this.#timer = setReplyTimer(
       () => {
         // A member is not at fault if the call's `waitTime` has left it less than its timeout.
         this.#hasMemberTimeoutPassed = deadlineMs >= nowMs + timeoutMs || this.#call.options.waitTimeMs === 0
         this.#abortController.abort(memberTimeoutError(this.#lock.displayName))
       },
       Math.max(0, deadlineMs - nowMs),
-      true,
+      { clock, keepAlive: true },
     )
     this.#call.listen(this.#abort)
     return new Promise((resolve, reject) => {

@@ -1,4 +1,5 @@
 import type { Clock } from '../../../util/clock.js'
+import { setReplyTimer } from '../../../util/timeouts.js'
 import { setAbandonListener, type Delivery } from '../../../engine/delivery.js'
 import { abandonedError } from '../../../engine/engine.js'
 import type { SqlConnection } from './driver.js'
@@ -64,7 +65,7 @@ export class ConnectionQueue {
       },
     }
     const { clock, timeoutMs, timeoutError } = this.#options
-    const timer = clock.setTimer(() => waiter.reject(timeoutError()), timeoutMs, false)
+    const timer = setReplyTimer(() => waiter.reject(timeoutError()), timeoutMs, { clock, keepAlive: false })
     queue.add(waiter)
     if (delivery) setAbandonListener(delivery, () => waiter.reject(abandonedError()))
     if (delivery?.abandoned) waiter.reject(abandonedError())

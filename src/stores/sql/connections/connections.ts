@@ -1,4 +1,5 @@
 import { abandonedError, type Delivery } from '../../../engine/engine.js'
+import { setReplyTimer } from '../../../util/timeouts.js'
 import {
   IDLE_TRANSACTION_TIMEOUT_MS,
   type StatementResult,
@@ -148,7 +149,10 @@ export class Connections {
       connection.destroy()
     }
     // A SQLite connection limits its own waiting.
-    const timer = this.#dialect === 'sqlite' ? undefined : clock.setTimer(onTimeout, timeoutMs, false)
+    const timer =
+      this.#dialect === 'sqlite'
+        ? undefined
+        : setReplyTimer(onTimeout, timeoutMs, { clock, keepAlive: false })
     try {
       const result = await connection.run(text, values, script)
       this.#pool.clearLastError()

@@ -1,5 +1,5 @@
 import { pause, type Clock } from '../../../util/clock.js'
-import { withTimeout } from '../../../util/timeouts.js'
+import { setReplyTimer, withTimeout } from '../../../util/timeouts.js'
 import { Connection, connectionLossError, type Reply, type ConnectResponse } from './connection.js'
 import { ConnectFailures } from './connect-failures.js'
 import { LookupTimeoutError, type Endpoint } from './endpoints.js'
@@ -228,7 +228,7 @@ export class ClientSession implements Session {
             connectionLossError(`open a session within ${timeoutMs} ms`, 'not-applied', this.#lastError),
           ),
         )
-      const timer = this.#clock.setTimer(onTimeout, timeoutMs, false)
+      const timer = setReplyTimer(onTimeout, timeoutMs, { clock: this.#clock, keepAlive: false })
     })
   }
 

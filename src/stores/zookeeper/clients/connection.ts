@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
 import type { Clock, Timer } from '../../../util/clock.js'
+import { setReplyTimer } from '../../../util/timeouts.js'
 import { afterTick } from '../../../util/defer.js'
 import { HandshakeDroppedError } from './connect-failures.js'
 import { dial, isConnectionReset, type Endpoint } from './endpoints.js'
@@ -125,7 +126,7 @@ export class Connection {
     }
     // Connect before starting the timer, so that no timer leaks if connecting throws.
     this.#socket = this.#connect(parameters)
-    this.#timer = clock.setTimer(onTimeout, parameters.handshakeTimeoutMs, false)
+    this.#timer = setReplyTimer(onTimeout, parameters.handshakeTimeoutMs, { clock, keepAlive: false })
   }
 
   /** Whether requests may be sent. */

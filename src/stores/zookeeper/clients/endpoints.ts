@@ -2,6 +2,7 @@ import { connect as connectPlain, isIP, type LookupFunction, type Socket } from 
 import type { ConnectionOptions } from 'node:tls'
 import type { LookupAddress } from 'node:dns'
 import { systemClock } from '../../../util/clock.js'
+import { setReplyTimer } from '../../../util/timeouts.js'
 import { formatHost, type Host } from '../../address/syntax.js'
 import { afterTick } from '../../../util/defer.js'
 import { nodeTls } from '../../../util/tls.js'
@@ -27,7 +28,7 @@ export function resolveEndpoints(server: Host, timeoutMs: number): Promise<reado
   return new Promise((resolve, reject) => {
     const onTimeout = (): void =>
       reject(new LookupTimeoutError(`the DNS lookup of ${host} timed out after ${Math.ceil(timeoutMs)} ms`))
-    const timer = systemClock.setTimer(onTimeout, timeoutMs, false)
+    const timer = setReplyTimer(onTimeout, timeoutMs, { clock: systemClock, keepAlive: false })
     dns.lookup(host, { all: true, hints }, (error: Error | null, records: readonly LookupAddress[]) => {
       timer.cancel()
       if (error) reject(error)

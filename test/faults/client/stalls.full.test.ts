@@ -1,0 +1,37 @@
+/** Node runs timers before it reads sockets, so a stall of the event loop must not be blamed on the server. */
+import { describe, expect, test } from 'vitest'
+import { RedisGuard } from '../../../src/index.js'
+import { currentSimulation } from '../../sim/core/simulation.js'
+import { simulateEachTest } from '../../sim/each-test.js'
+import { openFixture } from '../support/fixture.js'
+import { openServers } from '../support/servers.js'
+
+const NAME = 'orders:42'
+
+/** Blocks the event loop for longer than any timeout, once the call has set its timers. */
+async function stallDuring<T>(call: Promise<T>): Promise<T> {
+  await new Promise((resolve) => process.nextTick(resolve))
+  currentSimulation().block(5_000)
+  return call
+}
+
+describe('a stall that outlasts the timeout', () => {
+  simulateEachTest()
+
+  test('does not fail a write of RedisGuard', async () => {
+    await using fixture = await openFixture()
+    const value = new RedisGuard(fixture.ioredis()).value('report')
+    await value.write(1, 'first')
+    await stallDuring(value.write(2, 'second'))
+    expect(await value.read(2)).toBe('second')
+  })
+
+  test('does not fail an attempt of a red lock', async () => {
+    await using servers = await openServers(3)
+    const lock = await servers.redLock(NAME)
+    await (await lock.acquire()).release()
+    await using lease = await stallDuring(lock.tryAcquire())
+    expect(lease?.held).toBe(true)
+    expect(lease?.remaining).toBeLessThan(25_000)
+  })
+})
