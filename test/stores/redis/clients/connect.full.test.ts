@@ -1,5 +1,6 @@
 /** Connecting by URL to a server that is not listening yet, or that refuses the login. */
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { Holdfast } from '../../../../src/index.js'
 import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
 import { eventually } from '../../../support/eventually.js'
 import '../../../support/glide.js'
@@ -39,6 +40,22 @@ describe.each(['ioredis', 'redis', '@valkey/valkey-glide', 'iovalkey', '@redis/c
       await connection.close()
       await eventually(() => proxy.connections === 0, 'closed')
       proxy.close()
+    })
+
+    it('waits for a slow reply that arrives within commandTimeout', async () => {
+      await using server = await startRedis()
+      const proxy = await startProxy({ port: server.port })
+      const url = `redis://127.0.0.1:${String(proxy.port)}`
+      const connection = await connectTo(url, LONG_TIMEOUT_MS, onlyInstalled(library))
+      const holdfast = new Holdfast(connection.client, { identity: false })
+      onTestFinished(async () => {
+        await holdfast.close()
+        await connection.close()
+        proxy.close()
+      })
+      await holdfast.lock('job').isLocked()
+      proxy.delayReplies(400)
+      expect(await holdfast.lock('job').isLocked()).toBe(false)
     })
 
     it('rejects immediately if the password is wrong', async () => {

@@ -36,6 +36,9 @@ export function openGlide(library: GlideModule, address: RedisAddress): PendingC
   return { client: connect(), close }
 }
 
+/** The default `commandTimeout`. The library's own default, 250 ms, would end commands long before it. */
+const REQUEST_TIMEOUT_MS = 3_000
+
 const ignore = (): void => undefined
 const NO_SENTINEL_SUPPORT_MESSAGE =
   'valkey-glide does not support Sentinel: install ioredis or redis to connect to redis+sentinel://'
@@ -59,7 +62,7 @@ function createClient(
   const { hosts: addresses, username, password } = address
   const credentials =
     password === undefined ? {} : { credentials: { ...(username && { username }), password } }
-  const commonOptions = { addresses, ...tlsOf(address), ...credentials }
+  const commonOptions = { addresses, requestTimeout: REQUEST_TIMEOUT_MS, ...tlsOf(address), ...credentials }
   switch (address.kind) {
     case 'server':
       return GlideClient.createClient({ ...commonOptions, databaseId: address.database })
