@@ -314,7 +314,7 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
       if (client !== undefined) cleanups.push(client.end)
       server.pause()
       try {
-        await expect(client?.driver.connect(200)).rejects.toThrow()
+        await expect(client?.driver.connect(200)).rejects.toThrow('no answer within 200 ms')
       } finally {
         server.resume()
       }

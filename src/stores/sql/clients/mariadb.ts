@@ -43,7 +43,7 @@ export function mariadbDriver(
       const socket = host.startsWith('/') ? connect(host) : connect({ host, port, noDelay: true })
       const pendingClient = library.createConnection({
         ...userSettings,
-        ...buildOverrides(socket, timeoutMs),
+        ...buildOverrides(socket),
       })
       return open(pendingClient, socket, { timeoutMs, signal })
     },
@@ -54,7 +54,7 @@ export function mariadbDriver(
  * Returns the settings that Holdfast overrides. The library hides its socket, so we supply one that we can destroy
  * and unref.
  */
-function buildOverrides(socket: Socket, timeoutMs: number): object {
+function buildOverrides(socket: Socket): object {
   const statementOptions = {
     rowsAsArray: true,
     nestTables: false,
@@ -65,7 +65,8 @@ function buildOverrides(socket: Socket, timeoutMs: number): object {
     ...statementOptions,
     socketPath: undefined,
     stream: () => socket,
-    connectTimeout: timeoutMs,
+    // `awaitHandshake` has the timeout. The library's timer does not allow for a stalled event loop.
+    connectTimeout: 0,
     logParam: false,
   }
 }
