@@ -132,10 +132,10 @@ describe("fair lock deadlines follow Redisson's rules", () => {
       headMs: 329_970 - lost,
     })
     // Use a shorter lease than before, so that elapsed real time cannot make the script postpone the deadlines.
-    const granted = await acquire(B, { nowMs: START + 50, leaseMs: 29_000 })
+    const granted = await acquire(B, { nowMs: START + 50, leaseMs: 25_000 })
     expect(granted).toEqual({
       reply: { outcome: 'granted' },
-      keys: { [lock]: hash({ [B]: '1' }, 29_000), ...queueKeys({ [C]: 1_330_010 - lost }) },
+      keys: { [lock]: hash({ [B]: '1' }, 25_000), ...queueKeys({ [C]: 1_330_010 - lost }) },
       messages: [],
     })
   })

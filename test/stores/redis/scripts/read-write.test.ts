@@ -273,9 +273,11 @@ describe('the read/release script', () => {
     await read(OTHER, 4_900)
     // Avoid a tie between the lock and the remaining reader. Redis 7.0's clock advances while a script runs, so the
     // script can see equal expiry times as different and send one needless wake-up.
-    await fixture.raw.command('PEXPIRE', lock, 4_000)
+    const expiresAt = Number(await fixture.raw.command('PEXPIRETIME', holdOf(OTHER))) - 900
+    await fixture.raw.command('PEXPIREAT', lock, expiresAt)
     const { keys, messages } = await endRead(OWNER)
-    expect(keys[lock]).toEqual(hash({ mode: 'read', [OTHER]: '1' }, remainingOf(4_000)))
+    expect(keys[lock]?.value).toEqual({ mode: 'read', [OTHER]: '1' })
+    expect(await fixture.raw.command('PEXPIRETIME', lock)).toBe(expiresAt)
     expect(messages).toEqual([])
   })
 

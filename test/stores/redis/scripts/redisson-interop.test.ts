@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { eventually } from '../../../support/eventually.js'
+import { remainderOf } from '../../../support/ttl.js'
 import { PeerLock } from '../../../compat/imitation/lock.js'
 import { hash, ScriptFixture, text } from './fixture.js'
 import {
@@ -40,12 +41,14 @@ describe('the simulated Redisson lock', () => {
     })
     const second = await fixture.act(() => peer.tryAcquire(10_000))
     expect(second.keys).toEqual({ [lock]: hash({ [OTHER]: '2' }, 10_000) })
+    const unlockedAtMs = Date.now()
     const partial = await fixture.act(() => peer.unlock('3f0c', { leaseMs: 20_000, keepLatch: true }))
     expect(partial).toEqual({
       reply: 0,
-      keys: { [lock]: hash({ [OTHER]: '1' }, 20_000), [LATCH]: text('0', 16_000) },
+      keys: { [lock]: hash({ [OTHER]: '1' }, 20_000), [LATCH]: text('0', expect.any(Number) as number) },
       messages: [],
     })
+    expect(await fixture.raw.command('PTTL', LATCH)).toEqual(remainderOf(16_000, unlockedAtMs))
     const last = await fixture.act(() => peer.unlock('77aa'))
     expect(last).toMatchObject({ reply: 1, messages: [unlocked] })
     expect(Object.keys(last.keys)).toEqual([LATCH])
