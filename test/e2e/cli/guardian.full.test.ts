@@ -7,7 +7,15 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { startHoldfast, holdfast, isAlive, onTerminal, PROGRAM, RunningProcess } from './shell.js'
+import {
+  startHoldfast,
+  startInNewSession,
+  holdfast,
+  isAlive,
+  onTerminal,
+  PROGRAM,
+  RunningProcess,
+} from './shell.js'
 
 const LEASE = ['--lease', '3', '--grace', '1'] as const
 
@@ -147,10 +155,7 @@ describe('the command has ended before the next holder acquires the lock', () =>
       url: away.url,
       lease: ['--lease', '8', '--grace', '3'],
     })
-    away.pause()
-    await eventually(() => !isAlive(pid), 'the command has exited')
-    away.resume()
-    expect(await away.send('PTTL', 'away')).toBeGreaterThan(0)
+    expect(await leaseLeftAtExit(away, 'away', pid)).toBeGreaterThan(0)
     const { code, out, err } = await shell.ended
     expect({ code, asked: out.includes('asked') }).toEqual({ code: 76, asked: true })
     expect(err).toMatch(/'away' was lost before the command had ended/)
@@ -207,6 +212,28 @@ test('the lock stays held while background processes of the command run, unless 
   expect(await away.ended).toMatchObject({ code: 0 })
   await eventually(async () => (await server.send('EXISTS', 'gone')) === 0, 'the lock is released')
 })
+
+/**
+ * Pauses the server until process `pid` has exited, and returns the milliseconds that were left of the lease then.
+ * This runs in a process of its own, so that a pause of the test does not count against the lease.
+ */
+async function leaseLeftAtExit(redis: RedisServer, name: string, pid: number): Promise<number> {
+  const code = `const isAlive = () => {
+      try { return !require('node:fs').readFileSync('/proc/${pid}/stat', 'utf8').includes(') Z ') } catch { return false }
+    }
+    const askedAtMs = Date.now()
+    const socket = require('node:net').connect(${redis.port}, '127.0.0.1')
+    socket.write('PTTL ${name}\\r\\n')
+    socket.once('data', async (reply) => {
+      process.kill(${redis.pid}, 'SIGSTOP')
+      while (isAlive()) await require('node:timers/promises').setTimeout(5)
+      console.log(String(askedAtMs + Number(String(reply).slice(1)) - Date.now()))
+      process.kill(${redis.pid}, 'SIGCONT')
+      socket.destroy()
+    })`
+  const { out } = await startInNewSession(process.execPath, ['-e', code], redis.url).ended
+  return Number(out)
+}
 
 async function parentOf(pid: number): Promise<string | undefined> {
   const { readFile } = await import('node:fs/promises')

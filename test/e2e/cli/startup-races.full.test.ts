@@ -1,4 +1,7 @@
 /** Tests signals and failures in two short windows: while the command starts and while its lock is released. */
+import { randomUUID } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
@@ -20,8 +23,9 @@ function preload(code: string): string {
 }
 
 /** Like `preload`, but for the guardian, which does not inherit NODE_OPTIONS. */
-function preloadInGuardian(code: string): string {
+function preloadInGuardian(code: string, codeInHoldfast = ''): string {
   return preload(`import { ChildProcess } from 'node:child_process'
+    ${codeInHoldfast}
     const { spawn } = ChildProcess.prototype
     ChildProcess.prototype.spawn = function (options) {
       options.args.splice(1, 0, ${JSON.stringify(importOption(code))})
@@ -29,14 +33,22 @@ function preloadInGuardian(code: string): string {
     }`)
 }
 
-/** Delays the guardian for two seconds before it installs its signal handlers. */
-const SLOW_START = preloadInGuardian(`process.stderr.write('starting')
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_000)`)
+const unusedPath = (): string => join(server.dir, randomUUID())
+
+/** Keeps the guardian from installing its signal handlers until `file` exists or holdfast has exited. */
+function delayStartUntil(file: string, codeInHoldfast?: string): string {
+  const wait = `import { existsSync } from 'node:fs'
+    const parent = process.ppid
+    process.stderr.write('starting')
+    while (!existsSync(${JSON.stringify(file)}) && process.ppid === parent)
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20)`
+  return preloadInGuardian(wait, codeInHoldfast)
+}
 
 describe('while holdfast run is starting its command', () => {
   test('Ctrl-C cancels the start, releases the lock and ends the calling script', async () => {
     const loop = 'for i in 1 2; do holdfast run c -- echo begun; echo "after $i"; done'
-    const running = onTerminal(server.url, `${SLOW_START}\n${loop}`)
+    const running = onTerminal(server.url, `${delayStartUntil(unusedPath())}\n${loop}`)
     await running.waitForOutput('starting')
     running.type(CTRL_C)
     const { code, out } = await running.ended
@@ -46,21 +58,29 @@ describe('while holdfast run is starting its command', () => {
   })
 
   test('Ctrl-Z is ignored and the command still runs', async () => {
+    const typed = unusedPath()
     // Terminal stop signals affect only processes under a shell's job control.
     const running = onTerminal(
       server.url,
-      `${SLOW_START}\nset -m; holdfast run z -- echo begun; echo "code $?"`,
+      `${delayStartUntil(typed)}\nset -m; holdfast run z -- echo begun; echo "code $?"`,
     )
     await running.waitForOutput('starting')
     running.type(CTRL_Z)
+    // The terminal echoes the key after it has sent the signal.
+    await running.waitForOutput('^Z')
+    writeFileSync(typed, '')
     expect((await running.ended).out).toMatch(/begun\s+code 0/)
   })
 
   test('losing the lock prevents the command from running', async () => {
     await using other = await Holdfast.connect(server.url)
+    const lost = unusedPath()
+    const reportLoss = `import { subscribe } from 'node:diagnostics_channel'
+      import { writeFileSync } from 'node:fs'
+      subscribe('holdfast:lost', () => writeFileSync(${JSON.stringify(lost)}, ''))`
     const running = onTerminal(
       server.url,
-      `${SLOW_START}\nholdfast run lost --lease 2 -- echo begun; echo "code $?"`,
+      `${delayStartUntil(lost, reportLoss)}\nholdfast run lost --lease 2 -- echo begun; echo "code $?"`,
     )
     await running.waitForOutput('starting')
     await other.lock('lost').forceRelease()
