@@ -253,7 +253,7 @@ describe("the doctor, checking the user's privileges,", () => {
 
 describe('the doctor, checking the subscriber,', () => {
   const clientFindings = async (subscriber: object | 'off', url = server.url) => {
-    const report = await diagnose({ subscriber, commandTimeout: 2_000 }, url)
+    const report = await diagnose({ subscriber, commandTimeout: 3_000 }, url)
     return report.findings.filter(({ subject }) => subject === 'client')
   }
 
