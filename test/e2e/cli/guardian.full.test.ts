@@ -223,13 +223,14 @@ async function leaseLeftAtExit(redis: RedisServer, name: string, pid: number): P
     }
     const askedAtMs = Date.now()
     const socket = require('node:net').connect(${redis.port}, '127.0.0.1')
-    socket.write('PTTL ${name}\\r\\n')
+    // CLIENT PAUSE keeps out a renewal until the signal has stopped the server.
+    socket.write('PTTL ${name}\\r\\nCLIENT PAUSE 60000 WRITE\\r\\n')
     socket.once('data', async (reply) => {
       process.kill(${redis.pid}, 'SIGSTOP')
       while (isAlive()) await require('node:timers/promises').setTimeout(5)
-      console.log(String(askedAtMs + Number(String(reply).slice(1)) - Date.now()))
+      console.log(String(askedAtMs + parseInt(String(reply).slice(1)) - Date.now()))
       process.kill(${redis.pid}, 'SIGCONT')
-      socket.destroy()
+      socket.end('CLIENT UNPAUSE\\r\\n').resume()
     })`
   const { out } = await startInNewSession(process.execPath, ['-e', code], redis.url).ended
   return Number(out)

@@ -243,7 +243,7 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
     server.pause()
     const results = Promise.allSettled([query(connections, 'SELECT 1'), query(connections, 'SELECT 2')])
     await clock.advance(0)
-    clock.block(2 * LONG_TIMEOUT_MS)
+    clock.block(LONG_TIMEOUT_MS + 200)
     await clock.advance(0)
     server.resume()
     expect(await results).toMatchObject([{ status: 'fulfilled' }, { status: 'fulfilled' }])
