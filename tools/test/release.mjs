@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
 /** The released commits, oldest first. Programs written for any of them must keep working. */
-export const RELEASES = ['c336cac', 'c80bc81', '6cf754c3']
+export const RELEASES = ['c336cac', 'c80bc81', '6cf754c3', 'e1316e93']
 
 /**
  * Unpacks any release that is missing, and returns the folder of `commit`. Throws in a shallow clone.

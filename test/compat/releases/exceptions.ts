@@ -137,6 +137,7 @@ const FIRST_STATS = ['held', 'waiting', 'contests', 'pending', 'compensating']
 
 /** Hides the fields that were added after a release from one of its files. Call it inside that file's `describe`. */
 export function hideAddedFields(commit: string, file: string): void {
+  if (commit === 'e1316e93') return
   const isLatest = commit === '6cf754c3'
   beforeAll(() => hideInStats(isLatest ? [...FIRST_STATS, 'queues'] : FIRST_STATS))
   if (isLatest || !file.includes('contract')) return
