@@ -17,6 +17,7 @@ export const RELEASES = ['c336cac', 'c80bc81', '6cf754c3', 'e1316e93']
 export function ensureRelease(commit = RELEASES[0]) {
   if (!RELEASES.includes(commit)) throw new RangeError(`Commit ${commit} is not a release`)
   for (const release of RELEASES) if (!existsSync(getReleaseFolder(release))) unpack(release)
+  generateScripts(commit, getReleaseFolder(commit))
   return getReleaseFolder(commit)
 }
 
@@ -42,10 +43,23 @@ function unpack(commit) {
     assertSucceeded(commit, git(['archive', '--output', archive, commit]))
     assertSucceeded(commit, spawnSync('tar', ['-xf', archive, '-C', tempFolder], { encoding: 'utf8' }))
     rmSync(archive)
+    generateScripts(commit, tempFolder)
     moveIntoPlace(tempFolder, getReleaseFolder(commit))
   } finally {
     rmSync(tempFolder, { recursive: true, force: true })
   }
+}
+
+/**
+ * Runs the release's own generator of the Redis scripts, if the commit does not include its output.
+ * @param {string} commit
+ * @param {string} folder
+ */
+function generateScripts(commit, folder) {
+  const redisFolder = join(folder, 'src/stores/redis')
+  if (!existsSync(redisFolder) || existsSync(join(redisFolder, 'scripts.ts'))) return
+  const generator = join(folder, 'tools/build/build-lua.mjs')
+  assertSucceeded(commit, spawnSync(process.execPath, [generator], { encoding: 'utf8' }))
 }
 
 /**
