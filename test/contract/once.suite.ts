@@ -8,8 +8,10 @@ import {
   type OnceOptions,
   type OnceResult,
 } from '../../src/index.js'
+import { Gate } from './concurrency.js'
 import { collectEvents } from './events.js'
 import type { Harness } from './harness.js'
+import { engineOf } from './latency-environment.js'
 
 const DONE = { ran: false, reason: 'done' }
 const RUNNING = { ran: false, reason: 'running' }
@@ -292,6 +294,40 @@ function declareAttempts(harness: Harness): void {
     expect(results.filter(({ ran }) => ran)).toEqual([{ ran: true, value: { at: 1, attempt: 2 } }])
     expect(await fixture.tick(other, 1, RETRY)).toEqual({ ...DONE, outcome: 'succeeded' })
   })
+
+  harness.timed(
+    'a slow host does not repeat an attempt that has failed since it read the record',
+    async () => {
+      const { env } = harness
+      const [fixture, fast, slow] = await setUp(harness)
+      const attempts: number[] = []
+      const failingJob = ({ tick }: JobLease): never => {
+        attempts.push(tick.attempt)
+        throw new Error('no printer')
+      }
+      const attempt = (holdfast: Holdfast) =>
+        Promise.allSettled([holdfast.once(fixture.name, { at: 1, ...RETRY }, failingJob)])
+      await env.settled(attempt(fast))
+
+      const engine = engineOf(slow)
+      const execute = engine.execute.bind(engine)
+      const [hasRead, mayLock] = [new Gate(), new Gate()]
+      engine.execute = async (operation, delivery) => {
+        if (operation.op === 'lock.acquire') {
+          hasRead.open()
+          await mayLock.opened
+        }
+        return execute(operation, delivery)
+      }
+      const late = attempt(slow)
+      await env.settled(hasRead.opened)
+      await env.settled(attempt(fast))
+      mayLock.open()
+      expect(await env.settled(late)).toMatchObject([{ value: DONE }])
+      for (const holdfast of [slow, fast]) await env.settled(attempt(holdfast))
+      expect(attempts).toEqual([1, 2, 3])
+    },
+  )
 
   test('does not retry a run that is in progress, whichever lock it holds', async () => {
     const [fixture, one, other] = await setUp(harness)
