@@ -229,8 +229,9 @@ function optionsAndInterop(harness: Harness): void {
       const lock = await make(harness.uniqueName(), { reentrant: false })
       await lock.using(async () => {
         await expect(lock.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_SELF_HELD' })
-        await expect(lock.tryAcquire({ waitTime: 10 })).rejects.toMatchObject({ code: 'HOLDFAST_SELF_HELD' })
+        await harness.expectBlockedBySelf(lock.tryAcquire({ waitTime: 10 }), { code: 'HOLDFAST_SELF_HELD' })
       })
+      await harness.untilCleanedUp()
       expect((await lock.tryAcquire())?.held).toBe(true)
     })
 
@@ -240,7 +241,9 @@ function optionsAndInterop(harness: Harness): void {
       await holdfast.fairLock(name).using(async (outer) => {
         expect(await (await harness.env.holdfast()).lock(name).tryAcquire()).toBeNull()
         // Both lock types share one key, so the plain lock re-enters.
-        expect(await holdfast.lock(name).using((inner) => inner.owner === outer.owner)).toBe(true)
+        expect(
+          await holdfast.lock(name).using(harness.nestedIn(outer), (inner) => inner.owner === outer.owner),
+        ).toBe(true)
       })
       await holdfast.lock(name).using(async () => {
         expect(await (await harness.env.holdfast()).fairLock(name).tryAcquire()).toBeNull()

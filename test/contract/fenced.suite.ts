@@ -95,7 +95,7 @@ function tokens(harness: Harness): void {
       const seen: number[] = []
       await lock.using(async (outer) => {
         seen.push(outer.token)
-        await lock.using((inner) => void seen.push(inner.token, outer.token))
+        await lock.using(harness.nestedIn(outer), (inner) => void seen.push(inner.token, outer.token))
         const within = await lock.acquire({ within: outer })
         seen.push(within.token, outer.token)
         await within.release()
@@ -112,13 +112,13 @@ function tokens(harness: Harness): void {
       const seen: number[] = []
       await plain.using(async (outer) => {
         expect('token' in outer).toBe(false)
-        await lock.using(async (inner) => {
-          await plain.using((innermost) => expect('token' in innermost).toBe(false))
+        await lock.using(harness.nestedIn(outer), async (inner) => {
+          await plain.using(harness.nestedIn(inner), (innermost) => expect('token' in innermost).toBe(false))
           seen.push(inner.token)
         })
       })
       await lock.using(async (outer) => {
-        await plain.using(() => undefined)
+        await plain.using(harness.nestedIn(outer), () => undefined)
         seen.push(outer.token)
       })
       seen.push(await lock.token())
@@ -206,10 +206,12 @@ function tokens(harness: Harness): void {
       const { name, lock } = await make()
       await lock.using(async (outer) => {
         await harness.server.command('SET', `redisson_lock_token:{${name}}`, 'theirs')
-        await expect(lock.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_WRONG_TYPE' })
+        await expect(lock.acquire(harness.nestedIn(outer))).rejects.toMatchObject({
+          code: 'HOLDFAST_WRONG_TYPE',
+        })
         expect([outer.held, outer.holdCount]).toEqual([true, 1])
         await harness.server.command('SET', `redisson_lock_token:{${name}}`, 7)
-        expect(await lock.using((inner) => inner.token)).toBe(8)
+        expect(await lock.using(harness.nestedIn(outer), (inner) => inner.token)).toBe(8)
       })
     },
   )

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { beforeAll } from 'vitest'
 import { pause, systemClock, type Clock } from '../../src/util/clock.js'
 import type { Engine } from '../../src/engine/engine.js'
-import { Holdfast, ManualClock } from '../../src/index.js'
+import { connect, ManualClock, type Holdfast } from '../../src/index.js'
 import { PlainLeaseLock } from '../../src/locks/single-lock.js'
 import { startProxy } from '../support/proxy.js'
 import { TrackedPromise } from './concurrency.js'
@@ -52,25 +52,25 @@ interface Server {
 export function latencyEnvironmentsOn(server: () => Server): () => LatencyEnvironment {
   beforeAll(async () => {
     // On a database, the first call creates the table.
-    await using holdfast = await Holdfast.connect(server().url, LONG_TIMEOUTS)
+    await using holdfast = await connect(server().url, LONG_TIMEOUTS)
     await holdfast.lock('first').using(() => undefined)
   })
   return () => {
     const cleanups: (() => unknown)[] = []
-    const connect = async (url: string): Promise<Holdfast> => {
-      const holdfast = await Holdfast.connect(url, LONG_TIMEOUTS)
+    const open = async (url: string): Promise<Holdfast> => {
+      const holdfast = await connect(url, LONG_TIMEOUTS)
       cleanups.push(() => holdfast.close({ drain: 0 }))
       return holdfast
     }
     return {
-      near: () => connect(server().url),
+      near: () => open(server().url),
       distant: async (oneWayMs = ONE_WAY_MS) => {
         const proxy = await startProxy({ port: server().port, opaque: true })
         proxy.delayRequests(oneWayMs)
         proxy.delayReplies(oneWayMs)
         const url = new URL(server().url)
         url.port = String(proxy.port)
-        const holdfast = await Holdfast.connect(url.href, LONG_TIMEOUTS)
+        const holdfast = await connect(url.href, LONG_TIMEOUTS)
         let failed = false
         cleanups.push(async () => {
           if (failed) proxy.cutAll()
@@ -105,16 +105,16 @@ export function latencyEnvironmentsOnFile(
     const link = `${file.path}.link`
     symlinkSync(file.path, link)
     const all: Holdfast[] = []
-    const connect = async (path: string): Promise<Holdfast> => {
-      const holdfast = await Holdfast.connect(`sqlite:${path}`, LONG_TIMEOUTS)
+    const open = async (path: string): Promise<Holdfast> => {
+      const holdfast = await connect(`sqlite:${path}`, LONG_TIMEOUTS)
       all.push(holdfast)
       return holdfast
     }
     const repairs: (() => void)[] = []
     return {
-      near: () => connect(file.path),
+      near: () => open(file.path),
       distant: async (oneWayMs = ONE_WAY_MS) => {
-        const holdfast = await connect(link)
+        const holdfast = await open(link)
         const engine = engineOf(holdfast)
         const execute = engine.execute.bind(engine)
         repairs.push(() => (engine.execute = execute))
@@ -136,7 +136,7 @@ export function memoryLatencyEnvironment(): LatencyEnvironment {
   const url = `memory:${crypto.randomUUID()}`
   const all: Holdfast[] = []
   const near = async (): Promise<Holdfast> => {
-    const holdfast = await Holdfast.connect(url, { clock })
+    const holdfast = await connect(url, { clock })
     all.push(holdfast)
     return holdfast
   }

@@ -1,4 +1,4 @@
-import { Holdfast, ManualClock, type HoldfastOptions } from '../../src/index.js'
+import { connect, ManualClock, type HoldfastOptions } from '../../src/index.js'
 import { FREE, type KeyState } from '../../src/engine/model/state.js'
 import { encodeTick } from '../../src/engine/model/tick.js'
 import { sharedStore, type MemoryStore } from '../../src/stores/memory/store.js'
@@ -8,8 +8,8 @@ const STEP_MS = 10
 /** An upper bound for every wait in these tests. */
 const GIVE_UP_MS = 300_000
 
-/** Returns an environment on the memory engine, with a manual clock. */
-export function memoryEnvironment(defaults: HoldfastOptions = {}): Promise<Environment> {
+/** Returns an environment on the memory engine, with a manual clock. `open` is the entry point to test. */
+export function memoryEnvironment(defaults: HoldfastOptions = {}, open = connect): Promise<Environment> {
   const clock = new ManualClock()
   const name = `contract:${crypto.randomUUID()}`
   const store = sharedStore(name, clock)
@@ -28,7 +28,7 @@ export function memoryEnvironment(defaults: HoldfastOptions = {}): Promise<Envir
   const env: Environment = {
     server: undefined,
     holdfast: async (options) =>
-      closeAfterTest(env, await Holdfast.connect(`memory:${name}`, { clock, ...defaults, ...options })),
+      closeAfterTest(env, await open(`memory:${name}`, { clock, ...defaults, ...options })),
     now: () => clock.now(),
     advance: (ms) => clock.advance(ms),
     until,

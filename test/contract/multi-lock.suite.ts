@@ -216,7 +216,7 @@ export function multiLockSuite(harness: Harness): void {
     test('a multi-lock re-enters the members that the caller holds and acquires the rest', async () => {
       const { multi, lockNames, holdfast } = await newMultiLock()
       await holdfast.lock(lockNames[1]).using(async (outer) => {
-        await multi.using(async (lease) => {
+        await multi.using(harness.nestedIn(outer), async (lease) => {
           expect((await harness.env.read(lockNames[1]))?.value).toEqual({ [outer.owner]: 2 })
           expect((await harness.env.read(lockNames[0]))?.value).toEqual({ [lease.owner]: 1 })
         })
@@ -229,8 +229,14 @@ export function multiLockSuite(harness: Harness): void {
     test('a multi-lock can be re-entered as a whole or through one member', async () => {
       const { multi, lockNames, holdfast } = await newMultiLock()
       await multi.using(async (lease) => {
-        expect(await multi.tryUsing((again) => again.holdCount)).toEqual({ acquired: true, value: 2 })
-        expect(await holdfast.lock(lockNames[2]).tryUsing((again) => again.holdCount)).toEqual({
+        expect(await multi.tryUsing(harness.nestedIn(lease), (again) => again.holdCount)).toEqual({
+          acquired: true,
+          value: 2,
+        })
+        const member = lease.leases.find(({ lock }) => lock === lockNames[2]) as Lease
+        expect(
+          await holdfast.lock(lockNames[2]).tryUsing(harness.nestedIn(member), (again) => again.holdCount),
+        ).toEqual({
           acquired: true,
           value: 2,
         })
@@ -252,12 +258,12 @@ export function multiLockSuite(harness: Harness): void {
       const { multi, lockNames, holdfast } = await newMultiLock()
       const gauge = new ConcurrencyGauge()
       const orders = [lockNames, [...lockNames].reverse(), [lockNames[1], lockNames[2]]]
-      const work = multi.using(() =>
+      const work = multi.using((outer) =>
         Promise.all(
           orders.map((order) =>
             holdfast
               .multiLock(order.map((name) => holdfast.lock(name)))
-              .using(() => gauge.run(() => eventLoopTurns())),
+              .using(harness.nestedIn(outer), () => gauge.run(() => eventLoopTurns())),
           ),
         ),
       )

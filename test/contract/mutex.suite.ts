@@ -21,8 +21,10 @@ function mutexSpecifics(harness: Harness): void {
     const holdfast = await harness.env.holdfast()
     const mutex = holdfast.mutex(name)
     await mutex.using(async (lease) => {
-      const attempts = [mutex.acquire(), mutex.tryAcquire(), holdfast.mutex(name).using(() => 0)]
-      await expectAllToReject(attempts, { code: 'HOLDFAST_SELF_HELD', lock: name })
+      const attempts = [mutex.acquire(), holdfast.mutex(name).using(() => 0)]
+      const error = { code: 'HOLDFAST_SELF_HELD', lock: name }
+      await expectAllToReject(attempts, error)
+      await harness.expectBlockedBySelf(mutex.tryAcquire(), error)
       await expect(mutex.acquire({ within: lease })).rejects.toThrow(TypeError)
       expect(await holdfast.lock(harness.uniqueName()).using(() => 'other locks are free')).toBe(
         'other locks are free',

@@ -19,7 +19,7 @@ export function readWriteModes(harness: Harness): void {
     test('increments the hold count, and its release decrements it', async () => {
       const { name, read } = await make()
       await read.using(async (outer) => {
-        await read.using(async (inner) => {
+        await read.using(harness.nestedIn(outer), async (inner) => {
           expect(inner.owner).toBe(outer.owner)
           expect([outer.holdCount, inner.holdCount]).toEqual([2, 2])
           expect(await valueOf(name)).toEqual({ mode: 'read', [outer.owner]: 2 })
@@ -33,9 +33,9 @@ export function readWriteModes(harness: Harness): void {
     test('can run concurrently with another nested read', async () => {
       const { read } = await make()
       const gates = [new Gate(), new Gate()]
-      await read.using(async () => {
+      await read.using(async (outer) => {
         const [first, second] = gates.map((gate, i) =>
-          read.using(async () => {
+          read.using(harness.nestedIn(outer), async () => {
             gates[1 - i]?.open()
             await gate.opened
           }),
@@ -69,7 +69,7 @@ export function readWriteModes(harness: Harness): void {
           await harness.env.until(subscribed, 'the readers and the writer have subscribed')
           // These replies arrive after those to the attempts that the subscriptions triggered.
           expect([await other.read.tryAcquire(), await other.write.tryAcquire()]).toEqual([null, null])
-          const reading = await read.acquire()
+          const reading = await read.acquire(harness.nestedIn(writing))
           expect(reading.owner).toBe(writing.owner)
           expect([reading.holdCount, writing.holdCount]).toEqual([1, 1])
           expect(await valueOf(name)).toEqual({
@@ -96,9 +96,9 @@ export function readWriteModes(harness: Harness): void {
       await write.using(async (writing) => {
         const owners: string[] = []
         for (let i = 0; i < 3; i++) {
-          await read.using(async (lease) => {
+          await read.using(harness.nestedIn(writing), async (lease) => {
             owners.push(lease.owner)
-            await read.using((inner) => expect(inner.holdCount).toBe(2))
+            await read.using(harness.nestedIn(lease), (inner) => expect(inner.holdCount).toBe(2))
             expect(await other.read.tryAcquire()).toBeNull()
           })
           if (harness.sessions) await harness.untilCleanedUp()
@@ -114,7 +114,8 @@ export function readWriteModes(harness: Harness): void {
     test('can be acquired twice concurrently, and the lock is held until both are released', async () => {
       const { name, read, write } = await make()
       await write.using(async (writing) => {
-        const [one, two] = await Promise.all([read.acquire(), read.acquire()])
+        const nested = harness.nestedIn(writing)
+        const [one, two] = await Promise.all([read.acquire(nested), read.acquire(nested)])
         await writing.release()
         await one.release()
         expect(two.held).toBe(true)
@@ -150,9 +151,9 @@ export function readWriteModes(harness: Harness): void {
     harness.timed('succeeds with a waitTime while close() drains', async () => {
       const { read, write, holdfast } = await make()
       const gate = new Gate()
-      const work = write.using(async () => {
+      const work = write.using(async (writing) => {
         await gate.opened
-        return read.using({ waitTime: 1_000 }, () => 'read')
+        return read.using({ ...harness.nestedIn(writing), waitTime: 1_000 }, () => 'read')
       })
       await harness.env.until(() => holdfast.stats().held === 1, 'the write lock is held')
       const closed = holdfast.close()
@@ -177,7 +178,7 @@ export function readWriteModes(harness: Harness): void {
     harness.slow('is still renewed after the write lock is released', async () => {
       const { name, read, write } = await make(undefined, { lockWatchdogTimeout: SHORT_TTL_MS })
       await write.using(async (writing) => {
-        const reading = await read.acquire()
+        const reading = await read.acquire(harness.nestedIn(writing))
         await writing.release()
         await harness.env.advance(SHORT_TTL_MS + 500)
         expect(reading.held).toBe(true)
@@ -188,19 +189,22 @@ export function readWriteModes(harness: Harness): void {
   })
 
   describe('a write lock requested inside a read lock (upgrade)', () => {
-    test('rejects with UpgradeError from every method and sends nothing', async () => {
+    test('rejects with UpgradeError and sends nothing, unless it can report the lock as busy', async () => {
       const { name, read, write } = await make()
       await read.using(async (reading) => {
         const before = await harness.env.operationCount()
-        const calls = [
-          write.acquire(),
-          write.tryAcquire(),
-          write.using(() => 0),
-          write.tryUsing(() => 0),
-          write.acquire({ within: reading }),
-        ]
-        await expectAllToReject(calls, { name: 'UpgradeError', code: 'HOLDFAST_UPGRADE', lock: name })
+        const error = { name: 'UpgradeError', code: 'HOLDFAST_UPGRADE', lock: name }
+        await expectAllToReject(
+          [write.acquire(), write.using(() => 0), write.acquire({ within: reading })],
+          error,
+        )
         expect(await harness.env.operationCount()).toBe(before)
+        await harness.expectBlockedBySelf(write.tryAcquire(), error)
+        await harness.expectBlockedBySelf(
+          write.tryUsing(() => 0),
+          error,
+        )
+        if (harness.originalDefaults) expect(await harness.env.operationCount()).toBe(before)
         expect(reading.held).toBe(true)
       })
     })
@@ -208,8 +212,8 @@ export function readWriteModes(harness: Harness): void {
     test('re-enters the write lock if the read lock was itself acquired inside that write lock', async () => {
       const { name, read, write } = await make()
       await write.using(async (writing) => {
-        await read.using(async () => {
-          await write.using(async (again) => {
+        await read.using(harness.nestedIn(writing), async (reading) => {
+          await write.using(harness.nestedIn(reading), async (again) => {
             expect(again.owner).toBe(writing.owner)
             expect(again.holdCount).toBe(2)
           })
@@ -270,13 +274,13 @@ export function readWriteModes(harness: Harness): void {
         expect(await observer.write.isHeldBy(writing.owner)).toBe(true)
         expect(await observer.read.isHeldBy(writing.owner)).toBe(false)
         expect(await observer.write.remainingTime()).toBeGreaterThan(0)
-        await lock.write.using(async () => {
+        await lock.write.using(harness.nestedIn(writing), async (again) => {
           expect(await observer.write.holdCount(writing.owner)).toBe(2)
-          await lock.read.using(async () => {
+          await lock.read.using(harness.nestedIn(again), async () => {
             expect(await lockState(observer)).toEqual([true, 1, true, 2])
           })
         })
-        const inside = await lock.read.acquire()
+        const inside = await lock.read.acquire(harness.nestedIn(writing))
         await writing.release()
         expect(await lockState(observer)).toEqual([true, 1, false, 0])
         expect(await observer.read.holdCount(OTHER_OWNER)).toBe(0)
@@ -367,7 +371,7 @@ export function readWriteModes(harness: Harness): void {
       const { name, read, write } = await make()
       const other = await make(name)
       await write.using({ minHold: 10_000 }, async (writing) => {
-        const reading = await read.acquire({ leaseTime: 25_000 })
+        const reading = await read.acquire({ ...harness.nestedIn(writing), leaseTime: 25_000 })
         expect(await writing.release()).toBe('released')
         expect((await harness.env.read(name))?.ttlMs).toBeGreaterThan(20_000)
         expect(await other.write.tryAcquire()).toBeNull()

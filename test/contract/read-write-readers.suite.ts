@@ -176,8 +176,8 @@ export function concurrentReaders(harness: Harness): void {
     test('is not shortened when a read nested in a write is released', async () => {
       const name = harness.uniqueName()
       const { read, write } = await make(name)
-      await write.using({ leaseTime: 60_000 }, async () => {
-        await read.using({ leaseTime: 5_000 }, () => 0)
+      await write.using({ leaseTime: 60_000 }, async (writing) => {
+        await read.using({ ...harness.nestedIn(writing), leaseTime: 5_000 }, () => 0)
         expect(await ttlOf(name)).toBeGreaterThan(50_000)
       })
     })

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { FREE } from '../../src/engine/model/state.js'
 import { sharedStore } from '../../src/stores/memory/store.js'
-import { Holdfast, ManualClock, type HoldfastOptions } from '../../src/index.js'
+import { connect, createHoldfast, ManualClock, type Holdfast, type HoldfastOptions } from '../../src/index.js'
 import { RespConnection } from '../support/resp-connection.js'
 import type { RedisServer } from '../support/server.js'
 import type { ClientKind } from './clients.js'
@@ -54,9 +54,7 @@ export function redLockMemoryEnvironment(size: number): Promise<RedLockEnvironme
   }
   return Promise.resolve({
     newProcess: async (options) => {
-      const members = await Promise.all(
-        ids.map((id) => Holdfast.connect(`memory:${id}`, { clock, ...options })),
-      )
+      const members = await Promise.all(ids.map((id) => connect(`memory:${id}`, { clock, ...options })))
       for (const member of members) addCleanup(() => settled(member.close({ drain: 0 })))
       return members
     },
@@ -94,7 +92,7 @@ export async function redLockRedisEnvironment(
       Promise.all(
         servers.map(async ({ port }) => {
           const client = await kind.open({ kind: 'server', port })
-          const holdfast = new Holdfast(client.raw, options)
+          const holdfast = createHoldfast(client.raw, options)
           addCleanup(async () => {
             await holdfast.close({ drain: 0 })
             client.destroy()

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import type { Holdfast, HoldfastOptions, RedLock } from '../../src/index.js'
+import type { AnyLease } from '../../src/options/options.js'
 import { collectEvents, collectWarnings, untilAsleep } from './events.js'
 import type { RedLockEnvironment } from './red-lock-environment.js'
 import { ConcurrencyGauge, eventLoopTurns, TrackedPromise } from './concurrency.js'
@@ -342,17 +343,23 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
   }
 
   function inside(): void {
-    test('a nested call re-enters a red lock with the same owner id', async () => {
-      const name = newName()
-      const { red } = await setUp(name)
-      await red.using(async (outer) => {
-        await untilTaken(name, ALL)
-        const again = await red.using((inner) => [inner.holdCount, inner.owner])
-        expect(again).toEqual([2, outer.owner])
-        expect(outer).toMatchObject({ held: true, holdCount: 1 })
-      })
-      await untilTaken(name, NONE)
-    })
+    const NESTINGS = ['within', 'context'] as const
+    const nestedIn = (within: AnyLease, nesting: string) => (nesting === 'within' ? { within } : {})
+
+    test.for(NESTINGS)(
+      'a nested call re-enters a red lock with the same owner id (nesting: %s)',
+      async (nesting) => {
+        const name = newName()
+        const { red } = await setUp(name, { nesting })
+        await red.using(async (outer) => {
+          await untilTaken(name, ALL)
+          const again = await red.using(nestedIn(outer, nesting), (inner) => [inner.holdCount, inner.owner])
+          expect(again).toEqual([2, outer.owner])
+          expect(outer).toMatchObject({ held: true, holdCount: 1 })
+        })
+        await untilTaken(name, NONE)
+      },
+    )
 
     test('a red lock can still be re-entered after each server in turn has lost the lock and had it restored', async () => {
       const name = newName()
@@ -382,20 +389,23 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await untilTaken(name, NONE)
     })
 
-    test('a nested call re-enters a red lock even if its majority now consists of different servers than when the callback started', async () => {
-      const name = newName()
-      const { red } = await setUp(name, { lockWatchdogTimeout: 2_000 })
-      await env().steal(0, name, OTHER_OWNER)
-      await red.using(async (outer) => {
-        await env().remove(0, name)
-        await untilAllVotesCount(name)
-        await env().steal(1, name, OTHER_OWNER)
-        const inside = red.using({ waitTime: 20_000 }, ({ owner }) => owner)
-        expect(await env().settled(inside)).toBe(outer.owner)
-        expect(outer.held).toBe(true)
-      })
-      await untilTaken(name, [false, true, false])
-    })
+    test.for(NESTINGS)(
+      'a nested call re-enters a red lock even if its majority now consists of different servers than when the callback started (nesting: %s)',
+      async (nesting) => {
+        const name = newName()
+        const { red } = await setUp(name, { lockWatchdogTimeout: 2_000, nesting })
+        await env().steal(0, name, OTHER_OWNER)
+        await red.using(async (outer) => {
+          await env().remove(0, name)
+          await untilAllVotesCount(name)
+          await env().steal(1, name, OTHER_OWNER)
+          const inside = red.using({ ...nestedIn(outer, nesting), waitTime: 20_000 }, ({ owner }) => owner)
+          expect(await env().settled(inside)).toBe(outer.owner)
+          expect(outer.held).toBe(true)
+        })
+        await untilTaken(name, [false, true, false])
+      },
+    )
 
     test('a nested call re-enters a red lock ahead of waiters in the same process', async () => {
       const name = newName()
@@ -419,16 +429,21 @@ export function redLockSuite(openEnvironment: () => Promise<RedLockEnvironment>)
       await expect(red.acquire({ within: unrelated })).rejects.toThrow(/within must be a lease of/)
     })
 
-    test('concurrent nested calls on a red lock run one at a time', async () => {
-      const name = newName()
-      const { red } = await setUp(name)
-      const gauge = new ConcurrencyGauge()
-      const work = red.using(() =>
-        Promise.all([1, 2, 3].map(() => red.using(() => gauge.run(() => eventLoopTurns())))),
-      )
-      await env().settled(work)
-      expect(gauge).toMatchObject({ peak: 1, total: 3 })
-    })
+    test.for(NESTINGS)(
+      'concurrent nested calls on a red lock run one at a time (nesting: %s)',
+      async (nesting) => {
+        const name = newName()
+        const { red } = await setUp(name, { nesting })
+        const gauge = new ConcurrencyGauge()
+        const work = red.using((outer) =>
+          Promise.all(
+            [1, 2, 3].map(() => red.using(nestedIn(outer, nesting), () => gauge.run(() => eventLoopTurns()))),
+          ),
+        )
+        await env().settled(work)
+        expect(gauge).toMatchObject({ peak: 1, total: 3 })
+      },
+    )
 
     test('a red lock can be a member of a multi-lock', async () => {
       const [name, other] = [newName(), newName()]

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Holdfast } from '../../src/index.js'
+import { createHoldfast, type Holdfast } from '../../src/index.js'
 import { RespConnection } from '../support/resp-connection.js'
 import type { Value } from '../support/resp.js'
 import type { RedisServer } from '../support/server.js'
@@ -28,7 +28,7 @@ export function redisEnvironment(kind: ClientKind, deployment: Deployment): Envi
     holdfast: async (options) => {
       const client = await kind.open(deployment.entry)
       addCleanup(() => client.destroy())
-      const holdfast = closeAfterTest(env, new Holdfast(client.raw, options))
+      const holdfast = closeAfterTest(env, createHoldfast(client.raw, options))
       clients.set(holdfast, client)
       return holdfast
     },
@@ -79,7 +79,7 @@ function redisAccess({ kind, deployment, admin, clients }: RedisAccessDependenci
       return client.raw
     },
     destroyClient: (holdfast) => clients.get(holdfast)?.destroy(),
-    newHoldfastOnSameClient: (holdfast) => new Holdfast(clients.get(holdfast)?.raw as object),
+    newHoldfastOnSameClient: (holdfast) => createHoldfast(clients.get(holdfast)?.raw as object),
   }
 }
 

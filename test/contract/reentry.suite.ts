@@ -15,7 +15,8 @@ import {
 } from './harness.js'
 
 /**
- * Tests re-entry. `using` and `lease.run` open an async scope in which the same lock can be acquired again.
+ * Tests re-entry, through `within` or inside `lease.run`. With the original defaults, the callback of `using` needs
+ * neither.
  */
 export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
   const make = async (
@@ -35,11 +36,11 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       const { name, lock } = await make()
       await lock.using(async (outer) => {
         expect(await countOf(name, outer.owner)).toBe(1)
-        await lock.using(async (inner) => {
+        await lock.using(harness.nestedIn(outer), async (inner) => {
           expect(inner.owner).toBe(outer.owner)
           expect([inner.holdCount, outer.holdCount]).toEqual([2, 2])
           expect(await countOf(name, outer.owner)).toBe(2)
-          await lock.using(async (third) => {
+          await lock.using(harness.nestedIn(inner), async (third) => {
             expect(third.holdCount).toBe(3)
             expect(await lock.holdCount()).toBe(3)
             expect(await lock.holdCount(outer.owner)).toBe(3)
@@ -60,12 +61,15 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       await lock.using(async (outer) => {
         await eventLoopTurns()
         const another = countingLockOf(kind, holdfast, name)
+        const nested = harness.nestedIn(outer)
         const owners = [
-          await another.using((lease) => lease.owner),
-          await another.tryUsing((lease) => lease.owner),
-          await another.acquire().then(async (lease) => [lease.owner, await lease.release()]),
-          await another.tryAcquire().then(async (lease) => [lease?.owner, await lease?.release()]),
-          await new Promise((resolve) => setImmediate(() => resolve(another.using((lease) => lease.owner)))),
+          await another.using(nested, (lease) => lease.owner),
+          await another.tryUsing(nested, (lease) => lease.owner),
+          await another.acquire(nested).then(async (lease) => [lease.owner, await lease.release()]),
+          await another.tryAcquire(nested).then(async (lease) => [lease?.owner, await lease?.release()]),
+          await new Promise((resolve) =>
+            setImmediate(() => resolve(another.using(nested, (lease) => lease.owner))),
+          ),
         ]
         expect(owners).toEqual([
           outer.owner,
@@ -77,11 +81,22 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       })
     })
 
+    if (!harness.originalDefaults)
+      test('does not re-enter without `within`: it throws SelfHeldError, or reports the lock as busy', async () => {
+        const { name, lock } = await make()
+        await lock.using(async (outer) => {
+          await expectAllToReject([lock.acquire(), lock.using(() => 0)], { code: 'HOLDFAST_SELF_HELD' })
+          expect(await lock.tryAcquire()).toBeNull()
+          expect(await lock.tryUsing(() => 0)).toEqual({ acquired: false })
+          expect(await countOf(name, outer.owner)).toBe(1)
+        })
+      })
+
     test('re-enters if two names map to the same key', async () => {
       const name = harness.uniqueName()
       const holdfast = await harness.env.holdfast({ nameMapper: () => name })
       await countingLockOf(kind, holdfast, 'one').using(async (outer) => {
-        const inner = await countingLockOf(kind, holdfast, 'two').tryAcquire()
+        const inner = await countingLockOf(kind, holdfast, 'two').tryAcquire(harness.nestedIn(outer))
         expect(inner).toMatchObject({ owner: outer.owner, lock: 'two', holdCount: 2 })
         await inner?.release()
       })
@@ -112,10 +127,10 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
     test("can extend the lock's TTL with its own leaseTime, but never shortens the TTL", async () => {
       const { name, lock } = await make()
       await lock.using({ leaseTime: 20_000 }, async (outer) => {
-        await lock.using({ leaseTime: 60_000 }, () => 0)
+        await lock.using({ ...harness.nestedIn(outer), leaseTime: 60_000 }, () => 0)
         expect((await harness.env.read(name))?.ttlMs).toBeGreaterThan(50_000)
         expect(outer.remaining).toBeGreaterThan(harness.guaranteedMs(50_000))
-        await lock.using({ leaseTime: 5 }, () => 0)
+        await lock.using({ ...harness.nestedIn(outer), leaseTime: 5 }, () => 0)
         expect((await harness.env.read(name))?.ttlMs).toBeGreaterThan(50_000)
         expect(outer.remaining).toBeGreaterThan(harness.guaranteedMs(50_000))
       })
@@ -142,8 +157,10 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       const context = temporaryStorage<number>()
       const { lock } = await make()
       await context.run(1, () =>
-        lock.using(async () => {
-          await context.run(2, () => lock.using(() => expect(context.getStore()).toBe(2)))
+        lock.using(async (outer) => {
+          await context.run(2, () =>
+            lock.using(harness.nestedIn(outer), () => expect(context.getStore()).toBe(2)),
+          )
           expect(context.getStore()).toBe(1)
         }),
       )
@@ -193,7 +210,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       await harness.env.settled(
         lock.using(async (outer) => {
           const sibling = (i: number) =>
-            lock.using(() =>
+            lock.using(harness.nestedIn(outer), () =>
               gauge.run(async () => {
                 order.push(i)
                 await eventLoopTurns()
@@ -210,13 +227,15 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
     test('can nest further without waiting for each other', async () => {
       const { lock } = await make()
       const order: string[] = []
-      const sibling = (name: string) =>
-        lock.using(async () => {
+      const sibling = (name: string, outer: Lease) =>
+        lock.using(harness.nestedIn(outer), async (inner) => {
           order.push(`${name} in`)
-          await lock.using((lease) => order.push(`${name} child ${lease.holdCount}`))
+          await lock.using(harness.nestedIn(inner), (lease) => order.push(`${name} child ${lease.holdCount}`))
           order.push(`${name} out`)
         })
-      await harness.env.settled(lock.using(() => Promise.all([sibling('a'), sibling('b')])))
+      await harness.env.settled(
+        lock.using((outer) => Promise.all([sibling('a', outer), sibling('b', outer)])),
+      )
       expect(order).toEqual(['a in', 'a child 3', 'a out', 'b in', 'b child 3', 'b out'])
     })
 
@@ -224,19 +243,22 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       'respect tryAcquire(), `waitTime` and `signal` while another nested call runs',
       async () => {
         const { lock } = await make()
-        await lock.using(async () => {
+        await lock.using(async (outer) => {
+          const nested = harness.nestedIn(outer)
           const gate = new Gate()
-          const busy = lock.using(() => gate.opened)
+          const busy = lock.using(nested, () => gate.opened)
           await eventLoopTurns()
-          expect(await lock.tryAcquire()).toBeNull()
-          expect(await lock.tryUsing(() => 0)).toEqual({ acquired: false })
-          expect(await harness.env.settled(lock.tryAcquire({ waitTime: 700 }))).toBeNull()
-          await expect(harness.env.settled(lock.acquire({ waitTime: 700 }))).rejects.toMatchObject({
-            code: 'HOLDFAST_WAIT_TIMEOUT',
-          })
+          expect(await lock.tryAcquire(nested)).toBeNull()
+          expect(await lock.tryUsing(nested, () => 0)).toEqual({ acquired: false })
+          expect(await harness.env.settled(lock.tryAcquire({ ...nested, waitTime: 700 }))).toBeNull()
+          await expect(harness.env.settled(lock.acquire({ ...nested, waitTime: 700 }))).rejects.toMatchObject(
+            {
+              code: 'HOLDFAST_WAIT_TIMEOUT',
+            },
+          )
           const controller = new AbortController()
-          const aborted = new TrackedPromise(lock.acquire({ signal: controller.signal }))
-          const waiting = lock.using(() => 'entered')
+          const aborted = new TrackedPromise(lock.acquire({ ...nested, signal: controller.signal }))
+          const waiting = lock.using(nested, () => 'entered')
           await eventLoopTurns()
           controller.abort(new Error('gone'))
           await expect(aborted.promise).rejects.toThrow('gone')
@@ -253,12 +275,14 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
         const { name, lock } = await make()
         await lock.using(async (outer) => {
           const controller = new AbortController()
-          const aborted = lock.acquire({ signal: controller.signal })
+          const aborted = lock.acquire({ ...harness.nestedIn(outer), signal: controller.signal })
           for (let i = 0; i < microtasks; i++) await undefined
           controller.abort(new Error('gone'))
           const [outcome] = await Promise.allSettled([aborted])
           if (outcome.status === 'fulfilled') await outcome.value.release()
-          const next = await harness.env.settled(lock.acquire({ waitTime: 5_000 }))
+          const next = await harness.env.settled(
+            lock.acquire({ ...harness.nestedIn(outer), waitTime: 5_000 }),
+          )
           expect(next.owner).toBe(outer.owner)
           expect(next.holdCount).toBe(2)
           await next.release()
@@ -272,15 +296,15 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       async () => {
         const { lock } = await make({ lockWatchdogTimeout: SHORT_TTL_MS })
         const startMs = harness.env.now()
-        await lock.using(async () => {
-          const lease = await lock.acquire()
-          await expect(harness.env.settled(lock.acquire())).rejects.toMatchObject({
+        await lock.using(async (outer) => {
+          const lease = await lock.acquire(harness.nestedIn(outer))
+          await expect(harness.env.settled(lock.acquire(harness.nestedIn(outer)))).rejects.toMatchObject({
             name: 'SelfHeldError',
             code: 'HOLDFAST_SELF_HELD',
           })
           expect(lease.held).toBe(true)
           await lease.release()
-          await lock.using(() => 'and then it re-enters')
+          await lock.using(harness.nestedIn(outer), () => 'and then it re-enters')
         })
         expect(harness.env.now() - startMs).toBeGreaterThanOrEqual(SHORT_TTL_MS - 1)
       },
@@ -421,7 +445,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
         const { name, lock } = await make()
         const lost = collectEvents('holdfast:lost', name)
         const work = lock.using(async (outer) => {
-          const inner = await lock.acquire()
+          const inner = await lock.acquire(harness.nestedIn(outer))
           const signals = [outer.signal, inner.signal]
           await harness.env.steal(name, OTHER_OWNER, { kind, ttlMs: 60_000 })
           await expect(lock.acquire({ within: inner })).rejects.toMatchObject({
@@ -451,7 +475,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
     test('makes the queued nested calls wait for the lock as new owners', async () => {
       const { name, lock } = await make()
       const gate = new Gate()
-      const work = lock.using(async (outer) => {
+      const queueAndLose = async (outer: Lease) => {
         const inside = lock.using(() => gate.opened)
         await harness.env.until(() => outer.holdCount === 2, 'the first nested call holds the lock')
         const waiting = lock.acquire()
@@ -463,7 +487,10 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
         await next.release()
         gate.open()
         await expect(inside).rejects.toMatchObject({ reason: 'stolen' })
-      })
+      }
+      const work = lock.using((outer) =>
+        harness.originalDefaults ? queueAndLose(outer) : outer.run(() => queueAndLose(outer)),
+      )
       await expect(work).rejects.toMatchObject({ reason: 'stolen' })
     })
 
@@ -485,14 +512,12 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       const { name, holdfast } = await make()
       const nonReentrant = holdfast.lock(name, { reentrant: false })
       await nonReentrant.using(async () => {
-        await expectAllToReject(
-          [
-            nonReentrant.acquire(),
-            nonReentrant.tryAcquire(),
-            nonReentrant.using(() => 0),
-            nonReentrant.tryUsing(() => 0),
-          ],
-          { code: 'HOLDFAST_SELF_HELD', lock: name },
+        const error = { code: 'HOLDFAST_SELF_HELD', lock: name }
+        await expectAllToReject([nonReentrant.acquire(), nonReentrant.using(() => 0)], error)
+        await harness.expectBlockedBySelf(nonReentrant.tryAcquire(), error)
+        await harness.expectBlockedBySelf(
+          nonReentrant.tryUsing(() => 0),
+          error,
         )
       })
       expect(await harness.env.read(name)).toBeUndefined()
@@ -507,7 +532,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
         await expect(nonReentrant.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_SELF_HELD' })
       })
       await nonReentrant.using(async (outer) => {
-        await lock.using((inner) => {
+        await lock.using(harness.nestedIn(outer), (inner) => {
           expect(inner.owner).toBe(outer.owner)
         })
       })

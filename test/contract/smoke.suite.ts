@@ -3,7 +3,7 @@
  * ends and no waiter polls during a test, so a slow machine cannot change the result.
  */
 import { expect, onTestFinished, test } from 'vitest'
-import { Holdfast } from '../../src/index.js'
+import { createHoldfast, type Holdfast } from '../../src/index.js'
 import { eventually } from '../support/eventually.js'
 import type { OpenClient } from './clients.js'
 import { collectEvents } from './events.js'
@@ -49,7 +49,7 @@ export function redLockSmokeTest(title: string, open: () => Promise<readonly Ope
 }
 
 function holdfastOn(client: OpenClient): Holdfast {
-  const holdfast = new Holdfast(client.raw, OPTIONS)
+  const holdfast = createHoldfast(client.raw, OPTIONS)
   onTestFinished(async () => {
     await holdfast.close({ drain: 0 })
     client.destroy()

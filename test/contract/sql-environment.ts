@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { vi } from 'vitest'
-import { Holdfast } from '../../src/index.js'
+import { connect, createHoldfast } from '../../src/index.js'
 import { systemClock } from '../../src/util/clock.js'
 import type { KeyState } from '../../src/engine/model/state.js'
 import { sqlDriverOf } from '../../src/stores/sql/clients/detect.js'
@@ -39,12 +39,12 @@ export async function sqlEnvironment(deployment: SqlDeployment): Promise<Environ
   const env: Environment = {
     server: undefined,
     holdfast: async (options) => {
-      if ('url' in deployment) return closeAfterTest(env, await Holdfast.connect(deployment.url, options))
+      if ('url' in deployment) return closeAfterTest(env, await connect(deployment.url, options))
       const { pool, end } = deployment.openPool()
       addCleanup(async () => {
         await end()
       })
-      const holdfast = closeAfterTest(env, new Holdfast(pool, options))
+      const holdfast = closeAfterTest(env, createHoldfast(pool, options))
       // Connect now, so that logging in does not use up a test's `waitTime` or lease. If the test's options make
       // this call fail, the test's own call connects.
       await Promise.allSettled([(async () => holdfast.lock('warm-up').isLocked())()])
@@ -73,7 +73,7 @@ export async function sqlEnvironment(deployment: SqlDeployment): Promise<Environ
     persist: (name) => admin.change(name, () => ({ expiresAtMs: Infinity })),
     [Symbol.asyncDispose]: async () => {
       executeSpy.mockRestore()
-      await admin.close()
+      await admin[Symbol.asyncDispose]()
     },
   }
   return env
@@ -82,9 +82,9 @@ export async function sqlEnvironment(deployment: SqlDeployment): Promise<Environ
 type Columns = ReturnType<typeof encode>
 
 /** A separate connection for inspecting and changing rows without Holdfast. */
-class AdminClient {
+export class AdminClient implements AsyncDisposable {
   readonly #connections: Connections
-  readonly #table: Table
+  readonly table: Table
   readonly #end: () => unknown
 
   static async open(deployment: SqlDeployment): Promise<AdminClient> {
@@ -97,7 +97,7 @@ class AdminClient {
 
   private constructor(driver: EngineDriver, end: () => unknown) {
     this.#connections = new Connections(driver, { maxConnections: 1, timeoutMs: 10_000, clock: systemClock })
-    this.#table = new Table(this.#connections, driver, {
+    this.table = new Table(this.#connections, driver, {
       table: { name: 'holdfast_locks' },
       createTable: true,
     })
@@ -105,7 +105,7 @@ class AdminClient {
   }
 
   async read(name: string): Promise<{ state: KeyState; text: string; nowMs: number }> {
-    const { rows, nowMs } = await this.#table.readRows([rowIdOf(name)])
+    const { rows, nowMs } = await this.table.readRows([rowIdOf(name)])
     const row = rows.get(rowIdOf(name)) ?? { untilMs: 0, doc: '' }
     const alive = row.untilMs > nowMs || row.untilMs === 0
     const state = decode(row)
@@ -118,15 +118,15 @@ class AdminClient {
 
   async store(name: string, columns: (state: KeyState, nowMs: number) => Columns): Promise<void> {
     for (;;) {
-      const { rows, nowMs } = await this.#table.readRows([rowIdOf(name)])
+      const { rows, nowMs } = await this.table.readRows([rowIdOf(name)])
       const before = rows.get(rowIdOf(name))
       const after = columns(decode(before ?? { untilMs: 0, doc: '' }), nowMs)
       const row = { id: rowIdOf(name), name: escapeName(name), version: newVersion(), ...after }
-      if (await writeRow(this.#table, row, before?.version)) return
+      if (await writeRow(this.table, row, before?.version)) return
     }
   }
 
-  async close(): Promise<void> {
+  async [Symbol.asyncDispose](): Promise<void> {
     await this.#connections.close()
     await this.#end()
   }

@@ -1,6 +1,6 @@
 /** Tests a waiting leader candidate whose connection is down for longer than `unavailableAfter`. */
 import { expect, onTestFinished, test } from 'vitest'
-import { Holdfast } from '../../src/index.js'
+import { connect } from '../../src/index.js'
 import { eventually } from '../support/eventually.js'
 import { startProxy } from '../support/proxy.js'
 import { TrackedPromise } from './concurrency.js'
@@ -13,10 +13,10 @@ interface Server {
 /** Declares the standby tests on a server. */
 export function standbySuite(server: () => Server): void {
   /** Connects through a proxy that can cut the connection. */
-  async function connect() {
+  async function connectThroughProxy() {
     const proxy = await startProxy({ port: server().port, opaque: true })
     const url = server().url.replace(`:${String(server().port)}`, `:${String(proxy.port)}`)
-    const holdfast = await Holdfast.connect(url, { unavailableAfter: 100, commandTimeout: 1_500 })
+    const holdfast = await connect(url, { unavailableAfter: 100, commandTimeout: 1_500 })
     onTestFinished(async () => {
       await proxy.pass()
       await holdfast.close({ drain: 0 })
@@ -26,15 +26,15 @@ export function standbySuite(server: () => Server): void {
   }
 
   test('leader.run() keeps waiting through an outage, unless `waitTime` or `signal` ends the wait', async () => {
-    await using direct = await Holdfast.connect(server().url)
+    await using direct = await connect(server().url)
     const term = await direct.leader('standby').campaign()
-    const [early, late] = await Promise.all([connect(), connect()])
+    const [early, late] = await Promise.all([connectThroughProxy(), connectThroughProxy()])
     const waiting = new TrackedPromise(early.holdfast.leader('standby').run(({ token }) => token))
     await eventually(() => early.holdfast.stats().queues > 0, 'the standby waits')
     for (const { proxy } of [early, late]) proxy.close()
     await term.resign()
 
-    // For these calls, only `Holdfast.connect` has reached the store so far.
+    // For these calls, only `connect` has reached the store so far.
     const stop = new AbortController()
     const leader = late.holdfast.leader('standby')
     const limited = leader.run({ waitTime: 200 }, () => 0)

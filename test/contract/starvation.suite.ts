@@ -479,12 +479,12 @@ function declareReentry(scenario: Scenario, applies: (name: RequestName) => bool
       const name = newName()
       const holdfast = await env.near()
       const lock = REQUESTS[which].make(holdfast, name)
-      await lock.using(async () => {
+      await lock.using(async (within) => {
         await reserveForDeadWaiter(env, REQUESTS[which], name)
-        expect(await lock.using({ waitTime: 0 }, () => 'entered')).toBe('entered')
+        expect(await lock.using({ within, waitTime: 0 }, () => 'entered')).toBe('entered')
         if (which !== 'write') return
         const { read } = holdfast.readWriteLock(name)
-        expect(await read.using({ waitTime: 0 }, () => 'entered')).toBe('entered')
+        expect(await read.using({ within, waitTime: 0 }, () => 'entered')).toBe('entered')
       })
     })
 }

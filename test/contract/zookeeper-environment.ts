@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { vi } from 'vitest'
-import { Holdfast, type HoldfastOptions } from '../../src/index.js'
+import { connect, type HoldfastOptions } from '../../src/index.js'
 import { newDelivery, type Delivery } from '../../src/engine/engine.js'
 import { ZooKeeperEngine } from '../../src/stores/zookeeper/engine.js'
 import type { SessionAdapter } from '../../src/stores/zookeeper/sequential/adapter.js'
@@ -31,8 +31,7 @@ export async function zookeeperEnvironment(
   const engines = new EngineSpy()
   const env: Environment = {
     server: undefined,
-    holdfast: async (options) =>
-      closeAfterTest(env, await Holdfast.connect(server.url, { ...defaults, ...options })),
+    holdfast: async (options) => closeAfterTest(env, await connect(server.url, { ...defaults, ...options })),
     now: () => performance.now(),
     advance: async (ms) => {
       await sleep(ms)
