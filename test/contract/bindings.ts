@@ -33,6 +33,7 @@ export const BINDINGS = {
     demo: { full: ['postgres', ...inMatrixRun('mariadb')] },
     // Faults.
     exclusion: { full: DATABASES },
+    races: { full: DATABASES },
     'faulty-server': { full: DATABASES },
     links: { full: DATABASES },
     settings: { full: DATABASES },

@@ -13,6 +13,7 @@ import { describeDemo } from '../../e2e/demo/on-database.js'
 import { exclusionFaults } from '../../faults/databases/exclusion.suite.js'
 import { innodbFaults } from '../../faults/databases/innodb.suite.js'
 import { connectionFaults } from '../../faults/databases/connections.suite.js'
+import { raceFaults } from '../../faults/databases/races.suite.js'
 import { rowFaults } from '../../faults/databases/rows.suite.js'
 import { MARIADB, MYSQL, POSTGRES } from '../../faults/databases/fixture.js'
 import { serverFaults } from '../../faults/databases/server.suite.js'
@@ -84,6 +85,7 @@ export const BINDERS: Binders<'sql'> = {
       db === 'postgres' ? POSTGRES_CLIENTS.pg : MYSQL_CLIENTS.mysql2,
     ),
   exclusion: (db) => exclusionFaults(DATABASES[db]),
+  races: (db) => raceFaults(DATABASES[db]),
   'faulty-server': (db) => serverFaults(DATABASES[db]),
   links: (db) => connectionFaults(DATABASES[db]),
   settings: (db) => settingFaults(DATABASES[db]),

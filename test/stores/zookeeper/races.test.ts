@@ -1,0 +1,25 @@
+/** Tests the version checks of counters and job records. Locks need none, because the server numbers their nodes. */
+import { describe } from 'vitest'
+import { startForSuite } from '../../contract/servers.js'
+import { connectRacers, declareRaces, RECORD_RACES, type Overtake } from '../../faults/databases/races.js'
+import { openFixture } from './faults/fixture.js'
+
+/**
+ * Matches a request in which data follows the path: the JSON of a latch, or the UUID in a job's record, whose name
+ * has a UUID too. It does not match the write that reads the server's clock.
+ */
+const RECORD_WRITE = /\/latch.*\{"|holdfast_tick.*\w{8}-\w{4}-.*\w{8}-\w{4}-/s
+
+describe('if a process is overtaken between its read and its write', () => {
+  const fixture = startForSuite(openFixture)
+  const stage = startForSuite(async () => {
+    const { cable, url } = await fixture().cable()
+    const direct = fixture().server.url
+    return { cable, ...(await connectRacers({ slow: url, fast: direct, others: direct })) }
+  })
+  const overtake: Overtake = async (slow, fast) => {
+    const write = stage().cable.holdRequest(RECORD_WRITE)
+    await Promise.all([slow(), write.reached.then(fast).finally(() => write.release())])
+  }
+  declareRaces(RECORD_RACES, { racers: stage, overtake, sizes: [1] })
+})
