@@ -2,7 +2,6 @@
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { defineConfig } from 'rolldown'
-import { lineBreaksPlugin } from './tools/build/line-breaks.mjs'
 import { storeChunksPlugin } from './tools/build/store-chunks.mjs'
 
 const root = import.meta.dirname
@@ -54,15 +53,14 @@ const libraryConfig = defineConfig({
   input: { index: 'src/index.ts', otel: 'src/otel/index.ts' },
   checks: { bundlerTimings: false },
   external: Object.keys(require('./package.json').peerDependencies),
-  plugins: [builtinsFromProcessPlugin, rejectPackagesPlugin, storeChunksPlugin, lineBreaksPlugin],
+  plugins: [builtinsFromProcessPlugin, rejectPackagesPlugin, storeChunksPlugin],
   output: {
     ...outputOptions,
     dir: 'dist',
     format: 'cjs',
-    // The minifier removes whitespace, which is an eighth of the code, and keeps every name for stack traces.
-    // It also escapes non-ASCII characters. If a file contains any character outside Latin-1, V8 stores the
-    // whole file with two bytes per character.
-    minify: { compress: false, mangle: false, codegen: { removeWhitespace: true, asciiOnly: true } },
+    // The minifier only escapes non-ASCII characters. If a file contains any character outside Latin-1, V8 stores
+    // the whole file with two bytes per character.
+    minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },
     strict: true,
     esModule: true,
     generatedCode: { symbols: false },

@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
@@ -35,10 +36,14 @@ const serverProjects = {
   zookeeper: 'test/stores/zookeeper',
 }
 
-/** Files that the quick run omits: see CONTRIBUTING.md. */
-const fullRunOnlyPatterns = process.env['HOLDFAST_TESTS'] === 'quick' ? ['**/*.full.test.ts'] : []
+/** The files of the later tiers, which the quick run and the gate omit: see CONTRIBUTING.md. */
+const LATER_TIERS: Partial<Record<string, string[]>> = {
+  quick: ['**/*.{full,deep}.test.ts'],
+  gate: ['**/*.deep.test.ts'],
+}
+const laterTierPatterns = LATER_TIERS[process.env['HOLDFAST_TESTS'] ?? ''] ?? []
 
-/** Every lock type sends the same statements, so CI runs only part of the shared suites on the second SQLite library. */
+/** Every lock type sends the same statements, so the deep run has only part of the shared suites on the second SQLite library. */
 const repeatedSqlitePatterns =
   process.env['HOLDFAST_TESTS'] === 'other-sqlite' && !IS_FULL_MATRIX
     ? ['**/{contract-[23],histories,starvation}.full.test.ts']
@@ -46,7 +51,7 @@ const repeatedSqlitePatterns =
 
 /** The smoke tests of the runtimes that tools/test/test.mjs could not download, and has reported as left out. */
 const missingRuntimePatterns = (process.env['HOLDFAST_MISSING_RUNTIMES']?.match(/\w+/g) ?? []).map(
-  (name) => `test/e2e/package/${name}.full.test.ts`,
+  (name) => `test/e2e/package/${name}.deep.test.ts`,
 )
 
 /** The tests that need the released commits, if tools/test/test.mjs has reported those as left out. */
@@ -69,7 +74,7 @@ class LongFilesFirst extends BaseSequencer {
       const projectIndex = name === 'holdfast' ? projects.length : projects.indexOf(name)
       return (
         2 * projectIndex +
-        (/\/\.cache\/test\/|contract[^/]*$|\/contract\/memory\.|\/test\/sim\/.*\.full\./.test(moduleId)
+        (/\/\.cache\/test\/|contract[^/]*$|\/contract\/memory\.|\/test\/sim\/.*\.(full|deep)\./.test(moduleId)
           ? 0
           : 1)
       )
@@ -79,6 +84,16 @@ class LongFilesFirst extends BaseSequencer {
 }
 
 export default defineConfig({
+  plugins: [
+    // The tests import the generated scripts.ts, so watch mode would not notice a change to a Lua file.
+    {
+      name: 'generate-scripts',
+      watchChange(file) {
+        if (file.endsWith('.lua'))
+          spawnSync(process.execPath, ['tools/build/build-lua.mjs'], { stdio: 'inherit' })
+      },
+    },
+  ],
   test: {
     pool: 'forks',
     // The files that this machine cannot run, which tools/test/test.mjs reports. Each project adds its own.
@@ -102,6 +117,8 @@ export default defineConfig({
     // Without this cache, every project and every run compiles src/ again.
     experimental: { fsModuleCache: true },
     setupFiles: [
+      // First, so that its `afterAll` runs last.
+      'test/support/processor-time.ts',
       'test/support/seed.ts',
       'test/support/restore-mocks.ts',
       'test/support/disable-storages.ts',
@@ -126,7 +143,7 @@ export default defineConfig({
             'test/e2e/{package,cli}/**',
             'test/compat/{redisson,releases}/**',
             ...Object.values(serverProjects).flatMap((folder) => withGeneratedTests(`${folder}/**`)),
-            ...fullRunOnlyPatterns,
+            ...laterTierPatterns,
           ],
         },
       },
@@ -136,7 +153,7 @@ export default defineConfig({
         test: {
           name,
           include: withGeneratedTests(`${folder}/**/*.test.ts`),
-          exclude: [...fullRunOnlyPatterns, ...missingReleasePatterns, ...repeatedSqlitePatterns],
+          exclude: [...laterTierPatterns, ...missingReleasePatterns, ...repeatedSqlitePatterns],
           testTimeout: 60_000,
           hookTimeout: 120_000,
         },
@@ -151,7 +168,7 @@ export default defineConfig({
           maxConcurrency: 8,
         },
       },
-      // These run against earlier releases, and need their commits in the git history. CI omits the second.
+      // These run against earlier releases, and need their commits in the git history. The gate omits the second.
       ...Object.entries({ releases: '*', 'all-releases': 'all/*' }).map(([name, files]) => ({
         extends: true as const,
         resolve: resolveConfig,
@@ -159,6 +176,7 @@ export default defineConfig({
         test: {
           name,
           include: [`test/compat/releases/${files}.test.ts`],
+          exclude: laterTierPatterns,
           globalSetup: 'test/e2e/package/build.ts',
           testTimeout: 120_000,
           hookTimeout: 120_000,
@@ -171,7 +189,7 @@ export default defineConfig({
         test: {
           name: 'cli',
           include: ['test/e2e/cli/**/*.test.ts'],
-          exclude: fullRunOnlyPatterns,
+          exclude: laterTierPatterns,
           globalSetup: 'test/e2e/package/build.ts',
           testTimeout: 60_000,
         },
@@ -182,7 +200,7 @@ export default defineConfig({
         test: {
           name: 'package',
           include: ['test/e2e/package/**/*.test.ts'],
-          exclude: [...fullRunOnlyPatterns, ...missingRuntimePatterns],
+          exclude: [...laterTierPatterns, ...missingRuntimePatterns],
           globalSetup: ['test/e2e/package/build.ts', 'test/e2e/package/pack.ts'],
           testTimeout: 180_000,
         },

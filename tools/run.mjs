@@ -25,6 +25,7 @@ const commands = {
   interop: { run: ['tools/test/test.mjs', '--interop'], needsServer: () => true },
   matrix: { run: ['tools/test/test.mjs', '--matrix'], needsServer: () => false },
   clients: { run: ['tools/test/clients.mjs'], needsServer: () => true },
+  watch: { run: ['tools/test/watch.mjs'], needsServer: () => true, withoutServer: fallBackToServerlessTests },
   test: { run: ['tools/test/test.mjs'], needsServer: () => true, withoutServer: fallBackToServerlessTests },
 }
 
@@ -48,7 +49,7 @@ function fallBackToServerlessDemo(args) {
 }
 
 function fallBackToServerlessTests(args) {
-  if (args.includes('--full') || args.includes('--coverage')) return undefined
+  if (args.some((arg) => ['--full', '--deep', '--coverage'].includes(arg))) return undefined
   console.error('holdfast: running only the tests that need no server')
   process.env.HOLDFAST_MISSING = 'redis-server'
   return []

@@ -1,7 +1,7 @@
 /**
- * Which shared suite runs on which client or server, and in which run: `npm test` (quick) or `npm run test:full`.
+ * Which shared suite runs on which client or server, and in which run: the quick run, the full run or the deep run.
  *
- * Each entry becomes the test file `.cache/test/stores/STORE/TARGET/SUITE[.full].test.ts`, so entries run in parallel
+ * Each entry becomes the test file `.cache/test/stores/STORE/TARGET/SUITE[.full|.deep].test.ts`, so entries run in parallel
  * and are selected like any other file: `npm test -- postgres/rows`. `test/stores/STORE/bind.ts` maps the names to code.
  *
  * vitest.config.ts loads this file, so it must not import any suite.
@@ -10,13 +10,15 @@ import { inMatrixRun } from '../support/matrix.js'
 import { TOPOLOGY_NAMES } from './plan.js'
 
 const DATABASES = ['postgres', 'mysql', 'mariadb'] as const
+/** MySQL shares MariaDB's dialect and is slower to start, so it repeats these suites in the deep run. */
+const MYSQL_IN_DEEP_RUN = { full: ['postgres', 'mariadb'], deep: ['mysql'] } as const
 
 export const BINDINGS = {
   redis: {
     // plan.ts chooses the objects and clients for each topology and run.
-    contract: { quick: TOPOLOGY_NAMES, full: TOPOLOGY_NAMES },
+    contract: { quick: TOPOLOGY_NAMES, full: TOPOLOGY_NAMES, deep: TOPOLOGY_NAMES },
     'red-lock-contract': { quick: ['independent'], full: ['independent'] },
-    adapter: { full: ['ioredis5', 'ioredis6', 'node-redis5', 'node-redis6', 'glide'] },
+    adapter: { full: ['ioredis6', 'node-redis6', 'glide'], deep: ['ioredis5', 'node-redis5'] },
     'moving-slot': { full: ['ioredis6', 'node-redis6', 'glide', ...inMatrixRun('ioredis5', 'node-redis5')] },
     'no-connection': { quick: ['ioredis6'], full: ['ioredis5', 'node-redis5', 'node-redis6', 'glide'] },
     // The quick run covers waiters for a plain lock, the full run all other waiters.
@@ -24,26 +26,26 @@ export const BINDINGS = {
   },
   sql: {
     contract: { full: DATABASES },
-    starvation: { full: ['postgres', 'mariadb', ...inMatrixRun('mysql')] },
+    starvation: { full: ['postgres'], deep: ['mariadb', ...inMatrixRun('mysql')] },
     standby: { full: ['postgres', 'mariadb'] },
     batches: { full: DATABASES },
-    table: { full: DATABASES },
+    table: MYSQL_IN_DEEP_RUN,
     costs: { full: ['postgres', 'mariadb'] },
     histories: { full: ['postgres', 'mariadb'] },
     demo: { full: ['postgres', ...inMatrixRun('mariadb')] },
     // Faults.
-    exclusion: { full: DATABASES },
     races: { full: DATABASES },
-    'faulty-server': { full: DATABASES },
-    links: { full: DATABASES },
-    settings: { full: DATABASES },
+    exclusion: MYSQL_IN_DEEP_RUN,
+    'faulty-server': MYSQL_IN_DEEP_RUN,
+    links: MYSQL_IN_DEEP_RUN,
+    settings: MYSQL_IN_DEEP_RUN,
     rows: { full: ['postgres', 'mariadb'] },
     silence: { full: ['postgres', 'mariadb'] },
     innodb: { full: ['mysql', 'mariadb'] },
     // PostgreSQL runs these from files in test/stores/sql/postgres, which add tests of their own.
     confirm: { full: ['mysql', 'mariadb'] },
     'sql-guard': { full: ['mysql', 'mariadb'] },
-    server: { full: ['mysql', 'mariadb'] },
+    server: { deep: ['mysql', 'mariadb'] },
     releases: { full: ['mariadb'] },
   },
   zookeeper: {
@@ -56,7 +58,7 @@ export const BINDINGS = {
 } as const
 
 /** The test run that an entry belongs to. */
-export type Run = 'quick' | 'full'
+export type Run = 'quick' | 'full' | 'deep'
 
 type Table = typeof BINDINGS
 type TargetsOf<Row> = Extract<Row[keyof Row], readonly string[]>[number]

@@ -1,5 +1,5 @@
 import { describe, expect, it, test } from 'vitest'
-import { CLIENT_NAMES, FULL_RUN, OBJECT_NAMES, PLAN, REACH, SAMPLE, TOPOLOGY_NAMES } from './plan.js'
+import { CLIENT_NAMES, FURTHER_CLIENTS, OBJECT_NAMES, PLAN, REACH, SAMPLE, TOPOLOGY_NAMES } from './plan.js'
 
 /** Every cell of the plan, with its object, client and topology. */
 const cells = OBJECT_NAMES.flatMap((object) =>
@@ -39,9 +39,9 @@ test('the quick test run covers each lock or synchronizer type, each client libr
   expect(new Set(sampled.map(({ topology }) => topology))).toEqual(new Set(TOPOLOGY_NAMES))
 })
 
-describe('the quick and full test runs together', () => {
+describe('the quick, full and deep runs together', () => {
   const selected = cells.filter(({ object, client }) =>
-    [SAMPLE[object], ...FULL_RUN[object]].includes(client),
+    [SAMPLE[object], ...FURTHER_CLIENTS[object]].includes(client),
   )
 
   it.each(OBJECT_NAMES)(

@@ -55,7 +55,7 @@ export type ObjectName = (typeof OBJECT_NAMES)[number]
 
 /**
  * The topology on which each client runs each object, in the order of {@link CLIENT_NAMES}. The table contains every
- * pair of object, client and topology. `npm run test:clients` runs whole columns; CI runs the cells chosen below.
+ * pair of object, client and topology. `npm run test:clients` runs whole columns; the other runs take the cells chosen below.
  */
 export const PLAN: Readonly<Record<ObjectName, readonly TopologyName[]>> = {
   lock: ['single', 'replicas', 'sentinel', 'cluster', 'replicas', 'secure', 'cluster'],
@@ -95,10 +95,11 @@ export const SAMPLE: Readonly<Record<ObjectName, ClientName>> = {
 }
 
 /**
- * The clients that run each object in the full run. Together with {@link SAMPLE}, every object runs on each library, on a
- * cluster, with replicas and as a restricted user, and every client runs on each topology that it supports.
+ * The further clients that run each object: the first in the full run, and the others in the deep run. Together with
+ * {@link SAMPLE}, every object runs on each library, on a cluster, with replicas and as a restricted user, and every
+ * client runs on each topology that it supports.
  */
-export const FULL_RUN: Readonly<Record<ObjectName, readonly ClientName[]>> = {
+export const FURTHER_CLIENTS: Readonly<Record<ObjectName, readonly ClientName[]>> = {
   lock: ['ioredis 5', 'node-redis 6 pool', 'valkey-glide 2'],
   mutex: ['ioredis 5', 'valkey-glide 2'],
   'read-write': ['node-redis 5', 'valkey-glide 2'],
@@ -117,7 +118,7 @@ export const FULL_RUN: Readonly<Record<ObjectName, readonly ClientName[]>> = {
   once: ['node-redis 6', 'valkey-glide 2'],
 }
 
-/** The plain lock runs its complete suite on every client, and the other objects on the first of {@link FULL_RUN}. */
+/** The plain lock runs its complete suite on every client, and the other objects on the first of {@link FURTHER_CLIENTS}. */
 export function depthOf(object: ObjectName, client: ClientName): Depth {
-  return object === 'lock' || FULL_RUN[object][0] === client ? 'complete' : 'store'
+  return object === 'lock' || FURTHER_CLIENTS[object][0] === client ? 'complete' : 'store'
 }

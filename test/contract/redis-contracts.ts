@@ -5,7 +5,7 @@ import { startMasters } from '../support/masters.js'
 import type { Run } from './bindings.js'
 import { CLIENTS, type ClientKind } from './clients.js'
 import { Harness } from './harness.js'
-import { CLIENT_NAMES, depthOf, FULL_RUN, OBJECT_NAMES, PLAN, REACH, SAMPLE } from './plan.js'
+import { CLIENT_NAMES, depthOf, FURTHER_CLIENTS, OBJECT_NAMES, PLAN, REACH, SAMPLE } from './plan.js'
 import type { ClientName, ObjectName, TopologyName } from './plan.js'
 import { redLockRedisEnvironment } from './red-lock-environment.js'
 import { redLockFiveServersSuite } from './red-lock-five-servers.suite.js'
@@ -60,10 +60,9 @@ function plannedObjects(client: ClientName, topology: TopologyName, run: Run): r
   return OBJECT_NAMES.filter((object) => {
     const isPlanned = PLAN[object][CLIENT_NAMES.indexOf(client)] === topology
     if (isPlanned && SAMPLE[object] === client) return run === 'quick'
-    return (
-      run === 'full' &&
-      (IS_FULL_MATRIX || (isPlanned && (IS_MATRIX_RUN || FULL_RUN[object].includes(client))))
-    )
+    const place = FURTHER_CLIENTS[object].indexOf(client)
+    if (isPlanned && place >= 0) return run === (place === 0 ? 'full' : 'deep')
+    return run === 'full' && (IS_FULL_MATRIX || (isPlanned && IS_MATRIX_RUN))
   })
 }
 

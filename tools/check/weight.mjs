@@ -3,7 +3,8 @@ import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const MAX_BYTES = 2_000_000
+/** Catches a folder or a dependency that is packed by mistake. Raise it when the code or the manual outgrows it. */
+const MAX_BYTES = 2_500_000
 const MAX_LOAD_TIME_RATIO = 1
 /** The number of measurements. It is odd, so that the median is a measured value. */
 const ROUNDS = 11

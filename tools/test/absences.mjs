@@ -55,14 +55,22 @@ export function canLoad(name) {
   }
 }
 
-/** Suites that are too slow for CI, with the command that runs each. */
+/** What the gate leaves to the deep run. */
+export const LEFT_TO_DEEP_RUN = [
+  'the tests of the checkers and of the tools, and the mutants',
+  'the safety run on replicas, Sentinels, a cluster, five masters, a PostgreSQL standby, MySQL, MariaDB and ZooKeeper',
+  "the older releases, the releases' own tests on real servers, and Java's Redisson",
+  'repetitions on more clients, topologies, databases, bundlers and runtimes',
+  'the search with new seeds',
+]
+
+/** Suites that are too slow even for the deep run, with the command that runs each. */
 export const RUN_SEPARATELY = {
   'other versions of Redis and Valkey, and every combination of object, client, topology and database':
     'npm run test:matrix',
   'other versions of the clients': 'npm run test:clients',
-  "the releases' own tests on real servers, and most of their CLI tests": 'npm run test:releases',
   'older versions of Redisson': 'npm run test:interop',
-  "the safety run on Sentinels, a cluster, five masters, MySQL and with acks: 'all'": 'npm run test:safety',
+  "the long safety run, also with acks: 'all'": 'npm run test:safety',
 }
 
 /**
@@ -71,7 +79,7 @@ export const RUN_SEPARATELY = {
  * @returns {boolean}
  */
 export function isAllowedAbsence(suite) {
-  return Object.hasOwn(RUN_SEPARATELY, suite)
+  return LEFT_TO_DEEP_RUN.includes(suite) || Object.hasOwn(RUN_SEPARATELY, suite)
 }
 
 /**

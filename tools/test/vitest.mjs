@@ -7,6 +7,11 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
+export const VITEST_CLI = join(createRequire(import.meta.url).resolve('vitest/package.json'), '../vitest.mjs')
+
+export function projectFlags(projects) {
+  return projects.flatMap((name) => ['--project', name])
+}
 
 /** Runs Node, or the one that `env.HOLDFAST_TEST_NODE` names, in the project folder. Resolves with its exit code. */
 export function runNode(args, env = {}) {
@@ -35,14 +40,9 @@ export function runNode(args, env = {}) {
 export async function runVitest(args, env = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-test-'))
   const file = join(folder, 'record.json')
-  const vitestCliPath = join(
-    createRequire(import.meta.url).resolve('vitest/package.json'),
-    '..',
-    'vitest.mjs',
-  )
   try {
     const reporter = `--reporter=${join(root, 'tools/test/reporter.mjs')}`
-    const code = await runNode([vitestCliPath, 'run', reporter, ...args], {
+    const code = await runNode([VITEST_CLI, 'run', reporter, ...args], {
       ...env,
       HOLDFAST_TEST_RECORD: file,
     })
@@ -80,5 +80,5 @@ async function runLane({ runs, workers }) {
 }
 
 function emptyRecord() {
-  return { passed: 0, skipped: [], failed: [], otherErrors: [], withoutServer: [] }
+  return { passed: 0, skipped: [], failed: [], otherErrors: [], withoutServer: [], processorSeconds: {} }
 }

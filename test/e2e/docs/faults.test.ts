@@ -4,7 +4,7 @@ import ts from 'typescript'
 import { expect, test } from 'vitest'
 
 const TEST_ROOT = new URL('../../', import.meta.url)
-const TEST_FILE = /(\.full)?\.(test|suite)\.ts$/
+const TEST_FILE = /(\.full|\.deep)?\.(test|suite)\.ts$/
 /** The start of a numbered title, including its opening quote. */
 const NUMBERED_TITLE = /['"`](?:fault (I?\d+)|(S\d+)): /
 

@@ -1,5 +1,5 @@
 /**
- * One host of schedulers.full.test.ts. It runs a short and a long job under node-cron, croner and a Nest
+ * One host of schedulers.deep.test.ts. It runs a short and a long job under node-cron, croner and a Nest
  * application, on a clock that the test sets, and appends what happens to a shared journal.
  */
 import 'reflect-metadata'

@@ -1,0 +1,58 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    - cron: '17 3 * * *'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  # The gate runs for every change, and the deep run every night and on request.
+  linux:
+    name: ${{ contains(fromJSON('["push", "pull_request"]'), github.event_name) && 'gate' || 'deep run' }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    container:
+      # Debian 12, whose packages supply the servers, with the oldest supported Node.
+      image: node:20-bookworm
+      # The CLI's tests need an init process that reaps orphans, and the right to create namespaces.
+      options: --init --privileged
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          # The compatibility tests unpack the released commits.
+          fetch-depth: 0
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: apt-get update && apt-get install --yes --no-install-recommends default-jdk-headless maven
+      - if: contains(fromJSON('["push", "pull_request"]'), github.event_name)
+        run: .ci/run
+      - if: contains(fromJSON('["schedule", "workflow_dispatch"]'), github.event_name)
+        run: npm ci && npm run test:deep
+
+  quick:
+    name: quick run on ${{ matrix.os }}
+    if: github.event_name != 'schedule'
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-latest, windows-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 24
+          cache: npm
+      # Redis has no Windows build, so Windows runs the tests that need no server.
+      - if: runner.os == 'macOS'
+        run: brew install redis
+      - run: npm cit

@@ -1,0 +1,134 @@
+// The three tiers of tests: the quick run, the full run that completes the gate, and the deep run.
+import { resolve } from 'node:path'
+import { REDISSON_VERSIONS } from '../servers/redisson-peer.mjs'
+import { ensureRuntime } from '../servers/runtimes.mjs'
+import { LEFT_TO_DEEP_RUN, RUN_SEPARATELY } from './absences.mjs'
+import {
+  provideInteropRun,
+  provideNode24,
+  provideRuntimes,
+  provideStores,
+  selectServerProjects,
+  tryProvide,
+  unpackEarlierReleases,
+} from './provide.mjs'
+import { IS_CI, runProgramStep, runVitestLanes, runVitestStep, tally } from './steps.mjs'
+import { projectFlags, runNode } from './vitest.mjs'
+
+export const LIBRARY_PROJECTS = ['holdfast', 'sqlite']
+export const PROGRAM_PROJECTS = ['cli', 'package']
+export const HAS_NODE_SQLITE = process.allowedNodeEnvironmentFlags.has('--experimental-sqlite')
+/** The variables that make this Node use libsql for SQLite files. */
+export const USE_LIBSQL = HAS_NODE_SQLITE ? { NODE_OPTIONS: '--no-experimental-sqlite' } : {}
+
+const FULL_FILTER = '.full.test.'
+const DEEP_FILTER = '.deep.test.'
+const SHORT_SAFETY_RUN = ['safety/run.ts', '--short', '--mutant', 'none']
+const DEEP_SHAPES = [
+  'replicas',
+  'sentinel',
+  'cluster',
+  'masters',
+  'postgres-standby',
+  'mysql',
+  'mariadb',
+  'zookeeper',
+]
+const SEARCH_SECONDS = 180
+
+const shapeFlags = (shapes) => shapes.flatMap((shape) => ['--shape', shape])
+
+export async function runQuickTests() {
+  await runVitestStep('quick run', projectFlags([...LIBRARY_PROJECTS, ...PROGRAM_PROJECTS]), {
+    HOLDFAST_TESTS: 'quick',
+  })
+  if (!IS_CI) tally.leaveOut('the slower tests', 'npm run test:full')
+}
+
+/**
+ * Runs the parts of the gate that the quick run omits.
+ * @param {readonly string[]} parts
+ */
+export async function runFullTests(parts) {
+  const stores = await provideStores()
+  // The safety run comes first, because the static checks of .ci/run use the processor time that it leaves.
+  if (parts.includes('safety')) await runGateSafety(stores)
+  if (parts.includes('tests')) await runGateLanes(stores)
+  for (const suite of LEFT_TO_DEEP_RUN) tally.leaveOut(suite, 'npm run test:deep')
+}
+
+/** @param {readonly string[]} parts */
+export async function runDeepTests(parts) {
+  const stores = await provideStores()
+  if (parts.includes('tests')) await runDeepLanes(stores)
+  if (parts.includes('safety')) {
+    await runProgramStep('safety run, short form', [[...SHORT_SAFETY_RUN, ...shapeFlags(DEEP_SHAPES)]])
+    await runProgramStep('mutants', [['safety/run.ts', '--mutant', 'all', '--at-once', '2']])
+  }
+  if (parts.includes('search')) {
+    const search = ['test/sim/search/main.ts', '--seconds', String(SEARCH_SECONDS)]
+    await runProgramStep('search with new seeds', [search, search], await provideNode24())
+  }
+  for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
+}
+
+async function runGateSafety(stores) {
+  const shapes = ['single']
+  if (stores.some(({ project }) => project === 'postgres')) shapes.push('postgres')
+  if (await tryProvide('the safety run on SQLite', () => ensureRuntime('node24'))) shapes.push('sqlite')
+  await runProgramStep('safety run, short form', [[...SHORT_SAFETY_RUN, ...shapeFlags(shapes)]])
+}
+
+async function runGateLanes(stores) {
+  process.env.HOLDFAST_TESTS = 'gate'
+  const { node24, servers, hasReleases } = await prepareLanes(stores)
+  await runInLanes('full run', {
+    library: [{ args: [...projectFlags(['holdfast']), FULL_FILTER], env: node24 }],
+    servers: [servers],
+    programs: [
+      { args: [...projectFlags(['cli']), FULL_FILTER], env: node24 },
+      hasReleases ? { args: projectFlags(['releases']), env: node24 } : undefined,
+      { args: [...projectFlags(['package']), FULL_FILTER], env: {} },
+    ],
+  })
+}
+
+async function runDeepLanes(stores) {
+  const { node24, servers, hasReleases } = await prepareLanes(stores)
+  await runInLanes('deep run', {
+    library: [{ args: [...projectFlags(['holdfast', 'cli', 'releases']), DEEP_FILTER], env: node24 }],
+    servers: [
+      { ...servers, args: [...servers.args, DEEP_FILTER] },
+      hasReleases ? { args: projectFlags(['all-releases']), env: node24 } : undefined,
+    ],
+    programs: [
+      { args: [...projectFlags(['package']), DEEP_FILTER], env: await provideRuntimes() },
+      await provideInteropRun(REDISSON_VERSIONS.slice(0, 1)),
+      {
+        args: [...projectFlags(['sqlite']), FULL_FILTER],
+        env: { ...USE_LIBSQL, HOLDFAST_TESTS: 'other-sqlite' },
+      },
+    ],
+  })
+}
+
+/** Most tests run on Node 24, where they need a quarter less processor time. The others use this Node. */
+async function prepareLanes(stores) {
+  const hasReleases = await unpackEarlierReleases()
+  const node24 = { ...(await provideNode24()), NODE_COMPILE_CACHE: resolve('.cache/compiled') }
+  const { args, env } = await selectServerProjects(stores, hasReleases)
+  // All lanes use the built package, so none may rebuild it.
+  await runNode(['tools/build/build.mjs', '--if-stale'])
+  const servers = { args: [...args, ...projectFlags(['sqlite'])], env: { ...env, ...node24 } }
+  return { node24, servers, hasReleases }
+}
+
+/**
+ * Runs three lanes side by side. Tests of one kind tend to wait or to compute at the same time, so a single lane would
+ * leave the processor idle for minutes. More workers on two cores would delay replies beyond the leases of the tests
+ * on real time.
+ */
+function runInLanes(title, { library, servers, programs }) {
+  const lane = (workers, runs) => ({ workers, runs: runs.filter((run) => run !== undefined) })
+  return runVitestLanes(title, [lane(2, library), lane(2, servers), lane(1, programs)])
+}
