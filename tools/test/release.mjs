@@ -9,6 +9,11 @@ const root = fileURLToPath(new URL('../..', import.meta.url))
 /** The released commits, oldest first. Programs written for any of them must keep working. */
 export const RELEASES = ['c336cac', 'c80bc81', '6cf754c3', 'e1316e93']
 
+/** The release that the gate checks. The deep run checks the older ones. */
+export const LATEST_RELEASE = RELEASES[RELEASES.length - 1]
+
+export const OLDER_RELEASES = RELEASES.slice(0, -1)
+
 /**
  * Unpacks any release that is missing, and returns the folder of `commit`. Throws in a shallow clone.
  * @param {string} [commit] defaults to the first release

@@ -4,6 +4,7 @@ export const API_REPORTS = [
   { file: 'c80bc81.api.md', commit: 'c80bc81', module: 'holdfast', entry: 'index.d.ts' },
   { file: 'c80bc81.otel.api.md', commit: 'c80bc81', module: 'holdfast/otel', entry: 'otel/index.d.ts' },
   { file: '6cf754c3.api.md', commit: '6cf754c3', module: 'holdfast', entry: 'index.d.ts' },
+  { file: 'e1316e93.api.md', commit: 'e1316e93', module: 'holdfast', entry: 'index.d.ts' },
 ] as const
 
 /**
@@ -15,4 +16,5 @@ export const UNIMPLEMENTED = {
   c336cac: /^HoldfastEvents$|^HoldfastStats$|Event$/,
   c80bc81: /^HoldfastEvents$/,
   '6cf754c3': /^HoldfastEvents$/,
+  e1316e93: /^HoldfastEvents$/,
 } as const

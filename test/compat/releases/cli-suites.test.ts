@@ -1,6 +1,7 @@
-/** Runs a sample of the releases' own CLI tests against the current build. The others are in all/. */
+/** Runs a sample of the latest release's own CLI tests against the current build. The others are in all/. */
+import { LATEST_RELEASE } from '../../../tools/test/release.mjs'
 import { suiteOfRelease } from './suites-of-release.js'
 
-suiteOfRelease('6cf754c3', 'e2e/cli/run')
+suiteOfRelease(LATEST_RELEASE, 'e2e/cli/run')
 // It reads the shapes of `--json` from the release's own manual.
-suiteOfRelease('6cf754c3', 'e2e/cli/json.full')
+suiteOfRelease(LATEST_RELEASE, 'e2e/cli/json.full')

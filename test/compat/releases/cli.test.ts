@@ -8,7 +8,7 @@ import { freePort } from '../../support/ports.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 import { surfaceOf, type Surface } from './cli-surface.js'
 
-const RECORDED = ['c80bc81', '6cf754c3'].flatMap((commit) => {
+const RECORDED = ['c80bc81', '6cf754c3', 'e1316e93'].flatMap((commit) => {
   const surface = JSON.parse(readFileSync(join(import.meta.dirname, `${commit}.cli.json`), 'utf8')) as Surface
   return Object.entries(surface).map(([command, recorded]) => [command, commit, recorded] as const)
 })

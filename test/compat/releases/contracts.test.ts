@@ -1,8 +1,5 @@
-/** Runs the contract suites of every release, which include its leaders, against the current sources. */
-import { findPostgres } from '../../../tools/servers/postgres.mjs'
-import { RELEASES } from '../../../tools/test/release.mjs'
+/** Runs the contract suites of the latest release on the memory store of the current sources. */
+import { LATEST_RELEASE } from '../../../tools/test/release.mjs'
 import { suiteOfRelease } from './suites-of-release.js'
 
-// Many leases of these suites last only 30 to 100 ms. The manual clock keeps them from expiring on a busy machine.
-for (const commit of RELEASES) suiteOfRelease(commit, 'contract/memory')
-if (findPostgres() !== undefined) suiteOfRelease('c336cac', 'postgres/sql-guard')
+suiteOfRelease(LATEST_RELEASE, 'contract/memory')

@@ -16,6 +16,9 @@ const STORE_INSPECTORS =
 /** The modules that those helpers do take from today: the library under test, and the engines that they spy on. */
 const UNDER_TEST = /^src\/index\.js$|(sql|line)-engine\.js$|stores\/\w+\/engine\.js$/
 
+/** The helpers that start a server for each test. They get today's, which joins the test's simulation. */
+const SERVER_STARTERS = /^(golden\/stage|faults\/scene|contract\/red-(world|lock-environment))\.ts$/
+
 /** The relative URL by which the CLI tests find the program. */
 const RELEASED_PROGRAM = /'[./]+cli\/dist\/holdfast\.js'/
 
@@ -33,6 +36,8 @@ export function currentSources(): Plugin {
       const [, release, test = ''] = RELEASED_TEST.exec(importer) ?? []
       if (release === undefined || !source.startsWith('.')) return undefined
       const path = relative(release, resolve(dirname(importer), source)).replaceAll(sep, '/')
+      if (path === 'test/support/server.js' && SERVER_STARTERS.test(test))
+        return join(root, 'test/support/server.ts')
       if (!/^(cli\/)?src\//.test(path)) return undefined
       if (STORE_INSPECTORS.test(test) && !UNDER_TEST.test(path)) return undefined
       // These tests compare every key on the server.

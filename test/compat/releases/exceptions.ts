@@ -1,8 +1,7 @@
 /** Lists the released tests that are exempt from the compatibility check, each with a reason. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
-import { beforeAll, beforeEach, expect, test, TestRunner, type RunnerTask } from 'vitest'
+import { beforeAll, beforeEach, expect, test, type RunnerTask } from 'vitest'
 import { Holdfast, type HoldfastEvents } from '../../../src/index.js'
-import { IS_FULL_MATRIX } from '../../support/matrix.js'
 
 interface Exceptions {
   /**
@@ -10,53 +9,27 @@ interface Exceptions {
    * change affects only one group. The reason names the wrong result that was corrected, or the contradiction.
    */
   readonly changed: Readonly<Record<string, string>>
-  /** Tests that are skipped because they are unreliable on a busy machine, by a fragment of their title. */
-  readonly timingSensitive?: Readonly<Record<string, string>>
-  /** `describe` blocks that are skipped for the same reason, by title. */
-  readonly timingSensitiveGroups?: Readonly<Record<string, string>>
 }
-
-const SHORT_LEASE = 'its lease of 1.8 to 3 s expires if the process stalls for that long'
 
 const CHECK_OUTSIDE_TRANSACTION =
   'it calls `check` outside a transaction, where it protects nothing; the release returned a misleading result, and the current version throws'
 
-const MEMORY_REFUSED =
-  'exit code 64 was wrong: it broke the scripts of c80bc81, and no working script relies on it'
-
 const PRELOAD_IN_GUARDIAN =
   'it delays the guardian through NODE_OPTIONS, which contradicts 6cf754c3: its guardian runs no preloads, and its startup-races tests check the same behaviour'
 
-/** Only the full matrix has this combination. */
-const MULTI_LOCK_WITHOUT_INFO: Exceptions['changed'] = IS_FULL_MATRIX
-  ? {
-      'secure, over ioredis 6 > MultiLock > costs two scripts, however many locks there are, where they share a slot':
-        'this user may not run INFO, so the server could be a sharding proxy and each member gets its own script; only the cost differs',
-    }
-  : {}
-
 /** The exceptions by release and test file. Unlisted files have none. */
 export const EXCEPTIONS: Readonly<Record<string, Exceptions>> = {
-  'c336cac contract/ioredis6': {
-    changed: MULTI_LOCK_WITHOUT_INFO,
-    timingSensitiveGroups: {
-      'in the course of time':
-        'its tests run concurrently with leases and waits of 40 to 1,000 ms, so they run only in memory, with a manual ' +
-        'clock. One of them checks nothing in memory and is obsolete: a fair waiter also subscribes to the common channel',
+  'c336cac contracts on Redis': {
+    changed: {
+      'each waiter listens on a channel of its own, until it has the lock':
+        'it contradicts the same test of c80bc81, in which fair waiters also subscribe to the common channel',
     },
   },
-  'c80bc81 contract/ioredis6.full': { changed: MULTI_LOCK_WITHOUT_INFO },
   'c80bc81 cli/moments': {
     changed: {
       'Ctrl-C ends that, and the script around it': PRELOAD_IN_GUARDIAN,
       'Ctrl-Z does not leave the lock with a command that never begins': PRELOAD_IN_GUARDIAN,
       'a lock that is lost meanwhile lets it not begin': PRELOAD_IN_GUARDIAN,
-    },
-  },
-  '6cf754c3 e2e/cli/settings.full': {
-    changed: {
-      'the in-memory store address "memory:" is refused by `holdfast run a -- echo ran`': MEMORY_REFUSED,
-      'the in-memory store address " \\"MEMORY:shared\\"\\r" is refused by `holdfast ls`': MEMORY_REFUSED,
     },
   },
   'c336cac postgres/sql-guard': {
@@ -69,25 +42,6 @@ export const EXCEPTIONS: Readonly<Record<string, Exceptions>> = {
     changed: {
       'held without a queue: the key of the lock, and after the release nothing':
         'releasing a fair lock also notifies waiters for a plain lock of that name, which adds one message on the plain lock channel',
-    },
-  },
-  'c336cac golden/locks': {
-    changed: {},
-    timingSensitive: {
-      'three periods of renewal': SHORT_LEASE,
-      'a Java program takes it by force': SHORT_LEASE,
-      'a lost message costs no more than the pause between two looks':
-        'it assumes that a waiter subscribes before its first poll',
-    },
-  },
-  'c336cac golden/read-write-lock': {
-    changed: {},
-    timingSensitive: {
-      'our renewal raises our own holds only': SHORT_LEASE,
-      'its renewal cuts the time of all to its own': SHORT_LEASE,
-      'force from its side': SHORT_LEASE,
-      'a reader of its own that died':
-        "the simulated Redisson reader's lease of 300 ms may expire before Holdfast acquires",
     },
   },
 }
@@ -132,31 +86,22 @@ const ADDED_TO_EVENTS: { readonly [Name in keyof HoldfastEvents]?: readonly (key
     'holdfast:wakeup': ['type', 'engine', 'call'],
   }
 
-/** The enumerable fields of `stats()` in the first two releases. 6cf754c3 also lists `queues`. */
+/** The enumerable fields of `stats()` in the first two releases. The later ones also list `queues`. */
 const FIRST_STATS = ['held', 'waiting', 'contests', 'pending', 'compensating']
 
 /** Hides the fields that were added after a release from one of its files. Call it inside that file's `describe`. */
 export function hideAddedFields(commit: string, file: string): void {
-  if (commit === 'e1316e93') return
-  const isLatest = commit === '6cf754c3'
-  beforeAll(() => hideInStats(isLatest ? [...FIRST_STATS, 'queues'] : FIRST_STATS))
-  if (isLatest || !file.includes('contract')) return
+  const isFirstTwo = commit === 'c336cac' || commit === 'c80bc81'
+  beforeAll(() => hideInStats(isFirstTwo ? FIRST_STATS : [...FIRST_STATS, 'queues']))
+  if (!isFirstTwo || !file.includes('contract')) return
   // This file has every contract test.
   if (file === 'contract/memory')
     test('the release has every test that is listed as comparing whole events', ({ task }) => {
       expect(task.suite?.tasks.flatMap(testNames)).toEqual(expect.arrayContaining(COMPARE_WHOLE_EVENTS))
     })
-  else beforeAll(({}, suite) => hideInTimedGroups(suite))
   beforeEach(({ task, onTestFinished }) => {
     if (COMPARE_WHOLE_EVENTS.includes(task.name)) onTestFinished(hideInEvents())
   })
-}
-
-/** On real time, these groups start their tests in `beforeAll`, so `beforeEach` would hide the fields too late. */
-function hideInTimedGroups(task: RunnerTask): void {
-  if (task.type !== 'suite') return
-  if (task.name === 'in the course of time') TestRunner.getSuiteHooks(task).beforeAll.unshift(hideInEvents)
-  else task.tasks.forEach(hideInTimedGroups)
 }
 
 function testNames(task: RunnerTask): readonly string[] {

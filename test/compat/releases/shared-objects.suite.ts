@@ -8,6 +8,8 @@ import pg from 'pg'
 import { assert, describe, expect, onTestFinished, test } from 'vitest'
 import type { ExclusiveLock, Holdfast, LockInUse, SqlQuery } from '../../../src/index.js'
 import { libraryOf, CURRENT, type Library } from './libraries.js'
+import { pauseSuite } from './pause.suite.js'
+import { runRecordSuite } from './run-record.suite.js'
 import { storedTickSuite } from './stored-tick.suite.js'
 import { RedisStore, ServerStore, type Store } from './stores.js'
 
@@ -35,10 +37,13 @@ const MISSING: Readonly<Record<Store['kind'], readonly string[]>> = {
   zookeeper: ['ticket', 'mutex', 'spin lock', 'semaphore', 'red lock', 'watch', 'guarded value', 'SQL guard'],
 }
 
+const ADDED_IN_E1316E93 = ['run record', 'release request', 'pause']
+
 /** Objects that a release does not have yet. */
 const ADDED_AFTER: Readonly<Record<string, readonly string[]>> = {
-  c336cac: ['leader', 'inspection', 'latch with a TTL', 'tick', 'ticket'],
-  c80bc81: ['tick', 'ticket'],
+  c336cac: ['leader', 'inspection', 'latch with a TTL', 'tick', 'ticket', ...ADDED_IN_E1316E93],
+  c80bc81: ['tick', 'ticket', ...ADDED_IN_E1316E93],
+  '6cf754c3': ADDED_IN_E1316E93,
 }
 
 let names = 0
@@ -62,6 +67,7 @@ export async function sharedObjectsSuite(commit: string, store: Store): Promise<
   describe(`${commit} and the stored tick of once()`, () => {
     storedTickSuite(release, store)
   })
+  if (!missing.includes('pause')) await pauseSuite(commit, store)
   if (store.kind !== 'zookeeper')
     test(`${commit} waits for a lock that is detached and then adopted`, async () => {
       const name = newName()
@@ -180,6 +186,24 @@ function declareTests(
     const [mine, theirs] = await both()
     const run = await mine.once(name, { at: 1_000 }, () => theirs.once(name, { at: 2_000 }, () => 0))
     expect(run).toEqual({ ran: true, value: { ran: false, reason: 'running' } })
+  })
+
+  if (!missing.includes('run record')) runRecordSuite(store, first, second)
+
+  shared('release request', "reaches the other version's holder, but not its later calls", async () => {
+    // The name of the request escapes these characters.
+    const name = `{%}${newName()}`
+    const [mine, theirs] = await both()
+    const holder = await theirs.lock(name).acquire({ ...HELD, preemptible: true })
+    const asking = mine.lock(name).acquire({ ...WAITING, requestRelease: true })
+    await expect.poll(() => holder.releaseRequested.aborted, { timeout: 45_000 }).toBe(true)
+    await holder.release()
+    await (await asking).release()
+    await mine.lock(name).requestRelease()
+    const later = await theirs.lock(name).acquire({ ...HELD, preemptible: true })
+    expect(later.releaseRequested.aborted).toBe(false)
+    await mine.lock(name).requestRelease()
+    await expect.poll(() => later.releaseRequested.aborted, { timeout: 45_000 }).toBe(true)
   })
 
   shared(

@@ -13,6 +13,7 @@ const SWEEP_INTERVAL_MS = 900_000
 
 const job = (): void => undefined
 const canListLocks = (holdfast: object): boolean => 'locks' in holdfast
+const hasMethod = ({ Holdfast }: Library, name: string): boolean => name in Holdfast.prototype
 let jobCount = 0
 
 /** Declares the tests for one release on one store. */
@@ -21,7 +22,8 @@ export function storedTickSuite(release: Library, store: Store): void {
     await shareJob(await store.holdfast(release), await store.holdfast(CURRENT))
   })
 
-  if ('once' in release.Holdfast.prototype)
+  // Only 6cf754c3 has `once` without a run record.
+  if (hasMethod(release, 'once') && !hasMethod(release, 'jobs'))
     test('a tick that the release has run has an unknown outcome, and no attempt repeats it', async () => {
       const [old, current] = [await store.holdfast(release), await store.holdfast(CURRENT)]
       const name = `mixed:${++jobCount}`

@@ -8,8 +8,9 @@ import { EXCEPTIONS, hideAddedFields } from './exceptions.js'
 
 type Binders = Readonly<Record<string, ((...args: readonly string[]) => unknown) | undefined>>
 
-function importOfRelease(commit: string, file: string): Promise<unknown> {
-  return import(join(ensureRelease(commit), 'test', `${file}.ts`))
+/** Loads one module of a release's tests. `file` is its path below `test/`, without `.ts`. */
+export async function importOfRelease<Module>(commit: string, file: string): Promise<Module> {
+  return (await import(join(ensureRelease(commit), 'test', `${file}.ts`))) as Module
 }
 
 /** Returns the names of the test files in a folder below a release's `test/`, without `.test.ts`. */
@@ -18,11 +19,11 @@ export function testFilesOf(commit: string, folder: string): readonly string[] {
   return files.filter((file) => file.endsWith('.test.ts')).map((file) => basename(file, '.test.ts'))
 }
 
-/** Declares an entry of the bindings of 6cf754c3, which has no test file in the repository. */
+/** Declares an entry of the bindings of e1316e93, which has no test file in the repository. */
 export async function bindSuite(store: string, suite: string, ...args: readonly string[]): Promise<void> {
-  const { BINDERS } = (await importOfRelease('6cf754c3', `stores/${store}/bind`)) as { BINDERS: Binders }
+  const { BINDERS } = await importOfRelease<{ BINDERS: Binders }>('e1316e93', `stores/${store}/bind`)
   const bind = BINDERS[suite]
-  assert(bind !== undefined, `6cf754c3 has no suite ${suite} on ${store}`)
+  assert(bind !== undefined, `e1316e93 has no suite ${suite} on ${store}`)
   await bind(...args)
 }
 
@@ -44,30 +45,14 @@ export function suiteOfRelease(
 }
 
 function applyExceptions(commit: string, file: string): void {
-  const {
-    changed = {},
-    timingSensitive = {},
-    timingSensitiveGroups = {},
-  } = EXCEPTIONS[`${commit} ${file}`] ?? {}
-  const reasonFor = (name: string): string | undefined =>
-    Object.entries(timingSensitive).find(([fragment]) => name.includes(fragment))?.[1]
+  const titles = Object.keys(EXCEPTIONS[`${commit} ${file}`]?.changed ?? {})
+  if (titles.length === 0) return
   test('the release has every test listed in exceptions.ts', ({ task }) => {
-    const all = task.suite?.tasks ?? []
-    const tests = testsIn(all)
-    const unusedKeys = [
-      ...Object.keys(changed).filter((title) => !tests.some((each) => hasTitle(each, title))),
-      ...Object.keys(timingSensitive).filter(
-        (fragment) => !tests.some(({ name }) => name.includes(fragment)),
-      ),
-    ]
-    expect(unusedKeys).toEqual([])
-    // Skip groups here, because a group starts its tests in `beforeAll`, before `beforeEach` could skip them.
-    for (const name of Object.keys(timingSensitiveGroups)) expect(skipGroups(all, name)).toBeGreaterThan(0)
+    const tests = testsIn(task.suite?.tasks ?? [])
+    expect(titles.filter((title) => !tests.some((each) => hasTitle(each, title)))).toEqual([])
   })
-  beforeEach(({ task, skip }) => {
-    if (Object.keys(changed).some((title) => hasTitle(task, title))) Object.assign(task, { fails: true })
-    const why = reasonFor(task.name)
-    if (why !== undefined) skip(why)
+  beforeEach(({ task }) => {
+    if (titles.some((title) => hasTitle(task, title))) Object.assign(task, { fails: true })
   })
 }
 
@@ -86,19 +71,6 @@ function disableStoragesOfContextTests(): void {
       run.mockRestore()
     })
   })
-}
-
-/** Skips every `describe` block with this title, and returns how many there were. */
-function skipGroups(tasks: readonly RunnerTask[], name: string): number {
-  let count = 0
-  for (const task of tasks) {
-    if (task.type !== 'suite') continue
-    if (task.name === name) {
-      task.mode = 'skip'
-      count += 1
-    } else count += skipGroups(task.tasks, name)
-  }
-  return count
 }
 
 function testsIn(tasks: readonly RunnerTask[]): readonly RunnerTask[] {

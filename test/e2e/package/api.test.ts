@@ -34,13 +34,22 @@ function errorsByProgram(programs: Readonly<Record<string, string>>): Readonly<R
   return Object.fromEntries(Object.keys(programs).map((name) => [name, about(name)]))
 }
 
-test.each(API_REPORTS)(
-  'the module $module still provides the API recorded in $file',
-  ({ file, module, commit }) => {
-    const program = generateApiUses(readFileSync(join(REPORTS, file), 'utf8'), module, UNIMPLEMENTED[commit])
-    expect(errorsByProgram({ program })['program']).toEqual([])
-  },
-)
+describe('the current declarations', () => {
+  const nameOf = (file: string): string => file.replaceAll('.', '-')
+  let found: Readonly<Record<string, string[]>>
+  // One compilation for all reports, because most of its time goes to the declarations that they share.
+  beforeAll(() => {
+    const programs = API_REPORTS.map(({ file, module, commit }) => {
+      const report = readFileSync(join(REPORTS, file), 'utf8')
+      return [nameOf(file), generateApiUses(report, module, UNIMPLEMENTED[commit])] as const
+    })
+    found = errorsByProgram(Object.fromEntries(programs))
+  }, 180_000)
+
+  test.each(API_REPORTS)('of $module still provide the API recorded in $file', ({ file }) => {
+    expect(found[nameOf(file)]).toEqual([])
+  })
+})
 
 test('API_REPORTS lists every *.api.md file', () => {
   const files = readdirSync(REPORTS).filter((file) => file.endsWith('.api.md'))

@@ -1,9 +1,3 @@
-/** Runs the contracts of 6cf754c3 on real Redis servers. */
-import { bindSuite, suiteOfRelease } from '../suites-of-release.js'
+import { contractsOnRedis } from '../older-contracts.js'
 
-suiteOfRelease('6cf754c3', 'contract/standby')
-suiteOfRelease('6cf754c3', 'contract/memory.full')
-for (const run of ['quick', 'full'])
-  suiteOfRelease('6cf754c3', `stores/redis/contract.${run}`, () =>
-    bindSuite('redis', 'contract', 'ioredis6', run),
-  )
+contractsOnRedis('6cf754c3')

@@ -1,6 +1,3 @@
-/** Runs the contracts of c336cac on real Redis servers. */
-import { suiteOfRelease } from '../suites-of-release.js'
-import { waitForSubscriptions } from '../wait-for-subscriptions.js'
+import { contractsOnRedis } from '../older-contracts.js'
 
-waitForSubscriptions()
-suiteOfRelease('c336cac', 'contract/ioredis6')
+contractsOnRedis('c336cac')

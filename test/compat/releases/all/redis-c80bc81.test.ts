@@ -1,5 +1,3 @@
-/** Runs the contracts of c80bc81 on real Redis servers. */
-import { suiteOfRelease } from '../suites-of-release.js'
+import { contractsOnRedis } from '../older-contracts.js'
 
-suiteOfRelease('c80bc81', 'contract/ioredis6')
-suiteOfRelease('c80bc81', 'contract/ioredis6.full')
+contractsOnRedis('c80bc81')

@@ -1,16 +1,12 @@
-/** Runs the releases' contracts of locks and leaders on ZooKeeper. */
-import { afterAll, describe, vi } from 'vitest'
-import { bindSuite, suiteOfRelease } from '../suites-of-release.js'
+/**
+ * Runs the contracts of e1316e93 for locks, leaders and jobs on ZooKeeper, which cannot be simulated. edits.ts leaves
+ * out the tests that a pause could fail. The older releases do not mark those, so their copies do not run.
+ */
+import { importOfRelease, suiteOfRelease } from '../suites-of-release.js'
 
-/** Each suite spies on the same method of the engine, and expects to find the original. */
-function withOwnSpies(...args: Parameters<typeof suiteOfRelease>): void {
-  describe('on ZooKeeper', () => {
-    afterAll(() => void vi.restoreAllMocks())
-    suiteOfRelease(...args)
-  })
-}
-
-for (const suite of ['contract-lock', 'contract-leader']) {
-  withOwnSpies('c80bc81', `zookeeper/${suite}`)
-  withOwnSpies('6cf754c3', `stores/zookeeper/${suite}`, () => bindSuite('zookeeper', suite, '3.8'))
-}
+suiteOfRelease('e1316e93', 'stores/zookeeper/contract', async () => {
+  const { declareZookeeperContracts } = await importOfRelease<{
+    declareZookeeperContracts: (version: string, objects: readonly string[]) => void
+  }>('e1316e93', 'contract/zookeeper-contracts')
+  declareZookeeperContracts('3.8', ['lock', 'leader', 'once'])
+})

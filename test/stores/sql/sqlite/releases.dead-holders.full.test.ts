@@ -1,47 +1,45 @@
-/** Commit 6cf754c3 knows nothing of holds that end with their process, and shares a file with those that do. */
-import { expect, onTestFinished, test } from 'vitest'
-import type { Holdfast } from '../../../../src/index.js'
-import { libraryOf } from '../../../compat/releases/libraries.js'
-import { connect, lockFileForTest } from './lock-file.js'
-import { bundlePrograms, kill, startProgram } from './programs.js'
+/** The latest release and today's version free the holds of each other's ended processes, by the key `x` of a row. */
+import { join } from 'node:path'
+import { describe, expect, test } from 'vitest'
+import { ensureRelease, LATEST_RELEASE } from '../../../../tools/test/release.mjs'
+import { CURRENT, libraryOf } from '../../../compat/releases/libraries.js'
+import { lockFileForTest } from './lock-file.js'
+import * as today from './programs.js'
 
-const programOf = bundlePrograms('holder')
-const release = await libraryOf('6cf754c3')
+const released = (await import(
+  join(ensureRelease(LATEST_RELEASE), 'test/stores/sql/sqlite/programs.ts')
+)) as typeof today
 
-async function connectRelease(url: string): Promise<Holdfast> {
-  const holdfast = await release.Holdfast.connect(url)
-  onTestFinished(() => holdfast.close({ drain: 0 }))
-  return holdfast
-}
-
-test("the release respects a new process's lock, and gets it once a new process has freed it", async () => {
-  const { path, url } = lockFileForTest()
-  const old = (await connectRelease(url)).fencedLock('fenced')
-  await old.using(() => undefined)
-  const holder = await startProgram([programOf('holder'), path, 'fenced'])
-  expect(await old.tryAcquire()).toBeNull()
-  await kill(holder)
-  expect(await old.tryAcquire()).toBeNull()
-  const current = (await connect(url)).fencedLock('fenced')
-  expect(await current.tryUsing(({ token }) => token)).toEqual({ acquired: true, value: 3 })
-  expect((await old.tryAcquire())?.token).toBe(4)
-  expect(await current.tryAcquire()).toBeNull()
-})
-
-test("a row that the release has rewritten keeps a dead process's entries until their TTL", async () => {
-  const { path, url } = lockFileForTest()
-  const holder = await startProgram([programOf('holder'), path, 'reader'])
-  await (await connectRelease(url)).readWriteLock('reader').read.using(() => undefined)
-  await kill(holder)
-  expect(await (await connect(url)).readWriteLock('reader').write.tryAcquire()).toBeNull()
-})
-
-test("the release's reader keeps the lock when a new reader beside it has ended", async () => {
-  const { path, url } = lockFileForTest()
-  const lease = await (await connectRelease(url)).readWriteLock('reader').read.acquire()
-  await kill(await startProgram([programOf('holder'), path, 'reader']))
-  const { write } = (await connect(url)).readWriteLock('reader')
-  expect(await write.tryAcquire()).toBeNull()
-  expect(await lease.release()).toBe('released')
-  expect(await write.tryAcquire()).not.toBeNull()
+describe.for([
+  [LATEST_RELEASE, released.bundlePrograms('holder'), CURRENT],
+  ['the current version', today.bundlePrograms('holder'), await libraryOf(LATEST_RELEASE)],
+] as const)('a process of %s', ([, programOf, { Holdfast }]) => {
+  test('keeps its holds while it lives, and the other version frees all but fixed leases when it ends', async () => {
+    const { path, url } = lockFileForTest()
+    const kinds = ['lock', 'mutex', 'reader', 'writer', 'permits', 'once', 'leaseTime']
+    const holder = await today.startProgram([programOf('holder'), path, ...kinds])
+    await using other = await Holdfast.connect(url)
+    const objects = {
+      lock: other.lock('lock'),
+      mutex: other.mutex('mutex'),
+      reader: other.readWriteLock('reader').write,
+      writer: other.readWriteLock('writer').read,
+      permits: other.permitSemaphore('permits'),
+      leaseTime: other.lock('leaseTime'),
+    }
+    const findFree = async (): Promise<readonly string[]> => {
+      const free: string[] = []
+      for (const [kind, object] of Object.entries(objects)) {
+        await using lease = await object.tryAcquire()
+        if (lease !== null) free.push(kind)
+      }
+      return free
+    }
+    // This rewrites the row, which must keep the holder's key.
+    await other.readWriteLock('reader').read.using(() => undefined)
+    expect([await findFree(), await other.jobs()]).toMatchObject([[], [{ outcome: 'running' }]])
+    await today.kill(holder)
+    expect(await findFree()).toEqual(['lock', 'mutex', 'reader', 'writer', 'permits'])
+    expect(await other.jobs()).toMatchObject([{ outcome: 'crashed' }])
+  })
 })

@@ -14,6 +14,7 @@ test.for([
   { commit: 'c336cac', project: 'tsconfig.esm.json' },
   { commit: 'c80bc81', project: 'tsconfig.build.json' },
   { commit: '6cf754c3', project: 'tsconfig.build.json' },
+  { commit: 'e1316e93', project: 'tsconfig.build.json' },
 ])(
   'the stored API reports of release $commit match the sources of that release',
   { timeout: 300_000 },

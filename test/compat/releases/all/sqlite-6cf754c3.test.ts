@@ -1,0 +1,3 @@
+import { contractsOnSqlite } from '../older-contracts.js'
+
+contractsOnSqlite('6cf754c3')
