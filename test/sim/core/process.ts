@@ -27,8 +27,9 @@ export class SimProcess {
   readonly random: Random
   /** The conditions on the network between this process and all servers. */
   readonly link = new Link()
+  /** How far its wall clock is ahead. Changing it makes that clock jump. */
+  clockOffsetMs: number
   readonly #clockRate: number
-  readonly #clockOffsetMs: number
   #state: 'running' | 'paused' | 'killed' = 'running'
   /** The events that became due during a pause. */
   readonly #overdue: SimEvent['run'][] = []
@@ -40,7 +41,7 @@ export class SimProcess {
     this.pid = pid
     this.random = simulation.random(`process ${name}`)
     this.#clockRate = options.clockRate ?? 1
-    this.#clockOffsetMs = options.clockOffsetMs ?? 0
+    this.clockOffsetMs = options.clockOffsetMs ?? 0
   }
 
   get state(): 'running' | 'paused' | 'killed' {
@@ -53,7 +54,7 @@ export class SimProcess {
   }
 
   get wallMs(): number {
-    return Math.floor(this.simulation.startWallMs + this.#clockOffsetMs + this.nowMs)
+    return Math.floor(this.simulation.startWallMs + this.clockOffsetMs + this.nowMs)
   }
 
   /** Calls `work` as this process, which then owns the timers and sockets that `work` creates. */

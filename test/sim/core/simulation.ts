@@ -53,10 +53,11 @@ export class Simulation {
   readonly startWallMs = Date.UTC(2100, 0)
   readonly events = new EventQueue()
   readonly network: Network
+  /** All processes, in the order of their ids. */
+  readonly processes: SimProcess[] = []
   readonly #seed: string | number
   readonly #cleanups: (() => unknown)[] = []
   #nowMs = 0
-  #lastPid = 0
 
   /** Use {@link simulate}. */
   constructor(seed: string | number) {
@@ -80,7 +81,9 @@ export class Simulation {
   }
 
   spawn(name: string, options: ProcessOptions = {}): SimProcess {
-    return new SimProcess(this, name, ++this.#lastPid, options)
+    const process = new SimProcess(this, name, this.processes.length + 1, options)
+    this.processes.push(process)
+    return process
   }
 
   /** Lets time pass during synchronous code, as in a blocked event loop. It blocks all processes. */

@@ -1,6 +1,6 @@
 /** Plans and records the calls of a caller, and decides which of their errors are violations. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Random } from '../../../safety/random.js'
+import { Random } from '../../../safety/random.js'
 import { describeCall, type Call, type Claim, type Hold } from './history.js'
 import type { Run, Worker } from './run.js'
 import { VARIATIONS, type Caller, type ObjectKind, type Variation } from './scenario.js'
@@ -14,24 +14,33 @@ export interface Plan extends Readonly<Record<Variation, boolean>> {
   readonly waitTimeMs: number
   /** A number from 0 to 1 for the remaining choices, such as when to abort. */
   readonly fraction: number
+  /** Makes a further choice, which depends only on `fraction` and its name. */
+  readonly pick: <T>(name: string, items: readonly T[]) => T
 }
 
 export function planCall(caller: Caller, random: Random): Plan {
-  const variations = VARIATIONS.map((name) => [name, random.chance(caller.chances?.[name] ?? 0)])
+  const variations = {} as Record<Variation, boolean>
+  for (const name of VARIATIONS) variations[name] = random.chance(caller.chances?.[name] ?? 0)
+  const fraction = random.next()
   return {
-    ...(Object.fromEntries(variations) as Record<Variation, boolean>),
+    ...variations,
     object: caller.object,
     isLarge: caller.isLarge ?? false,
     pauseMs: random.between(...caller.pauseMs),
     holdMs: random.between(...caller.holdMs),
     waitTimeMs: random.pick(caller.waitTimes ?? [Infinity]),
-    fraction: random.next(),
+    fraction,
+    pick: (name, items) => new Random(`${name} ${fraction}`).pick(items),
   }
 }
 
+export const WORK_ERROR = new Error('the work failed')
 const ABORT_REASON = new Error('aborted by the caller')
 const FAILURES = /^HOLDFAST_(UNAVAILABLE|QUORUM)$/
 const LOSSES = /^HOLDFAST_(LEASE_LOST|NOT_HELD)$/
+
+/** A first attempt gets 100 ms whatever its `waitTime`, and clocks may drift. */
+const DEADLINE_SLACK = { ms: 110, factor: 1.06 }
 
 /** One call in progress. */
 export class Operation {
@@ -41,6 +50,10 @@ export class Operation {
   readonly call: Call
   /** Whether the call holds its lease for longer than its `leaseTime`. */
   expectsLoss = false
+  /** The longest TTL that the call asks for. */
+  ttlMs: number
+  /** When its `waitTime` or its signal ends the wait. */
+  #waitEndsMs = Infinity
 
   constructor(run: Run, worker: Worker, plan: Plan, claim: Claim, outer?: Call) {
     this.run = run
@@ -48,6 +61,7 @@ export class Operation {
     this.plan = plan
     const { object, waitTimeMs } = plan
     const { calls, nowMs } = run.history
+    this.ttlMs = run.scenario.options.lockWatchdogTimeout
     this.call = {
       id: calls.length + 1,
       process: worker.process,
@@ -56,16 +70,21 @@ export class Operation {
       waitTimeMs,
       outer,
       startedMs: nowMs,
+      survivesMs: this.ttlMs,
     }
     calls.push(this.call)
   }
 
   /** The options that every waiting call takes. */
   get waitOptions(): { waitTime: number; signal?: AbortSignal } {
-    if (!this.plan.abort) return { waitTime: this.plan.waitTimeMs }
+    const { abort, fraction, waitTimeMs: waitTime } = this.plan
+    const abortMs = abort ? 2_000 * fraction ** 4 : Infinity
+    const limitMs = Math.min(abortMs, waitTime > 0 ? waitTime : Infinity)
+    this.#waitEndsMs = this.call.startedMs + limitMs * DEADLINE_SLACK.factor + DEADLINE_SLACK.ms
+    if (!abort) return { waitTime }
     const controller = new AbortController()
-    setTimeout(() => controller.abort(ABORT_REASON), 2_000 * this.plan.fraction ** 4)
-    return { waitTime: this.plan.waitTimeMs, signal: controller.signal }
+    setTimeout(() => controller.abort(ABORT_REASON), abortMs)
+    return { waitTime, signal: controller.signal }
   }
 
   log(text: string): void {
@@ -78,7 +97,12 @@ export class Operation {
 
   /** Reports something that only a fault can excuse. A released version cannot be fixed, so it need only be safe. */
   reportUnlessFaulty(...args: Parameters<Operation['report']>): void {
-    if (this.run.scenario.faults.length === 0 && this.worker.version === undefined) this.report(...args)
+    if (this.run.begunFaults.length === 0 && this.worker.version === undefined) this.report(...args)
+  }
+
+  /** Like {@link reportUnlessFaulty}, but the faults of other processes are no excuse. */
+  reportUnlessDisturbed(...args: Parameters<Operation['report']>): void {
+    if (!this.run.isDisturbed(this.worker) && this.worker.version === undefined) this.report(...args)
   }
 
   /** Runs the call, and checks its error. */
@@ -89,14 +113,14 @@ export class Operation {
     } catch (error) {
       this.#checkError(error)
     } finally {
-      this.call.waitEndedMs ??= this.run.history.nowMs
+      this.#endWait()
     }
   }
 
   granted(lease: Hold['lease'], details: Partial<Hold> = {}): Hold {
     const { history, leases } = this.run
     const hold = { call: this.call, lease, grantedMs: history.nowMs, isRenewed: false, ...details }
-    this.call.waitEndedMs ??= history.nowMs
+    this.#endWait()
     // Reading the owner of a lease with a `leaseTime` would prevent its hand-off without a command.
     const owner = hold.isRenewed ? ` to ${lease.owner}` : ''
     this.log(`granted${owner}${lease.token === undefined ? '' : `, token ${lease.token}`}`)
@@ -110,7 +134,7 @@ export class Operation {
     await sleep(this.plan.holdMs)
     if (lease.held) return
     this.log('has lost its lease')
-    if (!this.expectsLoss) this.reportUnlessFaulty('lost', 'lost its lease')
+    if (!this.expectsLoss) this.reportUnlessDisturbed('lost', 'lost its lease')
   }
 
   released(hold: Hold | undefined, outcome = 'ended'): void {
@@ -119,17 +143,44 @@ export class Operation {
     this.log(outcome)
     // `unknown` is no loss, and needs no fault: the next local caller may give up during the hand-off.
     if (/^(expired|stolen|gone)$/.test(outcome) && !this.expectsLoss)
-      this.reportUnlessFaulty('lost', `got the release outcome '${outcome}'`)
+      this.reportUnlessDisturbed('lost', `got the release outcome '${outcome}'`)
+  }
+
+  /** A silent server is no excuse for a late end, but a paused process is. */
+  #endWait(): void {
+    const { call, run, worker } = this
+    if (call.waitEndedMs !== undefined) return
+    call.waitEndedMs = run.history.nowMs
+    // The calls of a single flight share the work, which their `waitTime` does not limit.
+    const isExcused =
+      run.hasHit(worker, 'pause') || call.object === 'singleFlight' || worker.version !== undefined
+    const isWaiter = call.outer === undefined && call.waitTimeMs > 0
+    const closedMs = isWaiter ? Math.max(worker.closingSinceMs, call.startedMs) + DEADLINE_SLACK.ms : Infinity
+    if (call.waitEndedMs > Math.min(this.#waitEndsMs, closedMs) && !isExcused)
+      this.report(
+        'deadline',
+        `waited ${Math.round(call.waitEndedMs - call.startedMs)} ms, beyond its waitTime, its signal or close()`,
+      )
   }
 
   #checkError(error: unknown): void {
     const code = String((error as { code?: unknown }).code)
     const text = `failed with ${String(error)}`
     this.log(text)
-    if (error === ABORT_REASON || (code === 'HOLDFAST_CLOSED' && this.worker.isClosing)) return
-    if (code === 'HOLDFAST_WAIT_TIMEOUT' && this.plan.waitTimeMs !== Infinity) return
-    if (FAILURES.test(code)) this.reportUnlessFaulty('unavailable', text)
+    if (
+      error === ABORT_REASON ||
+      error === WORK_ERROR ||
+      (code === 'HOLDFAST_CLOSED' && this.worker.isClosing)
+    )
+      return
+    if (code === 'HOLDFAST_WAIT_TIMEOUT' && this.plan.waitTimeMs !== Infinity) {
+      this.call.wasRefused = true
+      const waitedMs = this.run.history.nowMs - this.call.startedMs
+      if (waitedMs * DEADLINE_SLACK.factor < this.plan.waitTimeMs)
+        this.reportUnlessDisturbed('deadline', `gave up after only ${Math.round(waitedMs)} ms`)
+    } else if (code === 'HOLDFAST_SELF_HELD') this.report('self-wait', text)
+    else if (FAILURES.test(code)) this.reportUnlessDisturbed('unavailable', text)
     else if (!LOSSES.test(code)) this.report('error', text)
-    else if (!this.expectsLoss) this.reportUnlessFaulty('lost', text)
+    else if (!this.expectsLoss) this.reportUnlessDisturbed('lost', text)
   }
 }

@@ -74,8 +74,8 @@ export class LeaseChecker {
   }
 }
 
-function isHeld({ call: { process }, lease, isDetached }: Hold): boolean {
-  return (process.state !== 'killed' || isDetached === true) && process.run(() => lease.held)
+function isHeld({ call: { process }, lease, outlivesProcess }: Hold): boolean {
+  return (process.state !== 'killed' || outlivesProcess === true) && process.run(() => lease.held)
 }
 
 /** Adds up the shares of the holds. Nested holds share the claim of their outermost call. */

@@ -1,8 +1,9 @@
 /** Checks the store once all faults are over and all calls have ended. */
+import type { Hold } from './history.js'
 import { LATCH_COUNT } from './job-workload.js'
 import { GUARDED_KEY, lockOf, PERMITS } from './lease-workload.js'
 import type { Run } from './run.js'
-import { objectsOf, type ObjectKind } from './scenario.js'
+import { KEY_PREFIX, objectsOf, type ObjectKind } from './scenario.js'
 
 /** Longer than any lease, and than the queue entry of a dead waiter on a fair lock. */
 export const RECOVERY_MS = 900_000
@@ -10,13 +11,16 @@ export const RECOVERY_MS = 900_000
 const COUNTERS: readonly ObjectKind[] = ['permitSemaphore', 'semaphore', 'countDownLatch', 'watch']
 /** On a database, the token is in the row of its lock. */
 const FENCED: readonly ObjectKind[] = ['fencedLock', 'leader']
+/** The row by which a red lock tells its databases apart. */
+const IDENTITY_ROW = 'holdfast'
 
 export async function checkLeftovers(run: Run): Promise<void> {
   const { scenario, history, operator, deployments } = run
   const objects = objectsOf(scenario)
   await checkOrphans(run)
   // A process that ends cannot undo its calls.
-  if (!scenario.faults.some(({ kind }) => kind === 'kill' || kind === 'close')) await checkCounters(run)
+  if (history.deaths.size === 0 && !scenario.faults.some(({ kind }) => kind === 'close'))
+    await checkCounters(run)
   for (const object of objects) {
     const lock =
       object === 'leader' ? operator.holdfast.fencedLock(object) : lockOf(operator, object, 'all')?.lock
@@ -27,9 +31,20 @@ export async function checkLeftovers(run: Run): Promise<void> {
       })
   }
   await run.untilIdle()
-  const permanentObjects: readonly string[] = [...COUNTERS, ...(scenario.store === 'postgres' ? FENCED : [])]
+  if (objects.includes('once') && Reflect.has(operator.holdfast, 'resetJob')) {
+    await operator.holdfast.resetJob('once')
+    if ((await operator.holdfast.jobs()).length > 0)
+      history.report('leftover', 'a job is listed after its reset')
+  }
+  const permanentObjects: readonly string[] = [
+    ...COUNTERS,
+    IDENTITY_ROW,
+    ...(['postgres', 'sqlite'].includes(scenario.store) ? FENCED : []),
+  ]
   const isPermanent = (name: string) =>
-    permanentObjects.includes(name) || /token|tick/.test(name) || name.includes(GUARDED_KEY)
+    permanentObjects.includes(name.replace(KEY_PREFIX, '')) ||
+    /token|tick/.test(name) ||
+    name.includes(GUARDED_KEY)
   for (const deployment of deployments)
     for (const name of await deployment.permanentNames())
       if (!isPermanent(name)) history.report('leftover', `'${name}' stays in the store`)
@@ -61,7 +76,10 @@ export async function checkOrphans({ history, operator, workers }: Run): Promise
       (process === undefined
         ? idleBefore.length === workers.length
         : idleBefore.some((worker) => worker.process === process)) && history.calls.length === callCount
-    if (wasIdle && !ofInstance.some(({ lease }) => lease.owner === holder.owner))
+    // The rest of a `minHold` has an owner of its own.
+    const wasReceived = ({ lease: { owner } }: Hold) =>
+      holder.owner === owner || holder.owner === `${owner}:0`
+    if (wasIdle && !ofInstance.some(wasReceived))
       history.report('leftover', `'${lock.name}' is held by ${holder.owner}, which no caller received`)
   }
 }

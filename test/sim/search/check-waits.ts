@@ -1,7 +1,7 @@
-/** Checks how long calls waited in a run without faults, against "Order and waiting" in docs/guarantees.md. */
+/** Checks how long calls waited, against "Order and waiting" in docs/guarantees.md. */
 import { shareOf } from './check-leases.js'
 import { describeCall, type Call, type History, type Hold } from './history.js'
-import { objectsOf, type ObjectKind, type Scenario } from './scenario.js'
+import { BOUNDED_FAULTS, isSingleLock, objectsOf, type ObjectKind, type Scenario } from './scenario.js'
 
 /** The objects whose waiters make reservations, and so have a bound. */
 const RESERVING: readonly ObjectKind[] = [
@@ -15,6 +15,20 @@ const RESERVING: readonly ObjectKind[] = [
 ]
 /** The longest time between polls, for the objects that do not rely on messages. */
 const POLL_MS: Partial<Record<ObjectKind, number>> = { spinLock: 128, mutex: 500 }
+/** The longest time between polls with `subscriber: 'off'`, and after a lost message. */
+const UNSUBSCRIBED_POLL_MS = 500
+const SUBSCRIBED_POLL_MS = 5_000
+/** A dead process leaves nothing in these but its grants and a reservation. */
+const FREED_BY_TTL: readonly ObjectKind[] = [
+  'lock',
+  'fencedLock',
+  'spinLock',
+  'mutex',
+  'leader',
+  'permitSemaphore',
+]
+/** How long clients need to reconnect, subscribe again and undo what got no reply. */
+const RECONNECT_MS = 1_500
 const RESERVES_AFTER_MS = 1_000
 /** The manual's allowance for yielding to other processes and for the pauses between attempts. */
 const WAKE_UP_MS = 250
@@ -25,11 +39,20 @@ const STALE_RESERVATION_MS = 2_500
 
 /** The longest time that one attempt can take: one round trip on Redis, and up to eight on a busy database. */
 export function attemptMsOf({ store, processes }: Scenario): number {
+  // The statements of all simulated processes on a SQLite file take their time one after another.
+  if (store === 'sqlite') return 10
   const roundTripMs = 3 * Math.max(...processes.map(({ latencyMs = 0.1 }) => latencyMs))
   return 1 + roundTripMs * (store === 'postgres' ? 8 : 1)
 }
 
+export function pollMsOf({ options, faults }: Scenario, object: ObjectKind): number {
+  if (faults.some(({ kind }) => kind === 'lose messages')) return POLL_MS[object] ?? SUBSCRIBED_POLL_MS
+  return POLL_MS[object] ?? (options.subscriber === 'off' ? UNSUBSCRIBED_POLL_MS : 0)
+}
+
+/** After the {@link BOUNDED_FAULTS}, only progress is checked. Other faults leave no bound. */
 export function checkWaits(history: History, scenario: Scenario): void {
+  if (scenario.faults.some(({ kind }) => !BOUNDED_FAULTS.includes(kind))) return
   const attemptMs = attemptMsOf(scenario)
   // c80bc81 neither makes nor honours reservations.
   const allReserve = scenario.processes.every(({ version }) => version !== 'c80bc81')
@@ -38,30 +61,44 @@ export function checkWaits(history: History, scenario: Scenario): void {
   )
   const ttlMs = scenario.options.lockWatchdogTimeout
   for (const object of objectsOf(scenario)) {
+    if (history.deaths.size > 0 && !FREED_BY_TTL.includes(object)) continue
     const ofObject = waiters.filter((call) => call.object === object)
     const reservers = ofObject.filter((call) => waitMsOf(call) >= RESERVES_AFTER_MS)
+    const pollMs = pollMsOf(scenario, object)
     const idleMs = (sinceMs: number) => {
       const mayBeReserved = reservers.some(
         (call) => call.startedMs < sinceMs && endOf(call) > sinceMs - STALE_RESERVATION_MS,
       )
-      return (mayBeReserved ? STALE_RESERVATION_MS : WAKE_UP_MS + (POLL_MS[object] ?? 0)) + 3 * attemptMs
+      return Math.max(mayBeReserved ? STALE_RESERVATION_MS : 0, WAKE_UP_MS + pollMs) + 3 * attemptMs
     }
     // Writers give way after at most `lockWatchdogTimeout`, and large requests after that or 5 s.
     const giveWayMs = Math.max(ttlMs, object === 'readWriteLock' ? 0 : 5_000) + STALE_RESERVATION_MS
-    checkProgress(history, object, ofObject, { idle: idleMs, 'held back': () => giveWayMs + 3 * attemptMs })
+    checkProgress(history, object, ofObject, {
+      idle: idleMs,
+      'held back': () => Math.max(giveWayMs, pollMs + WAKE_UP_MS) + 3 * attemptMs,
+    })
   }
+  if (scenario.faults.length > 0) return
+  checkRefusals(history, WAKE_UP_MS + 3 * attemptMs, allReserve)
   for (const call of waiters.filter((waiter) => waitMsOf(waiter) > 4 * attemptMs)) {
     const wait = {
       history,
       call,
       attemptMs,
       ttlMs,
+      pollMs: pollMsOf(scenario, call.object),
       rivals: waiters.filter((other) => other !== call && conflicts(other, call)),
       holds: history.holds.filter(
         (hold) => hold.call !== call && conflicts(hold.call, call) && hold.grantedMs < endOf(call),
       ),
     }
+    // A call that asks or listens for a release request sends another command first.
     if (call.object === 'fairLock') checkOrder(wait)
+    else if (isSingleLock(call.object) && scenario.hasReleaseRequests !== true)
+      checkOrder({
+        ...wait,
+        holds: wait.holds.filter(({ call: other }) => other.process === call.process && other.waitTimeMs > 0),
+      })
     if (allReserve && RESERVING.includes(call.object)) {
       checkBound(wait)
       checkOvertaking(wait)
@@ -74,6 +111,7 @@ interface Wait {
   readonly call: Call
   readonly attemptMs: number
   readonly ttlMs: number
+  readonly pollMs: number
   /** The other waiting calls for the same names. */
   readonly rivals: readonly Call[]
   /** The holds on the same names that began before the wait ended. */
@@ -84,6 +122,49 @@ const conflicts = (a: Call, b: Call): boolean => a.claim.names.some((name) => b.
 const endOf = (call: Call): number => call.waitEndedMs ?? Infinity
 const waitMsOf = (call: Call): number => endOf(call) - call.startedMs
 const releaseOf = (hold: Hold): number => hold.releasedMs ?? Infinity
+
+/** Checks the single attempts that were refused although there was room for them. */
+function checkRefusals(history: History, marginMs: number, allReserve: boolean): void {
+  const { calls, holds } = history
+  const attempts = calls.filter(
+    ({ waitTimeMs, object, claim }) => waitTimeMs === 0 && object !== 'once' && claim.share > 0,
+  )
+  const holdsDuring = (call: Call) =>
+    holds.filter(
+      (hold) =>
+        hold.call !== call &&
+        conflicts(hold.call, call) &&
+        hold.grantedMs < endOf(call) + marginMs &&
+        releaseOf(hold) > call.startedMs - marginMs,
+    )
+  for (const call of attempts.filter(({ wasRefused }) => wasRefused === true)) {
+    const isRival = (other: Call) =>
+      other !== call &&
+      conflicts(other, call) &&
+      other.startedMs <= endOf(call) &&
+      endOf(other) > call.startedMs - marginMs
+    if (holdsDuring(call).length === 0 && !calls.some(isRival))
+      history.report(
+        'idle',
+        `${describeCall(call)} was refused, although nobody used the object`,
+        call.startedMs,
+      )
+  }
+  // "Behind a long holder the others are held back at most half of the time." The run may end before the last pause.
+  const slowHolds = holds.filter((hold) => releaseOf(hold) - hold.grantedMs > SIMULTANEOUS_MS)
+  const isLong = (hold: Hold) => hold.call.claim.share < 1 && releaseOf(hold) - hold.grantedMs >= 15_000
+  if (!allReserve || slowHolds.length === 0 || !slowHolds.every(isLong)) return
+  const probes = attempts.filter((call) => {
+    const during = holdsDuring(call)
+    return during.some(isLong) && shareOf(during.filter(isLong)) + call.claim.share <= 1
+  })
+  const refusedCount = probes.filter(({ wasRefused }) => wasRefused === true).length
+  if (probes.length >= 40 && refusedCount > (2 / 3) * probes.length)
+    history.report(
+      'held back',
+      `${refusedCount} of ${probes.length} attempts beside a long holder were refused`,
+    )
+}
 
 function checkOrder({ history, call, holds, attemptMs }: Wait): void {
   // A first attempt is sent twice if the server does not know its script yet.
@@ -111,20 +192,28 @@ function checkProgress(
   waiters: readonly Call[],
   limitsMs: Record<'idle' | 'held back', (sinceMs: number) => number>,
 ): void {
+  const deathOf = ({ process }: Call) => history.deaths.get(process) ?? Infinity
   const waiting = new Set<Call>()
   const held = new Set<Hold>()
   const sinceMs = new Map<keyof typeof limitsMs, number>()
   const changes = [
     ...waiters.flatMap((call) => [
       { atMs: call.startedMs, apply: () => waiting.add(call) },
-      { atMs: endOf(call), apply: () => waiting.delete(call) },
+      { atMs: Math.min(endOf(call), deathOf(call)), apply: () => waiting.delete(call) },
     ]),
     ...history.holds
       .filter(({ call }) => call.object === object)
       .flatMap((hold) => [
         { atMs: hold.grantedMs, apply: () => held.add(hold), isGrant: true },
-        { atMs: releaseOf(hold), apply: () => held.delete(hold) },
+        { atMs: Math.min(releaseOf(hold), deathOf(hold.call)), apply: () => held.delete(hold) },
       ]),
+    ...history.resetsMs
+      .flatMap((atMs) => [atMs, atMs + RECONNECT_MS])
+      .map((atMs) => ({ atMs, apply: () => false })),
+    ...remainsOfTheDead(history, object).flatMap((hold) => [
+      { atMs: hold.grantedMs, apply: () => held.add(hold) },
+      { atMs: releaseOf(hold), apply: () => held.delete(hold) },
+    ]),
   ]
   const heldShareOf = (call: Call) => shareOf([...held].filter((hold) => conflicts(hold.call, call)))
   // The multi-locks of one process take turns if they share a member.
@@ -151,13 +240,39 @@ function checkProgress(
         )
         return
       }
-      if (![...waiting].some(couldBeServed[check])) sinceMs.delete(check)
+      const isRecovering = history.resetsMs.some(
+        (atMs) => change.atMs >= atMs && change.atMs < atMs + RECONNECT_MS,
+      )
+      if (isRecovering || ![...waiting].some(couldBeServed[check])) sinceMs.delete(check)
       else sinceMs.set(check, 'isGrant' in change ? change.atMs : startMs)
     }
   }
 }
 
-function checkBound({ history, call, rivals, holds, attemptMs, ttlMs }: Wait): void {
+/** Returns a hold on the whole object for each dead process, until whatever it was granted must have expired. */
+function remainsOfTheDead({ deaths, calls }: History, object: ObjectKind): Hold[] {
+  return [...deaths].flatMap(([process, diedMs]) => {
+    const own = calls.filter(
+      (call) => call.process === process && call.object === object && call.claim.share > 0,
+    )
+    const [call] = own
+    if (call === undefined) return []
+    const hasReserved = own.some(
+      (other) => Math.min(endOf(other), diedMs) - other.startedMs >= RESERVES_AFTER_MS,
+    )
+    const survivesMs = Math.max(
+      hasReserved ? STALE_RESERVATION_MS : 0,
+      ...own.map((other) => other.survivesMs),
+    )
+    // Permits expire by the clock that is ahead, and are returned by the one that is behind.
+    const releasedMs =
+      diedMs + survivesMs + (object === 'permitSemaphore' ? 400 + 0.1 * (diedMs + survivesMs) : 0)
+    const whole = { ...call, outer: undefined, claim: { ...call.claim, share: 1 } }
+    return { call: whole, lease: { held: false }, isRenewed: false, grantedMs: diedMs, releasedMs }
+  })
+}
+
+function checkBound({ history, call, rivals, holds, attemptMs, ttlMs, pollMs }: Wait): void {
   const holdMs =
     holds.reduce((longest, hold) => Math.max(longest, releaseOf(hold) - hold.grantedMs), 0) + attemptMs
   const isShared = [call, ...rivals].some(({ claim }) => claim.share < 1)
@@ -171,7 +286,7 @@ function checkBound({ history, call, rivals, holds, attemptMs, ttlMs }: Wait): v
     (hold) => hold.grantedMs > call.startedMs && hold.call.waitTimeMs === 0,
   ).length
   const boundMs =
-    Math.max(RESERVES_AFTER_MS, holdMs + (POLL_MS[call.object] ?? 0)) +
+    Math.max(RESERVES_AFTER_MS, holdMs + pollMs) +
     holdMs +
     WAKE_UP_MS +
     3 * attemptMs +

@@ -1,5 +1,9 @@
 /** The stores of the search. The real servers are started once, and emptied for each run. */
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import pg from 'pg'
+import { loadLibrary } from '../../../src/stores/sql/sqlite/library.js'
 import type { Holdfast, HoldfastOptions } from '../../../src/index.js'
 import { ensureDatabase } from '../../../tools/servers/databases.mjs'
 import { CLIENTS } from '../../contract/clients.js'
@@ -11,8 +15,9 @@ import { SimulatedMemory } from '../stores/memory.js'
 import { SimulatedPostgres, startPostgresForSimulation } from '../stores/postgres.js'
 import type { SpareBackends } from '../stores/postgres-backend.js'
 import { SimulatedRedis } from '../stores/redis.js'
+import { simulateSqlite } from '../stores/sqlite.js'
 import type { Library } from './library.js'
-import { OBJECT_KINDS, type ProcessSpec, type StoreName } from './scenario.js'
+import { KEY_PREFIX, OBJECT_KINDS, type ProcessSpec, type StoreName } from './scenario.js'
 
 /** One process's connection to one server. */
 export interface Instance {
@@ -28,6 +33,7 @@ export interface Deployment {
     losesMessage: (client: SimProcess) => boolean
     onCommand?: ((client: SimProcess, command: readonly string[]) => void) | undefined
   }
+  /** `spec.entry` must be one that the library has. */
   connect(library: Library, spec: ProcessSpec, options: HoldfastOptions): Promise<Instance>
   /** Returns the names of the keys or rows that never expire. */
   permanentNames(): Promise<string[]>
@@ -56,6 +62,7 @@ export class Servers implements AsyncDisposable {
   /** Empties a server, and adds it to the simulation. */
   deploy(simulation: Simulation, store: StoreName, index: number): Promise<Deployment> {
     if (store === 'memory') return Promise.resolve(deployMemory(simulation, `simulated-${index}`))
+    if (store === 'sqlite') return deploySqlite(simulation, index)
     return store === 'redis' ? this.#deployRedis(simulation, index) : this.#deployPostgres(simulation)
   }
 
@@ -68,9 +75,11 @@ export class Servers implements AsyncDisposable {
     await outside(() => Promise.all([real.send('FLUSHALL'), real.send('SCRIPT', 'FLUSH')]))
     return {
       server: new SimulatedRedis(simulation, real.port, `redis ${index}`),
-      connect: async ({ Holdfast }, { client = 'ioredis 6' }, options) => {
+      connect: async (library, { client = 'ioredis 6', entry }, options) => {
+        if (entry === 'connect')
+          return { holdfast: await library.connect(`redis://127.0.0.1:${real.port}`, options) }
         const { raw } = await CLIENTS[client].open({ kind: 'server', port: real.port })
-        return { holdfast: new Holdfast(raw, options), redisClient: raw }
+        return { holdfast: create(library, entry, raw, options), redisClient: raw }
       },
       permanentNames: () => outside(async () => (await real.send('EVAL', PERMANENT_KEYS, 0)) as string[]),
     }
@@ -87,19 +96,55 @@ export class Servers implements AsyncDisposable {
     await query('DROP TABLE IF EXISTS holdfast_locks')
     return {
       server: new SimulatedPostgres(simulation, port, this.#spareBackends),
-      connect: async ({ Holdfast }, _, options) => {
+      connect: async (library, { entry }, options) => {
         const pool = new pg.Pool({ connectionString: url })
         pool.on('error', () => undefined).on('connect', (client) => client.on('error', () => undefined))
-        return { holdfast: new Holdfast(new pg.Pool({ connectionString: url }), options), pool }
+        if (entry === 'connect') return { holdfast: await library.connect(url, options), pool }
+        return { holdfast: create(library, entry, new pg.Pool({ connectionString: url }), options), pool }
       },
       permanentNames: async () => {
-        const inADayMs = simulation.wallMs + 86_400_000
-        const { rows } = await query(
-          `SELECT name FROM holdfast_locks WHERE gone_ms > ${inADayMs} ORDER BY name`,
-        )
+        const { rows } = await query(selectPermanentRows(simulation))
         return rows.map(({ name }) => name)
       },
     }
+  }
+}
+
+function create(
+  library: Library,
+  entry: ProcessSpec['entry'],
+  client: object,
+  options: HoldfastOptions,
+): Holdfast {
+  return entry === 'new Holdfast'
+    ? new library.Holdfast(client, options)
+    : library.createHoldfast(client, options)
+}
+
+function connectTo(address: string): Deployment['connect'] {
+  return async (library, { entry }, options) => ({
+    holdfast: await (entry === 'new Holdfast' ? library.Holdfast : library).connect(address, options),
+  })
+}
+
+function selectPermanentRows({ wallMs }: Simulation): string {
+  return `SELECT name FROM holdfast_locks WHERE gone_ms > ${wallMs + 86_400_000} ORDER BY name`
+}
+
+async function deploySqlite(simulation: Simulation, index: number): Promise<Deployment> {
+  if (index === 0) await simulateSqlite(simulation)
+  const folder = await outside(async () => mkdtempSync(join(tmpdir(), 'holdfast-search-')))
+  simulation.defer(() => rmSync(folder, { recursive: true }))
+  const path = join(folder, 'locks.db')
+  return {
+    server: { losesMessage: () => false },
+    connect: connectTo(`sqlite:${path}`),
+    permanentNames: async () => {
+      const database = (await loadLibrary(undefined)).open(path)
+      const rows = database.prepare(selectPermanentRows(simulation)).all()
+      database.close()
+      return rows.map(({ name }) => String(name))
+    },
   }
 }
 
@@ -107,12 +152,12 @@ function deployMemory(simulation: Simulation, name: string): Deployment {
   const store = new SimulatedMemory(simulation, name)
   return {
     server: store,
-    connect: async ({ Holdfast }, _, options) => ({
-      holdfast: await Holdfast.connect(`memory:${name}`, options),
-    }),
+    connect: connectTo(`memory:${name}`),
     permanentNames: async () => [
       ...store.names().filter((key) => store.read(key).expiresAtMs === Infinity),
-      ...OBJECT_KINDS.filter((key) => store.read(key).fair !== undefined).map((key) => `the queue of ${key}`),
+      ...OBJECT_KINDS.filter((key) =>
+        [key, KEY_PREFIX + key].some((stored) => store.read(stored).fair !== undefined),
+      ).map((key) => `the queue of ${key}`),
     ],
   }
 }

@@ -25,11 +25,12 @@ const FAULTS: Readonly<Record<FaultKind, Inject>> = {
     await sleep(ms)
     process.resume()
   },
-  kill: async (_, { process }) => process.kill(),
+  kill: async (run, worker) => run.kill(worker),
   close: async (_, worker, ms) =>
     worker.process.after(0, () => void worker.process.run(() => worker.close(ms))),
   'lose messages': (_, worker, ms) => change(worker, 'losesMessages', [true, false], ms),
-  'reset connections': async (_, worker) => {
+  'reset connections': async ({ history }, worker) => {
+    history.resetsMs.push(history.nowMs)
     for (const connection of connectionsOf(worker)) connection.reset()
   },
   'lose replies': (_, { process }, ms) => change(process.link, 'resetChance', [0.15, 0], ms),
@@ -65,6 +66,11 @@ const FAULTS: Readonly<Record<FaultKind, Inject>> = {
     await sleep(ms)
     process?.resume()
   },
+  'clock jump': async (_, { process }, ms) => {
+    process.clockOffsetMs += ms
+    await sleep(ms)
+    process.clockOffsetMs -= ms
+  },
   'force release': ({ scenario, leases, operator }) => {
     const times = { replyMs: attemptMsOf(scenario), renewalMs: scenario.options.lockWatchdogTimeout / 3 }
     const forces = objectsOf(scenario)
@@ -75,9 +81,11 @@ const FAULTS: Readonly<Record<FaultKind, Inject>> = {
 }
 
 /** Resolves once the fault is over. */
-export async function inject(run: Run, { kind, process, atMs, durationMs }: Fault): Promise<void> {
+export async function inject(run: Run, fault: Fault): Promise<void> {
+  const { kind, process, atMs, durationMs } = fault
   const worker = run.workers[process] as Worker
   await sleep(atMs)
+  run.begunFaults.push(fault)
   run.history.log(`FAULT begins: ${kind}`, worker.process)
   await FAULTS[kind](run, worker, durationMs)
   run.history.log(`FAULT ends: ${kind}`, worker.process)

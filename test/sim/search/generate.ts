@@ -4,11 +4,15 @@
  */
 import { Random } from '../../../safety/random.js'
 import {
+  BOUNDED_FAULTS,
+  hasNetwork,
   isSingleLock,
+  KEY_PREFIX,
   NETWORK_FAULTS,
   OBJECT_KINDS,
   PREEMPTIBLE_LOCKS,
   PROCESS_FAULTS,
+  STORES,
   VARIATIONS,
   VERSIONS,
   type Caller,
@@ -16,6 +20,7 @@ import {
   type FaultKind,
   type ObjectKind,
   type ProcessSpec,
+  type Range,
   type Scenario,
   type StoreName,
 } from './scenario.js'
@@ -28,25 +33,65 @@ const LOAD_PATTERNS = {
   slow: { holdMs: [300, 3_000], pauseMs: [0, 300] },
   long: { holdMs: [5_000, 15_000], pauseMs: [0, 500] },
   scheduled: { holdMs: [1, 20], pauseMs: [0, 10], everyMs: 3_500 },
+  bursts: { holdMs: [1, 40], pauseMs: [300, 1_500], burst: 4 },
   impatient: { holdMs: [1, 30], pauseMs: [50, 600], waitTimes: [0] },
   hurried: { holdMs: [5, 100], pauseMs: [20, 300], waitTimes: [300, 900], overlapsCalls: true },
   requests: { holdMs: [5, 100], pauseMs: [200, 600], waitTimes: [6_000], overlapsCalls: true },
 } satisfies Record<string, Omit<Caller, 'object'>>
 
+/** A process holds several leases with different TTLs, whose renewals come due together. */
+const RENEWED_TOGETHER = {
+  holdMs: [1_200, 2_500],
+  pauseMs: [0, 100],
+  burst: 3,
+  chances: { renew: 0.7, compare: 1 },
+} as const
+
+/** The patterns that these objects get more often than the others. */
+const SPECIAL_PATTERNS: Partial<Record<ObjectKind, Omit<Caller, 'object'>>> = {
+  // Calls of one tick share commands, and hand the lock to each other.
+  lock: LOAD_PATTERNS.bursts,
+  singleFlight: { ...LOAD_PATTERNS.bursts, holdMs: [20, 600] },
+  // All hosts call at about the same time, so that a slow one acts on a record that has changed meanwhile.
+  once: { holdMs: [1, 10], pauseMs: [0, 60], everyMs: 500 },
+  multiLock: { ...RENEWED_TOGETHER, isLarge: false },
+  permitSemaphore: { ...RENEWED_TOGETHER, isLarge: false },
+}
+
+/** These disturb no other variation, and several need `using`. */
+const COMMON_VARIATIONS: readonly string[] = ['using', 'compare']
+
 /** The objects with the most code and options are picked most often. */
 const WEIGHTED_KINDS: readonly ObjectKind[] = [
   ...OBJECT_KINDS,
   ...(['lock', 'lock', 'lock', 'readWriteLock', 'readWriteLock', 'fencedLock', 'permitSemaphore'] as const),
+  ...([
+    'fairLock',
+    'multiLock',
+    'multiLock',
+    'permitSemaphore',
+    'once',
+    'once',
+    'once',
+    'singleFlight',
+  ] as const),
 ]
 
-const WEIGHTED_STORES: readonly StoreName[] = ['memory', 'memory', 'redis', 'redis', 'redis', 'postgres']
-
-/** CI depends on the workloads of the seeds up to this one, so they get release requests only on demand. */
-const LAST_FIXED_SEED = 10_000
+/** How often each store is picked, and about how many calls a run on it makes. Cheap runs make more. */
+const BUDGETS: Readonly<Record<StoreName, { weight: number; calls: number }>> = {
+  memory: { weight: 3, calls: 200 },
+  redis: { weight: 4, calls: 100 },
+  sqlite: { weight: 2, calls: 80 },
+  postgres: { weight: 1, calls: 50 },
+}
+const WEIGHTED_STORES = STORES.flatMap((store) => Array.from({ length: BUDGETS[store].weight }, () => store))
+/** Long enough for a waiter to reserve, and for a short lease to be renewed. */
+const MIN_DURATION_MS = 2_500
 
 /** Databases have no `watch`, and only one PostgreSQL server is started. */
 function supports(store: StoreName, object: ObjectKind | undefined): boolean {
-  return store !== 'postgres' || (object !== 'watch' && object !== 'redLock')
+  if (object === 'watch') return store === 'memory' || store === 'redis'
+  return object !== 'redLock' || store !== 'postgres'
 }
 
 /** Fixes choices that the seed would otherwise make. */
@@ -69,29 +114,22 @@ export function generateScenario(seed: number, focus: Focus = {}): Scenario {
     WEIGHTED_KINDS.filter((kind) => supports(store, kind)),
     2,
   )
-  const requestRandom = new Random(`release requests ${seed}`)
-  const hasReleaseRequests = focus.requests === true || (seed > LAST_FIXED_SEED && requestRandom.chance(0.25))
-  const onlyObject =
-    focus.object ?? (focus.requests === true ? requestRandom.pick(PREEMPTIBLE_LOCKS) : undefined)
+  const onlyObject = focus.object ?? (focus.requests === true ? random.pick(PREEMPTIBLE_LOCKS) : undefined)
   const objects = onlyObject === undefined ? kinds : [onlyObject]
-  const chances = Object.fromEntries(VARIATIONS.map((name) => [name, random.pick([0, 0, 0, 0.1, 0.5])]))
-  const waitTimes = random.pick([[Infinity], [Infinity], [Infinity, 0, 400, 2_000]])
-  const durationMs = random.pick([4_000, 8_000, 16_000])
+  const hasReleaseRequests = random.chance(0.4) || focus.requests === true
+  const hasFaults = random.chance(0.55)
+  const load = generateLoad(random, objects, { store, hasFaults })
+  const { durationMs } = load
   const clockDrift = random.pick([0.01, 0.01, 0.05])
-  const hasFaults = random.chance(0.6)
-  const hasOldVersions = random.chance(0.2)
-  const hasBadClocks = hasFaults && store !== 'memory' && random.chance(0.5)
-  const callerTypes = Array.from({ length: random.between(1, 4) }, (): Caller => ({
-    object: random.pick(objects),
-    isLarge: random.chance(0.4),
-    waitTimes,
-    chances,
-    ...random.pick(Object.values(LOAD_PATTERNS)),
-  }))
+  const versions = random.chance(0.15)
+    ? VERSIONS.filter((name) => store !== 'sqlite' || name !== 'c80bc81')
+    : []
+  const hasBadClocks = hasFaults && hasNetwork(store) && random.chance(0.5)
 
-  const processes = Array.from({ length: random.between(2, 4) }, (): ProcessSpec => ({
-    callers: Array.from({ length: random.between(1, 3) }, () => random.pick(callerTypes)),
-    ...(hasOldVersions && random.chance(0.5) && { version: random.pick(VERSIONS) }),
+  const processes = load.callers.map((callers): ProcessSpec => ({
+    callers,
+    ...(versions.length > 0 && random.chance(0.5) && { version: random.pick(versions) }),
+    entry: random.pick(['connect', 'connect', 'createHoldfast', 'createHoldfast', 'new Holdfast'] as const),
     client: random.pick(['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6'] as const),
     latencyMs: random.pick(store === 'postgres' ? [0.1, 1, 4] : [0.1, 1, 4, 15]),
     ...(hasBadClocks && {
@@ -100,28 +138,116 @@ export function generateScenario(seed: number, focus: Focus = {}): Scenario {
     }),
   }))
 
+  const possibleKinds: readonly FaultKind[] = [
+    ...PROCESS_FAULTS,
+    ...(hasNetwork(store) ? NETWORK_FAULTS : []),
+  ]
   // A forced release is the only fault of its run, so that the holder must notice it at its next renewal.
-  const faultKinds: FaultKind[] =
-    objects.some(isSingleLock) && random.chance(0.15)
-      ? ['force release']
-      : some([...PROCESS_FAULTS, ...(store === 'memory' ? [] : NETWORK_FAULTS)], 3)
-  const faults = Array.from({ length: hasFaults ? random.between(1, 8) : 0 }, (): Fault => ({
+  const isForced = objects.some(isSingleLock) && random.chance(0.15)
+  // These runs have time to show that the waiters recover.
+  const isBounded = !isForced && random.chance(0.3)
+  const faultKinds: readonly FaultKind[] = isForced
+    ? ['force release']
+    : isBounded
+      ? some(
+          BOUNDED_FAULTS.filter((kind) => possibleKinds.includes(kind)),
+          1,
+        )
+      : some(possibleKinds, 3)
+  const faults = Array.from({ length: hasFaults ? random.between(1, isBounded ? 2 : 8) : 0 }, (): Fault => ({
     kind: random.pick(faultKinds),
     process: random.between(0, processes.length - 1),
-    atMs: random.between(0, durationMs),
+    atMs: random.between(0, isBounded ? durationMs / 2 : durationMs),
     durationMs: random.between(100, random.pick([1_000, 4_000, 12_000])),
-  }))
+  })).sort((a, b) => a.atMs - b.atMs)
 
   const options = {
     lockWatchdogTimeout: random.pick([1_500, 3_000, 3_000, 30_000]),
     commandTimeout: random.pick([1_000, 3_000]),
     clockDrift,
     handOff: random.chance(0.8),
-    nesting: random.pick(['context', 'within'] as const),
+    ...(random.chance(0.3) && { nesting: random.pick(['context', 'within'] as const) }),
+    ...(random.chance(0.3) && { keyPrefix: KEY_PREFIX }),
+    ...(random.chance(0.1) && !hasReleaseRequests && hasNetwork(store) && { subscriber: 'off' as const }),
   }
+  const job = {
+    tickMs: random.pick([500, 1_000, 6_000]),
+    attempts: random.pick([1, 3, 3, 8]),
+    overlap: random.chance(0.2),
+  }
+  return { seed, store, durationMs, options, processes, faults, hasReleaseRequests, job }
+}
+
+/** Returns the callers of each process, and for how long they call. */
+function generateLoad(
+  random: Random,
+  objects: readonly ObjectKind[],
+  { store, hasFaults }: { store: StoreName; hasFaults: boolean },
+): { callers: Caller[][]; durationMs: number } {
+  const shared = objects.find((object) => /readWriteLock|emaphore/.test(object))
+  if (shared !== undefined && !hasFaults && store !== 'postgres' && random.chance(0.25))
+    return behindLongHolder(random, shared)
+  const reserving = objects.find((object) =>
+    /^(lock|fencedLock|spinLock|mutex|readWriteLock)$|emaphore/.test(object),
+  )
+  if (reserving !== undefined && !hasFaults && store !== 'postgres' && random.chance(0.2))
+    return besideLoops(random, reserving)
+  const chances = Object.fromEntries(
+    VARIATIONS.map((name) => [
+      name,
+      random.pick(COMMON_VARIATIONS.includes(name) ? [0, 0.5, 0.9] : [0, 0, 0, 0.1, 0.5]),
+    ]),
+  )
+  const waitTimes = random.pick([[Infinity], [Infinity], [Infinity, 0, 400, 2_000]])
+  const callerTypes = Array.from({ length: random.between(1, 4) }, (): Caller => {
+    const object = random.pick(objects)
+    const pattern = random.pick(Object.values(LOAD_PATTERNS))
+    return {
+      object,
+      isLarge: random.chance(0.4),
+      waitTimes,
+      chances,
+      ...((random.chance(0.4) && SPECIAL_PATTERNS[object]) || pattern),
+    }
+  })
+  const callers = Array.from({ length: random.between(2, 4) }, () =>
+    Array.from({ length: random.between(1, 3) }, () => random.pick(callerTypes)),
+  )
   // A long hold beside short ones is what makes waiters reserve, give way and time out.
-  if (random.chance(0.2))
-    processes.push({ callers: [{ object: random.pick(objects), ...LOAD_PATTERNS.long }] })
-  faults.sort((a, b) => a.atMs - b.atMs)
-  return { seed, store, durationMs, options, processes, faults, hasReleaseRequests }
+  if (random.chance(0.2)) callers.push([{ object: random.pick(objects), ...LOAD_PATTERNS.long }])
+  const affordableMs = Math.round(BUDGETS[store].calls / callsPerMs(callers.flat()))
+  return {
+    callers,
+    durationMs: Math.min(random.pick([4_000, 8_000, 16_000]), Math.max(MIN_DURATION_MS, affordableMs)),
+  }
+}
+
+/** Writers or large requests that cannot be served, and single attempts that show how long they hold others back. */
+function behindLongHolder(random: Random, object: ObjectKind): { callers: Caller[][]; durationMs: number } {
+  const durationMs = 20_000
+  const long: Caller = { object, holdMs: [durationMs, durationMs], pauseMs: [0, 0] }
+  const waitTimes = random.pick([[Infinity], [1_500, 3_000, 5_000], [1_500, 3_000]])
+  const large: Caller = { object, isLarge: true, holdMs: [10, 30], pauseMs: [300, 1_500], waitTimes }
+  const probe: Caller = { object, holdMs: [1, 1], pauseMs: [200, 400], waitTimes: [0] }
+  return {
+    callers: [[long, long], [probe], ...Array.from({ length: random.between(2, 4) }, () => [large])],
+    durationMs,
+  }
+}
+
+/** Loops that never leave the object free, so that another caller is served only if it reserves. */
+function besideLoops(random: Random, object: ObjectKind): { callers: Caller[][]; durationMs: number } {
+  const loop: Caller = { object, isLarge: random.chance(0.5), holdMs: [150, 300], pauseMs: [0, 1] }
+  const other: Caller = { object, isLarge: random.chance(0.7), holdMs: [10, 30], pauseMs: [100, 500] }
+  return { callers: [random.pick([[loop], [loop, loop]]), [loop], [other]], durationMs: 10_000 }
+}
+
+/** A rough estimate, for which the holds of all callers follow each other. */
+function callsPerMs(callers: readonly Caller[]): number {
+  const mean = ([low, high]: Range) => (low + high) / 2
+  const periodsMs = callers.map(
+    ({ holdMs, pauseMs, everyMs = 0, overlapsCalls, burst = 1 }) =>
+      (everyMs + mean(pauseMs)) / burst + (overlapsCalls === true ? 0 : (mean(holdMs) * callers.length) / 2),
+  )
+  return periodsMs.reduce((sum, periodMs) => sum + 1 / periodMs, 0)
 }

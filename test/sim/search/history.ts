@@ -9,18 +9,24 @@ export const CHECKS = {
   overlap: 'conflicting leases are never held at the same time',
   token: 'fencing tokens increase',
   fence: 'a guard refuses a token below one that it has accepted',
+  ttl: 'the store keeps a lease for as long as its holder counts on, and no longer than it asked',
+  'self-wait': 'a holder that awaits a call for its own lock gets SelfHeldError, and no other call does',
+  deadline: 'waitTime, a signal, close(), leaseTime and maxHold take effect on time',
+  record: 'the results and the record of a job or a single flight tell what has happened',
   force: 'a renewed lease notices a forced release at its next renewal',
-  repeated: "a tick or a count-down is applied at most once, and a semaphore's permits all return",
+  repeated:
+    "an attempt at a tick or a count-down is applied at most once, and a semaphore's permits all return",
   misdirected: 'a release request reaches no call that began after it',
   unreached: 'a release request reaches every call that began before it, promptly unless there are faults',
   error: 'a call fails only with a documented error, and no error goes unhandled',
   stuck: 'every call ends',
   leftover: 'nothing stays in the store but tokens, ticks, counters and records that expire',
-  lost: 'without faults, no lease is lost',
-  unavailable: 'without faults, no server is called unavailable',
+  lost: 'no lease is lost unless a fault hits its process',
+  unavailable: 'no server is called unavailable unless a fault hits the caller',
   count: 'without faults, the store has the hold count of the leases',
-  order: 'without faults, a fair lock serves calls in order of arrival',
-  idle: 'without faults, a free object does not leave its waiters asleep',
+  skipped: 'without faults, and after a crash, a job runs when it is due',
+  order: 'without faults, a fair lock, and any lock within one process, serves calls in order of arrival',
+  idle: 'a free object refuses no call and leaves no waiter asleep, even after a kill, a close, a reset or a lost message',
   starved: 'without faults, no call waits for longer than the starvation bound',
   'held back': 'without faults, a blocked writer or large request gives way to callers that could proceed',
 } as const
@@ -49,12 +55,16 @@ export interface Call {
   readonly startedMs: number
   /** When the call got its lease or gave up. */
   waitEndedMs?: number
+  /** Whether its `waitTime` ran out. */
+  wasRefused?: boolean
+  /** How long a grant to this call can stay in the store after its process has died. */
+  survivesMs: number
 }
 
 export interface Hold {
   readonly call: Call
-  /** A detached lease, which waits for its adoption, has no process that could die. */
-  readonly isDetached?: boolean
+  /** Whether the lock must stay taken if the process dies, as for a fixed `leaseTime` or a detached lease. */
+  outlivesProcess?: boolean
   readonly isRenewed: boolean
   readonly lease: { readonly held: boolean; readonly owner?: string; readonly token?: number }
   readonly grantedMs: number
@@ -66,6 +76,12 @@ export class History {
   readonly calls: Call[] = []
   readonly holds: Hold[] = []
   readonly findings: Finding[] = []
+  /** The documented faults of client libraries that occurred. They are no violations. */
+  readonly knownGaps: string[] = []
+  /** When the connections of some process were reset. */
+  readonly resetsMs: number[] = []
+  /** When each killed process died. */
+  readonly deaths = new Map<SimProcess, number>()
   readonly timeline: { readonly text: string; readonly isCommand: boolean }[] = []
   readonly #simulation: Simulation
 
@@ -86,8 +102,8 @@ export class History {
 
   log(text: string, process = currentProcess(), isCommand = false): void {
     const line = `${(this.nowMs / 1_000).toFixed(6).padStart(11)}  ${process?.name.padEnd(8)}  ${text}`
-    // The ports of the real servers differ between runs.
-    this.timeline.push({ text: line.replace(/127\.0\.0\.1:\d+/g, 'server'), isCommand })
+    // The ports of the real servers and the folders of SQLite files differ between runs.
+    this.timeline.push({ text: line.replace(/127\.0\.0\.1:\d+|holdfast-search-\w+/g, 'server'), isCommand })
   }
 
   report(check: Check, message: string, atMs = this.nowMs): void {

@@ -1,21 +1,20 @@
-/** The calls on jobs, latches and watches. */
+/** The calls on single flights, latches and watches. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { JobLease, Lease } from '../../../src/index.js'
-import { Operation, type Plan } from './calls.js'
+import type { Lease } from '../../../src/index.js'
+import { Operation, WORK_ERROR, type Plan } from './calls.js'
+import { attemptMsOf, pollMsOf } from './check-waits.js'
 import type { Hold } from './history.js'
+import { waitForItself } from './nested-workload.js'
 import type { Run, Worker } from './run.js'
 
 export const LATCH_COUNT = 20
-const TICK_MS = 1_000
-/** Long enough for the lock of a crashed attempt to expire within its tick. */
-const RETRIED_TICK_MS = 6_000
-const ATTEMPTS = 4
-const JOB_ERROR = new Error('the job failed')
+/** How long the callers of `singleFlight` ask for the same value. */
+const VALUE_MS = 2_000
 const WATCH_INTERVAL_MS = 200
 const NO_CLAIM = { names: [], share: 0 }
 
 /** Runs a call that takes a lock by itself. `start` makes the call, with the callback that it is given. */
-async function runJob(
+export async function runJob(
   operation: Operation,
   key: string,
   start: (job: (lease: Lease) => Promise<void>) => Promise<unknown>,
@@ -28,77 +27,48 @@ async function runJob(
   // The work of `singleFlight` continues if its call is aborted.
   await work
   operation.released(hold)
-}
-
-export async function useOnce(run: Run, worker: Worker, plan: Plan): Promise<void> {
-  if (worker.version === 'c80bc81') return
-  if (plan.fraction < 0.6) return useAttempts(run, worker, plan)
-  const operation = new Operation(run, worker, { ...plan, waitTimeMs: 0 }, { names: [plan.object], share: 1 })
-  const at = Math.floor(Date.now() / TICK_MS) * TICK_MS
-  const key = `tick ${at}`
-  await runJob(operation, key, (job) =>
-    worker.holdfast.once(plan.object, { at }, (lease) => {
-      if (run.doneWork.has(key)) operation.report('repeated', `runs ${key} again`)
-      run.doneWork.add(key)
-      return job(lease)
-    }),
-  )
-}
-
-/** Calls a job that often fails, with `attempts`, and compares its record with what has happened. */
-async function useAttempts(run: Run, worker: Worker, plan: Plan): Promise<void> {
-  const name = 'retried'
-  const operation = new Operation(run, worker, { ...plan, waitTimeMs: 0 }, { names: [name], share: 1 })
-  const at = Math.floor(Date.now() / RETRIED_TICK_MS) * RETRIED_TICK_MS
-  const isCurrent = worker.version === undefined
-  const options = isCurrent ? { at, attempts: ATTEMPTS, leaseTime: 2_000 } : { at }
-  const { doneWork } = run
-  const hasHappened = (event: string, attempt: number, tick = at) =>
-    doneWork.has(`${event} ${tick} ${attempt}`)
-  await runJob(operation, `tick ${at} with attempts`, async (job) => {
-    const attemptOnce = async (lease: JobLease) => {
-      const attempt = isCurrent ? lease.tick.attempt : 1
-      const follows = (event: string) =>
-        Array.from({ length: attempt }, (_, i) => i).some((i) => hasHappened(event, i))
-      if (hasHappened('started', attempt) || attempt > ATTEMPTS || follows('final'))
-        operation.report('repeated', `runs attempt ${attempt} of tick ${at}, which is not due`)
-      // A run that has returned looks like a crash if its end could not be recorded in time.
-      if (follows('returned'))
-        operation.reportUnlessFaulty('repeated', `repeats tick ${at} after its success`)
-      doneWork.add(`started ${at} ${attempt}`)
-      if (!isCurrent) doneWork.add(`final ${at} ${attempt}`)
-      await job(lease)
-      if (plan.fraction < 0.35) throw JOB_ERROR
-      doneWork.add(`returned ${at} ${attempt}`)
-    }
-    await worker.holdfast.once(name, options, attemptOnce).catch((error: unknown) => {
-      if (error !== JOB_ERROR) throw error
-    })
-    const [status] = isCurrent ? await worker.holdfast.jobs({ pattern: name }) : []
-    if (status?.outcome === 'crashed') operation.reportUnlessFaulty('lost', 'is told of a crash')
-    if (status?.outcome !== 'succeeded') return
-    const { tick, attempt = 0 } = status
-    if (!hasHappened('returned', attempt, tick) || hasHappened('started', attempt + 1, tick))
-      operation.report(
-        'repeated',
-        `is told that attempt ${attempt} of tick ${tick} was the last, and succeeded`,
-      )
-    doneWork.add(`final ${tick} ${attempt}`)
-  })
+  // A loop of calls that have no work to do would use up the search's time.
+  if (hold === undefined) await sleep(operation.plan.holdMs)
 }
 
 export async function useSingleFlight(run: Run, worker: Worker, plan: Plan): Promise<void> {
   if (worker.version === 'c80bc81') return
-  const key = `value ${Math.floor(run.history.nowMs / (2 * TICK_MS))}`
+  const { history, savedValues, scenario } = run
+  const key = `value ${Math.floor(history.nowMs / VALUE_MS)}`
   const operation = new Operation(run, worker, plan, { names: [key], share: 1 })
-  const check = () => run.doneWork.has(key) || undefined
-  await runJob(operation, key, (job) =>
-    worker.holdfast.singleFlight(key, { ...operation.waitOptions, check }, async (lease) => {
-      if (check() === true) operation.reportUnlessFaulty('repeated', `computes ${key} again`)
-      await job(lease)
-      return run.doneWork.add(key).has(key)
-    }),
-  )
+  const checkMs = plan.pick('check', [0, 0, 20])
+  const check = async () => {
+    const value = savedValues.get(key)
+    if (checkMs > 0) await sleep(checkMs)
+    return value
+  }
+  await runJob(operation, key, async (keep) => {
+    const value = await worker.holdfast.singleFlight(
+      key,
+      { ...operation.waitOptions, check },
+      async (lease) => {
+        if (savedValues.has(key)) operation.reportUnlessFaulty('repeated', `computes ${key} again`)
+        const kept = keep(lease)
+        if (plan.selfWait)
+          await waitForItself(
+            operation,
+            lease,
+            async (signal) =>
+              await worker.holdfast.singleFlight(key, { signal, check: () => undefined }, () => 0),
+          )
+        await kept
+        if (plan.fail) throw WORK_ERROR
+        const saved = { key, savedMs: history.nowMs }
+        savedValues.set(key, saved)
+        return saved
+      },
+    )
+    if ((value as typeof value | undefined)?.key !== key)
+      operation.report('record', `got a wrong value for ${key}`)
+    const lateMs = history.nowMs - Math.max(value.savedMs, operation.call.startedMs)
+    if (lateMs > 250 + pollMsOf(scenario, plan.object) + 4 * attemptMsOf(scenario))
+      operation.reportUnlessFaulty('idle', `got ${key} ${Math.round(lateMs)} ms after it was saved`)
+  })
 }
 
 export async function useLatch(run: Run, worker: Worker, planned: Plan): Promise<void> {
@@ -141,7 +111,11 @@ export async function useWatch(run: Run, worker: Worker, plan: Plan): Promise<vo
     let changeCount = 0
     const onChange = () => (changeCount += 1)
     const onError = (error: unknown) => operation.log(`the watch reports ${String(error)}`)
-    await using watch = worker.holdfast.watch(plan.object, { interval: WATCH_INTERVAL_MS, onChange, onError })
+    await using watch = worker.holdfast.watch((run.scenario.options.keyPrefix ?? '') + plan.object, {
+      interval: WATCH_INTERVAL_MS,
+      onChange,
+      onError,
+    })
     await watch.ready
     await worker.holdfast.semaphore(plan.object).add(1)
     await sleep(3 * WATCH_INTERVAL_MS)

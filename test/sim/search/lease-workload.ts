@@ -1,8 +1,11 @@
 /** The calls on objects that grant leases or permits. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { AcquireOptions, CountingLock, ExclusiveLock, Lease } from '../../../src/index.js'
-import { Operation, type Plan } from './calls.js'
+import type { AcquireOptions, CountingLock, ExclusiveLock, Lease, Term } from '../../../src/index.js'
+import { Operation, WORK_ERROR, type Plan } from './calls.js'
+import { compareWithStore } from './check-store.js'
+import { attemptMsOf } from './check-waits.js'
 import type { Claim, Hold } from './history.js'
+import { nest, waitForItself } from './nested-workload.js'
 import type { Run, Worker } from './run.js'
 import { isSingleLock, type ObjectKind } from './scenario.js'
 
@@ -15,7 +18,7 @@ const TICKET_MS = 2_000
 /** The default is a tenth of the lease time, which a healthy but distant server would miss. */
 const MEMBER_TIMEOUT_MS = 250
 
-type Lock = Pick<ExclusiveLock, 'acquire' | 'using'> & Partial<Pick<CountingLock, 'holdCount'>>
+export type Lock = Pick<ExclusiveLock, 'acquire' | 'using'> & Partial<Pick<CountingLock, 'holdCount'>>
 
 /** Returns the object of a kind, and what a call on it asks for. With `size` 'all', that is the whole object. */
 export function lockOf(
@@ -65,67 +68,105 @@ export async function useLock(run: Run, worker: Worker, plan: Plan): Promise<voi
     claim: Claim
   }
   const operation = new Operation(run, worker, plan, claim)
-  const leaseTime = leaseTimeOf(plan)
-  const options: AcquireOptions = { ...operation.waitOptions, leaseTime, ...requests?.optionsFor(operation) }
-  operation.expectsLoss = plan.expire
+  const terms = termsOf(worker, plan)
+  const { leaseTime, renew, minHold, maxHold } = terms
+  const options: AcquireOptions = { ...operation.waitOptions, ...terms, ...requests?.optionsFor(operation) }
+  const isFixed = leaseTime !== undefined && renew !== true
+  const outlivesProcess = isFixed || minHold !== undefined
+  operation.expectsLoss = plan.expire || maxHold !== undefined
+  operation.ttlMs = Math.max(leaseTime ?? operation.ttlMs, plan.extend ? extensionMsOf(plan) : 0)
+  const endsWithProcess = worker.releasesOnExit && !outlivesProcess && !plan.extend && !plan.detach
+  operation.call.survivesMs = endsWithProcess ? 0 : Math.max(operation.ttlMs, plan.detach ? TICKET_MS : 0)
   let hold: Hold | undefined
   const work = async (lease: Lease): Promise<void> => {
-    const granted = (hold = operation.granted(lease, { isRenewed: leaseTime === undefined && !plan.extend }))
-    const use = () => useLease(operation, lock, lease, granted)
+    const granted = (hold = operation.granted(lease, {
+      isRenewed: !isFixed && !plan.extend,
+      outlivesProcess,
+    }))
+    if (minHold !== undefined) recordMinHold(operation, minHold)
+    const use = () => useLease(operation, { lock, lease, hold: granted, terms })
     await (requests?.whileHolding(operation, lease, use) ?? use())
+    if (plan.fail) throw WORK_ERROR
   }
   const title = `${plan.using ? 'using' : 'acquire'} ${claim.names.join(', ')}${claim.share < 1 ? ' (shared)' : ''}`
-  await operation.perform(
-    `${title}, waitTime ${plan.waitTimeMs}, leaseTime ${leaseTime ?? 'renewed'}`,
-    async () => {
-      if (plan.using) return lock.using(options, work).finally(() => operation.released(hold))
-      const lease = await lock.acquire(options)
-      await work(lease).finally(async () => operation.released(hold, await lease.release()))
+  await operation.perform(`${title}, waitTime ${plan.waitTimeMs}, ${JSON.stringify(terms)}`, async () => {
+    if (plan.using) return lock.using(options, work).finally(() => operation.released(hold))
+    const lease = await lock.acquire(options)
+    await work(lease).finally(async () => operation.released(hold, await lease.release()))
+  })
+}
+
+type Terms = Pick<AcquireOptions, 'leaseTime' | 'renew' | 'minHold' | 'maxHold'>
+
+/** Returns the options that say how long a lease lasts. */
+function termsOf({ version }: Worker, plan: Plan): Terms {
+  const { object, holdMs, fraction } = plan
+  const tooShortMs = Math.round(400 + holdMs * fraction)
+  if (plan.expire) return { leaseTime: tooShortMs }
+  const limits = {
+    ...(plan.maxHold && { maxHold: tooShortMs }),
+    ...(plan.minHold &&
+      !plan.maxHold &&
+      !plan.detach &&
+      isSingleLock(object) && { minHold: plan.pick('minHold', [50, 400]) }),
+  }
+  if (plan.renew && version !== 'c80bc81' && (object !== 'readWriteLock' || plan.isLarge))
+    return { ...limits, leaseTime: plan.pick('ttl', [1_200, 1_500, 3_000, 4_500]), renew: true }
+  // Equal lease times allow a hand-off without a command.
+  return plan.leaseTime ? { ...limits, leaseTime: Math.ceil(holdMs / 1_000) * 1_000 + 3_000 } : limits
+}
+
+const extensionMsOf = ({ holdMs }: Plan): number => holdMs + 3_000
+
+/** The lock stays taken until the `minHold` ends, even if the lease is released. */
+function recordMinHold(operation: Operation, minHoldMs: number): void {
+  const { run, worker } = operation
+  const { history, scenario } = run
+  const untilMs = history.nowMs + minHoldMs * 0.9 - attemptMsOf(scenario)
+  const rest = {
+    get held() {
+      return history.nowMs < untilMs && !run.isDisturbed(worker)
     },
-  )
+  }
+  const hold = operation.granted(rest)
+  run.start(run.operator, async () => {
+    await sleep(minHoldMs)
+    hold.releasedMs = history.nowMs
+  })
 }
 
-function leaseTimeOf({ expire, leaseTime, holdMs, fraction }: Plan): number | undefined {
-  if (expire) return Math.round(400 + holdMs * fraction)
-  return leaseTime ? holdMs + 3_000 : undefined
-}
-
-async function useLease(operation: Operation, lock: Lock, lease: Lease, hold: Hold): Promise<void> {
-  const { plan, worker } = operation
+async function useLease(
+  operation: Operation,
+  { lock, lease, hold, terms }: { lock: Lock; lease: Lease; hold: Hold; terms: Terms },
+): Promise<void> {
+  const { run, plan, worker, call } = operation
   const isPlain = plan.object === 'lock' || plan.object === 'fencedLock'
+  const isExclusiveCallback = plan.using && worker.nesting === 'within' && call.claim.share === 1
+  if (plan.selfWait && isExclusiveCallback && worker.hasNewDefaults)
+    await waitForItself(operation, lease, async (signal) => await lock.using({ signal }, () => undefined))
+  if (plan.carry && isExclusiveCallback)
+    run.startHere(worker, () => useLock(run, worker, { ...plan, carry: false, nest: false, selfWait: false }))
   await accessGuard(operation, hold, 'read')
+  const { leaseTime, renew } = terms
   if (plan.nest && plan.object !== 'mutex' && plan.object !== 'permitSemaphore')
-    await nest(operation, lock, lease)
-  if (plan.extend) await lease.extend(plan.holdMs + 3_000)
+    await nest(operation, lock, lease, {
+      leaseTime,
+      ...(renew === true && plan.object !== 'readWriteLock' && { renew }),
+    })
+  if (plan.extend) {
+    await lease.extend(extensionMsOf(plan))
+    hold.outlivesProcess = true
+  }
   if (plan.detach && isPlain && worker.version !== 'c80bc81') return detach(operation, lease, hold)
+  if (plan.compare) compareWithStore(operation, lease, hold)
+  const lossSignal = operation.expectsLoss ? lease.signal : undefined
   await (plan.confirm && worker.instance.pool !== undefined
     ? keepInTransaction(operation, lease, hold)
     : operation.keep(hold))
+  const lastsMs = terms.maxHold ?? (plan.nest || plan.extend ? Infinity : (leaseTime ?? Infinity))
+  if (lossSignal?.aborted === false && run.history.nowMs > hold.grantedMs + 1.06 * lastsMs + 5)
+    operation.reportUnlessDisturbed('deadline', `was not told that its lease ended after ${lastsMs} ms`)
   await accessGuard(operation, hold, 'write')
-}
-
-async function nest(
-  { run, worker, plan, call, expectsLoss }: Operation,
-  lock: Lock,
-  outer: Lease,
-): Promise<void> {
-  const operation = new Operation(run, worker, { ...plan, waitTimeMs: 5_000 }, call.claim, call)
-  operation.expectsLoss = expectsLoss
-  await operation.perform(`nest in call ${call.id}`, async () => {
-    const options = { waitTime: 5_000, leaseTime: leaseTimeOf(plan) }
-    const lease = await (plan.fraction < 0.5
-      ? lock.acquire({ ...options, within: outer })
-      : outer.run(() => lock.acquire(options)))
-    const hold = operation.granted(lease)
-    await sleep(1 + 5 * plan.fraction)
-    operation.released(hold, await lease.release())
-    const count = await lock.holdCount?.(outer.owner)
-    if (count !== undefined && outer.held && count !== outer.holdCount)
-      operation.reportUnlessFaulty(
-        'count',
-        `left the count ${count} in the store instead of ${outer.holdCount}`,
-      )
-  })
 }
 
 /** Reads or writes under the fencing token, even if the lease is lost: that is what the guard is for. */
@@ -183,7 +224,7 @@ async function detach(operation: Operation, lease: Lease, hold: Hold): Promise<v
       return isOffered && history.nowMs < expiresMs
     },
   }
-  const ticketHold = operation.granted(ticketLease, { isDetached: true })
+  const ticketHold = operation.granted(ticketLease, { outlivesProcess: true })
   run.start(run.operator, async () => {
     await sleep(TICKET_MS)
     ticketHold.releasedMs ??= history.nowMs
@@ -228,10 +269,28 @@ export async function useSemaphore(run: Run, worker: Worker, planned: Plan): Pro
 
 export async function useLeader(run: Run, worker: Worker, plan: Plan): Promise<void> {
   const operation = new Operation(run, worker, plan, { names: [plan.object], share: 1 })
+  if (worker.releasesOnExit) operation.call.survivesMs = 0
   await operation.perform(`campaign, waitTime ${plan.waitTimeMs}`, async () => {
-    const term = await worker.holdfast.leader(plan.object).campaign(operation.waitOptions)
-    const hold = operation.granted(term, { isRenewed: true })
-    await operation.keep(hold)
-    operation.released(hold, await term.resign())
+    const leader = worker.holdfast.leader(plan.object)
+    let hold: Hold | undefined
+    let lastTerm: Term | undefined
+    const lead = async (term: Term) => {
+      // `run` campaigns again after a lost term.
+      operation.released(hold)
+      lastTerm = term
+      await operation.keep((hold = operation.granted(term, { isRenewed: true })))
+      const current = plan.compare ? await leader.current() : term
+      if (term.held && current?.token !== term.token)
+        operation.report('token', `leads with the token ${term.token}, but is told of ${current?.token}`)
+      if (plan.fail) throw WORK_ERROR
+    }
+    if (plan.using) await leader.run(operation.waitOptions, lead).finally(() => operation.released(hold))
+    else {
+      const term = await leader.campaign(operation.waitOptions)
+      await lead(term).finally(async () => operation.released(hold, await term.resign()))
+    }
+    // In c80bc81, resigning does not abort the signal.
+    if (lastTerm?.signal.aborted !== true && worker.version !== 'c80bc81')
+      operation.report('deadline', 'was not told that its term has ended')
   })
 }

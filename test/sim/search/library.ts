@@ -8,49 +8,82 @@ import { buildSync } from 'esbuild'
 import type * as holdfast from '../../../src/index.js'
 import { ensureRelease } from '../../../tools/test/release.mjs'
 import { currentSimulation } from '../core/simulation.js'
-import type { Version } from './scenario.js'
+import type { ProcessSpec, Version } from './scenario.js'
 
 export type Library = typeof holdfast
 
 /** Returns a new copy of the library. Call it in the simulated process that uses the copy. */
-export type LoadLibrary = (onWarning: (message: string) => void) => Library
+export type LoadLibrary = (onWarning: (message: string) => void, spec: ProcessSpec) => Library
 
+type Evaluate = (...args: unknown[]) => void
+
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 const require = createRequire(import.meta.url)
 const loaders = new Map<Version | undefined, LoadLibrary>()
 
 /** Returns a release, or by default today's sources. */
 export function libraryOf(version?: Version): LoadLibrary {
-  const folder =
-    version === undefined ? fileURLToPath(new URL('../../..', import.meta.url)) : ensureRelease(version)
+  const folder = version === undefined ? ROOT : ensureRelease(version)
   const loader = loaders.get(version) ?? compileLibrary(join(folder, 'src/index.ts'))
   loaders.set(version, loader)
   return loader
 }
 
+const BUNDLE_OPTIONS = {
+  bundle: true,
+  packages: 'external',
+  platform: 'node',
+  format: 'cjs',
+  target: 'node20',
+  supported: { 'dynamic-import': false },
+  logLevel: 'error',
+} as const
+const PARAMETERS = ['module', 'require', 'process']
+
 export function compileLibrary(entry: string): LoadLibrary {
-  const { outputFiles } = buildSync({
-    entryPoints: [entry],
-    bundle: true,
-    packages: 'external',
-    platform: 'node',
-    format: 'cjs',
-    target: 'node20',
-    write: false,
-    logLevel: 'error',
+  const { outputFiles } = buildSync({ ...BUNDLE_OPTIONS, entryPoints: [entry], write: false })
+  const code = `'use strict';${outputFiles[0]?.text}`
+  return loaderOf(compileFunction(code, PARAMETERS, { filename: 'holdfast.js' }) as Evaluate)
+}
+
+/** Returns today's sources from a file with a source map, so that vitest can measure their coverage. */
+export async function importLibrary(): Promise<LoadLibrary> {
+  const outfile = join(ROOT, '.cache/search/holdfast.js')
+  buildSync({
+    ...BUNDLE_OPTIONS,
+    entryPoints: [join(ROOT, 'src/index.ts')],
+    outfile,
+    sourcemap: 'inline',
+    banner: { js: `export default function (${PARAMETERS.join(', ')}) {` },
+    footer: { js: '}' },
   })
-  const evaluate = compileFunction(`'use strict';${outputFiles[0]?.text}`, ['module', 'require', 'process'], {
-    filename: 'holdfast.js',
-  }) as (...args: unknown[]) => void
-  return (onWarning) => {
+  return loaderOf(((await import(outfile)) as { default: Evaluate }).default)
+}
+
+function loaderOf(evaluate: Evaluate): LoadLibrary {
+  return (onWarning, { client = 'ioredis 6', seesOthersDead = false }) => {
+    // The SQLite store asks with `process.kill` whether a holder still exists.
+    const kill = (pid: number) => {
+      if (seesOthersDead || currentSimulation().processes[pid - 1]?.state === 'killed')
+        throw Object.assign(new Error('kill ESRCH'), { code: 'ESRCH' })
+    }
     const module = { exports: {} }
     evaluate(
       module,
       (name: string): unknown =>
-        name === 'node:async_hooks' ? { ...asyncHooks, AsyncLocalStorage } : (require(name) as unknown),
-      Object.create(process, { emitWarning: { value: onWarning } }),
+        name === 'node:async_hooks' ? { ...asyncHooks, AsyncLocalStorage } : requireWith(client, name),
+      Object.create(process, { emitWarning: { value: onWarning, writable: true }, kill: { value: kill } }),
     )
     return module.exports as Library
   }
+}
+
+/** Loads a package as if `client` were the only Redis client installed, so that `connect()` picks it. */
+function requireWith(client: NonNullable<ProcessSpec['client']>, name: string): unknown {
+  if (name !== 'ioredis' && name !== 'redis') return require(name)
+  if (client.startsWith('ioredis') !== (name === 'ioredis'))
+    throw Object.assign(new Error(`Cannot find module '${name}'`), { code: 'MODULE_NOT_FOUND' })
+  return require(client.endsWith('5') ? `${name}5` : name)
 }
 
 /** A killed process never disables its storages. Before Node 24, each of them would slow every later promise. */

@@ -5,7 +5,7 @@ import { compareVersions } from '../fairness/compare.js'
 import { Servers } from './deployments.js'
 import { CHECKS } from './history.js'
 import { libraryOf } from './library.js'
-import { compileMutant, focusOf, SIMULATED_MUTANTS } from './mutants.js'
+import { compileMutant, SIMULATED_MUTANTS } from './mutants.js'
 import { OBJECT_KINDS, objectsOf, STORES, VERSIONS } from './scenario.js'
 import { search, type Search } from './search.js'
 import { formatTimeline } from './timeline.js'
@@ -24,9 +24,12 @@ ${Object.entries(CHECKS)
   --store NAME     only ${STORES.join(', ')}
   --object NAME    only ${OBJECT_KINDS.join(', ')}
   --requests       only locks whose callers make release requests
-  --release NAME   test ${VERSIONS.join(' or ')} instead of today's sources
-  --mutant NAME    test a broken copy of the library from safety/mutants
+  --release NAME   test ${VERSIONS.join(', ')} instead of today's sources
+  --mutant NAME    test a broken copy of the library from test/sim/search/mutants.ts
   --compare        print how callers fare in fixed contended workloads, today and in each release`
+
+/** Further seeds would only repeat the same faults. */
+const MAX_FAILED_SEEDS = 20
 
 const TEXT = { type: 'string' } as const
 const FLAG = { type: 'boolean' } as const
@@ -67,10 +70,13 @@ async function searchFor(
 ): Promise<boolean> {
   const endMs = performance.now() + 1_000 * seconds
   const totals = { seeds: 0, calls: 0, failed: 0 }
+  const seedsByGap = new Map<string, number[]>()
   console.log(`searching for ${seconds} s from seed ${options.firstSeed}`)
   for await (const { scenario, history } of search(servers, options)) {
     totals.seeds += 1
     totals.calls += history.calls.length
+    for (const gap of new Set(history.knownGaps))
+      seedsByGap.set(gap, [...(seedsByGap.get(gap) ?? []), scenario.seed])
     const [first] = history.findings
     if (first !== undefined) {
       totals.failed += 1
@@ -81,8 +87,10 @@ async function searchFor(
       )
       console.log(`  npm run simulate -- --seed ${scenario.seed}${flags}`)
     }
-    if (performance.now() >= endMs) break
+    if (performance.now() >= endMs || totals.failed === MAX_FAILED_SEEDS) break
   }
+  for (const [gap, seeds] of seedsByGap)
+    console.log(`\nknown, in ${seeds.length} seeds (${seeds.join(', ')}): ${gap}`)
   console.log(`\n${totals.seeds} seeds, ${totals.calls} calls, ${totals.failed} seeds with violations`)
   return totals.failed === 0
 }
@@ -109,7 +117,7 @@ async function main(): Promise<boolean> {
     SIMULATED_MUTANTS.map(({ name }) => name),
   )
   const mutant = SIMULATED_MUTANTS.find(({ name }) => name === mutantName)
-  const focus = mutant && focusOf(mutant)
+  const focus = mutant?.focus
   const options = {
     store: oneOf('store', values.store, STORES) ?? focus?.store,
     object: oneOf('object', values.object, OBJECT_KINDS) ?? focus?.object,

@@ -10,13 +10,17 @@ import { checkWaits } from './check-waits.js'
 import type { Deployment, Instance, Servers } from './deployments.js'
 import { inject } from './faults.js'
 import { describeCall, History } from './history.js'
-import { LATCH_COUNT, useLatch, useOnce, useSingleFlight, useWatch } from './job-workload.js'
+import { LATCH_COUNT, useLatch, useSingleFlight, useWatch } from './job-workload.js'
+import { KNOWN_GAP, watchForKnownGap } from './known-gap.js'
 import { GUARDED_KEY, PERMITS, useLeader, useLock, useSemaphore } from './lease-workload.js'
 import { libraryOf, type Library, type LoadLibrary } from './library.js'
+import { JobLog, useOnce } from './once-workload.js'
 import { ReleaseRequests } from './release-requests.js'
 import {
   objectsOf,
   type Caller,
+  type Fault,
+  type FaultKind,
   type ObjectKind,
   type ProcessSpec,
   type Scenario,
@@ -68,19 +72,34 @@ export class Worker {
   readonly instance: Instance
   readonly members: readonly Holdfast[]
   readonly guarded: GuardedValue | undefined
+  /** Whether it was created by `connect()` or `createHoldfast()`. */
+  readonly hasNewDefaults: boolean
+  readonly nesting: 'context' | 'within'
+  /** Whether the store frees its renewed leases as soon as it dies. */
+  readonly releasesOnExit: boolean
   losesMessages = false
-  isClosing = false
+  /** When `close()` was called. */
+  closingSinceMs = Infinity
+  /** When the shortest drain ends or has ended, unless all work has ended before that. */
+  drainEndsMs = Infinity
   /** The number of its tasks that have not ended. */
   taskCount = 0
 
   constructor(
     process: SimProcess,
-    { version }: ProcessSpec,
-    library: Library,
+    { version, entry }: ProcessSpec,
+    { library, scenario }: { library: Library; scenario: Scenario },
     instances: readonly Instance[],
   ) {
     this.process = process
     this.version = version
+    this.hasNewDefaults = entry !== 'new Holdfast'
+    this.nesting = scenario.options.nesting ?? (this.hasNewDefaults ? 'within' : 'context')
+    // An earlier release erases the process ids, and then the TTL applies.
+    this.releasesOnExit =
+      scenario.store === 'sqlite' &&
+      this.hasNewDefaults &&
+      scenario.processes.every((spec) => spec.version !== '6cf754c3')
     this.instance = instances[0] as Instance
     this.members = instances.map(({ holdfast }) => holdfast)
     const { redisClient } = this.instance
@@ -96,10 +115,18 @@ export class Worker {
     return this.members.every((holdfast) => Object.values(holdfast.stats()).every((count) => count === 0))
   }
 
+  get isClosing(): boolean {
+    return this.closingSinceMs < Infinity
+  }
+
   async close(drainMs: number): Promise<void> {
-    this.isClosing = true
+    const { simulation } = this.process
+    this.closingSinceMs = Math.min(this.closingSinceMs, simulation.nowMs)
+    // Its clock may run fast.
+    this.drainEndsMs = Math.min(this.drainEndsMs, simulation.nowMs + 0.9 * drainMs)
     this.taskCount += 1
     await Promise.all(this.members.map((holdfast) => holdfast.close({ drain: drainMs })))
+    if (simulation.nowMs < this.drainEndsMs) this.drainEndsMs = Infinity
     this.taskCount -= 1
   }
 }
@@ -112,13 +139,17 @@ export class Run {
   readonly requests: ReleaseRequests | undefined
   readonly deployments: Deployment[] = []
   readonly workers: Worker[] = []
-  /** The ticks that have started, and the values that `singleFlight` has saved. */
-  readonly doneWork = new Set<string>()
+  readonly begunFaults: Fault[] = []
+  readonly jobLog = new JobLog()
+  /** The values that `singleFlight` has saved. */
+  readonly savedValues = new Map<string, { readonly key: string; readonly savedMs: number }>()
   readonly countDowns = { started: 0, openedMs: Infinity }
   /** The highest token that the guard is known to have accepted. */
   guardFloor = 0
   readonly #simulation: Simulation
   #operator: Worker | undefined
+  /** On SQLite, a process that sees what would be left if all others died now. */
+  survivor: Worker | undefined
 
   constructor(simulation: Simulation, scenario: Scenario) {
     this.#simulation = simulation
@@ -145,7 +176,34 @@ export class Run {
       if (await this.untilIdle()) await checkLeftovers(this)
     })
     this.requests?.checkReached()
-    if (scenario.faults.length === 0) checkWaits(history, scenario)
+    // What a drain has cut off is left to expire.
+    if (this.workers.every(({ drainEndsMs }) => drainEndsMs === Infinity)) checkWaits(history, scenario)
+  }
+
+  hasHit(worker: Worker, kind: FaultKind): boolean {
+    return this.begunFaults.some((fault) => fault.kind === kind && this.workers[fault.process] === worker)
+  }
+
+  /** Whether a fault has begun that may cost this process a lease or a reply. */
+  isDisturbed(worker: Worker): boolean {
+    return this.begunFaults.some(({ kind, process }) => {
+      if (kind === 'lose messages') return false
+      if (kind === 'close') return this.history.nowMs >= worker.drainEndsMs
+      if (this.workers[process] === worker || kind === 'pause server' || kind === 'force release') return true
+      // A process that stalls in a transaction keeps its rows locked.
+      return this.scenario.store === 'postgres' && kind !== 'kill'
+    })
+  }
+
+  kill({ process }: Worker): void {
+    if (process.state !== 'killed') this.history.deaths.set(process, this.history.nowMs)
+    process.kill()
+  }
+
+  /** Starts a task in the async context of the running code, which does not wait for it. */
+  startHere(worker: Worker, task: () => Promise<void>): void {
+    worker.taskCount += 1
+    void task().finally(() => (worker.taskCount -= 1))
   }
 
   /** Starts a task in a process, as soon as that process runs. */
@@ -189,6 +247,9 @@ export class Run {
       this.deployments.push(deployment)
     }
     this.#operator = await this.#startWorker('operator', { callers: [] }, libraryFor({ callers: [] }))
+    const survivor = { callers: [], seesOthersDead: true }
+    if (scenario.store === 'sqlite')
+      this.survivor = await this.#startWorker('survivor', survivor, libraryFor(survivor))
     const { holdfast, process } = this.operator
     await process.run(async () => {
       if (objects.includes('countDownLatch'))
@@ -199,11 +260,14 @@ export class Run {
       this.workers.push(await this.#startWorker(`p${i}`, spec, libraryFor(spec)))
   }
 
-  #startWorker(name: string, spec: ProcessSpec, loadLibrary: LoadLibrary): Promise<Worker> {
-    const process = this.#simulation.spawn(name, spec)
-    process.link.latencyMs = spec.latencyMs ?? process.link.latencyMs
+  #startWorker(name: string, wanted: ProcessSpec, loadLibrary: LoadLibrary): Promise<Worker> {
+    const process = this.#simulation.spawn(name, wanted)
+    process.link.latencyMs = wanted.latencyMs ?? process.link.latencyMs
     return process.run(async () => {
-      const library = loadLibrary((message) => this.history.log(`warns: ${message}`))
+      const library = loadLibrary((message) => this.history.log(`warns: ${message}`), wanted)
+      const spec = Reflect.has(library, 'createHoldfast')
+        ? wanted
+        : ({ ...wanted, entry: 'new Holdfast' } as const)
       const instances: Instance[] = []
       for (const deployment of this.deployments) {
         const instance = await deployment.connect(library, spec, this.scenario.options)
@@ -211,7 +275,15 @@ export class Run {
         await instance.holdfast.lock('first call').isLocked()
         instances.push(instance)
       }
-      return new Worker(process, spec, library, instances)
+      const worker = new Worker(process, spec, { library, scenario: this.scenario }, instances)
+      const onGap = () => {
+        this.history.knownGaps.push(KNOWN_GAP)
+        this.history.log(`KNOWN GAP: ${KNOWN_GAP}`)
+        this.kill(worker)
+      }
+      for (const { redisClient } of instances)
+        if (redisClient !== undefined && spec.client === 'node-redis 5') watchForKnownGap(redisClient, onGap)
+      return worker
     })
   }
 
@@ -221,14 +293,21 @@ export class Run {
     { name, endMs }: { name: string; endMs: number },
   ): Promise<void> {
     const random = this.#simulation.random(name)
-    const call = (plan: Plan) => (WORKLOADS[plan.object] ?? useLock)(this, worker, plan)
+    const use = WORKLOADS[caller.object] ?? useLock
+    const callAll = async (plans: Plan[]) => {
+      await Promise.all(plans.map((plan) => use(this, worker, plan)))
+    }
     for (;;) {
       const plan = planCall(caller, random)
       const { everyMs } = caller
-      await sleep(plan.pauseMs + (everyMs === undefined ? 0 : everyMs - (this.history.nowMs % everyMs)))
+      const pauseMs = plan.pauseMs + (everyMs === undefined ? 0 : everyMs - (this.history.nowMs % everyMs))
+      // A long pause after its last call would make the caller look stuck.
+      if (this.history.nowMs + pauseMs >= endMs) return
+      await sleep(pauseMs)
       if (this.history.nowMs >= endMs || worker.isClosing) return
-      if (caller.overlapsCalls === true) this.start(worker, () => call(plan))
-      else await call(plan)
+      const plans = [plan, ...Array.from({ length: (caller.burst ?? 1) - 1 }, () => planCall(caller, random))]
+      if (caller.overlapsCalls === true) this.start(worker, () => callAll(plans))
+      else await callAll(plans)
     }
   }
 }

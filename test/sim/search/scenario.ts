@@ -1,11 +1,11 @@
 /** What one simulated run does. It is plain data, so every version of the library can be given the same one. */
 import type { HoldfastOptions } from '../../../src/index.js'
 
-export const STORES = ['memory', 'redis', 'postgres'] as const
+export const STORES = ['memory', 'redis', 'postgres', 'sqlite'] as const
 export type StoreName = (typeof STORES)[number]
 
-/** The released commits that run on every simulated store. */
-export const VERSIONS = ['6cf754c3', 'c80bc81'] as const
+/** The released commits that have the objects of the search. c80bc81 has no SQLite. */
+export const VERSIONS = ['e1316e93', '6cf754c3', 'c80bc81'] as const
 export type Version = (typeof VERSIONS)[number]
 
 /** The locks with one name and one holder, by the method that creates them. */
@@ -30,6 +30,9 @@ export const OBJECT_KINDS = [
 /** A scenario has at most one object of each kind, and the kind is also its name. */
 export type ObjectKind = (typeof OBJECT_KINDS)[number]
 
+/** The `keyPrefix` of the scenarios that have one. */
+export const KEY_PREFIX = 'app:'
+
 export type Range = readonly [lowMs: number, highMs: number]
 
 /** A loop of calls on one object. */
@@ -42,6 +45,8 @@ export interface Caller {
   readonly everyMs?: number
   /** Starts each call without waiting for the previous one, as a server does for its requests. */
   readonly overlapsCalls?: boolean
+  /** How many calls it starts in the same tick, as `Promise.all` does. Defaults to 1. */
+  readonly burst?: number
   /** Writes instead of reading, takes two permits, takes two members of a multi-lock, or counts a latch down. */
   readonly isLarge?: boolean
   /** Each call picks one. Defaults to waiting indefinitely. */
@@ -50,7 +55,12 @@ export interface Caller {
   readonly chances?: Readonly<Partial<Record<Variation, number>>>
 }
 
-/** `expire` holds a lease for longer than its `leaseTime`. An object ignores the variations that it does not have. */
+/**
+ * An object ignores the variations that it does not have.
+ * - `expire` and `maxHold` keep a lease for longer than it lasts, and `renew` gives it a TTL of its own.
+ * - `selfWait` awaits a call for the lock that it holds. `carry` only starts one in the holder's async context.
+ * - `compare` asks the store for the lease's TTL, and `fail` throws from the callback.
+ */
 export const VARIATIONS = [
   'using',
   'leaseTime',
@@ -60,6 +70,13 @@ export const VARIATIONS = [
   'extend',
   'detach',
   'confirm',
+  'renew',
+  'minHold',
+  'maxHold',
+  'selfWait',
+  'carry',
+  'compare',
+  'fail',
 ] as const
 export type Variation = (typeof VARIATIONS)[number]
 
@@ -67,12 +84,19 @@ export interface ProcessSpec {
   readonly callers: readonly Caller[]
   /** Defaults to the version under test. */
   readonly version?: Version
+  /**
+   * Defaults to `createHoldfast`. A store without clients uses `connect()` for it, and `Holdfast.connect()` for
+   * `new Holdfast`. A release that lacks the new entry points always uses `new Holdfast`.
+   */
+  readonly entry?: 'connect' | 'createHoldfast' | 'new Holdfast'
   /** Defaults to ioredis 6. PostgreSQL always uses pg. */
   readonly client?: 'ioredis 5' | 'ioredis 6' | 'node-redis 5' | 'node-redis 6'
   /** The one-way delay to the servers. */
   readonly latencyMs?: number
   readonly clockRate?: number
   readonly clockOffsetMs?: number
+  /** Makes the SQLite store take all other processes for dead. Such a process must only read. */
+  readonly seesOthersDead?: boolean
 }
 
 export const PROCESS_FAULTS = ['pause', 'kill', 'close', 'lose messages'] as const
@@ -86,8 +110,12 @@ export const NETWORK_FAULTS = [
   'refuse connections',
   'partition',
   'pause server',
+  'clock jump',
 ] as const
 export type FaultKind = (typeof PROCESS_FAULTS)[number] | (typeof NETWORK_FAULTS)[number] | 'force release'
+
+/** The faults after which waiters must soon be served again. */
+export const BOUNDED_FAULTS: readonly FaultKind[] = ['kill', 'close', 'lose messages', 'reset connections']
 
 export interface Fault {
   readonly kind: FaultKind
@@ -108,10 +136,16 @@ export interface Scenario {
   readonly faults: readonly Fault[]
   /** Whether the callers of {@link PREEMPTIBLE_LOCKS} make release requests and listen for them. */
   readonly hasReleaseRequests?: boolean
+  /** The schedule and options of the job that the callers of `once` share. */
+  readonly job?: { readonly tickMs: number; readonly attempts: number; readonly overlap: boolean }
 }
 
 export function objectsOf({ processes }: Scenario): ObjectKind[] {
   return [...new Set(processes.flatMap(({ callers }) => callers.map(({ object }) => object)))]
+}
+
+export function hasNetwork(store: StoreName): boolean {
+  return store === 'redis' || store === 'postgres'
 }
 
 export function isSingleLock(kind: ObjectKind): kind is (typeof SINGLE_LOCKS)[number] {

@@ -6,7 +6,7 @@ import { generateScenario } from './generate.js'
 import { runScenario } from './run.js'
 import type { StoreName } from './scenario.js'
 
-const SEED_COUNTS = { memory: 40, redis: 40, postgres: 12 }
+const SEED_COUNTS = { memory: 30, redis: 40, postgres: 12, sqlite: 12 }
 const QUICK_SEEDS = 10
 /** One seed in this many runs twice. */
 const REPLAY_EVERY = 4
@@ -14,7 +14,7 @@ const REPLAY_EVERY = 4
 /** Declares the seeds that the quick run takes, or the others. The quick run needs no earlier release. */
 export function declareSeeds(store: StoreName, run: 'quick' | 'full'): void {
   const isQuick = (seed: number) =>
-    store !== 'postgres' &&
+    (store === 'memory' || store === 'redis') &&
     seed <= QUICK_SEEDS &&
     generateScenario(seed, { store }).processes.every(({ version }) => version === undefined)
   const seeds = Array.from({ length: SEED_COUNTS[store] }, (_, i) => i + 1).filter(

@@ -6,7 +6,6 @@ import { AsyncResource } from 'node:async_hooks'
 import { EventEmitter } from 'node:events'
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
-import { vi } from 'vitest'
 import {
   loadLibrary,
   type NativeDatabase,
@@ -21,22 +20,29 @@ const STATEMENT_MS = 0.1
 /** Applies until the simulation ends. Use a new file in each simulation, because Holdfast reuses open ones. */
 export async function simulateSqlite(simulation: Simulation): Promise<void> {
   const database = (await loadLibrary(undefined)).open(':memory:')
-  const spies = [
+  const restoreSteps = [
     replaceClock(simulation, Object.getPrototypeOf(database) as NativeDatabase),
     ...replaceNotifications(),
   ]
   database.close()
   syncBuiltinESMExports()
   simulation.defer(() => {
-    for (const spy of spies) spy.mockRestore()
+    for (const restore of restoreSteps) restore()
     syncBuiltinESMExports()
   })
+}
+
+/** Replaces a method, and returns a function that restores it. The search runs without vitest and its spies. */
+function replace<T, K extends keyof T>(target: T, key: K, replacement: T[K]): () => void {
+  const original = target[key]
+  target[key] = replacement
+  return () => void (target[key] = original)
 }
 
 /** libsql has no user-defined functions, so a statement is prepared again whenever the time has changed. */
 function replaceClock(simulation: Simulation, prototype: NativeDatabase) {
   const prepare = Reflect.get(prototype, 'prepare')
-  return vi.spyOn(prototype, 'prepare').mockImplementation(function (this: NativeDatabase, text) {
+  return replace(prototype, 'prepare', function (this: NativeDatabase, text) {
     if (!text.includes(NOW)) return prepare.call(this, text)
     const prepareNow = () => ({
       atMs: simulation.wallMs,
@@ -63,8 +69,8 @@ function replaceNotifications() {
     return Object.assign(new EventEmitter(), { close: () => watchers.delete(watcher) })
   }
   return [
-    vi.spyOn(fs, 'watch').mockImplementation(watch as unknown as typeof fs.watch),
-    vi.spyOn(fs, 'openSync').mockImplementation((path, ...rest) => {
+    replace(fs, 'watch', watch as unknown as typeof fs.watch),
+    replace(fs, 'openSync', (path, ...rest) => {
       const fd = openSync(path, ...rest)
       for (const watcher of watchers) if (watcher.path === path) watcher.notify()
       return fd

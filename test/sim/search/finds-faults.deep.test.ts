@@ -3,7 +3,7 @@ import { afterAll, expect, test } from 'vitest'
 import { Servers } from './deployments.js'
 import type { Check } from './history.js'
 import { libraryOf } from './library.js'
-import { compileMutant, focusOf, SIMULATED_MUTANTS } from './mutants.js'
+import { compileMutant, SIMULATED_MUTANTS } from './mutants.js'
 import { runScenario } from './run.js'
 import { search, type Search } from './search.js'
 
@@ -59,7 +59,7 @@ async function findViolation(options: Search, wanted?: Check) {
 
 test.for(SIMULATED_MUTANTS)('finds the mutant in which $description', TIMEOUT, async (mutant) => {
   const firstSeed = FIRST_SEEDS[mutant.name] ?? 1
-  const scenario = await findViolation({ ...focusOf(mutant), firstSeed, library: compileMutant(mutant) })
+  const scenario = await findViolation({ ...mutant.focus, firstSeed, library: compileMutant(mutant) })
   expect((await runScenario(scenario, servers)).findings).toEqual([])
 })
 

@@ -1,0 +1,58 @@
+import { afterAll, expect, test, vi } from 'vitest'
+import { currentProcess } from '../core/process.js'
+import { REAL_TIMEOUT_MS } from '../each-test.js'
+import { Servers } from './deployments.js'
+import { KNOWN_GAP } from './known-gap.js'
+import { libraryOf, type LoadLibrary } from './library.js'
+import { runScenario } from './run.js'
+import type { ProcessSpec } from './scenario.js'
+
+vi.setConfig({ testTimeout: REAL_TIMEOUT_MS })
+
+const servers = new Servers()
+afterAll(() => servers[Symbol.asyncDispose]())
+
+/** With a latency of 100 ms, the handshake of the next connection lasts from at most 350 ms to at least 500 ms. */
+const DURING_HANDSHAKE = [1_000, 1_425]
+
+/** Resets the connections of a process that holds a permit which only it can return. */
+async function runWithResets(timesMs: readonly number[], spec: Partial<ProcessSpec>, library?: LoadLibrary) {
+  const callers = [{ object: 'semaphore', holdMs: [2_000, 2_000], pauseMs: [0, 0] }] as const
+  const { findings, knownGaps } = await runScenario(
+    {
+      seed: 1,
+      store: 'redis',
+      durationMs: 3_000,
+      options: { lockWatchdogTimeout: 3_000 },
+      processes: [{ callers, client: 'node-redis 5', latencyMs: 100, ...spec }],
+      faults: timesMs.map((atMs) => ({ kind: 'reset connections', process: 0, atMs, durationMs: 0 })),
+    },
+    servers,
+    library,
+  )
+  return { violations: findings.map(({ check }) => check), knownGaps }
+}
+
+test("a reset during the handshake of a user's node-redis 5.9 client is a known gap, and no violation", async () => {
+  expect(await runWithResets(DURING_HANDSHAKE, {})).toEqual({ violations: [], knownGaps: [KNOWN_GAP] })
+})
+
+test('a reset after the handshake is no known gap', async () => {
+  expect(await runWithResets([1_000, 1_900], {})).toEqual({ violations: [], knownGaps: [] })
+})
+
+test('a client that connect() has created has no known gap', async () => {
+  const result = await runWithResets(DURING_HANDSHAKE, { entry: 'connect' })
+  expect(result).toEqual({ violations: [], knownGaps: [] })
+})
+
+test('a node-redis 5.9 client that never reconnects for another reason causes a violation', async () => {
+  const withoutNewConnections: LoadLibrary = (...args) => {
+    const process = currentProcess()
+    if (process?.name === 'p0') setTimeout(() => (process.link.newConnections = 'ignored'), 1_500)
+    return libraryOf()(...args)
+  }
+  const { violations, knownGaps } = await runWithResets(DURING_HANDSHAKE, {}, withoutNewConnections)
+  expect(knownGaps).toEqual([])
+  expect(violations).not.toEqual([])
+})
