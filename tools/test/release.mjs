@@ -6,13 +6,14 @@ import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
+/** The release that the gate checks. */
+export const LATEST_RELEASE = 'e1316e93'
+
+/** The releases that the deep run checks, oldest first. */
+export const OLDER_RELEASES = ['c336cac', 'c80bc81', '6cf754c3']
+
 /** The released commits, oldest first. Programs written for any of them must keep working. */
-export const RELEASES = ['c336cac', 'c80bc81', '6cf754c3', 'e1316e93']
-
-/** The release that the gate checks. The deep run checks the older ones. */
-export const LATEST_RELEASE = RELEASES[RELEASES.length - 1]
-
-export const OLDER_RELEASES = RELEASES.slice(0, -1)
+export const RELEASES = [...OLDER_RELEASES, LATEST_RELEASE]
 
 /**
  * Unpacks any release that is missing, and returns the folder of `commit`. Throws in a shallow clone.
@@ -22,7 +23,6 @@ export const OLDER_RELEASES = RELEASES.slice(0, -1)
 export function ensureRelease(commit = RELEASES[0]) {
   if (!RELEASES.includes(commit)) throw new RangeError(`Commit ${commit} is not a release`)
   for (const release of RELEASES) if (!existsSync(getReleaseFolder(release))) unpack(release)
-  generateScripts(commit, getReleaseFolder(commit))
   return getReleaseFolder(commit)
 }
 

@@ -7,7 +7,7 @@ import * as today from '../../../src/engine/model/reservation.js'
 import { newDelivery } from '../../../src/engine/delivery.js'
 import type { ReservationSet } from '../../../src/engine/operations.js'
 import type { Holdfast } from '../../../src/index.js'
-import type { PlainLeaseLock } from '../../../src/locks/single-lock.js'
+import type { GroupMember } from '../../../src/lease/groups/member.js'
 import { CURRENT, libraryOf, sourceOf } from './libraries.js'
 import type { Store } from './stores.js'
 
@@ -67,6 +67,7 @@ async function send(holdfast: Holdfast, operation: ReservationSet): Promise<stri
   return (await engine.execute(operation, newDelivery())).outcome
 }
 
-function internalsOf(holdfast: Holdfast, name: string): PlainLeaseLock['asMember'] {
-  return (holdfast.lock(name) as PlainLeaseLock).asMember
+function internalsOf(holdfast: Holdfast, name: string): GroupMember {
+  // A release's lock is not an instance of today's class.
+  return Reflect.get(holdfast.lock(name), 'asMember') as GroupMember
 }
