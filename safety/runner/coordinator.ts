@@ -207,11 +207,13 @@ export class Coordinator implements AsyncDisposable {
   }
 
   async #addWorker(workerNumber: number): Promise<void> {
-    const { source, seed, specs, profile, clients } = this.#options
+    const { source, seed, specs, profile, clients, workerCount } = this.#options
     const config = {
       ...{ source, seed, specs, profile, folder: this.folder.path, resourcePort: this.#resourceServer.port },
       ...{ replication: this.#topology.replication },
       ...{
+        // By default, the last worker's client is also used by an earlier worker.
+        usesOriginalEntryPoints: workerNumber === workerCount,
         callersPerLock: CALLERS_PER_LOCK,
         hasUnleasedPermits: this.#plan.hasUnleasedPermits ?? true,
         watchdogMs: this.#options.watchdogMs ?? this.#plan.tuning.watchdogMs,

@@ -23,16 +23,18 @@ const UNAVAILABLE_AFTER_MS = 4_000
 
 /** Creates a worker's instances, and resolves when they are connected. */
 export async function openInstances(library: typeof Library, config: WorkerConfig): Promise<Instances> {
-  const { endpoint, otherPorts } = config
+  const { endpoint, otherPorts, usesOriginalEntryPoints } = config
   const options = {
     lockWatchdogTimeout: config.watchdogMs,
     fairLockWaitTimeout: config.queueEntryTtlMs,
     commandTimeout: config.commandTimeoutMs,
     unavailableAfter: UNAVAILABLE_AFTER_MS,
-    releaseOnExit: true,
+    // On SQLite, the checker expects this of every worker. It is the default of the other entry points.
+    releaseOnExit: usesOriginalEntryPoints ? true : undefined,
   }
   if (endpoint.kind === 'address') {
-    const connectInstance = (url: string): Promise<Holdfast> => library.Holdfast.connect(url, options)
+    const connectInstance = (url: string): Promise<Holdfast> =>
+      usesOriginalEntryPoints ? library.Holdfast.connect(url, options) : library.connect(url, options)
     return {
       holdfast: await connectInstance(endpoint.url),
       second: await connectInstance(endpoint.url),
@@ -49,7 +51,10 @@ export async function openInstances(library: typeof Library, config: WorkerConfi
   const createInstance = (
     { client }: typeof mainConnection,
     replication: HoldfastOptions['replication'],
-  ): Holdfast => new library.Holdfast(client, { ...options, replication })
+  ): Holdfast =>
+    usesOriginalEntryPoints
+      ? new library.Holdfast(client, { ...options, replication })
+      : library.createHoldfast(client, { ...options, replication })
   return {
     holdfast: createInstance(mainConnection, config.replication),
     // The checker assumes that only the first instance asks the primary for its number of replicas. `acks: 0`

@@ -18,6 +18,8 @@ export interface CallerContext {
    */
   guarded(name: string): GuardedValue
   readonly watchdogMs: number
+  /** Whether a call inside a `using` callback re-enters its lock without being given the lease. */
+  readonly reentersByContext: boolean
   readonly leases: HeldLeases
   newCall(): string
   record(call: string, event: CallEvent, timeMs?: number): void
@@ -26,13 +28,13 @@ export interface CallerContext {
 /** The lease that encloses a nested operation. */
 interface EnclosingLease {
   readonly call: string
-  readonly lease: Lease
-  readonly mode: AccessMode
-  /** Whether the nested code runs inside the lease's `using` callback. */
-  readonly scoped: boolean
+  /** The nested call's `within` option. */
+  readonly within?: Lease | undefined
 }
 
 const DEADLINE_RECORD_INTERVAL_MS = 15
+/** How often an exclusive holder awaits a call for its own lock instead of re-entering. */
+const SELF_WAIT_RATE = 0.1
 
 /**
  * An index of the held leases by owner ID. It finds the leases for a diagnostic event, which names only the
@@ -95,7 +97,7 @@ export async function runOperation(
     final: plan.final,
   })
   try {
-    await operation.take(acquireOptionsOf(mode, plan, enclosingLease))
+    await operation.take(acquireOptionsOf(plan, enclosingLease))
   } catch (error) {
     operation.failed(error)
   }
@@ -116,7 +118,6 @@ function invokeEventFlagsOf({ minHoldMs, leaseMs }: Plan): {
 }
 
 function acquireOptionsOf(
-  mode: AccessMode,
   { waitMs, leaseMs, minHoldMs, abortMs }: Plan,
   enclosingLease: EnclosingLease | undefined,
 ): AcquireOptions {
@@ -125,10 +126,7 @@ function acquireOptionsOf(
     leaseTime: leaseMs,
     minHold: minHoldMs,
     signal: abortMs === undefined ? undefined : AbortSignal.timeout(abortMs),
-    within:
-      enclosingLease === undefined || enclosingLease.scoped || enclosingLease.mode.name !== mode.name
-        ? undefined
-        : enclosingLease.lease,
+    within: enclosingLease?.within,
   }
 }
 
@@ -272,24 +270,29 @@ class Operation {
   }
 
   async #runSectionBody(lease: Lease, isInUsingCallback: boolean): Promise<void> {
-    const { plan, call, mode } = this.#options
+    const { plan } = this.#options
     await this.#hold(lease, plan.holdMs / 2)
     if (plan.extendMs !== undefined) await this.#extend(lease, plan.extendMs)
-    for (let nestedIndex = 0; nestedIndex < plan.nested; nestedIndex++) {
-      const { mode: nestedMode, waitMs } = this.#caller.random.pick(mode.inner)
-      const nestedPlan = shortHoldPlan(
-        isInUsingCallback ? 'using' : 'acquire',
-        waitMs,
-        this.#caller.random.between(0, plan.maxNestedHoldMs ?? 0),
-      )
-      await runOperation(this.#caller, nestedMode, nestedPlan, {
-        call,
-        lease,
-        mode,
-        scoped: isInUsingCallback,
-      })
-    }
+    for (let nestedIndex = 0; nestedIndex < plan.nested; nestedIndex++)
+      await this.#runNested(lease, isInUsingCallback)
     await this.#hold(lease, plan.holdMs / 2)
+  }
+
+  /** Runs one call inside the critical section, in one of the ways that the worker's defaults allow. */
+  async #runNested(lease: Lease, isInUsingCallback: boolean): Promise<void> {
+    const { plan, call, mode } = this.#options
+    const { random, reentersByContext } = this.#caller
+    const { mode: nestedMode, waitMs } = random.pick(mode.inner)
+    const holdMs = random.between(0, plan.maxNestedHoldMs ?? 0)
+    const nestedPlan = shortHoldPlan(isInUsingCallback ? 'using' : 'acquire', waitMs, holdMs)
+    const run = (within?: Lease) => runOperation(this.#caller, nestedMode, nestedPlan, { call, within })
+    if (nestedMode.name !== mode.name || (isInUsingCallback && reentersByContext)) await run()
+    else if (isInUsingCallback && mode.exclusive && random.chance(SELF_WAIT_RATE))
+      // Unless the library rejects this call, it waits for ever, which the check `waiting` reports.
+      await runOperation(this.#caller, nestedMode, { ...nestedPlan, waitMs: undefined }, { call })
+    // `lease.run` rejects if the lease is lost, which is already recorded.
+    else if (random.chance(0.3)) await lease.run(() => run()).catch(() => undefined)
+    else await run(lease)
   }
 
   /** Holds the lease for `holdMs` or until the lease is lost, and records its deadline periodically. */
