@@ -7,7 +7,7 @@ import { deploymentsOf, type Deployment } from './runner/deployments.js'
 import { HELP, parseArguments, type RunOptions } from './runner/arguments.js'
 import { renderFigures } from './report/figures-page.js'
 import { runJob } from './runner/jobs.js'
-import { MUTANTS, type Mutant } from './mutants/mutants.js'
+import { ALL_MUTANTS, type OrdinaryRunMutant } from './mutants/mutants.js'
 import { renderReport, type UnfinishedDeployment } from './report/report-page.js'
 import { speaksRedis } from './topologies/topology.js'
 import { renderKnownLimits, type LimitResult } from '../test/faults/limits/report-section.js'
@@ -25,6 +25,7 @@ const SHORT_MUTANTS: readonly string[] = [
   'permit-short',
   'release-mute',
   'reservation-ignored',
+  'writer-starved',
   'no-wait',
   'row-overwritten',
   'cancel-believed',
@@ -88,15 +89,17 @@ function writeReport(
  * Returns the mutants to run. `--mutant` selects one by name, regardless of its topology. Without a
  * name, all mutants of the selected topologies are returned, or only a few with `--short`.
  */
-function selectMutants(options: RunOptions): readonly Mutant[] {
+function selectMutants(options: RunOptions): readonly OrdinaryRunMutant[] {
   const { short, mutant, topologies } = options
-  const runnableMutants = MUTANTS.filter(({ topology = 'single' }) => clientsOf(topology, options).length > 0)
+  const runnableMutants = ALL_MUTANTS.filter(
+    ({ topology = 'single' }) => clientsOf(topology, options).length > 0,
+  )
   if (mutant !== undefined && mutant !== 'all') return runnableMutants.filter(({ name }) => name === mutant)
   const topologyMutants = runnableMutants.filter(({ topology = 'single' }) => topologies.includes(topology))
   return short ? topologyMutants.filter(({ name }) => SHORT_MUTANTS.includes(name)) : topologyMutants
 }
 
-interface MutantResult extends Mutant {
+interface MutantResult extends OrdinaryRunMutant {
   readonly detected: boolean
 }
 

@@ -12,7 +12,7 @@ import { checkWatchdogExpiry, checkLossSignalTiming } from './expiry.js'
 import { checkFinalRound, checkRegrant, checkWaiting } from './liveness.js'
 import { checkOverlap, checkRevival, checkServerState, checkStolenLeases } from './mutual-exclusion.js'
 import { checkFairOrder } from './fair-order.js'
-import { checkStarvation } from './starvation.js'
+import { checkStarvation, countWriterWaits } from './starvation.js'
 import { checkTakeover } from './takeover.js'
 import type { History } from '../history/history.js'
 import { starvationBoundedLocks, pollableLocks, type LockKind } from '../workloads/lock-specs.js'
@@ -142,6 +142,15 @@ export function checkCoverage(history: History): Finding[] {
     ...checkCount(history.handOvers.length, 'a lock was handed over'),
     ...(hasUnleasedPermits ? checkCount(totalLength(history.uses), 'a shared semaphore was used') : []),
     ...checkCount(totalLength(history.counted), 'a shared latch was counted down'),
+    ...countWriterWaits(history)
+      .filter(({ judged }) => judged === 0)
+      .map(({ lock, total }): Finding => ({
+        check: 'coverage',
+        lock,
+        at: history.end,
+        calls: [],
+        message: `the starvation check judged none of ${String(total)} waits of writers or large requests`,
+      })),
   ]
 }
 

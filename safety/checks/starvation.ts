@@ -4,8 +4,15 @@
  */
 import type { Finding } from './findings.js'
 import { addRunningTime, isLongStall, mergeSpans, intersects, type Span } from '../history/intervals.js'
-import type { Attempt, FaultSpan, Hold, History } from '../history/history.js'
-import { starvationBoundedLocks } from '../workloads/lock-specs.js'
+import {
+  believedHeldSpan,
+  type Attempt,
+  type FaultSpan,
+  type Hold,
+  type History,
+} from '../history/history.js'
+import { LONGEST_TTL_MS } from '../worker/plan.js'
+import { isShared, starvationBoundedLocks } from '../workloads/lock-specs.js'
 
 /**
  * The name of the fault that slows one worker's network while the other workers compete at full speed. Unlike
@@ -24,6 +31,8 @@ const OVERTAKING_GRACE_MS = 2_000
  * server how long it has waited, and network delays make those reports imprecise.
  */
 const SIMULTANEOUS_WITHIN_MS = 1_000
+/** No shorter wait can be reported as starved. */
+const REPORTED_AFTER_MS = SIMULTANEOUS_WITHIN_MS + OVERTAKING_GRACE_MS
 /**
  * How many later callers may still get the lock after the library has reserved it for a starving waiter.
  * Their requests may have been sent before the reservation took effect. The value is the permit count of the
@@ -42,6 +51,11 @@ const RESERVATION_LOSING_STALL_MS = 1_000
  * may see a release up to 500 ms late.
  */
 const LONG_HOLD_MS = 500
+/**
+ * How long a fault excuses the starvation of writers and large requests. It can leave a holder that the history
+ * does not show, which lasts for one TTL and causes a pause of twice that time.
+ */
+export const WRITER_RECOVERY_MS = 3 * LONGEST_TTL_MS
 
 /**
  * Reports starved waiters. A waiter is starved if later callers keep overtaking it although it has waited
@@ -67,11 +81,7 @@ function checkWaiter(history: History, waiter: Attempt, attempts: readonly Attem
     .holdsOf(lock)
     .filter((hold) => hold.grantedAt < waitSpan.to && mustYieldTo(hold.attempt, waiter))
   if (overtakingHolds.length <= MAX_IN_FLIGHT_GRANTS) return []
-  const stalls = mergeSpans(
-    [...history.stalls(process), ...history.stalls('world'), ...history.slowPolls]
-      .filter(isLongStall)
-      .filter((stall) => intersects(stall, waitSpan)),
-  )
+  const stalls = longStallsIn(history, process, waitSpan)
   const exemptSpans = [
     ...attempts
       .filter(
@@ -80,8 +90,8 @@ function checkWaiter(history: History, waiter: Attempt, attempts: readonly Attem
       )
       .map((other) => ({ from: other.invokedAt, to: waitEndOf(history, other) })),
     ...outageSpansOf(history.faultsOn(process), RECOVERY_MS),
-    ...stalls.filter(({ from, to }) => to - from >= RESERVATION_LOSING_STALL_MS),
-    ...(waiter.side === 'write' || waiter.permits > 1 ? pauseSpans(history, lock) : []),
+    ...stalls.filter(losesReservation),
+    ...(isWriter(waiter) ? pauseSpans(history, lock) : []),
   ]
   return gapsIn(waitSpan, exemptSpans).flatMap((span) => {
     const lateGrants = grantsAfterGrace(overtakingHolds, span, stalls)
@@ -100,6 +110,69 @@ function checkWaiter(history: History, waiter: Attempt, attempts: readonly Attem
   })
 }
 
+/** How often the writers of a read/write lock, or the large requests of a semaphore, had to wait. */
+export interface WriterWaits {
+  readonly lock: string
+  readonly total: number
+  /** The waits that nothing would have excused for as long as it takes to report starvation. */
+  readonly judged: number
+}
+
+/** Counts the waits of writers on each shared lock. A writer waits if another caller holds the lock before its call ends. */
+export function countWriterWaits(history: History): WriterWaits[] {
+  return starvationBoundedLocks(history.config.locks)
+    .filter(isShared)
+    .map(({ name: lock }) => {
+      const pauses = mergeSpans(pauseSpans(history, lock))
+      const heldSpans = mergeSpans(history.holdsOf(lock).map(believedHeldSpan))
+      const waits = [...history.attempts.values()]
+        .filter(
+          (attempt) =>
+            attempt.lock === lock &&
+            isWriter(attempt) &&
+            attempt.parent === undefined &&
+            attempt.waitMs > REPORTED_AFTER_MS,
+        )
+        .filter((attempt) =>
+          heldSpans.some(({ from, to }) => from < waitEndOf(history, attempt) && attempt.invokedAt < to),
+        )
+      const judged = waits.filter((waiter) => wouldBeReported(history, waiter, pauses))
+      return { lock, total: waits.length, judged: judged.length }
+    })
+}
+
+/** Whether the check would have reported the writer before it gave up, if later callers had kept overtaking it. */
+function wouldBeReported(
+  history: History,
+  { process, invokedAt, waitMs }: Attempt,
+  pauses: readonly Span[],
+): boolean {
+  const isExcused = (to: number, excuses: readonly Span[]): boolean =>
+    excuses.some((excuse) => intersects(excuse, { from: invokedAt, to }))
+  if (isExcused(invokedAt, pauses)) return false
+  const givesUpAt = Math.min(invokedAt + waitMs, history.drain?.at ?? history.end)
+  const stalls = longStallsIn(history, process, { from: invokedAt, to: givesUpAt })
+  const reportedAt = addRunningTime(invokedAt + SIMULTANEOUS_WITHIN_MS, OVERTAKING_GRACE_MS, stalls)
+  return reportedAt < givesUpAt && !isExcused(reportedAt, [...pauses, ...stalls.filter(losesReservation)])
+}
+
+/** Whether the call holds back callers for which there is room: it asks for the write lock or several permits. */
+function isWriter({ side, permits }: Attempt): boolean {
+  return side === 'write' || permits > 1
+}
+
+function longStallsIn(history: History, process: string, span: Span): Span[] {
+  return mergeSpans(
+    [...history.stalls(process), ...history.stalls('world'), ...history.slowPolls]
+      .filter(isLongStall)
+      .filter((stall) => intersects(stall, span)),
+  )
+}
+
+function losesReservation({ from, to }: Span): boolean {
+  return to - from >= RESERVATION_LOSING_STALL_MS
+}
+
 function outageSpansOf(faults: readonly FaultSpan[], recoveryMs: number): Span[] {
   return faults
     .filter(({ fault }) => fault !== HIGH_LATENCY_FAULT_NAME)
@@ -108,7 +181,7 @@ function outageSpansOf(faults: readonly FaultSpan[], recoveryMs: number): Span[]
 
 /**
  * Returns the periods in which a lock may have a pause, in which no writer or large request reserves. A pause lasts twice as
- * long as a writer or large request was blocked. A fault can leave a holder that the history does not show.
+ * long as a writer or large request was blocked.
  */
 function pauseSpans(history: History, lock: string): Span[] {
   const longHolds = history
@@ -117,7 +190,7 @@ function pauseSpans(history: History, lock: string): Span[] {
     .filter(({ from, to }) => to - from >= LONG_HOLD_MS)
   return [
     ...longHolds.map(({ from, to }) => ({ from, to: to + 2 * (to - from) })),
-    ...outageSpansOf(history.faults, 3 * history.config.longestTtlMs),
+    ...outageSpansOf(history.faults, WRITER_RECOVERY_MS),
   ]
 }
 

@@ -52,7 +52,7 @@ const FAULTS = { ...WORKER_FAULTS, ...REDIS_NETWORK_FAULTS, ...COMMAND_FAULTS }
 const LUA_FOLDER = 'stores/redis/lua'
 
 /**
- * All mutants. They include the classic locking bugs:
+ * The mutants that have their own faults and profile. They include the classic locking bugs:
  *
  * - a release or renewal does not check the owner (`release-blind`, `renew-blind`);
  * - a waiter treats a wake-up as a grant (`message-is-grant`);
@@ -539,6 +539,26 @@ export const MUTANTS: readonly Mutant[] = [
   ...DATABASE_MUTANTS,
   ...ZOOKEEPER_MUTANTS,
 ]
+
+/** A mutant without faults or a profile of its own. The short run on `single` must detect it. */
+export type OrdinaryRunMutant = Omit<Mutant, 'kind' | 'faults' | 'profile'>
+
+const ORDINARY_RUN_MUTANTS: readonly OrdinaryRunMutant[] = [
+  {
+    name: 'writer-starved',
+    description: 'readers ignore the reservation of a waiting writer',
+    edits: [
+      {
+        file: `${LUA_FOLDER}/read/acquire.lua`,
+        from: `mode ~= 'write' and mustYield(`,
+        to: `false and mustYield(`,
+      },
+    ],
+    detectedBy: ['starvation'],
+  },
+]
+
+export const ALL_MUTANTS: readonly (Mutant | OrdinaryRunMutant)[] = [...MUTANTS, ...ORDINARY_RUN_MUTANTS]
 
 /** A copy of `src` with the mutant's changes. */
 export class MutatedSource implements Disposable {

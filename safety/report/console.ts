@@ -8,6 +8,7 @@ import type { Entry } from '../history/events.js'
 import { measureRegrants } from '../checks/liveness.js'
 import { measures, lossSignalTimes, totals, type Measures } from './measures.js'
 import { overlapsOf } from '../checks/overlaps.js'
+import { countWriterWaits } from '../checks/starvation.js'
 import { formatOverlapCounts } from './report-page.js'
 import type { History } from '../history/history.js'
 
@@ -70,6 +71,10 @@ export function printTotals(history: History): void {
       ` (${String(writes.overwritten)} updates overwritten, which fencing tokens prevent),` +
       ` ${String(writes.refused)} refused by a fence`,
   )
+  for (const { lock, total, judged } of countWriterWaits(history))
+    console.log(
+      `  starvation on '${lock}': judged ${String(judged)} of ${String(total)} waits of writers or large requests`,
+    )
   const handOverStats = handOverTimes(history)
   if (handOverStats !== undefined)
     console.log(

@@ -1,6 +1,6 @@
 /** The parsed command line of the safety run. */
 import { parseArgs } from 'node:util'
-import { MUTANTS } from '../mutants/mutants.js'
+import { ALL_MUTANTS } from '../mutants/mutants.js'
 import { ACKS, type Acks } from './deployments.js'
 import {
   CLIENTS,
@@ -47,25 +47,29 @@ const ALL_CLIENTS = [...CLIENTS, ...SQL_CLIENTS, ...SQLITE_CLIENTS, BUILT_IN_ZOO
 
 export const HELP = `usage: npm run test:safety -- [options]
 
-  --short              inject each fault once on single and on replicas (default acks, slow faults skipped), and run
-                       a few mutants; takes about 3.5 minutes, or 1 to 2 minutes with --shape postgres,
-                       postgres-standby, mariadb, sqlite or zookeeper
+  --short              inject each fault of a short list once, with a fixed seed and the default acks, and run a
+                       short list of mutants; without --shape, on single and replicas
   --shape NAME         topology to test (repeatable): ${TOPOLOGIES.join(', ')}
-  --seconds N          how long to inject faults for each topology and --acks value (default: ${String(DEFAULT_SECONDS)})
+  --seconds N          how long to inject faults for each topology and --acks value (default: ${String(DEFAULT_SECONDS)});
+                       calm periods, in which the starvation of writers is checked, come at the start, after
+                       every 150 s of faults and at the end; --short alone has only the first
   --at-once N          run N deployments or mutants in parallel; needs a larger machine (default: 1)
-  --seed S             random seed; the same seed selects the same faults and plans (default: random, printed)
-  --workers N          number of worker processes (default: 5; 4 on SQLite; 3 on SQL servers and ZooKeeper)
+  --seed S             random seed; the same seed selects the same faults and plans (default: random, printed;
+                       with --short, ${SHORT_SEED})
+  --workers N          number of worker processes (default: 5; 4 on SQLite; 3 on SQL servers and ZooKeeper);
+                       the last one uses new Holdfast or Holdfast.connect, the others createHoldfast or connect
   --object NAME        test only this kind of lock: ${LOCK_KINDS.join(', ')}
   --client NAME        use only this client: ${ALL_CLIENTS.join(', ')}
                        (default: workers take the topology's clients in rotation; valkey-glide is not used
                        on sentinel or cluster; own is Holdfast's built-in ZooKeeper client; node:sqlite runs on
                        Node 24, which is downloaded)
   --acks ${ACKS.join('|')}     replicas that must acknowledge a grant (repeatable): all connected ones, any one if there
-                       is one, or that number whether connected or not (default: both all and any)
-  --fault WORDS        inject only faults whose names contain WORDS (repeatable)
+                       is one, or that number whether connected or not (default: all and any; any with --short)
+  --fault WORDS        inject only faults whose names contain WORDS (repeatable); the calm periods remain
   --mutant NAME        run only this mutant (a deliberately broken lock), which the checker must detect:
-                       ${MUTANTS.map(({ name }) => name).join(', ')};
-                       all runs every mutant and nothing else, and none skips the mutants
+                       ${ALL_MUTANTS.map(({ name }) => name).join(', ')};
+                       all runs only mutants: those of every --shape (default: all), or with --short their short
+                       list; none skips the mutants
   --report FILE        write the report as Markdown; its links assume safety/report.md
   --figures FILE       write every overlap and the figures for each object and fault (about 3,000 lines)
   --histories FOLDER   keep the recorded histories, in one subfolder for each deployment`
@@ -102,7 +106,7 @@ export function parseArguments(args: readonly string[]): RunOptions | undefined 
   const topologies = values.shape?.flatMap((topology) => parseChoice('shape', topology, TOPOLOGIES) ?? [])
   return {
     short,
-    topologies: topologies ?? (short ? SHORT_TOPOLOGIES : TOPOLOGIES),
+    topologies: topologies ?? (short && values.mutant !== 'all' ? SHORT_TOPOLOGIES : TOPOLOGIES),
     seconds: parseCount('seconds', values.seconds, 1) ?? (short ? undefined : DEFAULT_SECONDS),
     concurrency: parseCount('at-once', values['at-once'], 1) ?? 1,
     seed: values.seed ?? (short ? SHORT_SEED : String(Math.floor(Math.random() * 2 ** 32))),
@@ -114,7 +118,7 @@ export function parseArguments(args: readonly string[]): RunOptions | undefined 
     report: values.report,
     figures: values.figures,
     histories: values.histories,
-    mutant: parseChoice('mutant', values.mutant, [...MUTANTS.map(({ name }) => name), 'all', 'none']),
+    mutant: parseChoice('mutant', values.mutant, [...ALL_MUTANTS.map(({ name }) => name), 'all', 'none']),
   }
 }
 

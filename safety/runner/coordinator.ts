@@ -13,12 +13,14 @@ import { WorkerNetwork } from './worker-network.js'
 import type { ClientName, WorkloadProfile } from '../worker/protocol.js'
 import { LONGEST_TTL_MS } from '../worker/plan.js'
 import { Random } from '../random.js'
+import { NETWORK_FAULTS } from '../faults/common.js'
 import type { Fault, FaultContext } from '../faults/fault.js'
 import { WorkerSlot } from './worker-slot.js'
 import { speaksRedis, type TopologyName, type Routing } from '../topologies/topology.js'
 import { TOPOLOGY_PLANS, type AnyTopology, type TopologyPlan } from '../topologies/plans.js'
 import { History } from '../history/history.js'
 import { mayRemain } from '../checks/leftovers.js'
+import { WRITER_RECOVERY_MS } from '../checks/starvation.js'
 import { withMembers, locksWithKeys, pollableLocks, type LockSpec } from '../workloads/lock-specs.js'
 import { ReplicationObserver } from './replication-observer.js'
 
@@ -36,6 +38,8 @@ export interface CoordinatorOptions {
   readonly watchdogMs?: number | undefined
   /** The file to load Holdfast from. */
   readonly source: string
+  /** Whether the run starts with {@link Coordinator.runCalmPeriod}. */
+  readonly startsCalm?: boolean
 }
 
 interface CoordinatorResources {
@@ -111,7 +115,9 @@ export class Coordinator implements AsyncDisposable {
     try {
       for (let workerNumber = 1; workerNumber <= options.workerCount; workerNumber++)
         await coordinator.#addWorker(workerNumber)
-      await Promise.all(coordinator.#workers.map((worker) => worker.start()))
+      await Promise.all(
+        coordinator.#workers.map((worker) => worker.start({ calm: options.startsCalm ?? false })),
+      )
       coordinator.#pollLoop = coordinator.#pollSnapshots()
       return coordinator
     } catch (error) {
@@ -155,8 +161,8 @@ export class Coordinator implements AsyncDisposable {
    * Injects and heals a fault, then waits until every lock has been granted again and the servers have
    * recovered.
    */
-  async inject(fault: Fault): Promise<void> {
-    const victim = await this.#pickVictim()
+  async inject(fault: Fault, chosenVictim?: WorkerSlot): Promise<void> {
+    const victim = chosenVictim ?? (await this.#pickVictim())
     const id = (this.#faultCount += 1)
     this.#record({ is: 'fault', id, fault: fault.name, on: fault.on === 'all' ? null : victim.process })
     await fault.inject(this.#faultContext(), victim)
@@ -164,6 +170,17 @@ export class Coordinator implements AsyncDisposable {
     for (const { network } of this.#workers) network.clearRequestLogs()
     await this.#waitForRegrants()
     await fault.settle?.(this.#faultContext())
+  }
+
+  /**
+   * Lets writers compete while the starvation check has no excuse for them: without long holds, and long enough
+   * after the last fault. At the start of a run there is nothing to recover from.
+   */
+  async runCalmPeriod(): Promise<void> {
+    for (const worker of this.#workers) worker.send({ do: 'calm', on: true })
+    if (this.#faultCount > 0) await sleep(WRITER_RECOVERY_MS)
+    await this.inject(NETWORK_FAULTS.distantWorker, this.#random.pick(this.#workers))
+    for (const worker of this.#workers) worker.send({ do: 'calm', on: false })
   }
 
   /** Lets the workers run without faults for a random time between `minMs` and `maxMs`. */

@@ -8,17 +8,18 @@ import { ensureBundle } from '../../tools/test/bundle-hooks.mjs'
 import { deploymentsOf, titleOf, type Deployment } from './deployments.js'
 import type { RunOptions } from './arguments.js'
 import { checkCoverage, checkHistory, checkPartialHistory } from '../checks/checker.js'
+import { countWriterWaits } from '../checks/starvation.js'
 import { now } from '../history/journal.js'
 import type { ClientName, WorkloadProfile } from '../worker/protocol.js'
-import { MutatedSource, type Mutant } from '../mutants/mutants.js'
+import { MutatedSource, type Mutant, type OrdinaryRunMutant } from '../mutants/mutants.js'
 import { Random } from '../random.js'
 import type { DeploymentResult } from '../report/report-page.js'
 import { printChecks, printCauses, printTable, printTotals } from '../report/console.js'
 import type { Fault } from '../faults/fault.js'
 import type { TopologyName } from '../topologies/topology.js'
 import { TOPOLOGY_PLANS } from '../topologies/plans.js'
-import { lockSpecsFor } from '../workloads/lock-specs.js'
-import { Coordinator } from './coordinator.js'
+import { isShared, LOCK_KINDS, lockSpecsFor } from '../workloads/lock-specs.js'
+import { Coordinator, type CoordinatorOptions } from './coordinator.js'
 
 const LIBRARY_ENTRY_URL = new URL('../../src/index.ts', import.meta.url).href
 const DEFAULT_PROFILE = {
@@ -30,6 +31,8 @@ const PROGRESS_EVERY_MS = 20_000
 const DETECTION_TIMEOUT_MS = 120_000
 const COVERAGE_TIMEOUT_MS = 20_000
 const LONG_RUN_MS = 90_000
+/** How long faults are injected between two calm periods. */
+const CALM_EVERY_MS = 150_000
 
 export interface Counts {
   passed: number
@@ -53,34 +56,18 @@ export async function runDeployment(
   options: RunOptions,
 ): Promise<Outcome | undefined> {
   const { topology, acks } = deployment
-  const { seed } = options
-  const { excludedKinds, description, tuning } = TOPOLOGY_PLANS[topology]
-  const { pauseMs } = tuning
-  const workerCount = options.workerCount ?? tuning.workerCount
-  const kinds = options.objects.filter((kind) => !excludedKinds.includes(kind))
-  const clients = clientsOf(topology, options)
-  if (kinds.length === 0 || clients.length === 0) return undefined
-  const specs = lockSpecsFor(kinds, {
-    spread: topology === 'cluster',
-    mutexes: !excludedKinds.includes('mutex'),
-  })
+  const coordinatorOptions = ordinaryOptionsOf(deployment, options, LIBRARY_ENTRY_URL)
+  const { specs, clients, workerCount, seed } = coordinatorOptions
+  if (specs.length === 0 || clients.length === 0) return undefined
+  const { description } = TOPOLOGY_PLANS[topology]
+  const kinds = [...new Set(specs.map(({ kind }) => kind))]
   console.log(
     `\n${titleOf(deployment)}: ${description}\n  ${kinds.join(', ')}; ${String(workerCount)} workers with ${clients.join(', ')}; seed ${seed}`,
   )
-  const coordinatorOptions = {
-    topology,
-    acks,
-    seed,
-    workerCount,
-    specs,
-    clients,
-    profile: { ...DEFAULT_PROFILE, pauseMs },
-    source: LIBRARY_ENTRY_URL,
-  }
   await using coordinator = await Coordinator.open(coordinatorOptions)
   const serverVersion = await coordinator.version()
   const startedAt = now()
-  await injectFaults(coordinator, topology, options)
+  for (const step of stepsOf(coordinator, topology, options)) await step()
   // Reading a long history blocks the proxies between the ZooKeeper servers for longer than `syncLimit`, which
   // causes an election that no fault explains. Such a run needs no extension.
   if (topology !== 'zookeeper' || now() - startedAt < LONG_RUN_MS) await runUntilCovered(coordinator)
@@ -98,6 +85,31 @@ export async function runDeployment(
     ...counts,
     failure,
     result: { topology, acks, description, history, findings, server: serverVersion },
+  }
+}
+
+/** Returns the locks, workers and workload of a deployment. */
+function ordinaryOptionsOf(
+  { topology, acks }: Deployment,
+  options: RunOptions,
+  source: string,
+): CoordinatorOptions {
+  const { excludedKinds, tuning } = TOPOLOGY_PLANS[topology]
+  const kinds = options.objects.filter((kind) => !excludedKinds.includes(kind))
+  const specs = lockSpecsFor(kinds, {
+    spread: topology === 'cluster',
+    mutexes: !excludedKinds.includes('mutex'),
+  })
+  return {
+    topology,
+    acks,
+    seed: options.seed,
+    workerCount: options.workerCount ?? tuning.workerCount,
+    specs,
+    clients: clientsOf(topology, options),
+    profile: { ...DEFAULT_PROFILE, pauseMs: tuning.pauseMs },
+    source,
+    startsCalm: specs.some(isShared),
   }
 }
 
@@ -166,36 +178,58 @@ function nameOf({ name }: Fault): string {
 }
 
 /**
- * Injects every fault at least once, even if that exceeds `--seconds`. Then repeats the faults in random
- * order until that time is up.
+ * Yields the steps of a deployment. It injects every fault at least once, even if that exceeds `--seconds`, and then
+ * repeats the faults in random order until that time is up. If there are shared locks, it starts with a calm period.
+ * With `--seconds`, more follow at intervals and at the end.
  */
-async function injectFaults(
+function* stepsOf(
   coordinator: Coordinator,
   topology: TopologyName,
   options: RunOptions,
-): Promise<void> {
+): Generator<() => Promise<void>> {
   const { seed, seconds } = options
   const random = new Random(`faults ${seed}`)
   const logProgress = createProgressLogger(topology)
   const endAt = seconds === undefined ? 0 : now() + seconds * 1_000
+  const hasWriters = coordinator.config.locks.some(isShared)
+  const calmPeriod = () => coordinator.runCalmPeriod()
+  const faults = faultsOf(topology, options)
+  const repeatsCalm = hasWriters && seconds !== undefined
+  if (hasWriters) yield calmPeriod
+  let nextCalmAt = now() + CALM_EVERY_MS
   for (let pass = 1; pass === 1 || now() < endAt; pass++)
-    for (const fault of random.shuffled(faultsOf(topology, options))) {
-      if (coordinator.crash !== undefined || (pass > 1 && now() >= endAt)) return
-      await coordinator.runWithoutFaults(50, 300)
-      await coordinator.inject(fault)
-      logProgress()
+    for (const fault of random.shuffled(faults)) {
+      if (coordinator.crash !== undefined) return
+      if (pass > 1 && now() >= endAt) break
+      if (repeatsCalm && now() >= nextCalmAt) {
+        yield calmPeriod
+        nextCalmAt = now() + CALM_EVERY_MS
+      }
+      yield async () => {
+        await coordinator.runWithoutFaults(50, 300)
+        await coordinator.inject(fault)
+        logProgress()
+      }
     }
+  if (repeatsCalm) yield calmPeriod
 }
 
 /**
  * Keeps the workers running until every workload has run often enough to be checked. A run with few faults
- * might otherwise end too early.
+ * might otherwise end too early. If stalls have excused every writer, there is one more calm period.
  */
 async function runUntilCovered(coordinator: Coordinator): Promise<void> {
-  const endAt = now() + COVERAGE_TIMEOUT_MS
-  while (coordinator.crash === undefined && now() < endAt) {
+  let endAt = now() + COVERAGE_TIMEOUT_MS
+  for (let round = 1; coordinator.crash === undefined && now() < endAt; round++) {
     const startedAt = now()
-    if (checkCoverage(coordinator.history()).length === 0) return
+    const history = coordinator.history()
+    if (checkCoverage(history).length === 0) return
+    if (round === 1 && countWriterWaits(history).some(({ judged }) => judged === 0)) {
+      console.log('  no wait of a writer could be judged so far; adding a calm period')
+      await coordinator.runCalmPeriod()
+      endAt = now() + COVERAGE_TIMEOUT_MS
+      continue
+    }
     // The workers' proxies run in this process, so reading the history blocks their traffic. Let the workers
     // run for at least twice as long as the read took.
     const pauseMs = Math.max(500, 2 * (now() - startedAt))
@@ -255,6 +289,29 @@ export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Co
     else await coordinator.inject(fault)
     if (isDetected(coordinator, mutant, startedAt)) return { passed: 1, failed: 0 }
   }
+  return reportUndetected(coordinator, mutant)
+}
+
+/** Runs a mutant in the short form of the deployment `single`, until a check detects it or the run is over. */
+export async function runOrdinaryMutant(mutant: OrdinaryRunMutant, given: RunOptions): Promise<Counts> {
+  using mutatedSource = new MutatedSource(mutant)
+  const { source } = mutatedSource
+  await ensureBundle(source)
+  const options = { ...given, short: true, seconds: undefined, faults: [], objects: LOCK_KINDS }
+  await using coordinator = await Coordinator.open(ordinaryOptionsOf({ topology: 'single' }, options, source))
+  const startedAt = now()
+  // A check blocks the proxies, so there is only one after the first step, and one at the end.
+  const [firstStep, ...laterSteps] = stepsOf(coordinator, 'single', options)
+  await firstStep?.()
+  if (isDetected(coordinator, mutant, startedAt)) return { passed: 1, failed: 0 }
+  for (const step of laterSteps) await step()
+  await runUntilCovered(coordinator)
+  return isDetected(coordinator, mutant, startedAt)
+    ? { passed: 1, failed: 0 }
+    : reportUndetected(coordinator, mutant)
+}
+
+function reportUndetected(coordinator: Coordinator, mutant: OrdinaryRunMutant): Counts {
   console.log(`FAILED  not detected: ${mutant.name} (${mutant.description})`)
   if (coordinator.crash !== undefined) console.log(`        ${coordinator.crash}`)
   return { passed: 0, failed: 1 }
@@ -262,7 +319,7 @@ export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Co
 
 function isDetected(
   coordinator: Coordinator,
-  { name, description, detectedBy }: Mutant,
+  { name, description, detectedBy }: OrdinaryRunMutant,
   startedAt: number,
 ): boolean {
   const readAt = now()

@@ -21,7 +21,7 @@ const SETPRIV_PATH = ['/usr/bin/setpriv', '/bin/setpriv'].find((path) => existsS
 /** What a worker slot needs from the coordinator. */
 export interface WorkerSlotDependencies {
   /** The configuration that all processes of this slot share. */
-  readonly config: Omit<WorkerConfig, 'process' | 'endpoint' | 'otherPorts' | 'client'>
+  readonly config: Omit<WorkerConfig, 'process' | 'endpoint' | 'otherPorts' | 'client' | 'startsCalm'>
   /** Returns the addresses that the worker connects to, given the ports of its proxies. */
   endpoint(ports: readonly number[]): Endpoint
   otherMemberPorts(ports: readonly number[]): readonly number[]
@@ -63,13 +63,13 @@ export class WorkerSlot {
   }
 
   /** Starts the next process, and resolves when it has connected. */
-  async start(): Promise<void> {
+  async start({ calm = false } = {}): Promise<void> {
     const nodeCommand = await nodeCommandFor(this.#client)
     this.#startCount += 1
     this.#killedAt = undefined
     this.clientId = undefined
     this.#stderrTail = ''
-    const child = this.#spawn(nodeCommand)
+    const child = this.#spawn(nodeCommand, calm)
     this.#child = child
     await new Promise<void>((resolve, reject) => {
       const timer = setTimeout(() => {
@@ -122,13 +122,14 @@ export class WorkerSlot {
     this.#child?.kill('SIGKILL')
   }
 
-  #spawn(nodeCommand: readonly string[]): ChildProcess {
+  #spawn(nodeCommand: readonly string[], startsCalm: boolean): ChildProcess {
     const config: WorkerConfig = {
       ...this.#dependencies.config,
       process: this.process,
       endpoint: this.#dependencies.endpoint(this.network.ports),
       otherPorts: this.#dependencies.otherMemberPorts(this.network.ports),
       client: this.#client,
+      startsCalm,
     }
     const argv = [...nodeCommand, '--import', TS_LOADER, WORKER_SCRIPT, JSON.stringify(config)]
     const [command = '', ...args] =

@@ -19,14 +19,15 @@ import type { WorkerCommand, WorkerMessage, WorkerConfig } from './protocol.js'
 import { shortHoldPlan, randomPlan } from './plan.js'
 import { Random } from '../random.js'
 import { ResourceStore } from './resource-store.js'
-import { starvationBoundedLocks, withMembers, type LockSpec } from '../workloads/lock-specs.js'
+import { isShared, starvationBoundedLocks, withMembers, type LockSpec } from '../workloads/lock-specs.js'
 import { StallDetector } from './stall-detector.js'
 import { HeldLeases, runOperation, recordDeadline, type CallerContext } from './operation.js'
-import { accessModesOf, type AccessMode } from './access-modes.js'
+import { accessModesOf } from './access-modes.js'
 
 const FINAL_WAIT_MS = 15_000
 const PENDING_WORK_TIMEOUT_MS = 2_000
 const COMPETING_HOLD_MS = 50
+const CALM_WAIT_MS = 500
 
 const config = JSON.parse(process.argv[2] ?? '') as WorkerConfig
 const library = (await import(config.source)) as typeof Library
@@ -37,6 +38,7 @@ const leases = new HeldLeases()
 const competeLoopsByLock = new Map<string, Promise<void>>()
 let callCount = 0
 let isFinishing = false
+let isCalm = false
 let clientIdReported = false
 
 function writeEvent(line: JournalLine): void {
@@ -56,15 +58,30 @@ function sendToCoordinator(message: WorkerMessage): void {
   process.send?.(message)
 }
 
+/**
+ * Pauses a workload for a random time. In a calm period, it also waits until `competeAtFullSpeed()` has ended,
+ * because stalls from the load would excuse starvation.
+ */
+async function pause(maxMs: number): Promise<void> {
+  await sleep(random.between(0, maxMs))
+  if (isCalm) await Promise.all(competeLoopsByLock.values())
+}
+
 /** Runs one caller, which acquires one lock repeatedly in random access modes. */
-async function runCaller(caller: CallerContext, modes: readonly AccessMode[]): Promise<void> {
+async function runCaller(caller: CallerContext, spec: LockSpec): Promise<void> {
+  const modes = accessModesOf(holdfast, spec, others)
   while (!isFinishing) {
-    await sleep(random.between(0, config.profile.pauseMs))
+    await pause(config.profile.pauseMs)
     const mode = random.pick(modes)
     // If `competeAtFullSpeed()` is running on this lock, wait until it ends. It tests for starvation, which
     // needs many acquisitions in a short time, and this caller's long critical sections would slow it down.
     await competeLoopsByLock.get(mode.name)
-    await runOperation(caller, mode, randomPlan(random, mode, config.profile, config.watchdogMs))
+    // A long hold would excuse the starvation of writers, and so would another writer that waits as long.
+    const plan =
+      isCalm && isShared(spec)
+        ? shortHoldPlan('acquire', CALM_WAIT_MS, random.between(0, COMPETING_HOLD_MS))
+        : randomPlan(random, mode, config.profile, config.watchdogMs)
+    await runOperation(caller, mode, plan)
   }
 }
 
@@ -86,7 +103,7 @@ async function runLatchRounds(holdfast: Holdfast): Promise<void> {
   for (let round = 1; !isFinishing; round++) {
     const event = await latchRound(holdfast, `${LATCH_PREFIX}${config.process}#${String(round)}`)
     if (event !== undefined) writeEvent({ t: now(), ...event })
-    await sleep(random.between(0, config.profile.pauseMs))
+    await pause(config.profile.pauseMs)
   }
 }
 
@@ -99,7 +116,7 @@ async function runSemaphoreRounds(holdfast: Holdfast): Promise<void> {
       random,
     )
     if (event !== undefined) writeEvent({ t: now(), ...event })
-    await sleep(random.between(0, config.profile.pauseMs))
+    await pause(config.profile.pauseMs)
   }
 }
 
@@ -111,7 +128,7 @@ async function runHandOverRounds(holder: Holdfast, waiter: Holdfast): Promise<vo
       random,
     )
     if (event !== undefined) writeEvent({ t: now(), ...event })
-    await sleep(random.between(0, config.profile.pauseMs))
+    await pause(config.profile.pauseMs)
   }
 }
 
@@ -139,9 +156,10 @@ function startListening(): void {
   process.on('message', (message) => {
     const command = message as WorkerCommand
     if (command.do === 'finish') isFinishing = true
+    else if (command.do === 'calm') isCalm = command.on
     else if (command.do === 'block') blockEventLoop(command.ms)
     else
-      for (const spec of starvationBoundedLocks(config.specs))
+      for (const spec of starvationBoundedLocks(config.specs).filter((each) => !isCalm || isShared(each)))
         competeLoopsByLock.set(spec.name, competeAtFullSpeed(spec, command))
   })
   // Without the coordinator, nothing would ever stop this worker.
@@ -176,14 +194,15 @@ const stallDetector = new StallDetector(writeEvent)
 startListening()
 writeEvent({ t: now(), is: 'began', client: config.client })
 sendToCoordinator({ report: 'ready' })
+// The first calls of the other workloads would stall the competition of the first calm period.
+while (config.startsCalm && competeLoopsByLock.size === 0) await sleep(10)
+await Promise.all(competeLoopsByLock.values())
 
 const callerLoops = config.specs.flatMap((spec) =>
-  Array.from({ length: config.callersPerLock }, () =>
-    runCaller(caller, accessModesOf(holdfast, spec, others)),
-  ),
+  Array.from({ length: config.callersPerLock }, () => runCaller(caller, spec)),
 )
 const workload: SharedWorkloadContext = {
-  ...{ holdfast, random, isOver: () => isFinishing, pauseMs: config.profile.pauseMs / 3 },
+  ...{ holdfast, random, isOver: () => isFinishing, pause: () => pause(config.profile.pauseMs / 3) },
   record: (event) => {
     writeEvent({ t: now(), ...event })
   },

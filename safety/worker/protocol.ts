@@ -98,6 +98,8 @@ export interface WorkerConfig {
    */
   readonly queueEntryTtlMs: number
   readonly profile: WorkloadProfile
+  /** Whether the workloads start only after the first `compete` command has ended. */
+  readonly startsCalm: boolean
 }
 
 /** A command from the coordinator to a worker. */
@@ -108,6 +110,11 @@ export type WorkerCommand =
    * write side of a read/write lock, and two permits of a semaphore that has several.
    */
   | { readonly do: 'compete'; readonly ms: number; readonly large: boolean }
+  /**
+   * Begins or ends a calm period, in which calls for shared locks neither hold nor wait for long, and
+   * `compete` uses only those locks.
+   */
+  | { readonly do: 'calm'; readonly on: boolean }
   | { readonly do: 'finish' }
 
 /** A message from a worker to the coordinator. */

@@ -31,8 +31,8 @@ const SEMAPHORE_TTL_MS = 60_000
 export interface SharedWorkloadContext {
   readonly holdfast: Holdfast
   readonly random: Random
-  /** The longest pause between two uses of permits. */
-  readonly pauseMs: number
+  /** The pause between two uses of permits. */
+  readonly pause: () => Promise<void>
   readonly record: (event: SharedObjectEvent) => void
   readonly isOver: () => boolean
 }
@@ -48,7 +48,7 @@ function currentEpoch(): { readonly name: string; readonly ageMs: number } {
 
 /** Acquires and releases permits of the shared semaphore until the run ends. */
 export async function runSharedSemaphores(workload: SharedWorkloadContext): Promise<void> {
-  const { random, pauseMs, record, isOver } = workload
+  const { random, pause, record, isOver } = workload
   while (!isOver()) {
     const request = {
       semaphore: UNLEASED_PREFIX + currentEpoch().name,
@@ -57,7 +57,7 @@ export async function runSharedSemaphores(workload: SharedWorkloadContext): Prom
     }
     const isOutcomeKnown = await usePermits(workload, request).catch(() => false)
     if (!isOutcomeKnown) record({ is: 'unsettled', ...request })
-    await sleep(random.between(0, pauseMs))
+    await pause()
   }
 }
 

@@ -1,12 +1,12 @@
 import { readdirSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { MUTANTS, MutatedSource, type Mutant } from '../../../safety/mutants/mutants.js'
+import { ALL_MUTANTS, MutatedSource, type OrdinaryRunMutant } from '../../../safety/mutants/mutants.js'
 
 /** Groups the mutants that patch Lua, so that no two in a group patch the same file. Each generation takes a second. */
-function luaMutantGroups(): Mutant[][] {
-  const groups: Mutant[][] = []
-  for (const mutant of MUTANTS.filter(({ edits }) => edits.some(({ file }) => file.endsWith('.lua')))) {
-    const conflicts = ({ edits }: Mutant) =>
+function luaMutantGroups(): OrdinaryRunMutant[][] {
+  const groups: OrdinaryRunMutant[][] = []
+  for (const mutant of ALL_MUTANTS.filter(({ edits }) => edits.some(({ file }) => file.endsWith('.lua')))) {
+    const conflicts = ({ edits }: OrdinaryRunMutant) =>
       edits.some(({ file }) => mutant.edits.some((edit) => edit.file === file))
     const group = groups.find((members) => !members.some(conflicts))
     if (group === undefined) groups.push([mutant])

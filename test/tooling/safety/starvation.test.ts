@@ -1,9 +1,14 @@
 import { describe, expect, test } from 'vitest'
 import type { CallEvent } from '../../../safety/history/events.js'
-import { checkStarvation, HIGH_LATENCY_FAULT_NAME } from '../../../safety/checks/starvation.js'
+import { checkCoverage } from '../../../safety/checks/checker.js'
+import {
+  checkStarvation,
+  countWriterWaits,
+  HIGH_LATENCY_FAULT_NAME,
+} from '../../../safety/checks/starvation.js'
 import type { LockSpec } from '../../../safety/workloads/lock-specs.js'
 import { mayRemain } from '../../../safety/checks/leftovers.js'
-import { B, Scenario, LOCK } from './scenario.js'
+import { A, B, Scenario, LOCK } from './scenario.js'
 
 type Invoked = Partial<Omit<Extract<CallEvent, { is: 'invoke' }>, 'is'>>
 
@@ -97,6 +102,77 @@ describe('the starvation check', () => {
     expect(starved(beside({ permits: 3 }, 2_500))).toEqual([])
     expect(starved(beside({ permits: 3 }, 1_500))).toEqual([WAITER])
     expect(starved(beside({ permits: 1 }, 2_500))).toEqual([WAITER])
+  })
+
+  test('excuses a writer for 15 s after a fault of any worker', () => {
+    const writer = { spec: READ_WRITE, waiter: { side: 'write' }, others: { side: 'read' } } as const
+    expect(starved(overtaken(writer).fault(-12_000, -11_000, '3.1'))).toEqual([])
+    expect(starved(overtaken(writer).fault(-16_000, -15_000, '3.1'))).toEqual([WAITER])
+  })
+})
+
+describe('the count of judged waits', () => {
+  /** A call begins at 0 behind a holder, and is served at 40. The history ends at `endAt`. */
+  const served = ({ spec = READ_WRITE, waiter = { side: 'write' } }: Overtaking = {}, endAt = 5_000) =>
+    new Scenario([spec])
+      .grantWith(-20, '2.1#1', { owner: B })
+      .call(0, WAITER, { is: 'invoke', lock: LOCK, waitMs: null, ...waiter })
+      .release(30, '2.1#1')
+      .call(40, WAITER, { is: 'granted', owner: A, until: 1_000, ttlMs: 1_000 })
+      .release(60, WAITER)
+      .seen(endAt, null)
+  const counts = ({ history }: Scenario) =>
+    countWriterWaits(history).map(({ judged, total }) => `${judged} of ${total}`)
+
+  test('includes writers and large requests that wait behind a holder', () => {
+    expect(counts(served())).toEqual(['1 of 1'])
+    expect(counts(served({ spec: PERMITS, waiter: { permits: 2 } }))).toEqual(['1 of 1'])
+    expect(counts(served().fault(-100, 4_000, null, HIGH_LATENCY_FAULT_NAME))).toEqual(['1 of 1'])
+    expect(counts(served().fault(-16_000, -15_001).fault(3_001, 4_000))).toEqual(['1 of 1'])
+  })
+
+  test('includes a writer that finds the lock free but loses the race for it', () => {
+    const scenario = served()
+      .call(500, '3.1#1', { is: 'invoke', lock: LOCK, waitMs: null, side: 'write' })
+      .grantWith(510, '2.1#2', { owner: B, side: 'read' })
+      .release(520, '2.1#2')
+    expect(counts(scenario)).toEqual(['2 of 2'])
+  })
+
+  test('leaves out readers, nested calls, calls that soon give up and writers that get a free lock', () => {
+    expect(counts(served({ waiter: { side: 'read' } }))).toEqual(['0 of 0'])
+    expect(counts(served({ waiter: { side: 'write', parent: '1.1#0' } }))).toEqual(['0 of 0'])
+    expect(counts(served({ waiter: { side: 'write', waitMs: 3_000 } }))).toEqual(['0 of 0'])
+    expect(
+      counts(served().grantWith(500, '3.1#1', { owner: B, side: 'write' }).release(510, '3.1#1')),
+    ).toEqual(['1 of 1'])
+  })
+
+  test.for([
+    ['a fault less than 15 s earlier', served().fault(-15_000, -14_900, '3.1')],
+    ['a fault within the next 3 s', served().fault(2_900, 3_000, '3.1')],
+    ['a long hold', served().grant(-1_500, '3.1#1', 'client-c:1').release(-900, '3.1#1')],
+    ['a stall of a second', served().process(2_000, '1.1', { is: 'stall', from: 1_000 })],
+    [
+      'stalls until its timeout',
+      served({ waiter: { side: 'write', waitMs: 3_400 } }).process(2_000, '1.1', {
+        is: 'stall',
+        from: 1_500,
+      }),
+    ],
+    ['the end of the run', served({}, 2_900)],
+  ] as const)('does not count a wait as judged if %s would have excused it', ([, scenario]) => {
+    expect(counts(scenario)).toEqual(['0 of 1'])
+  })
+
+  test('fails the coverage check if it is zero on a shared lock', () => {
+    const complaints = ({ history }: Scenario) =>
+      checkCoverage(history).flatMap(({ message }) => (message.includes('starvation') ? [message] : []))
+    expect(complaints(served().fault(-200, -100))).toEqual([
+      'the starvation check judged none of 1 waits of writers or large requests',
+    ])
+    expect(complaints(served())).toEqual([])
+    expect(complaints(served({ spec: { kind: 'lock', name: LOCK }, waiter: {} }))).toEqual([])
   })
 })
 
