@@ -37,7 +37,7 @@ export function generateApiUses(report: string, module: string, unimplemented?: 
   const directions = directionsOf(declarations)
   const uses = [...declarations].flatMap(([name, all]) =>
     all.flatMap((declaration) => [
-      ...usesOfDeclaration(declaration, directions.get(name) ?? new Set(['given'])),
+      ...usesOfDeclaration(declarations, declaration, directions.get(name) ?? new Set(['given'])),
       ...(ts.isInterfaceDeclaration(declaration) && unimplemented?.test(name) !== true
         ? implementationsOf(declarations, declaration)
         : []),
@@ -128,14 +128,18 @@ function opposite(direction: Direction): Direction {
   return direction === 'given' ? 'taken' : 'given'
 }
 
-function usesOfDeclaration(declaration: Declaration, directions: ReadonlySet<Direction>): readonly string[] {
+function usesOfDeclaration(
+  declarations: Declarations,
+  declaration: Declaration,
+  directions: ReadonlySet<Direction>,
+): readonly string[] {
   if (ts.isVariableDeclaration(declaration)) return usesOfConstant(declaration)
   if (ts.isFunctionDeclaration(declaration)) return calls(declaration, declaration.name?.text ?? '')
   if (ts.isTypeAliasDeclaration(declaration)) return usesOfAlias(declaration, directions)
   // Only Holdfast creates instances of its classes, so only interfaces can be implemented by users.
   const isTaken = directions.has('taken') && ts.isInterfaceDeclaration(declaration)
   return [
-    ...(directions.has('given') ? usesOfGiven(declaration) : []),
+    ...(directions.has('given') ? usesOfGiven(declarations, declaration) : []),
     ...(isTaken ? usesOfTaken(declaration) : []),
   ]
 }
@@ -165,13 +169,18 @@ function usesOfAlias(alias: ts.TypeAliasDeclaration, directions: ReadonlySet<Dir
 }
 
 /** Generates property reads and method calls for an object that Holdfast creates. */
-function usesOfGiven(declaration: ts.ClassDeclaration | ts.InterfaceDeclaration): readonly string[] {
+function usesOfGiven(
+  declarations: Declarations,
+  declaration: ts.ClassDeclaration | ts.InterfaceDeclaration,
+): readonly string[] {
   const { typeParameters, members } = declaration
   const type = `${declaration.name?.text ?? ''}${formatTypeArguments(typeParameters)}`
   const container = { type, typeParameters, isAbstract: isAbstract(declaration) }
   return [
-    ...parentsOf(declaration).map(
-      (parent) => `${formatTypeParameters(typeParameters)}(it: ${type}): ${parent.getText()} { return it }`,
+    ...parentsOf(declaration).flatMap(
+      (parent) =>
+        addedMembers(declarations, parent)?.flatMap((member) => usesOfMember(member, container)) ??
+        `${formatTypeParameters(typeParameters)}(it: ${type}): ${parent.getText()} { return it }`,
     ),
     ...[...members].flatMap((member) => usesOfMember(member, container)),
   ]
@@ -314,6 +323,13 @@ function inheritedMembers(
   declarations: Declarations,
   parent: ts.ExpressionWithTypeArguments,
 ): readonly Member[] {
+  const added = addedMembers(declarations, parent)
+  if (added !== undefined)
+    return added.map((member) => ({
+      name: member.name?.getText() ?? '',
+      type: typeOf(member),
+      isOptional: true,
+    }))
   const parentName = parent.expression.getText()
   const symbol = SYMBOLS_OF_BUILT_INS[parentName]
   if (symbol !== undefined)
@@ -331,6 +347,17 @@ function inheritedMembers(
       ? member
       : { ...member, type: member.type.replace(new RegExp(`\\b${parameter}\\b`, 'g'), argument) },
   )
+}
+
+/** Returns the members of a parent `AddedMethods<T>`, which callers use without a check and implementations may omit. */
+function addedMembers(
+  declarations: Declarations,
+  parent: ts.ExpressionWithTypeArguments,
+): readonly ts.TypeElement[] | undefined {
+  const [argument] = parent.typeArguments ?? []
+  if (parent.expression.getText() !== 'AddedMethods' || argument === undefined) return undefined
+  const type = declarations.get(argument.getText())?.[0] ?? argument
+  return ts.isInterfaceDeclaration(type) || ts.isTypeLiteralNode(type) ? [...type.members] : undefined
 }
 
 function parentsOf({

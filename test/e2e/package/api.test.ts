@@ -172,6 +172,18 @@ const NARROWER: readonly Change[] = [
     error: /'b' is missing/,
   },
   {
+    title: 'a method of AddedMethods is removed',
+    then: 'interface Given extends AddedMethods<{ b(): void }> { a: 1 }',
+    now: 'interface Given { a: 1 }',
+    error: /Property 'b' does not exist/,
+  },
+  {
+    title: 'a method of AddedMethods becomes required',
+    then: 'interface Given extends AddedMethods<{ b(): void }> { a: 1 }',
+    now: 'interface Given { a: 1; b(): void }',
+    error: /'b' is missing/,
+  },
+  {
     title: 'an interface inherits a new required field',
     then: 'interface Base { a: 1 }; interface Given extends Base { b: 1 }',
     now: 'interface Base { a: 1 }; interface More { c: 1 }; interface Given extends Base, More { b: 1 }',
