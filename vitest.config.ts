@@ -168,8 +168,13 @@ export default defineConfig({
           maxConcurrency: 8,
         },
       },
-      // These run against earlier releases, and need their commits in the git history. The gate omits the second.
-      ...Object.entries({ releases: '*', 'all-releases': 'all/*' }).map(([name, files]) => ({
+      // These run against earlier releases, and need their commits in the git history. The gate has only the first.
+      // The last asserts real times, so nothing may run beside it.
+      ...Object.entries({
+        releases: '*',
+        'all-releases': 'all/!(cli-c80bc81)',
+        'timed-releases': 'all/cli-c80bc81',
+      }).map(([name, files]) => ({
         extends: true as const,
         resolve: resolveConfig,
         plugins: [currentSources()],

@@ -46,7 +46,6 @@ export const BINDINGS = {
     confirm: { full: ['mysql', 'mariadb'] },
     'sql-guard': { full: ['mysql', 'mariadb'] },
     server: { deep: ['mysql', 'mariadb'] },
-    releases: { full: ['mariadb'] },
   },
   zookeeper: {
     // The versions divide the objects between them.

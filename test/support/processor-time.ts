@@ -11,7 +11,6 @@ declare module 'vitest' {
 const secondsBefore = processorSeconds()
 
 // Vitest requires a destructuring pattern as the first parameter.
-// oxlint-disable-next-line no-empty-pattern
 afterAll(({}, file) => {
   file.meta.processorSeconds = processorSeconds() - secondsBefore
 })

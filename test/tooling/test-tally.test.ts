@@ -54,7 +54,11 @@ describe('the overall test result in CI', () => {
 
   test('is a failure if a skipped test is not on the allow list', () => {
     const tally = new Tally({ strict: true })
-    const skipped = [{ ...id, file: '/test/compat/releases/wire.test.ts' }, id, { ...id, note: 'no server' }]
+    const skipped = [
+      { ...id, note: 'this release cannot subscribe after connecting' },
+      id,
+      { ...id, note: 'no server' },
+    ]
     tally.add({ ...green, skipped })
     expect(tally.summary().at(-1)).toBe('3 passed, 2 failed, 1 skipped')
   })

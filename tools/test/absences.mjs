@@ -83,14 +83,10 @@ export function isAllowedAbsence(suite) {
 }
 
 /**
- * Returns whether CI allows this test to be skipped. Tests of an earlier release may be skipped (see
- * test/compat/releases/exceptions.ts). The subscriber test may be skipped for clients without pub/sub.
+ * Returns whether CI allows this test to be skipped: only the subscriber test, for clients without pub/sub.
  * @param {import('./test-record.mjs').Skip} test
  * @returns {boolean}
  */
-export function isAllowedSkip({ file, note }) {
-  return (
-    file.endsWith('/test/compat/releases/wire.test.ts') ||
-    note === 'this release cannot subscribe after connecting'
-  )
+export function isAllowedSkip({ note }) {
+  return note === 'this release cannot subscribe after connecting'
 }

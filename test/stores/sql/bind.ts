@@ -1,7 +1,5 @@
 /** Declares the SQL entries of test/contract/bindings.ts. */
 import { describe } from 'vitest'
-import { sharedObjectsSuite } from '../../compat/releases/shared-objects.suite.js'
-import { ServerStore } from '../../compat/releases/stores.js'
 import type { Binders } from '../../contract/bindings.js'
 import { latencyEnvironmentsOn } from '../../contract/latency-environment.js'
 import type { ObjectName } from '../../contract/plan.js'
@@ -96,6 +94,4 @@ export const BINDERS: Binders<'sql'> = {
   'sql-guard': (db) => mysqlGuardSuite(fastServer(db)),
   server: (db) =>
     describeServer(`the ${DATABASES[db].name} test server`, () => DATABASES[db].start({}), MYSQL_CLIENTS),
-  // SQL row format 1: see test/compat/releases/README.md.
-  releases: (db) => sharedObjectsSuite('c80bc81', new ServerStore('mysql', fastServer(db))),
 }
