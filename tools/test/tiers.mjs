@@ -63,7 +63,7 @@ export async function runDeepTests(parts) {
   if (parts.includes('tests')) await runDeepLanes(stores)
   if (parts.includes('safety')) {
     await runProgramStep('safety run, short form', [[...SHORT_SAFETY_RUN, ...shapeFlags(DEEP_SHAPES)]])
-    await runProgramStep('mutants', [['safety/run.ts', '--mutant', 'all', '--at-once', '2']])
+    await runProgramStep('mutants', [['safety/run.ts', '--short', '--mutant', 'all']])
   }
   if (parts.includes('search')) {
     const search = ['test/sim/search/main.ts', '--seconds', String(SEARCH_SECONDS)]
