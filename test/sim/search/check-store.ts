@@ -31,7 +31,8 @@ export function compareWithStore(operation: Operation, lease: Lease, hold: Hold)
       plan.object !== 'readWriteLock'
     )
       operation.reportUnlessDisturbed('ttl', `asked for ${operation.ttlMs} ms, but has ${storedMs} ms`)
-    if (survivor === undefined) return
+    // Asking for a permit's TTL can rewrite its row, and the survivor would then free the permits of live processes.
+    if (survivor === undefined || plan.object === 'permitSemaphore') return
     const leftMs = await survivor.process.run(() => fetchTtl(survivor, operation, lease))
     if (remainingMs() === 0) return
     if (leftMs <= 0 && (hold.outlivesProcess === true || !worker.hasNewDefaults))
