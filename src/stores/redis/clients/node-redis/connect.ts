@@ -3,6 +3,7 @@ import type { Credentials, RedisAddress } from '../../../address/redis.js'
 import type { Host } from '../../../address/syntax.js'
 import { serverNameOf, tlsOptions } from '../../../address/tls-options.js'
 import { systemClock } from '../../../../util/clock.js'
+import { afterEventLoopTurns } from '../../../../util/defer.js'
 import { hostAndPort } from '../replies.js'
 import { watchConnectErrors, type Handshake, type PendingClient } from '../shared/connecting.js'
 import { defaultsToResp3 } from './client.js'
@@ -11,6 +12,8 @@ interface ConnectableNodeRedis {
   connect(): Promise<unknown>
   on(event: 'error' | 'connect' | 'ready', listener: (error: unknown) => void): unknown
   destroy(): unknown
+  _pause?(): void
+  _unpause?(): void
 }
 
 /** The exports of `redis` that Holdfast uses. */
@@ -39,8 +42,10 @@ export function openNodeRedis(
     signal: sockets.signal,
   })
   const errors = watchConnectErrors(client, address)
-  if (address.kind === 'server' || address.kind === 'socket')
+  if (address.kind === 'server' || address.kind === 'socket') {
     reconnectAfterLostHandshake(client, sockets.signal)
+    if (!defaultsToResp3(client)) skipWriteAfterError(client)
+  }
   const connectAndPing = async (): Promise<object> => {
     await client.connect()
     await ping()
@@ -67,6 +72,17 @@ function reconnectAfterLostHandshake(client: ConnectableNodeRedis, closed: Abort
   client.on('error', () => (isLost = true))
   client.on('ready', () => {
     if (isLost) systemClock.setTimer(reconnect, LOST_HANDSHAKE_PAUSE_MS, false)
+  })
+}
+
+/**
+ * Keeps node-redis 5.9 from writing to a socket that has just failed. It writes a turn after it is given a command. The
+ * lost command would take a reply of the next handshake, and the client would never become ready.
+ */
+function skipWriteAfterError(client: ConnectableNodeRedis): void {
+  client.on('error', () => {
+    client._pause?.()
+    void afterEventLoopTurns(1).then(() => client._unpause?.())
   })
 }
 
