@@ -108,6 +108,7 @@ export class Operation {
   /** Runs the call, and checks its error. */
   async perform(title: string, work: () => Promise<unknown>): Promise<void> {
     this.log(title)
+    this.worker.reach(this.call.outer === undefined ? 'call' : 'change')
     try {
       await work()
     } catch (error) {
@@ -119,7 +120,14 @@ export class Operation {
 
   granted(lease: Hold['lease'], details: Partial<Hold> = {}): Hold {
     const { history, leases } = this.run
-    const hold = { call: this.call, lease, grantedMs: history.nowMs, isRenewed: false, ...details }
+    const hold = {
+      call: this.call,
+      lease,
+      grantedMs: history.nowMs,
+      isRenewed: false,
+      ttlMs: this.ttlMs,
+      ...details,
+    }
     this.#endWait()
     // Reading the owner of a lease with a `leaseTime` would prevent its hand-off without a command.
     const owner = hold.isRenewed ? ` to ${lease.owner}` : ''
@@ -132,6 +140,7 @@ export class Operation {
   /** Keeps a lease for the planned time. */
   async keep({ lease }: Hold): Promise<void> {
     await sleep(this.plan.holdMs)
+    this.worker.reach('release')
     if (lease.held) return
     this.log('has lost its lease')
     if (!this.expectsLoss) this.reportUnlessDisturbed('lost', 'lost its lease')

@@ -23,19 +23,18 @@ export class LeaseChecker {
   }
 
   /** Runs a forced release. `replyMs` is the longest time that a reply can take to reach a holder. */
-  async force(
-    name: string,
-    forceRelease: () => Promise<boolean>,
-    times: { replyMs: number; renewalMs: number },
-  ): Promise<void> {
+  async force(name: string, forceRelease: () => Promise<boolean>, replyMs: number): Promise<void> {
     const victims = this.#holdsOn(name).filter(({ isRenewed }) => isRenewed)
     const force = { untilMs: Infinity }
     this.#lastForces.set(name, force)
     await forceRelease()
-    force.untilMs = this.#history.nowMs + times.replyMs
-    await sleep(times.renewalMs + 2 * times.replyMs)
-    for (const { call } of victims.filter(isHeld))
-      this.#history.report('force', `${describeCall(call)} has not noticed the forced release`)
+    force.untilMs = this.#history.nowMs + replyMs
+    const checkNoticed = async (hold: Hold) => {
+      await sleep(hold.ttlMs / 3 + 2 * replyMs)
+      if (isHeld(hold))
+        this.#history.report('force', `${describeCall(hold.call)} has not noticed the forced release`)
+    }
+    await Promise.all(victims.map(checkNoticed))
   }
 
   #holdsOn(name: string): Hold[] {

@@ -268,7 +268,14 @@ function remainsOfTheDead({ deaths, calls }: History, object: ObjectKind): Hold[
     const releasedMs =
       diedMs + survivesMs + (object === 'permitSemaphore' ? 400 + 0.1 * (diedMs + survivesMs) : 0)
     const whole = { ...call, outer: undefined, claim: { ...call.claim, share: 1 } }
-    return { call: whole, lease: { held: false }, isRenewed: false, grantedMs: diedMs, releasedMs }
+    return {
+      call: whole,
+      lease: { held: false },
+      isRenewed: false,
+      ttlMs: survivesMs,
+      grantedMs: diedMs,
+      releasedMs,
+    }
   })
 }
 

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { checkOrphans } from './check-leftovers.js'
 import { attemptMsOf } from './check-waits.js'
 import type { Run, Worker } from './run.js'
-import { isSingleLock, objectsOf, type Fault, type FaultKind } from './scenario.js'
+import { isSingleLock, MAX_AIM_MS, objectsOf, type Fault, type FaultKind } from './scenario.js'
 
 /** Starts a fault, and resolves once it is over. */
 type Inject = (run: Run, worker: Worker, durationMs: number) => Promise<unknown>
@@ -72,19 +72,20 @@ const FAULTS: Readonly<Record<FaultKind, Inject>> = {
     process.clockOffsetMs -= ms
   },
   'force release': ({ scenario, leases, operator }) => {
-    const times = { replyMs: attemptMsOf(scenario), renewalMs: scenario.options.lockWatchdogTimeout / 3 }
+    const replyMs = attemptMsOf(scenario)
     const forces = objectsOf(scenario)
       .filter(isSingleLock)
-      .map((kind) => leases.force(kind, () => operator.holdfast[kind](kind).forceRelease(), times))
+      .map((kind) => leases.force(kind, () => operator.holdfast[kind](kind).forceRelease(), replyMs))
     return Promise.all(forces)
   },
 }
 
 /** Resolves once the fault is over. */
 export async function inject(run: Run, fault: Fault): Promise<void> {
-  const { kind, process, atMs, durationMs } = fault
+  const { kind, process, atMs, durationMs, aim } = fault
   const worker = run.workers[process] as Worker
   await sleep(atMs)
+  if (aim !== undefined) await Promise.race([worker.untilStep(aim), sleep(MAX_AIM_MS)])
   run.begunFaults.push(fault)
   run.history.log(`FAULT begins: ${kind}`, worker.process)
   await FAULTS[kind](run, worker, durationMs)

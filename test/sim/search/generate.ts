@@ -12,6 +12,7 @@ import {
   OBJECT_KINDS,
   PREEMPTIBLE_LOCKS,
   PROCESS_FAULTS,
+  STEPS,
   STORES,
   VARIATIONS,
   VERSIONS,
@@ -154,8 +155,10 @@ export function generateScenario(seed: number, focus: Focus = {}): Scenario {
           1,
         )
       : some(possibleKinds, 3)
+  const aims = new Random(`aims ${seed}`)
   const faults = Array.from({ length: hasFaults ? random.between(1, isBounded ? 2 : 8) : 0 }, (): Fault => ({
     kind: random.pick(faultKinds),
+    ...(!isForced && aims.chance(0.6) && { aim: aims.pick(STEPS) }),
     process: random.between(0, processes.length - 1),
     atMs: random.between(0, isBounded ? durationMs / 2 : durationMs),
     durationMs: random.between(100, random.pick([1_000, 4_000, 12_000])),
@@ -175,7 +178,22 @@ export function generateScenario(seed: number, focus: Focus = {}): Scenario {
     attempts: random.pick([1, 3, 3, 8]),
     overlap: random.chance(0.2),
   }
-  return { seed, store, durationMs, options, processes, faults, hasReleaseRequests, job }
+  return {
+    seed,
+    store,
+    durationMs,
+    options,
+    processes: processes.map(withVisibleClient),
+    faults,
+    hasReleaseRequests,
+    job,
+  }
+}
+
+/** The `connect()` of a release does not avoid both known gaps of node-redis 5.9, and hides the client that shows them. */
+function withVisibleClient(spec: ProcessSpec): ProcessSpec {
+  const isHidden = spec.version !== undefined && spec.entry === 'connect' && spec.client === 'node-redis 5'
+  return isHidden ? { ...spec, entry: 'createHoldfast' } : spec
 }
 
 /** Returns the callers of each process, and for how long they call. */

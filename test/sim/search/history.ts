@@ -66,6 +66,8 @@ export interface Hold {
   /** Whether the lock must stay taken if the process dies, as for a fixed `leaseTime` or a detached lease. */
   outlivesProcess?: boolean
   readonly isRenewed: boolean
+  /** The longest TTL that its call asked for. */
+  readonly ttlMs: number
   readonly lease: { readonly held: boolean; readonly owner?: string; readonly token?: number }
   readonly grantedMs: number
   /** When the release had its reply. */

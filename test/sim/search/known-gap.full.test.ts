@@ -2,10 +2,10 @@ import { afterAll, expect, test, vi } from 'vitest'
 import { currentProcess } from '../core/process.js'
 import { REAL_TIMEOUT_MS } from '../each-test.js'
 import { Servers } from './deployments.js'
-import { KNOWN_GAP } from './known-gap.js'
+import { KNOWN_GAPS } from './known-gap.js'
 import { libraryOf, type LoadLibrary } from './library.js'
 import { runScenario } from './run.js'
-import type { ProcessSpec } from './scenario.js'
+import type { Fault, ProcessSpec } from './scenario.js'
 
 vi.setConfig({ testTimeout: REAL_TIMEOUT_MS })
 
@@ -13,11 +13,19 @@ const servers = new Servers()
 afterAll(() => servers[Symbol.asyncDispose]())
 
 /** With a latency of 100 ms, the handshake of the next connection lasts from at most 350 ms to at least 500 ms. */
-const DURING_HANDSHAKE = [1_000, 1_425]
+const DURING_HANDSHAKE = [{ atMs: 1_000 }, { atMs: 1_425 }]
+const WITH_COMMAND = [{ atMs: 2_000, aim: 'call' }] as const
 
-/** Resets the connections of a process that holds a permit which only it can return. */
-async function runWithResets(timesMs: readonly number[], spec: Partial<ProcessSpec>, library?: LoadLibrary) {
-  const callers = [{ object: 'semaphore', holdMs: [2_000, 2_000], pauseMs: [0, 0] }] as const
+/** Resets the connections of a process that holds a permit which only it can return, and reads at 2.2 s. */
+async function runWithResets(
+  resets: readonly Pick<Fault, 'atMs' | 'aim'>[],
+  spec: Partial<ProcessSpec>,
+  library?: LoadLibrary,
+) {
+  const callers = [
+    { object: 'semaphore', holdMs: [2_000, 2_000], pauseMs: [0, 0] },
+    { object: 'readWriteLock', holdMs: [10, 10], pauseMs: [2_200, 2_200] },
+  ] as const
   const { findings, knownGaps } = await runScenario(
     {
       seed: 1,
@@ -25,7 +33,7 @@ async function runWithResets(timesMs: readonly number[], spec: Partial<ProcessSp
       durationMs: 3_000,
       options: { lockWatchdogTimeout: 3_000 },
       processes: [{ callers, client: 'node-redis 5', latencyMs: 100, ...spec }],
-      faults: timesMs.map((atMs) => ({ kind: 'reset connections', process: 0, atMs, durationMs: 0 })),
+      faults: resets.map((reset) => ({ kind: 'reset connections', process: 0, ...reset, durationMs: 0 })),
     },
     servers,
     library,
@@ -34,16 +42,33 @@ async function runWithResets(timesMs: readonly number[], spec: Partial<ProcessSp
 }
 
 test("a reset during the handshake of a user's node-redis 5.9 client is a known gap, and no violation", async () => {
-  expect(await runWithResets(DURING_HANDSHAKE, {})).toEqual({ violations: [], knownGaps: [KNOWN_GAP] })
+  expect(await runWithResets(DURING_HANDSHAKE, {})).toEqual({
+    violations: [],
+    knownGaps: [KNOWN_GAPS.handshake],
+  })
 })
 
 test('a reset after the handshake is no known gap', async () => {
-  expect(await runWithResets([1_000, 1_900], {})).toEqual({ violations: [], knownGaps: [] })
+  expect(await runWithResets([{ atMs: 1_000 }, { atMs: 1_900 }], {})).toEqual({
+    violations: [],
+    knownGaps: [],
+  })
+})
+
+test('a reset in the turn of a command is a known gap of node-redis 5.9, but not of node-redis 6', async () => {
+  expect(await runWithResets(WITH_COMMAND, {})).toEqual({
+    violations: [],
+    knownGaps: [KNOWN_GAPS.lostCommand],
+  })
+  expect(await runWithResets(WITH_COMMAND, { client: 'node-redis 6' })).toEqual({
+    violations: [],
+    knownGaps: [],
+  })
 })
 
 test('a client that connect() has created has no known gap', async () => {
-  const result = await runWithResets(DURING_HANDSHAKE, { entry: 'connect' })
-  expect(result).toEqual({ violations: [], knownGaps: [] })
+  for (const resets of [DURING_HANDSHAKE, WITH_COMMAND])
+    expect(await runWithResets(resets, { entry: 'connect' })).toEqual({ violations: [], knownGaps: [] })
 })
 
 test('a node-redis 5.9 client that never reconnects for another reason causes a violation', async () => {

@@ -1,27 +1,48 @@
 /**
- * Recognizes the gap in node-redis 5.9 that docs/clients.md describes. The client ignores the failure of its handshake,
- * calls the closed connection ready, and never reconnects.
+ * Recognizes the two ways in which a user's node-redis 5.9 client stops for good after a reset: see docs/clients.md.
  *
- * Only that cause counts, and it excuses no violation. The process is killed, as its operator would have to do, and all
+ * Only these causes count, and they excuse no violation. The process is killed, as its operator would have to do, and all
  * checks go on as after any other kill.
  */
 import type { EventEmitter } from 'node:events'
 
-export const KNOWN_GAP = 'node-redis 5.9 never reconnected after a reset during its handshake'
+export const KNOWN_GAPS = {
+  /** It ignores the failure of the handshake, and calls the closed connection ready. */
+  handshake: 'node-redis 5.9 never reconnected after a reset during its handshake',
+  /** It writes the command to the closed socket, and then gives it a reply that the next handshake waits for. */
+  lostCommand: 'node-redis 5.9 never became ready after a reset in the turn in which it was given a command',
+}
 /** Longer than the client's longest pause before it reconnects. */
-const RECONNECT_MS = 3_000
+export const GAP_CONFIRMED_MS = 3_000
+/** The client writes its commands in the next turn of the event loop, which is simulated as 0.001 ms. */
+const SAME_TURN_MS = 0.002
 
-/** Calls `onGap` if the client becomes ready on a connection that has failed, and then opens no other. */
-export function watchForKnownGap(client: object, onGap: () => void): void {
+type Client = EventEmitter & { readonly isReady: boolean; sendCommand: (...args: unknown[]) => unknown }
+
+/** Calls `onGap` if one of the causes occurs, and the client does not recover. */
+export function watchForKnownGaps(rawClient: object, onGap: (gap: string) => void): void {
+  const client = rawClient as Client
+  const { sendCommand } = client
+  let queuedMs = -Infinity
   let hasFailed = false
+  let hasLostCommand = false
   let timer: NodeJS.Timeout | undefined
-  ;(client as EventEmitter)
+  const suspect = (gap: string | false) => {
+    clearTimeout(timer)
+    if (gap !== false) timer = setTimeout(onGap, GAP_CONFIRMED_MS, gap)
+  }
+  client.sendCommand = function (...args) {
+    if (client.isReady) queuedMs = performance.now()
+    return sendCommand.apply(this, args)
+  }
+  client
+    .on('error', () => {
+      hasFailed = true
+      hasLostCommand = performance.now() - queuedMs < SAME_TURN_MS
+    })
     .on('connect', () => {
       hasFailed = false
-      clearTimeout(timer)
+      suspect(hasLostCommand && KNOWN_GAPS.lostCommand)
     })
-    .on('error', () => (hasFailed = true))
-    .on('ready', () => {
-      if (hasFailed) timer = setTimeout(onGap, RECONNECT_MS)
-    })
+    .on('ready', () => suspect(hasFailed && KNOWN_GAPS.handshake))
 }

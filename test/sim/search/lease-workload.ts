@@ -154,6 +154,7 @@ async function useLease(
       ...(renew === true && plan.object !== 'readWriteLock' && { renew }),
     })
   if (plan.extend) {
+    worker.reach('change')
     await lease.extend(extensionMsOf(plan))
     hold.outlivesProcess = true
   }
@@ -215,6 +216,7 @@ async function detach(operation: Operation, lease: Lease, hold: Hold): Promise<v
   const { run, plan, call } = operation
   const { history } = run
   const expiresMs = history.nowMs + TICKET_MS - 1
+  operation.worker.reach('change')
   const ticket = await lease.detach({ leaseTime: TICKET_MS })
   operation.released(hold, 'detached')
   let isOffered = true

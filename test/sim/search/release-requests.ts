@@ -12,7 +12,7 @@ import { Operation, type Plan } from './calls.js'
 import { attemptMsOf } from './check-waits.js'
 import { describeCall, type Call } from './history.js'
 import type { Run, Worker } from './run.js'
-import { PREEMPTIBLE_LOCKS } from './scenario.js'
+import { MAX_AIM_MS, PREEMPTIBLE_LOCKS } from './scenario.js'
 
 const ROLES = ['none', 'none', 'listens', 'listens', 'asks', 'asks', 'asks', 'stops'] as const
 /** How long after the last fault a client may need to reconnect, resend its commands and poll. */
@@ -157,7 +157,11 @@ export class ReleaseRequests implements Disposable {
     const { history, scenario } = this.#run
     return (
       (history.calls[0]?.startedMs ?? 0) +
-      Math.max(...scenario.faults.map(({ atMs, durationMs }) => atMs + durationMs))
+      Math.max(
+        ...scenario.faults.map(
+          ({ atMs, aim, durationMs }) => atMs + (aim === undefined ? 0 : MAX_AIM_MS) + durationMs,
+        ),
+      )
     )
   }
 

@@ -1,4 +1,5 @@
 /** Runs one scenario: starts its processes, lets them call and fail, and checks the result. */
+import { EventEmitter, once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { GuardedValue, Holdfast } from '../../../src/index.js'
 import type { SimProcess } from '../core/process.js'
@@ -11,7 +12,7 @@ import type { Deployment, Instance, Servers } from './deployments.js'
 import { inject } from './faults.js'
 import { describeCall, History } from './history.js'
 import { LATCH_COUNT, useLatch, useSingleFlight, useWatch } from './job-workload.js'
-import { KNOWN_GAP, watchForKnownGap } from './known-gap.js'
+import { GAP_CONFIRMED_MS, watchForKnownGaps } from './known-gap.js'
 import { GUARDED_KEY, PERMITS, useLeader, useLock, useSemaphore } from './lease-workload.js'
 import { libraryOf, type Library, type LoadLibrary } from './library.js'
 import { JobLog, useOnce } from './once-workload.js'
@@ -24,6 +25,7 @@ import {
   type ObjectKind,
   type ProcessSpec,
   type Scenario,
+  type Step,
   type Version,
 } from './scenario.js'
 
@@ -84,6 +86,7 @@ export class Worker {
   drainEndsMs = Infinity
   /** The number of its tasks that have not ended. */
   taskCount = 0
+  readonly #steps = new EventEmitter()
 
   constructor(
     process: SimProcess,
@@ -113,6 +116,14 @@ export class Worker {
   /** Whether its instances have no calls, leases or background work. */
   get isIdle(): boolean {
     return this.members.every((holdfast) => Object.values(holdfast.stats()).every((count) => count === 0))
+  }
+
+  reach(step: Step): void {
+    this.#steps.emit(step)
+  }
+
+  untilStep(step: Step): Promise<unknown> {
+    return once(this.#steps, step)
   }
 
   get isClosing(): boolean {
@@ -276,13 +287,15 @@ export class Run {
         instances.push(instance)
       }
       const worker = new Worker(process, spec, { library, scenario: this.scenario }, instances)
-      const onGap = () => {
-        this.history.knownGaps.push(KNOWN_GAP)
-        this.history.log(`KNOWN GAP: ${KNOWN_GAP}`)
+      const onGap = (gap: string) => {
+        this.history.knownGaps.push(gap)
+        this.history.log(`KNOWN GAP: ${gap}`)
+        // Its waiters could not be served between the usual time for a reconnect and now.
+        this.history.resetsMs.push(this.history.nowMs - GAP_CONFIRMED_MS / 2)
         this.kill(worker)
       }
       for (const { redisClient } of instances)
-        if (redisClient !== undefined && spec.client === 'node-redis 5') watchForKnownGap(redisClient, onGap)
+        if (redisClient !== undefined && spec.client === 'node-redis 5') watchForKnownGaps(redisClient, onGap)
       return worker
     })
   }

@@ -117,11 +117,18 @@ export type FaultKind = (typeof PROCESS_FAULTS)[number] | (typeof NETWORK_FAULTS
 /** The faults after which waiters must soon be served again. */
 export const BOUNDED_FAULTS: readonly FaultKind[] = ['kill', 'close', 'lose messages', 'reset connections']
 
+/** What a process is about to send. A `change` is a nested call, `extend` or `detach`. */
+export const STEPS = ['call', 'change', 'release'] as const
+export type Step = (typeof STEPS)[number]
+export const MAX_AIM_MS = 1_000
+
 export interface Fault {
   readonly kind: FaultKind
   /** The index of the affected process. */
   readonly process: number
   readonly atMs: number
+  /** Delays the fault until this step, by at most {@link MAX_AIM_MS}. At a random time, little is in flight. */
+  readonly aim?: Step
   readonly durationMs: number
 }
 
