@@ -122,6 +122,21 @@ function sharing(harness: Harness): void {
     expect(await env.settled(early)).toEqual(['read before the invalidation', 'read before the invalidation'])
     expect(await env.settled(late.promise)).toBe('fresh')
   })
+
+  harness.timed('a value that a waiter finds without the lock is not shared with later callers', async () => {
+    const { env, name, call, holdElsewhere } = await setUp(harness)
+    const holder = await holdElsewhere()
+    const reply = new Gate()
+    let checks = 0
+    const check = () => (++checks === 1 ? undefined : reply.opened.then(() => 'read before the invalidation'))
+    const early = call({ check })
+    await env.until(() => checks === 2, 'the check without the lock has started')
+    const late = await startWaiting(env, name, () => call({}, () => 'fresh'))
+    reply.open()
+    expect(await env.settled(early)).toBe('read before the invalidation')
+    await holder.release()
+    expect(await env.settled(late.promise)).toBe('fresh')
+  })
 }
 
 function waking(harness: Harness): void {

@@ -221,8 +221,9 @@ function successorStays(action: 'release' | 'extend'): Race {
 
 const setLatch: Call = (holdfast, name) => holdfast.countDownLatch(name).trySetCount(3)
 
-/** The races for the records that ZooKeeper, too, writes with a version check. */
+/** The races in which ZooKeeper, too, decides on what it has read before. */
 export const RECORD_RACES: Readonly<Record<string, Race>> = {
+  'one of two requests for two of three permits is granted': oneWins(permits(2, 3)),
   'one caller sets a latch': oneWins(setLatch),
   'both count-downs of a latch count': bothCount(
     (holdfast, name) => holdfast.countDownLatch(name).countDown(),

@@ -305,12 +305,11 @@ export function batchesOn(brand: DatabaseProfile): void {
         fixture.engine().engine,
         attempts.map(({ name }) => ({ ...reservation, name })),
       )
-      expect(
-        await executeAll(
-          engine,
-          attempts.map((attempt) => ({ ...attempt, waitedMs: 0 })),
-        ),
-      ).toEqual(attempts.map(() => ({ outcome: 'reserved' })))
+      const waiting = attempts.map((attempt) => ({ ...attempt, waitedMs: 0 }))
+      // One name's reservation can refuse a whole batch, which would hide a missing check of another. So each grant is
+      // first tried alone.
+      for (const batch of [...waiting.map((attempt) => [attempt]), waiting])
+        expect(await executeAll(engine, batch)).toEqual(batch.map(() => ({ outcome: 'reserved' })))
     })
 
     test('an acquire reports that another session has locked the whole table, on real time', async () => {

@@ -1,4 +1,4 @@
-/** Tests the version checks of counters and job records. Locks need none, because the server numbers their nodes. */
+/** Tests the checks that guard counters, job records and permits. Locks need none, because the server numbers their nodes. */
 import { describe } from 'vitest'
 import { startForSuite } from '../../contract/servers.js'
 import { connectRacers, declareRaces, RECORD_RACES, type Overtake } from '../../faults/databases/races.js'
@@ -6,9 +6,9 @@ import { openFixture } from './faults/fixture.js'
 
 /**
  * Matches a request in which data follows the path: the JSON of a latch, or the UUID in a job's record, whose name
- * has a UUID too. It does not match the write that reads the server's clock.
+ * has a UUID too. It also matches the creation of a permit's node, but not the write that reads the server's clock.
  */
-const RECORD_WRITE = /\/latch.*\{"|holdfast_tick.*\w{8}-\w{4}-.*\w{8}-\w{4}-/s
+const RECORD_WRITE = /\/leases\/_c_|\/latch.*\{"|holdfast_tick.*\w{8}-\w{4}-.*\w{8}-\w{4}-/s
 
 describe('if a process is overtaken between its read and its write', () => {
   const fixture = startForSuite(openFixture)

@@ -235,6 +235,22 @@ test('a run that cannot be recorded succeeds, has an unknown outcome, and is not
   expect(await run({ at: 2, attempts: 3 })).toEqual({ ...DONE, outcome: 'unknown' })
 })
 
+test('a job keeps its lock until its end is recorded, so that a slow write does not look like a crash', async () => {
+  const { engine, clock, run, status } = interceptedJob()
+  const write = new Gate()
+  const delayRecord = () => {
+    interceptOnce(engine, 'record.replace', (_, send) => write.opened.then(send))
+    return job()
+  }
+  const result = run({ at: 1, attempts: 3 }, delayRecord)
+  await clock.advance(100)
+  expect(await status()).toMatchObject({ outcome: 'running' })
+  expect(await run({ at: 1, attempts: 3 })).toMatchObject({ ran: false })
+  write.open()
+  expect(await result).toEqual(RAN)
+  expect(await status()).toMatchObject({ attempt: 1, outcome: 'succeeded' })
+})
+
 test('a job does not fail because its lease expires while its end is being recorded', async () => {
   const { engine, clock, run, status } = interceptedJob()
   const startOutage = () => {

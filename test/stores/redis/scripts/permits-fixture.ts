@@ -116,10 +116,10 @@ export async function seed(
   for (const [id, score] of Object.entries(outstanding)) await seedPermit(id, score)
 }
 
-export function seedPermit(id: string, score: number): Promise<unknown> {
+export function seedPermit(id: string, score: number, leases = LEASES): Promise<unknown> {
   const script = `return redis.call('ZADD', KEYS[1], ARGV[1],
     (ARGV[2]:gsub('..', function(pair) return string.char(tonumber(pair, 16)) end)))`
-  return connection.command('EVAL', script, 1, LEASES, score, id)
+  return connection.command('EVAL', script, 1, leases, score, id)
 }
 export const update = (id: string, leaseMs: number, request = `${RECORD_KEY}${id}${leaseMs}`) =>
   run(scripts.permitsUpdate, { leases: LEASES, request, nowMs: FUTURE_MS, leaseMs, recordTtlMs: 60_000, id })

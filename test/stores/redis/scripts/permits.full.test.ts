@@ -339,6 +339,20 @@ describe('the permits/renew script', () => {
     expect(keys[LEASES]).toEqual(zset({ [A]: FUTURE_MS + 5_000 }))
   })
 
+  test('renews each permit of a batch only in its own semaphore', async () => {
+    const otherLeases = '{uploads}:timeout'
+    await seed(0, { [A]: FUTURE_MS + 5_000 })
+    await seedPermit(B, FUTURE_MS + 5_000, otherLeases)
+    const step = await run(scripts.permitsRenew, {
+      leases: [LEASES, otherLeases],
+      nowMs: FUTURE_MS,
+      ttlMs: 30_000,
+      owners: [A, B],
+    })
+    expect(step.keys[LEASES]).toEqual(zset({ [A]: FUTURE_MS + 30_000 }))
+    expect(step.keys[otherLeases]).toEqual(zset({ [B]: FUTURE_MS + 30_000 }))
+  })
+
   test('reports a key of another type and continues with the next key', async () => {
     await seed(0, { [A]: FUTURE_MS + 5_000 })
     await connection.command('RPUSH', 'list', 'theirs')

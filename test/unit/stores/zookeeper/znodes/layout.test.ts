@@ -51,3 +51,11 @@ test('fitsInTotal() still counts a permit whose sequence number has overflowed',
   expect(permitsFitInTotal([older, mine], [mine], 1)).toBe(false)
   expect(permitsFitInTotal([older, mine], [mine], 2)).toBe(true)
 })
+
+test("fitsInTotal() counts every older permit, in whichever order the server lists the caller's own", () => {
+  const nodes = [1, 2, 3, 4].map(
+    (sequence) => ({ id: String(sequence), kind: 'permit', sequence, path: '' }) as const,
+  )
+  for (const mine of [nodes.slice(2), nodes.slice(2).reverse()])
+    expect([3, 4].map((total) => permitsFitInTotal(nodes, mine, total))).toEqual([false, true])
+})
