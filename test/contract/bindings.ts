@@ -31,8 +31,8 @@ export const BINDINGS = {
     batches: { full: DATABASES },
     table: MYSQL_IN_DEEP_RUN,
     costs: { full: ['postgres', 'mariadb'] },
-    histories: { full: ['postgres', 'mariadb'] },
-    demo: { full: ['postgres', ...inMatrixRun('mariadb')] },
+    histories: { full: ['postgres'], deep: ['mariadb'] },
+    demo: { deep: ['postgres', ...inMatrixRun('mariadb')] },
     // Faults.
     races: { full: DATABASES },
     exclusion: MYSQL_IN_DEEP_RUN,
@@ -41,17 +41,17 @@ export const BINDINGS = {
     settings: MYSQL_IN_DEEP_RUN,
     rows: { full: ['postgres', 'mariadb'] },
     silence: { full: ['postgres', 'mariadb'] },
-    innodb: { full: ['mysql', 'mariadb'] },
+    innodb: { full: ['mariadb'], deep: ['mysql'] },
     // PostgreSQL runs these from files in test/stores/sql/postgres, which add tests of their own.
-    confirm: { full: ['mysql', 'mariadb'] },
-    'sql-guard': { full: ['mysql', 'mariadb'] },
+    confirm: { full: ['mariadb'], deep: ['mysql'] },
+    'sql-guard': { full: ['mariadb'], deep: ['mysql'] },
     server: { deep: ['mysql', 'mariadb'] },
   },
   zookeeper: {
     // The versions divide the objects between them.
     contract: { full: ['3.8', '3.9'] },
     // The default is 3.8, or the installation that HOLDFAST_ZOOKEEPER names.
-    starvation: { full: ['default'] },
+    starvation: { deep: ['default'] },
     standby: { full: ['default'] },
   },
 } as const

@@ -61,6 +61,7 @@ export const LEFT_TO_DEEP_RUN = [
   'the safety run on replicas, Sentinels, a cluster, five masters, a PostgreSQL standby, MySQL, MariaDB and ZooKeeper',
   "the older releases, the releases' own tests on real servers, and Java's Redisson",
   'repetitions on more clients, topologies, databases, bundlers and runtimes',
+  "the slowest tests of single features, such as a ZooKeeper ensemble, Curator, proxies and most of the manual's programs",
   'the search with new seeds',
 ]
 

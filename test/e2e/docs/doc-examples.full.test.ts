@@ -138,7 +138,7 @@ test('every @example in src/ type-checks', { timeout: 120_000 }, () => {
 })
 
 test('every code block in the README and the manual type-checks', { timeout: 120_000 }, () => {
-  // The tutorial's files import each other. tutorial.full.test.ts runs them.
+  // The tutorial's files import each other. tutorial.deep.test.ts runs them.
   const pages = readdirSync(join(ROOT, 'docs')).filter(
     (file) => file.endsWith('.md') && file !== 'tutorial.md',
   )

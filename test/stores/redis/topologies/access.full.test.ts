@@ -46,7 +46,7 @@ describe('a test server with TLS, a password and users', () => {
   })
 })
 
-// In CI, connect.full.test.ts starts both topologies with TLS and a password.
+// connect.deep.test.ts starts both topologies with TLS and a password.
 if (IS_MATRIX_RUN)
   describe('test topologies with TLS and a password', () => {
     it(
