@@ -1,19 +1,16 @@
-/** Connecting by URL to a server that is not listening yet, or that refuses the login. */
+/** Connecting by URL to a server that is not listening yet, refuses the login, or closes the connection. */
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { Holdfast } from '../../../../src/index.js'
+import { createHoldfast, Holdfast } from '../../../../src/index.js'
 import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
+import { onlyInstalled } from '../../../support/addresses.js'
 import { eventually } from '../../../support/eventually.js'
 import '../../../support/glide.js'
 import { startProxy } from '../../../support/proxy.js'
+import { raw } from '../../../support/raw.js'
 import { startRedis } from '../../../support/server.js'
 
 /** Far longer than the test timeout. */
 const LONG_TIMEOUT_MS = 3_600_000
-
-function onlyInstalled(library: string) {
-  return async (name: string): Promise<unknown> =>
-    name === library ? ((await import(library)) as unknown) : undefined
-}
 
 describe.each(['ioredis', 'redis', '@valkey/valkey-glide', 'iovalkey', '@redis/client'])(
   'connecting by URL with %s',
@@ -74,3 +71,19 @@ it('connect() throws a `TypeError`, not a connection error, when the client libr
   await expect(connecting).rejects.toThrow(/found the package 'ioredis', but cannot load it: Dynamic require/)
   await expect(connecting).rejects.toBeInstanceOf(TypeError)
 })
+
+// On real sockets, because a new connection to 127.0.0.1 is established sooner than a simulated one.
+it.each(['ioredis5', 'ioredis', 'redis5', 'redis', '@valkey/valkey-glide'])(
+  'a client that connect() created with %s reconnects after the server has closed its connection',
+  async (library) => {
+    await using server = await startRedis()
+    await using admin = await raw(server.port)
+    const connection = await connectTo(`redis://127.0.0.1:${server.port}`, 10_000, onlyInstalled(library))
+    onTestFinished(() => connection.close())
+    await using holdfast = createHoldfast(connection.client)
+    for (let round = 0; round < 3; round++) {
+      expect(await admin.command('CLIENT', 'KILL', 'TYPE', 'normal')).toBeGreaterThan(0)
+      expect(await holdfast.lock('x').using(() => 'locked')).toBe('locked')
+    }
+  },
+)

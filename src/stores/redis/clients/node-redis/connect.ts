@@ -80,10 +80,13 @@ function reconnectAfterLostHandshake(client: ConnectableNodeRedis, closed: Abort
  * lost command would take a reply of the next handshake, and the client would never become ready.
  */
 function skipWriteAfterError(client: ConnectableNodeRedis): void {
+  const resume = (): void => client._unpause?.()
   client.on('error', () => {
     client._pause?.()
-    void afterEventLoopTurns(1).then(() => client._unpause?.())
+    void afterEventLoopTurns(1).then(resume)
   })
+  // The next socket can connect within that turn, and a paused client would never send its handshake.
+  client.on('connect', resume)
 }
 
 /**
