@@ -46,7 +46,7 @@ const laterTierPatterns = LATER_TIERS[process.env['HOLDFAST_TESTS'] ?? ''] ?? []
 /** Every lock type sends the same statements, so the deep run has only part of the shared suites on the second SQLite library. */
 const repeatedSqlitePatterns =
   process.env['HOLDFAST_TESTS'] === 'other-sqlite' && !IS_FULL_MATRIX
-    ? ['**/{contract-[23],histories}.full.test.ts']
+    ? ['**/{contract-[23],histories,starvation}.*.test.ts']
     : []
 
 /** The smoke tests of the runtimes that tools/test/test.mjs could not download, and has reported as left out. */

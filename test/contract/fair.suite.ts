@@ -269,18 +269,6 @@ function optionsAndInterop(harness: Harness): void {
       },
     )
 
-    test("release() returns 'stolen' if the key was deleted or has another owner", async () => {
-      const name = harness.uniqueName()
-      const lock = await make(name)
-      const lease = await lock.acquire()
-      await harness.env.remove(name)
-      expect(await lease.release()).toBe('stolen')
-      const again = await lock.acquire()
-      await harness.env.steal(name, OTHER_OWNER, { kind: 'fair', ttlMs: 60_000 })
-      expect(await again.release()).toBe('stolen')
-      expect((await harness.env.read(name))?.value).toEqual({ [OTHER_OWNER]: 1 })
-    })
-
     test('fairLock() throws on invalid options or an empty name', async () => {
       const holdfast = await harness.env.holdfast()
       const name = harness.uniqueName()

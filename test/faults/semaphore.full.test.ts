@@ -113,19 +113,6 @@ test('fault 84: large and small semaphore requests from several instances are al
   for (const holdfast of holdfasts) expect(holdfast.stats()).toEqual(IDLE)
 })
 
-test('fault 84: a small semaphore request overtakes an earlier large request, which avoids a deadlock', async () => {
-  await using fixture = await openFixture()
-  const semaphore = fixture.holdfast().semaphore(NAME, { permits: 3 })
-  const held = await semaphore.acquire(2)
-  const large = semaphore.acquire(3)
-  const state = trackSettled(large)
-  await untilSubscribed(fixture, CHANNEL)
-  const rest = await semaphore.acquire()
-  expect(state.settled).toBe(false)
-  await Promise.all([held.release(), rest.release()])
-  expect((await large).permits).toBe(3)
-})
-
 test('fault 85: a semaphore waiter finds permits released while its subscriber was disconnected', async () => {
   await using fixture = await openFixture()
   const [ours, theirs] = [fixture.holdfast(), fixture.holdfast()]

@@ -2,6 +2,7 @@
 //   (no arguments)                       the quick run
 //   --full [tests | safety]              the tests of the gate that the quick run omits
 //   --deep [tests | safety | search]     the tests that the gate omits
+//   --releases                           the tests of earlier releases, from all tiers
 //   --coverage [vitest arguments]        branch coverage of src/
 //   --interop                            the extended interoperability tests, on every Redisson version
 //   --matrix [server …]                  each lock type, client and topology on other Redis/Valkey versions;
@@ -37,6 +38,7 @@ import { projectFlags } from './vitest.mjs'
 const PARTS = new Map([
   ['--full', ['tests', 'safety']],
   ['--deep', ['tests', 'safety', 'search']],
+  ['--releases', []],
   ['--interop', []],
 ])
 /** The tests whose results depend on the version of the Redis server. */
@@ -48,6 +50,12 @@ const MATRIX_FOLDERS = [
   ),
   '.cache/test/stores/redis/',
 ]
+
+async function runReleaseTests() {
+  const others = ['--project', '!timed-releases']
+  await runVitestStep('the releases', [...others, 'compat/releases/', '/releases.'])
+  await runVitestStep('the CLI tests of c80bc81', projectFlags(['timed-releases']))
+}
 
 async function runInteropTests() {
   const run = await provideInteropRun(REDISSON_VERSIONS)
@@ -73,8 +81,6 @@ async function runOtherMatrixTests() {
   if (projects.includes('zookeeper')) await tryProvide('ZooKeeper 3.9', () => ensureZookeeper('3.9'))
   const filters = ['/contract', '/starvation.', '/histories.', '/demo.']
   await runVitestStep('complete suites on the other stores', [...projectFlags(projects), ...filters])
-  if (await unpackEarlierReleases())
-    await runVitestStep('the contracts of the releases on Redis', ['--project', 'all-releases', '/redis-'])
   const otherSqlite = HAS_NODE_SQLITE ? USE_LIBSQL : await provideNode24()
   await runVitestStep('SQLite with its other library', projectFlags(['sqlite']), otherSqlite)
   await runVitestStep('the package and the CLI', projectFlags(PROGRAM_PROJECTS), await provideRuntimes())
@@ -110,6 +116,9 @@ switch (mode) {
     break
   case '--deep':
     await runDeepTests(parts)
+    break
+  case '--releases':
+    await runReleaseTests()
     break
   case '--coverage':
     await runCoverage(rest)

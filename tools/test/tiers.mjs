@@ -105,7 +105,7 @@ async function runDeepLanes(stores) {
       { args: [...projectFlags(['package']), DEEP_FILTER], env: await provideRuntimes() },
       await provideInteropRun(REDISSON_VERSIONS.slice(0, 1)),
       {
-        args: [...projectFlags(['sqlite']), FULL_FILTER],
+        args: [...projectFlags(['sqlite']), FULL_FILTER, DEEP_FILTER],
         env: { ...USE_LIBSQL, HOLDFAST_TESTS: 'other-sqlite' },
       },
     ],

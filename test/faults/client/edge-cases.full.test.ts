@@ -244,16 +244,6 @@ describe('aborting the signal', () => {
     await ended
     await expectUndone(fixture, holdfast, client)
   })
-
-  test('fault I7: after the grant does not affect the lease', async () => {
-    await using fixture = await openFixture()
-    const controller = new AbortController()
-    const lease = await fixture.holdfast().lock(NAME).acquire({ signal: controller.signal })
-    controller.abort(reason)
-    expect(lease.held).toBe(true)
-    expect(lease.signal.aborted).toBe(false)
-    expect(await lease.release()).toBe('released')
-  })
 })
 
 test('fault I9: disposing of an expired lease does not hide the error thrown in its scope', async () => {

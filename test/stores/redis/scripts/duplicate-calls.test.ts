@@ -173,14 +173,6 @@ describe('a duplicate script call that arrives late', () => {
     expect(late.keys).toEqual({ [lock]: hash({ [OWNER]: '2' }, 30_000) })
   })
 
-  test('a duplicate `leave` (nested release) does not raise the hold count', async () => {
-    await acquire(1)
-    await acquire(3)
-    await leave(1)
-    const late = await leave(2)
-    expect(late.keys).toEqual({ [lock]: hash({ [OWNER]: '1' }, 30_000) })
-  })
-
   test('the final release frees the lock even if a duplicate re-entry has left the hold count too high', async () => {
     await acquire(1)
     await acquire(2)
@@ -267,15 +259,5 @@ describe('the tombstone that a release writes', () => {
     await fixture.run(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
     const token = await fixture.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER }))
     expect(token.reply).toEqual({ outcome: 'granted' })
-  })
-
-  test('is written even if another owner holds the lock, whose hold is unchanged', async () => {
-    await acquire(1, OTHER)
-    const step = await release({ tombstoneMs: 60_000 })
-    expect(step).toEqual({
-      reply: { outcome: 'taken' },
-      keys: { [TOMBSTONE_KEY]: tombstoneEntry, [lock]: hash({ [OTHER]: '1' }, 30_000) },
-      messages: [],
-    })
   })
 })

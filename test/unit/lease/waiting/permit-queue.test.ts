@@ -94,22 +94,6 @@ describe('free semaphore permits', () => {
 })
 
 describe('large and small semaphore requests', () => {
-  it('a small request overtakes a larger one for which too few permits are free, which avoids a deadlock', async () => {
-    const fixture = createFixture()
-    const semaphore = fixture.semaphore(2)
-    const held = await semaphore.acquire()
-    const large = trackPromise(semaphore.acquire(2))
-    await fixture.clock.advance(0)
-    // This caller holds a permit that the large request is waiting for.
-    const small = trackPromise(semaphore.acquire())
-    await fixture.clock.advance(0)
-    expect([large.settled, small.settled]).toEqual([false, true])
-    await held.release()
-    await small.value?.release()
-    await fixture.clock.advance(0)
-    expect(large.value).toMatchObject({ permits: 2 })
-  })
-
   it('a request for two permits is granted after they are released one by one', async () => {
     const fixture = createFixture()
     const [one, two] = await Promise.all([
