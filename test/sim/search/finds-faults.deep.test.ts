@@ -69,7 +69,7 @@ test.for([
     fault: 'lets writers that time out shut out readers',
     check: 'held back',
     store: 'memory',
-    firstSeed: 3_539,
+    firstSeed: 36,
   },
 ] as const)('finds that 6cf754c3 $fault', TIMEOUT, async ({ check, store, firstSeed }) => {
   const library = libraryOf('6cf754c3')

@@ -247,6 +247,16 @@ function behindLongHolder(random: Random, object: ObjectKind): { callers: Caller
   const waitTimes = random.pick([[Infinity], [1_500, 3_000, 5_000], [1_500, 3_000]])
   const large: Caller = { object, isLarge: true, holdMs: [10, 30], pauseMs: [300, 1_500], waitTimes }
   const probe: Caller = { object, holdMs: [1, 1], pauseMs: [200, 400], waitTimes: [0] }
+  // As on a web server, a new request begins before the last has timed out, so some writer is always waiting.
+  if (random.chance(0.3)) {
+    const requests: Caller = {
+      ...large,
+      overlapsCalls: true,
+      waitTimes: [random.pick([1_500, 3_000, 6_000])],
+    }
+    const small: Caller = { ...probe, waitTimes: random.pick([[Infinity], [400, 2_000]]) }
+    return { callers: [[long], [small], [requests], [requests, small]], durationMs }
+  }
   return {
     callers: [[long, long], [probe], ...Array.from({ length: random.between(2, 4) }, () => [large])],
     durationMs,
