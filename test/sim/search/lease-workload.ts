@@ -85,7 +85,7 @@ export async function useLock(run: Run, worker: Worker, plan: Plan): Promise<voi
     }))
     if (minHold !== undefined) recordMinHold(operation, minHold)
     const use = () => useLease(operation, { lock, lease, hold: granted, terms })
-    await (requests?.whileHolding(operation, lease, use) ?? use())
+    await (requests?.whileHolding(operation, { lease, isRenewed: granted.isRenewed }, use) ?? use())
     if (plan.fail) throw WORK_ERROR
   }
   const title = `${plan.using ? 'using' : 'acquire'} ${claim.names.join(', ')}${claim.share < 1 ? ' (shared)' : ''}`

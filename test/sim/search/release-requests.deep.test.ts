@@ -71,3 +71,22 @@ test('requests reach the right calls if their record expires during holds and wa
   }
   expect(await countReached(scenario)).toBeGreaterThan(0)
 })
+
+test(
+  'a lease that is not renewed may run out while its holder waits for a lost request',
+  TIMEOUT,
+  async () => {
+    const callers = [
+      { object: 'lock', holdMs: [5, 120], pauseMs: [0, 500], waitTimes: [400], chances: { leaseTime: 1 } },
+    ] as const
+    const { findings, timeline } = await runScenario(
+      {
+        ...busyScenario('memory', 'lock', 'lose messages'),
+        processes: [{ callers }, { callers }, { callers }],
+      },
+      servers,
+    )
+    expect(timeline.some(({ text }) => text.endsWith('expired'))).toBe(true)
+    expect(findings).toEqual([])
+  },
+)

@@ -72,7 +72,11 @@ export class ReleaseRequests implements Disposable {
   }
 
   /** Runs the holder's work, and then keeps the lease until a request that is owed to it has arrived or is overdue. */
-  async whileHolding(operation: Operation, lease: Lease, work: () => Promise<void>): Promise<void> {
+  async whileHolding(
+    operation: Operation,
+    { lease, isRenewed }: { lease: Lease; isRenewed: boolean },
+    work: () => Promise<void>,
+  ): Promise<void> {
     const { history, scenario } = this.#run
     const holder = this.#participants.find(({ call }) => call === operation.call)
     if (holder === undefined) return work()
@@ -98,6 +102,9 @@ export class ReleaseRequests implements Disposable {
         ? Math.max(this.#owedMs(holder), grantedMs) + 3 * attemptMs + FIRST_POLLS_MS
         : Math.max(this.#owedMs(holder), grantedMs, this.#faultsEndMs) + RECOVERY_MS
     const isWaiting = () => holder.reachedMs === Infinity && lease.held
+    // After a fault, the request may arrive only with a poll, which a lease that is not renewed need not outlast.
+    if (!isRenewed && scenario.faults.length > 0 && isWaiting() && dueMs() < Infinity)
+      operation.expectsLoss = true
     while (isWaiting() && dueMs() < Infinity && history.nowMs <= dueMs()) await sleep(5)
     if (isWaiting() ? history.nowMs > dueMs() : holder.reachedMs < Infinity && holder.reachedMs > dueMs())
       operation.report(
