@@ -3,7 +3,7 @@ import type { FairLock, FairLockOptions, Lease } from '../../src/index.js'
 import { collectEvents, untilAsleep, startWaiting } from './events.js'
 import { eventLoopTurns, type TrackedPromise } from './concurrency.js'
 import { commonLockTests } from './common-lock.suite.js'
-import { lockHarness, OTHER_OWNER, type Depth, type Harness } from './harness.js'
+import { lockHarness, type Depth, type Harness } from './harness.js'
 
 /** Declares the contract of the fair lock. */
 export function fairSuite(harness: Harness, depth: Depth = 'complete'): void {

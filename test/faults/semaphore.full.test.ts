@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { simulateEachTest } from '../sim/each-test.js'
 import { eventually } from '../support/eventually.js'
-import { openFixture, trackSettled } from './support/fixture.js'
+import { openFixture } from './support/fixture.js'
 import { eventsFor, markHandled, IDLE, untilSubscribed } from './support/helpers.js'
 
 simulateEachTest()
