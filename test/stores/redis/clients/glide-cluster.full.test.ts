@@ -53,6 +53,12 @@ describe('the valkey-glide 2 cluster adapter', () => {
     expect(await failure(adapter.queryAt('127.0.0.1:1', ['PING']))).toMatchObject({ kind: 'connection' })
   })
 
+  it('sends each query without a key to another primary than the last, which may be dead', async () => {
+    const ports: string[] = []
+    for (let i = 0; i < 30; i++) ports.push(String(await adapter.query(['CONFIG', 'GET', 'port'])))
+    expect(ports.filter((port, i) => port === ports[i - 1])).toEqual([])
+  })
+
   it('runs scripts on the primary of their keys, with or without WAIT', async () => {
     for (const key of ['a', 'b', 'c']) {
       expect(await run(adapter, INCR, [key])).toBe(1)

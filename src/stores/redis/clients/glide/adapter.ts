@@ -91,6 +91,8 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
   readonly #errorTracker = new LastErrorTracker()
   /** True from a connection error until the next reply. */
   #seemsDisconnected = false
+  /** The key that routed the last query for which any primary would do. */
+  #lastRoutingKey = ''
   #serverGeneration = 0
   #serverGenerationEndMs = -Infinity
 
@@ -190,7 +192,7 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
   }
 
   async query(command: readonly string[], key?: string): Promise<RawReply> {
-    const route = routeByKey(key ?? String(Math.random()))
+    const route = routeByKey(key ?? this.#keyOnNextPrimary())
     try {
       return await this.#query(command, route)
     } catch (error) {
@@ -293,6 +295,18 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     this.#client = client
     this.#serverGenerationEndMs = -Infinity
     previousClient.close()
+  }
+
+  /**
+   * Returns a key on another primary than the last time. The library holds a command for a dead primary until it times
+   * out, so a retry must not go to the same one.
+   */
+  #keyOnNextPrimary(): string {
+    const lastPrimary = this.primaryOf(this.#lastRoutingKey)
+    const hasChoice = (this.#slotMap?.addresses.length ?? 0) > 1
+    do this.#lastRoutingKey = String(Math.random())
+    while (hasChoice && this.primaryOf(this.#lastRoutingKey) === lastPrimary)
+    return this.#lastRoutingKey
   }
 
   #primaryLocator(): PrimaryLocator {
