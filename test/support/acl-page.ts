@@ -1,8 +1,8 @@
-/** Parses the ACL rules out of docs/stores.md. */
+/** Parses the ACL rules out of docs/redis-rules.md. */
 import { readFileSync } from 'node:fs'
 
-const page = readFileSync(new URL('../../docs/stores.md', import.meta.url), 'utf8')
-const [, block = ''] = /^### ACL rules\n.*?^```\n(.*?)^```/ms.exec(page) ?? []
+const page = readFileSync(new URL('../../docs/redis-rules.md', import.meta.url), 'utf8')
+const [, block = ''] = /^## ACL rules\n.*?^```\n(.*?)^```/ms.exec(page) ?? []
 
 /** Maps the label of each line to its rules. An indented line continues the previous one. */
 const lines = new Map(
@@ -13,7 +13,7 @@ const lines = new Map(
 
 function rulesOf(name: string): readonly string[] {
   const line = lines.get(name)
-  if (line === undefined) throw new Error(`docs/stores.md has no rules for ${name}`)
+  if (line === undefined) throw new Error(`docs/redis-rules.md has no rules for ${name}`)
   const [, other] = /^as (\w+)/.exec(line) ?? []
   return [...(other === undefined ? [] : rulesOf(other)), ...(line.match(/[+~&]\S+/g) ?? [])]
 }

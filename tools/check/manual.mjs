@@ -1,15 +1,17 @@
 // Checks the documentation: its length, the width of table cells, and the links that lead to it from its own
-// pages, from messages and comments in the source, and from the README of each release.
+// pages, from messages and comments in the source, and from the README of each release. Every page and section
+// that the latest release packed must still exist.
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { RELEASES } from '../test/release.mjs'
+import { LATEST_RELEASE, RELEASES } from '../test/release.mjs'
 
 const MAX_README_LINES = 180
 const MAX_CELL_CHARACTERS = 150
 /** Folders whose files are not checked. */
 const IGNORED_FOLDERS = /^(\..*|node_modules|dist|build|coverage)$/
+const UNPACKED_PAGES = ['docs/architecture.md', 'docs/benchmarks.md']
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const readPage = (page) => readFileSync(join(root, page), 'utf8')
@@ -60,11 +62,11 @@ function toAnchor(heading) {
     .replaceAll(' ', '-')
 }
 
-function listAnchors(page) {
-  const headings = [...withoutCodeBlocks(readPage(page)).matchAll(/^#+ (.*)$/gm)].map(([, heading]) =>
+function listAnchors(markdown) {
+  const headings = [...withoutCodeBlocks(markdown).matchAll(/^#+ (.*)$/gm)].map(([, heading]) =>
     toAnchor(heading),
   )
-  const explicitAnchors = [...readPage(page).matchAll(/<a id="([^"]+)">/g)].map(([, id]) => id)
+  const explicitAnchors = [...markdown.matchAll(/<a id="([^"]+)">/g)].map(([, id]) => id)
   const headingAnchors = headings.map((heading, i) => {
     const duplicateCount = headings.slice(0, i).filter((earlierHeading) => earlierHeading === heading).length
     return duplicateCount === 0 ? heading : `${heading}-${duplicateCount}`
@@ -74,7 +76,7 @@ function listAnchors(page) {
 
 function checkLink(source, target, anchor) {
   if (!existsSync(join(root, target))) return [`${source}: broken link to ${target}`]
-  if (anchor === '' || !target.endsWith('.md') || listAnchors(target).includes(anchor)) return []
+  if (anchor === '' || !target.endsWith('.md') || listAnchors(readPage(target)).includes(anchor)) return []
   return [`${source}: ${target} has no section #${anchor}`]
 }
 
@@ -95,15 +97,25 @@ function findDeadMentions(file) {
   )
 }
 
+/** Returns the output of git. It is empty in a shallow clone, which lacks the releases: the test run reports that. */
+const git = (...args) => spawnSync('git', args, { cwd: root, encoding: 'utf8' }).stdout ?? ''
+
 function findDeadLinksOfRelease(commit) {
-  const { status, stdout } = spawnSync('git', ['show', `${commit}:README.md`], {
-    cwd: root,
-    encoding: 'utf8',
-  })
-  // A shallow clone lacks the releases, which the test run reports.
-  if (status !== 0) return []
   // Links within that README do not depend on today's pages.
-  return findDeadLinks('README.md', stdout.replaceAll('](#', ''), `README.md of ${commit}`)
+  const readme = git('show', `${commit}:README.md`).replaceAll('](#', '')
+  return findDeadLinks('README.md', readme, `README.md of ${commit}`)
+}
+
+function findLostSections(commit) {
+  const releasedPages = git('ls-tree', '--name-only', commit, 'docs/')
+    .split('\n')
+    .filter((page) => page.endsWith('.md') && !UNPACKED_PAGES.includes(page))
+  const lost = releasedPages.flatMap((page) =>
+    listAnchors(git('show', `${commit}:${page}`)).flatMap((anchor) =>
+      checkLink(`the manual of ${commit}`, page, anchor),
+    ),
+  )
+  return [...new Set(lost)]
 }
 
 const files = filesUnder('.')
@@ -116,6 +128,7 @@ const problems = [
   ...pages.flatMap((page) => findDeadLinks(page)),
   ...sources.flatMap(findDeadMentions),
   ...RELEASES.flatMap(findDeadLinksOfRelease),
+  ...findLostSections(LATEST_RELEASE),
 ]
 for (const problem of problems) console.log(problem)
 process.exitCode = problems.length === 0 ? 0 : 1

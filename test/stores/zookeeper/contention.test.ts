@@ -137,7 +137,7 @@ test.each([
   ['`fencedLock`', (holdfast: Holdfast) => holdfast.fencedLock('counted fenced lock')],
   ['`permitSemaphore`', (holdfast: Holdfast) => holdfast.permitSemaphore('counted pool', { permits: 2 })],
 ])('a free %s costs the requests and writes that the manual states', async (label, objectOf) => {
-  const manual = await readFile(new URL('../../../docs/stores.md', import.meta.url), 'utf8')
+  const manual = await readFile(new URL('../../../docs/zookeeper-rules.md', import.meta.url), 'utf8')
   const row = new RegExp(`^\\| a (?:free|permit of a) ${label}.*?\\| (\\d+) +\\| (\\d+) `, 'm').exec(manual)
   // A long session timeout keeps pings out of the count.
   const object = objectOf(await connect(3_600_000))
