@@ -30,6 +30,7 @@ type TraitKey =
   | 'watchesOnlyExisting'
   | 'seesProcesses'
   | 'ordered'
+  | 'queuesWaiters'
   | 'database'
   | 'checkName'
   | 'checkObject'

@@ -10,6 +10,7 @@ import * as lock from './model/lock.js'
 import * as multi from './model/multi.js'
 import * as mutex from './model/mutex.js'
 import * as permits from './model/permits.js'
+import { updateQueue } from './model/queue.js'
 import * as readWrite from './model/read-write.js'
 import { reserve } from './model/reservation.js'
 import * as semaphore from './model/semaphore.js'
@@ -150,6 +151,7 @@ export const objectHandlers: Handlers<ObjectOperation, [StateStore], false> = {
   'clock.inspect': ({ name }, store) => tick.inspectClock(store.read(name), store.clock.wall()),
 
   'reservation.set': (operation, store) => createHandler(operation.family, reserve)(operation, store),
+  'queue.update': (operation, store) => createHandler(operation.family, updateQueue)(operation, store),
 
   'list.describe': describeLock,
 }

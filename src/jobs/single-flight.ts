@@ -210,6 +210,8 @@ class FlightLock extends PlainLeaseLock {
       ...REENTRY,
       options,
       customWait,
+      // Every process must wake at a release, to look for the result.
+      ignoresQueue: true as const,
       callerPath: runtime.scope.current,
     }
     try {

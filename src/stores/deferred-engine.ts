@@ -76,6 +76,7 @@ class DeferredEngine implements Engine, Record<Exclude<keyof Engine, 'lockTable'
   readonly sessionBound: Engine['sessionBound']
   readonly watchesOnlyExisting: Engine['watchesOnlyExisting']
   readonly ordered: Engine['ordered']
+  readonly queuesWaiters: Engine['queuesWaiters']
   readonly database: Engine['database']
   readonly lockTable?: () => Promise<LockTable | undefined>
   /** Set on connecting. Only a lease can ask for it. */
@@ -100,6 +101,7 @@ class DeferredEngine implements Engine, Record<Exclude<keyof Engine, 'lockTable'
     this.sessionBound = traits.sessionBound
     this.watchesOnlyExisting = traits.watchesOnlyExisting
     this.ordered = traits.ordered
+    this.queuesWaiters = traits.queuesWaiters
     this.database = traits.database
     if (traits.hasLockTable === true)
       this.lockTable = async () => await (await this.#connectInTime()).lockTable?.()

@@ -7,7 +7,8 @@
  *
  *     held(owner: k) ──pass──▶ held(next owner: 1)
  *
- * - A new owner gets the lock only if it is free, the owner has no tombstone, and no reservation blocks the request.
+ * - A new owner gets the lock only if it is free, the owner has no tombstone, and no reservation or earlier waiter
+ *   blocks the request.
  * - Hold counts are absolute: `acquire` only raises them and `leave` only lowers them, so duplicates are harmless.
  * - A re-entry or a renewal never shortens the TTL.
  * - A release with `keepMs` replaces the owner with a placeholder, which holds the lock for exactly that time.
@@ -29,6 +30,7 @@ import type {
   ReleaseReply,
   RenewResult,
 } from '../operations.js'
+import { isBlockedByQueue } from './queue.js'
 import { FREE_LOCK_AVAILABILITY, isBlockedByReservation, RESERVED } from './reservation.js'
 import {
   withoutExpired,
@@ -66,7 +68,8 @@ export function acquire(
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const [holder] = counts.keys()
   if (holder !== undefined) return withoutWake(state, { outcome: 'busy', ttlMs: ttlOf(state, nowMs), holder })
-  if (isBlockedByReservation(state, operation, FREE_LOCK_AVAILABILITY)) return withoutWake(state, RESERVED)
+  if (isBlockedByReservation(state, operation, FREE_LOCK_AVAILABILITY) || isBlockedByQueue(state, operation))
+    return withoutWake(state, RESERVED)
   const acquiredState = { ...withHoldCount(state, owner, 1), expiresAtMs: nowMs + leaseMs }
   return { state: acquiredState, reply: { outcome: 'granted' }, wake: false }
 }

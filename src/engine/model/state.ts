@@ -46,6 +46,7 @@ export interface KeyState {
   readonly permits?: ReadonlyMap<string, number>
   /** The reservation by which a long-waiting caller keeps later callers from acquiring first. */
   readonly reservation?: Reservation | undefined
+  readonly queue?: WaiterQueue | undefined
   /** Maps each entry that [ends with its process](../../stores/sql/process-bound.ts) to that process. May list past entries. */
   readonly processes?: ReadonlyMap<string, string>
 }
@@ -63,6 +64,12 @@ export interface Reservation {
    * suspend its reservation and let other callers acquire first.
    */
   readonly permits: number
+  readonly endMs: number
+}
+
+/** The instances that wait for an exclusive lock, the longest wait first. See [queue.ts](./queue.ts). */
+export interface WaiterQueue {
+  readonly entries: readonly { readonly waiter: string; readonly sinceMs: number }[]
   readonly endMs: number
 }
 
@@ -165,7 +172,7 @@ export const FREE: KeyState = { value: undefined, expiresAtMs: Infinity, tombsto
 export function isEmpty(state: KeyState): boolean {
   const hasEntries = [state.tombstones, state.permits, state.holds].some((map) => (map?.size ?? 0) > 0)
   const hasRecords =
-    state.requests?.empty === false || state.round !== undefined || state.reservation !== undefined
+    state.requests?.empty === false || (state.round ?? state.reservation ?? state.queue) !== undefined
   return (
     state.value === undefined &&
     !hasEntries &&
@@ -180,7 +187,7 @@ export function isEmpty(state: KeyState): boolean {
  * queue entries are kept, because their own models remove them.
  */
 export function withoutExpired(storedState: KeyState, nowMs: number): KeyState {
-  const state = withLiveReservation(storedState, nowMs)
+  const state = withLiveQueue(withLiveReservation(storedState, nowMs), nowMs)
   const isValueExpired = state.value !== undefined && state.expiresAtMs <= nowMs
   const tombstones = state.tombstones
   const hasExpiredTombstone = [...tombstones].some(([, endMs]) => endMs <= nowMs)
@@ -211,6 +218,10 @@ export function withoutExpired(storedState: KeyState, nowMs: number): KeyState {
 function withLiveReservation(state: KeyState, nowMs: number): KeyState {
   const { reservation } = state
   return reservation === undefined || reservation.endMs > nowMs ? state : { ...state, reservation: undefined }
+}
+
+function withLiveQueue(state: KeyState, nowMs: number): KeyState {
+  return state.queue === undefined || state.queue.endMs > nowMs ? state : { ...state, queue: undefined }
 }
 
 function liveHolds(holds: KeyState['holds'], nowMs: number): KeyState['holds'] {

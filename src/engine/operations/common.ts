@@ -37,7 +37,7 @@ export interface ProcessBound {
   readonly endsWithProcess?: boolean
 }
 
-/** The reply when the lock or permits are available, but are reserved for a caller that has waited longer. */
+/** The reply when the lock or permits are available, but a caller that has waited longer goes first. */
 export interface ReservedReply {
   readonly outcome: 'reserved'
 }

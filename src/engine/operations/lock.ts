@@ -16,9 +16,10 @@ import type {
   WrongTypeReply,
 } from './common.js'
 import type { BadTokenReply, FencedGrantedReply } from './fenced.js'
+import type { Queueable } from './queue.js'
 
 /** Acquires a re-entrant lock. `count` is the resulting hold count: 1 for a new owner, more for a re-entry. */
-export interface LockAcquire extends Reservable {
+export interface LockAcquire extends Reservable, Queueable {
   readonly op: 'lock.acquire'
   readonly name: string
   readonly owner: string

@@ -11,9 +11,10 @@ import type {
   RenewReply,
   Reservable,
 } from './common.js'
+import type { Queueable } from './queue.js'
 
 /** Acquires a mutex for a new owner. */
-export interface MutexAcquire extends Reservable {
+export interface MutexAcquire extends Reservable, Queueable {
   readonly op: 'mutex.acquire'
   readonly name: string
   readonly owner: string

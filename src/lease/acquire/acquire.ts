@@ -3,6 +3,7 @@ import { publishFailure, publishGranted, publishStart, publishTimeout } from '..
 import { checkCallMayStart } from '../commands/run-call.js'
 import type { HeldLease } from '../hold/lease.js'
 import { recordReadLockResult } from '../hold/scope.js'
+import { typeOf } from '../targets/target.js'
 import { Busy, LockCall } from '../waiting/lock-call.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { attempt, leaseMsOf, undoAttempts } from './attempt.js'
@@ -69,6 +70,7 @@ function createCall(runtime: LockRuntime, request: AcquireRequest): LockCall {
         nested || request.parentChecksNesting === true ? undefined : findBlockingLease(runtime, request),
       permits: request.permits,
       backoff: request.backoff,
+      usesQueue: !nested && usesQueue(runtime, request),
     })
     publishStart(runtime, call)
     return call
@@ -80,6 +82,15 @@ function createCall(runtime: LockRuntime, request: AcquireRequest): LockCall {
       Error.captureStackTrace(error, acquire)
     throw error
   }
+}
+
+/** The members of a group ignore the queue, because their places in several queues could block each other. */
+function usesQueue(
+  { commands }: LockRuntime,
+  { target, options, subCall, ignoresQueue }: AcquireRequest,
+): boolean {
+  if (options.waitTimeMs === 0 || subCall !== undefined || ignoresQueue === true) return false
+  return commands.engine.queuesWaiters === true && typeOf(target).queueFamily !== undefined
 }
 
 /** Whether the call can take the fast path: an exclusive lock that no other local caller is acquiring. */

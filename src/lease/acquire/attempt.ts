@@ -4,14 +4,13 @@ import { EngineError, newDelivery, type Delivery } from '../../engine/engine.js'
 import type { ReplyOf } from '../../engine/operations.js'
 import { NotInitialisedError } from '../../errors.js'
 import { ownTtlOf } from '../../options/options.js'
-import { Busy, type LockCall, type PreviousHolder } from '../waiting/lock-call.js'
+import { Busy, BUSY_BEHIND, BUSY_RESERVED, type LockCall, type PreviousHolder } from '../waiting/lock-call.js'
 import { toEngineError, maybeApplied } from '../commands/failures.js'
 import { makeLease } from '../hold/lease-subtypes.js'
 import type { HeldLease } from '../hold/lease.js'
 import { planRetryInEngineQueue, skipHeadIfIdle, queueEntryTtlMs } from './engine-queue.js'
 import { invalidTokenError, wrongLockTypeError } from './holders.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
-import { DEFAULT_MAX_POLL_MS } from '../waiting/poll-schedule.js'
 import { RESERVED_RETRY_MS, waitedMsOf } from '../waiting/reserver.js'
 import { typeOf } from '../targets/target.js'
 import type { AcquireOperation, PassOperation } from '../targets/lock-type.js'
@@ -21,12 +20,6 @@ import { holdsReadLease } from '../hold/scope.js'
 
 /** If this many grants expire before their replies arrive, the lease time is considered too short. */
 const MAX_LATE_GRANTS = 3
-/** The result when there is room for the call, but it is reserved for a caller that has waited longer. */
-export const BUSY_RESERVED: Busy = new Busy(
-  undefined,
-  { expiresInMs: RESERVED_RETRY_MS, minDelayMs: 5, maxDelayMs: DEFAULT_MAX_POLL_MS },
-  true,
-)
 
 /**
  * Sends one acquire command. Resolves to `retry` if the grant had already expired on arrival, if the engine
@@ -40,7 +33,13 @@ export function attempt(runtime: LockRuntime, call: LockCall): Promise<HeldLease
   const ttlMs = leaseMsOf(runtime, call)
   const deadlineMs = call.attemptDeadline(commands.timeoutMs, nowMs)
   const previousHolder = call.takePreviousHolder()
-  const params = { leaseMs: ttlMs, waitedMs: waitedMsOf(call, nowMs) }
+  const yields =
+    call.usesQueue && previousHolder === undefined && runtime.queues.find(call.target)?.yields !== false
+  const params = {
+    leaseMs: ttlMs,
+    waitedMs: waitedMsOf(call, nowMs),
+    waiter: yields ? runtime.waiterId : undefined,
+  }
   const operation = bindIf(
     endsWithProcess(runtime, call.options),
     buildHandOffOperation(call, previousHolder, params) ?? buildAcquireOperation(runtime, call, params),
@@ -48,13 +47,14 @@ export function attempt(runtime: LockRuntime, call: LockCall): Promise<HeldLease
   return commands.send(operation, delivery, { deadlineMs, keepAlive: true, interrupt: call }).then(
     (reply) => {
       previousHolder?.settle(reply.outcome === 'granted' ? 'replaced' : 'not-replaced')
-      return interpretReply(runtime, call, {
+      const result = interpretReply(runtime, call, {
         reply,
         delivery,
         wallOffsetMs,
         ttlMs,
         isHandOff: previousHolder !== undefined,
       })
+      return yields && result === BUSY_RESERVED ? BUSY_BEHIND : result
     },
     (error: unknown) => {
       previousHolder?.settle(failedHandOffOutcome(error, delivery))
@@ -70,12 +70,13 @@ export function attempt(runtime: LockRuntime, call: LockCall): Promise<HeldLease
 interface AttemptParams {
   readonly leaseMs: number
   readonly waitedMs: number
+  readonly waiter: string | undefined
 }
 
 function buildAcquireOperation(
   runtime: LockRuntime,
   call: LockCall,
-  { leaseMs, waitedMs }: AttemptParams,
+  { leaseMs, waitedMs, waiter }: AttemptParams,
 ): AcquireOperation {
   const { target, owner, writerOwner, options } = call
   const type = typeOf(target)
@@ -91,6 +92,7 @@ function buildAcquireOperation(
     writer: writerOwner,
     holdsReadLock: holdsReadLock && runtime.commands.engine.ordered === true,
     waitedMs: holdsReadLock ? undefined : waitedMs,
+    waiter,
   })
 }
 

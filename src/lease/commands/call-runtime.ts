@@ -12,6 +12,8 @@ export interface CallRuntime {
   readonly commands: Commands
   /** The ID of this `Holdfast` instance. Every owner ID from `newOwner` starts with it. */
   readonly clientId: string
+  /** The instance's ID in the queues of locks: 16 digits of `clientId`, which fit into a channel's name. */
+  readonly waiterId: string
   /** Whether `close` was called. */
   readonly closing: boolean
   /** Aborts as soon as `close` is called, while running work may still be draining. */

@@ -20,13 +20,14 @@ const hashLock: LockType = {
   expectedData: "a lock (a hash of owners; to share another library's SET NX lock, use mutex())",
   polls: false,
   topic: ({ name }) => ({ family: 'lock', name }),
-  acquire: ({ name }, owner, { count, leaseMs, waitedMs }) => ({
+  acquire: ({ name }, owner, { count, leaseMs, waitedMs, waiter }) => ({
     op: 'lock.acquire',
     name,
     owner,
     count,
     leaseMs,
     waitedMs,
+    waiter,
   }),
   leave: ({ name }, owner, count) => ({ op: 'lock.leave', name, owner, count }),
   release: ({ name }, owner, { keepMs, tombstoneMs }) => ({
@@ -44,6 +45,7 @@ const hashLock: LockType = {
 const lock: LockType = {
   ...hashLock,
   reserves: { family: 'lock', permits: 1 },
+  queueFamily: 'lock',
   pass: ({ name }, owner, nextOwner) => ({
     op: 'lock.pass',
     name,
@@ -94,13 +96,15 @@ const fenced: LockType = {
   eventType: 'fencedLock',
   hasTokens: true,
   reserves: { family: 'lock', permits: 1 },
-  acquire: ({ name }, owner, { count, leaseMs, waitedMs }) => ({
+  queueFamily: 'lock',
+  acquire: ({ name }, owner, { count, leaseMs, waitedMs, waiter }) => ({
     op: 'fenced.acquire',
     name,
     owner,
     count,
     leaseMs,
     waitedMs,
+    waiter,
   }),
   pass: ({ name }, owner, nextOwner) => ({
     op: 'fenced.pass',
@@ -113,11 +117,18 @@ const fenced: LockType = {
 }
 
 /** The lock type of a leader election. The leader is the holder of the fenced lock with the same name. */
-const leader: LockType = { ...fenced, eventType: 'leader', waitsIndefinitely: true, reserves: undefined }
+const leader: LockType = {
+  ...fenced,
+  eventType: 'leader',
+  waitsIndefinitely: true,
+  reserves: undefined,
+  queueFamily: undefined,
+}
 
 const spin: LockType = {
   ...lock,
   eventType: 'spinLock',
+  queueFamily: undefined,
   topic: () => undefined,
   release: ({ name }, owner, { keepMs, tombstoneMs }) => ({
     op: 'spin.release',
@@ -135,13 +146,15 @@ const mutex: LockType = {
   expectedData: 'a mutex (a string)',
   polls: true,
   reserves: { family: 'mutex', permits: 1 },
+  queueFamily: 'mutex',
   topic: ({ name }) => ({ family: 'mutex', name }),
-  acquire: ({ name }, owner, { leaseMs, waitedMs }) => ({
+  acquire: ({ name }, owner, { leaseMs, waitedMs, waiter }) => ({
     op: 'mutex.acquire',
     name,
     owner,
     leaseMs,
     waitedMs,
+    waiter,
   }),
   leave: () => undefined,
   release: ({ name }, owner, { keepMs, tombstoneMs }) => ({

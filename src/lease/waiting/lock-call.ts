@@ -6,7 +6,8 @@ import { typeOf, type Target } from '../targets/target.js'
 import type { HeldLease, LeaseRuntime } from '../hold/lease.js'
 import type { LiveStep, LeasePath, Scope } from '../hold/scope.js'
 import type { PresenceRecord } from '../targets/presence-record.js'
-import type { RetryPlan } from './poll-schedule.js'
+import { DEFAULT_MAX_POLL_MS, type RetryPlan } from './poll-schedule.js'
+import { RESERVED_RETRY_MS } from './reserver.js'
 
 /**
  * The result of trying to acquire a lock that is not available. If it is the call's final result,
@@ -29,6 +30,15 @@ export class Busy {
     this.retryPlan = retryPlan
   }
 }
+
+/** The result when there is room for the call, but it is reserved for a caller that has waited longer. */
+export const BUSY_RESERVED: Busy = new Busy(
+  undefined,
+  { expiresInMs: RESERVED_RETRY_MS, minDelayMs: 5, maxDelayMs: DEFAULT_MAX_POLL_MS },
+  true,
+)
+/** The same for an attempt that has yielded to the lock's queue. The store does not say which of the two refused it. */
+export const BUSY_BEHIND: Busy = new Busy(undefined, BUSY_RESERVED.retryPlan, true)
 
 /** The permit counts of a semaphore, as reported in a reply. */
 export interface PermitCount {
@@ -92,6 +102,8 @@ export interface LockCallConfig extends CallContext {
   readonly permits?: number | undefined
   /** Sets the delays between retries for lock types that send no release notifications. */
   readonly backoff?: BackoffPolicy | undefined
+  /** Whether the call takes its turn in [the lock's queue](./queue-place.ts). @defaultValue false */
+  readonly usesQueue?: boolean | undefined
 }
 
 /** One call of `acquire` or a related method, until it gets a lease or gives up. */
@@ -101,6 +113,7 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
   readonly group: LockGroup | undefined
   readonly permits: number
   readonly backoff: BackoffDelays | undefined
+  readonly usesQueue: boolean
   /** For a read inside a write lease, the owner ID of that write lease. Otherwise empty. */
   writerOwner = ''
   /** The lock's holder, as reported in the store's latest reply to this call. */
@@ -123,6 +136,7 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     this.group = config.group
     this.permits = config.permits ?? 1
     this.backoff = config.backoff && new BackoffDelays(config.backoff)
+    this.usesQueue = config.usesQueue ?? false
     this.#callerPath = config.callerPath
     this.#owner = config.owner
   }

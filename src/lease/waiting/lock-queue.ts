@@ -11,6 +11,7 @@ import { Busy, type LockCall, type PreviousHolder } from './lock-call.js'
 import { DEFAULT_MAX_POLL_MS, PollSchedule } from './poll-schedule.js'
 import { MissedReleaseDetector, type ObservedHolder } from './missed-release.js'
 import { Outage, type FailedAttempt, type WakeReason } from './outage.js'
+import { lastStretchAtMs, QueuePlace } from './queue-place.js'
 import { Reserver, type ReservingWaiter } from './reserver.js'
 import { HandOffBudget, HandOffCooldown } from './hand-off-fairness.js'
 
@@ -79,6 +80,10 @@ export class LockQueue {
    * use.
    */
   #reserver: Reserver | undefined
+  /** This instance's place among the waiting processes. Created on first use. */
+  #place: QueuePlace | undefined
+  /** The caller whose wait ends first. It may have left. */
+  #mostUrgent: LockCall | undefined
   /**
    * The owner ID of the lock's holder, as last reported by the store. An empty string means that the lock was
    * free but reserved for another waiter.
@@ -124,6 +129,11 @@ export class LockQueue {
     return this.#reserver?.holdsBackReader(startedMs) === true
   }
 
+  /** Whether the next attempt lets a process that has waited longer go first. */
+  get yields(): boolean {
+    return this.#place?.yields ?? true
+  }
+
   /** Whether the first caller should try to acquire the lock now instead of sleeping. */
   get attemptDue(): boolean {
     return this.#attemptDue
@@ -143,6 +153,10 @@ export class LockQueue {
     }
     this.#followers ??= new Set()
     this.#followers.add(call)
+    if (call.deadlineMs < (this.#mostUrgent?.deadlineMs ?? -Infinity)) {
+      this.#mostUrgent = call
+      this.#place?.update()
+    }
     return false
   }
 
@@ -174,9 +188,13 @@ export class LockQueue {
     const newHead = this.#head
     if (newHead === undefined) {
       this.#cooldown?.end()
+      this.#place?.leave(false)
       this.#subscription.unsubscribe()
       this.#dependencies.onEmpty()
-    } else this.#sleepingFollowers.wake(newHead, 'turn')
+    } else {
+      this.#place?.update()
+      this.#sleepingFollowers.wake(newHead, 'turn')
+    }
   }
 
   /**
@@ -226,6 +244,7 @@ export class LockQueue {
     this.#lastRefusal =
       head === undefined || head.group ? undefined : new Busy({ holder: head.owner, ttlMs: leaseMs })
     this.#reserver?.recordSuccess()
+    this.#place?.leave(true)
     if (!this.#isHandOffCommandPending) this.#handOffBudget = undefined
     this.#isHandOffCommandPending = false
     this.#attemptDue = false
@@ -242,6 +261,7 @@ export class LockQueue {
     if (blocker !== undefined) this.checkForMissedRelease(blocker)
     this.recordReply()
     this.#lastRefusal = refusal
+    this.#placeOfHead()?.recordRefusal(refusal)
     this.#trackHolder(blocker)
     const expiresInMs = retryPlan?.expiresInMs ?? blocker?.ttlMs ?? -1
     this.#pollSchedule.recordReply(this.#dependencies.runtime.clock.now(), expiresInMs, retryPlan)
@@ -335,13 +355,16 @@ export class LockQueue {
       this.#callerCountByPollInterval &&
       Math.min(call.options.pollMs ?? DEFAULT_MAX_POLL_MS, ...this.#callerCountByPollInterval.keys())
     const nowMs = this.#dependencies.runtime.clock.now()
-    const nextPoll = this.#pollSchedule.next(nowMs, {
+    const scheduledPoll = this.#pollSchedule.next(nowMs, {
       pollMs,
       backoff,
       aligned: this.#subscription.readsStore,
     })
+    const nextPoll =
+      this.#place?.hasPlannedAttempt === true ? { ...scheduledPoll, atMs: Infinity } : scheduledPoll
     const wakeReason = await this.#pause(call, nextPoll.atMs - nowMs)
-    const pollIsDue = wakeReason === 'timeout' && nextPoll.atMs < deadlineMs
+    const pollIsDue =
+      wakeReason === 'timeout' && nextPoll.atMs < deadlineMs && this.#place?.hasPlannedAttempt !== true
     this.#pollSchedule.recordPoll(pollIsDue ? nextPoll.cause : undefined)
     if (wakeReason === 'interrupted') return false
     if (wakeReason === 'timeout' && !pollIsDue) return !call.overdue
@@ -424,8 +447,47 @@ export class LockQueue {
   /** A member of a multi-lock reserves with the wait of the whole call. A red lock has no single store to ask. */
   #reservingWaiter(permits: number): ReservingWaiter | undefined {
     const call = this.#head
-    if (call === undefined || call.group !== undefined) return undefined
+    if (call === undefined || call.group !== undefined || this.#place?.mayBeBehind === true) return undefined
     return { startedMs: (call.parent ?? call).startedMs, permits, attemptAtMs: this.#attemptAtMs }
+  }
+
+  #placeOfHead(): QueuePlace | undefined {
+    const family = typeOf(this.target).queueFamily
+    if (family === undefined || this.#head?.usesQueue !== true) return this.#place
+    return (this.#place ??= new QueuePlace({
+      runtime: this.#dependencies.runtime,
+      family,
+      name: this.target.name,
+      releases: this.#subscription,
+      head: () => this.#head,
+      lastStretchAtMs: () => this.#lastStretchAtMs(),
+      isAttemptInFlight: () => this.#attemptAtMs !== undefined,
+      retry: () => {
+        this.wakeHead('poll')
+      },
+      onPlaceChanged: (hasMovedUp) => {
+        // Those that were served before it have not overtaken it.
+        if (hasMovedUp) {
+          this.#lastHolder = undefined
+          this.#reserver?.reset()
+        } else this.#reserver?.headChanged()
+      },
+    }))
+  }
+
+  /** Searches the callers only when the answer matters, because there may be thousands. */
+  #lastStretchAtMs(): number {
+    let call = this.#mostUrgent
+    if (
+      call === undefined ||
+      (!this.has(call) && lastStretchAtMs(call) <= this.#dependencies.runtime.clock.now())
+    ) {
+      call = this.#head
+      for (const other of this.#followers ?? [])
+        if (other.deadlineMs < (call?.deadlineMs ?? Infinity)) call = other
+      this.#mostUrgent = call
+    }
+    return call === undefined ? Infinity : lastStretchAtMs(call)
   }
 
   /** Stops passing the lock between local callers, and gives other processes a chance to acquire it. */
@@ -467,11 +529,13 @@ export class LockQueue {
     this.#missedReleaseDetector.reset()
     if (notification === 'down') {
       this.#pollSchedule.recordSubscriptionDown()
+      this.#place?.update()
       this.#wakeHead?.('poll')
       return
     }
+    if (notification !== 'one') this.#place?.recordResync()
     if (notification === 'resync') this.#cooldown?.end()
-    else if (this.#cooldown?.skipsRelease() === true) return
+    else if (this.#place?.skipsRelease() === true || this.#cooldown?.skipsRelease() === true) return
     this.#attemptDue = true
     this.#pollSchedule.recordMessage()
     const cause = notification === 'resync' ? 'resync' : 'message'

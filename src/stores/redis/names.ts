@@ -99,6 +99,12 @@ export function reservationKey(family: Topic['family'], name: string): string {
   return family === 'semaphore' ? requestKey(name, suffix) : lockTombstoneKey(name, suffix)
 }
 
+/** Returns the key of the queue of a lock or mutex. It is named like the reservation, for the same reasons. */
+export function queueKey(family: 'lock' | 'mutex', name: string): string {
+  const suffix = name.includes('{') ? 'queue:tagged' : 'queue'
+  return family === 'mutex' ? mutexTombstoneKey(name, suffix) : lockTombstoneKey(name, suffix)
+}
+
 /**
  * Returns the key that stores a latch's round id. A latch is reusable, and this id distinguishes one use from
  * the next. The key is built with `requestKey`, using `round` as the request id. No real request has that id.
@@ -129,7 +135,8 @@ export function keyspaceChannelPrefix(database: number): string {
 }
 
 /** Returns the pub/sub channel for a topic. */
-export function channelOf({ family, name, owner }: Topic): string {
+export function channelOf({ family, name, owner, waiter }: Topic): string {
+  if (waiter !== undefined) return `${channelOf({ family, name })}:${waiter}`
   switch (family) {
     case 'lock':
       // Each waiter on a fair lock has its own channel.

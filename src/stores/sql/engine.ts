@@ -31,6 +31,7 @@ import { unescapeName, rowIdOf } from './dialects/names.js'
 import { DatabaseListeners, type DatabaseListenersDependencies } from './notifications/database-listeners.js'
 import { PollingListeners } from './notifications/polling-listeners.js'
 import { MetadataRows } from './metadata-rows.js'
+import { QueueRows } from './queue-rows.js'
 import type { PrepareStep } from './rows/request.js'
 import { Rows } from './rows/rows.js'
 import { Heartbeat } from './notifications/heartbeat.js'
@@ -69,12 +70,14 @@ export class SqlEngine implements Engine {
   /** Limits the size of a multi-lock's transaction, and the number of rows that it locks. */
   readonly maxNames = 100
   readonly seesProcesses: boolean
+  readonly queuesWaiters: boolean
   readonly #processes: Processes | undefined
   readonly #orphanMonitor: OrphanMonitor | undefined
   readonly #connections: Connections
   readonly #table: Table
   readonly #rows: Rows
   readonly #metadata: MetadataRows
+  readonly #queues: QueueRows
   readonly #listeners: Listeners
   readonly #heartbeat: Heartbeat
   readonly #sweeper: Sweeper
@@ -115,6 +118,8 @@ export class SqlEngine implements Engine {
       onNotification: (name) => this.#rows.presumeFree(name),
     })
     this.#metadata = new MetadataRows(this.#table, clock)
+    this.queuesWaiters = listener?.dialect === 'postgres'
+    this.#queues = new QueueRows(this.#table)
     this.#heartbeat = new Heartbeat(clock, this.#table)
     this.#sweeper = new Sweeper(clock, this.#table)
     const connections = this.#connections
@@ -259,6 +264,8 @@ export class SqlEngine implements Engine {
       case 'presence.read':
       case 'presence.delete':
         return this.#metadata.execute(operation, delivery)
+      case 'queue.update':
+        return this.#queues.update(operation, delivery)
       case 'list.describe':
         return this.#describeLock(operation)
       case 'multi.release':

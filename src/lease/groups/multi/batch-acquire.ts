@@ -1,13 +1,7 @@
 import { newDelivery } from '../../../engine/engine.js'
 import type { MultiAcquireReply } from '../../../engine/operations.js'
-import {
-  BUSY_RESERVED,
-  createLease,
-  leaseMsOf,
-  throwIfLeaseTooShort,
-  replaceOwner,
-} from '../../acquire/attempt.js'
-import { Busy, LockCall } from '../../waiting/lock-call.js'
+import { createLease, leaseMsOf, throwIfLeaseTooShort, replaceOwner } from '../../acquire/attempt.js'
+import { Busy, BUSY_RESERVED, LockCall } from '../../waiting/lock-call.js'
 import { maybeApplied } from '../../commands/failures.js'
 import type { HeldLease } from '../../hold/lease.js'
 import { wrongLockTypeError } from '../../acquire/holders.js'

@@ -7,7 +7,7 @@ import type {
   Handlers,
   InspectReply,
 } from '../../../engine/operations.js'
-import { fencingTokenKey, lockTombstoneKey, reservationKey } from '../names.js'
+import { fencingTokenKey, lockTombstoneKey, queueKey, reservationKey } from '../names.js'
 import * as scripts from '../scripts.js'
 import { inspectLock } from './lock.js'
 import { withBusyFallback } from './slot-migration.js'
@@ -16,11 +16,11 @@ import { IGNORE_RESERVATIONS, type ScriptRunner } from './script-runner.js'
 /** The handlers for fenced lock operations. */
 export const fencedHandlers: Handlers<FencedOperation, [ScriptRunner, Delivery], true> = {
   'fenced.acquire': async (
-    { name, owner, count, leaseMs, waitedMs = IGNORE_RESERVATIONS },
+    { name, owner, count, leaseMs, waitedMs = IGNORE_RESERVATIONS, waiter = '' },
     runner,
     delivery,
   ) => {
-    // A re-entry needs no tombstone or reservation key, so pass the lock's own key in their place. Those keys
+    // A re-entry needs no tombstone, reservation or queue, so pass the lock's own key in their place. Those keys
     // are usually missing, and during slot migration the server rejects a script that names a missing key.
     const tombstoneKey = count > 1 ? name : lockTombstoneKey(name, owner)
     const reservation = count > 1 ? name : reservationKey('lock', name)
@@ -30,10 +30,12 @@ export const fencedHandlers: Handlers<FencedOperation, [ScriptRunner, Delivery],
       tombstone: tombstoneKey,
       token: tokenKey,
       reservation,
+      queue: count > 1 ? name : queueKey('lock', name),
       owner,
       count,
       leaseMs,
       waitedMs,
+      waiter,
     }
     const attempt = runner.send(scripts.fencedAcquire, args, delivery)
     const inspect = (): Promise<InspectReply> => inspectLock(name, runner)

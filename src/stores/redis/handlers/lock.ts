@@ -5,12 +5,21 @@ import type {
   InspectReply,
   LockOperation,
   LockTransfer,
+  QueueUpdate,
   ReleaseReply,
   ReservationSet,
   SpinOperation,
   TransferReply,
 } from '../../../engine/operations.js'
-import { channelOf, fencingTokenKey, lockChannel, lockTombstoneKey, reservationKey } from '../names.js'
+import { QUEUE_TTL_MS } from '../../../engine/operations/queue.js'
+import {
+  channelOf,
+  fencingTokenKey,
+  lockChannel,
+  lockTombstoneKey,
+  queueKey,
+  reservationKey,
+} from '../names.js'
 import * as scripts from '../scripts.js'
 import {
   releaseWithFallback,
@@ -22,18 +31,33 @@ import { IGNORE_RESERVATIONS, nameOf, ownerOf, toRenewReply, type ScriptRunner }
 
 /** The handlers for re-entrant lock operations. */
 export const lockHandlers: Handlers<LockOperation, [ScriptRunner, Delivery], true> = {
-  'lock.acquire': ({ name, owner, count, leaseMs, waitedMs = IGNORE_RESERVATIONS }, runner, delivery) => {
-    // A re-entry needs no tombstone or reservation key, so pass the lock's own key in their place. Those keys
+  'lock.acquire': (
+    { name, owner, count, leaseMs, waitedMs = IGNORE_RESERVATIONS, waiter = '' },
+    runner,
+    delivery,
+  ) => {
+    // A re-entry needs no tombstone, reservation or queue, so pass the lock's own key in their place. Those keys
     // are usually missing, and during slot migration the server rejects a script that names a missing key.
     if (count > 1)
       return runner.send(
         scripts.lockAcquire,
-        { lock: name, tombstone: name, reservation: name, owner, count, leaseMs, waitedMs },
+        {
+          lock: name,
+          tombstone: name,
+          reservation: name,
+          queue: name,
+          owner,
+          count,
+          leaseMs,
+          waitedMs,
+          waiter,
+        },
         delivery,
       )
     const tombstone = lockTombstoneKey(name, owner)
     const reservation = reservationKey('lock', name)
-    const args = { lock: name, tombstone, reservation, owner, count, leaseMs, waitedMs }
+    const queue = queueKey('lock', name)
+    const args = { lock: name, tombstone, reservation, queue, owner, count, leaseMs, waitedMs, waiter }
     return withBusyFallback(runner.send(scripts.lockAcquire, args, delivery), runner, {
       owner,
       inspect: () => inspectLock(name, runner),
@@ -100,6 +124,18 @@ export const reservationHandlers: Handlers<ReservationSet, [ScriptRunner, Delive
       .routedTo(name)
       .send(script, { ...keyAndChannel, ...options, publish: runner.publish }, delivery)
     return reply.outcome === 'wrongType' ? { outcome: 'theirs' } : reply
+  },
+}
+
+/** The handler that joins or leaves the queue of a lock or mutex. */
+export const queueHandlers: Handlers<QueueUpdate, [ScriptRunner, Delivery], true> = {
+  'queue.update': async ({ family, name, ...options }, runner, delivery) => {
+    const script = family === 'mutex' ? scripts.mutexQueue : scripts.lockQueue
+    const keyAndChannel = { queue: queueKey(family, name), channel: channelOf({ family, name }) }
+    const reply = await runner
+      .routedTo(name)
+      .send(script, { ...keyAndChannel, ...options, ttlMs: QUEUE_TTL_MS, publish: runner.publish }, delivery)
+    return reply.outcome === 'wrongType' ? { outcome: 'left' } : reply
   },
 }
 

@@ -6,17 +6,22 @@ import type {
   MutexOperation,
   ReleaseReply,
 } from '../../../engine/operations.js'
-import { mutexChannel, mutexTombstoneKey, reservationKey } from '../names.js'
+import { mutexChannel, mutexTombstoneKey, queueKey, reservationKey } from '../names.js'
 import * as scripts from '../scripts.js'
 import { releaseWithFallback, withBusyFallback, type TombstoneArgs } from './slot-migration.js'
 import { IGNORE_RESERVATIONS, nameOf, ownerOf, toRenewReply, type ScriptRunner } from './script-runner.js'
 
 /** The handlers for mutex operations. */
 export const mutexHandlers: Handlers<MutexOperation, [ScriptRunner, Delivery], true> = {
-  'mutex.acquire': ({ name, owner, leaseMs, waitedMs = IGNORE_RESERVATIONS }, runner, delivery) => {
+  'mutex.acquire': (
+    { name, owner, leaseMs, waitedMs = IGNORE_RESERVATIONS, waiter = '' },
+    runner,
+    delivery,
+  ) => {
     const tombstone = mutexTombstoneKey(name, owner)
     const reservation = reservationKey('mutex', name)
-    const args = { mutex: name, tombstone, reservation, owner, leaseMs, waitedMs }
+    const queue = queueKey('mutex', name)
+    const args = { mutex: name, tombstone, reservation, queue, owner, leaseMs, waitedMs, waiter }
     return withBusyFallback(runner.send(scripts.mutexAcquire, args, delivery), runner, {
       owner,
       inspect: () => inspectMutex(name, runner),

@@ -1,3 +1,4 @@
+import type { Queueable } from '../../../engine/operations.js'
 import type { StatementResult, SqlStatement } from '../connections/driver.js'
 
 /** A SQL statement with its parameters and the parser for its result. */
@@ -68,7 +69,7 @@ export interface RowVersion {
  * The row to write when granting a lease on an object that is presumed to be idle. The database computes the end of
  * the lease, raises `untilMs` and `goneMs` to it, and stores it in place of each {@link LEASE_END_MARK} in `doc`.
  */
-export interface Grant extends NewRow {
+export interface Grant extends NewRow, Queueable {
   readonly leaseMs: number
   /** What the row must contain. An empty `doc` matches a row that is missing or in which everything has expired. */
   readonly presumed: Omit<RowColumns, 'goneMs'>
@@ -109,7 +110,7 @@ export type ChangedRow = NewRow | (NewRow & Update)
 /** The result of a {@link Write}. */
 export interface WriteResult {
   readonly written: ReadonlySet<RowId>
-  /** The rows that were not written, and their reservations. See {@link Dialect.returnsSkippedRows}. */
+  /** The rows that were not written, and their reservations and queues. See {@link Dialect.returnsSkippedRows}. */
   readonly skipped?: RowsSnapshot
 }
 
@@ -155,7 +156,7 @@ export interface Dialect {
   readonly writeAll: Write<ChangedRow>
   /** Set if `take` and `release` return the rows that they skip, so that a wrong presumption costs no round trip. */
   readonly returnsSkippedRows?: true
-  /** Grants leases on the objects whose rows are as presumed and that are not reserved for a waiter. */
+  /** Grants leases on the objects whose rows are as presumed and that are not due to an earlier waiter. */
   readonly take: Write<Grant>
   /** Releases locks. A lock whose lease has already expired is not written. */
   readonly release: Write<Release>

@@ -24,7 +24,16 @@ export function rowIdOf(name: string): RowId {
  * next. Its id is the lock's or semaphore's row id with the last bit flipped.
  */
 export function reservationIdOf(id: RowId): RowId {
-  return id.slice(0, -1) + (Number.parseInt(id.slice(-1), 16) ^ 1).toString(16)
+  return withBitFlipped(id, 1)
+}
+
+/** Returns the id of the row with a lock's queue: the lock's row id with the last bit but one flipped. */
+export function queueIdOf(id: RowId): RowId {
+  return withBitFlipped(id, 2)
+}
+
+function withBitFlipped(id: RowId, bit: number): RowId {
+  return id.slice(0, -1) + (Number.parseInt(id.slice(-1), 16) ^ bit).toString(16)
 }
 
 /** Escapes a name for the `name` column, as in a JSON string: control characters, quotes and backslashes. */
@@ -42,8 +51,9 @@ export function unescapeName(escaped: string): string | undefined {
 }
 
 /** Returns the notification channel for the waiters of a topic. */
-export function channelOf({ family, name, owner = '' }: Topic): string {
-  return `hf_${rowIdOf(`${family}:${name}:${owner}`).slice(0, CHANNEL_HASH_LENGTH)}`
+export function channelOf({ family, name, owner = '', waiter }: Topic): string {
+  const channel = `hf_${rowIdOf(`${family}:${name}:${owner}`).slice(0, CHANNEL_HASH_LENGTH)}`
+  return waiter === undefined ? channel : `${channel}_${waiter}`
 }
 
 /**

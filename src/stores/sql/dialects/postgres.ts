@@ -23,20 +23,20 @@ import {
   type Write,
   type WriteResult,
 } from './dialect.js'
-import { reservationIdOf } from './names.js'
+import { queueIdOf, reservationIdOf } from './names.js'
 
 /**
  * SQL for the current time in epoch ms, not the transaction's start time. Rounded down, so that nothing expires early.
  */
-const NOW = "floor(date_part('epoch', clock_timestamp()) * 1000)::bigint"
+export const NOW = "floor(date_part('epoch', clock_timestamp()) * 1000)::bigint"
 /**
  * SQL for the row id parameter. The id is sent as hex text and decoded in SQL, which works with every driver.
  */
-const ID_PARAMETER = "decode($1::text, 'hex')"
+export const ID_PARAMETER = "decode($1::text, 'hex')"
 const ROW_ID = "decode(v.id, 'hex')"
 const LEASE_END = `least(${NOW} + v.lease_ms, ${String(MAX_EXPIRY_MS)})`
 /** Lets the commit return before it is on disk. Applies to this statement's transaction only. */
-const ASYNC_COMMIT = "set_config('synchronous_commit', 'off', true)"
+export const ASYNC_COMMIT = "set_config('synchronous_commit', 'off', true)"
 /**
  * SQL that turns synchronous commit and warnings back on for this transaction. Behind a pooler, another
  * client may have turned them off on the shared session.
@@ -59,7 +59,7 @@ const NOTIFY = `CASE WHEN t.wait_ms > ${NOW} THEN
 const INSERT_WAIT_MS = { row: 100, batch: 25 }
 
 /** Returns SQL that limits the waits for locks until the transaction ends. */
-function limitWait(waitMs: number): string {
+export function limitWait(waitMs: number): string {
   return `set_config('lock_timeout', '${String(waitMs)}', true)`
 }
 
@@ -154,6 +154,8 @@ const GRANT_COLUMNS: Columns<Grant> = {
   presumed_doc: ['text', ({ presumed }) => presumed.doc],
   presumed_until_ms: ['bigint', ({ presumed }) => presumed.untilMs],
   reservation: RESERVATION_COLUMN,
+  queue: ['text', ({ id }) => queueIdOf(id)],
+  waiter: ['text', ({ waiter = '' }) => waiter],
 }
 const SHARED_RELEASE_COLUMNS: Columns<Release> = { ...UPDATE_COLUMNS, reservation: RESERVATION_COLUMN }
 const RENEWAL_COLUMNS: Columns<Renewal> = { ...COMPARE_AND_SET_COLUMNS, lease_ms: LEASE_MS_COLUMN }
@@ -335,13 +337,15 @@ function buildGrantSql(table: string, inputRows: string, waitMs: number): string
           replace(v.doc, '${LEASE_END_MARK}', v.end_ms::text) FROM v
         WHERE CASE
           WHEN (SELECT gone_ms > ${NOW} FROM ${table} WHERE id = decode(v.reservation, 'hex')) THEN false
+          WHEN v.waiter <> '' AND (SELECT gone_ms > ${NOW} AND split_part(split_part(doc, ' ', 3), ':', 1) NOT IN ('', v.waiter)
+            FROM ${table} WHERE id = decode(v.queue, 'hex')) THEN false
           WHEN (SELECT true FROM ${table} AS t WHERE id = ${ROW_ID} AND ${isPresumed} FOR UPDATE SKIP LOCKED) THEN true
           ELSE v.presumed_doc = '' AND (SELECT true FROM ${table} WHERE id = ${ROW_ID}) IS NULL END
         ON CONFLICT (id) DO UPDATE SET version = excluded.version,
           until_ms = excluded.until_ms, gone_ms = excluded.gone_ms, doc = excluded.doc
           WHERE (SELECT ${isPresumed} FROM v WHERE v.version = excluded.version AND t.id = ${ROW_ID})
         RETURNING encode(id, 'hex') AS id, wait_ms, ${SYNC_COMMIT})
-      ${selectWrittenAndSkipped(table)}`
+      ${selectWrittenAndSkipped(table, ['reservation', 'queue'])}`
 }
 
 /** `commit` is the SQL that decides whether the commit waits for the disk. */
@@ -354,7 +358,7 @@ function createRelease(table: string, commit: string): Write<Release> {
   const shared = createWriteBuilder(
     SHARED_RELEASE_COLUMNS,
     (inputRows) =>
-      `WITH v AS (SELECT * FROM ${inputRows}), written AS (${update('v')}) ${selectWrittenAndSkipped(table)}`,
+      `WITH v AS (SELECT * FROM ${inputRows}), written AS (${update('v')}) ${selectWrittenAndSkipped(table, ['reservation'])}`,
     parseWithSkipped,
   )
   return (rows) => (rows.some(({ isShared }) => isShared) ? shared(rows) : exclusive(rows))
@@ -362,12 +366,13 @@ function createRelease(table: string, commit: string): Write<Release> {
 
 /**
  * Builds the query that lists the ids in `written`, without a time. For every other row of `v`, it returns what a read
- * of the row and its reservation would have returned at the start of the statement.
+ * of it would have returned at the start of the statement, and the same for the rows whose ids are in `columns`.
  */
-function selectWrittenAndSkipped(table: string): string {
+function selectWrittenAndSkipped(table: string, columns: readonly string[]): string {
+  const ids = ['id', ...columns].map((column) => `decode(v.${column}, 'hex')`)
   return `SELECT NULL, id, NULL, NULL, NULL FROM written UNION ALL
       SELECT ${NOW}, encode(t.id, 'hex'), t.version, t.until_ms, t.doc
-      FROM v LEFT JOIN ${table} AS t ON t.id = ANY (ARRAY[${ROW_ID}, decode(v.reservation, 'hex')])
+      FROM v LEFT JOIN ${table} AS t ON t.id = ANY (ARRAY[${ids.join(', ')}])
       WHERE v.id NOT IN (SELECT id FROM written)`
 }
 

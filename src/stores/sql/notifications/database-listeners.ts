@@ -59,6 +59,12 @@ export class DatabaseListeners implements Listeners {
 
   add(topic: Topic, listener: (notification: WakeNotification) => void): Subscription {
     const { family, name, owner } = topic
+    // The queue's statements notify whatever `wait_ms` says.
+    if (topic.waiter !== undefined)
+      return this.#subscriptions.add(channelOf(topic), (notification) => {
+        this.#deps.onNotification(name)
+        listener(notification)
+      })
     let isOpen = true
     let connected = true
     // After a reconnect, set the row's `wait_ms` again, so that writers keep sending notifications. The

@@ -69,6 +69,8 @@ const UNRELATED_DATA: KeyState = { ...FREE, value: { kind: 'unrelated', hash: fa
 const TICK_FORMAT = '2 '
 /** The same for a run record. */
 const RUN_FORMAT = '3 '
+/** Starts the `doc` of a lock's queue. The expiry follows, and then `waiter:sinceMs` for each entry. */
+export const QUEUE_FORMAT = '4 '
 
 /** Encodes a state as the columns of a row. */
 export function encode(state: KeyState): RowColumns {
@@ -109,6 +111,17 @@ export function decode({ untilMs, doc: text }: Omit<RowColumns, 'goneMs'>): KeyS
     ...(doc.v === undefined ? {} : { reservation: decodeReservation(doc.v) }),
     ...(doc.x === undefined ? {} : { processes: new Map(doc.x) }),
   }
+}
+
+/** Decodes the row of a queue. Returns undefined if it is empty or has no valid expiry. */
+export function decodeQueue(text: string): KeyState['queue'] {
+  const [endText = '', ...entryTexts] = text.slice(QUEUE_FORMAT.length).split(' ')
+  if (!/^\d+$/.test(endText)) return undefined
+  const entries = entryTexts.map((entry) => {
+    const [waiter = '', since] = entry.split(':')
+    return { waiter, sinceMs: Number(since) }
+  })
+  return { entries, endMs: Number(endText) }
 }
 
 /**

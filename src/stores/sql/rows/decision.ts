@@ -2,9 +2,9 @@
 import { isGrant } from '../../../engine/grants.js'
 import { withoutExpired, FREE, type KeyState } from '../../../engine/model/state.js'
 import type { RowsSnapshot, Row, RowId } from '../dialects/dialect.js'
-import { reservationIdOf } from '../dialects/names.js'
+import { queueIdOf, reservationIdOf } from '../dialects/names.js'
 import type { Processes } from '../sqlite-driver.js'
-import { decode, encode } from './codec.js'
+import { decode, decodeQueue, encode } from './codec.js'
 import { releaseOrphans } from './orphans.js'
 import { SnapshotStore, type StateChange, type WakeUp } from './snapshot-store.js'
 import type { RowRequest, RowKey } from './request.js'
@@ -61,7 +61,7 @@ export function applyRequestsInMemory(
   for (const key of keys) {
     const initialState = initialStates.get(key.name) ?? FREE
     const { state, wakeUps } = releaseOrphans(key.name, initialState, situation)
-    states.set(key.name, withReservation(state, key, situation))
+    states.set(key.name, withNextWaiters(state, key, situation))
     if (!key.isReservation) orphanWakeUps.push(...wakeUps)
     hasUnwrittenOrphans ||= state !== initialState
   }
@@ -89,7 +89,7 @@ export function applyRequestsInMemory(
   const hasWrites = results.some(({ writes }) => writes)
   const outcomes = keys.map((key) => {
     const state = states.get(key.name) ?? FREE
-    const after = key.isReservation ? state : { ...state, reservation: undefined }
+    const after = key.isReservation ? state : { ...state, reservation: undefined, queue: undefined }
     const outcome = { key, row: rows.get(key.id), before: initialStates.get(key.name) ?? FREE, after }
     return { ...outcome, isWritten: hasWrites && needsWrite(outcome, isWriteForced) }
   })
@@ -114,14 +114,15 @@ function stateOf(rows: ReadonlyMap<RowId, Row>, id: RowId): KeyState {
 }
 
 /**
- * Returns the state of a lock or semaphore, merged with its reservation (the record of which waiter is to be
- * served next). The database stores the two in separate rows, but the lock logic expects one state.
+ * Returns the state of a lock or semaphore, merged with its reservation and its queue, which say which waiter
+ * is to be served next. The database stores them in separate rows, but the lock logic expects one state.
  */
-function withReservation(state: KeyState, key: RowKey, situation: Situation): KeyState {
+function withNextWaiters(state: KeyState, key: RowKey, situation: Situation): KeyState {
   if (key.isReservation) return state
   const storedState = withoutExpired(stateOf(situation.rows, reservationIdOf(key.id)), situation.nowMs)
   const { reservation } = releaseOrphans(key.name, storedState, situation).state
-  return reservation === undefined ? state : { ...state, reservation }
+  const queue = decodeQueue(situation.rows.get(queueIdOf(key.id))?.doc ?? '')
+  return (reservation ?? queue) === undefined ? state : { ...state, reservation, queue }
 }
 
 /** Whether the state may have changed. States are immutable, so comparing their fields by reference is enough. */

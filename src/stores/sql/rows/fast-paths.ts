@@ -8,7 +8,8 @@
  * - cannot grant twice or lose an update. The statement locks the row, and compares its version, or for a grant its
  *   whole state, with the one that the model ran on.
  * - stores no guessed time. The only time in a result is the end of the new lease, which the database computes.
- * - skips no reservation. The model runs without one, and a grant's statement writes nothing while one is live.
+ * - skips no reservation or queue. The model runs without them, and a grant's statement writes nothing while a
+ *   reservation is live or another waiter is first.
  */
 import type { Clock } from '../../../util/clock.js'
 import { isGrant } from '../../../engine/grants.js'
@@ -21,7 +22,7 @@ import {
   type RowId,
   type RowsSnapshot,
 } from '../dialects/dialect.js'
-import { newVersion, escapeName } from '../dialects/names.js'
+import { newVersion, escapeName, queueIdOf, reservationIdOf } from '../dialects/names.js'
 import type { Table } from '../table.js'
 import { encode } from './codec.js'
 import { hasLargeDoc, permanentDataCachedUntilMs, RowCache, type CachedRow } from './row-cache.js'
@@ -135,14 +136,24 @@ export class FastPaths {
     const { doc, leaseMs, presumed } = lease
     const { untilMs, goneMs } = columns
     const version = newVersion()
-    const row = { id: key.id, name: escapeName(key.name), version, untilMs, goneMs, doc, leaseMs, presumed }
+    const row = {
+      id: key.id,
+      name: escapeName(key.name),
+      version,
+      untilMs,
+      goneMs,
+      doc,
+      leaseMs,
+      presumed,
+      waiter: request.waiter,
+    }
     const { isWritten, found } = await this.#deps.statements.write(
       'take',
       row,
       new StatementTracker([request], 'both'),
     )
     if (isWritten) this.#cacheAndResolve(result, version)
-    else if ((found?.rows.get(key.id)?.doc ?? '') !== presumed.doc && found !== undefined) return found
+    else if (found !== undefined && explainsMiss(found, key.id, presumed.doc)) return found
     else if (hasSharedHolds(state)) this.#recordMiss(key.id)
     return undefined
   }
@@ -225,6 +236,12 @@ function dryRun(request: RowRequest, key: RowKey, presumedState: KeyState): DryR
   const change = store.changeOf(key.name)
   if (change === undefined || hasOtherTimes(change.after)) return undefined
   return { request, key, reply, state: change.after, columns: encode(change.after), wakeUp: change.wakeUp }
+}
+
+/** Whether the rows show why a grant was not written. If not, another statement was writing the row at that moment. */
+function explainsMiss({ rows }: RowsSnapshot, id: RowId, presumedDoc: string): boolean {
+  const docOf = (rowId: RowId): string => rows.get(rowId)?.doc ?? ''
+  return docOf(id) !== presumedDoc || docOf(reservationIdOf(id)) !== '' || docOf(queueIdOf(id)) !== ''
 }
 
 /** Presumes that the lease has not expired, which the statement verifies. At time 0, any positive expiry will do. */

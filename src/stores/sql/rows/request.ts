@@ -98,6 +98,11 @@ export class RowRequest {
     return 'waitedMs' in operation ? (withElapsedWait(operation, tracker.elapsedMs).waitedMs ?? 0) : 0
   }
 
+  /** The instance's id in the lock's queue, if the operation yields to earlier waiters. */
+  get waiter(): string | undefined {
+    return 'waiter' in this.operation ? this.operation.waiter : undefined
+  }
+
   /** False if the {@link PrepareStep} found that the fair-lock waiter's process is dead. */
   get waiterAlive(): boolean {
     return this.#waiterAlive

@@ -1,6 +1,6 @@
 -- Acquires or re-enters a fenced lock and returns a new fencing token. Safe to retry after a lost reply.
--- KEYS: lock, tombstone, token, reservation
--- ARGV: owner:string, count:integer, leaseMs:integer, waitedMs:integer
+-- KEYS: lock, tombstone, token, reservation, queue
+-- ARGV: owner:string, count:integer, leaseMs:integer, waitedMs:integer, waiter:string
 -- RETURNS 1: granted token:string
 -- RETURNS 0: busy ttlMs:integer holder:string
 -- RETURNS -1: lost
@@ -9,6 +9,7 @@
 -- RETURNS -4: badToken
 -- RETURNS -5: reserved
 -- INCLUDE: reservation
+-- INCLUDE: queue
 -- INCLUDE: owners
 -- INCLUDE: parse-token
 -- INCLUDE: last-token
@@ -30,7 +31,8 @@ if not held and redis.call('exists', lock) == 1 then
   end
   return {0, redis.call('pttl', lock), holder}
 end
-if not held and mustYield(redis.call('hget', KEYS[4], 'waiter'), ARGV[4], 0, true) then
+if not held and (mustYield(redis.call('hget', KEYS[4], 'waiter'), ARGV[4], 0, true)
+  or isBehind(redis.pcall('hget', KEYS[5], 'waiters'), ARGV[5])) then
   return -5
 end
 

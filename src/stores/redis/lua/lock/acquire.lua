@@ -1,6 +1,6 @@
 -- Acquires or re-enters a lock. Safe to retry after a lost reply.
--- KEYS: lock, tombstone, reservation
--- ARGV: owner:string, count:integer, leaseMs:integer, waitedMs:integer
+-- KEYS: lock, tombstone, reservation, queue
+-- ARGV: owner:string, count:integer, leaseMs:integer, waitedMs:integer, waiter:string
 -- RETURNS 1: granted
 -- RETURNS 0: busy ttlMs:integer holder:string
 -- RETURNS -1: lost
@@ -8,16 +8,17 @@
 -- RETURNS -3: wrongType
 -- RETURNS -5: reserved
 -- INCLUDE: reservation
+-- INCLUDE: queue
 -- INCLUDE: owners
 -- BATCH: 32
 local lock, owner = KEYS[1], ARGV[1]
 
 -- Fast path for a free lock. It uses the arguments as strings, because converting them to numbers would cost
 -- server time.
-local found = ARGV[2] == '1' and redis.call('exists', lock, KEYS[2], KEYS[3])
-local onlyReserved = found == 1 and redis.call('hget', KEYS[3], 'waiter')
-if found == 0 or onlyReserved then
-  if onlyReserved and mustYield(onlyReserved, ARGV[4], 0, true) then
+local found = ARGV[2] == '1' and redis.call('exists', lock, KEYS[2], KEYS[3], KEYS[4])
+if found == 0 or found and redis.call('exists', lock, KEYS[2]) == 0 then
+  if found > 0 and (mustYield(redis.call('hget', KEYS[3], 'waiter'), ARGV[4], 0, true)
+    or isBehind(redis.pcall('hget', KEYS[4], 'waiters'), ARGV[5])) then
     return -5
   end
   redis.call('hset', lock, owner, '1')

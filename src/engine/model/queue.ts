@@ -1,0 +1,51 @@
+/**
+ * The rule for which process gets a busy exclusive lock next. Each waiting instance has one entry in a queue, which is
+ * ordered by how long its oldest caller has waited.
+ *
+ * - A free lock is refused to a request that names a waiter, unless that waiter is first or the queue is empty.
+ * - Grants, renewals and releases never change the queue. A waiter leaves by itself, which wakes a new first waiter.
+ * - The store does not know who is alive. If the first waiter does not move, another acquires without naming
+ *   itself, and then skips the waiters ahead of it.
+ * - A leave that skips others or finds no entry wakes all waiters. They join again, which restores their order.
+ *
+ * The queue is advisory: it can only turn a grant into a refusal, so mutual exclusion never depends on it.
+ * [queue-place.ts](../../lease/waiting/queue-place.ts) follows this rule for the callers of one instance.
+ */
+import { QUEUE_TTL_MS, type Queueable, type QueueReplies, type QueueUpdate } from '../operations/queue.js'
+import { withoutExpired, withoutWake, type KeyState, type Transition, type WakeMessage } from './state.js'
+
+const WAKE_ALL: WakeMessage = { hint: 'all', payload: '1' }
+
+/** Whether another waiter goes before a request that could otherwise be granted. */
+export function isBlockedByQueue({ queue }: KeyState, { waiter }: Queueable): boolean {
+  const first = queue?.entries[0]?.waiter
+  return waiter !== undefined && first !== undefined && first !== waiter
+}
+
+/** Joins or leaves the queue. A waiter that joins again keeps the earlier of its two times. */
+export function updateQueue(
+  storedState: KeyState,
+  { waiter, action, waitedMs }: QueueUpdate,
+  nowMs: number,
+): Transition<QueueReplies['queue.update']> {
+  const state = withoutExpired(storedState, nowMs)
+  const entries = state.queue?.entries ?? []
+  const index = entries.findIndex((entry) => entry.waiter === waiter)
+  const endMs = nowMs + QUEUE_TTL_MS
+  if (action === 'join') {
+    const entry = { waiter, sinceMs: Math.min(nowMs - waitedMs, entries[index]?.sinceMs ?? Infinity) }
+    const joined = index === -1 ? [...entries, entry] : entries.map((each, i) => (i === index ? entry : each))
+    joined.sort((a, b) => a.sinceMs - b.sinceMs)
+    const place = { ahead: joined.indexOf(entry), first: (joined[0] ?? entry).waiter }
+    return withoutWake({ ...state, queue: { entries: joined, endMs } }, { outcome: 'joined', ...place })
+  }
+  if (index === -1) return { state, reply: { outcome: 'left' }, wake: WAKE_ALL }
+  const remaining = action === 'skip' ? entries.slice(index + 1) : entries.filter((_, i) => i !== index)
+  const [first] = remaining
+  return {
+    state: { ...state, queue: first && { entries: remaining, endMs } },
+    reply: { outcome: 'left' },
+    wake:
+      index > 0 ? action === 'skip' && WAKE_ALL : first !== undefined && { hint: 'one', owner: first.waiter },
+  }
+}
