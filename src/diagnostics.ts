@@ -282,7 +282,10 @@ export interface DiagnosisEvent extends NamedEvent {
   readonly message: string
 }
 
-/** The payload of each diagnostics channel. */
+/**
+ * The payload of each diagnostics channel.
+ * @category Inspect and monitor
+ */
 export interface HoldfastEvents {
   /** A call starts to acquire a lock or permits, or to wait for a latch. */
   'holdfast:acquire:start': AcquireStartEvent

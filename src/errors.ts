@@ -24,6 +24,7 @@ export type HoldfastErrorCode =
  * Base of all errors that Holdfast raises. Bad arguments are plain `TypeError` or `RangeError` instead.
  *
  * `JSON.stringify(error)` gives `name`, `code`, `message`, the error's own fields and its causes, but no stack.
+ * @category Handle errors
  */
 export abstract class HoldfastError extends Error {
   /** A stable string that identifies the type of error. */
@@ -54,7 +55,10 @@ Object.defineProperty(HoldfastError.prototype, 'toJSON', {
   writable: true,
 })
 
-/** `waitTime` elapsed before the lock or permits became available, or the latch opened. */
+/**
+ * `waitTime` elapsed before the lock or permits became available, or the latch opened.
+ * @category Handle errors
+ */
 export class WaitTimeoutError extends HoldfastError {
   readonly code = 'HOLDFAST_WAIT_TIMEOUT'
   /** The owner id of the last observed holder, if there was one. */
@@ -93,7 +97,10 @@ export interface UnavailableWhy {
   readonly cause?: unknown
 }
 
-/** The store was unreachable or could not serve the request. `cause` is the client's or server's error. */
+/**
+ * The store was unreachable or could not serve the request. `cause` is the client's or server's error.
+ * @category Handle errors
+ */
 export class UnavailableError extends HoldfastError {
   readonly code = 'HOLDFAST_UNAVAILABLE'
   /**
@@ -111,7 +118,8 @@ export class UnavailableError extends HoldfastError {
 }
 
 /**
- * Why a lease ended without `release()`:
+ * Why a lease ended without `release()`.
+ *
  * - `expired`: its time ran out.
  * - `stolen`: the lock was removed or has another owner.
  * - `max-hold`: it was held for `maxHold`.
@@ -124,6 +132,7 @@ export type LossReason = 'expired' | 'stolen' | 'max-hold' | 'closed' | 'unknown
 /**
  * The lease is lost or in doubt, so another caller may hold the lock. When a lease is lost, `lease.signal`
  * aborts with this error as its reason.
+ * @category Handle errors
  */
 export class LeaseLostError extends HoldfastError {
   readonly code = 'HOLDFAST_LEASE_LOST'
@@ -178,6 +187,7 @@ const LOSS_REASON_TEXTS: Readonly<Record<LossReason, string>> = {
 /**
  * Thrown when `assertHeld`, `extend` or a nested acquire uses a lease that was already released. It is also
  * thrown when the caller releases a semaphore permit that is not held.
+ * @category Handle errors
  */
 export class NotHeldError extends HoldfastError {
   readonly code = 'HOLDFAST_NOT_HELD'
@@ -191,7 +201,10 @@ export class NotHeldError extends HoldfastError {
   }
 }
 
-/** The semaphore's number of permits has not been set, so a wait would never end. No permit was acquired. */
+/**
+ * The semaphore's number of permits has not been set, so a wait would never end. No permit was acquired.
+ * @category Handle errors
+ */
 export class NotInitialisedError extends HoldfastError {
   readonly code = 'HOLDFAST_NOT_INITIALISED'
 
@@ -204,7 +217,10 @@ export class NotInitialisedError extends HoldfastError {
   }
 }
 
-/** The calling code already holds the lock and cannot re-enter it, so waiting would deadlock. */
+/**
+ * The calling code already holds the lock and cannot re-enter it, so waiting would deadlock.
+ * @category Handle errors
+ */
 export class SelfHeldError extends HoldfastError {
   readonly code = 'HOLDFAST_SELF_HELD'
 
@@ -234,6 +250,7 @@ export interface MemberResult {
 /**
  * Thrown when too few members of a red lock are reachable to form a majority. The caller does not keep the
  * lock on the members that did grant it.
+ * @category Handle errors
  */
 export class QuorumError extends HoldfastError {
   readonly code = 'HOLDFAST_QUORUM'
@@ -263,6 +280,7 @@ const REPLICATION_ADVICE = 'Check the replicas, or require fewer with the replic
 
 /**
  * Thrown when too few Redis replicas acknowledged an acquired lock in time. Holdfast undoes the acquisition.
+ * @category Handle errors
  */
 export class ReplicationError extends HoldfastError {
   readonly code = 'HOLDFAST_REPLICATION'
@@ -289,9 +307,11 @@ export class ReplicationError extends HoldfastError {
 }
 
 /**
- * Thrown when the caller requests the write lock while holding the read lock. The request is not sent,
- * because it would wait forever for the caller's own read lock, or deadlock with another reader that also
- * upgrades.
+ * Thrown when the caller requests the write lock while holding the read lock.
+ *
+ * The request is not sent, because it would wait forever for the caller's own read lock, or deadlock with
+ * another reader that also upgrades.
+ * @category Handle errors
  */
 export class UpgradeError extends HoldfastError {
   readonly code = 'HOLDFAST_UPGRADE'
@@ -306,7 +326,10 @@ export class UpgradeError extends HoldfastError {
   }
 }
 
-/** The lock's key holds another type of object, or unrelated data. Holdfast left the key unchanged. */
+/**
+ * The lock's key holds another type of object, or unrelated data. Holdfast left the key unchanged.
+ * @category Handle errors
+ */
 export class WrongTypeError extends HoldfastError {
   readonly code = 'HOLDFAST_WRONG_TYPE'
   /** The Redis key, or the stored name on other stores. */
@@ -325,8 +348,11 @@ export class WrongTypeError extends HoldfastError {
 }
 
 /**
- * Thrown when a guard rejects a fencing token because it has already seen a higher one. A newer holder has
- * taken over, even if the caller's lease still appears held. The guarded data was not changed.
+ * Thrown when a guard rejects a fencing token because it has already seen a higher one.
+ *
+ * A newer holder has taken over, even if the caller's lease still appears held. The guarded data was not
+ * changed.
+ * @category Handle errors
  */
 export class StaleTokenError extends HoldfastError {
   readonly code = 'HOLDFAST_STALE_TOKEN'
@@ -350,7 +376,10 @@ export class StaleTokenError extends HoldfastError {
   }
 }
 
-/** The `Holdfast` was closed before or during the call. */
+/**
+ * The `Holdfast` was closed before or during the call.
+ * @category Handle errors
+ */
 export class ClosedError extends HoldfastError {
   readonly code = 'HOLDFAST_CLOSED'
 
@@ -378,10 +407,12 @@ export type AnyHoldfastError =
   | ClosedError
 
 /**
- * Checks whether a value is a Holdfast error, and narrows it to the class that has `code`. Without `code`, it
- * narrows to {@link AnyHoldfastError}. Unlike `instanceof`, it also recognises errors from another copy of the
- * package.
+ * Checks whether a value is a Holdfast error, and narrows it to the class that has `code`.
  *
+ * Without `code`, it narrows to {@link AnyHoldfastError}. Unlike `instanceof`, it also recognises errors from
+ * another copy of the package.
+ *
+ * @category Handle errors
  * @example
  * ```ts
  * try {

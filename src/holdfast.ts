@@ -122,12 +122,14 @@ const SPIN_LOCK_OPTION_KEYS: ReadonlySet<string> = new Set<keyof SpinLockOptions
 const DEFAULT_BACKOFF = exponentialBackoff()
 
 /**
- * Creates locks, semaphores, latches and leader elections on one store. Get an instance from `connect()` or
- * {@link createHoldfast}; one per process and store is enough. It owns the watchdog that renews leases, and
- * the subscriber connection.
+ * Creates locks, semaphores, latches and leader elections on one store.
+ *
+ * Get an instance from `connect()` or {@link createHoldfast}; one per process and store is enough. It owns the
+ * watchdog that renews leases, and the subscriber connection.
  *
  * Factory methods such as {@link Holdfast.lock} do no I/O, so you can call them for every use. They throw a
  * `TypeError` if the store does not support that type of object.
+ * @category Connect to a store
  * @example
  * ```ts
  * await using holdfast = await connect('redis://localhost:6379')
@@ -733,8 +735,9 @@ export class Holdfast implements AsyncDisposable {
 }
 
 /**
- * Connects to the store at an address, and resolves when the server has answered. `docs/addresses.md` lists
- * the address forms, parameters and TLS settings.
+ * Connects to the store at an address, and resolves when the server has answered.
+ *
+ * `docs/addresses.md` lists the address forms, parameters and TLS settings.
  *
  * Holdfast uses the first client package that is installed:
  * - Redis: ioredis, redis, valkey-glide, iovalkey or `@redis/client`.
@@ -747,6 +750,7 @@ export class Holdfast implements AsyncDisposable {
  * @throws TypeError or RangeError for an invalid option
  * @throws UnavailableError if the server refuses the connection, or does not answer within the longer of
  * `commandTimeout` and `unavailableAfter` (plus up to 2 s to find the cause)
+ * @category Connect to a store
  * @example
  * ```ts
  * const holdfast = await connect('postgres://app@localhost/shop', { table: 'public.locks' })
@@ -765,6 +769,7 @@ export function connect(address: string, options?: HoldfastOptions): Promise<Hol
  * package, is reported without waiting. An unused instance opens nothing and need not be closed.
  * @throws TypeError if the address is malformed
  * @throws TypeError or RangeError for an invalid option
+ * @category Connect to a store
  * @example
  * ```ts
  * const holdfast = createHoldfast('redis://localhost:6379') // does not connect yet

@@ -1,5 +1,20 @@
 /**
- * Locks, semaphores, latches and leader elections. Start with {@link connect} or {@link createHoldfast}.
+ * Locks, semaphores, latches and leader elections. Start with {@link connect} or {@link createHoldfast}. They give you
+ * a {@link Holdfast}, whose methods create the other objects.
+ *
+ * @categoryDescription Connect to a store
+ * Pass the store's address, or give {@link createHoldfast} a client or pool that you already have.
+ * @categoryDescription Hold a lock
+ * Get a lock from {@link Holdfast.lock}, and run your work with {@link ExclusiveLock.using | using}. To pass a lease
+ * to another process, use {@link Lease.detach} and {@link Holdfast.adopt}.
+ * @categoryDescription Run work once
+ * {@link Holdfast.once} runs each tick of a scheduled job on one host, and {@link Holdfast.cronCoordinator} does so for
+ * node-cron. {@link Holdfast.singleFlight} lets one caller refresh a token or cache entry for all.
+ * @categoryDescription Inspect and monitor
+ * {@link Holdfast.locks} lists the held locks, {@link Holdfast.doctor} checks your setup, and
+ * {@link "holdfast/otel"!observeLocks | observeLocks} from `holdfast/otel` records metrics and spans.
+ * @categoryDescription Supporting types
+ * The remaining options, results, callbacks and event payloads.
  * @module holdfast
  */
 export { describeAddress, type AddressDescription } from './stores/address/address.js'

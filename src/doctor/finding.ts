@@ -1,4 +1,7 @@
-/** Every code that a finding can have. `docs/doctor.md` describes them. A code never changes its meaning. */
+/**
+ * Every code that a finding can have. `docs/doctor.md` describes them. A code never changes its meaning.
+ * @category Inspect and monitor
+ */
 export const FINDING_CODES = [
   'acl-channel',
   'acl-database',

@@ -1,6 +1,9 @@
 import type { Finding, FindingSeverity } from './finding.js'
 
-/** The result of `holdfast.doctor()`. It can be serialised as JSON. */
+/**
+ * The result of `holdfast.doctor()`. It can be serialised as JSON.
+ * @category Inspect and monitor
+ */
 export interface DoctorReport {
   /** All findings, most severe first. */
   readonly findings: readonly Finding[]

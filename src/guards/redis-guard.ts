@@ -57,6 +57,7 @@ const OPTION_NAMES: ReadonlySet<string> = new Set<keyof RedisGuardOptions>(['com
  * Each value is stored in a hash with the highest token seen so far. Every access, including a read,
  * atomically checks and raises that token. The values may be on a different server than the lock.
  *
+ * @category Protect data from a stale holder
  * @example
  * ```ts
  * import { Redis } from 'ioredis'

@@ -64,6 +64,7 @@ const STATEMENTS_BY_DIALECT: Readonly<
  * The statements have the driver's placeholders, `$1` or `?`. Each value appears once and in order, so an ORM's
  * query function can replace them with its own: see docs/orms.md.
  *
+ * @category Protect data from a stale holder
  * @example
  * ```ts
  * import { Client } from 'pg'

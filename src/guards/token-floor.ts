@@ -3,12 +3,14 @@ import { describeValue } from '../util/errors.js'
 import { warnOfInvisibleCharacter } from '../util/invisible-characters.js'
 
 /**
- * Stops a stale lock holder from accessing a resource that is managed by a single process. It keeps the
- * highest fencing token seen so far (the floor) in memory, and rejects lower tokens.
+ * Stops a stale lock holder from accessing a resource that is managed by a single process.
+ *
+ * It keeps the highest fencing token seen so far (the floor) in memory, and rejects lower tokens.
  *
  * Call `pass` before every access, including reads. Otherwise a stale holder could write between the new
  * holder's read and write, and that update would be lost.
  *
+ * @category Protect data from a stale holder
  * @example
  * ```ts
  * const floor = new TokenFloor('report')

@@ -33,7 +33,10 @@ export interface Waiter {
   readonly since: number | undefined
 }
 
-/** A held lock, as listed by `holdfast.locks()`. */
+/**
+ * A held lock, as listed by `holdfast.locks()`.
+ * @category Inspect and monitor
+ */
 export interface LockInUse {
   /** The name in the store, without the `keyPrefix` of this `Holdfast`. */
   readonly name: string

@@ -1,7 +1,10 @@
 import { describeValue } from '../util/errors.js'
 import type { JobOptions, OnceOptions } from './once-options.js'
 
-/** A run coordinator for node-cron 4, which calls these methods around each tick of a `distributed` task. */
+/**
+ * A run coordinator for node-cron 4, which calls these methods around each tick of a `distributed` task.
+ * @category Run work once
+ */
 export interface CronCoordinator {
   /**
    * Resolves to whether this process must run the tick. If so, the task's lock is held until `onComplete`.

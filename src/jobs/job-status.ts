@@ -21,7 +21,8 @@ export interface JobsOptions {
 }
 
 /**
- * How the last run of a job went:
+ * How the last run of a job went.
+ *
  * - `running`, `succeeded`, or `failed` if the job threw.
  * - `crashed`: the run has lost its lock without recording an end.
  * - `unknown`: it was started by an older version or the cron coordinator, could not be recorded, or returned after
@@ -30,8 +31,10 @@ export interface JobsOptions {
 export type JobOutcome = 'running' | 'succeeded' | 'failed' | 'crashed' | 'unknown'
 
 /**
- * A job and its last run, as listed by `holdfast.jobs()`. Times are epoch milliseconds on the clock of the host that
- * ran it. What was not recorded is undefined.
+ * A job and its last run, as listed by `holdfast.jobs()`.
+ *
+ * Times are epoch milliseconds on the clock of the host that ran it. What was not recorded is undefined.
+ * @category Run work once
  */
 export interface JobStatus {
   /** The name in the store, without the `keyPrefix` of this `Holdfast`. */

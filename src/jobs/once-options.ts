@@ -38,7 +38,10 @@ export interface JobOptions {
   readonly unavailableAfter?: number | undefined
 }
 
-/** Options of `holdfast.once()`. Set either `at` or `every`. */
+/**
+ * Options of `holdfast.once()`. Set either `at` or `every`.
+ * @category Run work once
+ */
 export interface OnceOptions extends JobOptions {
   /**
    * The time for which the tick was scheduled, as a `Date` or in epoch milliseconds. It must be the same on

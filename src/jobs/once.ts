@@ -23,7 +23,10 @@ export interface Tick {
   readonly attempt: number
 }
 
-/** The lease that the job of `holdfast.once()` receives, with its {@link Tick}. */
+/**
+ * The lease that the job of `holdfast.once()` receives, with its {@link Tick}.
+ * @category Run work once
+ */
 export interface JobLease
   extends
     Lease,
@@ -38,13 +41,17 @@ export interface JobLease
     }> {}
 
 /**
- * Why `once()` did not run the job:
+ * Why `once()` did not run the job.
+ *
  * - `done`: this tick or a later one has already started. It may still be running, or have failed.
  * - `running`: the job's lock is held, normally by the run of an earlier tick.
  */
 export type SkipReason = 'done' | 'running'
 
-/** The result of `holdfast.once()`: the job's return value, or why this call did not run it. */
+/**
+ * The result of `holdfast.once()`: the job's return value, or why this call did not run it.
+ * @category Run work once
+ */
 export type OnceResult<T> =
   | {
       /** This call ran the job. */

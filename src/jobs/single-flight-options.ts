@@ -2,7 +2,10 @@ import { rejectUnknownKeys } from '../options/option-checks.js'
 import { resolveAcquireOptions, type ResolvedHoldfastOptions } from '../options/options.js'
 import { describeValue } from '../util/errors.js'
 
-/** Options of `holdfast.singleFlight()`. */
+/**
+ * Options of `holdfast.singleFlight()`.
+ * @category Run work once
+ */
 export interface SingleFlightOptions<T> {
   /**
    * Returns the stored value, or `undefined` if the work is needed. Every other result is a value, including

@@ -10,9 +10,11 @@ import type { CountingLock } from './lock.js'
 import type { AddedMethods } from '../util/added-methods.js'
 
 /**
- * A re-entrant lock whose leases carry increasing fencing tokens, compatible with Redisson's `RFencedLock`. A
- * lock alone cannot stop a holder from writing after its lease has expired. To prevent such writes, make your
+ * A re-entrant lock whose leases carry increasing fencing tokens, compatible with Redisson's `RFencedLock`.
+ *
+ * A lock alone cannot stop a holder from writing after its lease has expired. To prevent such writes, make your
  * storage reject outdated tokens, for example with `RedisGuard` or `SqlGuard`.
+ * @category Protect data from a stale holder
  */
 export interface FencedLock extends CountingLock<FencedLease>, AddedMethods<FencedLockAdditions> {
   /**

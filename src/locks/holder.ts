@@ -7,7 +7,10 @@ import type { Target } from '../lease/targets/target.js'
 import { isDetachedOwner } from '../lease/targets/ticket.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 
-/** The holder of a lock, as reported by `lock.holder()` and `holdfast.locks()`. */
+/**
+ * The holder of a lock, as reported by `lock.holder()` and `holdfast.locks()`.
+ * @category Inspect and monitor
+ */
 export interface Holder {
   /** The holder's `lease.owner`. */
   readonly owner: string

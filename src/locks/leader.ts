@@ -20,8 +20,10 @@ import { sleepUnlessAborted } from '../lease/commands/sleep.js'
 export type UnderTerm<T> = (term: Term) => T | PromiseLike<T>
 
 /**
- * Elects one leader among the processes that campaign under the same name. The election is stored as a fenced
- * lock with that name, which the leader holds and keeps renewing.
+ * Elects one leader among the processes that campaign under the same name.
+ *
+ * The election is stored as a fenced lock with that name, which the leader holds and keeps renewing.
+ * @category Elect a leader
  */
 export interface Leader {
   /** The name that was passed to the factory method, without any prefix. */

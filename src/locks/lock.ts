@@ -7,7 +7,10 @@ import type { AddedMethods } from '../util/added-methods.js'
 /** A callback that runs while the lock is held. */
 export type UnderLease<T, L extends Lease = Lease> = (lease: L) => T | PromiseLike<T>
 
-/** The result of `tryUsing`. */
+/**
+ * The result of `tryUsing`.
+ * @category Hold a lock
+ */
 export type TryUsingResult<T> = Acquired<T> | NotAcquired
 
 /** The result of `tryUsing` when the lock was acquired and the callback ran. */
@@ -24,7 +27,10 @@ export interface NotAcquired {
   readonly acquired: false
 }
 
-/** The methods that every type of lock has. */
+/**
+ * The methods that every type of lock has.
+ * @category Hold a lock
+ */
 export interface ExclusiveLock<L extends Lease = Lease> extends AddedMethods<LockAdditions> {
   /** The name that was passed to the factory method, without any prefix. */
   readonly name: string
@@ -161,6 +167,7 @@ export interface CountingLock<L extends Lease = Lease> extends ExclusiveLock<L> 
 /**
  * A re-entrant lock: acquiring it again with the `within` option or inside `lease.run` raises its hold count instead of
  * waiting. On Redis it is a hash from owner to hold count, compatible with Redisson's `RLock`.
+ * @category Hold a lock
  */
 export type Lock = CountingLock
 
@@ -175,9 +182,11 @@ export interface LockOptions extends NestingOptions {
 }
 
 /**
- * A lock that waiters of all processes acquire in arrival order, compatible with Redisson's `RFairLock`. A
- * waiter that times out or aborts leaves the queue. A crashed waiter keeps its position for its `waitTime`,
- * or for `fairLockWaitTimeout` if it had none; the next attempt then removes it.
+ * A lock that waiters of all processes acquire in arrival order, compatible with Redisson's `RFairLock`.
+ *
+ * A waiter that times out or aborts leaves the queue. A crashed waiter keeps its position for its `waitTime`, or
+ * for `fairLockWaitTimeout` if it had none; the next attempt then removes it.
+ * @category Choose another kind of lock
  */
 export type FairLock = CountingLock
 
@@ -194,6 +203,7 @@ export interface FairLockOptions extends NestingOptions {
 /**
  * A re-entrant lock whose waiters poll with backoff instead of using pub/sub, compatible with Redisson's spin
  * lock. It suits large numbers of locks that are each held for milliseconds.
+ * @category Choose another kind of lock
  */
 export type SpinLock = CountingLock
 
@@ -207,9 +217,11 @@ export interface SpinLockOptions extends NestingOptions {
 }
 
 /**
- * A lock that is not re-entrant. On Redis it is one string key, acquired with `SET key token NX PX` and
- * released by compare-and-delete, so it is compatible with other libraries that follow Redis' documented
- * pattern.
+ * A lock that is not re-entrant.
+ *
+ * On Redis it is one string key, acquired with `SET key token NX PX` and released by compare-and-delete, so it
+ * is compatible with other libraries that follow Redis' documented pattern.
+ * @category Choose another kind of lock
  */
 export type Mutex = ExclusiveLock
 
@@ -219,6 +231,7 @@ export type Mutex = ExclusiveLock
  * Both sides are re-entrant with `within` and inside `lease.run`. The holder of the write lock may also acquire the
  * read lock, and keep it after releasing the write lock (a downgrade). Acquiring the write lock while holding
  * only the read lock throws `UpgradeError`.
+ * @category Choose another kind of lock
  */
 export interface ReadWriteLock {
   /** The name that was passed to the factory method, without any prefix. */

@@ -27,6 +27,7 @@ import type { ExclusiveLock } from './lock.js'
  * - `isLocked` is true if the lock is held on a majority.
  * - `isHeldBy` is true if the owner holds it on a majority.
  * - `remainingTime` is the time until it is no longer held on a majority.
+ * @category Choose another kind of lock
  */
 export type RedLock = ExclusiveLock
 

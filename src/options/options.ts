@@ -50,7 +50,10 @@ export interface AcquireDefaults {
   readonly leaseTime?: number | undefined
 }
 
-/** Settings of a `Holdfast`. All times are milliseconds. */
+/**
+ * Settings of a `Holdfast`. All times are milliseconds.
+ * @category Connect to a store
+ */
 export interface HoldfastOptions extends DatabaseOptions {
   /** A prefix for the name of every object in the store. @defaultValue `''` */
   readonly keyPrefix?: string | undefined
@@ -200,7 +203,10 @@ export interface AnyLease {
   readonly owner: string
 }
 
-/** Options for acquiring a lock. All times are in milliseconds; fractions are rounded up. */
+/**
+ * Options for acquiring a lock. All times are in milliseconds; fractions are rounded up.
+ * @category Hold a lock
+ */
 export interface AcquireOptions {
   /**
    * How long to wait for the lock, in milliseconds. 0 makes one attempt; `Infinity` waits until `signal`

@@ -21,6 +21,7 @@ import { resolveTtlMs, type TrySetOptions } from './call-arguments.js'
  *
  * A latch is *open* if it was never set, was set or counted down to zero, or was deleted. These states are
  * indistinguishable, and an open latch can be set again.
+ * @category Limit or await other work
  */
 export interface CountDownLatch {
   /** The name that was passed to the factory method, without any prefix. */

@@ -10,8 +10,10 @@ export interface Timer {
 }
 
 /**
- * The source of time for a `Holdfast`. Lease deadlines use the monotonic `now()`. That clock stops while the
- * machine is suspended, so `wall()` and `uptime()` are used to detect a suspension.
+ * The source of time for a `Holdfast`.
+ *
+ * Lease deadlines use the monotonic `now()`. That clock stops while the machine is suspended, so `wall()` and
+ * `uptime()` are used to detect a suspension.
  */
 export interface Clock {
   /** Monotonic milliseconds from an arbitrary start. */
@@ -111,6 +113,7 @@ interface ManualTimer extends Timer {
 
 /**
  * A clock that advances only when a test moves it. Use it for unit tests with the `memory:` store.
+ * @category Test your code
  * @example
  * ```ts
  * const clock = new ManualClock()

@@ -1,7 +1,10 @@
 /** The kinds of change that a watch reports: a key was created or modified, was deleted, or expired. */
 export type WatchEvent = 'change' | 'delete' | 'expire'
 
-/** Describes how a key changed between two reads. */
+/**
+ * Describes how a key changed between two reads.
+ * @category Watch data
+ */
 export interface Change {
   /**
    * `change` if the key is new or its value differs; `delete` if it was deleted, renamed, moved or evicted;

@@ -33,6 +33,7 @@ export type WatchMode = 'starting' | 'waiting' | 'notifications' | 'polling' | '
  * A watch compares snapshots. Two changes between reads are therefore reported once, or not at all if they
  * restore the old value.
  *
+ * @category Watch data
  * @example
  * ```ts
  * await using watch = holdfast.watch({ pattern: 'config:*' })

@@ -6,6 +6,7 @@ import type { DetachOptions } from './detach.js'
 /**
  * A lock held for a limited time: the result of one successful acquire. The lease ends locally before the
  * server can grant the lock to another holder, so `held` and `signal` report a loss in time.
+ * @category Hold a lock
  * @example
  * ```ts
  * await using lease = await holdfast.lock('orders').acquire()

@@ -8,6 +8,7 @@ import { typeOf } from '../targets/target.js'
 /**
  * A lease with a fencing token: a number that increases with every grant of the lock, so that a data store
  * can reject writes from a stale holder.
+ * @category Protect data from a stale holder
  * @example
  * ```ts
  * await holdfast.fencedLock('orders').using(async (lease) => {
@@ -36,7 +37,10 @@ export class HeldFencedLease extends HeldLease implements FencedLease {
   }
 }
 
-/** The lease of an elected leader. It lasts until the leader resigns or loses it, and has a fencing token. */
+/**
+ * The lease of an elected leader. It lasts until the leader resigns or loses it, and has a fencing token.
+ * @category Elect a leader
+ */
 export interface Term extends FencedLease {
   /**
    * Aborts whenever the term ends, before the lock is released. The reason gives the first cause:
@@ -113,6 +117,7 @@ export class HeldTerm extends HeldFencedLease implements Term {
 
 /**
  * A lease on one or more permits of a semaphore. The permits are renewed, lost and released together.
+ * @category Limit or await other work
  * @example
  * ```ts
  * await holdfast.permitSemaphore('workers', { permits: 4 }).using((lease) => {

@@ -41,10 +41,13 @@ const EXPONENTIAL_OPTION_KEYS: ReadonlySet<string> = new Set<keyof ExponentialBa
 ])
 
 /**
- * Creates an exponential backoff policy. The first delay is `initial`. Each later delay is the previous one
- * times `factor`, plus random jitter, up to `max`. The jitter spreads out competing waiters: after n delays,
- * it is 0 to n − 1 ms. The defaults match Redisson's.
+ * Creates an exponential backoff policy.
+ *
+ * The first delay is `initial`. Each later delay is the previous one times `factor`, plus random jitter, up to
+ * `max`. The jitter spreads out competing waiters: after n delays, it is 0 to n − 1 ms. The defaults match
+ * Redisson's.
  * @throws TypeError or RangeError if an option is unknown or invalid
+ * @category Choose another kind of lock
  * @example
  * ```ts
  * const lock = holdfast.spinLock('orders', { backoff: exponentialBackoff({ initial: 5, max: 500 }) })
@@ -64,6 +67,7 @@ export function exponentialBackoff(options: ExponentialBackoffOptions = {}): Bac
  * Creates a backoff policy with a fixed delay.
  * @param ms - The delay in milliseconds, from 1 to 2^53−1. Defaults to 64, as in Redisson.
  * @throws TypeError or RangeError if `ms` is invalid
+ * @category Choose another kind of lock
  * @example
  * ```ts
  * const lock = holdfast.spinLock('orders', { backoff: constantBackoff(100) })

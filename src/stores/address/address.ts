@@ -58,6 +58,7 @@ const COMMON_MISTAKES: readonly (readonly [RegExp, string])[] = [
 /**
  * Returns the kind of store that an address names, and a form of the address that is safe to log. It does not connect.
  * @throws TypeError for an address that `connect` would refuse as malformed
+ * @category Connect to a store
  * @example
  * ```ts
  * const { store, display } = describeAddress('postgres://app:secret@db/shop?sslmode=require')

@@ -43,8 +43,10 @@ export type UnderPermitLease<T> = UnderLease<T, PermitLease>
 
 /**
  * A semaphore whose permits each have an id and a lease, so the permits of a crashed process are reclaimed.
- * Compatible with Redisson's `RPermitExpirableSemaphore`. The watchdog renews permits that are acquired
- * without a `leaseTime`. It is not re-entrant: a nested call acquires another permit.
+ *
+ * Compatible with Redisson's `RPermitExpirableSemaphore`. The watchdog renews permits that are acquired without
+ * a `leaseTime`. It is not re-entrant: a nested call acquires another permit.
+ * @category Limit or await other work
  */
 export interface PermitSemaphore extends AddedMethods<PermitSemaphoreAdditions> {
   /** The name that was passed to the factory method, without any prefix. */

@@ -44,6 +44,7 @@ export type UnderPermits<T> = (grant: SemaphoreGrant) => T | PromiseLike<T>
  *
  * If a call that changes the count rejects with `outcome: 'unknown'`, Holdfast undoes the change in the
  * background. Calls to `trySet` and `delete` are not undone.
+ * @category Limit or await other work
  */
 export interface Semaphore extends AddedMethods<SemaphoreAdditions> {
   /** The name that was passed to the factory method, without any prefix. */
