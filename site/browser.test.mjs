@@ -7,10 +7,16 @@ import { delimiter, join } from 'node:path'
 import { after, test } from 'node:test'
 import { chromium } from 'playwright-core'
 import sirv from 'sirv'
+import ts from 'typescript'
+import { MOVED_PAGES, root } from './pages.mjs'
 
 const built = join(import.meta.dirname, 'build/html')
+const LAPTOP = { width: 1280, height: 640 }
 const PHONE = { width: 360, height: 740 }
 const PICTURES = readdirSync(join(import.meta.dirname, '../docs/images'))
+const MANUAL = readdirSync(join(root, 'docs'))
+  .map((name) => `docs/${name}`)
+  .filter((path) => path.endsWith('.md') && path !== 'docs/index.md' && !MOVED_PAGES.includes(path))
 
 function findChromium() {
   const onPath = process.env.PATH.split(delimiter).map((folder) => join(folder, 'chromium'))
@@ -61,6 +67,25 @@ function screenshot(target, name) {
   return target.screenshot({ path: join(built, `../screenshots/${name}.png`), animations: 'disabled' })
 }
 
+/** Runs in the page. Returns whether an element lies between the top and the bottom of the window. */
+function isOnScreen(node) {
+  const { top, bottom } = node.getBoundingClientRect()
+  return top >= 0 && bottom <= innerHeight
+}
+
+/** Returns the names that the package exports as types, and as values. */
+function readExports() {
+  const text = readFileSync(join(root, 'src/index.ts'), 'utf8')
+  const names = { types: [], values: [] }
+  for (const statement of ts.createSourceFile('index.ts', text, ts.ScriptTarget.Latest).statements) {
+    for (const { name, isTypeOnly } of statement.exportClause.elements)
+      names[statement.isTypeOnly || isTypeOnly ? 'types' : 'values'].push(name.text)
+  }
+  return names
+}
+
+const byText = (a, b) => a.localeCompare(b)
+
 /** Returns whether most of a screenshot is dark. */
 function isDark(tab, png) {
   return tab.evaluate(async (base64) => {
@@ -79,6 +104,14 @@ void test('the first search result is the page about the subject', () =>
       ['fencing token', '/docs/fencing.html'],
       ['stuck', '/docs/stuck.html'],
       ['semaphore', '/docs/semaphores.html'],
+      ['advisory', '/docs/advisory-locks.html'],
+      ['Prisma', '/docs/orms.html'],
+      ['Next.js', '/docs/nextjs.html'],
+      ['nextjs', '/docs/nextjs.html'],
+      ['Hono', '/docs/nextjs.html'],
+      ['stream', '/docs/nextjs.html'],
+      ['redlock', '/docs/coming-from.html'],
+      ['cron', '/docs/jobs.html'],
       ['HOLDFAST_WRONG_TYPE', '/docs/errors.html'],
       ['LeaseLostError', '/classes/LeaseLostError.html'],
     ]) {
@@ -123,19 +156,83 @@ void test('every link leads to a page and an anchor that exist', () =>
 void test('the navigation leads to the manual, the examples and the API reference', () =>
   withTab({}, async (tab) => {
     await visit(tab, '/')
-    await screenshot(tab, 'home')
     for (const [area, name, heading] of [
       ['.VPSidebar', 'Options', 'Options'],
       ['.VPNavBar', 'Examples', 'examples'],
       ['main', 'first-lock.mjs', 'examples/first-lock.mjs'],
-      ['.VPNavBar', 'API', 'API reference'],
-      ['main', 'holdfast', 'holdfast'],
+      ['.VPNavBar', 'API', 'holdfast'],
       ['main', 'Lease', 'Interface: Lease'],
     ]) {
       await tab.locator(area).getByRole('link', { name, exact: true }).first().click()
       await tab.locator('h1', { hasText: heading }).waitFor()
     }
+    await screenshot(tab, 'api-lease')
+  }))
+
+void test('the sidebar lists every page of the manual, and scrolls to the current one', () =>
+  withTab({ viewport: LAPTOP }, async (tab) => {
+    await visit(tab, '/docs/advisory-locks.html')
+    await tab.waitForFunction(isOnScreen, await tab.locator('.VPSidebar .is-active').elementHandle())
+    await screenshot(tab, 'guide')
+    const listed = await tab.locator('.VPSidebar a').evaluateAll((links) => links.map((a) => a.pathname))
+    assert.deepEqual(
+      MANUAL.filter((path) => !listed.includes(`/${path.replace(/md$/, 'html')}`)),
+      [],
+    )
+  }))
+
+void test('an old link to a section that has moved shows a link to its new place', () =>
+  withTab({ viewport: LAPTOP }, async (tab) => {
+    for (const [section, page] of [
+      ['acl-rules', 'redis-rules'],
+      ['confirming-a-transaction', 'database-rules'],
+      ['sessions', 'zookeeper-rules'],
+    ]) {
+      await visit(tab, `/docs/stores#${section}`)
+      const link = tab.locator(`#${section} + a[href$="${page}.html#${section}"]`)
+      await tab.waitForFunction(isOnScreen, await link.elementHandle())
+      await link.click()
+      await tab.waitForFunction(isOnScreen, await tab.locator(`#${section}:is(h2, h3)`).elementHandle())
+    }
+  }))
+
+for (const [name, viewport] of Object.entries({ laptop: LAPTOP, phone: PHONE })) {
+  void test(`the home page shows the first example on a ${name}'s first screen`, () =>
+    withTab({ viewport }, async (tab) => {
+      await visit(tab, '/')
+      await screenshot(tab, `${name}-home`)
+      const code = tab.locator('main pre').first()
+      const example = readFileSync(join(root, 'examples/first-lock.mjs'), 'utf8').replace(/^\/\/.*\n/, '')
+      assert.equal(await code.textContent(), example.trim())
+      assert.ok(await code.evaluate(isOnScreen))
+    }))
+}
+
+void test('the API page describes every export, and lists the functions and classes by task', () =>
+  withTab({}, async (tab) => {
+    await visit(tab, '/api/holdfast/')
     await screenshot(tab, 'api')
+    const rows = await tab.locator('main tbody tr').evaluateAll((nodes) =>
+      nodes.map((row) => ({
+        name: row.cells[0].textContent,
+        description: row.cells[1].textContent,
+        heading: [...document.querySelectorAll('main h2')]
+          .findLast((h2) => h2.compareDocumentPosition(row) & Node.DOCUMENT_POSITION_FOLLOWING)
+          .firstChild.textContent.trim(),
+      })),
+    )
+    const { types, values } = readExports()
+    const namesOf = (list) => list.map(({ name }) => name)
+    assert.deepEqual(namesOf(rows).sort(byText), [...types, ...values].sort(byText))
+    assert.deepEqual(namesOf(rows.filter(({ description }) => !/\w.*\.$/.test(description))), [])
+
+    // A mistyped @category would start a group of its own.
+    const { categoryOrder, defaultCategory } = JSON.parse(readFileSync(join(root, 'typedoc.json'), 'utf8'))
+    assert.deepEqual([...new Set(rows.map(({ heading }) => heading))], categoryOrder)
+    const withoutTask = rows.filter(
+      ({ name, heading }) => values.includes(name) && heading === defaultCategory,
+    )
+    assert.deepEqual(namesOf(withoutTask), [], 'Give each function and class a @category from typedoc.json.')
   }))
 
 for (const [theme, colorScheme] of [
@@ -179,7 +276,6 @@ void test('no page of the manual is wider than a phone, and the menu opens', () 
     }
     assert.deepEqual(tooWide, [])
     await visit(tab, '/')
-    await screenshot(tab, 'phone-home')
     await tab.getByRole('button', { name: 'Menu' }).click()
     await screenshot(tab, 'phone-menu')
     await tab.locator('.VPSidebar a[href="/docs/using.html"]').click()
@@ -192,12 +288,9 @@ void test('llms.txt lists every page of the manual, as Markdown', async () => {
   const index = await (await fetch(`${origin}/llms.txt`)).text()
   const listed = [...index.matchAll(/\]\((.+?)\)/g)].map(([, path]) => path)
   for (const path of listed) assert.match(await (await fetch(`${origin}/${path}`)).text(), /^# /, path)
-  const manual = readdirSync(join(import.meta.dirname, '../docs'))
-    .map((name) => `docs/${name}`)
-    .filter((path) => path.endsWith('.md') && path !== 'docs/index.md')
-  assert.ok(manual.includes('docs/using.md'))
+  assert.ok(MANUAL.includes('docs/using.md'))
   assert.deepEqual(
-    manual.filter((path) => !listed.includes(path)),
+    MANUAL.filter((path) => !listed.includes(path)),
     [],
   )
 })

@@ -39,7 +39,7 @@ export function llmsIndex() {
     ...readContents().flatMap((section) => list(section)),
     '## Optional',
     [
-      '- [API reference](api/index.md)',
+      '- [API reference](api/holdfast/index.md)',
       '- [Examples](examples/index.md)',
       '- [Benchmarks](docs/benchmarks.md)',
       '- [Architecture](docs/architecture.md)',

@@ -17,6 +17,9 @@ export const PROJECT_PAGES = [
   { text: 'Changelog', path: 'CHANGELOG.md' },
 ]
 
+/** Pages that stay only for old links. They are built, but neither listed nor searched. */
+export const MOVED_PAGES = ['docs/stores.md', 'docs/faults.md']
+
 /** Matches code, which must stay as it is, or else the target of a relative link. */
 const CODE_OR_LINK = /^( *)```.*?^\1```$|`[^`]*`|(?<=\]\()(?![a-z]+:)(?<target>[^)#\s]+)/gms
 
@@ -27,7 +30,9 @@ const isImage = (path) => path.endsWith('.svg')
 export function pageOf(path) {
   if (isFolder(path)) return posix.join(path, 'index.md')
   if (posix.basename(path) === 'README.md') return posix.join(path, '../index.md')
-  return path.endsWith('.md') || isImage(path) ? path : `${path}.md`
+  // VitePress leaves out hidden folders, such as .github.
+  const visible = path.replace(/^\./, '')
+  return path.endsWith('.md') || isImage(path) ? visible : `${visible}.md`
 }
 
 /** Returns a colon and the first sentence of the comment with which an example starts. */
@@ -42,6 +47,18 @@ function summaryOf(path) {
   }`
 }
 
+/** Returns the README with its first example moved up to follow the first paragraph, onto the first screen. */
+function homePage(readme) {
+  const match = /^Save this as (`.+?`):\n\n(```js\n.*?^```\n)/ms.exec(readme)
+  if (match === null)
+    throw new Error('README.md: the home page needs an example after "Save this as `FILE`:"')
+  const [passage, file, code] = match
+  const [title, summary, ...rest] = readme
+    .replace(passage, `Save [the example at the top](#holdfast) as ${file}.\n`)
+    .split('\n\n')
+  return [title, summary, code, ...rest].join('\n\n')
+}
+
 /** Returns the Markdown for a path: a page as it is, a folder as a list, and any other file as a code block. */
 function markdownOf(path) {
   if (isFolder(path)) {
@@ -52,6 +69,7 @@ function markdownOf(path) {
     return `# ${path}\n\n${intro}${readdirSync(join(root, path)).map(toItem).join('')}`
   }
   const text = readFileSync(join(root, path), 'utf8')
+  if (path === 'README.md') return homePage(text)
   if (path.endsWith('.md')) return text
   const [fence, language] = ['`'.repeat(3), posix.extname(path).slice(1) || 'text']
   return `# ${path}\n\n${fence}${language}\n${text}${fence}\n`
@@ -86,7 +104,13 @@ function write(path, text) {
 }
 
 export function writePages() {
-  const paths = new Set(['README.md', 'docs/index.md', 'examples', ...PROJECT_PAGES.map(({ path }) => path)])
+  const paths = new Set([
+    'README.md',
+    'docs/index.md',
+    'examples',
+    ...MOVED_PAGES,
+    ...PROJECT_PAGES.map(({ path }) => path),
+  ])
   // A Set's iterator also visits the items that are added on the way.
   for (const path of paths) for (const linked of writePage(path)) paths.add(linked)
   write('public/llms.txt', llmsIndex())

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { slug } from 'github-slugger'
 import { defineConfig } from 'vitepress'
 import { readContents } from '../contents.mjs'
-import { pageOf, pagesFolder, PROJECT_PAGES } from '../pages.mjs'
+import { MOVED_PAGES, pageOf, pagesFolder, PROJECT_PAGES } from '../pages.mjs'
 
 function toSidebarItem({ text, path, items }) {
   return items === undefined ? { text, link: `/${pageOf(path)}` } : { text, items: items.map(toSidebarItem) }
@@ -12,6 +12,9 @@ function toSidebarItem({ text, path, items }) {
 const pathsIn = ({ path, items }) => items?.flatMap(pathsIn) ?? [path]
 const contents = readContents()
 const guides = contents.filter(({ text }) => text !== 'Reference').flatMap(pathsIn)
+
+/** Only the manual and the API reference are searched, so that reports and source files do not crowd them out. */
+const isSearched = (page) => /^(index\.md|docs\/[^/]+|api\/.+)$/.test(page) && !MOVED_PAGES.includes(page)
 
 export default defineConfig({
   title: 'Holdfast',
@@ -35,28 +38,30 @@ export default defineConfig({
   vite: { build: { assetsInlineLimit: 0, chunkSizeWarningLimit: 2_000 } },
   // Code and the wide tables of events need the room more than an outline does.
   transformPageData({ relativePath, frontmatter }) {
-    if (guides.includes(relativePath) || /^(examples\/|docs\/events)/.test(relativePath))
+    if (guides.includes(relativePath) || /^(index\.md|examples\/|docs\/events)/.test(relativePath))
       frontmatter.aside = false
   },
   themeConfig: {
     nav: [
       { text: 'Manual', link: '/docs/', activeMatch: '^/docs/' },
       { text: 'Examples', link: '/examples/', activeMatch: '^/examples/' },
-      { text: 'API', link: '/api/', activeMatch: '^/api/' },
+      { text: 'API', link: '/api/holdfast/', activeMatch: '^/api/' },
     ],
     sidebar: [...contents, { text: 'The project', items: PROJECT_PAGES }].map(toSidebarItem),
     outline: [2, 3],
     search: {
       provider: 'local',
       options: {
-        // Only the manual and the API reference are searched, so that reports and source files do not crowd them out.
-        _render: (text, env, markdown) =>
-          /^(index\.md|docs\/[^/]+|api\/.+)$/.test(env.relativePath) ? markdown.render(text, env) : '',
+        _render: (text, env, markdown) => (isSearched(env.relativePath) ? markdown.render(text, env) : ''),
         miniSearch: {
-          // An error code is one word.
-          options: { tokenize: (text) => text.match(/[\p{L}\p{N}_]+/gu) ?? [] },
+          // An error code is one word, and Next.js is also found as "nextjs".
+          options: {
+            tokenize: (text) => text.replace(/(\w+)\.js\b/g, '$& $1js').match(/[\p{L}\p{N}_]+/gu) ?? [],
+          },
           searchOptions: {
             combineWith: 'AND',
+            // A longer form of a word counts almost as much as the word: "stream" should find "streamed".
+            weights: { prefix: 0.8 },
             // One wrong letter turns a short word into another: "stuck" would find "stock".
             fuzzy: (term) => (term.length > 6 ? 0.2 : false),
             boostDocument: (id, term, { titles }) => {

@@ -1,3 +1,18 @@
+import { onContentUpdated } from 'vitepress'
+import DefaultTheme from 'vitepress/theme'
 import './style.css'
 
-export { default } from 'vitepress/theme'
+/** The sidebar is several screens long, and VitePress does not scroll it to the current page. */
+function revealCurrentPage() {
+  const sidebar = document.querySelector('.VPSidebar')
+  const link = sidebar?.querySelector('.is-active')
+  if (!link) return
+  const { top, bottom } = link.getBoundingClientRect()
+  if (top < 0 || bottom > innerHeight) sidebar.scrollBy({ top: top - innerHeight / 2, behavior: 'instant' })
+}
+
+export default {
+  extends: DefaultTheme,
+  // The link becomes active only after the page is mounted.
+  setup: () => onContentUpdated(() => requestAnimationFrame(revealCurrentPage)),
+}
