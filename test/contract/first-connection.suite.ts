@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { inspect, promisify } from 'node:util'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { UNRESPONSIVE_AFTER_MS } from '../../src/lease/waiting/outage.js'
 import { eventually } from '../support/eventually.js'
 import { startProxy } from '../support/proxy.js'
 import { TS_LOADER } from '../support/ts-loader.js'
@@ -72,6 +73,20 @@ export function firstConnectionSuite(
       )
       await proxy.accept()
       expect(await waiting).toBe('ran')
+    })
+
+    test('is reported as missing to a call that times out behind others, because the lock is not busy', async () => {
+      const { proxy, url } = await throughProxy()
+      proxy.refuse()
+      const holdfast = unconnected(url, ENDLESS)
+      const lock = holdfast.lock('queued')
+      const first = lock.using(() => 'ran')
+      await expect(lock.tryAcquire({ waitTime: UNRESPONSIVE_AFTER_MS + 50 })).rejects.toMatchObject({
+        code: 'HOLDFAST_UNAVAILABLE',
+        outcome: 'not-applied',
+      })
+      await proxy.accept()
+      expect(await first).toBe('ran')
     })
 
     test('is tried again after an attempt has timed out, which doctor() reports as a finding', async () => {

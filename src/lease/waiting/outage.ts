@@ -1,7 +1,7 @@
 import type { CallRuntime } from '../commands/call-runtime.js'
 import type { Call } from '../commands/call.js'
 import { RetryDelays } from '../commands/retry.js'
-import { isRetryable } from '../commands/failures.js'
+import { isRetryable, noReplyError } from '../commands/failures.js'
 
 /**
  * A call can reach its `waitTime` while it is waiting for the store's reply. That counts as a server failure
@@ -96,11 +96,14 @@ export class Outage<E = unknown> {
   /**
    * Throws the reason why a call's wait failed. Returns normally if the lock, semaphore or latch was merely
    * unavailable.
-   * @throws the abort reason, or the error of the last attempt
+   * @throws the abort reason, the error of the last attempt, or an error if the store has never replied
    */
   throwIfFailed(call: Call): void {
     if (call.fired) throw call.reason
     if (this.#lastError !== undefined) throw this.#lastError as unknown
+    // The call has spent all its time behind a first attempt that still has no reply, so the lock may well be free.
+    if (!this.#hasReplied && call.turnAtMs === undefined && call.waitedMs >= UNRESPONSIVE_AFTER_MS)
+      throw noReplyError()
   }
 
   /**
