@@ -2,6 +2,7 @@
  * Detects when the callback of `using` returns a lazy value, such as a stream or a generator. The work of
  * such a value would run only after the lock has been released.
  */
+import { Readable } from 'node:stream'
 import { isGeneratorFunction } from 'node:util/types'
 import { warn } from '../diagnostics.js'
 import { captureAwaitingCallSite, SITE_NOT_CAPTURED } from '../lease/commands/call-sites.js'
@@ -44,6 +45,10 @@ const ASYNC_ITERABLE: Diagnosis = {
   text: 'an async iterable. Whatever it does when it is iterated will run after the lock is released. Iterate over it inside the callback, or return only the data that it has loaded',
   isCertain: false,
 }
+const STREAMED_ANSWER: Diagnosis = {
+  text: 'a streamed answer. Unless it has been consumed, the rest of it and its callbacks will run after the lock is released. Consume it inside the callback and return only its data, or call acquire() and release the lease when the answer has ended',
+  isCertain: false,
+}
 const EVENT_STREAM: Diagnosis = {
   text: 'a Response with an event stream. The work that writes its body will run after the lock is released. Call acquire() instead, and release the lease when that work has ended',
   isCertain: false,
@@ -64,7 +69,7 @@ export function checkLazyResult(
   value: unknown,
   { displayName, callback, lazyResults, site }: ResultOrigin,
 ): void {
-  const diagnosis = typeof value === 'object' && value !== null ? diagnose(value) : undefined
+  const diagnosis = typeof value === 'object' && value !== null ? tryDiagnose(value) : undefined
   if (diagnosis === undefined) return
   const sourceCode = Function.prototype.toString.call(callback)
   const singleLineSource = sourceCode.replace(/\s+/g, ' ')
@@ -82,6 +87,15 @@ export function checkLazyResult(
   warn('HOLDFAST_LAZY_RESULT', `${message}, at ${callSite}`, displayName)
 }
 
+/** A getter or a proxy may throw when it is read. That must not fail a call whose work is done. */
+function tryDiagnose(value: object): Diagnosis | undefined {
+  try {
+    return diagnose(value)
+  } catch {
+    return undefined
+  }
+}
+
 /** It only reads properties, because calling a method could start the value's work. */
 function diagnose(value: object): Diagnosis | undefined {
   // An Observable that has `next` is an RxJS Subject, which is already running.
@@ -92,6 +106,8 @@ function diagnose(value: object): Diagnosis | undefined {
     if (isConsumed(value) || isLoadedPage(value)) return undefined
     return isIteratorOrStream(value) ? ASYNC_ITERATOR : ASYNC_ITERABLE
   }
+  // The results of the AI SDK's `streamText` and `streamObject` contain streams, but are not iterable themselves.
+  if (hasMethod(value, 'toTextStreamResponse')) return STREAMED_ANSWER
   const tag = Object.prototype.toString.call(value)
   if (tag === '[object Response]') return isOwnEventStream(value) ? EVENT_STREAM : undefined
   return tag === '[object Generator]' ? GENERATOR : undefined
@@ -136,7 +152,11 @@ function isOwnEventStream(response: object): boolean {
 
 /** Whether a Node or web stream is being, or has been, consumed. */
 function isConsumed(value: object): boolean {
-  return ['readableDidRead', 'readableFlowing', 'destroyed', 'locked'].some(
-    (name) => read(value, name) === true,
+  return (
+    ['readableDidRead', 'readableFlowing', 'destroyed', 'locked'].some(
+      (name) => read(value, name) === true,
+    ) ||
+    // A web stream is unlocked again after `for await` or `pipeTo`.
+    (hasMethod(value, 'getReader') && Readable.isDisturbed(value as Readable))
   )
 }

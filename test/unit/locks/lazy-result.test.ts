@@ -139,6 +139,11 @@ test.each<[string, () => unknown]>([
   ['null', () => null],
   ['an array iterator', () => [1, 2].values()],
   ['an object that throws on unknown properties', () => expect(5)],
+  [
+    'a proxy that throws on unknown symbols',
+    () => new Proxy({}, { get: (_, name) => (typeof name === 'symbol' ? unused() : undefined) }),
+  ],
+  ['an object with a getter that throws', () => Object.defineProperty({}, 'read', { get: unused })],
   ['a map', () => new Map([[1, 2]])],
   ['a function', () => asyncGenerator],
   ['an RxJS Subject', () => new Subject()],
@@ -162,6 +167,14 @@ test.each<[string, () => unknown]>([
       return stream
     },
   ],
+  [
+    'a web stream that was read and has no reader any more',
+    async () => {
+      const stream = new Blob(['text']).stream()
+      await stream.pipeTo(new WritableStream())
+      return stream
+    },
+  ],
   ['a stream that is being read', () => file().on('data', () => undefined)],
   [
     'a web stream that has a reader',
@@ -182,6 +195,7 @@ test.each<[string, string, () => unknown]>([
   ['an iterable that may be a loaded page', 'an async iterable', () => iterable({ data: [1] })],
   ['a page whose next() fetches another', 'an async iterable', () => iterable({ result: {}, next: unused })],
   ['a pager that has loaded nothing', 'an async iterable', () => iterable({ hasNextPage: unused })],
+  ["the AI SDK's streamText()", 'a streamed answer', () => ({ toTextStreamResponse: unused })],
   ['an event stream', 'a Response with an event stream', () => eventStream()],
   [
     'an event stream with a charset',
