@@ -33,18 +33,27 @@ const OWN_FILES = {
   'app/api/probe/route.ts': `
     import { locks } from '@/lib/locks'
     const seen = ((globalThis as any).seen ??= { getters: new Set(), instances: new Set() })
-    export function GET() {
+    export function POST() {
       const { waiting } = locks().stats()
       return Response.json({ waiting, loads: seen.getters.add(locks).size, instances: seen.instances.add(locks()).size })
     }`,
+  // The build would run this handler, and fail for lack of an address, if it did not follow the guide's advice.
+  'app/api/status/route.ts': `
+    import { connection } from 'next/server'
+    import { locks } from '@/lib/locks'
+    export async function GET() {
+      await connection()
+      return Response.json(await locks().lock('status').isLocked())
+    }`,
   'hono-server.mjs': `
     import { serve } from '@hono/node-server'
-    import { GET } from './app/api/probe/route'
+    import { POST } from './app/api/probe/route'
     import { app } from './hono-app'
-    serve({ fetch: app.get('/probe', GET).fetch, hostname: '127.0.0.1', port: Number(process.env.PORT) })`,
+    serve({ fetch: app.post('/probe', POST).fetch, hostname: '127.0.0.1', port: Number(process.env.PORT) })`,
   'next.config.mjs': `export default {
     turbopack: { root: import.meta.dirname + '/..' },
     agentRules: false,
+    cacheComponents: true, // the build then also runs GET handlers
     experimental: { agentUpgrade: false, cpus: 1 }, // no request for newer versions
   }`,
   'tsconfig.json': JSON.stringify({
@@ -92,7 +101,7 @@ async function startServer(args: readonly string[]): Promise<Server> {
   })
   const send: Server['send'] = (path, init) =>
     fetch(`http://127.0.0.1:${PORT}/api${path}`, { method: 'POST', ...init })
-  const probe = async () => (await send('/probe', { method: 'GET' })).json() as ReturnType<Server['probe']>
+  const probe = async () => (await send('/probe')).json() as ReturnType<Server['probe']>
   const answers = () => probe().then(Boolean, () => false)
   await eventuallySlow(async () => !program.running || answers(), 'the server answers', SLOW_MS)
   expect(program.running, program.output).toBe(true)
@@ -195,6 +204,16 @@ describe.each([
     chat.model.end(' last')
     await expectLockedSave(id, 'first last')
     await untilFree(`chat:${id}`)
+  })
+
+  test('finish the answer of a client that has stopped reading', async () => {
+    const id = idOf('stalled')
+    const chat = await startChat(one, id)
+    const rest = 'x'.repeat(20_000_000) // more than the sockets can buffer
+    chat.model.end(rest)
+    await expectLockedSave(id, `first${rest}`)
+    await untilFree(`chat:${id}`)
+    chat.leave()
   })
 
   test('release the lock of a client that left while it was waiting', async () => {

@@ -140,14 +140,14 @@ describe.each(['postgres', 'mysql'] as const)('with the dialect %s', (dialect) =
   test("Prisma's migrations accept the lock table in a schema of its own", async () => {
     expect(await runOnEmptyDatabase('apart', ['prisma-migrate.mjs', 'locks.holdfast_locks'])).toEqual({
       deploy: { appliedMigrationNames: ['0_init'] },
-      visible: ['_prisma_migrations', 'accounts'],
+      dev: { tag: 'createMigration' },
     })
   })
 
-  test("Prisma's migrations refuse the default table", async () => {
+  test("Prisma's migrations refuse the default table, and demand a reset", async () => {
     expect(await runOnEmptyDatabase('together', ['prisma-migrate.mjs', 'holdfast_locks'])).toEqual({
       deploy: { error: 'P3005' },
-      visible: ['holdfast_locks'],
+      dev: { tag: 'reset', reason: expect.stringMatching(/Added tables\s+- holdfast_locks/) as unknown },
     })
   })
 })

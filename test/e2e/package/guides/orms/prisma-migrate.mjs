@@ -1,6 +1,6 @@
-// Prints what `prisma migrate deploy` does under a lock in the table that the argument names. That command downloads its
-// engine from Prisma's own server, so this calls the engine's WebAssembly build from npm. That build cannot run
-// `migrate dev`, so this also prints the tables that it would compare with the migrations.
+// Prints what `prisma migrate deploy` does under a lock in the table that the argument names, and what `migrate dev` then
+// decides. These commands download their engine from Prisma's own server, so this calls its WebAssembly build from npm.
+import { randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { PrismaPg } from '@prisma/adapter-pg'
 import { bindMigrationAwareSqlAdapterFactory } from '@prisma/driver-adapter-utils'
@@ -22,16 +22,33 @@ const input = {
     ],
   },
 }
+
+// The adapter rejects the catalog's types "char", name and name[], so present them as text and text[].
+const TEXT_TYPES = { 18: 25, 19: 25, 1003: 1009 }
+const { addFields } = pg.Result.prototype
+pg.Result.prototype.addFields = function (fields) {
+  for (const field of fields) field.dataTypeID = TEXT_TYPES[field.dataTypeID] ?? field.dataTypeID
+  addFields.call(this, fields)
+}
+
+class Adapter extends PrismaPg {
+  /** The adapter's own method connects to the main database if it was given a connection string. */
+  async connectToShadowDb() {
+    const database = `shadow_${randomUUID().replaceAll('-', '')}`
+    await pool.query(`CREATE DATABASE ${database}`)
+    return new PrismaPg({ connectionString: new URL(database, connectionString).href }).connect()
+  }
+}
+
 const engine = await SchemaEngine.new(
   { datamodels: [['schema.prisma', readFileSync('schema.prisma', 'utf8')]] },
   () => {},
-  bindMigrationAwareSqlAdapterFactory(new PrismaPg({ connectionString })),
+  bindMigrationAwareSqlAdapterFactory(new Adapter({ connectionString })),
 )
 const holdfast = await connect(connectionString, { table: process.argv[2] })
 const deploy = await holdfast
   .lock('migrate')
   .using(() => engine.applyMigrations(input))
   .catch((error) => ({ error: error.code ?? error.message }))
-const tables = await pool.query("SELECT tablename FROM pg_tables WHERE schemaname = 'public' ORDER BY 1")
-const visible = tables.rows.map(({ tablename }) => tablename)
-process.stdout.write(JSON.stringify({ deploy, visible }), () => process.exit())
+const { action } = await engine.devDiagnostic(input)
+process.stdout.write(JSON.stringify({ deploy, dev: action }), () => process.exit())
