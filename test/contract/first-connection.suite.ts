@@ -83,6 +83,7 @@ export function firstConnectionSuite(
       const first = lock.using(() => 'ran')
       await expect(lock.tryAcquire({ waitTime: UNRESPONSIVE_AFTER_MS + 50 })).rejects.toMatchObject({
         code: 'HOLDFAST_UNAVAILABLE',
+        message: expect.stringContaining(`:${new URL(url).port}`) as unknown,
         outcome: 'not-applied',
       })
       await proxy.accept()

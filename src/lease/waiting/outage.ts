@@ -1,7 +1,7 @@
 import type { CallRuntime } from '../commands/call-runtime.js'
 import type { Call } from '../commands/call.js'
 import { RetryDelays } from '../commands/retry.js'
-import { isRetryable, noReplyError } from '../commands/failures.js'
+import { isRetryable, noReplyError, withEndpoint } from '../commands/failures.js'
 
 /**
  * A call can reach its `waitTime` while it is waiting for the store's reply. That counts as a server failure
@@ -14,7 +14,7 @@ export const UNRESPONSIVE_AFTER_MS = 500
  */
 export type WakeReason = 'turn' | 'give-up'
 
-type OutageDependencies = Pick<CallRuntime, 'clock' | 'settings'>
+type OutageDependencies = Pick<CallRuntime, 'clock' | 'settings' | 'commands'>
 
 /** An attempt that failed with an error. */
 export interface FailedAttempt<E = unknown> {
@@ -103,7 +103,7 @@ export class Outage<E = unknown> {
     if (this.#lastError !== undefined) throw this.#lastError as unknown
     // The call has spent all its time behind a first attempt that still has no reply, so the lock may well be free.
     if (!this.#hasReplied && call.turnAtMs === undefined && call.waitedMs >= UNRESPONSIVE_AFTER_MS)
-      throw noReplyError()
+      throw withEndpoint(noReplyError(), this.#runtime.commands.engine)
   }
 
   /**

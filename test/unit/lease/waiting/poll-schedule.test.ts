@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { ManualClock } from '../../../../src/util/clock.js'
 import { EngineError } from '../../../../src/engine/engine.js'
+import { Commands } from '../../../../src/lease/commands/commands.js'
 import { Interrupt } from '../../../../src/lease/commands/interrupt.js'
 import { sleep, Sleepers } from '../../../../src/lease/commands/sleep.js'
 import { PollSchedule } from '../../../../src/lease/waiting/poll-schedule.js'
@@ -9,6 +10,8 @@ import { PollTimer } from '../../../../src/lease/waiting/poll-timer.js'
 import { LatchCall } from '../../../../src/lease/waiting/latch-queue.js'
 import { Outage } from '../../../../src/lease/waiting/outage.js'
 import { resolveHoldfastOptions, resolveWaitOptions } from '../../../../src/options/options.js'
+import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
+import { MemoryStore } from '../../../../src/stores/memory/store.js'
 
 describe('sleep()', () => {
   const startSleep = (ms: number) => {
@@ -146,7 +149,8 @@ describe('the Outage tracker', () => {
     const clock = new ManualClock()
     const settings = resolveHoldfastOptions({ clock, unavailableAfter: 5_000 })
     const call = new LatchCall('x', resolveWaitOptions({ waitTime }, settings, false), { clock })
-    return { clock, call, outage: new Outage({ clock, settings }) }
+    const commands = new Commands(new MemoryEngine(new MemoryStore(clock)), clock, settings.commandTimeout)
+    return { clock, call, outage: new Outage({ clock, settings, commands }) }
   }
 
   test('gives up after unavailableAfter only for calls without a waitTime', async () => {
