@@ -285,8 +285,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: `${LUA_FOLDER}/lock/acquire.lua`,
-        from: `redis.call('exists', lock, KEYS[2], KEYS[3])`,
-        to: `redis.call('exists', lock, KEYS[3])`,
+        from: `redis.call('exists', lock, KEYS[2]) == 0`,
+        to: `redis.call('exists', lock) == 0`,
       },
     ],
     // Pause between faults (`undefined`). The checker tolerates an orphaned lock for a while after each

@@ -17,7 +17,7 @@ const MUTANTS: readonly (readonly [what: string, ScriptMutation])[] = [
   ],
   [
     'a call reads the arguments of the next call',
-    { script: 'lock/acquire', from: 'ARGV[i * 4 - 1],', to: 'ARGV[i * 4 + 3] or ARGV[i * 4 - 1],' },
+    { script: 'lock/acquire', from: 'ARGV[i * 5 - 2],', to: 'ARGV[i * 5 + 3] or ARGV[i * 5 - 2],' },
   ],
   [
     'the last call of a batch is skipped',

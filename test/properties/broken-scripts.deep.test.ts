@@ -13,8 +13,8 @@ const LOCK_MUTANTS: readonly Mutant[] = [
     'acquire ignores the tombstone',
     {
       script: 'lock/acquire',
-      from: `redis.call('exists', lock, KEYS[2], KEYS[3])`,
-      to: `redis.call('exists', lock, KEYS[3])`,
+      from: `redis.call('exists', lock, KEYS[2]) == 0`,
+      to: `redis.call('exists', lock) == 0`,
     },
   ],
   [
@@ -162,16 +162,16 @@ const MUTEX_MUTANTS: readonly Mutant[] = [
     'acquire ignores the tombstone',
     {
       script: 'mutex/acquire',
-      from: `redis.call('exists', mutex, KEYS[2], KEYS[3])`,
-      to: `redis.call('exists', mutex, KEYS[3])`,
+      from: `redis.call('exists', mutex, KEYS[2]) == 0`,
+      to: `redis.call('exists', mutex) == 0`,
     },
   ],
   [
     'acquire does not check that the mutex is free',
     {
       script: 'mutex/acquire',
-      from: `redis.call('exists', mutex, KEYS[2], KEYS[3])`,
-      to: `redis.call('exists', KEYS[2], KEYS[3])`,
+      from: `redis.call('exists', mutex, KEYS[2]) == 0`,
+      to: `redis.call('exists', KEYS[2]) == 0`,
     },
   ],
   [

@@ -92,7 +92,7 @@ describe("the doctor's table of ACL requirements", () => {
     )
     expect(derived.length).toBeGreaterThan(8)
     // These return one of the other keys or channels.
-    const covered = ['latchRoundKey', 'reservationKey', 'channelOf']
+    const covered = ['latchRoundKey', 'reservationKey', 'queueKey', 'channelOf']
     expect(derived.filter((name) => !covered.includes(name) && !needs.includes(name))).toEqual([])
   })
 

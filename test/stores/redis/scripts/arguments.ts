@@ -24,8 +24,13 @@ export const MUTEX = 'report'
 export const MUTEX_CHANNEL = 'holdfast_mutex__channel:{report}'
 export const MUTEX_TOMBSTONE_KEY = `holdfast_mutex_tombstone:{report}:${OWNER}`
 
-/** The arguments of a first attempt on an object without a reservation. */
-export const UNRESERVED = { reservation: 'redisson_unlock_latch:{orders:42}:reservation', waitedMs: 0 }
+/** The arguments of a first attempt on an object without a reservation or a queue. */
+export const UNRESERVED = {
+  reservation: 'redisson_unlock_latch:{orders:42}:reservation',
+  queue: 'redisson_unlock_latch:{orders:42}:queue',
+  waitedMs: 0,
+  waiter: '',
+}
 
 /** The message that a release publishes. */
 export const unlocked: Message = { channel: LOCK_CHANNEL, payload: '0' }
@@ -58,7 +63,8 @@ export const mutexes = {
     const { mutex = MUTEX, owner = OWNER } = args
     const tombstone = `holdfast_mutex_tombstone:{${mutex}}:${owner}`
     const reservation = `holdfast_mutex_tombstone:{${mutex}}:reservation`
-    return { mutex, tombstone, reservation, waitedMs: 0, owner, leaseMs: 30_000, ...args }
+    const queue = `holdfast_mutex_tombstone:{${mutex}}:queue`
+    return { mutex, tombstone, reservation, queue, waitedMs: 0, waiter: '', owner, leaseMs: 30_000, ...args }
   },
   release(args: Partial<MutexReleaseArgs> = {}): MutexReleaseArgs {
     const { mutex = MUTEX, owner = OWNER } = args
