@@ -10,7 +10,7 @@ import { ignoreWriteConflict } from './connections/errors.js'
 import type { Query, RowId } from './dialects/dialect.js'
 import { channelOf, escapeName, newVersion, queueIdOf, rowIdOf } from './dialects/names.js'
 import { ASYNC_COMMIT, ID_PARAMETER, limitWait, NOW } from './dialects/postgres.js'
-import { decodeQueue, QUEUE_FORMAT } from './rows/codec.js'
+import { decodeQueue, QUEUE_ENTRY, QUEUE_FORMAT } from './rows/codec.js'
 import type { Table } from './table.js'
 
 type Reply = QueueReplies['queue.update']
@@ -69,7 +69,7 @@ function buildJoin(table: string, id: RowId, { name, waiter, waitedMs }: QueueUp
         SELECT concat('${QUEUE_FORMAT}', excluded.gone_ms, ' ', string_agg(waiter || ':' || since, ' ' ORDER BY since, place))
         FROM (SELECT split_part(entry, ':', 1) AS waiter, min(split_part(entry, ':', 2) COLLATE "C") AS since, min(n) AS place
           FROM unnest(${entriesOf('t')} || split_part(excluded.doc, ' ', 3)) WITH ORDINALITY AS e (entry, n)
-          WHERE entry LIKE '_%:_%' GROUP BY 1) AS entries)
+          WHERE entry ~ '${QUEUE_ENTRY.source}' GROUP BY 1) AS entries)
       RETURNING doc, ${ASYNC_COMMIT}`,
     values: [id, escapeName(name), newVersion(), waiter, QUEUE_TTL_MS + waitedMs],
     parse: ({ rows }) => {
@@ -89,7 +89,7 @@ function buildLeave(table: string, id: RowId, { family, name, waiter, action }: 
           FROM locked, unnest(entries) WITH ORDINALITY AS e (entry, n) WHERE split_part(entry, ':', 1) = $3::text),
         written AS (UPDATE ${table} AS t SET version = $2::bigint, gone_ms = v.end_ms, doc = CASE WHEN v.entries[1] IS NULL
             THEN '' ELSE concat('${QUEUE_FORMAT}', v.end_ms, ' ', array_to_string(v.entries, ' ')) END
-          FROM v WHERE t.id = v.id RETURNING v.n, split_part(v.entries[1], ':', 1) AS first)
+          FROM v WHERE t.id = v.id RETURNING v.n, substring(v.entries[1] FROM '^[0-9a-f]+') AS first)
       SELECT ${ASYNC_COMMIT}, CASE
           WHEN n = 1 AND first IS NOT NULL THEN pg_notify(left($6::text || first, 63), '0')::text
           WHEN n IS NULL OR n > 1 AND $4::text = 'skip' THEN pg_notify($5::text, '1')::text END

@@ -71,6 +71,8 @@ const TICK_FORMAT = '2 '
 const RUN_FORMAT = '3 '
 /** Starts the `doc` of a lock's queue. The expiry follows, and then `waiter:sinceMs` for each entry. */
 export const QUEUE_FORMAT = '4 '
+/** Matches an entry of a queue. PostgreSQL reads the same pattern. */
+export const QUEUE_ENTRY: RegExp = /^[0-9a-f]+:[0-9]+$/
 
 /** Encodes a state as the columns of a row. */
 export function encode(state: KeyState): RowColumns {
@@ -113,14 +115,16 @@ export function decode({ untilMs, doc: text }: Omit<RowColumns, 'goneMs'>): KeyS
   }
 }
 
-/** Decodes the row of a queue. Returns undefined if it is empty or has no valid expiry. */
+/** Decodes the row of a queue. Returns undefined if it is empty or has no valid expiry, and omits damaged entries. */
 export function decodeQueue(text: string): KeyState['queue'] {
   const [endText = '', ...entryTexts] = text.slice(QUEUE_FORMAT.length).split(' ')
-  if (!/^\d+$/.test(endText)) return undefined
-  const entries = entryTexts.map((entry) => {
-    const [waiter = '', since] = entry.split(':')
-    return { waiter, sinceMs: Number(since) }
-  })
+  if (!text.startsWith(QUEUE_FORMAT) || !/^\d+$/.test(endText)) return undefined
+  const entries = entryTexts
+    .filter((entry) => QUEUE_ENTRY.test(entry))
+    .map((entry) => {
+      const [waiter = '', since] = entry.split(':')
+      return { waiter, sinceMs: Number(since) }
+    })
   return { entries, endMs: Number(endText) }
 }
 

@@ -5,7 +5,8 @@ local function updateQueue(stored, write)
   local waiter, action, waitedMs = ARGV[1], ARGV[2], tonumber(ARGV[3])
   local elapsedMs = math.max(0, tonumber(ARGV[4]) - redis.call('pttl', KEYS[1]))
   local entries, index = {}, nil
-  for id, waited in string.gmatch(type(stored) == 'string' and stored or '', '(%x+):(%d+)') do
+  -- The frontier (%f) keeps the search linear in a damaged value.
+  for id, waited in string.gmatch(type(stored) == 'string' and stored or '', '%f[%x](%x+):(%d+)') do
     entries[#entries + 1] = {id = id, waitedMs = tonumber(waited) + elapsedMs}
     index = id == waiter and #entries or index
   end
