@@ -64,14 +64,17 @@ describe.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])('with $name', (variant)
     const holder = fixture.holdfast(LONG_LEASE, fixture.ioredis({ port: proxy.port }))
     const client = await open(variant, proxy.port)
     fixture.defer(() => client.destroy())
-    const holdfast = fixture.holdfast(LONG_LEASE, client.raw as object)
+    // No time passes, so the instance neither joins the lock's queue nor uses up its time for hand-offs.
+    const holdfast = fixture.holdfast({ ...LONG_LEASE, clock: new ManualClock() }, client.raw as object)
     const woken = fixture.record('holdfast:wakeup')
     const waits = fixture.record('holdfast:acquire:wait')
 
     // Warm up: open the subscriber connection and cache the scripts.
     const warm = await holder.lock('warm').acquire()
-    expect(await holdfast.lock('warm').tryAcquire({ waitTime: 700 })).toBeNull()
+    const warming = holdfast.lock('warm').using(() => undefined)
+    await eventually(() => woken.some(({ cause }) => cause === 'resync'), 'the subscriber is connected')
     await warm.release()
+    await warming
     const held = await holder.lock(NAME).acquire()
     proxy.requests.length = 0
     woken.length = 0
@@ -91,9 +94,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])('with $name', (variant)
     expect(subscribe).toBe(1)
     // The first attempt, the retry after subscribing and the holder's release. Then at most one attempt and one
     // release per waiter, or fewer if they hand the lock over locally.
-    // A poll may also occur before the subscription is confirmed.
-    const polls = woken.filter(({ cause }) => cause === 'poll').length
-    expect(evalsha - polls).toBeLessThanOrEqual(2 + 1 + 5 * 2)
+    expect(evalsha).toBeLessThanOrEqual(2 + 1 + 5 * 2)
     expect(woken.map(({ cause }) => cause)).toContain('message')
   })
 

@@ -3,9 +3,9 @@ import { newDelivery, type WakeNotification } from '../../src/engine/engine.js'
 import { withoutExpired, FREE, type KeyState } from '../../src/engine/model/state.js'
 import type { EngineDriver } from '../../src/stores/sql/sqlite-driver.js'
 import { sqlDriverOf } from '../../src/stores/sql/clients/detect.js'
-import { decode, encode } from '../../src/stores/sql/rows/codec.js'
+import { decode, decodeQueue, encode } from '../../src/stores/sql/rows/codec.js'
 import { Connections } from '../../src/stores/sql/connections/connections.js'
-import { newVersion, rowIdOf, escapeName } from '../../src/stores/sql/dialects/names.js'
+import { newVersion, queueIdOf, rowIdOf, escapeName } from '../../src/stores/sql/dialects/names.js'
 import { SqlEngine } from '../../src/stores/sql/engine.js'
 import { Heartbeat } from '../../src/stores/sql/notifications/heartbeat.js'
 import { Table } from '../../src/stores/sql/table.js'
@@ -14,6 +14,7 @@ import type { OpenPool } from '../contract/sql-contracts.js'
 import type { DatabaseServer } from '../support/databases/server.js'
 import { writeRow } from '../support/databases/write-row.js'
 import type { Action } from './history.js'
+import type { NotificationRecorder } from './notification-recorder.js'
 import { reuseConnection, TimeShift } from './time-shift.js'
 import { errorAsReply, compare } from './script-server.js'
 import {
@@ -43,6 +44,8 @@ export class DatabaseHarness implements AsyncDisposable {
   readonly #connections: Connections
   readonly #table: Table
   readonly #heartbeat: Heartbeat
+  /** If set, the comparison includes the notifications that statements send. */
+  notifications: NotificationRecorder | undefined
   #historyCount = 0
 
   constructor(server: Pick<DatabaseServer, 'stop'>, baseDriver: EngineDriver) {
@@ -94,6 +97,7 @@ export class DatabaseHarness implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.#engines.map((engine) => engine.close().then(() => engine.end())))
     this.#heartbeat.close()
+    await this.notifications?.close()
     await this.#sharedConnection.end()
     await this.#connections.close()
     await this.#server.stop()
@@ -105,6 +109,7 @@ export class DatabaseHarness implements AsyncDisposable {
     const messages: string[] = []
     const listen = (engine: SqlEngine) => listenTo(engine, { view, prefix, messages })
     const unsubscribers = this.#engines.map(listen)
+    await this.notifications?.listen(view, prefix)
     const model = new Model(view)
     const normalize = view.reply ?? normalizeReply
     const startMs = performance.now()
@@ -118,7 +123,7 @@ export class DatabaseHarness implements AsyncDisposable {
       const found = {
         replies: replies.map((reply) => normalize(reply, slackMs)),
         keys: await this.#keys(view, prefix, slackMs),
-        messages: messages.splice(0).sort(),
+        messages: [...messages.splice(0), ...((await this.notifications?.take()) ?? [])].sort(),
       }
       const expectedReplies: unknown[] = []
       for (const act of actions) expectedReplies.push(normalize(await model.act(act), 0))
@@ -204,17 +209,19 @@ export class DatabaseHarness implements AsyncDisposable {
   async #updateRow(name: string, update: (nowMs: number) => Partial<KeyState>): Promise<null> {
     const { state, nowMs, version } = await this.#read(name)
     const row = { id: rowIdOf(name), name: escapeName(name), version: newVersion() }
-    const cells = encode({ ...state, ...update(nowMs) })
+    const cells = encode({ ...state, queue: undefined, ...update(nowMs) })
     const isWritten = await writeRow(this.#table, { ...row, ...cells }, version)
     if (!isWritten) throw new Error('The row was modified concurrently')
     return null
   }
 
   async #read(name: string): Promise<{ state: KeyState; nowMs: number; version: number | undefined }> {
-    const { nowMs, rows } = await this.#table.readRows([rowIdOf(name)])
-    const row = rows.get(rowIdOf(name))
+    const id = rowIdOf(name)
+    const { nowMs, rows } = await this.#table.readRows([id, queueIdOf(id)])
+    const row = rows.get(id)
+    const queue = decodeQueue(rows.get(queueIdOf(id))?.doc ?? '')
     return {
-      state: row === undefined ? FREE : withoutExpired(decode(row), nowMs),
+      state: withoutExpired({ ...(row === undefined ? FREE : decode(row)), queue }, nowMs),
       nowMs,
       version: row?.version,
     }
@@ -231,9 +238,12 @@ export class DatabaseHarness implements AsyncDisposable {
   }
 }
 
-/** Joins consecutive operations into steps. A renewal ends its step, because the engine applies renewals last. */
+/**
+ * Joins consecutive operations into steps. A renewal ends its step, because the engine applies renewals last. An update
+ * of a queue is a step of its own, because it does not wait for the operations on its lock.
+ */
 function stepsOf(actions: readonly Action[]): Action[][] {
-  const isOperation = ({ op }: Action) => op !== 'time' && !op.startsWith('other.')
+  const isOperation = ({ op }: Action) => op !== 'time' && op !== 'queue.update' && !op.startsWith('other.')
   const steps: Action[][] = []
   for (const act of actions) {
     const step = steps.at(-1)
@@ -252,11 +262,14 @@ interface ListenOptions {
 /** Records the wake-up notifications that an engine sends to local waiters. Returns a function that unsubscribes. */
 function listenTo(engine: SqlEngine, { view, prefix, messages }: ListenOptions): () => void {
   const subscriptions = view.names.flatMap((name) =>
-    view.topics(name).map(([topic, message]) =>
-      engine.subscribe({ ...topic, name: prefix + name }, (notification: WakeNotification) => {
-        if (notification !== 'down') messages.push(...[message(notification)].flat())
-      }),
-    ),
+    view
+      .topics(name)
+      .filter(([{ waiter }]) => waiter === undefined)
+      .map(([topic, message]) =>
+        engine.subscribe({ ...topic, name: prefix + name }, (notification: WakeNotification) => {
+          if (notification !== 'down') messages.push(...[message(notification)].flat())
+        }),
+      ),
   )
   return () => {
     for (const subscription of subscriptions) subscription.close()

@@ -52,6 +52,8 @@ export interface StateView {
   readonly entries: (name: string, state: KeyState, nowMs: number) => (readonly [string, KeyEntry])[]
   /** Normalises a reply that contains times other than `ttlMs`. */
   readonly reply?: (reply: unknown) => unknown
+  /** Normalises a value on Redis that contains times. */
+  readonly value?: (key: string, value: unknown) => unknown
 }
 
 /** Tolerance for TTLs and expiry times, in addition to the time that the test has taken. */
@@ -106,16 +108,16 @@ export class RedisHarness implements AsyncDisposable {
     const engine = new RedisEngine(adapter, { clock: systemClock, subscriber: undefined, batching: 'on' })
     const startMs = performance.now()
     const steps = await this.#sendAll(history, engine, options)
-    return () => this.#check(steps, startMs)
+    return () => this.#check(steps, startMs, options.view ?? LOCKS)
   }
 
-  async #check(steps: readonly PendingStep[], startMs: number): Promise<void> {
+  async #check(steps: readonly PendingStep[], startMs: number, view: StateView): Promise<void> {
     for (const [i, { actions, outcome, expected }] of steps.entries()) {
       const { replies, snapshot, messages } = await outcome
       const slackMs = SLACK_MS + performance.now() - startMs
       const found: StepResult = {
         replies: replies.map((reply) => normalizeReply(reply, slackMs)),
-        keys: keysOf(snapshot, slackMs),
+        keys: keysOf(snapshot, slackMs, view),
         messages,
       }
       compare(found, expected, { number: i + 1, actions })
@@ -169,9 +171,10 @@ export class RedisHarness implements AsyncDisposable {
   }
 }
 
-function keysOf(snapshot: KeySnapshot, slackMs: number): Keys {
-  const keys = snapshot.map(([key, ttlMs, value, type]) => {
-    const entry: KeyEntry = { type, value: decodeValue(type, value), ttlMs: rounded(ttlMs, slackMs) }
+function keysOf(snapshot: KeySnapshot, slackMs: number, view: StateView): Keys {
+  const keys = snapshot.map(([key, ttlMs, stored, type]) => {
+    const value = decodeValue(type, stored)
+    const entry: KeyEntry = { type, value: view.value?.(key, value) ?? value, ttlMs: rounded(ttlMs, slackMs) }
     return [key, entry] as const
   })
   return Object.fromEntries(keys)
@@ -204,9 +207,10 @@ export class Model {
   constructor(view: StateView = LOCKS) {
     this.#view = view
     for (const [topic, message] of view.names.flatMap((name) => view.topics(name))) {
-      const { family, name, owner } = topic
-      // A waiter with its own channel also listens on the shared one.
-      for (const received of owner === undefined ? [topic] : [topic, { family, name }])
+      const { family, name, owner, waiter } = topic
+      // A fair lock's waiter also listens on the shared channel. The model addresses both kinds of waiter as `owner`.
+      const own = waiter === undefined ? topic : { family, name, owner: waiter }
+      for (const received of owner === undefined ? [own] : [own, { family, name }])
         this.#store.listen(received, (notification, payload) =>
           this.#messages.push(...[message(notification, payload)].flat()),
         )

@@ -1,5 +1,8 @@
 /** Tests reentrant and non-reentrant locks shared by Redisson (Java) and Holdfast (Node). */
 import { describe, expect } from 'vitest'
+import { CriticalSection } from '../../faults/databases/critical-section.js'
+import { eventually } from '../../support/eventually.js'
+import { queueInKey } from '../../support/fleet.js'
 import { exclusiveSuite, both, javaLock, type LockKind } from './exclusive.suite.js'
 import { JavaLock, reference } from './support/java-objects.js'
 import { JavaError } from './support/java-peer.js'
@@ -32,10 +35,49 @@ export function lockSuite(fixture: RedissonFixture): void {
   describe('Lock and getLock: messages, interruptions and names', () => {
     messages(fixture)
     detaching(fixture)
+    turns(fixture)
     interruptions(fixture)
     names(fixture)
     if (fixture.since('4.4.0')) withoutReentry(fixture)
   })
+}
+
+function turns(fixture: RedissonFixture): void {
+  fixture.test(
+    'Java threads and a queue of Node instances all keep getting exclusive turns',
+    async (scope) => {
+      const fleet = await Promise.all([0, 1, 2, 3].map(() => scope.holdfast()))
+      const section = new CriticalSection()
+      const takeTurns = [
+        ...fleet.map(
+          (holdfast) => () => holdfast.lock(scope.name).using({ waitTime: VERY_LONG_MS }, section.work),
+        ),
+        ...['one', 'other'].map((thread) => async () => {
+          const java = javaLock(scope, LOCK, thread)
+          await java.lock(VERY_LONG_MS)
+          await section.work()
+          await java.unlock()
+        }),
+      ]
+      const counts = takeTurns.map(() => 0)
+      let hasQueued = false
+      const readQueue = () => queueInKey(fixture.resources.server, 'lock', scope.name)
+      const watch = async () => {
+        await eventually(async () => ((await readQueue())?.length ?? 0) > 1, 'the instances have queued')
+        counts.fill(0)
+        hasQueued = true
+      }
+      // Nobody stops before all have had their turns, so each turn is won against all the others.
+      const loops = takeTurns.map(async (takeTurn, i) => {
+        while (!hasQueued || Math.min(...counts) < 5) {
+          await takeTurn()
+          counts[i] = (counts[i] ?? 0) + 1
+        }
+      })
+      await Promise.all([watch().finally(() => (hasQueued = true)), ...loops])
+      await eventually(async () => (await readQueue()) === undefined, 'the queue is empty')
+    },
+  )
 }
 
 function detaching(fixture: RedissonFixture): void {

@@ -9,6 +9,7 @@ import { startForSuite } from '../../contract/servers.js'
 import { AdminClient } from '../../contract/sql-environment.js'
 import { eventually } from '../../support/eventually.js'
 import { openFixture, POSTGRES, type DatabaseProfile } from './fixture.js'
+import { QUEUE_RACES } from './queue-races.js'
 import { connectRacers, declareRaces, ROW_RACES, type Overtake, type Race } from './races.js'
 
 /** One name alone, and a batch. */
@@ -148,7 +149,10 @@ export function raceFaults(profile: DatabaseProfile): void {
   if (profile !== POSTGRES) stages.unshift(['before it sends its write', overtakeBeforeSending])
   for (const [when, overtake] of stages)
     describe(`on ${profile.name}, if a process is overtaken ${when}`, () => {
-      const races = racesWithSweeper(() => stage().sweeper.table)
+      const races = {
+        ...racesWithSweeper(() => stage().sweeper.table),
+        ...(profile === POSTGRES ? QUEUE_RACES : {}),
+      }
       declareRaces(races, { racers: () => stage().racers, overtake, sizes: SIZES })
     })
 }

@@ -8,6 +8,7 @@ import { commandCount } from '../replication/fixture.js'
 import { REAL_TIME_LEASE_MS, untilRenewed, untilSettled } from '../../../faults/support/helpers.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import { eventually } from '../../../support/eventually.js'
+import { expectServedInOrder, queueInKey, queueUp, SLOW_CLOCK } from '../../../support/fleet.js'
 import { CLUSTER_CLIENTS, connectToCluster, type ClusterInstance } from './clients.js'
 import { inMatrixRun } from '../../../support/matrix.js'
 
@@ -215,6 +216,29 @@ it.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
       expect(await (await cluster.primaryOf(slotOf(name))).send('EXISTS', name)).toBe(0)
     }
   },
+)
+
+it.each(['on', 'off'] as const)(
+  "the queue of a lock moves with its slot, with `shardedPubSub: '%s'`",
+  async (shardedPubSub) => {
+    const name = `queued:${shardedPubSub}`
+    const fleet = await Promise.all(
+      NAMES.map((client) => start(client, { shardedPubSub, clock: SLOW_CLOCK })),
+    )
+    const locks = fleet.map((holdfast) => holdfast.lock(name))
+    const readQueue = async () => queueInKey(await cluster.primaryOf(slotOf(name)), 'lock', name)
+    const { serve } = await queueUp(locks, readQueue)
+    const waiters = await readQueue()
+
+    const migration = await cluster.migrate(slotOf(name))
+    await migration.moveKeys()
+    await migration.end()
+    expect(await readQueue()).toEqual(waiters)
+    // A waiter ignores the queue until it has subscribed again.
+    expect(await serve()).toHaveLength(locks.length)
+    await expectServedInOrder(locks, readQueue)
+  },
+  60_000,
 )
 
 describe('when a cluster primary dies', () => {

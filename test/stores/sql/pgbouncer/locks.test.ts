@@ -7,6 +7,7 @@ import { openFixture, POSTGRES, type DatabaseFixture } from '../../../faults/dat
 import { POSTGRES_CLIENTS } from '../../../support/databases/clients.js'
 import { startPgbouncer } from '../../../support/databases/pgbouncer.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'
+import { expectServedInOrder, queueInRow, SLOW_CLOCK } from '../../../support/fleet.js'
 
 let fixture: DatabaseFixture
 let pooler: DatabaseServer
@@ -27,6 +28,15 @@ test('S6: a lock stays exclusive behind PgBouncer in transaction mode', async ()
   })
   await Promise.all(callers)
   expect(section.runs).toBe(18)
+  expect(await queueInRow(fixture, 'S6')).toBeUndefined()
+})
+
+test('waiters behind PgBouncer are served in order if their `subscriber` connects directly', async () => {
+  const open = () => fixture.holdfast({ clock: SLOW_CLOCK, subscriber: fixture.openPool().pool }, pooler.url)
+  await expectServedInOrder(
+    Array.from({ length: 4 }, () => open().lock('queued')),
+    () => queueInRow(fixture, 'queued'),
+  )
 })
 
 test('S6: a waiter falls back to polling when PgBouncer drops notifications', async () => {

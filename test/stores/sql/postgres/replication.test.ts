@@ -7,6 +7,7 @@ import { POSTGRES } from '../../../faults/databases/fixture.js'
 import { postgresReplication } from '../../../support/databases/postgres-replication.js'
 import { ReplicatedDatabase } from '../../../support/databases/replicated.js'
 import { eventually } from '../../../support/eventually.js'
+import { expectServedInOrder, queueInRow, queueUp, SLOW_CLOCK } from '../../../support/fleet.js'
 import { startProxy } from '../../../support/proxy.js'
 
 replicationFaults({
@@ -53,6 +54,42 @@ test('an aborted fair waiter leaves the queue of a promoted standby that missed 
     await eventually(async () => (await queueLength().catch(() => 1)) === 0, 'the waiter has left the queue')
   } finally {
     await holdfast.close({ drain: 0 }).then(end)
+    proxy.close()
+  }
+})
+
+test("a promoted standby serves a lock's queue, although it has missed the last waiters", async () => {
+  await using database = await ReplicatedDatabase.start(postgresReplication({ fast: true }))
+  const { url, port } = database.primary
+  const proxy = await startProxy({ port, opaque: true })
+  const { pool, end } = POSTGRES.openPool(url.replace(`:${port}`, `:${proxy.port}`))
+  const fleet = Array.from({ length: 4 }, () => new Holdfast(pool, { identity: false, clock: SLOW_CLOCK }))
+  const locks = fleet.map((holdfast) => holdfast.fencedLock('orders'))
+  let observer = await POSTGRES.openConnection(url)
+  const readQueue = () => queueInRow(observer, 'orders')
+  try {
+    const { serve } = await queueUp(locks, readQueue)
+    const [first, ...others] = (await readQueue()) ?? []
+    // The queue's commits are asynchronous, so a standby may lack any of them.
+    const doc = `regexp_replace(doc, '( ${String(first)}:[0-9]+).*', '\\1')`
+    await observer.query(`UPDATE holdfast_locks SET doc = ${doc} WHERE doc LIKE '4 %'`)
+    expect(await readQueue()).toEqual([first])
+    await fleet[0]?.lock('barrier').using(() => undefined)
+
+    await database.promote()
+    proxy.retarget(database.primary.port)
+    proxy.cutAll()
+    await observer.end()
+    observer = await POSTGRES.openConnection(database.primary.url)
+
+    await expect
+      .poll(async () => new Set(await readQueue()), { timeout: 45_000 })
+      .toEqual(new Set([first, ...others]))
+    expect(await serve()).toHaveLength(locks.length)
+    await expectServedInOrder(locks, readQueue)
+  } finally {
+    await Promise.all(fleet.map((holdfast) => holdfast.close({ drain: 0 }))).then(end)
+    await observer.end()
     proxy.close()
   }
 })

@@ -1,0 +1,89 @@
+/** Several instances that wait for one lock on a real server, and the queue that the server keeps of them. */
+import { expect } from 'vitest'
+import type { ExclusiveLock } from '../../src/index.js'
+import { queueKey } from '../../src/stores/redis/names.js'
+import { queueIdOf, rowIdOf } from '../../src/stores/sql/dialects/names.js'
+import { systemClock, type Clock } from '../../src/util/clock.js'
+import { CriticalSection } from '../faults/databases/critical-section.js'
+import type { SqlConnection } from '../faults/databases/fixture.js'
+import { eventually } from './eventually.js'
+import type { RedisServer } from './server.js'
+
+const SLOWDOWN = 4
+const PATIENT = { waitTime: 120_000, leaseTime: 600_000 }
+
+/** With this clock, a waiter that a busy machine delays for a second is not yet skipped as dead. */
+export const SLOW_CLOCK: Clock = {
+  now: () => systemClock.now() / SLOWDOWN,
+  wall: () => systemClock.wall() + systemClock.now() / SLOWDOWN - systemClock.now(),
+  uptime: () => systemClock.uptime() / SLOWDOWN,
+  setTimer: (callback, delayMs, keepAlive) => systemClock.setTimer(callback, delayMs * SLOWDOWN, keepAlive),
+}
+
+/** Resolves to the waiters in a queue, or to undefined if its key or row does not exist. */
+export type ReadQueue = () => Promise<readonly string[] | undefined>
+
+/** Reads a queue on Redis. */
+export async function queueInKey(
+  server: Pick<RedisServer, 'send'>,
+  family: 'lock' | 'mutex',
+  name: string,
+): ReturnType<ReadQueue> {
+  const key = queueKey(family, name)
+  return waitersIn(await (family === 'lock' ? server.send('HGET', key, 'waiters') : server.send('GET', key)))
+}
+
+/** Reads a queue on PostgreSQL. */
+export async function queueInRow(
+  connection: Pick<SqlConnection, 'query'>,
+  name: string,
+): ReturnType<ReadQueue> {
+  const query = `SELECT doc FROM holdfast_locks WHERE id = '\\x${queueIdOf(rowIdOf(name))}'`
+  return waitersIn((await connection.query(query))[0]?.[0])
+}
+
+function waitersIn(text: unknown): readonly string[] | undefined {
+  return typeof text === 'string' ? (text.match(/\S+(?=:)/g) ?? []) : undefined
+}
+
+/**
+ * Acquires the first lock, and lets the others join its queue one by one. Each lock needs its own instance.
+ * `serve` makes the holder release and ask again at once, and resolves to the indexes in the order of their turns.
+ */
+export async function queueUp(
+  locks: readonly ExclusiveLock[],
+  readQueue: ReadQueue,
+): Promise<{ readonly serve: () => Promise<readonly number[]> }> {
+  const [section, order, turns] = [new CriticalSection(), [] as number[], [] as unknown[]]
+  const untilLength = (length: number) =>
+    eventually(async () => ((await readQueue())?.length ?? 0) === length, `${length} waiters are queued`)
+  const takeTurn = (i: number) => {
+    const turn = locks[i]?.using(PATIENT, () => (order.push(i), section.work()))
+    // `serve` reports a failure. If the test fails before that, closing the instances rejects the calls.
+    turn?.catch(() => undefined)
+    turns.push(turn)
+  }
+  const lease = await locks[0]?.acquire(PATIENT)
+  await untilLength(0)
+  for (let i = 1; i < locks.length; i++) {
+    takeTurn(i)
+    await untilLength(i)
+  }
+  const serve = async () => {
+    expect(await lease?.release()).toBe('released')
+    takeTurn(0)
+    await Promise.all(turns)
+    await untilLength(0)
+    return order
+  }
+  return { serve }
+}
+
+/** Asserts that the waiters are served in their order of arrival, and before the holder gets another turn. */
+export async function expectServedInOrder(
+  locks: readonly ExclusiveLock[],
+  readQueue: ReadQueue,
+): Promise<void> {
+  const { serve } = await queueUp(locks, readQueue)
+  expect(await serve()).toEqual([...[...locks.keys()].slice(1), 0])
+}
