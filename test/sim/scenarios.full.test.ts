@@ -88,3 +88,17 @@ test('a multi-lock that waits for its turn behind a blocked one of its process d
   ] as const
   expect(await violationsOf({ store: 'memory', processes })).toEqual([])
 })
+
+describe('the queue of a lock', () => {
+  const object = 'lock'
+
+  test('lets no call time out behind dead waiters after the lease of a dead holder has expired', async () => {
+    const holder = { callers: [{ object, holdMs: [9_000, 9_000], pauseMs: [0, 0] }] } as const
+    const waiter = { callers: [{ object, holdMs: [5, 5], pauseMs: [50, 50] }] } as const
+    const hurried = { callers: [{ object, holdMs: [5, 5], pauseMs: [100, 100], waitTimes: [450] }] } as const
+    const doomed = [holder, waiter, waiter, waiter, waiter]
+    const faults = doomed.map((_, process) => ({ kind: 'kill', process, atMs: 500, durationMs: 0 }) as const)
+    const processes = [...doomed, hurried]
+    expect(await violationsOf({ isFleet: true, durationMs: 4_000, processes, faults })).toEqual([])
+  })
+})

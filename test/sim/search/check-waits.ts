@@ -1,7 +1,15 @@
 /** Checks how long calls waited, against "Order and waiting" in docs/guarantees.md. */
 import { shareOf } from './check-leases.js'
 import { describeCall, type Call, type History, type Hold } from './history.js'
-import { BOUNDED_FAULTS, isSingleLock, objectsOf, type ObjectKind, type Scenario } from './scenario.js'
+import {
+  BOUNDED_FAULTS,
+  hasNetwork,
+  isSingleLock,
+  objectsOf,
+  QUEUED_LOCKS,
+  type ObjectKind,
+  type Scenario,
+} from './scenario.js'
 
 /** The objects whose waiters make reservations, and so have a bound. */
 const RESERVING: readonly ObjectKind[] = [
@@ -17,7 +25,7 @@ const RESERVING: readonly ObjectKind[] = [
 const POLL_MS: Partial<Record<ObjectKind, number>> = { spinLock: 128, mutex: 500 }
 /** The longest time between polls with `subscriber: 'off'`, and after a lost message. */
 const UNSUBSCRIBED_POLL_MS = 500
-const SUBSCRIBED_POLL_MS = 5_000
+export const SUBSCRIBED_POLL_MS = 5_000
 /** A dead process leaves nothing in these but its grants and a reservation. */
 const FREED_BY_TTL: readonly ObjectKind[] = [
   'lock',
@@ -28,7 +36,7 @@ const FREED_BY_TTL: readonly ObjectKind[] = [
   'permitSemaphore',
 ]
 /** How long clients need to reconnect, subscribe again and undo what got no reply. */
-const RECONNECT_MS = 1_500
+export const RECONNECT_MS = 1_500
 const RESERVES_AFTER_MS = 1_000
 /** The manual's allowance for yielding to other processes and for the pauses between attempts. */
 const WAKE_UP_MS = 250
@@ -36,6 +44,8 @@ const WAKE_UP_MS = 250
 const SIMULTANEOUS_MS = 500
 /** The longest time for which the reservation of a waiter that has left can delay others. */
 const STALE_RESERVATION_MS = 2_500
+/** The longest time for which a lock stays free because of the dead or frozen waiters in its queue. */
+export const MAX_FREE_MS = 2_500
 
 /** The longest time that one attempt can take: one round trip on Redis, and up to eight on a busy database. */
 export function attemptMsOf({ store, processes }: Scenario): number {
@@ -65,11 +75,19 @@ export function checkWaits(history: History, scenario: Scenario): void {
     const ofObject = waiters.filter((call) => call.object === object)
     const reservers = ofObject.filter((call) => waitMsOf(call) >= RESERVES_AFTER_MS)
     const pollMs = pollMsOf(scenario, object)
+    const hasQueue =
+      hasNetwork(scenario.store) && QUEUED_LOCKS.includes(object) && scenario.options.subscriber !== 'off'
+    const deathsInQueueMs = ofObject.flatMap((call) => {
+      const diedMs = history.deaths.get(call.process) ?? Infinity
+      // The entry of a call is removed only after its wait has ended.
+      return hasQueue && endOf(call) + attemptMs > diedMs ? diedMs : []
+    })
     const idleMs = (sinceMs: number) => {
       const mayBeReserved = reservers.some(
         (call) => call.startedMs < sinceMs && endOf(call) > sinceMs - STALE_RESERVATION_MS,
       )
-      return Math.max(mayBeReserved ? STALE_RESERVATION_MS : 0, WAKE_UP_MS + pollMs) + 3 * attemptMs
+      const usualMs = Math.max(mayBeReserved ? STALE_RESERVATION_MS : 0, WAKE_UP_MS + pollMs) + 3 * attemptMs
+      return deathsInQueueMs.some((diedMs) => diedMs <= sinceMs) ? Math.max(usualMs, MAX_FREE_MS) : usualMs
     }
     // Writers give way after at most `lockWatchdogTimeout`, and large requests after that or 5 s.
     const giveWayMs = Math.max(ttlMs, object === 'readWriteLock' ? 0 : 5_000) + STALE_RESERVATION_MS
@@ -119,7 +137,7 @@ interface Wait {
 }
 
 const conflicts = (a: Call, b: Call): boolean => a.claim.names.some((name) => b.claim.names.includes(name))
-const endOf = (call: Call): number => call.waitEndedMs ?? Infinity
+export const endOf = (call: Call): number => call.waitEndedMs ?? Infinity
 const waitMsOf = (call: Call): number => endOf(call) - call.startedMs
 const releaseOf = (hold: Hold): number => hold.releasedMs ?? Infinity
 

@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { checkOrphans } from './check-leftovers.js'
 import { attemptMsOf } from './check-waits.js'
+import { damageQueue, deleteQueue } from './fleet-store.js'
 import type { Run, Worker } from './run.js'
 import { isSingleLock, MAX_AIM_MS, objectsOf, type Fault, type FaultKind } from './scenario.js'
 
@@ -71,6 +72,8 @@ const FAULTS: Readonly<Record<FaultKind, Inject>> = {
     await sleep(ms)
     process.clockOffsetMs -= ms
   },
+  'delete queue': deleteQueue,
+  'damage queue': (run, _, ms) => damageQueue(run, ms),
   'force release': ({ scenario, leases, operator }) => {
     const replyMs = attemptMsOf(scenario)
     const forces = objectsOf(scenario)
@@ -86,7 +89,7 @@ export async function inject(run: Run, fault: Fault): Promise<void> {
   const worker = run.workers[process] as Worker
   await sleep(atMs)
   if (aim !== undefined) await Promise.race([worker.untilStep(aim), sleep(MAX_AIM_MS)])
-  run.begunFaults.push(fault)
+  run.begunFaults.push({ ...fault, beganMs: run.history.nowMs })
   run.history.log(`FAULT begins: ${kind}`, worker.process)
   await FAULTS[kind](run, worker, durationMs)
   run.history.log(`FAULT ends: ${kind}`, worker.process)

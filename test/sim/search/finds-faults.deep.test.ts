@@ -59,7 +59,10 @@ async function findViolation(options: Search, wanted?: Check) {
 
 test.for(SIMULATED_MUTANTS)('finds the mutant in which $description', TIMEOUT, async (mutant) => {
   const firstSeed = FIRST_SEEDS[mutant.name] ?? 1
-  const scenario = await findViolation({ ...mutant.focus, firstSeed, library: compileMutant(mutant) })
+  const scenario = await findViolation(
+    { ...mutant.focus, firstSeed, library: compileMutant(mutant) },
+    mutant.check,
+  )
   expect((await runScenario(scenario, servers)).findings).toEqual([])
 })
 

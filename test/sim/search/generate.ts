@@ -3,8 +3,11 @@
  * with everything enabled would spend its time recovering, and never reach the states that one of them needs.
  */
 import { Random } from '../../../safety/random.js'
+import { generateFleet } from './generate-fleet.js'
 import {
   BOUNDED_FAULTS,
+  CLIENT_NAMES,
+  ENTRIES,
   hasNetwork,
   isSingleLock,
   KEY_PREFIX,
@@ -16,9 +19,11 @@ import {
   STORES,
   VARIATIONS,
   VERSIONS,
+  withVisibleClient,
   type Caller,
   type Fault,
   type FaultKind,
+  type Focus,
   type ObjectKind,
   type ProcessSpec,
   type Range,
@@ -95,15 +100,13 @@ function supports(store: StoreName, object: ObjectKind | undefined): boolean {
   return object !== 'redLock' || store !== 'postgres'
 }
 
-/** Fixes choices that the seed would otherwise make. */
-export interface Focus {
-  readonly store?: StoreName | undefined
-  readonly object?: ObjectKind | undefined
-  /** Adds release requests. */
-  readonly requests?: boolean | undefined
-}
+/** The share of fleets among the seeds without a focus. */
+const FLEET_SHARE = 0.1
 
 export function generateScenario(seed: number, focus: Focus = {}): Scenario {
+  const isMix = Object.values(focus).every((choice) => choice === undefined)
+  if (focus.fleet === true || (isMix && new Random(`mix ${seed}`).chance(FLEET_SHARE)))
+    return generateFleet(seed, focus)
   const random = new Random(`scenario ${seed}`)
   const some = <T>(items: readonly T[], most: number): T[] =>
     random.shuffled(items).slice(0, random.between(1, most))
@@ -130,8 +133,8 @@ export function generateScenario(seed: number, focus: Focus = {}): Scenario {
   const processes = load.callers.map((callers): ProcessSpec => ({
     callers,
     ...(versions.length > 0 && random.chance(0.5) && { version: random.pick(versions) }),
-    entry: random.pick(['connect', 'connect', 'createHoldfast', 'createHoldfast', 'new Holdfast'] as const),
-    client: random.pick(['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6'] as const),
+    entry: random.pick(ENTRIES),
+    client: random.pick(CLIENT_NAMES),
     latencyMs: random.pick(store === 'postgres' ? [0.1, 1, 4] : [0.1, 1, 4, 15]),
     ...(hasBadClocks && {
       clockRate: 1 + clockDrift * random.pick([-1, 0, 1]),
@@ -188,12 +191,6 @@ export function generateScenario(seed: number, focus: Focus = {}): Scenario {
     hasReleaseRequests,
     job,
   }
-}
-
-/** The `connect()` of a release does not avoid both known gaps of node-redis 5.9, and hides the client that shows them. */
-function withVisibleClient(spec: ProcessSpec): ProcessSpec {
-  const isHidden = spec.version !== undefined && spec.entry === 'connect' && spec.client === 'node-redis 5'
-  return isHidden ? { ...spec, entry: 'createHoldfast' } : spec
 }
 
 /** Returns the callers of each process, and for how long they call. */

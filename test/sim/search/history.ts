@@ -27,6 +27,9 @@ export const CHECKS = {
   skipped: 'without faults, and after a crash, a job runs when it is due',
   order: 'without faults, a fair lock, and any lock within one process, serves calls in order of arrival',
   idle: 'a free object refuses no call and leaves no waiter asleep, even after a kill, a close, a reset or a lost message',
+  queue: 'a fleet is served in order of arrival, except for single attempts, last attempts and faults',
+  'timed out': 'no call of a fleet times out on a lock that stays free',
+  turns: "in a fleet, neither today's processes nor those of a release shut out the others",
   starved: 'without faults, no call waits for longer than the starvation bound',
   'held back': 'without faults, a blocked writer or large request gives way to callers that could proceed',
 } as const
@@ -74,9 +77,17 @@ export interface Hold {
   releasedMs?: number
 }
 
+/** A time in which the store had no holder for the lock of a fleet. It may have begun earlier and ended later. */
+export interface FreeSpan {
+  readonly fromMs: number
+  untilMs: number
+  wasReserved: boolean
+}
+
 export class History {
   readonly calls: Call[] = []
   readonly holds: Hold[] = []
+  readonly freeSpans: FreeSpan[] = []
   readonly findings: Finding[] = []
   /** The documented faults of client libraries that occurred. They are no violations. */
   readonly knownGaps: string[] = []

@@ -24,6 +24,7 @@ ${Object.entries(CHECKS)
   --store NAME     only ${STORES.join(', ')}
   --object NAME    only ${OBJECT_KINDS.join(', ')}
   --requests       only locks whose callers make release requests
+  --fleet          only fleets: up to 12 processes in the queue of one lock
   --release NAME   test ${VERSIONS.join(', ')} instead of today's sources
   --mutant NAME    test a broken copy of the library from test/sim/search/mutants.ts
   --compare        print how callers fare in fixed contended workloads, today and in each release`
@@ -34,7 +35,14 @@ const MAX_FAILED_SEEDS = 20
 const TEXT = { type: 'string' } as const
 const FLAG = { type: 'boolean' } as const
 /** The options that a replay must repeat. */
-const SCENARIO_OPTIONS = { store: TEXT, object: TEXT, release: TEXT, mutant: TEXT, requests: FLAG }
+const SCENARIO_OPTIONS = {
+  store: TEXT,
+  object: TEXT,
+  release: TEXT,
+  mutant: TEXT,
+  requests: FLAG,
+  fleet: FLAG,
+}
 
 function oneOf<T extends string>(
   option: string,
@@ -122,6 +130,7 @@ async function main(): Promise<boolean> {
     store: oneOf('store', values.store, STORES) ?? focus?.store,
     object: oneOf('object', values.object, OBJECT_KINDS) ?? focus?.object,
     requests: values.requests,
+    fleet: values.fleet ?? focus?.fleet,
     firstSeed: wholeNumber(
       values.seed === undefined ? 'from' : 'seed',
       values.seed ?? values.from ?? String(randomInt(1e9)),

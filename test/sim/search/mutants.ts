@@ -2,8 +2,8 @@
 import { fileURLToPath } from 'node:url'
 import { MUTANTS, MutatedSource, type Mutant } from '../../../safety/mutants/mutants.js'
 import { compileLibrary, type LoadLibrary } from './library.js'
-import type { Focus } from './generate.js'
-import type { ObjectKind } from './scenario.js'
+import type { Check } from './history.js'
+import type { Focus, ObjectKind } from './scenario.js'
 
 const OBJECTS: Readonly<Record<string, ObjectKind>> = {
   lock: 'lock',
@@ -22,6 +22,8 @@ const OBJECTS: Readonly<Record<string, ObjectKind>> = {
 export interface SimulatedMutant extends Pick<Mutant, 'name' | 'description' | 'edits'> {
   /** The store and the object that it breaks, if the search is told. The seed still decides everything else. */
   readonly focus?: Focus
+  /** The check that must find it. By default any will do. */
+  readonly check?: Check
 }
 
 /**
@@ -87,7 +89,80 @@ const UNHINTED_MUTANTS: readonly SimulatedMutant[] = [
   },
 ]
 
-export const SIMULATED_MUTANTS: readonly SimulatedMutant[] = [...SAFETY_MUTANTS, ...UNHINTED_MUTANTS]
+const QUEUE_MUTANTS: readonly SimulatedMutant[] = [
+  {
+    name: 'queue-ignored',
+    description: 'an acquire ignores the queue',
+    check: 'queue',
+    edits: [{ file: 'stores/redis/lua/include/queue.lua', from: 'first and first ~= waiter', to: 'false' }],
+  },
+  {
+    name: 'queue-unsorted',
+    description: 'a waiter joins the queue on PostgreSQL in any place',
+    check: 'queue',
+    focus: { store: 'postgres' },
+    edits: [{ file: 'stores/sql/queue-rows.ts', from: 'ORDER BY since, place', to: 'ORDER BY waiter' }],
+  },
+  {
+    name: 'leave-mute',
+    description: 'a waiter that leaves the queue wakes nobody',
+    check: 'idle',
+    edits: [
+      { file: 'stores/redis/lua/include/update-queue.lua', from: 'index == 1 and entries[1]', to: 'false' },
+    ],
+  },
+  {
+    name: 'quitter-stays',
+    description: 'a waiter that gives up stays in the queue',
+    check: 'idle',
+    edits: [
+      {
+        file: 'lease/waiting/queue-place.ts',
+        from: 'if (this.#mayHaveEntry)',
+        to: 'if (this.#mayHaveEntry && isGranted)',
+      },
+    ],
+  },
+  {
+    name: 'dead-unskipped',
+    description: 'a dead waiter is never skipped',
+    check: 'idle',
+    edits: [{ file: 'lease/waiting/queue-place.ts', from: "state.kind !== 'stalled' && ", to: '' }],
+  },
+  {
+    name: 'no-last-attempt',
+    description: 'a call yields to the queue until it times out',
+    check: 'timed out',
+    edits: [
+      {
+        file: 'lease/waiting/queue-place.ts',
+        from: 'Math.min(options.waitTimeMs / 2, MAX_LAST_STRETCH_MS)',
+        to: '-1',
+      },
+    ],
+  },
+  {
+    name: 'queue-unreserved',
+    description: 'the first waiter of the queue never reserves',
+    check: 'turns',
+    edits: [
+      {
+        file: 'lease/waiting/lock-queue.ts',
+        from: 'this.#place?.mayBeBehind === true',
+        to: 'this.#place !== undefined',
+      },
+    ],
+  },
+]
+
+export const SIMULATED_MUTANTS: readonly SimulatedMutant[] = [
+  ...SAFETY_MUTANTS,
+  ...UNHINTED_MUTANTS,
+  ...QUEUE_MUTANTS.map((mutant) => ({
+    ...mutant,
+    focus: { store: 'redis', fleet: true, ...mutant.focus } as const,
+  })),
+]
 
 export function compileMutant(mutant: SimulatedMutant): LoadLibrary {
   using mutated = new MutatedSource(mutant)

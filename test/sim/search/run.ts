@@ -5,11 +5,13 @@ import type { GuardedValue, Holdfast } from '../../../src/index.js'
 import type { SimProcess } from '../core/process.js'
 import { simulate, type Simulation } from '../core/simulation.js'
 import { planCall, type Plan } from './calls.js'
+import { FleetChecker } from './check-fleet.js'
 import { LeaseChecker } from './check-leases.js'
 import { checkLeftovers, RECOVERY_MS } from './check-leftovers.js'
 import { checkWaits } from './check-waits.js'
 import type { Deployment, Instance, Servers } from './deployments.js'
 import { inject } from './faults.js'
+import { recordFreeSpans } from './fleet-store.js'
 import { describeCall, History } from './history.js'
 import { LATCH_COUNT, useLatch, useSingleFlight, useWatch } from './job-workload.js'
 import { GAP_CONFIRMED_MS, watchForKnownGaps } from './known-gap.js'
@@ -150,7 +152,7 @@ export class Run {
   readonly requests: ReleaseRequests | undefined
   readonly deployments: Deployment[] = []
   readonly workers: Worker[] = []
-  readonly begunFaults: Fault[] = []
+  readonly begunFaults: (Fault & { readonly beganMs: number })[] = []
   readonly jobLog = new JobLog()
   /** The values that `singleFlight` has saved. */
   readonly savedValues = new Map<string, { readonly key: string; readonly savedMs: number }>()
@@ -183,9 +185,15 @@ export class Run {
       for (const [k, caller] of (scenario.processes[i]?.callers ?? []).entries())
         this.start(worker, () => this.#runCaller(worker, caller, { name: `caller ${i} ${k}`, endMs }))
     await this.operator.process.run(async () => {
+      const calling = new AbortController()
+      const recording = scenario.isFleet === true && recordFreeSpans(this, calling.signal)
       await Promise.all([sleep(scenario.durationMs), ...scenario.faults.map((fault) => inject(this, fault))])
-      if (await this.untilIdle()) await checkLeftovers(this)
+      const isIdle = await this.untilIdle()
+      calling.abort()
+      await recording
+      if (isIdle) await checkLeftovers(this)
     })
+    if (scenario.isFleet === true) new FleetChecker(this).check()
     this.requests?.checkReached()
     // What a drain has cut off is left to expire.
     if (this.workers.every(({ drainEndsMs }) => drainEndsMs === Infinity)) checkWaits(history, scenario)
@@ -198,7 +206,7 @@ export class Run {
   /** Whether a fault has begun that may cost this process a lease or a reply. */
   isDisturbed(worker: Worker): boolean {
     return this.begunFaults.some(({ kind, process }) => {
-      if (kind === 'lose messages') return false
+      if (kind === 'lose messages' || kind.endsWith('queue')) return false
       if (kind === 'close') return this.history.nowMs >= worker.drainEndsMs
       if (this.workers[process] === worker || kind === 'pause server' || kind === 'force release') return true
       // A process that stalls in a transaction keeps its rows locked.

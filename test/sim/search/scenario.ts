@@ -14,6 +14,9 @@ export const SINGLE_LOCKS = ['lock', 'fairLock', 'fencedLock', 'spinLock', 'mute
 /** The locks that have release requests. */
 export const PREEMPTIBLE_LOCKS = ['lock', 'fairLock', 'fencedLock', 'mutex'] as const
 
+/** The locks whose waiting processes form a queue, on the stores with a network. */
+export const QUEUED_LOCKS: readonly ObjectKind[] = ['lock', 'fencedLock', 'mutex']
+
 export const OBJECT_KINDS = [
   ...SINGLE_LOCKS,
   'readWriteLock',
@@ -80,6 +83,10 @@ export const VARIATIONS = [
 ] as const
 export type Variation = (typeof VARIATIONS)[number]
 
+/** Four processes in five start as the manual does. */
+export const ENTRIES = ['connect', 'connect', 'createHoldfast', 'createHoldfast', 'new Holdfast'] as const
+export const CLIENT_NAMES = ['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6'] as const
+
 export interface ProcessSpec {
   readonly callers: readonly Caller[]
   /** Defaults to the version under test. */
@@ -88,9 +95,9 @@ export interface ProcessSpec {
    * Defaults to `createHoldfast`. A store without clients uses `connect()` for it, and `Holdfast.connect()` for
    * `new Holdfast`. A release that lacks the new entry points always uses `new Holdfast`.
    */
-  readonly entry?: 'connect' | 'createHoldfast' | 'new Holdfast'
+  readonly entry?: (typeof ENTRIES)[number]
   /** Defaults to ioredis 6. PostgreSQL always uses pg. */
-  readonly client?: 'ioredis 5' | 'ioredis 6' | 'node-redis 5' | 'node-redis 6'
+  readonly client?: (typeof CLIENT_NAMES)[number]
   /** The one-way delay to the servers. */
   readonly latencyMs?: number
   readonly clockRate?: number
@@ -112,7 +119,12 @@ export const NETWORK_FAULTS = [
   'pause server',
   'clock jump',
 ] as const
-export type FaultKind = (typeof PROCESS_FAULTS)[number] | (typeof NETWORK_FAULTS)[number] | 'force release'
+export type FaultKind =
+  | (typeof PROCESS_FAULTS)[number]
+  | (typeof NETWORK_FAULTS)[number]
+  | 'force release'
+  | 'delete queue'
+  | 'damage queue'
 
 /** The faults after which waiters must soon be served again. */
 export const BOUNDED_FAULTS: readonly FaultKind[] = ['kill', 'close', 'lose messages', 'reset connections']
@@ -143,15 +155,32 @@ export interface Scenario {
   readonly faults: readonly Fault[]
   /** Whether the callers of {@link PREEMPTIBLE_LOCKS} make release requests and listen for them. */
   readonly hasReleaseRequests?: boolean
+  /** Whether all callers use one of the {@link QUEUED_LOCKS}, and its queue is checked. */
+  readonly isFleet?: boolean
   /** The schedule and options of the job that the callers of `once` share. */
   readonly job?: { readonly tickMs: number; readonly attempts: number; readonly overlap: boolean }
+}
+
+/** Fixes choices that the seed would otherwise make. */
+export interface Focus {
+  readonly store?: StoreName | undefined
+  readonly object?: ObjectKind | undefined
+  /** Adds release requests. */
+  readonly requests?: boolean | undefined
+  readonly fleet?: boolean | undefined
+}
+
+/** The `connect()` of a release does not avoid both known gaps of node-redis 5.9, and hides the client that shows them. */
+export function withVisibleClient(spec: ProcessSpec): ProcessSpec {
+  const isHidden = spec.version !== undefined && spec.entry === 'connect' && spec.client === 'node-redis 5'
+  return isHidden ? { ...spec, entry: 'createHoldfast' } : spec
 }
 
 export function objectsOf({ processes }: Scenario): ObjectKind[] {
   return [...new Set(processes.flatMap(({ callers }) => callers.map(({ object }) => object)))]
 }
 
-export function hasNetwork(store: StoreName): boolean {
+export function hasNetwork(store: StoreName): store is 'redis' | 'postgres' {
   return store === 'redis' || store === 'postgres'
 }
 

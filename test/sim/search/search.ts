@@ -1,10 +1,10 @@
 /** Runs the scenarios of consecutive seeds. */
 import type { Servers } from './deployments.js'
-import { generateScenario, type Focus } from './generate.js'
+import { generateScenario } from './generate.js'
 import type { History } from './history.js'
 import type { LoadLibrary } from './library.js'
 import { runScenario } from './run.js'
-import type { Scenario } from './scenario.js'
+import type { Focus, Scenario } from './scenario.js'
 
 export interface Search extends Focus {
   readonly firstSeed: number

@@ -7,6 +7,7 @@ import { runScenario } from './run.js'
 import type { StoreName } from './scenario.js'
 
 const SEED_COUNTS = { memory: 30, redis: 40, postgres: 12, sqlite: 12 }
+const FLEET_SEED_COUNTS = { memory: 0, redis: 8, postgres: 3, sqlite: 0 }
 const QUICK_SEEDS = 10
 /** One seed in this many runs twice. */
 const REPLAY_EVERY = 4
@@ -20,14 +21,18 @@ export function declareSeeds(store: StoreName, run: 'quick' | 'full'): void {
   const seeds = Array.from({ length: SEED_COUNTS[store] }, (_, i) => i + 1).filter(
     (seed) => isQuick(seed) === (run === 'quick'),
   )
+  const fleetSeeds = Array.from({ length: run === 'full' ? FLEET_SEED_COUNTS[store] : 0 }, (_, i) => i + 1)
   const servers = new Servers()
   afterAll(() => servers[Symbol.asyncDispose]())
-  const runSeed = (seed: number) => runScenario(generateScenario(seed, { store }), servers)
-
-  test.for(seeds)(`seed %i on ${store} violates no check`, { timeout: REAL_TIMEOUT_MS }, async (seed) => {
-    const history = await runSeed(seed)
+  const checkSeed = async (seed: number, fleet: boolean) => {
+    const runSeed = () => runScenario(generateScenario(seed, { store, fleet }), servers)
+    const history = await runSeed()
     expect(history.calls.length).toBeGreaterThan(0)
     expect(history.findings).toEqual([])
-    if (seed % REPLAY_EVERY === 0) expect((await runSeed(seed)).timeline).toEqual(history.timeline)
-  })
+    if (seed % REPLAY_EVERY === 0) expect((await runSeed()).timeline).toEqual(history.timeline)
+  }
+
+  const options = { timeout: REAL_TIMEOUT_MS }
+  test.for(seeds)(`seed %i on ${store} violates no check`, options, (seed) => checkSeed(seed, false))
+  test.for(fleetSeeds)(`fleet %i on ${store} violates no check`, options, (seed) => checkSeed(seed, true))
 }

@@ -1,0 +1,187 @@
+/** Checks what the queue of a busy lock promises to a fleet: see "Order and waiting" in docs/guarantees.md. */
+import { attemptMsOf, endOf, MAX_FREE_MS, RECONNECT_MS, SUBSCRIBED_POLL_MS } from './check-waits.js'
+import { describeCall, type Call, type FreeSpan, type Hold } from './history.js'
+import type { Run } from './run.js'
+import type { FaultKind, ProcessSpec } from './scenario.js'
+
+/** Well below the time after which waiters pass a silent one, so that a waiter which fails to leave shows. */
+const PROMPT_MS = 50
+/** The shortest time that a first waiter gets to act. */
+const STALL_MS = 250
+/** A call may ignore the queue for this long before its `waitTime` ends. */
+const LAST_STRETCH_MS = 250
+/** How long a fault still affects its process after it has ended. */
+const RECOVERY_MS: Partial<Record<FaultKind, number>> = {
+  kill: Infinity,
+  pause: 500,
+  'lose messages': SUBSCRIBED_POLL_MS,
+  'reset connections': RECONNECT_MS,
+}
+
+/** A time in which a process is dead, frozen or cut off, or in which the queue of all is damaged. */
+interface Upset {
+  readonly process: Call['process'] | undefined
+  readonly fromMs: number
+  readonly untilMs: number
+}
+
+export class FleetChecker {
+  readonly #run: Run
+  readonly #attemptMs: number
+  readonly #upsets: readonly Upset[]
+  /** The calls that wait, of all versions. */
+  readonly #waiters: readonly Call[]
+  /** Their grants, in order. */
+  readonly #turns: readonly Hold[]
+
+  constructor(run: Run) {
+    const { scenario, history, workers } = run
+    this.#run = run
+    this.#attemptMs = attemptMsOf(scenario)
+    this.#waiters = history.calls.filter(({ outer, waitTimeMs }) => outer === undefined && waitTimeMs > 0)
+    this.#turns = history.holds.filter(
+      (hold, i, holds) => this.#waiters.includes(hold.call) && holds[i - 1]?.call !== hold.call,
+    )
+    const faults = run.begunFaults.flatMap(({ kind, process, beganMs, durationMs }): Upset | [] => {
+      if (kind === 'close') return []
+      if (kind.endsWith('queue')) return { process: undefined, fromMs: beganMs, untilMs: beganMs }
+      const lastsMs = kind === 'reset connections' ? 0 : durationMs
+      const untilMs = beganMs + lastsMs + (RECOVERY_MS[kind] ?? Infinity)
+      return { process: workers[process]?.process, fromMs: beganMs, untilMs }
+    })
+    // A known gap ends in a kill, and begins with a reset.
+    this.#upsets = faults.map((upset) =>
+      upset.process !== undefined && history.deaths.has(upset.process) && history.knownGaps.length > 0
+        ? { ...upset, untilMs: Infinity }
+        : upset,
+    )
+  }
+
+  check(): void {
+    for (const call of this.#waiters) {
+      this.#checkTurns(call)
+      if (this.#specOf(call).version !== undefined) continue
+      this.#checkOrder(call)
+      for (const span of this.#run.history.freeSpans) this.#checkFreeSpan(call, span)
+    }
+  }
+
+  #specOf({ process }: Call): ProcessSpec {
+    const { scenario, workers } = this.#run
+    return scenario.processes[workers.findIndex((worker) => worker.process === process)] as ProcessSpec
+  }
+
+  #upsetsBetween(fromMs: number, untilMs: number): Upset[] {
+    return this.#upsets.filter((upset) => upset.fromMs <= untilMs && upset.untilMs >= fromMs)
+  }
+
+  /** Returns the longest part of a time in which the process of a call was well. */
+  #longestWellMs({ process }: Call, fromMs: number, untilMs: number): number {
+    let [longestMs, sinceMs] = [0, fromMs]
+    for (const upset of this.#upsetsBetween(fromMs, untilMs).filter((each) => each.process === process)) {
+      longestMs = Math.max(longestMs, upset.fromMs - sinceMs)
+      sinceMs = Math.max(sinceMs, upset.untilMs)
+    }
+    return Math.max(longestMs, untilMs - sinceMs)
+  }
+
+  /** A waiter that was in the queue when it was damaged may not know its place for the rest of its wait. */
+  #mayHaveSilentWaiter(fromMs: number, untilMs: number): boolean {
+    return this.#upsets.some(
+      (upset) =>
+        upset.fromMs <= untilMs &&
+        (upset.untilMs >= fromMs ||
+          this.#waiters.some(
+            (call) =>
+              (upset.process ?? call.process) === call.process &&
+              call.startedMs <= upset.untilMs + this.#attemptMs &&
+              endOf(call) >= fromMs,
+          )),
+    )
+  }
+
+  #checkFreeSpan(call: Call, span: FreeSpan): void {
+    const { history, begunFaults } = this.#run
+    const [fromMs, untilMs] = [Math.max(span.fromMs, call.startedMs), Math.min(span.untilMs, endOf(call))]
+    const promptMs = PROMPT_MS + 4 * this.#attemptMs
+    const freeMs = this.#longestWellMs(call, fromMs, untilMs)
+    if (freeMs <= promptMs) return
+    const text = `the lock stayed free for ${Math.round(freeMs)} ms`
+    const isExcused = span.wasReserved || this.#mayHaveSilentWaiter(span.fromMs, untilMs)
+    // With or without a queue, a waiter that has missed the release keeps its reservation until its next poll.
+    const mayBeUnheard =
+      span.wasReserved &&
+      begunFaults.some(({ kind, beganMs }) => kind === 'lose messages' && beganMs < span.fromMs)
+    if (freeMs > (mayBeUnheard ? SUBSCRIBED_POLL_MS + promptMs : isExcused ? MAX_FREE_MS : promptMs))
+      history.report('idle', `${text} while ${describeCall(call)} waited`, fromMs)
+    const isWell = freeMs === untilMs - fromMs
+    if (call.wasRefused === true && untilMs === endOf(call) && isWell && !span.wasReserved)
+      history.report('timed out', `${describeCall(call)} timed out, although ${text}`, untilMs)
+  }
+
+  /** The place of a process with several callers is that of its oldest, and they hand the lock to each other. */
+  #keepsOrder(call: Call, atMs = -Infinity): boolean {
+    const { version, callers } = this.#specOf(call)
+    const { startedMs, waitTimeMs } = call
+    const lastStretchAtMs = startedMs + waitTimeMs - Math.min(waitTimeMs / 2, LAST_STRETCH_MS)
+    return version === undefined && callers.length === 1 && atMs < lastStretchAtMs - 1
+  }
+
+  /** A first waiter looks dead if it stays first for a while, although others have taken the lock past the queue. */
+  #mayHaveSeemedDead(fromMs: number, untilMs: number): boolean {
+    let [movedMs, wasPassed] = [fromMs, false]
+    for (const { call, grantedMs } of this.#run.history.holds) {
+      if (call.outer !== undefined || grantedMs < fromMs - this.#attemptMs || grantedMs > untilMs) continue
+      if (wasPassed && grantedMs - movedMs > STALL_MS - 2 * this.#attemptMs) return true
+      if (this.#keepsOrder(call, grantedMs)) movedMs = grantedMs
+      else wasPassed = true
+    }
+    return false
+  }
+
+  #checkOrder(call: Call): void {
+    if (!this.#keepsOrder(call)) return
+    // Its first wait also opens a connection.
+    const queuedMs = call.startedMs + PROMPT_MS + 8 * this.#attemptMs
+    const overtaker = this.#turns.find(
+      ({ call: other, grantedMs }) =>
+        other.startedMs > call.startedMs + 2 * this.#attemptMs &&
+        grantedMs > queuedMs &&
+        grantedMs < endOf(call) - this.#attemptMs &&
+        this.#keepsOrder(other, grantedMs),
+    )
+    if (overtaker === undefined) return
+    const wait = [call.startedMs, overtaker.grantedMs] as const
+    if (this.#mayHaveSilentWaiter(...wait) || this.#mayHaveSeemedDead(...wait)) return
+    this.#run.history.report(
+      'queue',
+      `${describeCall(overtaker.call)} overtook ${describeCall(call)}`,
+      overtaker.grantedMs,
+    )
+  }
+
+  /** Looks for a wait in which the other version got all grants. */
+  #checkTurns(call: Call): void {
+    const { scenario, history } = this.#run
+    const { version } = this.#specOf(call)
+    // Those that have waited longer pass a reservation. Without reservations each turn is a race, which may go either way.
+    const mostTurns = scenario.processes.some((spec) => spec.version === 'c80bc81')
+      ? 100
+      : 2 * scenario.processes.length
+    let row: Hold[] = []
+    for (const turn of this.#turns) {
+      if (turn.grantedMs < call.startedMs || turn.grantedMs >= endOf(call)) continue
+      if (this.#specOf(turn.call).version === version) row = []
+      else row.push(turn)
+      const sinceMs = row[0]?.grantedMs ?? Infinity
+      if (row.length <= mostTurns || this.#longestWellMs(call, sinceMs, turn.grantedMs) <= MAX_FREE_MS)
+        continue
+      history.report(
+        'turns',
+        `another version got ${row.length} turns while ${describeCall(call)} waited`,
+        sinceMs,
+      )
+      return
+    }
+  }
+}

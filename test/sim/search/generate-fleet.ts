@@ -1,0 +1,121 @@
+/** Derives a fleet from a seed: many processes, mostly with one caller each, that wait in the queue of one lock. */
+import { Random } from '../../../safety/random.js'
+import {
+  CLIENT_NAMES,
+  ENTRIES,
+  hasNetwork,
+  KEY_PREFIX,
+  QUEUED_LOCKS,
+  VERSIONS,
+  withVisibleClient,
+  type Caller,
+  type Fault,
+  type FaultKind,
+  type Focus,
+  type Range,
+  type Scenario,
+} from './scenario.js'
+
+const HOLDS: readonly Range[] = [
+  [2, 10],
+  [10, 40],
+  [10, 40],
+  [50, 150],
+  [50, 150],
+  [5, 700],
+  [500, 2_500],
+]
+/** Kills and pauses are what the queue must survive, so they are picked most often. */
+const FAULT_KINDS: readonly FaultKind[] = [
+  ...(['kill', 'kill', 'kill', 'pause', 'pause', 'close', 'close'] as const),
+  ...(['delete queue', 'damage queue', 'lose messages', 'reset connections'] as const),
+]
+/** About how many grants a run makes. */
+const GRANTS = { redis: 120, postgres: 50 }
+
+export function generateFleet(seed: number, focus: Focus): Scenario {
+  const random = new Random(`fleet ${seed}`)
+  const randomStore = random.pick(['redis', 'redis', 'redis', 'postgres'] as const)
+  const randomObject = random.pick(QUEUED_LOCKS)
+  const { store = randomStore, object = randomObject } = focus
+  if (!hasNetwork(store) || !QUEUED_LOCKS.includes(object))
+    throw new RangeError(`${object} has no queue on ${store}, so it has no fleets`)
+  const size = random.between(4, store === 'postgres' ? 8 : 12)
+  const holdMs = random.pick(HOLDS)
+  const turnMs = (holdMs[0] + holdMs[1]) / 2 + 5
+  const roundMs = Math.round(size * turnMs)
+  const durationMs = Math.round(Math.min(12_000, Math.max(1_500, GRANTS[store] * turnMs)))
+
+  const chances = Object.fromEntries(
+    (['using', 'leaseTime', 'renew', 'nest', 'minHold'] as const).map((name) => [
+      name,
+      random.pick([0, 0, 0, 0.2]),
+    ]),
+  )
+  const pauseMs = random.pick<Range>([
+    [0, 1],
+    [0, 1],
+    [0, Math.round(turnMs)],
+    [0, 2 * roundMs],
+  ])
+  const patient: Caller = { object, holdMs, pauseMs, chances }
+  const unusual: readonly Caller[][] = [
+    [{ ...patient, waitTimes: [200 + Math.round(roundMs / 4), 200 + roundMs] }],
+    [{ ...patient, waitTimes: [200, 400], pauseMs: [50, 400] }],
+    [{ ...patient, waitTimes: [0], pauseMs: [50, 400] }],
+    [{ ...patient, chances: { ...chances, abort: 0.7 } }],
+    [patient, { ...patient, waitTimes: [Infinity, 400] }],
+  ]
+  const guests = random.shuffled(unusual).slice(0, random.between(1, 2))
+  const guestShare = random.pick([0, 0.3, 0.3, 0.7])
+  const version = random.pick(VERSIONS)
+  const releaseShare = random.pick([0, 0, 0, 0, 0.3, 0.6])
+  const latenciesMs = store === 'postgres' ? [0.1, 1, 4] : [0.1, 1, 4, 15]
+  const [todayMs, otherMs] = [random.pick(latenciesMs), random.pick(latenciesMs)]
+  // c80bc81 has no reservations, so only an even race gives both sides their turns.
+  const isEven = releaseShare > 0 && version === 'c80bc81'
+  const isScattered = releaseShare === 0 && random.chance(0.5)
+  // This hold outlasts the queue's own TTL.
+  const firstCallers: Caller[] = [random.chance(0.04) ? { ...patient, holdMs: [70_000, 70_000] } : patient]
+  const processes = Array.from({ length: size }, (_, i) => {
+    const isRelease = i > 1 && random.chance(releaseShare)
+    return withVisibleClient({
+      callers: i === 0 ? firstCallers : random.chance(guestShare) ? random.pick(guests) : [patient],
+      ...(isRelease && { version }),
+      entry: random.pick(ENTRIES),
+      client: random.pick(CLIENT_NAMES),
+      latencyMs: isScattered ? random.pick(latenciesMs) : isRelease && !isEven ? otherMs : todayMs,
+    })
+  })
+
+  const faults = Array.from({ length: random.pick([0, 0, 1, 1, 2, 3]) }, () =>
+    generateIncident(random, size, durationMs),
+  )
+  return {
+    seed,
+    store,
+    durationMs,
+    options: {
+      lockWatchdogTimeout: random.pick([1_500, 3_000, 30_000]),
+      handOff: random.chance(0.8),
+      ...(random.chance(0.3) && { keyPrefix: KEY_PREFIX }),
+    },
+    processes,
+    faults: faults.flat().sort((a, b) => a.atMs - b.atMs),
+    isFleet: true,
+  }
+}
+
+/** One kind of fault that hits one process or many, at once or in quick succession. */
+function generateIncident(random: Random, size: number, runMs: number): Fault[] {
+  const kind = random.pick(FAULT_KINDS)
+  const atMs = random.between(200, 0.7 * runMs)
+  const spreadMs = random.pick([0, 0, 1_000])
+  // For a close, this is the time to drain.
+  const durationMs = kind === 'close' ? random.pick([0, 3_000]) : random.between(100, 6_000)
+  const count = kind.endsWith('queue') ? 1 : random.pick([1, random.between(2, size - 1)])
+  return random
+    .shuffled(Array.from({ length: size }, (_, process) => process))
+    .slice(0, count)
+    .map((process) => ({ kind, process, atMs: atMs + random.between(0, spreadMs), durationMs }))
+}
