@@ -1,4 +1,5 @@
-import { newDelivery, type Subscription, type WakeNotification } from '../../engine/engine.js'
+import { abandon, newDelivery, type Delivery } from '../../engine/delivery.js'
+import type { Subscription, WakeNotification } from '../../engine/engine.js'
 import { QUEUE_TTL_MS, type QueuePlaceReply, type QueueUpdate } from '../../engine/operations/queue.js'
 import type { Timer } from '../../util/clock.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
@@ -75,7 +76,8 @@ export class QueuePlace {
   /** The waiter's own channel. It is set from the first join until the waiter leaves. */
   #subscription: Subscription | undefined
   #mayHaveEntry = false
-  #isJoining = false
+  /** The join that is in progress. */
+  #joining: Delivery | undefined
   #joinAtMs = Infinity
   #roundTripMs = 0
   #wakeUpCount = 0
@@ -164,13 +166,16 @@ export class QueuePlace {
   /** Gives up the place, because the lock was granted or no caller is left. */
   leave(isGranted: boolean): void {
     const action = isGranted && (this.#state.kind === 'stalled' || this.#seemsIdle) ? 'skip' : 'leave'
+    // A join that is sent again, as after NOSCRIPT, could pass the leave and put the entry back.
+    if (this.#joining !== undefined) abandon(this.#joining)
+    this.#joining = undefined
     if (this.#mayHaveEntry)
       this.#config.runtime.compensations.abandon(this.#operation(action), LEAVE_RETRY_MS)
     this.#subscription?.close()
     this.#timer?.cancel()
     this.#subscription = this.#timer = undefined
     this.#state = UNREFUSED
-    this.#mayHaveEntry = this.#isJoining = this.#mayBeFree = this.#seemsIdle = false
+    this.#mayHaveEntry = this.#mayBeFree = this.#seemsIdle = false
     this.#joinAtMs = this.#attemptAtMs = this.#timerAtMs = Infinity
   }
 
@@ -178,9 +183,9 @@ export class QueuePlace {
   update(): void {
     const { runtime, releases, head, retry } = this.#config
     const nowMs = runtime.clock.now()
-    const mayJoin = (): boolean => !this.#isJoining && releases.live && head()?.usesQueue === true
+    const mayJoin = (): boolean => this.#joining === undefined && releases.live && head()?.usesQueue === true
     if (nowMs >= this.#joinAtMs && mayJoin()) void this.#join()
-    if (nowMs >= this.#attemptAtMs || (this.#mayBeFree && !this.yields)) {
+    if (nowMs >= this.#attemptAtMs || (this.#hasPutOffAttempt && !this.yields)) {
       this.#attemptAtMs = Infinity
       this.#mayBeFree = false
       retry()
@@ -188,12 +193,18 @@ export class QueuePlace {
     const atMs = Math.min(
       this.#attemptAtMs,
       mayJoin() ? this.#joinAtMs : Infinity,
-      this.#mayBeFree ? this.#config.lastStretchAtMs() : Infinity,
+      this.#hasPutOffAttempt ? this.#config.lastStretchAtMs() : Infinity,
     )
     if (atMs >= this.#timerAtMs) return
     this.#timer?.cancel()
     this.#timerAtMs = atMs
     this.#timer = runtime.clock.setTimer(this.#onTimer, Math.ceil(atMs - nowMs), false)
+  }
+
+  /** A planned attempt replaces the polls, so a lease may expire unseen before it. */
+  get #hasPutOffAttempt(): boolean {
+    const { kind } = this.#state
+    return this.#mayBeFree || (this.#attemptAtMs < Infinity && (kind === 'behind' || kind === 'doubting'))
   }
 
   readonly #onTimer = (): void => {
@@ -220,7 +231,7 @@ export class QueuePlace {
       { family, name, waiter },
       this.#onMessage,
     ))
-    this.#isJoining = true
+    const delivery = (this.#joining = newDelivery())
     this.#joinAtMs = clock.now() + QUEUE_TTL_MS / 3
     const isLive = this.#mayHaveEntry || (await subscription.live)
     if (this.#subscription !== subscription) return
@@ -228,10 +239,10 @@ export class QueuePlace {
     const [sentAtMs, wakeUpCount] = [clock.now(), this.#wakeUpCount]
     const options = { deadlineMs: sentAtMs + commands.timeoutMs, keepAlive: false }
     const reply = isLive
-      ? await commands.send(this.#operation('join'), newDelivery(), options).catch(() => undefined)
+      ? await commands.send(this.#operation('join'), delivery, options).catch(() => undefined)
       : undefined
     if (this.#subscription !== subscription) return
-    this.#isJoining = false
+    this.#joining = undefined
     this.#roundTripMs = clock.now() - sentAtMs
     if (reply?.outcome !== 'joined') this.#recordFailedJoin()
     // A wake-up that has passed the reply is the newer of the two.
