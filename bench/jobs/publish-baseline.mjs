@@ -22,7 +22,8 @@ export async function open({ url }) {
   await redis.script('LOAD', source)
   subscriber.on('message', async (_, sentAt) => {
     const name = `bench:message:${process.pid}:${latenciesMs.length}:${sentAt}`
-    await redis.evalsha(sha, 3, name, `${name}:tombstone`, `${name}:reservation`, 'owner:1', '1', '1000', '0')
+    const keys = [name, `${name}:tombstone`, `${name}:reservation`, `${name}:queue`]
+    await redis.evalsha(sha, keys.length, ...keys, 'owner:1', '1', '1000', '0', 'a')
     latenciesMs.push(now() - Number(sentAt))
   })
   await subscriber.subscribe(`bench:to:${process.pid}`)

@@ -32,8 +32,8 @@ export async function measureServerLimit(
   if (benchmarkTool === undefined) return undefined
   const { sha, source } = lockAcquire.script
   await server.send('SCRIPT', 'LOAD', source)
-  const scriptKeys = ['limit:__rand_int__', 'limit:tombstone:__rand_int__', 'limit:reservation:__rand_int__']
-  const command = ['EVALSHA', sha, '3', ...scriptKeys, 'owner:1', '1', TTL_MS, '0']
+  const scriptKeys = ['', 'tombstone:', 'reservation:', 'queue:'].map((kind) => `limit:${kind}__rand_int__`)
+  const command = ['EVALSHA', sha, '4', ...scriptKeys, 'owner:1', '1', TTL_MS, '0', 'a']
   const requestCount = connections === 1 ? REQUEST_COUNT / 5 : REQUEST_COUNT
   const options = ['-p', server.port, '-c', connections, '-n', requestCount, '-r', 1e9, '--csv'].map(String)
   const env = { ...process.env, LD_LIBRARY_PATH: benchmarkTool.libraries }

@@ -1,0 +1,4 @@
+import { queueSuite } from './queue.suite.js'
+
+queueSuite({ store: 'postgres', kind: 'lock' })
+queueSuite({ store: 'redis', kind: 'mutex' })

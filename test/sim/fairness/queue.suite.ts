@@ -1,0 +1,215 @@
+/** Who gets a busy lock next, and what waiting costs. All times are simulated. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Redis } from 'ioredis'
+import { afterAll, describe, expect, test, vi } from 'vitest'
+import { REAL_TIMEOUT_MS } from '../each-test.js'
+import { Servers } from '../search/deployments.js'
+import { NAME, withFleet, type Fleet, type FleetSpec, type Member } from './fleet.js'
+
+vi.setConfig({ testTimeout: REAL_TIMEOUT_MS })
+
+/** The documented limit on how long dead waiters keep a lock free. */
+const MAX_FREE_MS = 2_500
+/** A few round trips. The shortest pause for a waiter that does not react is far longer. */
+const HAND_OVER_MS = 50
+
+const longestFreeMs = ({ grants }: Fleet) => Math.max(...grants.map(({ freeMs }) => freeMs))
+const queueCommands = ({ commands }: Fleet) =>
+  commands.filter((command) => / (join|leave|skip) |AS entries/.test(command))
+
+async function deleteQueue({ process, redisClient, pool }: Member): Promise<void> {
+  const deletedCount = await process.run(async () => {
+    if (pool !== undefined) return (await pool.query("DELETE FROM holdfast_locks WHERE doc LIKE '4 %'")).rowCount
+    const redis = redisClient as Redis
+    return redis.del(await redis.keys('*:queue'))
+  })
+  expect(deletedCount).toBe(1)
+}
+
+/** Leaves the lock free, with a frozen process first in its queue. */
+async function freezeFirstWaiter(fleet: Fleet): Promise<void> {
+  const { release } = await fleet.hold()
+  const frozen = await fleet.add('frozen')
+  await fleet.lineUp([frozen])
+  frozen.process.pause()
+  await release()
+}
+
+export function queueSuite(spec: FleetSpec): void {
+  const servers = new Servers()
+  const scenario = (title: string, body: (fleet: Fleet) => Promise<void>) =>
+    test(title, () => withFleet(servers, spec, body))
+
+  describe(`${spec.kind} on ${spec.store}`, () => {
+    afterAll(() => servers[Symbol.asyncDispose]())
+
+    scenario('serves the waiting processes in order, and a holder that comes back last', async (fleet) => {
+      const { holder, release } = await fleet.hold()
+      const calls = await fleet.lineUp((await fleet.addMany('w', 5)).reverse())
+      await release()
+      await Promise.all([...calls, holder.call()])
+      expect(fleet.order).toBe('w5 w4 w3 w2 w1 holder')
+      expect(longestFreeMs(fleet)).toBeLessThan(HAND_OVER_MS)
+    })
+
+    scenario('counts the time that a caller has waited behind another of its process', async (fleet) => {
+      const { release } = await fleet.hold()
+      const [busy, ...others] = (await fleet.addMany('w', 4)) as [Member, ...Member[]]
+      const calls = await fleet.lineUp([busy, busy, ...others])
+      await release()
+      await Promise.all(calls)
+      expect(fleet.order).toBe('w1 w2 w1 w3 w4')
+    })
+
+    scenario('keeps the order through a hold that outlasts the stored queue, with few commands', async (fleet) => {
+      const { release } = await fleet.hold()
+      const calls = await fleet.lineUp(await fleet.addMany('w', 4), { waitTime: 200_000 })
+      await sleep(100_000)
+      expect(queueCommands(fleet).length).toBeLessThanOrEqual(4 * 6)
+      await release()
+      await Promise.all(calls)
+      expect(fleet.order).toBe('w1 w2 w3 w4')
+    })
+
+    for (const [count, holdMs] of [[8, 5], [20, 50]] as const)
+      scenario(`needs at most 10 commands for a grant among ${count} processes`, async (fleet) => {
+        const roundMs = count * (holdMs + 10)
+        const done = fleet.compete(await fleet.addMany('w', count), 2.5 * roundMs + 1_000, holdMs)
+        await sleep(roundMs + 500)
+        fleet.commands.length = fleet.grants.length = 0
+        await sleep(1.5 * roundMs + 500)
+        const waits = fleet.grants.map(({ waitedMs }) => waitedMs)
+        expect(fleet.commands.length / waits.length).toBeLessThanOrEqual(10)
+        expect(Math.max(...waits) / Math.min(...waits)).toBeLessThan(1.5)
+        await done
+      })
+
+    scenario('has no queue for the callers of one process', async (fleet) => {
+      const member = await fleet.add('w')
+      await fleet.compete([member, member, member], 300, 20)
+      expect(fleet.grants.length).toBeGreaterThan(3)
+      expect(queueCommands(fleet)).toEqual([])
+    })
+
+    for (const [how, count] of [['kill', 1], ['pause', 1], ['pause', 12]] as const)
+      scenario(`skips ${count} waiters at once after a ${how}, and keeps the order of the rest`, async (fleet) => {
+        const { release } = await fleet.hold()
+        const dead = await fleet.addMany('dead', count)
+        await fleet.lineUp(dead)
+        const calls = await fleet.lineUp(await fleet.addMany('w', 3))
+        await sleep(1_000)
+        for (const { process } of dead) process[how]()
+        await release()
+        await Promise.all(calls)
+        expect(fleet.order).toBe('w1 w2 w3')
+        expect(fleet.grants.filter(({ freeMs }) => freeMs > HAND_OVER_MS)).toHaveLength(1)
+        expect(longestFreeMs(fleet)).toBeLessThan(MAX_FREE_MS)
+      })
+
+    scenario('gives a skipped waiter its place back when it wakes up', async (fleet) => {
+      const { release } = await fleet.hold()
+      const [frozen, slow, ...others] = (await fleet.addMany('w', 4)) as [Member, Member, ...Member[]]
+      const calls = [...(await fleet.lineUp([frozen])), slow.call(3_000)]
+      await sleep(100)
+      calls.push(...(await fleet.lineUp(others)))
+      frozen.process.pause()
+      await release()
+      await sleep(MAX_FREE_MS)
+      frozen.process.resume()
+      await Promise.all(calls)
+      expect(fleet.order).toBe('w2 w1 w3 w4')
+    })
+
+    scenario('skips a dead waiter while clients outside the queue keep the lock busy', async (fleet) => {
+      await freezeFirstWaiter(fleet)
+      const [outsider, waiter] = [await fleet.add('outsider'), await fleet.add('w')]
+      const outsiders = fleet.compete([outsider], 5_000, 50, { waitTime: 0 })
+      await sleep(20)
+      expect(await waiter.call(20, { waitTime: 60_000 })).toBe('served')
+      expect(fleet.grants.at(-1)?.waitedMs).toBeLessThan(MAX_FREE_MS)
+      await outsiders
+    })
+
+    for (const how of ['times out', 'aborts', 'closes'] as const)
+      scenario(`lets a waiter that ${how} delay nobody`, async (fleet) => {
+        const { release } = await fleet.hold()
+        const [quitter, ...others] = (await fleet.addMany('w', 3)) as [Member, ...Member[]]
+        const controller = new AbortController()
+        const options = { signal: controller.signal, waitTime: how === 'times out' ? 1_000 : 60_000 }
+        const calls = [...(await fleet.lineUp([quitter], options)), ...(await fleet.lineUp(others))]
+        if (how === 'aborts') quitter.process.run(() => controller.abort())
+        if (how === 'closes') await quitter.process.run(() => quitter.holdfast.close())
+        await calls[0]
+        await release()
+        await Promise.all(calls)
+        expect(fleet.order).toBe('w2 w3')
+        expect(longestFreeMs(fleet)).toBeLessThan(HAND_OVER_MS)
+      })
+
+    for (const waitTime of [1, 30, 400])
+      scenario(`does not time out after ${waitTime} ms on a lock that stays free`, async (fleet) => {
+        await freezeFirstWaiter(fleet)
+        expect(await (await fleet.add('w')).call(0, { waitTime })).toBe('served')
+      })
+
+    scenario('does not time out behind a patient caller of its own process either', async (fleet) => {
+      await freezeFirstWaiter(fleet)
+      const member = await fleet.add('w')
+      const patient = member.call(0, { waitTime: 60_000 })
+      await sleep(50)
+      expect(await Promise.all([patient, member.call(0, { waitTime: 200 })])).toEqual(['served', 'served'])
+    })
+
+    scenario('lets calls with a short wait clear a dead waiter away', async (fleet) => {
+      await freezeFirstWaiter(fleet)
+      const member = await fleet.add('w')
+      await member.call(0, { waitTime: 400 })
+      await member.call(0, { waitTime: 400 })
+      expect(fleet.grants.map(({ waitedMs }) => waitedMs > HAND_OVER_MS)).toEqual([true, false])
+    })
+
+    scenario('restores the order after the queue was deleted', async (fleet) => {
+      const { holder, release } = await fleet.hold()
+      const calls = await fleet.lineUp(await fleet.addMany('w', 5))
+      await deleteQueue(holder)
+      await release()
+      await Promise.all(calls)
+      expect(fleet.order).toBe('w1 w2 w3 w4 w5')
+      expect(longestFreeMs(fleet)).toBeLessThan(HAND_OVER_MS)
+    })
+
+    scenario('waits without the queue if the instance has no subscriber', async (fleet) => {
+      await freezeFirstWaiter(fleet)
+      await (await fleet.add('w', undefined, { subscriber: 'off' })).call()
+      expect(fleet.grants[0]?.waitedMs).toBeLessThan(HAND_OVER_MS)
+    })
+
+    if (spec.kind !== 'lock') return
+
+    const outsiders: Record<string, (member: Member) => Promise<unknown>> = {
+      tryAcquire: ({ holdfast }) => holdfast.lock(NAME).tryAcquire(),
+      'waitTime: 0': ({ holdfast }) => holdfast.lock(NAME).acquire({ waitTime: 0 }),
+      multiLock: ({ holdfast }) => holdfast.multiLock([holdfast.lock(NAME), holdfast.fencedLock('other')]).acquire(),
+      spinLock: ({ holdfast }) => holdfast.spinLock(NAME).acquire(),
+      singleFlight: ({ holdfast }) => holdfast.singleFlight(NAME, { check: () => undefined }, () => 1),
+      leader: ({ holdfast }) => new Promise((resolve) => void holdfast.leader(NAME).run(() => resolve(true))),
+      once: ({ holdfast }) => holdfast.once(NAME, { every: 60_000 }, () => 1).then(({ ran }) => ran),
+    }
+    for (const [title, call] of Object.entries(outsiders))
+      scenario(`lets ${title} ignore the queue`, async (fleet) => {
+        await freezeFirstWaiter(fleet)
+        const member = await fleet.add('w')
+        const calledAtMs = fleet.simulation.nowMs
+        expect(await member.process.run(() => call(member))).toBeTruthy()
+        expect(fleet.simulation.nowMs - calledAtMs).toBeLessThan(2 * HAND_OVER_MS)
+      })
+
+    for (const [oldCount, newCount] of [[1, 6], [4, 1]] as const)
+      scenario(`shares the lock among ${newCount} of its processes and ${oldCount} of c80bc81`, async (fleet) => {
+        const members = [...(await fleet.addMany('old', oldCount, 'c80bc81')), ...(await fleet.addMany('new', newCount))]
+        await fleet.compete(members, 3_000, 3)
+        const turnsOf = ({ name }: Member) => fleet.grants.filter((grant) => grant.name === name).length
+        expect(Math.min(...members.map(turnsOf))).toBeGreaterThan(2)
+      })
+  })
+}

@@ -1,0 +1,3 @@
+import { queueSuite } from './queue.suite.js'
+
+queueSuite({ store: 'redis', kind: 'lock' })
