@@ -271,7 +271,7 @@ async function runAttemptStep<G extends object>(
 }
 
 function recordBusy({ runtime, call, queue }: WaitContext<object>, result: Busy): void {
-  runtime.holderInfoCache.prefetch(result.blocker?.holder)
+  if (!queue.isAttemptEarly) runtime.holderInfoCache.prefetch(result.blocker?.holder)
   beginWait(runtime, call, result.blocker)
   call.recordBlocker(result.blocker)
   queue.recordBusy(result)

@@ -134,6 +134,11 @@ export class LockQueue {
     return this.#place?.yields ?? true
   }
 
+  /** See {@link QueuePlace.isAttemptEarly}. */
+  get isAttemptEarly(): boolean {
+    return this.#place?.isAttemptEarly === true
+  }
+
   /** Whether the first caller should try to acquire the lock now instead of sleeping. */
   get attemptDue(): boolean {
     return this.#attemptDue
@@ -533,7 +538,7 @@ export class LockQueue {
       this.#wakeHead?.('poll')
       return
     }
-    if (notification !== 'one') this.#place?.recordResync()
+    if (notification !== 'one' && this.#place?.recordResync() === true) return
     if (notification === 'resync') this.#cooldown?.end()
     else if (this.#place?.skipsRelease() === true || this.#cooldown?.skipsRelease() === true) return
     this.#attemptDue = true

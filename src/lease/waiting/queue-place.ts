@@ -14,6 +14,8 @@ const MAX_OUTSIDE_MS = 500
 const MAX_LAST_STRETCH_MS = 250
 /** The share of turns in which the first waiter makes no early attempts, so that clients outside the queue can win. */
 const OPEN_TURN_SHARE = 1 / 8
+/** A second early attempt helps only if a turn, from one release to the next, has fewer round trips than this. */
+const SHORT_TURN_ROUND_TRIPS = 5
 const MIN_STALL_MS = 250
 const MAX_STALL_MS = 900
 const JOIN_RETRY_MS = 5_000
@@ -39,7 +41,8 @@ type State =
   /** There is a sign that `first` has died. Unless it is known, a join is on its way to find out. */
   | { readonly kind: 'doubting'; readonly first: string | undefined }
   | { readonly kind: 'stalled'; readonly first: string }
-  | { readonly kind: 'first'; readonly repeats: boolean }
+  /** `earlyAttempts` is how many more attempts it makes without waiting for a release. */
+  | { readonly kind: 'first'; readonly earlyAttempts: number }
 
 const UNREFUSED: State = { kind: 'outside', sinceMs: Infinity }
 
@@ -83,8 +86,10 @@ export class QueuePlace {
   #wakeUpCount = 0
   /** The waiters ahead at the last join, less the releases since then. */
   #ahead = 0
+  #releaseAtMs: number | undefined
+  #turnMs = 0
   #attemptAtMs = Infinity
-  /** Whether the waiter has left a free lock to another since it last found it held. */
+  /** Whether the lock may have changed since an attempt last found it held. The last stretch then begins with one. */
   #mayBeFree = false
   /** Whether the last attempt found the lock free, and no release has followed. */
   #seemsIdle = false
@@ -115,6 +120,11 @@ export class QueuePlace {
     return this.#attemptAtMs < Infinity && this.#isBehind
   }
 
+  /** Whether the attempt did not wait for a release, so that its refusal names a holder that has only just begun. */
+  get isAttemptEarly(): boolean {
+    return this.#state.kind === 'first' && this.#state.earlyAttempts > 0
+  }
+
   get #isBehind(): boolean {
     return this.#state.kind !== 'outside' && this.mayBeBehind
   }
@@ -136,9 +146,10 @@ export class QueuePlace {
       // The dead waiter's reservation expires without a message.
       if (isReserved) this.#attemptAtMs = nowMs + MIN_STALL_MS
     } else if (isReserved) this.#doubt()
-    else if (state.kind === 'first' && state.repeats) {
-      this.#state = { kind: 'first', repeats: false }
-      retry()
+    else if (state.kind === 'first' && state.earlyAttempts > 0) {
+      this.#state = { kind: 'first', earlyAttempts: state.earlyAttempts - 1 }
+      this.#mayBeFree = true
+      if (state.earlyAttempts > 1) retry()
     }
     this.update()
   }
@@ -148,6 +159,9 @@ export class QueuePlace {
     this.#seemsIdle = false
     if (this.#state.kind === 'outside') return false
     const isBehind = this.#isBehind
+    const nowMs = this.#config.runtime.clock.now()
+    this.#turnMs = nowMs - (this.#releaseAtMs ?? nowMs)
+    this.#releaseAtMs = nowMs
     this.#ahead -= 1
     this.#attemptAtMs = isBehind ? this.#afterStallMs() : Infinity
     this.#mayBeFree = isBehind
@@ -157,10 +171,14 @@ export class QueuePlace {
     return isBehind
   }
 
-  /** Reads the place again, because the subscription was interrupted or the queue has lost entries. */
-  recordResync(): void {
+  /**
+   * Reads the place again, because messages may have been missed or the queue has lost entries. Returns true if no
+   * attempt is needed before that.
+   */
+  recordResync(): boolean {
     if (this.#state.kind !== 'outside') this.#joinAtMs = -Infinity
     this.update()
+    return this.#state.kind === 'outside' && this.#mayBeFree && this.#joinAtMs < Infinity
   }
 
   /** Gives up the place, because the lock was granted or no caller is left. */
@@ -173,7 +191,7 @@ export class QueuePlace {
       this.#config.runtime.compensations.abandon(this.#operation(action), LEAVE_RETRY_MS)
     this.#subscription?.close()
     this.#timer?.cancel()
-    this.#subscription = this.#timer = undefined
+    this.#subscription = this.#timer = this.#releaseAtMs = undefined
     this.#state = UNREFUSED
     this.#mayHaveEntry = this.#mayBeFree = this.#seemsIdle = false
     this.#joinAtMs = this.#attemptAtMs = this.#timerAtMs = Infinity
@@ -266,7 +284,7 @@ export class QueuePlace {
     this.#ahead = ahead
     if (ahead === 0) {
       if (state.kind === 'first') return
-      this.#becomeFirst(false)
+      this.#becomeFirst(0)
       if (this.#mayBeFree || isAttemptInFlight()) retry()
     } else if ('first' in state && state.first === first) this.#state = { kind: 'stalled', first }
     else if (state.kind === 'doubting' && state.first === undefined) {
@@ -279,9 +297,9 @@ export class QueuePlace {
     }
   }
 
-  #becomeFirst(repeats: boolean): void {
+  #becomeFirst(earlyAttempts: number): void {
     const wasBehind = this.#state.kind !== 'outside'
-    this.#state = { kind: 'first', repeats }
+    this.#state = { kind: 'first', earlyAttempts }
     this.#ahead = 0
     this.#attemptAtMs = Infinity
     this.#config.onPlaceChanged(wasBehind)
@@ -295,7 +313,7 @@ export class QueuePlace {
     if (notification !== 'one') return
     const isOpenTurn = Math.random() < OPEN_TURN_SHARE
     this.#wakeUpCount += 1
-    this.#becomeFirst(!isOpenTurn)
+    this.#becomeFirst(isOpenTurn || this.#turnMs > SHORT_TURN_ROUND_TRIPS * this.#roundTripMs ? 1 : 2)
     this.#attemptAtMs = this.#config.runtime.clock.now() + (isOpenTurn ? 2 * this.#roundTripMs : 0)
     this.update()
   }

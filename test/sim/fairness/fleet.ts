@@ -50,7 +50,11 @@ export class Fleet {
     process.link.latencyMs = LATENCY_MS
     const spec = { callers: [], entry: 'new Holdfast' } as const
     const instance = await process.run(async () => {
-      const connected = await this.#deployment.connect(libraryOf(version)(() => undefined, spec), spec, options)
+      const connected = await this.#deployment.connect(
+        libraryOf(version)(() => undefined, spec),
+        spec,
+        options,
+      )
       await (await connected.holdfast.lock(`warm-up ${name}`).acquire()).release()
       return connected
     })
@@ -87,18 +91,29 @@ export class Fleet {
   }
 
   /** Makes each process call again as soon as it has released, for `ms`. Resolves to the outcomes of all calls. */
-  async compete(members: readonly Member[], ms: number, holdMs: number, options?: AcquireOptions): Promise<string[]> {
+  async compete(
+    members: readonly Member[],
+    ms: number,
+    holdMs: number,
+    options?: AcquireOptions,
+  ): Promise<string[]> {
     const endMs = this.simulation.nowMs + ms
     const outcomes: string[] = []
     await Promise.all(
       members.map(async (member) => {
-        while (this.simulation.nowMs < endMs) outcomes.push(await member.call(holdMs, options ?? { waitTime: 60_000 }))
+        while (this.simulation.nowMs < endMs)
+          outcomes.push(await member.call(holdMs, options ?? { waitTime: 60_000 }))
       }),
     )
     return outcomes
   }
 
-  async #call(name: string, holdfast: Holdfast, hold: number | Promise<unknown>, options: AcquireOptions): Promise<string> {
+  async #call(
+    name: string,
+    holdfast: Holdfast,
+    hold: number | Promise<unknown>,
+    options: AcquireOptions,
+  ): Promise<string> {
     const calledAtMs = this.simulation.nowMs
     try {
       const lease = await holdfast[this.#kind](NAME).acquire(options)

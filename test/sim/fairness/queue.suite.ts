@@ -19,7 +19,8 @@ const queueCommands = ({ commands }: Fleet) =>
 
 async function deleteQueue({ process, redisClient, pool }: Member): Promise<void> {
   const deletedCount = await process.run(async () => {
-    if (pool !== undefined) return (await pool.query("DELETE FROM holdfast_locks WHERE doc LIKE '4 %'")).rowCount
+    if (pool !== undefined)
+      return (await pool.query("DELETE FROM holdfast_locks WHERE doc LIKE '4 %'")).rowCount
     const redis = redisClient as Redis
     return redis.del(await redis.keys('*:queue'))
   })
@@ -61,17 +62,23 @@ export function queueSuite(spec: FleetSpec): void {
       expect(fleet.order).toBe('w1 w2 w1 w3 w4')
     })
 
-    scenario('keeps the order through a hold that outlasts the stored queue, with few commands', async (fleet) => {
-      const { release } = await fleet.hold()
-      const calls = await fleet.lineUp(await fleet.addMany('w', 4), { waitTime: 200_000 })
-      await sleep(100_000)
-      expect(queueCommands(fleet).length).toBeLessThanOrEqual(4 * 6)
-      await release()
-      await Promise.all(calls)
-      expect(fleet.order).toBe('w1 w2 w3 w4')
-    })
+    scenario(
+      'keeps the order through a hold that outlasts the stored queue, with few commands',
+      async (fleet) => {
+        const { release } = await fleet.hold()
+        const calls = await fleet.lineUp(await fleet.addMany('w', 4), { waitTime: 200_000 })
+        await sleep(100_000)
+        expect(queueCommands(fleet).length).toBeLessThanOrEqual(4 * 6)
+        await release()
+        await Promise.all(calls)
+        expect(fleet.order).toBe('w1 w2 w3 w4')
+      },
+    )
 
-    for (const [count, holdMs] of [[8, 5], [20, 50]] as const)
+    for (const [count, holdMs] of [
+      [8, 5],
+      [20, 50],
+    ] as const)
       scenario(`needs at most 10 commands for a grant among ${count} processes`, async (fleet) => {
         const roundMs = count * (holdMs + 10)
         const done = fleet.compete(await fleet.addMany('w', count), 2.5 * roundMs + 1_000, holdMs)
@@ -91,20 +98,27 @@ export function queueSuite(spec: FleetSpec): void {
       expect(queueCommands(fleet)).toEqual([])
     })
 
-    for (const [how, count] of [['kill', 1], ['pause', 1], ['pause', 12]] as const)
-      scenario(`skips ${count} waiters at once after a ${how}, and keeps the order of the rest`, async (fleet) => {
-        const { release } = await fleet.hold()
-        const dead = await fleet.addMany('dead', count)
-        await fleet.lineUp(dead)
-        const calls = await fleet.lineUp(await fleet.addMany('w', 3))
-        await sleep(1_000)
-        for (const { process } of dead) process[how]()
-        await release()
-        await Promise.all(calls)
-        expect(fleet.order).toBe('w1 w2 w3')
-        expect(fleet.grants.filter(({ freeMs }) => freeMs > HAND_OVER_MS)).toHaveLength(1)
-        expect(longestFreeMs(fleet)).toBeLessThan(MAX_FREE_MS)
-      })
+    for (const [how, count] of [
+      ['kill', 1],
+      ['pause', 1],
+      ['pause', 12],
+    ] as const)
+      scenario(
+        `skips ${count} waiters at once after a ${how}, and keeps the order of the rest`,
+        async (fleet) => {
+          const { release } = await fleet.hold()
+          const dead = await fleet.addMany('dead', count)
+          await fleet.lineUp(dead)
+          const calls = await fleet.lineUp(await fleet.addMany('w', 3))
+          await sleep(1_000)
+          for (const { process } of dead) process[how]()
+          await release()
+          await Promise.all(calls)
+          expect(fleet.order).toBe('w1 w2 w3')
+          expect(fleet.grants.filter(({ freeMs }) => freeMs > HAND_OVER_MS)).toHaveLength(1)
+          expect(longestFreeMs(fleet)).toBeLessThan(MAX_FREE_MS)
+        },
+      )
 
     scenario('gives a skipped waiter its place back when it wakes up', async (fleet) => {
       const { release } = await fleet.hold()
@@ -189,7 +203,8 @@ export function queueSuite(spec: FleetSpec): void {
     const outsiders: Record<string, (member: Member) => Promise<unknown>> = {
       tryAcquire: ({ holdfast }) => holdfast.lock(NAME).tryAcquire(),
       'waitTime: 0': ({ holdfast }) => holdfast.lock(NAME).acquire({ waitTime: 0 }),
-      multiLock: ({ holdfast }) => holdfast.multiLock([holdfast.lock(NAME), holdfast.fencedLock('other')]).acquire(),
+      multiLock: ({ holdfast }) =>
+        holdfast.multiLock([holdfast.lock(NAME), holdfast.fencedLock('other')]).acquire(),
       spinLock: ({ holdfast }) => holdfast.spinLock(NAME).acquire(),
       singleFlight: ({ holdfast }) => holdfast.singleFlight(NAME, { check: () => undefined }, () => 1),
       leader: ({ holdfast }) => new Promise((resolve) => void holdfast.leader(NAME).run(() => resolve(true))),
@@ -204,12 +219,21 @@ export function queueSuite(spec: FleetSpec): void {
         expect(fleet.simulation.nowMs - calledAtMs).toBeLessThan(2 * HAND_OVER_MS)
       })
 
-    for (const [oldCount, newCount] of [[1, 6], [4, 1]] as const)
-      scenario(`shares the lock among ${newCount} of its processes and ${oldCount} of c80bc81`, async (fleet) => {
-        const members = [...(await fleet.addMany('old', oldCount, 'c80bc81')), ...(await fleet.addMany('new', newCount))]
-        await fleet.compete(members, 3_000, 3)
-        const turnsOf = ({ name }: Member) => fleet.grants.filter((grant) => grant.name === name).length
-        expect(Math.min(...members.map(turnsOf))).toBeGreaterThan(2)
-      })
+    for (const [oldCount, newCount] of [
+      [1, 6],
+      [4, 1],
+    ] as const)
+      scenario(
+        `shares the lock among ${newCount} of its processes and ${oldCount} of c80bc81`,
+        async (fleet) => {
+          const members = [
+            ...(await fleet.addMany('old', oldCount, 'c80bc81')),
+            ...(await fleet.addMany('new', newCount)),
+          ]
+          await fleet.compete(members, 3_000, 3)
+          const turnsOf = ({ name }: Member) => fleet.grants.filter((grant) => grant.name === name).length
+          expect(Math.min(...members.map(turnsOf))).toBeGreaterThan(2)
+        },
+      )
   })
 }

@@ -99,7 +99,9 @@ export class DatabaseListeners implements Listeners {
     this.#subscriptionCounts.set(name, (this.#subscriptionCounts.get(name) ?? 0) + 1)
     this.#scheduleRefresh()
     const isMarked = (): boolean => this.#recentMarks.get(rowIdOf(name), this.#deps.clock.now()) !== undefined
-    const live = subscription.live.then((isListening) => isListening && (isMarked() || this.#markAwaited(name)))
+    const live = subscription.live.then(
+      (isListening) => isListening && (isMarked() || this.#markAwaited(name)),
+    )
     const close = (): void => {
       if (isOpen) this.#decrementSubscriptions(name)
       isOpen = false

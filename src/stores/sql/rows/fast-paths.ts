@@ -13,7 +13,7 @@
  */
 import type { Clock } from '../../../util/clock.js'
 import { isGrant } from '../../../engine/grants.js'
-import { FREE, type KeyState } from '../../../engine/model/state.js'
+import { FREE, withoutValue, type KeyState } from '../../../engine/model/state.js'
 import {
   FOREVER_MS,
   LEASE_END_MARK,
@@ -91,6 +91,9 @@ export class FastPaths {
       return this.#tryGrant(request, key, state)
     const result = dryRun(request, key, unexpired(state))
     if (result === undefined || hasSharedHolds(result.state)) return undefined
+    // A waiter in the queue may try before it has heard of the release. A miss returns the row, as a read would.
+    if (request.waiter !== undefined && hasOutcome(result, 'busy'))
+      return this.#tryGrant(request, key, withoutValue(state))
     if (result.columns.untilMs === 0) return this.#release(result, row)
     const isRenewed = request.isRenewal && request.mustWrite(result.reply) && result.columns.doc === row.doc
     return isRenewed ? this.#renew(result, row) : undefined
