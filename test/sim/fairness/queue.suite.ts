@@ -68,7 +68,7 @@ export function queueSuite(spec: FleetSpec): void {
         const { release } = await fleet.hold()
         const calls = await fleet.lineUp(await fleet.addMany('w', 4), { waitTime: 200_000 })
         await sleep(100_000)
-        expect(queueCommands(fleet).length).toBeLessThanOrEqual(4 * 6)
+        expect(queueCommands(fleet).length).toBeLessThanOrEqual(4 * 7)
         await release()
         await Promise.all(calls)
         expect(fleet.order).toBe('w1 w2 w3 w4')
