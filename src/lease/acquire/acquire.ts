@@ -1,5 +1,6 @@
 import { SelfHeldError, UpgradeError } from '../../errors.js'
 import { publishFailure, publishGranted, publishStart, publishTimeout } from '../commands/call-events.js'
+import { FIRST_ATTEMPT_TIMEOUT_MS } from '../commands/call.js'
 import { checkCallMayStart } from '../commands/run-call.js'
 import type { HeldLease } from '../hold/lease.js'
 import { recordReadLockResult } from '../hold/scope.js'
@@ -84,12 +85,16 @@ function createCall(runtime: LockRuntime, request: AcquireRequest): LockCall {
   }
 }
 
-/** The members of a group ignore the queue, because their places in several queues could block each other. */
+/**
+ * A very short wait may have no time for a second attempt, so it ignores the queue. So do the members of a group,
+ * because their places in several queues could block each other.
+ */
 function usesQueue(
   { commands }: LockRuntime,
   { target, options, subCall, ignoresQueue }: AcquireRequest,
 ): boolean {
-  if (options.waitTimeMs === 0 || subCall !== undefined || ignoresQueue === true) return false
+  if (options.waitTimeMs <= FIRST_ATTEMPT_TIMEOUT_MS || subCall !== undefined || ignoresQueue === true)
+    return false
   return commands.engine.queuesWaiters === true && typeOf(target).queueFamily !== undefined
 }
 

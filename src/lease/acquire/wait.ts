@@ -1,6 +1,6 @@
 import { beginWait } from '../commands/call-events.js'
 import { attempt, leaseMsOf } from './attempt.js'
-import { Busy, BUSY_BEHIND, type LockCall } from '../waiting/lock-call.js'
+import { Busy, type LockCall } from '../waiting/lock-call.js'
 import { RetryDelays } from '../commands/retry.js'
 import type { LockQueue } from '../waiting/lock-queue.js'
 import type { HeldLease } from '../hold/lease.js'
@@ -232,8 +232,7 @@ async function waitAsHead<G extends object>(
       if (queue.attemptDue || outcome !== undefined) {
         const result = await runAttemptStep(context, outcome)
         if (isAcquired<G>(result)) return result
-        // A call that has only yielded so far gets a last attempt, which ignores the lock's queue.
-        if (result === 'ended' || (call.overdue && queue.lastRefusal !== BUSY_BEHIND)) return endWait(context)
+        if (result === 'ended' || call.overdue) return endWait(context)
         if (queue.attemptDue) continue
       }
       if (!(await queue.sleep(call))) return endWait(context)

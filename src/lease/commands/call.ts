@@ -12,7 +12,7 @@ import { toUnavailableError } from './failures.js'
 /**
  * A first attempt may take this long even if `waitTime` is shorter, so that a healthy server can answer it.
  */
-const FIRST_ATTEMPT_TIMEOUT_MS = 100
+export const FIRST_ATTEMPT_TIMEOUT_MS = 100
 
 let lastCallId = 0
 

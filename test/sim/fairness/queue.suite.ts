@@ -160,7 +160,7 @@ export function queueSuite(spec: FleetSpec): void {
         expect(longestFreeMs(fleet)).toBeLessThan(HAND_OVER_MS)
       })
 
-    for (const waitTime of [1, 30, 400])
+    for (const waitTime of [1, 120, 700])
       scenario(`does not time out after ${waitTime} ms on a lock that stays free`, async (fleet) => {
         await freezeFirstWaiter(fleet)
         expect(await (await fleet.add('w')).call(0, { waitTime })).toBe('served')
