@@ -141,8 +141,13 @@ export class FleetChecker {
 
   #checkOrder(call: Call): void {
     if (!this.#keepsOrder(call)) return
-    // Its first wait also opens a connection.
-    const queuedMs = call.startedMs + PROMPT_MS + 8 * this.#attemptMs
+    // A call does not join while its own process has the lock, as for a `minHold`. A first wait also opens a connection.
+    const ownReleasesMs = this.#run.history.holds.flatMap((hold) =>
+      hold.call.process === call.process && hold.grantedMs <= call.startedMs
+        ? (hold.releasedMs ?? Infinity)
+        : [],
+    )
+    const queuedMs = Math.max(call.startedMs, ...ownReleasesMs) + PROMPT_MS + 8 * this.#attemptMs
     const overtaker = this.#turns.find(
       ({ call: other, grantedMs }) =>
         other.startedMs > call.startedMs + 2 * this.#attemptMs &&
