@@ -10,9 +10,10 @@ const PROMPT_MS = 50
 const STALL_MS = 250
 /** A call may ignore the queue for this long before its `waitTime` ends. */
 const LAST_STRETCH_MS = 250
-/** How long a fault still affects its process after it has ended. */
+/** A call with no longer a `waitTime` ignores it throughout. */
+const SHORT_WAIT_MS = 100
+/** How long a fault still affects its process after it has ended. The others have no bound. */
 const RECOVERY_MS: Partial<Record<FaultKind, number>> = {
-  kill: Infinity,
   pause: 500,
   'lose messages': SUBSCRIBED_POLL_MS,
   'reset connections': RECONNECT_MS,
@@ -124,7 +125,12 @@ export class FleetChecker {
     const { version, callers } = this.#specOf(call)
     const { startedMs, waitTimeMs } = call
     const lastStretchAtMs = startedMs + waitTimeMs - Math.min(waitTimeMs / 2, LAST_STRETCH_MS)
-    return version === undefined && callers.length === 1 && atMs < lastStretchAtMs - 1
+    return (
+      version === undefined &&
+      callers.length === 1 &&
+      waitTimeMs > SHORT_WAIT_MS &&
+      atMs < lastStretchAtMs - 1
+    )
   }
 
   /** A first waiter looks dead if it stays first for a while, although others have taken the lock past the queue. */

@@ -14,6 +14,7 @@ import {
   type Focus,
   type Range,
   type Scenario,
+  type StoreName,
 } from './scenario.js'
 
 const HOLDS: readonly Range[] = [
@@ -28,7 +29,7 @@ const HOLDS: readonly Range[] = [
 /** Kills and pauses are what the queue must survive, so they are picked most often. */
 const FAULT_KINDS: readonly FaultKind[] = [
   ...(['kill', 'kill', 'kill', 'pause', 'pause', 'close', 'close'] as const),
-  ...(['delete queue', 'damage queue', 'lose messages', 'reset connections'] as const),
+  ...(['delete queue', 'damage queue', 'lose messages', 'reset connections', 'partition'] as const),
 ]
 /** About how many grants a run makes. */
 const GRANTS = { redis: 120, postgres: 50 }
@@ -46,6 +47,15 @@ export function generateFleet(seed: number, focus: Focus): Scenario {
   const roundMs = Math.round(size * turnMs)
   const durationMs = Math.round(Math.min(12_000, Math.max(1_500, GRANTS[store] * turnMs)))
 
+  const version = random.pick(VERSIONS)
+  const releaseShare = random.pick([0, 0, 0, 0, 0.3, 0.6])
+  const latenciesMs = store === 'postgres' ? [0.1, 1, 4] : [0.1, 1, 4, 15]
+  const [todayMs, otherMs] = [random.pick(latenciesMs), random.pick(latenciesMs)]
+  // c80bc81 has no reservations, so only an even race gives both sides their turns.
+  const isEven = releaseShare > 0 && version === 'c80bc81'
+  const isScattered = releaseShare === 0 && random.chance(0.5)
+  const isNear = store === 'redis' && !isScattered && Math.max(todayMs, otherMs) < 15
+
   const chances = Object.fromEntries(
     (['using', 'leaseTime', 'renew', 'nest', 'minHold'] as const).map((name) => [
       name,
@@ -61,20 +71,13 @@ export function generateFleet(seed: number, focus: Focus): Scenario {
   const patient: Caller = { object, holdMs, pauseMs, chances }
   const unusual: readonly Caller[][] = [
     [{ ...patient, waitTimes: [200 + Math.round(roundMs / 4), 200 + roundMs] }],
-    [{ ...patient, waitTimes: [200, 400], pauseMs: [50, 400] }],
+    [{ ...patient, waitTimes: isNear ? [80, 130, 400] : [200, 400], pauseMs: [50, 400] }],
     [{ ...patient, waitTimes: [0], pauseMs: [50, 400] }],
     [{ ...patient, chances: { ...chances, abort: 0.7 } }],
     [patient, { ...patient, waitTimes: [Infinity, 400] }],
   ]
   const guests = random.shuffled(unusual).slice(0, random.between(1, 2))
   const guestShare = random.pick([0, 0.3, 0.3, 0.7])
-  const version = random.pick(VERSIONS)
-  const releaseShare = random.pick([0, 0, 0, 0, 0.3, 0.6])
-  const latenciesMs = store === 'postgres' ? [0.1, 1, 4] : [0.1, 1, 4, 15]
-  const [todayMs, otherMs] = [random.pick(latenciesMs), random.pick(latenciesMs)]
-  // c80bc81 has no reservations, so only an even race gives both sides their turns.
-  const isEven = releaseShare > 0 && version === 'c80bc81'
-  const isScattered = releaseShare === 0 && random.chance(0.5)
   // This hold outlasts the queue's own TTL.
   const firstCallers: Caller[] = [random.chance(0.04) ? { ...patient, holdMs: [70_000, 70_000] } : patient]
   const processes = Array.from({ length: size }, (_, i) => {
@@ -89,7 +92,7 @@ export function generateFleet(seed: number, focus: Focus): Scenario {
   })
 
   const faults = Array.from({ length: random.pick([0, 0, 1, 1, 2, 3]) }, () =>
-    generateIncident(random, size, durationMs),
+    generateIncident(random, { store, size, runMs: durationMs }),
   )
   return {
     seed,
@@ -107,8 +110,12 @@ export function generateFleet(seed: number, focus: Focus): Scenario {
 }
 
 /** One kind of fault that hits one process or many, at once or in quick succession. */
-function generateIncident(random: Random, size: number, runMs: number): Fault[] {
-  const kind = random.pick(FAULT_KINDS)
+function generateIncident(
+  random: Random,
+  { store, size, runMs }: { store: StoreName; size: number; runMs: number },
+): Fault[] {
+  // A process that is cut off in a transaction keeps its rows locked.
+  const kind = random.pick(FAULT_KINDS.filter((name) => name !== 'partition' || store === 'redis'))
   const atMs = random.between(200, 0.7 * runMs)
   const spreadMs = random.pick([0, 0, 1_000])
   // For a close, this is the time to drain.
