@@ -102,12 +102,17 @@ export class FleetChecker {
   }
 
   #checkFreeSpan(call: Call, span: FreeSpan): void {
-    const { history, begunFaults } = this.#run
+    const { history, scenario, begunFaults } = this.#run
     const [fromMs, untilMs] = [Math.max(span.fromMs, call.startedMs), Math.min(span.untilMs, endOf(call))]
     const promptMs = PROMPT_MS + 4 * this.#attemptMs
     const freeMs = this.#longestWellMs(call, fromMs, untilMs)
-    if (freeMs <= promptMs) return
     const text = `the lock stayed free for ${Math.round(freeMs)} ms`
+    // Its last attempt waits for nobody, so only its own distance counts.
+    const ownMs = PROMPT_MS + 4 * attemptMsOf({ ...scenario, processes: [this.#specOf(call)] })
+    const isWell = freeMs === untilMs - fromMs
+    if (call.wasRefused === true && untilMs === endOf(call) && freeMs > ownMs && isWell && !span.wasReserved)
+      history.report('timed out', `${describeCall(call)} timed out, although ${text}`, untilMs)
+    if (freeMs <= promptMs) return
     const isExcused = span.wasReserved || this.#mayHaveSilentWaiter(span.fromMs, untilMs)
     // With or without a queue, a waiter that has missed the release keeps its reservation until its next poll.
     const mayBeUnheard =
@@ -115,9 +120,6 @@ export class FleetChecker {
       begunFaults.some(({ kind, beganMs }) => kind === 'lose messages' && beganMs < span.fromMs)
     if (freeMs > (mayBeUnheard ? SUBSCRIBED_POLL_MS + promptMs : isExcused ? MAX_FREE_MS : promptMs))
       history.report('idle', `${text} while ${describeCall(call)} waited`, fromMs)
-    const isWell = freeMs === untilMs - fromMs
-    if (call.wasRefused === true && untilMs === endOf(call) && isWell && !span.wasReserved)
-      history.report('timed out', `${describeCall(call)} timed out, although ${text}`, untilMs)
   }
 
   /** The place of a process with several callers is that of its oldest, and they hand the lock to each other. */

@@ -17,7 +17,7 @@ const TIMEOUT = { timeout: 900_000 }
 const FIRST_SEEDS: Readonly<Record<string, number>> = {
   'attempt-repeated': 217,
   'request-unwritten': 4,
-  'pause-unstored': 36,
+  'pause-unstored': 290,
   'ttl-shared': 151,
   'binding-kept': 125,
   'self-wait-presumed': 128,
@@ -37,13 +37,16 @@ const FIRST_SEEDS: Readonly<Record<string, number>> = {
   'semaphore-twice': 64,
   'no-second-look': 25,
   'reply-deadline': 56,
-  'no-compensation': 6,
+  'no-compensation': 12,
   'permits-of-the-dead': 23,
   'latch-twice': 141,
   'reservation-ignored': 3,
   'renew-blind': 215,
   'theft-ignored': 215,
   'tombstone-blind': 2_002,
+  'quitter-stays': 3,
+  'no-last-attempt': 149,
+  'queue-unreserved': 16,
 }
 
 const servers = new Servers()
