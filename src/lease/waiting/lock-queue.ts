@@ -351,7 +351,7 @@ export class LockQueue {
    * Called from `waitAsHead` in [wait.ts](../acquire/wait.ts).
    */
   async sleep(call: LockCall): Promise<boolean> {
-    this.#subscription.subscribe()
+    if (this.#place?.needsReleases !== false) this.#subscription.subscribe()
     // Do not sleep if an attempt is due, or if a local holder has already handed this call a lease.
     if (this.#attemptDue || call.handedOffLease !== undefined) return true
     const { backoff, deadlineMs } = call

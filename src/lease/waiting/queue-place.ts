@@ -3,6 +3,7 @@ import type { Subscription, WakeNotification } from '../../engine/engine.js'
 import { QUEUE_TTL_MS, type QueuePlaceReply, type QueueUpdate } from '../../engine/operations/queue.js'
 import type { Timer } from '../../util/clock.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
+import { BRISK_ROUND_TRIPS, isBrisk, MIN_CROWD, recordTurn } from './brisk-locks.js'
 import { BUSY_BEHIND, type Busy, type LockCall } from './lock-call.js'
 import type { WakeupSubscription } from './wakeup-subscription.js'
 
@@ -12,10 +13,8 @@ const JOIN_AFTER_MS = 5
 const MAX_OUTSIDE_MS = 500
 /** A call ignores the queue for the second half of its wait, but for no longer than this. */
 const MAX_LAST_STRETCH_MS = 250
-/** The share of turns in which the first waiter makes no early attempts, so that clients outside the queue can win. */
-const OPEN_TURN_SHARE = 1 / 8
-/** A second early attempt helps only if a turn, from one release to the next, has fewer round trips than this. */
-const SHORT_TURN_ROUND_TRIPS = 5
+/** The share of turns in which the first waiter stands back for two round trips, so that clients outside the queue can win. */
+const OPEN_TURN_SHARE = 1 / 16
 const MIN_STALL_MS = 250
 const MAX_STALL_MS = 900
 const JOIN_RETRY_MS = 5_000
@@ -51,7 +50,7 @@ export interface QueuePlaceConfig {
   readonly family: QueueUpdate['family']
   readonly name: string
   /** The subscription to releases. */
-  readonly releases: Pick<WakeupSubscription, 'live' | 'isLate'>
+  readonly releases: Pick<WakeupSubscription, 'live' | 'isLate' | 'subscribe'>
   readonly head: () => LockCall | undefined
   /** Returns the earliest {@link lastStretchAtMs} of the local callers. */
   readonly lastStretchAtMs: () => number
@@ -72,6 +71,9 @@ export interface QueuePlaceConfig {
  *        └──join──▶ first ◀┘
  *
  * A grant leads back to `outside`. A stalled waiter ignores the queue, and skips those ahead once it is granted.
+ *
+ * On a [brisk lock](./brisk-locks.ts), the releases would wake every process many times for nothing. There a waiter
+ * joins at once, and subscribes to them only if its turn is late or its early attempts have failed.
  */
 export class QueuePlace {
   readonly #config: QueuePlaceConfig
@@ -84,10 +86,13 @@ export class QueuePlace {
   #joinAtMs = Infinity
   #roundTripMs = 0
   #wakeUpCount = 0
+  #wokenAtMs = -Infinity
+  /** `deaf` is a wait on a brisk lock that has not needed the releases yet. */
+  #pace: 'usual' | 'deaf' | 'brisk' = 'usual'
+  #isChannelDown = false
+  #mostAhead = 0
   /** The waiters ahead at the last join, less the releases since then. */
   #ahead = 0
-  #releaseAtMs: number | undefined
-  #turnMs = 0
   #attemptAtMs = Infinity
   /** Whether the lock may have changed since an attempt last found it held. The last stretch then begins with one. */
   #mayBeFree = false
@@ -107,7 +112,11 @@ export class QueuePlace {
     const state = this.#state
     if (head()?.usesQueue !== true || nowMs >= this.#config.lastStretchAtMs()) return false
     if (state.kind === 'outside') return nowMs < state.sinceMs + MAX_OUTSIDE_MS && !releases.isLate
-    return state.kind !== 'stalled' && releases.live
+    return state.kind !== 'stalled' && this.#getsMessages
+  }
+
+  get needsReleases(): boolean {
+    return this.#pace !== 'deaf' || !this.yields
   }
 
   /** Whether another waiter may go first, so that this one must not reserve the lock. */
@@ -125,6 +134,10 @@ export class QueuePlace {
     return this.#state.kind === 'first' && this.#state.earlyAttempts > 0
   }
 
+  get #getsMessages(): boolean {
+    return this.#pace === 'usual' ? this.#config.releases.live : !this.#isChannelDown
+  }
+
   get #isBehind(): boolean {
     return this.#state.kind !== 'outside' && this.mayBeBehind
   }
@@ -132,14 +145,15 @@ export class QueuePlace {
   recordRefusal(refusal: Busy): void {
     const { blocker, isReserved } = refusal
     this.#mayBeFree = this.#seemsIdle = refusal === BUSY_BEHIND
-    const { runtime, retry } = this.#config
+    const { runtime, name, retry } = this.#config
     const nowMs = runtime.clock.now()
     const state = this.#state
     if (state.kind === 'outside') {
       // A local holder may hand the lock off, and otherwise its process has had its turn.
       if (state.sinceMs === Infinity && blocker?.holder.startsWith(runtime.clientId) !== true) {
         this.#state = { kind: 'outside', sinceMs: nowMs }
-        this.#joinAtMs = nowMs + JOIN_AFTER_MS
+        this.#pace = isBrisk(runtime, name) ? 'deaf' : 'usual'
+        this.#joinAtMs = nowMs + (this.#pace === 'deaf' ? 0 : JOIN_AFTER_MS)
       }
     } else if (state.kind === 'stalled') {
       this.#joinAtMs = nowMs
@@ -151,6 +165,7 @@ export class QueuePlace {
       this.#mayBeFree = true
       if (state.earlyAttempts > 1) retry()
     }
+    if (state.kind !== 'outside' && !this.isAttemptEarly) this.#listen()
     this.update()
   }
 
@@ -159,9 +174,6 @@ export class QueuePlace {
     this.#seemsIdle = false
     if (this.#state.kind === 'outside') return false
     const isBehind = this.#isBehind
-    const nowMs = this.#config.runtime.clock.now()
-    this.#turnMs = nowMs - (this.#releaseAtMs ?? nowMs)
-    this.#releaseAtMs = nowMs
     this.#ahead -= 1
     this.#attemptAtMs = isBehind ? this.#afterStallMs() : Infinity
     this.#mayBeFree = isBehind
@@ -176,32 +188,40 @@ export class QueuePlace {
    * attempt is needed before that.
    */
   recordResync(): boolean {
-    if (this.#state.kind !== 'outside') this.#joinAtMs = -Infinity
+    const { kind } = this.#state
+    // A doubting waiter will read it soon enough, and must give the first waiter its time.
+    if (kind !== 'outside' && kind !== 'doubting') this.#joinAtMs = -Infinity
     this.update()
-    return this.#state.kind === 'outside' && this.#mayBeFree && this.#joinAtMs < Infinity
+    return kind === 'outside' && this.#mayBeFree && this.#joinAtMs < Infinity
   }
 
   /** Gives up the place, because the lock was granted or no caller is left. */
   leave(isGranted: boolean): void {
+    const { runtime, name } = this.#config
+    const wasShort = runtime.clock.now() - this.#wokenAtMs <= BRISK_ROUND_TRIPS * this.#roundTripMs
+    if (this.#state !== UNREFUSED) recordTurn(runtime, name, wasShort && this.#mostAhead >= MIN_CROWD)
     const action = isGranted && (this.#state.kind === 'stalled' || this.#seemsIdle) ? 'skip' : 'leave'
     // A join that is sent again, as after NOSCRIPT, could pass the leave and put the entry back.
     if (this.#joining !== undefined) abandon(this.#joining)
     this.#joining = undefined
-    if (this.#mayHaveEntry)
-      this.#config.runtime.compensations.abandon(this.#operation(action), LEAVE_RETRY_MS)
+    if (this.#mayHaveEntry) runtime.compensations.abandon(this.#operation(action), LEAVE_RETRY_MS)
     this.#subscription?.close()
     this.#timer?.cancel()
-    this.#subscription = this.#timer = this.#releaseAtMs = undefined
+    this.#subscription = this.#timer = undefined
+    this.#pace = 'usual'
+    this.#wokenAtMs = -Infinity
+    this.#mostAhead = 0
     this.#state = UNREFUSED
-    this.#mayHaveEntry = this.#mayBeFree = this.#seemsIdle = false
+    this.#mayHaveEntry = this.#isChannelDown = this.#mayBeFree = this.#seemsIdle = false
     this.#joinAtMs = this.#attemptAtMs = this.#timerAtMs = Infinity
   }
 
   /** Does what is due, and sets the timer for the next step. */
   update(): void {
-    const { runtime, releases, head, retry } = this.#config
+    const { runtime, head, retry } = this.#config
     const nowMs = runtime.clock.now()
-    const mayJoin = (): boolean => this.#joining === undefined && releases.live && head()?.usesQueue === true
+    const mayJoin = (): boolean =>
+      this.#joining === undefined && this.#getsMessages && head()?.usesQueue === true
     if (nowMs >= this.#joinAtMs && mayJoin()) void this.#join()
     if (nowMs >= this.#attemptAtMs || (this.#hasPutOffAttempt && !this.yields)) {
       this.#attemptAtMs = Infinity
@@ -228,6 +248,12 @@ export class QueuePlace {
   readonly #onTimer = (): void => {
     this.#timerAtMs = Infinity
     this.update()
+  }
+
+  #listen(): void {
+    if (this.#pace !== 'deaf') return
+    this.#pace = 'brisk'
+    this.#config.releases.subscribe()
   }
 
   #afterStallMs(): number {
@@ -274,6 +300,7 @@ export class QueuePlace {
       this.#subscription?.close()
       this.#subscription = undefined
     }
+    this.#listen()
     this.#state = { kind: 'outside', sinceMs: -Infinity }
     this.#joinAtMs = this.#config.runtime.clock.now() + JOIN_RETRY_MS
   }
@@ -282,9 +309,11 @@ export class QueuePlace {
     const { isAttemptInFlight, onPlaceChanged, retry } = this.#config
     const state = this.#state
     this.#ahead = ahead
+    this.#mostAhead = Math.max(this.#mostAhead, ahead)
     if (ahead === 0) {
       if (state.kind === 'first') return
       this.#becomeFirst(0)
+      this.#listen()
       if (this.#mayBeFree || isAttemptInFlight()) retry()
     } else if ('first' in state && state.first === first) this.#state = { kind: 'stalled', first }
     else if (state.kind === 'doubting' && state.first === undefined) {
@@ -307,14 +336,17 @@ export class QueuePlace {
 
   /**
    * The previous waiter has just been granted the lock, or has given up. An attempt that waited for the release's
-   * notification would leave the lock free for two round trips. Two early attempts shorten that after a brief hold.
+   * notification would leave the lock free for two round trips. On a brisk lock, a few attempts in a row shorten that.
    */
   readonly #onMessage = (notification: WakeNotification): void => {
-    if (notification !== 'one') return
-    const isOpenTurn = Math.random() < OPEN_TURN_SHARE
-    this.#wakeUpCount += 1
-    this.#becomeFirst(isOpenTurn || this.#turnMs > SHORT_TURN_ROUND_TRIPS * this.#roundTripMs ? 1 : 2)
-    this.#attemptAtMs = this.#config.runtime.clock.now() + (isOpenTurn ? 2 * this.#roundTripMs : 0)
+    this.#isChannelDown = notification === 'down'
+    if (notification === 'one') {
+      const isOpenTurn = Math.random() < OPEN_TURN_SHARE
+      this.#wakeUpCount += 1
+      this.#wokenAtMs = this.#config.runtime.clock.now()
+      this.#becomeFirst(isOpenTurn || this.#pace === 'usual' ? 1 : BRISK_ROUND_TRIPS - 1)
+      this.#attemptAtMs = this.#wokenAtMs + (isOpenTurn ? 2 * this.#roundTripMs : 0)
+    } else this.#listen()
     this.update()
   }
 
