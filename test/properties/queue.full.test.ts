@@ -18,7 +18,7 @@ const MUTANTS: readonly (readonly [
   ['a mutex ignores the queue', 'mutex', 'mutex/acquire', 'first ~= waiter', 'false'],
   ['an acquire without a waiter yields', 'lock', 'lock/acquire', `waiter ~= '' and`, ''],
   ['waiters do not age', 'lock', 'lock/queue', '+ elapsedMs', ''],
-  ['a second join shortens the wait', 'lock', 'lock/queue', 'math.max(entry.waitedMs, waitedMs)', 'waitedMs'],
+  ['a second join adds an entry', 'lock', 'lock/queue', 'if not index then', 'if true then'],
   ['a skip only leaves', 'lock', 'lock/queue', `action == 'skip' and 1 or index`, 'index'],
   ['the next waiter is not woken', 'mutex', 'mutex/queue', 'index == 1 and entries[1]', 'false'],
   ['the skipped waiters are not woken', 'mutex', 'mutex/queue', `index > 1 and action == 'skip'`, 'false'],

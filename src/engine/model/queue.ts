@@ -22,7 +22,10 @@ export function isBlockedByQueue({ queue }: KeyState, { waiter }: Queueable): bo
   return waiter !== undefined && first !== undefined && first !== waiter
 }
 
-/** Joins or leaves the queue. A waiter that joins again keeps the earlier of its two times. */
+/**
+ * Joins or leaves the queue. A waiter that joins again keeps its time. Otherwise two that began together could keep
+ * passing each other, as the delays of their commands vary.
+ */
 export function updateQueue(
   storedState: KeyState,
   { waiter, action, waitedMs }: QueueUpdate,
@@ -33,10 +36,10 @@ export function updateQueue(
   const index = entries.findIndex((entry) => entry.waiter === waiter)
   const endMs = nowMs + QUEUE_TTL_MS
   if (action === 'join') {
-    const entry = { waiter, sinceMs: Math.min(nowMs - waitedMs, entries[index]?.sinceMs ?? Infinity) }
-    const joined = index === -1 ? [...entries, entry] : entries.map((each, i) => (i === index ? entry : each))
+    const joined = index === -1 ? [...entries, { waiter, sinceMs: nowMs - waitedMs }] : [...entries]
     joined.sort((a, b) => a.sinceMs - b.sinceMs)
-    const place = { ahead: joined.indexOf(entry), first: (joined[0] ?? entry).waiter }
+    const waiters = joined.map((entry) => entry.waiter)
+    const place = { ahead: waiters.indexOf(waiter), first: waiters[0] ?? waiter }
     return withoutWake({ ...state, queue: { entries: joined, endMs } }, { outcome: 'joined', ...place })
   }
   if (index === -1) return { state, reply: { outcome: 'left' }, wake: WAKE_ALL }

@@ -66,10 +66,10 @@ function buildJoin(table: string, id: RowId, { name, waiter, waitedMs }: QueueUp
         concat('${QUEUE_FORMAT}', v.end_ms, ' ', $4::text, ':', v.end_ms - $5::bigint)
       FROM (SELECT ${END_MS} AS end_ms, ${limitWait(ROW_WAIT_MS)}) AS v
       ON CONFLICT (id) DO UPDATE SET version = excluded.version, gone_ms = excluded.gone_ms, doc = (
-        SELECT concat('${QUEUE_FORMAT}', excluded.gone_ms, ' ', string_agg(waiter || ':' || since, ' ' ORDER BY since, place))
-        FROM (SELECT split_part(entry, ':', 1) AS waiter, min(split_part(entry, ':', 2) COLLATE "C") AS since, min(n) AS place
+        SELECT concat('${QUEUE_FORMAT}', excluded.gone_ms, ' ', string_agg(waiter || ':' || since, ' ' ORDER BY since COLLATE "C", n))
+        FROM (SELECT DISTINCT ON (1) split_part(entry, ':', 1) AS waiter, split_part(entry, ':', 2) AS since, n
           FROM unnest(${entriesOf('t')} || split_part(excluded.doc, ' ', 3)) WITH ORDINALITY AS e (entry, n)
-          WHERE entry ~ '${QUEUE_ENTRY.source}' GROUP BY 1) AS entries)
+          WHERE entry ~ '${QUEUE_ENTRY.source}' ORDER BY 1, n) AS entries)
       RETURNING doc, ${ASYNC_COMMIT}`,
     values: [id, escapeName(name), newVersion(), waiter, QUEUE_TTL_MS + waitedMs],
     parse: ({ rows }) => {

@@ -11,13 +11,13 @@ local function updateQueue(stored, write)
     index = id == waiter and #entries or index
   end
   if action == 'join' then
-    local entry = index and table.remove(entries, index) or {id = waiter, waitedMs = 0}
-    entry.waitedMs = math.max(entry.waitedMs, waitedMs)
-    index = index or #entries + 1
-    while index > 1 and entries[index - 1].waitedMs < entry.waitedMs do
-      index = index - 1
+    if not index then
+      index = #entries + 1
+      while index > 1 and entries[index - 1].waitedMs < waitedMs do
+        index = index - 1
+      end
+      table.insert(entries, index, {id = waiter, waitedMs = waitedMs})
     end
-    table.insert(entries, index, entry)
   elseif index then
     for i = index, action == 'skip' and 1 or index, -1 do
       table.remove(entries, i)
