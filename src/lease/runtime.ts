@@ -55,7 +55,7 @@ export class Runtime implements LockRuntime {
   readonly presence: Presence
   readonly holderInfoCache: HolderInfoCache
   readonly clientId: string = randomUUID()
-  readonly waiterId: string = this.clientId.replaceAll('-', '').slice(-16)
+  readonly waiterId: string = this.clientId.split('-').slice(-2).join('')
   /** Whether `close` has finished all of its steps, except perhaps closing the connections. */
   closed = false
   readonly #calls = new LinkedList<Call>()

@@ -197,9 +197,10 @@ export class QueuePlace {
 
   /** Gives up the place, because the lock was granted or no caller is left. */
   leave(isGranted: boolean): void {
+    if (this.#state === UNREFUSED) return
     const { runtime, name } = this.#config
     const wasShort = runtime.clock.now() - this.#wokenAtMs <= BRISK_ROUND_TRIPS * this.#roundTripMs
-    if (this.#state !== UNREFUSED) recordTurn(runtime, name, wasShort && this.#mostAhead >= MIN_CROWD)
+    recordTurn(runtime, name, wasShort && this.#mostAhead >= MIN_CROWD)
     const action = isGranted && (this.#state.kind === 'stalled' || this.#seemsIdle) ? 'skip' : 'leave'
     // A join that is sent again, as after NOSCRIPT, could pass the leave and put the entry back.
     if (this.#joining !== undefined) abandon(this.#joining)
@@ -218,6 +219,7 @@ export class QueuePlace {
 
   /** Does what is due, and sets the timer for the next step. */
   update(): void {
+    if (this.#state === UNREFUSED) return
     const { runtime, head, retry } = this.#config
     const nowMs = runtime.clock.now()
     const mayJoin = (): boolean =>

@@ -106,6 +106,25 @@ export function queueKey(family: 'lock' | 'mutex', name: string): string {
 }
 
 /**
+ * Returns the further keys of an acquire, as the functions above would. One flat prefix is cheaper to build
+ * and to send than three nested strings.
+ */
+export function acquireKeys(
+  family: 'lock' | 'mutex',
+  name: string,
+  owner: string,
+): Record<'tombstone' | 'reservation' | 'queue', string> {
+  const isTagged = name.includes('{')
+  const kind = family === 'mutex' ? 'holdfast_mutex_tombstone' : 'redisson_unlock_latch'
+  const prefix = (isTagged ? [kind, ':', name, ':'] : [kind, ':{', name, '}:']).join('')
+  return {
+    tombstone: prefix + owner,
+    reservation: prefix + (isTagged ? 'reservation:tagged' : 'reservation'),
+    queue: prefix + (isTagged ? 'queue:tagged' : 'queue'),
+  }
+}
+
+/**
  * Returns the key that stores a latch's round id. A latch is reusable, and this id distinguishes one use from
  * the next. The key is built with `requestKey`, using `round` as the request id. No real request has that id.
  */

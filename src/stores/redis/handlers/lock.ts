@@ -13,6 +13,7 @@ import type {
 } from '../../../engine/operations.js'
 import { QUEUE_TTL_MS } from '../../../engine/operations/queue.js'
 import {
+  acquireKeys,
   channelOf,
   fencingTokenKey,
   lockChannel,
@@ -54,9 +55,7 @@ export const lockHandlers: Handlers<LockOperation, [ScriptRunner, Delivery], tru
         },
         delivery,
       )
-    const tombstone = lockTombstoneKey(name, owner)
-    const reservation = reservationKey('lock', name)
-    const queue = queueKey('lock', name)
+    const { tombstone, reservation, queue } = acquireKeys('lock', name, owner)
     const args = { lock: name, tombstone, reservation, queue, owner, count, leaseMs, waitedMs, waiter }
     return withBusyFallback(runner.send(scripts.lockAcquire, args, delivery), runner, {
       owner,

@@ -6,7 +6,7 @@ import type {
   MutexOperation,
   ReleaseReply,
 } from '../../../engine/operations.js'
-import { mutexChannel, mutexTombstoneKey, queueKey, reservationKey } from '../names.js'
+import { acquireKeys, mutexChannel, mutexTombstoneKey } from '../names.js'
 import * as scripts from '../scripts.js'
 import { releaseWithFallback, withBusyFallback, type TombstoneArgs } from './slot-migration.js'
 import { IGNORE_RESERVATIONS, nameOf, ownerOf, toRenewReply, type ScriptRunner } from './script-runner.js'
@@ -18,9 +18,7 @@ export const mutexHandlers: Handlers<MutexOperation, [ScriptRunner, Delivery], t
     runner,
     delivery,
   ) => {
-    const tombstone = mutexTombstoneKey(name, owner)
-    const reservation = reservationKey('mutex', name)
-    const queue = queueKey('mutex', name)
+    const { tombstone, reservation, queue } = acquireKeys('mutex', name, owner)
     const args = { mutex: name, tombstone, reservation, queue, owner, leaseMs, waitedMs, waiter }
     return withBusyFallback(runner.send(scripts.mutexAcquire, args, delivery), runner, {
       owner,

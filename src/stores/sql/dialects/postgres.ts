@@ -23,7 +23,7 @@ import {
   type Write,
   type WriteResult,
 } from './dialect.js'
-import { queueIdOf, reservationIdOf } from './names.js'
+import { reservationIdOf } from './names.js'
 
 /**
  * SQL for the current time in epoch ms, not the transaction's start time. Rounded down, so that nothing expires early.
@@ -34,6 +34,9 @@ export const NOW = "floor(date_part('epoch', clock_timestamp()) * 1000)::bigint"
  */
 export const ID_PARAMETER = "decode($1::text, 'hex')"
 const ROW_ID = "decode(v.id, 'hex')"
+const RESERVATION_ID = "decode(v.reservation, 'hex')"
+/** SQL for `queueIdOf`, which is cheaper than another parameter. */
+const QUEUE_ID = `set_byte(${ROW_ID}, 31, get_byte(${ROW_ID}, 31) # 2)`
 const LEASE_END = `least(${NOW} + v.lease_ms, ${String(MAX_EXPIRY_MS)})`
 /** Lets the commit return before it is on disk. Applies to this statement's transaction only. */
 export const ASYNC_COMMIT = "set_config('synchronous_commit', 'off', true)"
@@ -154,7 +157,6 @@ const GRANT_COLUMNS: Columns<Grant> = {
   presumed_doc: ['text', ({ presumed }) => presumed.doc],
   presumed_until_ms: ['bigint', ({ presumed }) => presumed.untilMs],
   reservation: RESERVATION_COLUMN,
-  queue: ['text', ({ id }) => queueIdOf(id)],
   waiter: ['text', ({ waiter = '' }) => waiter],
 }
 const SHARED_RELEASE_COLUMNS: Columns<Release> = { ...UPDATE_COLUMNS, reservation: RESERVATION_COLUMN }
@@ -336,16 +338,16 @@ function buildGrantSql(table: string, inputRows: string, waitMs: number): string
         SELECT ${ROW_ID}, v.name, v.version, greatest(v.until_ms, v.end_ms), greatest(v.gone_ms, v.end_ms),
           replace(v.doc, '${LEASE_END_MARK}', v.end_ms::text) FROM v
         WHERE CASE
-          WHEN (SELECT gone_ms > ${NOW} FROM ${table} WHERE id = decode(v.reservation, 'hex')) THEN false
+          WHEN (SELECT gone_ms > ${NOW} FROM ${table} WHERE id = ${RESERVATION_ID}) THEN false
           WHEN v.waiter <> '' AND (SELECT gone_ms > ${NOW} AND split_part(split_part(doc, ' ', 3), ':', 1) NOT IN ('', v.waiter)
-            FROM ${table} WHERE id = decode(v.queue, 'hex')) THEN false
+            FROM ${table} WHERE id = ${QUEUE_ID}) THEN false
           WHEN (SELECT true FROM ${table} AS t WHERE id = ${ROW_ID} AND ${isPresumed} FOR UPDATE SKIP LOCKED) THEN true
           ELSE v.presumed_doc = '' AND (SELECT true FROM ${table} WHERE id = ${ROW_ID}) IS NULL END
         ON CONFLICT (id) DO UPDATE SET version = excluded.version,
           until_ms = excluded.until_ms, gone_ms = excluded.gone_ms, doc = excluded.doc
           WHERE (SELECT ${isPresumed} FROM v WHERE v.version = excluded.version AND t.id = ${ROW_ID})
         RETURNING encode(id, 'hex') AS id, wait_ms, ${SYNC_COMMIT})
-      ${selectWrittenAndSkipped(table, ['reservation', 'queue'])}`
+      ${selectWrittenAndSkipped(table, [RESERVATION_ID, QUEUE_ID])}`
 }
 
 /** `commit` is the SQL that decides whether the commit waits for the disk. */
@@ -358,7 +360,7 @@ function createRelease(table: string, commit: string): Write<Release> {
   const shared = createWriteBuilder(
     SHARED_RELEASE_COLUMNS,
     (inputRows) =>
-      `WITH v AS (SELECT * FROM ${inputRows}), written AS (${update('v')}) ${selectWrittenAndSkipped(table, ['reservation'])}`,
+      `WITH v AS (SELECT * FROM ${inputRows}), written AS (${update('v')}) ${selectWrittenAndSkipped(table, [RESERVATION_ID])}`,
     parseWithSkipped,
   )
   return (rows) => (rows.some(({ isShared }) => isShared) ? shared(rows) : exclusive(rows))
@@ -366,13 +368,12 @@ function createRelease(table: string, commit: string): Write<Release> {
 
 /**
  * Builds the query that lists the ids in `written`, without a time. For every other row of `v`, it returns what a read
- * of it would have returned at the start of the statement, and the same for the rows whose ids are in `columns`.
+ * of it would have returned at the start of the statement, and the same for the rows with `otherIds`.
  */
-function selectWrittenAndSkipped(table: string, columns: readonly string[]): string {
-  const ids = ['id', ...columns].map((column) => `decode(v.${column}, 'hex')`)
+function selectWrittenAndSkipped(table: string, otherIds: readonly string[]): string {
   return `SELECT NULL, id, NULL, NULL, NULL FROM written UNION ALL
       SELECT ${NOW}, encode(t.id, 'hex'), t.version, t.until_ms, t.doc
-      FROM v LEFT JOIN ${table} AS t ON t.id = ANY (ARRAY[${ids.join(', ')}])
+      FROM v LEFT JOIN ${table} AS t ON t.id = ANY (ARRAY[${ROW_ID}, ${otherIds.join(', ')}])
       WHERE v.id NOT IN (SELECT id FROM written)`
 }
 

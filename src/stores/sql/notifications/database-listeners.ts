@@ -9,13 +9,10 @@ import { WAITER_FLAG_TTL_MS, type NotificationStatements } from '../dialects/dia
 import type { Listeners } from './listeners.js'
 import { channelOf, newVersion, rowIdOf, escapeName } from '../dialects/names.js'
 import { LISTEN_ERRORS, ListenConnection } from './listen-connection.js'
-import { RowCache, type CachedRow } from '../rows/row-cache.js'
 import type { Table } from '../table.js'
 
 const MIN_BACKOFF_MS = 2
 const MAX_BACKOFF_MS = 250
-/** How long a new subscription relies on an earlier write of `wait_ms`, which saves a statement for each wait. */
-const MARK_TRUSTED_MS = 5_000
 
 /** The dependencies of {@link DatabaseListeners}. */
 export interface DatabaseListenersDependencies {
@@ -40,7 +37,6 @@ export class DatabaseListeners implements Listeners {
   /** The number of subscriptions for each name. */
   readonly #subscriptionCounts = new Map<string, number>()
   readonly #pendingAwaitedWrites = new Map<string, Promise<boolean>>()
-  #recentMarks = new RowCache<Pick<CachedRow, 'cachedUntilMs'>>()
   #refreshTimer: Timer | undefined
 
   constructor(deps: DatabaseListenersDependencies) {
@@ -54,14 +50,7 @@ export class DatabaseListeners implements Listeners {
           driver.dialect === 'sqlite'
             ? driver.openSubscriber
             : (handlers) => new ListenConnection(driver, handlers, sendProbe),
-          {
-            ...events,
-            onDown: (...args) => {
-              // A crash or a failover may lose the marks.
-              this.#recentMarks = new RowCache()
-              events.onDown(...args)
-            },
-          },
+          events,
           LISTEN_ERRORS,
         ),
       clock,
@@ -98,10 +87,7 @@ export class DatabaseListeners implements Listeners {
         : this.#subscriptions.addWithShared(channelOf(topic), sharedChannel, onNotification)
     this.#subscriptionCounts.set(name, (this.#subscriptionCounts.get(name) ?? 0) + 1)
     this.#scheduleRefresh()
-    const isMarked = (): boolean => this.#recentMarks.get(rowIdOf(name), this.#deps.clock.now()) !== undefined
-    const live = subscription.live.then(
-      (isListening) => isListening && (isMarked() || this.#markAwaited(name)),
-    )
+    const live = subscription.live.then((isListening) => isListening && this.#markAwaited(name))
     const close = (): void => {
       if (isOpen) this.#decrementSubscriptions(name)
       isOpen = false
@@ -149,8 +135,6 @@ export class DatabaseListeners implements Listeners {
       const isMarked = await table
         .run(notifications.markAwaited(row))
         .catch((error: unknown) => (isContended(error) ? false : undefined))
-      const nowMs = clock.now()
-      if (isMarked === true) this.#recentMarks.set(row.id, { cachedUntilMs: nowMs + MARK_TRUSTED_MS }, nowMs)
       if (isMarked !== false) return isMarked === true
       await pause(clock, backoffMs(retryCount, MIN_BACKOFF_MS, MAX_BACKOFF_MS), false)
       if (!this.#subscriptionCounts.has(name)) return false
