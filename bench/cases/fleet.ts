@@ -18,10 +18,9 @@ const RELAY_DELAY_MS = 3
 const START_DELAY_MS = 30
 const DRAIN_TIMEOUT_MS = 30_000
 /**
- * Before a round is measured, the fleet runs for up to this many slices, so that a backlog forms. Each round has new
- * clients, and on PostgreSQL the connections that 16 of them open for waiting slow the first 0.7 s.
+ * Before a round is measured, the fleet runs for this fraction of its length, so that a backlog forms. Each round has new
+ * clients, and on PostgreSQL they take seconds to open their connections for notifications.
  */
-const MAX_LEAD_IN_SLICES = 5
 const LEAD_IN_FRACTION = 0.75
 const MIN_RATIO_TO_PEER = 0.85
 const MAX_COMMANDS_PER_GRANT = 10
@@ -77,7 +76,7 @@ async function runRound(
   const sliceMs = bench.sliceMs * slices
   await workers.open(processes, { contender, url })
   const beginAt = Number(process.hrtime.bigint()) / 1e6 + START_DELAY_MS
-  const from = beginAt + bench.sliceMs * Math.min(MAX_LEAD_IN_SLICES, slices * LEAD_IN_FRACTION)
+  const from = beginAt + sliceMs * LEAD_IN_FRACTION
   const to = from + sliceMs
   const load = { callers: 1, holdMs, pauseMs: 0 }
   const names = [`bench:fleet:${++lockCount}`]
