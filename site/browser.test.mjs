@@ -289,6 +289,7 @@ void test('llms.txt lists every page of the manual, as Markdown', async () => {
   const listed = [...index.matchAll(/\]\((.+?)\)/g)].map(([, path]) => path)
   for (const path of listed) assert.match(await (await fetch(`${origin}/${path}`)).text(), /^# /, path)
   assert.ok(MANUAL.includes('docs/using.md'))
+  for (const path of MOVED_PAGES) assert.ok(!listed.includes(path), `${path} stays only for old links`)
   assert.deepEqual(
     MANUAL.filter((path) => !listed.includes(path)),
     [],

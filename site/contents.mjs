@@ -43,8 +43,6 @@ export function llmsIndex() {
       '- [Examples](examples/index.md)',
       '- [Benchmarks](docs/benchmarks.md)',
       '- [Architecture](docs/architecture.md)',
-      '- [The rules of each store](docs/stores.md)',
-      '- [How locks fail](docs/faults.md)',
     ].join('\n'),
   ]
   return `${paragraphs.join('\n\n')}\n`
