@@ -183,9 +183,9 @@ export interface FlightEvent extends ObjectEvent {
 export interface WakeupEvent extends ObjectEvent {
   /**
    * What woke the waiter:
-   * - `message`: a release was published.
+   * - `message`: a release was published, or the waiter's turn has come.
    * - `expiry`: the holder's TTL elapsed.
-   * - `poll`: the poll interval elapsed.
+   * - `poll`: the poll interval elapsed, or a waiter that let others go first checks the lock.
    * - `resync`: release messages may have been missed.
    * - `hand-off`: a caller in this process passed the lock on.
    */

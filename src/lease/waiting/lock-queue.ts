@@ -467,8 +467,8 @@ export class LockQueue {
       head: () => this.#head,
       lastStretchAtMs: () => this.#lastStretchAtMs(),
       isAttemptInFlight: () => this.#attemptAtMs !== undefined,
-      retry: () => {
-        this.wakeHead('poll')
+      retry: (cause) => {
+        this.wakeHead(cause)
       },
       onPlaceChanged: (hasMovedUp) => {
         // Those that were served before it have not overtaken it.

@@ -1,3 +1,4 @@
+import type { WakeupEvent } from '../../diagnostics.js'
 import { abandon, newDelivery, type Delivery } from '../../engine/delivery.js'
 import type { Subscription, WakeNotification } from '../../engine/engine.js'
 import { QUEUE_TTL_MS, type QueuePlaceReply, type QueueUpdate } from '../../engine/operations/queue.js'
@@ -37,8 +38,10 @@ type State =
   /** `sinceMs` is when another instance first kept the lock from this one. */
   | { readonly kind: 'outside'; readonly sinceMs: number }
   | { readonly kind: 'behind' }
-  /** There is a sign that `first` has died. Unless it is known, a join is on its way to find out. */
-  | { readonly kind: 'doubting'; readonly first: string | undefined }
+  /** There is a sign that the first waiter has died, and a join is on its way to find out who that is. */
+  | { readonly kind: 'doubting'; readonly first?: undefined }
+  /** `first` has until `untilMs` to move. */
+  | { readonly kind: 'doubting'; readonly first: string; readonly untilMs: number }
   | { readonly kind: 'stalled'; readonly first: string }
   /** `earlyAttempts` is how many more attempts it makes without waiting for a release. */
   | { readonly kind: 'first'; readonly earlyAttempts: number }
@@ -56,7 +59,7 @@ export interface QueuePlaceConfig {
   readonly lastStretchAtMs: () => number
   readonly isAttemptInFlight: () => boolean
   /** Makes the first local caller send another attempt. */
-  readonly retry: () => void
+  readonly retry: (cause: WakeupEvent['cause']) => void
   /** Called when {@link QueuePlace.mayBeBehind} has changed. `hasMovedUp` is set if its turn has come. */
   readonly onPlaceChanged: (hasMovedUp: boolean) => void
 }
@@ -96,7 +99,7 @@ export class QueuePlace {
   #attemptAtMs = Infinity
   /** Whether the lock may have changed since an attempt last found it held. The last stretch then begins with one. */
   #mayBeFree = false
-  /** Whether the last attempt found the lock free, and no release has followed. */
+  /** Whether the last attempt found the lock free, and no release has followed. A deaf waiter cannot tell. */
   #seemsIdle = false
   #timer: Timer | undefined
   #timerAtMs = Infinity
@@ -144,7 +147,7 @@ export class QueuePlace {
 
   recordRefusal(refusal: Busy): void {
     const { blocker, isReserved } = refusal
-    this.#mayBeFree = this.#seemsIdle = refusal === BUSY_BEHIND
+    this.#mayBeFree = refusal === BUSY_BEHIND
     const { runtime, name, retry } = this.#config
     const nowMs = runtime.clock.now()
     const state = this.#state
@@ -163,9 +166,10 @@ export class QueuePlace {
     else if (state.kind === 'first' && state.earlyAttempts > 0) {
       this.#state = { kind: 'first', earlyAttempts: state.earlyAttempts - 1 }
       this.#mayBeFree = true
-      if (state.earlyAttempts > 1) retry()
+      if (state.earlyAttempts > 1) retry('poll')
     }
     if (state.kind !== 'outside' && !this.isAttemptEarly) this.#listen()
+    this.#seemsIdle = refusal === BUSY_BEHIND && this.#pace !== 'deaf'
     this.update()
   }
 
@@ -189,8 +193,7 @@ export class QueuePlace {
    */
   recordResync(): boolean {
     const { kind } = this.#state
-    // A doubting waiter will read it soon enough, and must give the first waiter its time.
-    if (kind !== 'outside' && kind !== 'doubting') this.#joinAtMs = -Infinity
+    if (kind !== 'outside') this.#joinAtMs = -Infinity
     this.update()
     return kind === 'outside' && this.#mayBeFree && this.#joinAtMs < Infinity
   }
@@ -228,7 +231,7 @@ export class QueuePlace {
     if (nowMs >= this.#attemptAtMs || (this.#hasPutOffAttempt && !this.yields)) {
       this.#attemptAtMs = Infinity
       this.#mayBeFree = false
-      retry()
+      retry(this.isAttemptEarly ? 'message' : 'poll')
     }
     const atMs = Math.min(
       this.#attemptAtMs,
@@ -238,7 +241,8 @@ export class QueuePlace {
     if (atMs >= this.#timerAtMs) return
     this.#timer?.cancel()
     this.#timerAtMs = atMs
-    this.#timer = runtime.clock.setTimer(this.#onTimer, Math.ceil(atMs - nowMs), false)
+    // While an attempt is planned, the callers may have no timer of their own to keep the process alive.
+    this.#timer = runtime.clock.setTimer(this.#onTimer, Math.ceil(atMs - nowMs), true)
   }
 
   /** A planned attempt replaces the polls, so a lease may expire unseen before it. */
@@ -265,7 +269,7 @@ export class QueuePlace {
   /** Asks the store who is first, unless a doubt is already being resolved. */
   #doubt(): void {
     if (this.#state.kind === 'doubting') return
-    if (this.#state.kind === 'behind') this.#state = { kind: 'doubting', first: undefined }
+    if (this.#state.kind === 'behind') this.#state = { kind: 'doubting' }
     this.#joinAtMs = -Infinity
   }
 
@@ -308,19 +312,23 @@ export class QueuePlace {
   }
 
   #recordPlace({ ahead, first }: QueuePlaceReply): void {
-    const { isAttemptInFlight, onPlaceChanged, retry } = this.#config
+    const { runtime, isAttemptInFlight, onPlaceChanged, retry } = this.#config
     const state = this.#state
     this.#ahead = ahead
     this.#mostAhead = Math.max(this.#mostAhead, ahead)
     if (ahead === 0) {
       if (state.kind === 'first') return
+      const needsAttempt = this.#hasPutOffAttempt || isAttemptInFlight()
       this.#becomeFirst(0)
       this.#listen()
-      if (this.#mayBeFree || isAttemptInFlight()) retry()
-    } else if ('first' in state && state.first === first) this.#state = { kind: 'stalled', first }
-    else if (state.kind === 'doubting' && state.first === undefined) {
-      this.#state = { kind: 'doubting', first }
+      if (needsAttempt) retry('resync')
+    } else if (state.kind === 'doubting' && state.first === undefined) {
       this.#joinAtMs = this.#afterStallMs()
+      this.#state = { kind: 'doubting', first, untilMs: this.#joinAtMs }
+    } else if ('first' in state && (state.first === first || this.#seemsIdle)) {
+      // A first waiter that has left without taking the lock gives the next one no more time.
+      if (state.kind === 'doubting' && runtime.clock.now() < state.untilMs) this.#joinAtMs = state.untilMs
+      else this.#state = { kind: 'stalled', first: state.first }
     } else {
       this.#state = { kind: 'behind' }
       this.#attemptAtMs = Math.min(this.#attemptAtMs, this.#afterStallMs())
@@ -347,7 +355,8 @@ export class QueuePlace {
       this.#wakeUpCount += 1
       this.#wokenAtMs = this.#config.runtime.clock.now()
       this.#becomeFirst(isOpenTurn || this.#pace === 'usual' ? 1 : BRISK_ROUND_TRIPS - 1)
-      this.#attemptAtMs = this.#wokenAtMs + (isOpenTurn ? 2 * this.#roundTripMs : 0)
+      // The measured round trip includes any time for which this process was blocked.
+      this.#attemptAtMs = this.#wokenAtMs + (isOpenTurn ? Math.min(2 * this.#roundTripMs, MIN_STALL_MS) : 0)
     } else this.#listen()
     this.update()
   }

@@ -1,7 +1,10 @@
 /** Who gets a busy lock next, and what waiting costs. All times are simulated. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Redis } from 'ioredis'
 import { afterAll, describe, expect, test, vi } from 'vitest'
+import { QUEUE_TTL_MS } from '../../../src/engine/operations/queue.js'
+import type { WakeupEvent } from '../../../src/index.js'
 import { REAL_TIMEOUT_MS } from '../each-test.js'
 import { Servers } from '../search/deployments.js'
 import { NAME, withFleet, type Fleet, type FleetSpec, type Member } from './fleet.js'
@@ -14,8 +17,18 @@ const MAX_FREE_MS = 2_500
 const HAND_OVER_MS = 50
 
 const longestFreeMs = ({ grants }: Fleet) => Math.max(...grants.map(({ freeMs }) => freeMs))
-const queueCommands = ({ commands }: Fleet) =>
-  commands.filter((command) => / (join|leave|skip) |AS entries/.test(command))
+const isQueueCommand = (command: string) => / (join|leave|skip) |AS entries/.test(command)
+const queueCommands = ({ commands }: Fleet) => commands.filter(isQueueCommand)
+
+async function storedWaiters({ process, redisClient, pool }: Member): Promise<string[]> {
+  const text = await process.run(async () => {
+    if (pool !== undefined)
+      return (await pool.query("SELECT doc FROM holdfast_locks WHERE doc LIKE '4 %'")).rows[0].doc as string
+    const redis = redisClient as Redis
+    return redis.hget(String(await redis.keys('*:queue')), 'waiters')
+  })
+  return text?.match(/[0-9a-f]{16}(?=:)/g) ?? []
+}
 
 async function deleteQueue({ process, redisClient, pool }: Member): Promise<void> {
   const deletedCount = await process.run(async () => {
@@ -34,6 +47,15 @@ async function freezeFirstWaiter(fleet: Fleet): Promise<void> {
   await fleet.lineUp([frozen])
   frozen.process.pause()
   await release()
+}
+
+/** Returns processes whose last turn was brisk. The lock is free. */
+async function briskFleet(fleet: Fleet): Promise<[Member, Member, Member, ...Member[]]> {
+  const members = await fleet.addMany('w', 6)
+  await fleet.compete(members, 300, 2)
+  await sleep(100)
+  fleet.commands.length = fleet.grants.length = 0
+  return members as [Member, Member, Member, ...Member[]]
 }
 
 export function queueSuite(spec: FleetSpec): void {
@@ -199,6 +221,138 @@ export function queueSuite(spec: FleetSpec): void {
     })
 
     if (spec.kind !== 'lock') return
+
+    scenario('does not start the time again when a frozen waiter wakes up only to leave', async (fleet) => {
+      const { release } = await fleet.hold()
+      const dead = (await fleet.addMany('dead', 4)).map((member) => ({ member, stop: new AbortController() }))
+      for (const { member, stop } of dead) await fleet.lineUp([member], { signal: stop.signal })
+      const calls = await fleet.lineUp([await fleet.add('w')])
+      await sleep(1_000)
+      for (const { member } of dead) member.process.pause()
+      await release()
+      for (const { member, stop } of dead.slice(0, -1)) {
+        await sleep(800)
+        member.process.run(() => stop.abort())
+        member.process.resume()
+      }
+      await Promise.all(calls)
+      expect(longestFreeMs(fleet)).toBeLessThan(MAX_FREE_MS)
+    })
+
+    scenario('keeps the order of waiters that began together when they join again', async (fleet) => {
+      const { release } = await fleet.hold()
+      const members = await fleet.addMany('w', 2)
+      const calls = members.map((member) => member.call(20, { waitTime: 200_000 }))
+      await sleep(1_000)
+      const before = await storedWaiters(members[0] as Member)
+      expect(before).toHaveLength(2)
+      // The later a join arrives, the shorter the wait that it claims.
+      for (const slow of members) {
+        for (const member of members) member.process.link.latencyMs = member === slow ? 20 : 1
+        await sleep(QUEUE_TTL_MS / 3)
+        expect(await storedWaiters(slow)).toEqual(before)
+      }
+      await release()
+      await Promise.all(calls)
+    })
+
+    scenario('reports the wake-up for its turn as a message', async (fleet) => {
+      const { release } = await fleet.hold()
+      const calls = await fleet.lineUp(await fleet.addMany('w', 3))
+      await sleep(1_000)
+      const causes = new Set<string>()
+      const record = (event: unknown) => causes.add((event as WakeupEvent).cause)
+      subscribe('holdfast:wakeup', record)
+      await release()
+      await Promise.all(calls)
+      unsubscribe('holdfast:wakeup', record)
+      expect([...causes]).toEqual(['message'])
+    })
+
+    describe('with very short holds', () => {
+      scenario('stops subscribing to the releases', async (fleet) => {
+        const done = fleet.compete(await briskFleet(fleet), 2_000, 2)
+        // A channel stays subscribed for a while after its last use.
+        await sleep(1_500)
+        let messageCount = (fleet.grants.length = 0)
+        fleet.server.losesMessage = () => ((messageCount += 1), false)
+        await sleep(500)
+        expect(messageCount / fleet.grants.length).toBeLessThan(4)
+        await done
+      })
+
+      for (const how of ['kill', 'pause'] as const)
+        scenario(`skips a waiter after a ${how}`, async (fleet) => {
+          const [dead, ...others] = await briskFleet(fleet)
+          const done = fleet.compete(others, 300, 2)
+          await sleep(100)
+          void dead.call()
+          await sleep(20)
+          dead.process[how]()
+          await done
+          expect(fleet.order).not.toContain(dead.name)
+          expect(longestFreeMs(fleet)).toBeGreaterThan(500)
+          expect(longestFreeMs(fleet)).toBeLessThan(MAX_FREE_MS)
+        })
+
+      scenario('hands over at once and in order when the holds become long', async (fleet) => {
+        const members = await briskFleet(fleet)
+        const calls = []
+        for (const member of members) {
+          calls.push(member.call(170))
+          await sleep(20)
+        }
+        await Promise.all(calls)
+        fleet.grants.shift()
+        expect(fleet.order).toBe('w2 w3 w4 w5 w6')
+        expect(longestFreeMs(fleet)).toBeLessThan(HAND_OVER_MS)
+      })
+
+      scenario('wakes a lone waiter by the release, without polls', async (fleet) => {
+        const [member] = await briskFleet(fleet)
+        const { release } = await fleet.hold()
+        const calls = await fleet.lineUp([member])
+        fleet.commands.length = 0
+        await sleep(700)
+        expect(fleet.commands.filter((command) => !/^un(subscribe|listen) /i.test(command))).toEqual([])
+        await release()
+        await Promise.all(calls)
+        expect(longestFreeMs(fleet)).toBeLessThan(HAND_OVER_MS)
+      })
+
+      scenario('skips nobody in its last attempt if it cannot have heard the releases', async (fleet) => {
+        const [first, second, hurried] = await briskFleet(fleet)
+        const { holder, release } = await fleet.hold()
+        await fleet.lineUp([first, second])
+        for (const { process } of [first, second]) process.pause()
+        await release()
+        const call = hurried.call(20, { waitTime: 300 })
+        await sleep(50)
+        first.process.resume()
+        await call
+        expect(fleet.order).toBe('w1 w3')
+        expect(await storedWaiters(holder)).toHaveLength(1)
+      })
+
+      scenario('does not take a slow join for a slow network', async (fleet) => {
+        const [first, slow] = await briskFleet(fleet)
+        const { release } = await fleet.hold()
+        const calls = await fleet.lineUp([first])
+        // Every turn is one in which the first waiter stands back.
+        vi.spyOn(slow.process.random, 'next').mockReturnValue(0)
+        fleet.server.onCommand = (client, command) => {
+          if (client === slow.process && isQueueCommand(command.join(' '))) client.pause()
+        }
+        calls.push(...(await fleet.lineUp([slow])))
+        fleet.server.onCommand = undefined
+        await sleep(2_000)
+        slow.process.resume()
+        await sleep(20)
+        await release()
+        await Promise.all(calls)
+        expect(longestFreeMs(fleet)).toBeLessThan(MAX_FREE_MS)
+      })
+    })
 
     const outsiders: Record<string, (member: Member) => Promise<unknown>> = {
       tryAcquire: ({ holdfast }) => holdfast.lock(NAME).tryAcquire(),

@@ -1,4 +1,7 @@
 /** The row of a lock's queue, on real connections. */
+import { execFile } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
 import postgres from 'postgres'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { newDelivery } from '../../../../src/engine/engine.js'
@@ -109,6 +112,13 @@ describe('a damaged queue', () => {
     await expect.poll(() => readQueue('dead')).toEqual([])
   })
 })
+
+test('a process that waits without a limit behind another waiter stays alive', async () => {
+  await updateQueue(fixture().holdfast(), 'alive', ['join', '1'])
+  const program = fileURLToPath(new URL('waiter.program.ts', import.meta.url))
+  const args = ['--import', 'tsx', program, fixture().server.url, 'alive']
+  expect((await promisify(execFile)(process.execPath, args)).stdout).toBe('granted\n')
+}, 60_000)
 
 test('locks() lists a lock with a queue once, and the doctor finds nothing new', async () => {
   const [one, other] = [fixture().holdfast({ clock: SLOW_CLOCK }), fixture().holdfast({ clock: SLOW_CLOCK })]
