@@ -66,7 +66,7 @@ export class Fleet {
   /** Adds processes that are named `prefix` and a number. */
   async addMany(prefix: string, count: number, version?: Version): Promise<Member[]> {
     const members: Member[] = []
-    for (let i = 1; i <= count; i++) members.push(await this.add(prefix + i, version))
+    for (let i = 1; i <= count; i++) members.push(await this.add(`${prefix}${i}`, version))
     return members
   }
 
@@ -88,6 +88,11 @@ export class Fleet {
       await sleep(100)
     }
     return calls
+  }
+
+  /** The same, for calls that may never end. */
+  lineUpAndForget(members: readonly Member[], options?: AcquireOptions): Promise<void> {
+    return this.lineUp(members, options).then(() => undefined)
   }
 
   /** Makes each process call again as soon as it has released, for `ms`. Resolves to the outcomes of all calls. */

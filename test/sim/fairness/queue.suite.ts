@@ -22,8 +22,8 @@ const queueCommands = ({ commands }: Fleet) => commands.filter(isQueueCommand)
 
 async function storedWaiters({ process, redisClient, pool }: Member): Promise<string[]> {
   const text = await process.run(async () => {
-    if (pool !== undefined)
-      return (await pool.query("SELECT doc FROM holdfast_locks WHERE doc LIKE '4 %'")).rows[0].doc as string
+    const query = "SELECT doc FROM holdfast_locks WHERE doc LIKE '4 %'"
+    if (pool !== undefined) return (await pool.query<{ doc: string }>(query)).rows[0]?.doc
     const redis = redisClient as Redis
     return redis.hget(String(await redis.keys('*:queue')), 'waiters')
   })
@@ -44,7 +44,7 @@ async function deleteQueue({ process, redisClient, pool }: Member): Promise<void
 async function freezeFirstWaiter(fleet: Fleet): Promise<void> {
   const { release } = await fleet.hold()
   const frozen = await fleet.add('frozen')
-  await fleet.lineUp([frozen])
+  await fleet.lineUpAndForget([frozen])
   frozen.process.pause()
   await release()
 }
@@ -130,7 +130,7 @@ export function queueSuite(spec: FleetSpec): void {
         async (fleet) => {
           const { release } = await fleet.hold()
           const dead = await fleet.addMany('dead', count)
-          await fleet.lineUp(dead)
+          await fleet.lineUpAndForget(dead)
           const calls = await fleet.lineUp(await fleet.addMany('w', 3))
           await sleep(1_000)
           for (const { process } of dead) process[how]()
@@ -225,7 +225,7 @@ export function queueSuite(spec: FleetSpec): void {
     scenario('does not start the time again when a frozen waiter wakes up only to leave', async (fleet) => {
       const { release } = await fleet.hold()
       const dead = (await fleet.addMany('dead', 4)).map((member) => ({ member, stop: new AbortController() }))
-      for (const { member, stop } of dead) await fleet.lineUp([member], { signal: stop.signal })
+      for (const { member, stop } of dead) await fleet.lineUpAndForget([member], { signal: stop.signal })
       const calls = await fleet.lineUp([await fleet.add('w')])
       await sleep(1_000)
       for (const { member } of dead) member.process.pause()
@@ -323,7 +323,7 @@ export function queueSuite(spec: FleetSpec): void {
       scenario('skips nobody in its last attempt if it cannot have heard the releases', async (fleet) => {
         const [first, second, hurried] = await briskFleet(fleet)
         const { holder, release } = await fleet.hold()
-        await fleet.lineUp([first, second])
+        await fleet.lineUpAndForget([first, second])
         for (const { process } of [first, second]) process.pause()
         await release()
         const call = hurried.call(20, { waitTime: 300 })
