@@ -101,7 +101,9 @@ const QUEUE_MUTANTS: readonly SimulatedMutant[] = [
     description: 'a waiter joins the queue on PostgreSQL in any place',
     check: 'queue',
     focus: { store: 'postgres' },
-    edits: [{ file: 'stores/sql/queue-rows.ts', from: 'ORDER BY since, place', to: 'ORDER BY waiter' }],
+    edits: [
+      { file: 'stores/sql/queue-rows.ts', from: 'ORDER BY since COLLATE "C", n', to: 'ORDER BY waiter' },
+    ],
   },
   {
     name: 'leave-mute',
