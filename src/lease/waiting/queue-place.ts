@@ -90,8 +90,8 @@ export class QueuePlace {
   #roundTripMs = 0
   #wakeUpCount = 0
   #wokenAtMs = -Infinity
-  /** `deaf` is a wait on a brisk lock that has not needed the releases yet. */
-  #pace: 'usual' | 'deaf' | 'brisk' = 'usual'
+  /** `unsubscribed` is a wait on a brisk lock that has not needed the releases yet. */
+  #pace: 'usual' | 'unsubscribed' | 'brisk' = 'usual'
   #isChannelDown = false
   #mostAhead = 0
   /** The waiters ahead at the last join, less the releases since then. */
@@ -99,7 +99,7 @@ export class QueuePlace {
   #attemptAtMs = Infinity
   /** Whether the lock may have changed since an attempt last found it held. The last stretch then begins with one. */
   #mayBeFree = false
-  /** Whether the last attempt found the lock free, and no release has followed. A deaf waiter cannot tell. */
+  /** Whether the last attempt found the lock free, and no release has followed. An unsubscribed waiter cannot tell. */
   #seemsIdle = false
   #timer: Timer | undefined
   #timerAtMs = Infinity
@@ -119,7 +119,7 @@ export class QueuePlace {
   }
 
   get needsReleases(): boolean {
-    return this.#pace !== 'deaf' || !this.yields
+    return this.#pace !== 'unsubscribed' || !this.yields
   }
 
   /** Whether another waiter may go first, so that this one must not reserve the lock. */
@@ -155,8 +155,8 @@ export class QueuePlace {
       // A local holder may hand the lock off, and otherwise its process has had its turn.
       if (state.sinceMs === Infinity && blocker?.holder.startsWith(runtime.clientId) !== true) {
         this.#state = { kind: 'outside', sinceMs: nowMs }
-        this.#pace = isBrisk(runtime, name) ? 'deaf' : 'usual'
-        this.#joinAtMs = nowMs + (this.#pace === 'deaf' ? 0 : JOIN_AFTER_MS)
+        this.#pace = isBrisk(runtime, name) ? 'unsubscribed' : 'usual'
+        this.#joinAtMs = nowMs + (this.#pace === 'unsubscribed' ? 0 : JOIN_AFTER_MS)
       }
     } else if (state.kind === 'stalled') {
       this.#joinAtMs = nowMs
@@ -169,7 +169,7 @@ export class QueuePlace {
       if (state.earlyAttempts > 1) retry('poll')
     }
     if (state.kind !== 'outside' && !this.isAttemptEarly) this.#listen()
-    this.#seemsIdle = refusal === BUSY_BEHIND && this.#pace !== 'deaf'
+    this.#seemsIdle = refusal === BUSY_BEHIND && this.#pace !== 'unsubscribed'
     this.update()
   }
 
@@ -257,7 +257,7 @@ export class QueuePlace {
   }
 
   #listen(): void {
-    if (this.#pace !== 'deaf') return
+    if (this.#pace !== 'unsubscribed') return
     this.#pace = 'brisk'
     this.#config.releases.subscribe()
   }
