@@ -1,6 +1,7 @@
 /** Repeats the histories of exclusive locks with added updates of their queues, and with a `waiter` in each acquire. */
 import fc from 'fast-check'
-import { QUEUE_TTL_MS, type QueueUpdate } from '../../src/engine/operations/queue.js'
+import { QUEUE_TTL_MS } from '../../src/engine/model/queue.js'
+import type { QueueUpdate } from '../../src/engine/operations.js'
 import {
   fencedHistories,
   handOffHistories,

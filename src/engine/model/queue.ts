@@ -11,9 +11,11 @@
  * The queue is advisory: it can only turn a grant into a refusal, so mutual exclusion never depends on it.
  * [queue-place.ts](../../lease/waiting/queue-place.ts) follows this rule for the callers of one instance.
  */
-import { QUEUE_TTL_MS, type Queueable, type QueueReplies, type QueueUpdate } from '../operations/queue.js'
+import type { Queueable, QueueReplies, QueueUpdate } from '../operations.js'
 import { withoutExpired, withoutWake, type KeyState, type Transition, type WakeMessage } from './state.js'
 
+/** How long a queue lasts after its last change. */
+export const QUEUE_TTL_MS = 60_000
 const WAKE_ALL: WakeMessage = { hint: 'all', payload: '1' }
 
 /** Whether another waiter goes before a request that could otherwise be granted. */

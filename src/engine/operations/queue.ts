@@ -30,6 +30,3 @@ export interface QueuePlaceReply {
 export interface QueueReplies {
   'queue.update': QueuePlaceReply | { readonly outcome: 'left' }
 }
-
-/** How long a queue lasts after its last change. */
-export const QUEUE_TTL_MS = 60_000

@@ -5,7 +5,7 @@
  */
 import { abandonedError, type Delivery } from '../../engine/engine.js'
 import type { QueueReplies, QueueUpdate } from '../../engine/operations.js'
-import { QUEUE_TTL_MS } from '../../engine/operations/queue.js'
+import { QUEUE_TTL_MS } from '../../engine/model/queue.js'
 import { ignoreWriteConflict } from './connections/errors.js'
 import type { Query, RowId } from './dialects/dialect.js'
 import { channelOf, escapeName, newVersion, queueIdOf, rowIdOf } from './dialects/names.js'

@@ -11,7 +11,7 @@ import type {
   SpinOperation,
   TransferReply,
 } from '../../../engine/operations.js'
-import { QUEUE_TTL_MS } from '../../../engine/operations/queue.js'
+import { QUEUE_TTL_MS } from '../../../engine/model/queue.js'
 import {
   acquireKeys,
   channelOf,
