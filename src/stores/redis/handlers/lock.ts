@@ -11,7 +11,6 @@ import type {
   SpinOperation,
   TransferReply,
 } from '../../../engine/operations.js'
-import { QUEUE_TTL_MS } from '../../../engine/model/queue.js'
 import {
   acquireKeys,
   channelOf,
@@ -29,6 +28,9 @@ import {
   type TombstoneArgs,
 } from './slot-migration.js'
 import { IGNORE_RESERVATIONS, nameOf, ownerOf, toRenewReply, type ScriptRunner } from './script-runner.js'
+
+/** As in [the model](../../../engine/model/queue.ts), with which a property test compares it. */
+const QUEUE_TTL_MS = 60_000
 
 /** The handlers for re-entrant lock operations. */
 export const lockHandlers: Handlers<LockOperation, [ScriptRunner, Delivery], true> = {
