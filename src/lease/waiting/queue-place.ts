@@ -102,6 +102,8 @@ export class QueuePlace {
   #mayBeFree = false
   /** Whether the last attempt found the lock free, and no release has followed. An unsubscribed waiter cannot tell. */
   #seemsIdle = false
+  /** Whether the attempt in flight was sent before the waiter knew that it was first. */
+  #isAttemptOutdated = false
   #timer: Timer | undefined
   #timerAtMs = Infinity
 
@@ -163,13 +165,15 @@ export class QueuePlace {
       this.#joinAtMs = nowMs
       // The dead waiter's reservation expires without a message.
       if (isReserved) this.#attemptAtMs = nowMs + MIN_STALL_MS
-    } else if (isReserved) this.#doubt()
+    } else if (isReserved && this.#isAttemptOutdated) retry('resync')
+    else if (isReserved) this.#doubt()
     else if (state.kind === 'first' && state.earlyAttempts > 0) {
       this.#state = { kind: 'first', earlyAttempts: state.earlyAttempts - 1 }
       this.#mayBeFree = true
       if (state.earlyAttempts > 1) retry('poll')
     }
     if (state.kind !== 'outside' && !this.isAttemptEarly) this.#listen()
+    this.#isAttemptOutdated = false
     this.#seemsIdle = refusal === BUSY_BEHIND && this.#pace !== 'unsubscribed'
     this.update()
   }
@@ -213,6 +217,7 @@ export class QueuePlace {
     this.#subscription?.close()
     this.#timer?.cancel()
     this.#subscription = this.#timer = undefined
+    this.#isAttemptOutdated = false
     this.#pace = 'usual'
     this.#wokenAtMs = -Infinity
     this.#mostAhead = 0
@@ -319,7 +324,8 @@ export class QueuePlace {
     this.#mostAhead = Math.max(this.#mostAhead, ahead)
     if (ahead === 0) {
       if (state.kind === 'first') return
-      const needsAttempt = this.#hasPutOffAttempt || isAttemptInFlight()
+      const needsAttempt = this.#hasPutOffAttempt
+      this.#isAttemptOutdated = isAttemptInFlight()
       this.#becomeFirst(0)
       this.#listen()
       if (needsAttempt) retry('resync')

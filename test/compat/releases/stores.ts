@@ -62,8 +62,8 @@ export class RedisStore implements Store {
   async untilWaiters(name: string, count = 1): Promise<void> {
     const subscribed = async (): Promise<boolean> => {
       const all = (await this.server().send('PUBSUB', 'CHANNELS', `*${name}:*`)) as readonly string[]
-      // A waiter in the lock's queue has a channel of its own too.
-      const channels = all.filter((channel) => !/:[\da-f]{16}$/.test(channel))
+      // A waiter in the lock's queue has a channel of its own too. That of a fair waiter has a UUID before the digits.
+      const channels = all.filter((channel) => !/(?<!-[\da-f]{12}):[\da-f]{16}$/.test(channel))
       const counts = (await this.server().send('PUBSUB', 'NUMSUB', ...channels)) as readonly unknown[]
       const sum = counts.reduce<number>((all, word, i) => (i % 2 === 0 ? all : all + Number(word)), 0)
       return sum >= count
