@@ -256,24 +256,22 @@ export function queueSuite(spec: FleetSpec): void {
       await Promise.all(calls)
     })
 
-    // A mutex also polls.
-    if (spec.kind === 'lock')
-      scenario('makes a lone waiter try only twice before the release', async (fleet) => {
-        const [holder, waiter] = [await fleet.add('holder'), await fleet.add('w')]
-        const attemptCounts: number[] = []
-        waiter.process.link.latencyMs = 4
-        for (let i = 0; i < 12; i++) {
-          const held = holder.call(300)
-          await sleep(20)
-          fleet.commands.length = 0
-          const served = waiter.call(0)
-          await sleep(200)
-          attemptCounts.push(fleet.commands.filter((text) => /presumed_doc|:reservation /.test(text)).length)
-          await Promise.all([held, served])
-        }
-        // The first waits also open connections.
-        expect(Math.max(...attemptCounts.slice(2))).toBe(2)
-      })
+    scenario('makes a lone waiter try only twice before the release', async (fleet) => {
+      const [holder, waiter] = [await fleet.add('holder'), await fleet.add('w')]
+      const attemptCounts: number[] = []
+      waiter.process.link.latencyMs = 4
+      for (let i = 0; i < 12; i++) {
+        const held = holder.call(300)
+        await sleep(20)
+        fleet.commands.length = 0
+        const served = waiter.call(0)
+        await sleep(200)
+        attemptCounts.push(fleet.commands.filter((text) => /presumed_doc|:reservation /.test(text)).length)
+        await Promise.all([held, served])
+      }
+      // The first waits also open connections.
+      expect(Math.max(...attemptCounts.slice(2))).toBe(2)
+    })
 
     scenario('reports the wake-up for its turn as a message', async (fleet) => {
       const { release } = await fleet.hold()

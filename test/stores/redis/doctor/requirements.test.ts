@@ -5,6 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { OBJECT_KINDS, type ObjectKind } from '../../../../src/engine/facts.js'
 import { ACL_REQUIREMENTS } from '../../../../src/stores/redis/doctor/requirements.js'
 import { createsKey, probeCommand } from '../../../../src/stores/redis/doctor/probes.js'
+import * as names from '../../../../src/stores/redis/names.js'
 
 const LUA = fileURLToPath(new URL('../../../../src/stores/redis/lua/', import.meta.url))
 const HANDLERS = fileURLToPath(new URL('../../../../src/stores/redis/handlers/', import.meta.url))
@@ -80,8 +81,8 @@ describe("the doctor's table of ACL requirements", () => {
     const derived = readdirSync(HANDLERS)
       .map((file) => readFileSync(HANDLERS + file, 'utf8'))
       .flatMap((text) => [...text.matchAll(/import \{([^}]*)\} from '\.\.\/names\.js'/g)])
-      .flatMap(([, names = '']) =>
-        names
+      .flatMap(([, list = '']) =>
+        list
           .split(',')
           .map((name) => name.trim())
           .filter(Boolean),
@@ -92,8 +93,21 @@ describe("the doctor's table of ACL requirements", () => {
     )
     expect(derived.length).toBeGreaterThan(8)
     // These return one of the other keys or channels.
-    const covered = ['latchRoundKey', 'reservationKey', 'queueKey', 'channelOf']
+    const covered = ['latchRoundKey', 'reservationKey', 'queueKey', 'acquireKeys', 'channelOf']
     expect(derived.filter((name) => !covered.includes(name) && !needs.includes(name))).toEqual([])
+  })
+
+  it('derives the keys of an acquire like the single keys', () => {
+    for (const [family, tombstoneKey] of [
+      ['lock', names.lockTombstoneKey],
+      ['mutex', names.mutexTombstoneKey],
+    ] as const)
+      for (const name of ['orders', '{shop}:orders'])
+        expect(names.acquireKeys(family, name, 'o:1')).toEqual({
+          tombstone: tombstoneKey(name, 'o:1'),
+          reservation: names.reservationKey(family, name),
+          queue: names.queueKey(family, name),
+        })
   })
 
   it('has patterns that match the derived key and channel names', () => {

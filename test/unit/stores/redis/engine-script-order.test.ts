@@ -17,8 +17,8 @@ function recordingAdapter(sent: string[], clock: Clock): ClientAdapter {
     run: ({ script, keys }, { decode, delivery }) => {
       recordSend(delivery, clock.now())
       sent.push(script.name)
-      // A single call has at most three keys.
-      return Promise.resolve(decode(keys.length > 3 ? keys.map(() => 1) : 1))
+      const keysPerCall = script.name === 'lock/acquire' ? 4 : 2
+      return Promise.resolve(decode(keys.length > keysPerCall ? keys.map(() => 1) : 1))
     },
   }
   return adapter as ClientAdapter
