@@ -256,6 +256,28 @@ export function queueSuite(spec: FleetSpec): void {
       await Promise.all(calls)
     })
 
+    if (spec.store === 'redis')
+      scenario('does not send a join again after NOSCRIPT if the waiter has left', async (fleet) => {
+        const { holder, release } = await fleet.hold()
+        const [staying, near, far] = (await fleet.addMany('w', 3)) as [Member, Member, Member]
+        const [nearStop, farStop] = [new AbortController(), new AbortController()]
+        const calls = await fleet.lineUp([staying])
+        calls.push(...(await fleet.lineUp([near], { signal: nearStop.signal })))
+        await holder.process.run(() => (holder.redisClient as Redis).script('FLUSH'))
+        far.process.link.latencyMs = 20
+        // The near waiter's leave loads the script, so the far waiter's leave finds it, although its join did not.
+        fleet.server.onCommand = (client, command) => {
+          if (client !== far.process || !isQueueCommand(command.join(' '))) return
+          near.process.run(() => nearStop.abort())
+          far.process.run(() => farStop.abort())
+        }
+        await far.call(0, { signal: farStop.signal, waitTime: 60_000 })
+        await sleep(500)
+        expect(await storedWaiters(holder)).toHaveLength(1)
+        await release()
+        await Promise.all(calls)
+      })
+
     scenario('makes a lone waiter try only twice before the release', async (fleet) => {
       const [holder, waiter] = [await fleet.add('holder'), await fleet.add('w')]
       const attemptCounts: number[] = []
