@@ -9,6 +9,8 @@ export class LeaseChecker {
   readonly #highestTokens = new Map<string, number>()
   /** The last forced release of each lock. It may have removed any owner that was granted before `untilMs`. */
   readonly #lastForces = new Map<string, { untilMs: number }>()
+  /** The owners that were forced out. A call may need several more round trips before it returns such a grant. */
+  readonly #forcedOwners = new Set<string>()
 
   constructor(history: History) {
     this.#history = history
@@ -22,12 +24,16 @@ export class LeaseChecker {
     this.#checkToken(hold)
   }
 
-  /** Runs a forced release. `replyMs` is the longest time that a reply can take to reach a holder. */
-  async force(name: string, forceRelease: () => Promise<boolean>, replyMs: number): Promise<void> {
+  /**
+   * Runs a forced release, which resolves to the owner that it found. `replyMs` is the longest time that a reply can take to
+   * reach a holder.
+   */
+  async force(name: string, forceRelease: () => Promise<string | undefined>, replyMs: number): Promise<void> {
     const victims = this.#holdsOn(name).filter(({ isRenewed }) => isRenewed)
     const force = { untilMs: Infinity }
     this.#lastForces.set(name, force)
-    await forceRelease()
+    const owner = await forceRelease()
+    if (owner !== undefined) this.#forcedOwners.add(owner)
     force.untilMs = this.#history.nowMs + replyMs
     const checkNoticed = async (hold: Hold) => {
       await sleep(hold.ttlMs / 3 + 2 * replyMs)
@@ -46,6 +52,7 @@ export class LeaseChecker {
   #wasForced({ call, lease }: Hold): boolean {
     const force = this.#lastForces.get(call.object)
     if (force === undefined) return false
+    if (lease.owner !== undefined && this.#forcedOwners.has(lease.owner)) return true
     return this.#history.holds.some(
       (hold) => hold.grantedMs <= force.untilMs && hold.lease.owner === lease.owner,
     )

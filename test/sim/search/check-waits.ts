@@ -97,7 +97,11 @@ export function checkWaits(history: History, scenario: Scenario): void {
     })
   }
   if (scenario.faults.length > 0) return
-  checkRefusals(history, WAKE_UP_MS + 3 * attemptMs, allReserve)
+  // The writers and large requests of 6cf754c3 neither make nor obey pauses.
+  const allPause = scenario.processes.every(
+    ({ version, callers }) => version !== '6cf754c3' || callers.every(({ isLarge }) => isLarge !== true),
+  )
+  checkRefusals(history, WAKE_UP_MS + 3 * attemptMs, allReserve && allPause)
   for (const call of waiters.filter((waiter) => waitMsOf(waiter) > 4 * attemptMs)) {
     const wait = {
       history,
@@ -142,7 +146,7 @@ const waitMsOf = (call: Call): number => endOf(call) - call.startedMs
 const releaseOf = (hold: Hold): number => hold.releasedMs ?? Infinity
 
 /** Checks the single attempts that were refused although there was room for them. */
-function checkRefusals(history: History, marginMs: number, allReserve: boolean): void {
+function checkRefusals(history: History, marginMs: number, limitsHoldBack: boolean): void {
   const { calls, holds } = history
   const attempts = calls.filter(
     ({ waitTimeMs, object, claim }) => waitTimeMs === 0 && object !== 'once' && claim.share > 0,
@@ -171,7 +175,7 @@ function checkRefusals(history: History, marginMs: number, allReserve: boolean):
   // "Behind a long holder the others are held back at most half of the time." The run may end before the last pause.
   const slowHolds = holds.filter((hold) => releaseOf(hold) - hold.grantedMs > SIMULTANEOUS_MS)
   const isLong = (hold: Hold) => hold.call.claim.share < 1 && releaseOf(hold) - hold.grantedMs >= 15_000
-  if (!allReserve || slowHolds.length === 0 || !slowHolds.every(isLong)) return
+  if (!limitsHoldBack || slowHolds.length === 0 || !slowHolds.every(isLong)) return
   const probes = attempts.filter((call) => {
     const during = holdsDuring(call)
     return during.some(isLong) && shareOf(during.filter(isLong)) + call.claim.share <= 1

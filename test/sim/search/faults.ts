@@ -1,5 +1,6 @@
 /** Injects the faults of a scenario. */
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { Lock } from '../../../src/index.js'
 import { checkOrphans } from './check-leftovers.js'
 import { attemptMsOf } from './check-waits.js'
 import { damageQueue, deleteQueue } from './fleet-store.js'
@@ -18,6 +19,12 @@ async function change<T, K extends keyof T>(target: T, key: K, [value, normal]: 
   target[key] = value
   await sleep(ms)
   target[key] = normal
+}
+
+/** Resolves to the owner that lost the lock, if any. */
+async function forceOut(lock: Pick<Lock, 'holder' | 'forceRelease'>): Promise<string | undefined> {
+  const [holder, wasForced] = await Promise.all([lock.holder(), lock.forceRelease()])
+  return wasForced ? holder?.owner : undefined
 }
 
 const FAULTS: Readonly<Record<FaultKind, Inject>> = {
@@ -78,7 +85,7 @@ const FAULTS: Readonly<Record<FaultKind, Inject>> = {
     const replyMs = attemptMsOf(scenario)
     const forces = objectsOf(scenario)
       .filter(isSingleLock)
-      .map((kind) => leases.force(kind, () => operator.holdfast[kind](kind).forceRelease(), replyMs))
+      .map((kind) => leases.force(kind, () => forceOut(operator.holdfast[kind](kind)), replyMs))
     return Promise.all(forces)
   },
 }

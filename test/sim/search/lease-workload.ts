@@ -148,11 +148,12 @@ async function useLease(
     run.startHere(worker, () => useLock(run, worker, { ...plan, carry: false, nest: false, selfWait: false }))
   await accessGuard(operation, hold, 'read')
   const { leaseTime, renew } = terms
-  if (plan.nest && plan.object !== 'mutex' && plan.object !== 'permitSemaphore')
-    await nest(operation, lock, lease, {
-      leaseTime,
-      ...(renew === true && plan.object !== 'readWriteLock' && { renew }),
-    })
+  if (plan.nest && plan.object !== 'mutex' && plan.object !== 'permitSemaphore') {
+    // A reader refuses `renew`. A fixed `leaseTime` outlives its process, also in a nested call.
+    const isRenewed = renew === true && plan.object !== 'readWriteLock'
+    if (leaseTime !== undefined && !isRenewed) call.survivesMs = Math.max(call.survivesMs, leaseTime)
+    await nest(operation, lock, lease, { leaseTime, ...(isRenewed && { renew }) })
+  }
   if (plan.extend) {
     worker.reach('change')
     await lease.extend(extensionMsOf(plan))

@@ -1,0 +1,86 @@
+/** The checks must accept what the manual allows. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { afterAll, expect, test, vi } from 'vitest'
+import { simulate } from '../core/simulation.js'
+import { REAL_TIMEOUT_MS } from '../each-test.js'
+import { LeaseChecker } from './check-leases.js'
+import { Servers } from './deployments.js'
+import { History, type Hold } from './history.js'
+import { libraryOf } from './library.js'
+import { runScenario } from './run.js'
+import type { Caller, Scenario, Version } from './scenario.js'
+
+vi.setConfig({ testTimeout: REAL_TIMEOUT_MS })
+
+const servers = new Servers()
+afterAll(() => servers[Symbol.asyncDispose]())
+
+const BASE = { seed: 1, options: { lockWatchdogTimeout: 3_000 }, faults: [] }
+
+// A call that takes part in release requests reads them between the store's grant and its own.
+test('a forced release excuses the owner that it removed, however late its caller got it, and no other', async () => {
+  const overlapsAfterForce = (owners: string[]) =>
+    simulate(1, async (simulation) => {
+      const history = new History(simulation)
+      const checker = new LeaseChecker(history)
+      await checker.force('lock', () => Promise.resolve('removed'), 10)
+      await sleep(100)
+      for (const [id, owner] of owners.entries()) {
+        const process = simulation.spawn(owner)
+        const call = { id, process, object: 'lock', claim: { names: ['lock'], share: 1 } }
+        const hold = { call, lease: { held: true, owner }, grantedMs: history.nowMs } as unknown as Hold
+        history.holds.push(hold)
+        checker.onGrant(hold)
+      }
+      return history.findings.map(({ check }) => check)
+    })
+  expect(await overlapsAfterForce(['removed', 'next'])).toEqual([])
+  expect(await overlapsAfterForce(['other', 'next'])).toEqual(['overlap'])
+})
+
+test('a nested call with a fixed leaseTime may make a renewed write lock outlive its process', async () => {
+  const chances = { renew: 1, nest: 1, compare: 1 }
+  const writer: Caller = {
+    object: 'readWriteLock',
+    isLarge: true,
+    holdMs: [40, 40],
+    pauseMs: [0, 5],
+    chances,
+  }
+  const { findings, calls } = await runScenario(
+    { ...BASE, store: 'sqlite', durationMs: 1_000, processes: [{ callers: [writer], entry: 'connect' }] },
+    servers,
+  )
+  expect(calls.filter(({ outer }) => outer?.claim.share === 1).length).toBeGreaterThan(10)
+  expect(findings).toEqual([])
+})
+
+test('writers of 6cf754c3 may hold readers back, but those of the version under test may not', async () => {
+  const long: Caller = { object: 'readWriteLock', holdMs: [20_000, 20_000], pauseMs: [0, 0] }
+  const probe: Caller = { ...long, holdMs: [1, 1], pauseMs: [200, 400], waitTimes: [0] }
+  const writer: Caller = {
+    ...probe,
+    isLarge: true,
+    pauseMs: [200, 400],
+    waitTimes: [1_500, 3_000],
+    overlapsCalls: true,
+  }
+  const withWriters = (spec: { version?: Version }): Scenario => ({
+    ...BASE,
+    store: 'redis',
+    durationMs: 20_000,
+    processes: [
+      { callers: [long] },
+      { callers: [probe] },
+      ...[1, 2].map(() => ({ callers: [writer], ...spec })),
+    ],
+  })
+
+  const mixed = await runScenario(withWriters({ version: '6cf754c3' }), servers)
+  const probes = mixed.calls.filter(({ waitTimeMs }) => waitTimeMs === 0)
+  expect(probes.filter(({ wasRefused }) => wasRefused).length / probes.length).toBeGreaterThan(2 / 3)
+  expect(mixed.findings).toEqual([])
+
+  const underTest = await runScenario(withWriters({}), servers, libraryOf('6cf754c3'))
+  expect(underTest.findings.map(({ check }) => check)).toContain('held back')
+})
