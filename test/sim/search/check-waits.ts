@@ -189,11 +189,12 @@ function checkRefusals(history: History, marginMs: number, limitsHoldBack: boole
 }
 
 function checkOrder({ history, call, holds, attemptMs }: Wait): void {
-  // A first attempt is sent twice if the server does not know its script yet.
+  // Each command is sent twice if the server does not know its script yet.
+  const arrivedMs = call.startedMs + 2 * attemptMs * (call.usesRequests === true ? 2 : 1)
   const overtaker = holds.find(
     (hold) =>
       hold.call.outer === undefined &&
-      hold.call.startedMs > call.startedMs + 2 * attemptMs &&
+      hold.call.startedMs > arrivedMs &&
       hold.grantedMs < endOf(call) - attemptMs,
   )
   if (overtaker !== undefined)

@@ -4,8 +4,9 @@ import { afterAll, expect, test, vi } from 'vitest'
 import { simulate } from '../core/simulation.js'
 import { REAL_TIMEOUT_MS } from '../each-test.js'
 import { LeaseChecker } from './check-leases.js'
+import { attemptMsOf, checkWaits } from './check-waits.js'
 import { Servers } from './deployments.js'
-import { History, type Hold } from './history.js'
+import { History, type Call, type Hold } from './history.js'
 import { libraryOf } from './library.js'
 import { runScenario } from './run.js'
 import type { Caller, Scenario, Version } from './scenario.js'
@@ -36,6 +37,30 @@ test('a forced release excuses the owner that it removed, however late its calle
     })
   expect(await overlapsAfterForce(['removed', 'next'])).toEqual([])
   expect(await overlapsAfterForce(['other', 'next'])).toEqual(['overlap'])
+})
+
+test('a call that uses release requests may reach a fair queue one command later, and no more', async () => {
+  const processes = [{ callers: [], latencyMs: 4 }]
+  const scenario: Scenario = { ...BASE, store: 'redis', durationMs: 1_000, processes }
+  const isReported = (usesRequests: boolean, attemptsLater: number) =>
+    simulate(1, (simulation) => {
+      const history = new History(simulation)
+      const process = simulation.spawn('p0')
+      const claim = { names: ['fairLock'], share: 1 }
+      const grant = (startedMs: number, grantedMs: number, fields: Partial<Call> = {}) => {
+        const times = { waitTimeMs: Infinity, startedMs, waitEndedMs: grantedMs }
+        const call = { process, object: 'fairLock', claim, ...times, ...fields } as Call
+        history.calls.push(call)
+        history.holds.push({ call, grantedMs, releasedMs: grantedMs + 10 } as Hold)
+      }
+      grant(0, 200, { usesRequests })
+      grant(attemptsLater * attemptMsOf(scenario), 100)
+      checkWaits(history, scenario)
+      return Promise.resolve(history.findings.some(({ check }) => check === 'order'))
+    })
+  expect(await isReported(true, 3)).toBe(false)
+  expect(await isReported(true, 5)).toBe(true)
+  expect(await isReported(false, 3)).toBe(true)
 })
 
 test('a nested call with a fixed leaseTime may make a renewed write lock outlive its process', async () => {

@@ -60,6 +60,8 @@ export interface Call {
   waitEndedMs?: number
   /** Whether its `waitTime` ran out. */
   wasRefused?: boolean
+  /** Whether it asks or listens for a release request, and so sends another command before its first attempt. */
+  usesRequests?: boolean
   /** How long a grant to this call can stay in the store after its process has died. */
   survivesMs: number
 }

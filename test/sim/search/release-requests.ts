@@ -65,6 +65,7 @@ export class ReleaseRequests implements Disposable {
     const role = roleOf(worker, plan)
     if (role === 'none') return {}
     operation.log(role)
+    call.usesRequests = true
     this.#starting = this.#add(call, role === 'asks')
     // A call that is refused publishes no event.
     queueMicrotask(() => (this.#starting = undefined))
