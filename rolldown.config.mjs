@@ -37,8 +37,8 @@ const rejectPackagesPlugin = {
 }
 
 const inputOptions = { cwd: root, platform: 'node', transform: { target: 'node20' } }
-// Strip comments from the bundles. The doc comments remain available in the .d.ts files and source maps.
-const outputOptions = { sourcemap: true, minify: false, comments: false }
+// Strip comments from the bundles. The doc comments remain available in the .d.ts files.
+const outputOptions = { minify: false, comments: false }
 
 /**
  * The library is built only as CommonJS. `import`, `require`, bundlers and test runners can all load that

@@ -41,7 +41,8 @@ function isInstalled(folder) {
   // npm records the installed packages in this file.
   const installedPackages = readLockFilePackages(join(folder, 'node_modules', '.package-lock.json'))
   return Object.entries(lockedPackages).every(([path, entry]) => {
-    if (path === '') return true
+    // The other entries are this repository's own packages, which npm only links.
+    if (!path.includes('node_modules/')) return true
     const installedEntry = installedPackages[path]
     // An optional package may be missing because it is for another platform.
     if (installedEntry === undefined) return entry.optional === true

@@ -44,8 +44,7 @@ function isBuildUpToDate(inputHash) {
 }
 
 /**
- * Writes the bundles into the temporary `folder`. The source map paths are relative to a bundle's final
- * location in the repository.
+ * Writes the bundles into the temporary `folder`.
  * @param {string} folder
  */
 async function writeBundles(folder) {

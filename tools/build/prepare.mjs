@@ -1,7 +1,18 @@
-// npm runs this script after `npm ci` in a checkout, before packing, and when installing from a git URL.
-import { existsSync } from 'node:fs'
+// npm runs this script after an install in a checkout, before packing, and when installing from a folder or a git URL.
+import { existsSync, realpathSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { fileURLToPath } from 'node:url'
+
+/** An application's `npm ci` also runs this script, if it depends on a folder or a git URL, and it needs the build. */
+function isCleanInstallOfCheckout() {
+  const { npm_command: command, npm_config_local_prefix: project } = process.env
+  const root = fileURLToPath(new URL('../..', import.meta.url))
+  return (
+    ['ci', 'install-ci-test'].includes(command) &&
+    project !== undefined &&
+    realpathSync(project) === realpathSync(root)
+  )
+}
 
 function hasCompiler() {
   try {
@@ -13,8 +24,12 @@ function hasCompiler() {
 }
 
 if (hasCompiler()) {
-  process.argv.push('--if-stale')
-  await import('./build.mjs')
+  // In a checkout, the commands that need the build make it. Editors need only the generated source file.
+  if (isCleanInstallOfCheckout()) await import('./build-lua.mjs')
+  else {
+    process.argv.push('--if-stale')
+    await import('./build.mjs')
+  }
 } else if (!existsSync(fileURLToPath(new URL('../../dist', import.meta.url)))) {
   console.error(
     'holdfast: not built, because the development dependencies are missing. Install them: npm ci --include=dev',

@@ -48,7 +48,6 @@ export const storeChunksPlugin = {
 
   renderChunk(code, chunk) {
     if (!isStoreChunk(chunk)) return null
-    // These lines have no source, so the source map stays valid.
     const linkedCode = code
       .replace(REQUIRE_MAIN_CHUNK, 'mainChunk')
       .replace(REQUIRE_SQL_CHUNK, 'loadSqlChunk()')
@@ -56,6 +55,6 @@ export const storeChunksPlugin = {
       this.error(
         `The ${chunk.name} store must import only the main and SQL chunks, but imports ${chunk.imports.join(', ')}`,
       )
-    return { code: linkedCode, map: null }
+    return linkedCode
   },
 }

@@ -58,13 +58,11 @@ function median(values) {
 
 /** @returns {{ line: string, met: boolean }} */
 function checkInstalledSize() {
-  const [{ files }] = runAndParseJson('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'])
-  const totalBytes = (packedFiles) => packedFiles.reduce((bytes, { size }) => bytes + size, 0)
+  const [{ unpackedSize }] = runAndParseJson('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'])
   const formatMegabytes = (bytes) => `${(bytes / 1_000_000).toFixed(2)} MB`
-  const bytes = totalBytes(files.filter(({ path }) => !path.endsWith('.map')))
   return {
-    line: `installed: ${formatMegabytes(bytes)} without source maps (at most ${formatMegabytes(MAX_BYTES)}), ${formatMegabytes(totalBytes(files))} with them`,
-    met: bytes <= MAX_BYTES,
+    line: `installed: ${formatMegabytes(unpackedSize)} (at most ${formatMegabytes(MAX_BYTES)})`,
+    met: unpackedSize <= MAX_BYTES,
   }
 }
 

@@ -1,4 +1,4 @@
-/** Checks that the build preserves function names, source positions and the library's stack trace analysis. */
+/** Checks that the build preserves function names and the library's stack trace analysis. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -34,24 +34,9 @@ function resultOf(body: string, flags: readonly string[] = []): unknown {
   return JSON.parse(stdout)
 }
 
-const stackOf = (call: string): string => `try { ${call} } catch (error) { return error.stack }`
-
-describe('a stack trace of the built package', () => {
-  it('contains the original function names', () => {
-    expect(resultOf(stackOf("holdfast.lock('')"))).toMatch(/at checkName .*#toStoredName .*Holdfast\.lock /s)
-  })
-
-  it.for([
-    { entry: 'holdfast', call: "holdfast.lock('')" },
-    { entry: 'holdfast/otel', call: "require('holdfast/otel').observeLocks(7)" },
-    { entry: 'the SQL store', call: "new library.Holdfast(new (require('pg').Pool)(), { subscriber: {} })" },
-  ])('from $entry names the TypeScript file and line under --enable-source-maps', ({ call }) => {
-    const stack = String(resultOf(stackOf(call), ['--enable-source-maps']))
-    const frame = /at .*node_modules\/holdfast\/(\S+):(\d+):\d+/.exec(stack)
-    const [, file = '', line] = frame ?? []
-    expect(file).toMatch(/^src\/.*\.ts$/)
-    expect(readFileSync(join(root, file), 'utf8').split('\n')[Number(line) - 1]).toMatch(/throw new \w*Error/)
-  })
+it('a stack trace of the built package contains the original function names', () => {
+  const stack = resultOf("try { holdfast.lock('') } catch (error) { return error.stack }")
+  expect(stack).toMatch(/at checkName .*#toStoredName .*Holdfast\.lock /s)
 })
 
 it('the bundles have short lines, because Node prints the line of an uncaught error', () => {
@@ -63,7 +48,7 @@ it('the bundles have short lines, because Node prints the line of an uncaught er
 describe.for([
   { maps: 'without', flags: [] },
   { maps: 'with', flags: ['--enable-source-maps'] },
-])('the built package $maps source maps', ({ flags }) => {
+])('the built package $maps --enable-source-maps', ({ flags }) => {
   it('held() reports the source line that acquired each lock', () => {
     const body = `const lease = await holdfast.lock('acquired').acquire()
       const held = await holdfast.lock('used').using(() => holdfast.held())

@@ -51,14 +51,14 @@ function linksOf(page: string): readonly string[] {
 describe('the packed package', () => {
   it('contains only the build and the files meant for users', () => {
     const expected =
-      /^(dist\/((index|holdfast|otel|(sql|sqlite|zookeeper)-[\w-]{8})\.cjs(\.map)?|(index|otel)\.d\.cts)|observability\/[\w-]+\.(json|yaml)|docs\/[\w-]+\.md|docs\/images\/[\w-]+\.svg|examples\/[\w-]+\.m?[jt]s|[A-Z]+(\.md)?|package\.json)$/
+      /^(dist\/((index|holdfast|otel|(sql|sqlite|zookeeper)-[\w-]{8})\.cjs|(index|otel)\.d\.cts)|observability\/[\w-]+\.(json|yaml)|docs\/[\w-]+\.md|docs\/images\/[\w-]+\.svg|examples\/[\w-]+\.m?[jt]s|[A-Z]+(\.md)?|package\.json)$/
     expect(packed.files.filter((file) => !expected.test(file))).toEqual([])
     expect(packed.files).toEqual(expect.arrayContaining(['package.json', 'LICENSE', 'dist/index.cjs']))
   })
 
   it('contains every file that its Markdown pages link to', () => {
     const pages = packed.files.filter((file) => file.endsWith('.md'))
-    expect(pages).toEqual(expect.arrayContaining(['README.md', 'docs/questions.md']))
+    expect(pages).toEqual(expect.arrayContaining(['README.md', 'CHANGELOG.md', 'docs/questions.md']))
     const there = (file: string): boolean =>
       packed.files.some((one) => one === file || one.startsWith(`${file}/`))
     const links = pages.flatMap((page) => linksOf(page).map((file) => ({ page, file })))
@@ -69,9 +69,9 @@ describe('the packed package', () => {
   it('contains every page that its messages and doc comments name', () => {
     const folders = [join(bare.folder, 'node_modules/holdfast/dist'), join(root, 'cli/dist')]
     const files = folders.flatMap((folder) => readdirSync(folder).map((name) => join(folder, name)))
-    const pages = files
-      .filter((file) => !file.endsWith('.map'))
-      .flatMap((file) => readFileSync(file, 'utf8').match(/(?<![\w/])docs\/[\w/-]+\.md/g) ?? [])
+    const pages = files.flatMap(
+      (file) => readFileSync(file, 'utf8').match(/(?<![\w/])docs\/[\w/-]+\.md/g) ?? [],
+    )
     expect(pages).toContain('docs/clients.md')
     expect(pages.filter((page) => !packed.files.includes(page))).toEqual([])
   })

@@ -1,9 +1,9 @@
-/** Checks that the prepare script explains a missing compiler and never lets an unbuilt package be packed. */
-import { spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+/** Checks when the prepare script builds, that it explains a missing compiler, and that it never lets an unbuilt package be packed. */
+import { spawnSync, type SpawnSyncReturns } from 'node:child_process'
+import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, expect, test } from 'vitest'
+import { afterAll, describe, expect, test } from 'vitest'
 import { root } from './consumer.js'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-prepare-'))
@@ -12,8 +12,8 @@ afterAll(() => {
 })
 cpSync(join(root, 'tools/build/prepare.mjs'), join(folder, 'tools/build/prepare.mjs'))
 
-function prepare(env: NodeJS.ProcessEnv): { readonly status: number | null; readonly stderr: string } {
-  return spawnSync(process.execPath, [join(folder, 'tools/build/prepare.mjs')], {
+function prepare(env: NodeJS.ProcessEnv, checkout = folder): SpawnSyncReturns<string> {
+  return spawnSync(process.execPath, [join(checkout, 'tools/build/prepare.mjs')], {
     encoding: 'utf8',
     env: { ...process.env, npm_package_resolved: undefined, ...env },
   })
@@ -31,4 +31,23 @@ test.each([
 test('the prepare script needs no compiler if dist/ exists', () => {
   mkdirSync(join(folder, 'dist'))
   expect(prepare({ npm_package_resolved: 'a folder' })).toMatchObject({ status: 0, stderr: '' })
+})
+
+describe('with a compiler, the prepare script', () => {
+  const checkout = join(folder, 'checkout')
+  cpSync(join(root, 'tools/build/prepare.mjs'), join(checkout, 'tools/build/prepare.mjs'))
+  symlinkSync(join(root, 'node_modules'), join(checkout, 'node_modules'))
+  for (const name of ['build', 'build-lua'])
+    writeFileSync(join(checkout, `tools/build/${name}.mjs`), `process.stdout.write('${name}')`)
+
+  test.each([
+    ['build-lua', 'ci', 'the checkout', checkout],
+    ['build-lua', 'install-ci-test', 'the checkout', checkout],
+    ['build', 'pack', 'the checkout', checkout],
+    // To install from a git URL, pnpm runs this command and then packs the files itself.
+    ['build', 'install', 'the checkout', checkout],
+    ['build', 'ci', 'an application', folder],
+  ])('runs %s for npm %s in %s', (script, command, _, project) => {
+    expect(prepare({ npm_command: command, npm_config_local_prefix: project }, checkout).stdout).toBe(script)
+  })
 })
