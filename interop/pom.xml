@@ -7,7 +7,7 @@
   <description>The real Redisson, driven over stdin and stdout by Holdfast's tests.</description>
 
   <properties>
-    <redisson.version>4.7.0</redisson.version>
+    <redisson.version>4.8.0</redisson.version>
     <!-- Where everything goes: classes/ and lib/ in it are the class path. -->
     <peer.folder>${project.basedir}/target</peer.folder>
     <maven.compiler.release>17</maven.compiler.release>

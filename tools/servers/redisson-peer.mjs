@@ -18,7 +18,7 @@ import { stripVTControlCharacters } from 'node:util'
  */
 
 /** The tested versions: the newest 4.x, the newest 3.x and an old one. */
-export const REDISSON_VERSIONS = /** @type {const} */ (['4.7.0', '3.52.0', '3.18.0'])
+export const REDISSON_VERSIONS = /** @type {const} */ (['4.8.0', '3.52.0', '3.18.0'])
 
 const projectFolder = fileURLToPath(new URL('../../interop', import.meta.url))
 const MIN_JAVA_VERSION = 17
