@@ -36,12 +36,14 @@ const serverProjects = {
   zookeeper: 'test/stores/zookeeper',
 }
 
-/** The files of the later tiers, which the quick run and the gate omit: see CONTRIBUTING.md. */
-const LATER_TIERS: Partial<Record<string, string[]>> = {
-  quick: ['**/*.{full,deep}.test.ts'],
+const SLOWER_TESTS = '**/*.{full,deep}.test.ts'
+/** The files that each tier omits: see test/README.md. */
+const OTHER_TIERS: Partial<Record<string, string[]>> = {
+  quick: [SLOWER_TESTS, 'test/!(unit|contract)/**', '.cache/test/**'],
+  integration: [SLOWER_TESTS, 'test/{unit,contract}/**'],
   gate: ['**/*.deep.test.ts'],
 }
-const laterTierPatterns = LATER_TIERS[process.env['HOLDFAST_TESTS'] ?? ''] ?? []
+const laterTierPatterns = OTHER_TIERS[process.env['HOLDFAST_TESTS'] ?? ''] ?? []
 
 /** Every lock type sends the same statements, so the deep run has only part of the shared suites on the second SQLite library. */
 const repeatedSqlitePatterns =

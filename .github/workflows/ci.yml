@@ -35,15 +35,15 @@ jobs:
       - if: contains(fromJSON('["schedule", "workflow_dispatch"]'), github.event_name)
         run: npm ci && npm run test:deep
 
-  quick:
-    name: quick run on ${{ matrix.os }}
+  portable:
+    name: tests on ${{ matrix.os }}
     if: github.event_name != 'schedule'
     strategy:
       fail-fast: false
       matrix:
         os: [macos-latest, windows-latest]
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 30
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v6
         with:
@@ -56,3 +56,9 @@ jobs:
       - if: runner.os == 'macOS'
         run: brew install redis
       - run: npm cit
+      - run: npm run test:integration
+      # The gate's slower SQLite tests, because locks and clocks differ on Windows. The releases need the git history.
+      - if: runner.os == 'Windows'
+        run: node tools/run.mjs test --project sqlite .full.test.
+        env:
+          HOLDFAST_MISSING_RELEASES: '1'

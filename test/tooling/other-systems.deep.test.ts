@@ -42,6 +42,7 @@ test('on Windows, the files that need a POSIX system are not selected', { timeou
     'tooling/ts-loader',
     'cli/run.test',
     'package/package.test',
+    'redis/once.test',
     'sqlite/store.test',
   ]
   const listed = execFileSync(
@@ -52,7 +53,10 @@ test('on Windows, the files that need a POSIX system are not selected', { timeou
       encoding: 'utf8',
     },
   )
-  expect(listed.match(/\S+\.test\.ts/g)).toEqual(['test/tooling/test-tally.test.ts'])
+  expect(listed.match(/\S+\.test\.ts/g)?.sort()).toEqual([
+    'test/stores/sql/sqlite/store.test.ts',
+    'test/tooling/test-tally.test.ts',
+  ])
 })
 
 test("Git's Windows default of core.autocrlf does not change the line endings", () => {

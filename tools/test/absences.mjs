@@ -20,7 +20,8 @@ const FOLDER_REQUIREMENTS = [
       'they use signals, shell programs, symbolic links or POSIX paths, or delete open files. WSL runs them',
     files: [
       'test/e2e/{cli,demo,package}/**',
-      'test/stores/**',
+      'test/stores/{redis,zookeeper}/**',
+      'test/stores/sql/!(sqlite)/**',
       '.cache/test/stores/**',
       'test/tooling/{manual-links,redis-server-tool,support-*,test-record,ts-loader}.test.ts',
       'test/unit/stores/address/sqlite.test.ts',
@@ -31,7 +32,7 @@ const FOLDER_REQUIREMENTS = [
     name: 'libsql',
     isMet: () => canLoad('libsql'),
     reason: 'the package has no binary for this system',
-    files: ['test/stores/sql/sqlite/**', 'test/e2e/package/examples.test.ts'],
+    files: ['test/contract/sqlite.test.ts', 'test/stores/sql/sqlite/**', 'test/e2e/package/examples.test.ts'],
   },
 ]
 

@@ -1,5 +1,6 @@
 // Runs the tests. The last line of output has the totals.
 //   (no arguments)                       the quick run
+//   --integration                        the part of --full that needs no server but Redis, for any system
 //   --full [tests | safety]              the tests of the gate that the quick run omits
 //   --deep [tests | safety | search]     the tests that the gate omits
 //   --releases                           the tests of earlier releases, from all tiers
@@ -29,6 +30,7 @@ import {
   PROGRAM_PROJECTS,
   runDeepTests,
   runFullTests,
+  runIntegrationTests,
   runQuickTests,
   USE_LIBSQL,
 } from './tiers.mjs'
@@ -36,6 +38,7 @@ import { projectFlags } from './vitest.mjs'
 
 /** The parts that can be run alone, for each mode that takes no test filter. */
 const PARTS = new Map([
+  ['--integration', []],
   ['--full', ['tests', 'safety']],
   ['--deep', ['tests', 'safety', 'search']],
   ['--releases', []],
@@ -110,6 +113,9 @@ for (const { name, reason, files } of findUnmetRequirements())
 switch (mode) {
   case undefined:
     await runQuickTests()
+    break
+  case '--integration':
+    await runIntegrationTests()
     break
   case '--full':
     await runFullTests(parts)

@@ -38,11 +38,17 @@ const SEARCH_SECONDS = 180
 
 const shapeFlags = (shapes) => shapes.flatMap((shape) => ['--shape', shape])
 
+/** Runs the files named `name.test.ts` in test/unit and test/contract. */
 export async function runQuickTests() {
-  await runVitestStep('quick run', projectFlags([...LIBRARY_PROJECTS, ...PROGRAM_PROJECTS]), {
-    HOLDFAST_TESTS: 'quick',
-  })
+  await runVitestStep('quick run', projectFlags(['holdfast']), { HOLDFAST_TESTS: 'quick' })
   if (!IS_CI) tally.leaveOut('the slower tests', 'npm run test:full')
+}
+
+/** Runs the other files named `name.test.ts` that need no server but Redis. They use this Node, on any system. */
+export async function runIntegrationTests() {
+  await runVitestStep('integration tests', projectFlags([...LIBRARY_PROJECTS, ...PROGRAM_PROJECTS]), {
+    HOLDFAST_TESTS: 'integration',
+  })
 }
 
 /**
@@ -53,7 +59,10 @@ export async function runFullTests(parts) {
   const stores = await provideStores()
   // The safety run comes first, because the static checks of .ci/run use the processor time that it leaves.
   if (parts.includes('safety')) await runGateSafety(stores)
-  if (parts.includes('tests')) await runGateLanes(stores)
+  if (parts.includes('tests')) {
+    await runIntegrationTests()
+    await runGateLanes(stores)
+  }
   for (const suite of LEFT_TO_DEEP_RUN) tally.leaveOut(suite, 'npm run test:deep')
 }
 

@@ -1,8 +1,7 @@
-// `npm run test:watch`: runs vitest in watch mode. The arguments go to vitest; without any, it runs the quick tests
-// of the library. The other quick tests use a build, which an edit does not change.
+// `npm run test:watch`: runs vitest in watch mode. The arguments go to vitest; without any, it runs the quick tests.
 import { runNode, VITEST_CLI } from './vitest.mjs'
 
 const args = process.argv.slice(2)
 process.exitCode = await (args.length > 0
   ? runNode([VITEST_CLI, 'watch', ...args])
-  : runNode([VITEST_CLI, 'watch', '--project=holdfast', '--project=sqlite'], { HOLDFAST_TESTS: 'quick' }))
+  : runNode([VITEST_CLI, 'watch', '--project=holdfast'], { HOLDFAST_TESTS: 'quick' }))

@@ -2,7 +2,7 @@
 import { describe, test } from 'vitest'
 import { EXAMPLES, needsDatabase, runExample } from '../../../tools/test/examples.mjs'
 
-/** A representative sample for the quick test run. */
+/** A representative sample for the gate. */
 const SAMPLE = ['cache-rebuild.ts', 'cron-job-once.ts', 'first-lock.mjs']
 
 /** Declares the tests for the sample or for the remaining examples. */
