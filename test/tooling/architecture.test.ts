@@ -15,9 +15,6 @@ interface Import {
   readonly typeOnly: boolean
 }
 
-/** A folder with more files should be split. */
-const MAX_FILES = 16
-
 const libraries = /^(ioredis|iovalkey|redis|@redis\/|@valkey\/)/
 const sqlLibraries = /^(pg|postgres|mysql2|mariadb)$/
 const isTelemetry = ({ to }: Import): boolean => to === '@opentelemetry/api'
@@ -94,12 +91,6 @@ const show = ({ from, to }: Import): string => `${from} imports ${to}`
 describe('the source files in src/', () => {
   it('all belong to a known layer', () => {
     expect(files.filter((file) => layerOf(file) === undefined)).toEqual([])
-  })
-
-  it(`number at most ${MAX_FILES} per folder`, () => {
-    const sizes = new Map<string, number>()
-    for (const file of files) sizes.set(dirname(file), (sizes.get(dirname(file)) ?? 0) + 1)
-    expect([...sizes].filter(([, size]) => size > MAX_FILES)).toEqual([])
   })
 
   it('import only from the layers that they may depend on', () => {

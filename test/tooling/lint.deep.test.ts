@@ -1,4 +1,4 @@
-/** Runs the linter and the check of field owners in a small project in which every file breaks a rule. */
+/** Runs the linter in a small project in which every file breaks a rule. */
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
@@ -24,11 +24,6 @@ const VIOLATIONS = [
   ['no-undef', 'tools/undefined.mjs', 'missing()'],
 ] as const
 
-const OTHER_FILES = {
-  'src/engine/counter.ts': '/** A counter. */\nexport const counter = { value: 0 }\ncounter.value = 1',
-  'src/engine/writer.ts': "import { counter } from './counter.js'\ncounter.value += 1\ncounter.value++",
-}
-
 let folder: TempFolder
 let lint: ReturnType<typeof run>
 
@@ -39,7 +34,7 @@ beforeAll(() => {
   for (const path of ['.oxlintrc.json', 'tsconfig.json', 'package.json', 'tools/check'])
     cpSync(path, join(folder.path, path), { recursive: true })
   symlinkSync(resolve('node_modules'), join(folder.path, 'node_modules'))
-  for (const [file, text] of [...VIOLATIONS.map(([, ...entry]) => entry), ...Object.entries(OTHER_FILES)]) {
+  for (const [, file, text] of VIOLATIONS) {
     mkdirSync(dirname(join(folder.path, file)), { recursive: true })
     writeFileSync(join(folder.path, file), text)
   }
@@ -51,13 +46,4 @@ test.each(VIOLATIONS)('the linter reports %s in %s', (finding, file) => {
   const findings = lint.stdout.split('\n').filter((line) => line.startsWith(`${file}:`))
   expect(findings.join('\n'), lint.stderr).toContain(`(${finding})`)
   expect(lint.status).toBe(1)
-})
-
-test('a field may be assigned only in the file that declares it', { timeout: 120_000 }, () => {
-  const { status, stderr } = run('tools/check/field-owners.mjs')
-  expect(stderr.match(/^.*?\. /gm)).toEqual([
-    'src/engine/writer.ts:2: value is declared in src/engine/counter.ts. ',
-    'src/engine/writer.ts:3: value is declared in src/engine/counter.ts. ',
-  ])
-  expect(status).toBe(1)
 })

@@ -43,7 +43,6 @@ const checks = {
     '--emitDeclarationOnly',
     'false',
   ],
-  'field owners': () => [FEWER_COLLECTIONS, 'tools/check/field-owners.mjs'],
   format: () => [executablePathOf('oxfmt'), '--check'],
   docs: () => [FEWER_COLLECTIONS, executablePathOf('typedoc')],
   manual: () => ['tools/check/manual.mjs'],

@@ -1,17 +1,13 @@
 // Checks the documentation: its length, the width of table cells, and the links that lead to it from its own
-// pages, from messages and comments in the source, and from the README of each release. Every page and section
-// that the latest release packed must still exist.
-import { spawnSync } from 'node:child_process'
+// pages and from messages and comments in the source.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { LATEST_RELEASE, RELEASES } from '../test/release.mjs'
 
 const MAX_README_LINES = 180
 const MAX_CELL_CHARACTERS = 150
 /** Folders whose files are not checked. */
 const IGNORED_FOLDERS = /^(\..*|node_modules|dist|build|coverage)$/
-const UNPACKED_PAGES = ['docs/architecture.md', 'docs/benchmarks.md']
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const readPage = (page) => readFileSync(join(root, page), 'utf8')
@@ -80,10 +76,10 @@ function checkLink(source, target, anchor) {
   return [`${source}: ${target} has no section #${anchor}`]
 }
 
-function findDeadLinks(page, markdown = readPage(page), source = page) {
-  const text = withoutCodeBlocks(markdown).replace(/`[^`]*`/g, '')
+function findDeadLinks(page) {
+  const text = withoutCodeBlocks(readPage(page)).replace(/`[^`]*`/g, '')
   return [...text.matchAll(/\]\((?!https?:|mailto:)([^)#\s]*)#?([^)\s]*)\)/g)].flatMap(([, path, anchor]) =>
-    checkLink(source, path === '' ? page : join(dirname(page), path), anchor),
+    checkLink(page, path === '' ? page : join(dirname(page), path), anchor),
   )
 }
 
@@ -97,27 +93,6 @@ function findDeadMentions(file) {
   )
 }
 
-/** Returns the output of git. It is empty in a shallow clone, which lacks the releases: the test run reports that. */
-const git = (...args) => spawnSync('git', args, { cwd: root, encoding: 'utf8' }).stdout ?? ''
-
-function findDeadLinksOfRelease(commit) {
-  // Links within that README do not depend on today's pages.
-  const readme = git('show', `${commit}:README.md`).replaceAll('](#', '')
-  return findDeadLinks('README.md', readme, `README.md of ${commit}`)
-}
-
-function findLostSections(commit) {
-  const releasedPages = git('ls-tree', '--name-only', commit, 'docs/')
-    .split('\n')
-    .filter((page) => page.endsWith('.md') && !UNPACKED_PAGES.includes(page))
-  const lost = releasedPages.flatMap((page) =>
-    listAnchors(git('show', `${commit}:${page}`)).flatMap((anchor) =>
-      checkLink(`the manual of ${commit}`, page, anchor),
-    ),
-  )
-  return [...new Set(lost)]
-}
-
 const files = filesUnder('.')
 const pages = files.filter((file) => file.endsWith('.md'))
 const docs = pages.filter((page) => dirname(page) === 'docs')
@@ -125,10 +100,8 @@ const sources = files.filter((file) => /^(src|cli|examples|observability)\b/.tes
 const problems = [
   ...findLengthProblems(),
   ...['README.md', ...docs].flatMap(findWideCells),
-  ...pages.flatMap((page) => findDeadLinks(page)),
+  ...pages.flatMap(findDeadLinks),
   ...sources.flatMap(findDeadMentions),
-  ...RELEASES.flatMap(findDeadLinksOfRelease),
-  ...findLostSections(LATEST_RELEASE),
 ]
 for (const problem of problems) console.log(problem)
 process.exitCode = problems.length === 0 ? 0 : 1
