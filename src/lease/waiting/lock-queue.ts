@@ -193,7 +193,7 @@ export class LockQueue {
     const newHead = this.#head
     if (newHead === undefined) {
       this.#cooldown?.end()
-      this.#place?.leave(false)
+      this.#place?.leave()
       this.#subscription.unsubscribe()
       this.#dependencies.onEmpty()
     } else {
@@ -249,7 +249,7 @@ export class LockQueue {
     this.#lastRefusal =
       head === undefined || head.group ? undefined : new Busy({ holder: head.owner, ttlMs: leaseMs })
     this.#reserver?.recordSuccess()
-    this.#place?.leave(true)
+    this.#place?.leave()
     if (!this.#isHandOffCommandPending) this.#handOffBudget = undefined
     this.#isHandOffCommandPending = false
     this.#attemptDue = false

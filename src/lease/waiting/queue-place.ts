@@ -74,7 +74,7 @@ export interface QueuePlaceConfig {
  *        │             woken└────────────── another first waiter ──────┴──────────────────────────────┘
  *        └──join──▶ first ◀┘
  *
- * A grant leads back to `outside`. A stalled waiter ignores the queue, and skips those ahead once it is granted.
+ * A grant leads back to `outside`. A stalled waiter ignores the queue, and skips those ahead when it leaves.
  *
  * On a [brisk lock](./brisk-locks.ts), the releases would wake every process many times for nothing. There a waiter
  * joins at once, and subscribes to them only if its turn is late or its early attempts have failed.
@@ -204,12 +204,12 @@ export class QueuePlace {
   }
 
   /** Gives up the place, because the lock was granted or no caller is left. */
-  leave(isGranted: boolean): void {
+  leave(): void {
     if (this.#state === UNREFUSED) return
     const { runtime, name } = this.#config
     const wasShort = runtime.clock.now() - this.#wokenAtMs <= BRISK_ROUND_TRIPS * this.#roundTripMs
     recordTurn(runtime, name, wasShort && this.#mostAhead >= MIN_CROWD)
-    const action = isGranted && (this.#state.kind === 'stalled' || this.#seemsIdle) ? 'skip' : 'leave'
+    const action = this.#state.kind === 'stalled' || this.#seemsIdle ? 'skip' : 'leave'
     // A join that is sent again, as after NOSCRIPT, could pass the leave and put the entry back.
     if (this.#joining !== undefined) abandon(this.#joining)
     this.#joining = undefined

@@ -204,6 +204,14 @@ export function queueSuite(spec: FleetSpec): void {
       expect(fleet.grants.map(({ waitedMs }) => waitedMs > HAND_OVER_MS)).toEqual([true, false])
     })
 
+    scenario('lets calls with a short signal clear a dead waiter away', async (fleet) => {
+      await freezeFirstWaiter(fleet)
+      const member = await fleet.add('w')
+      const call = () => member.call(0, { signal: member.process.run(() => AbortSignal.timeout(300)) })
+      await call()
+      expect([await call(), await call()]).toEqual(['served', 'served'])
+    })
+
     scenario('restores the order after the queue was deleted', async (fleet) => {
       const { holder, release } = await fleet.hold()
       const calls = await fleet.lineUp(await fleet.addMany('w', 5))
