@@ -1,4 +1,5 @@
 import type { Clock, Timer } from '../../util/clock.js'
+import { setReplyTimer } from '../../util/timeouts.js'
 import { Interrupt } from './interrupt.js'
 
 /** How long to sleep, and how to be woken early. */
@@ -8,6 +9,8 @@ export interface SleepOptions<WakeValue> {
   readonly ms: number
   /** Whether the timer keeps the process alive. @defaultValue true */
   readonly keepAlive?: boolean
+  /** Whether the sleeper needs a reply that is on its way. After a stall, it then gets time to read it. */
+  readonly awaitsReply?: boolean
   /**
    * Receives the function that wakes the sleeper. Returns a cleanup function, called as soon as the sleep
    * ends.
@@ -21,7 +24,7 @@ export interface SleepOptions<WakeValue> {
  */
 export function sleep<WakeValue = never>(
   call: Interrupt,
-  { clock, ms, keepAlive = true, wakeable }: SleepOptions<WakeValue>,
+  { clock, ms, keepAlive = true, awaitsReply = false, wakeable }: SleepOptions<WakeValue>,
 ): Promise<WakeValue | 'timeout' | 'interrupted'> {
   return new Promise((resolve) => {
     let timer: Timer | undefined = undefined
@@ -38,7 +41,10 @@ export function sleep<WakeValue = never>(
     const onTimeout = (): void => {
       settle('timeout')
     }
-    if (ms !== Infinity) timer = clock.setTimer(onTimeout, Math.max(0, ms), keepAlive)
+    if (ms !== Infinity)
+      timer = awaitsReply
+        ? setReplyTimer(onTimeout, Math.max(0, ms), { clock, keepAlive })
+        : clock.setTimer(onTimeout, Math.max(0, ms), keepAlive)
     cleanUp = wakeable?.(settle)
     call.listen(onInterrupt)
   })
@@ -83,10 +89,11 @@ export class Sleepers<C extends Interrupt, WakeValue> {
   }
 
   /** Puts a call to {@link sleep} until it is woken, for at most `ms`. */
-  sleep(call: C, ms: number): Promise<WakeValue | 'timeout' | 'interrupted'> {
+  sleep(call: C, ms: number, awaitsReply = false): Promise<WakeValue | 'timeout' | 'interrupted'> {
     return sleep<WakeValue>(call, {
       clock: this.#clock,
       ms,
+      awaitsReply,
       wakeable: (wake) => {
         this.#wakeFunctionByCall.set(call, wake)
         return () => {

@@ -99,7 +99,7 @@ export class LatchQueue {
   async wait(waiter: LatchCall): Promise<boolean> {
     const { clock, commands } = this.#runtime
     const deadlineMs = Math.max(waiter.deadlineMs, waiter.attemptDeadline(commands.timeoutMs))
-    const pendingOutcome = this.#sleepers.sleep(waiter, deadlineMs - clock.now())
+    const pendingOutcome = this.#sleepers.sleep(waiter, deadlineMs - clock.now(), true)
     this.#pollTimer.request()
     this.#readOrSchedulePoll()
     const outcome = await pendingOutcome

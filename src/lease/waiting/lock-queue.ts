@@ -174,7 +174,7 @@ export class LockQueue {
    * Resolves to `turn` when the caller has become first in the queue, or when `wakeAll` has woken it.
    */
   waitForTurn(call: LockCall): Promise<WakeReason | 'timeout' | 'interrupted'> {
-    return this.#sleepingFollowers.sleep(call, call.remainingMs)
+    return this.#sleepingFollowers.sleep(call, call.remainingMs, !this.#outage.hasOutcome)
   }
 
   /** Removes the caller. The next caller becomes the head; if there is none, the subscription ends. */

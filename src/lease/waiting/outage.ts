@@ -9,6 +9,11 @@ import { isRetryable, noReplyError, withEndpoint } from '../commands/failures.js
  */
 export const UNRESPONSIVE_AFTER_MS = 500
 
+/** Whether the call has waited that long. Any time beyond its `waitTime` was a stall of this process. */
+export function hasWaitedForReply({ waitedMs, options }: Call): boolean {
+  return Math.min(waitedMs, options.waitTimeMs) >= UNRESPONSIVE_AFTER_MS
+}
+
 /**
  * Why a queued caller is woken: it may make an attempt, or the outage has lasted too long to keep waiting.
  */
@@ -102,7 +107,7 @@ export class Outage<E = unknown> {
     if (call.fired) throw call.reason
     if (this.#lastError !== undefined) throw this.#lastError as unknown
     // The call has spent all its time behind a first attempt that still has no reply, so the lock may well be free.
-    if (!this.#hasReplied && call.turnAtMs === undefined && call.waitedMs >= UNRESPONSIVE_AFTER_MS)
+    if (!this.#hasReplied && call.turnAtMs === undefined && hasWaitedForReply(call))
       throw withEndpoint(noReplyError(), this.#runtime.commands.engine)
   }
 

@@ -1,6 +1,6 @@
 /** Node runs timers before it reads sockets, so a stall of the event loop must not be blamed on the server. */
 import { describe, expect, test } from 'vitest'
-import { RedisGuard } from '../../../src/index.js'
+import { RedisGuard, type Holdfast } from '../../../src/index.js'
 import { currentSimulation } from '../../sim/core/simulation.js'
 import { simulateEachTest } from '../../sim/each-test.js'
 import { openFixture } from '../support/fixture.js'
@@ -24,6 +24,26 @@ describe('a stall that outlasts the timeout', () => {
     await value.write(1, 'first')
     await stallDuring(value.write(2, 'second'))
     expect(await value.read(2)).toBe('second')
+  })
+
+  test.for([400, 600])('does not fail callers that wait for %i ms behind another one', async (waitTime) => {
+    await using fixture = await openFixture()
+    const [holder, holdfast] = [fixture.holdfast(), fixture.holdfast()]
+    const objectsOf = (instance: Holdfast) => [
+      instance.lock(NAME),
+      instance.multiLock([instance.lock('a'), instance.lock('b')]),
+      instance.permitSemaphore('permits', { permits: 1 }),
+    ]
+    for (const object of objectsOf(holder)) await object.acquire()
+    for (const object of objectsOf(holdfast)) {
+      await object.tryAcquire({ waitTime })
+      const calls = Promise.all([1, 2, 3].map(() => object.tryAcquire({ waitTime })))
+      expect(await stallDuring(calls)).toEqual([null, null, null])
+    }
+    const latch = holdfast.countDownLatch('latch')
+    await latch.trySetCount(1)
+    await latch.tryWait({ waitTime })
+    expect(await stallDuring(latch.tryWait({ waitTime }))).toBe(false)
   })
 
   test('does not fail an attempt of a red lock', async () => {

@@ -6,7 +6,7 @@ import { noReplyError, toUnavailableError, type ServerFailure } from '../../comm
 import type { GroupMember } from '../member.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { typeOf } from '../../targets/target.js'
-import { UNRESPONSIVE_AFTER_MS, type Outage, type WakeReason } from '../../waiting/outage.js'
+import { hasWaitedForReply, type Outage, type WakeReason } from '../../waiting/outage.js'
 
 /** A server failure and the members of a multi-lock that it affects. */
 export interface MemberFailure {
@@ -78,12 +78,16 @@ export class MultiLockQueue {
   async #waitForTurn(waiter: MultiLockWaiter, leave: () => void): Promise<(() => void) | undefined> {
     const { call } = waiter
     beginWait(this.#runtime, call)
-    const wakeReason = await this.#sleepers.sleep(call, call.remainingMs)
+    const wakeReason = await this.#sleepers.sleep(call, call.remainingMs, this.#noAttemptHasFinished)
     if (wakeReason === 'turn') return leave
     if (wakeReason === 'timeout') this.#recordOutageIfTimedOut(waiter)
     leave()
     if (call.fired) throw call.reason
     return undefined
+  }
+
+  get #noAttemptHasFinished(): boolean {
+    return this.#waiters.every(({ outage }) => !outage.hasOutcome)
   }
 
   /** Whether no caller ahead of this waiter needs any of the same locks. */
@@ -117,8 +121,7 @@ export class MultiLockQueue {
       if (outage.hasOutcome) return
       inheritOutage(otherWaiter, waiter)
     }
-    const noAttemptHasFinished = this.#waiters.every((otherWaiter) => !otherWaiter.outage.hasOutcome)
-    if (!noAttemptHasFinished || call.waitedMs < UNRESPONSIVE_AFTER_MS) return
+    if (!this.#noAttemptHasFinished || !hasWaitedForReply(call)) return
     outage.recordFailure(
       { error: toUnavailableError(noReplyError(), call.displayName), members: [] },
       call.startedMs,

@@ -147,7 +147,7 @@ export class PermitQueue {
    * if the call times out, gives up or is interrupted.
    */
   waitForTurn(waiter: PermitWaiter): Promise<WakeReason | 'timeout' | 'interrupted'> {
-    const wakeup = this.#sleepingCallers.sleep(waiter, waiter.remainingMs)
+    const wakeup = this.#sleepingCallers.sleep(waiter, waiter.remainingMs, !this.#outage.hasOutcome)
     this.#subscription.subscribe()
     this.#wakeCallersAndUpdateTimer()
     return wakeup
