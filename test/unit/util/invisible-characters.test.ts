@@ -12,13 +12,13 @@ test('up to ten names with an invisible character get one warning each, and are 
   expect(warnings.map(([, name]) => name)).toEqual([
     String.raw`lock\u{d}`,
     String.raw`\u{feff}readWriteLock`,
-    String.raw`leader\u{a}`,
+    String.raw`leader\u{a0}`,
     String.raw`semaphore\u{200b}`,
     String.raw`permitSemaphore\u{200d}`,
     String.raw`countDownLatch\u{2028}`,
     String.raw`once\u{1b}`,
     String.raw`watch\u{9}`,
-    String.raw`guard\u{202e}`,
+    String.raw`guärd\u{202e}`,
     String.raw`mutex 0\u{0}`,
   ])
   expect(warnings.slice(0, 2).map(([, , found]) => found)).toEqual([
