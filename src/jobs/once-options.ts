@@ -89,7 +89,15 @@ const MAX_EARLY_MS = 1_000
 /** Seconds that are read as milliseconds, and minutes or `20300131` that are read as seconds, all fall before this time. */
 const OLDEST_PLAUSIBLE_TICK_MS = Date.UTC(2000, 0)
 const MAX_WARNED_JOBS = 10
-const warnedJobsByRuntime = new WeakMap<CallRuntime, Set<string>>()
+const DAY_MS = 86_400_000
+const MAX_REMEMBERED_JOBS = 1_000
+
+interface TickHistory {
+  readonly warnedJobs: Set<string>
+  /** The latest `at` of each job, and when it was first given. */
+  readonly latestTicks: Map<string, { readonly atMs: number; readonly sinceMs: number }>
+}
+const historyByRuntime = new WeakMap<CallRuntime, TickHistory>()
 
 /** Validates the options of `cronCoordinator()`. @throws TypeError or RangeError */
 export function checkCoordinatorOptions(options: JobOptions, settings: ResolvedHoldfastOptions): void {
@@ -118,23 +126,37 @@ export function resolveOnceOptions(
   }
 }
 
-/** Warns of an `at` in the wrong unit. Such ticks run at first, and are all skipped once a real time has run. */
+/** Warns of an `at` that is in the wrong unit or never changes. Either makes a job run at first, and then be skipped. */
 export function warnOfOldTick(
   runtime: CallRuntime,
   name: string,
-  { atMs, every }: ResolvedOnceOptions,
+  { atMs, every, attempts }: ResolvedOnceOptions,
 ): void {
-  if (every !== undefined || atMs >= OLDEST_PLAUSIBLE_TICK_MS) return
+  if (every !== undefined) return
+  const history: TickHistory = historyByRuntime.get(runtime) ?? {
+    warnedJobs: new Set(),
+    latestTicks: new Map(),
+  }
+  historyByRuntime.set(runtime, history)
+  const { warnedJobs, latestTicks } = history
+  const warnOnce = (text: string): void => {
+    if (warnedJobs.size < MAX_WARNED_JOBS && addIfNew(warnedJobs, name))
+      warn('HOLDFAST_OLD_TICK', `The tick of '${name}' ${text}`, name)
+  }
+  const nowMs = runtime.clock.wall()
   // A manual clock starts in 1970.
-  if (runtime.clock.wall() < OLDEST_PLAUSIBLE_TICK_MS) return
-  const warnedJobs = warnedJobsByRuntime.get(runtime) ?? new Set<string>()
-  warnedJobsByRuntime.set(runtime, warnedJobs)
-  if (warnedJobs.size >= MAX_WARNED_JOBS || !addIfNew(warnedJobs, name)) return
-  warn(
-    'HOLDFAST_OLD_TICK',
-    `The tick of '${name}' is ${new Date(atMs).toJSON()}, which is probably a mistake. Once the job has run for a real time, such ticks are skipped. The at option takes a Date or epoch milliseconds, and --at takes Unix seconds or a date such as 2030-01-31`,
-    name,
-  )
+  if (atMs < OLDEST_PLAUSIBLE_TICK_MS && nowMs >= OLDEST_PLAUSIBLE_TICK_MS)
+    warnOnce(
+      `is ${new Date(atMs).toJSON()}, which is probably a mistake. Once the job has run for a real time, such ticks are skipped. The at option takes a Date or epoch milliseconds, and --at takes Unix seconds or a date such as 2030-01-31`,
+    )
+  const latest = latestTicks.get(name)
+  if (latest?.atMs !== atMs) {
+    if (latest !== undefined || latestTicks.size < MAX_REMEMBERED_JOBS)
+      latestTicks.set(name, { atMs, sinceMs: nowMs })
+  } else if (attempts === 1 && nowMs - latest.sinceMs >= DAY_MS - MAX_EARLY_MS)
+    warnOnce(
+      `is still ${new Date(atMs).toJSON()} after a day, and a tick runs only once. If your scheduler always passes the same time, as Nitro's scheduledTime does, use the every option instead of at`,
+    )
 }
 
 function resolveJobOptions(options: JobOptions, settings: ResolvedHoldfastOptions): ResolvedJobOptions {

@@ -1,9 +1,10 @@
-/** The warning for an `at` that is in the wrong unit. */
+/** The warning for an `at` that is in the wrong unit, or never changes. */
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { ManualClock } from '../../../src/index.js'
 import { inMemory } from '../otel/metrics-collector.js'
 
 const NOW_MS = Date.UTC(2030, 0, 31)
+const DAY_MS = 86_400_000
 
 async function setUp(clock = new ManualClock(NOW_MS)) {
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined)
@@ -40,4 +41,26 @@ test.for([
   const { holdfast, warnings } = await setUp(new ManualClock(wallMs))
   expect(await holdfast.once('report', options, () => 1)).toMatchObject({ ran: true })
   expect(warnings).toEqual([])
+})
+
+test.for([
+  ['warns of the same tick on the next night', 24, () => ({ at: NOW_MS }), 1],
+  ['warns of the same tick every hour for a day', 1, () => ({ at: NOW_MS }), 1],
+  ['does not warn of the same tick with attempts', 24, () => ({ at: NOW_MS, attempts: 2 }), 0],
+  ['does not warn of a window that is longer than a day', 24, () => ({ every: 7 * DAY_MS }), 0],
+  [
+    'does not warn of the start of each day, every hour',
+    1,
+    (nowMs: number) => ({ at: nowMs - (nowMs % DAY_MS) }),
+    0,
+  ],
+] as const)('%s', async ([, hours, optionsAt, count]) => {
+  const clock = new ManualClock(NOW_MS)
+  const { holdfast, warnings } = await setUp(clock)
+  for (let hour = 0; hour <= 24; hour += hours) {
+    await holdfast.once('report', optionsAt(clock.wall()), () => 1)
+    await clock.advance(hours * 3_600_000)
+  }
+  const warning = [expect.stringContaining("'report' is still 2030-01-31T"), { code: 'HOLDFAST_OLD_TICK' }]
+  expect(warnings).toMatchObject(Array.from({ length: count }, () => warning))
 })
