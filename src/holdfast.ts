@@ -779,7 +779,9 @@ export function connect(address: string, options?: HoldfastOptions): Promise<Hol
  * }
  * ```
  */
-export function createHoldfast(address: string, options?: HoldfastOptions): Holdfast
+// TypeScript compares overloads without their type parameter, so a wrapper or mock that takes only a client still fits.
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- see above
+export function createHoldfast<T extends string | object>(address: T, options?: HoldfastOptions): Holdfast
 /**
  * Creates a `Holdfast` on your own client or pool, without I/O. Holdfast never closes the client and does not
  * rely on its settings.
@@ -795,8 +797,11 @@ export function createHoldfast(address: string, options?: HoldfastOptions): Hold
  * const holdfast = createHoldfast(new Redis(), { keyPrefix: 'shop:' })
  * ```
  */
-// oxlint-disable-next-line typescript/unified-signatures -- each form has its own documentation
-export function createHoldfast(client: object, options?: HoldfastOptions): Holdfast
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- as above
+export function createHoldfast<T extends string | object>(
+  client: T & object,
+  options?: HoldfastOptions,
+): Holdfast
 export function createHoldfast(
   addressOrClient: string | object | undefined,
   options?: HoldfastOptions,
