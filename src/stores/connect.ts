@@ -18,6 +18,9 @@ import { deferredBackend } from './deferred-engine.js'
 import { loadSqliteStore, loadSqlStore, loadZooKeeperStore } from './on-demand.js'
 import { rejectInapplicableOptions } from '../options/store-options.js'
 
+const NO_ANSWER_YET =
+  'no server has answered so far. A first call also loads the client and logs in, so allow it more time, or use connect()'
+
 const noop = (): Promise<void> => Promise.resolve()
 
 /**
@@ -59,7 +62,9 @@ export function backendForAddress(url: string, settings: ResolvedHoldfastOptions
     traits: checkStore(url, address, settings),
     connect: (monitor) => connectToTarget(target, monitor),
     explain: (error) =>
-      toConnectError(target, isCause(error, address) ? error : new Error('no server has answered so far')),
+      isCause(error, address)
+        ? toConnectError(target, error)
+        : toConnectError(target, new Error(NO_ANSWER_YET), 'Still connecting'),
   })
 }
 
@@ -114,14 +119,14 @@ async function connectToTarget(target: Target, monitor?: ConnectMonitor): Promis
   }
 }
 
-function toConnectError({ url, address, warnings }: Target, error: unknown): Error {
+function toConnectError({ url, address, warnings }: Target, error: unknown, state = 'Cannot connect'): Error {
   removeSecrets(error, url)
   if (error instanceof TypeError) return error
   const reason = withAdvice(isError(error) ? error.message : String(error))
   // Include the address warnings in the error message. An ignored parameter is a likely cause of the
   // failure, and applications often hide process warnings.
   const message = [
-    `Cannot connect to ${address.display}: ${reason}`,
+    `${state} to ${address.display}: ${reason}`,
     ...plusSignHints(url, reason),
     ...warnings,
   ].join('. ')

@@ -52,7 +52,7 @@ export function firstConnectionSuite(
       await expect(aborted).rejects.toThrow('stopped')
       const limited = holdfast.lock('c').acquire({ waitTime: 100 })
       await expect(limited).rejects.toMatchObject(UNAVAILABLE)
-      await expect(limited).rejects.toThrow(`:${String(proxy.port)}`)
+      await expect(limited).rejects.toThrow(new RegExp(`Still connecting to .*:${String(proxy.port)}`))
       expect(proxy.accepted).toBe(1)
 
       await holdfast.close()

@@ -10,6 +10,8 @@ import { nodeRedisSubscriberFrom } from './node-redis/subscriber.js'
 import { NodeRedisAdapter } from './node-redis/adapter.js'
 import type { ClientAdapter, SubscriberEvents, SubscriberAdapter } from './adapter.js'
 
+const ADDRESS_HINT =
+  "Pass an address, as in createHoldfast('postgres://localhost/shop'), instead of an options object, an ORM's client or Bun.SQL"
 const SUPPORTED_CLIENTS_TEXT =
   'a client of ioredis 5 or 6, of node-redis (the package redis) 5 or 6, of valkey-glide 2, iovalkey or @redis/client, or a pool of pg, postgres or mysql2'
 const SUPPORTED_SUBSCRIBERS_TEXT = 'a client of ioredis 5 or 6, or of node-redis (the package redis) 5 or 6'
@@ -33,7 +35,9 @@ export function createAdapter(client: unknown, clock: Clock = systemClock): Clie
     if (isSupportedNodeRedis(client)) return new NodeRedisAdapter(client, now)
     if (isGlide(client)) return new GlideAdapter(client, now)
   }
-  throw new TypeError(`Expected ${SUPPORTED_CLIENTS_TEXT}, got ${describeUnsupportedClient(client)}`)
+  throw new TypeError(
+    `${ADDRESS_HINT}. Expected ${SUPPORTED_CLIENTS_TEXT}, got ${describeUnsupportedClient(client)}`,
+  )
 }
 
 /** Whether {@link createAdapter} supports this client. */

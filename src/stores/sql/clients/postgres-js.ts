@@ -77,6 +77,8 @@ export class OldPostgresError extends TypeError {}
 export function postgresDriverOf(client: UnknownObject): SqlDriver | undefined {
   const { options } = client
   if (!isObject(options) || !hasMethods(client, ['unsafe', 'reserve', 'listen'])) return undefined
+  // Bun.SQL imitates these methods.
+  if ('adapter' in options && !('PostgresError' in client)) return undefined
   assertVersion4(options)
   const copiedSettings: UnknownObject = Object.fromEntries(
     COPIED_SETTINGS.map((name) => [name, options[name]]),

@@ -93,7 +93,9 @@ describe('`createAdapter`', () => {
   ])('rejects %s with a `TypeError` that describes the value', (value, message) => {
     expect(() => createAdapter(value)).toThrow(TypeError)
     expect(() => createAdapter(value)).toThrow(message)
-    expect(() => createAdapter(value)).toThrow(/Expected a client of ioredis 5 or 6, of node-redis/)
+    expect(() => createAdapter(value)).toThrow(
+      /Pass an address.* Expected a client of ioredis 5 or 6, of node-redis/,
+    )
     expect(() => subscriberFrom(value, NO_EVENTS)).toThrow(TypeError)
   })
 
