@@ -11,6 +11,7 @@ import { KillSwitch } from './kill-switch.js'
 import {
   filterAlive,
   findAwaitedGroups,
+  findDescendantGroups,
   isAlive,
   sharesControlGroup,
   signalAll,
@@ -74,8 +75,7 @@ class Terminator {
   terminate(): void {
     if (this.#terminating) return
     this.#terminating = true
-    adoptAwaitedGroups()
-    signalAll(commandGroups(), 'SIGTERM')
+    signalDescendants('SIGTERM')
     // Send SIGCONT too, because a suspended process cannot handle SIGTERM until it is resumed.
     signalAll(commandGroups(), 'SIGCONT')
     const nowMs = monotonicMs()
@@ -101,7 +101,7 @@ class Terminator {
    * Sends SIGKILL repeatedly until `cancel` is called. A single SIGKILL could miss a newly forked process.
    */
   readonly #kill = (): void => {
-    signalAll(commandGroups(), 'SIGKILL')
+    signalDescendants('SIGKILL')
     this.#schedule(monotonicMs() + POLL_MS, this.#kill)
   }
 
@@ -175,15 +175,20 @@ function forgetEmptyGroups(): void {
 }
 
 /**
- * Adds the groups that the command is waiting for, as in `sh -c 'setsid job'`. Call this before a signal that may
- * kill the shell, because nothing connects the job with the command afterwards.
+ * Adds groups that the command has started, as in `sh -c 'setsid job'`. Call this before a signal that may kill the
+ * shell, because nothing connects the job with the command afterwards.
  */
-function adoptAwaitedGroups(): void {
-  const awaitedGroups = findAwaitedGroups(commandGroups())
-  if (awaitedGroups.length === 0) return
-  setKnownGroups([...knownGroups, ...awaitedGroups])
+function adoptGroups(groups: readonly number[]): void {
+  if (groups.length === 0) return
+  setKnownGroups([...knownGroups, ...groups])
   // The command may survive the signal and outlive these groups.
   setInterval(forgetEmptyGroups, MAX_POLL_MS).unref()
+}
+
+/** Sends a signal to the command and to all of its descendants, whatever their group or session. */
+function signalDescendants(signal: NodeJS.Signals): void {
+  adoptGroups(findDescendantGroups(commandGroups()))
+  signalAll(commandGroups(), signal)
 }
 
 async function start(spec: CommandSpec): Promise<void> {
@@ -207,7 +212,7 @@ async function start(spec: CommandSpec): Promise<void> {
   if (commandExit.code === codeOfSignal('SIGKILL') && (await isCommandOrphaned())) {
     // The command's parent shell was killed, so nothing can report the command's exit code. Kill the command
     // and exit; the main holdfast process then reports the failure.
-    signalAll(commandGroups(), 'SIGKILL')
+    signalDescendants('SIGKILL')
     process.exit(EXIT_CODES.internal)
   }
   const ownIds = [commandGroupId, commandPid]
@@ -282,7 +287,7 @@ async function forwardSignal(signal: NodeJS.Signals): Promise<void> {
     return
   }
   // An adopted group keeps the lock but gets no signal, because scripts use `setsid` to shield a step from it.
-  adoptAwaitedGroups()
+  adoptGroups(findAwaitedGroups(commandGroups()))
   if (isTerminatingSignal) {
     for (const id of new Set([commandGroupId, commandPid])) signalGroup(id, signal)
   } else {

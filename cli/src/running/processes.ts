@@ -124,19 +124,33 @@ export function isAwaitedBy(id: number, pid: number): boolean {
  * is on `setsid job`. Finds nothing without the /proc of this PID namespace.
  */
 export function findAwaitedGroups(ids: readonly number[]): readonly number[] {
-  const processes = listProcesses()
+  return findGroupsBelow(ids, ({ pid, group, parent = -1 }) => pid === group && isBlockedOnOnlyChild(parent))
+}
+
+/**
+ * Returns the ids of the other process groups that have a descendant of a member of the groups or sessions `ids`.
+ * Finds nothing without the /proc of this PID namespace.
+ */
+export function findDescendantGroups(ids: readonly number[]): readonly number[] {
+  // A zombie may be what is left of a daemon's double fork, and then still shares the daemon's group.
+  return findGroupsBelow(ids, (child) => !child.isDead)
+}
+
+function findGroupsBelow(
+  ids: readonly number[],
+  shouldFollow: (child: ProcessInfo) => boolean,
+  processes = listProcesses(),
+): readonly number[] {
   const members = new Set(
     processes
       .filter(({ group, session = -1 }) => ids.includes(group) || ids.includes(session))
       .map(({ pid }) => pid),
   )
   const found = processes
-    .filter(
-      ({ pid, group, parent = -1 }) =>
-        pid === group && !members.has(pid) && members.has(parent) && isBlockedOnOnlyChild(parent),
-    )
-    .map(({ pid }) => pid)
-  return found.length === 0 ? [] : [...found, ...findAwaitedGroups([...ids, ...found])]
+    .filter(({ pid, parent = -1 }) => !members.has(pid) && members.has(parent))
+    .filter(shouldFollow)
+    .map(({ group }) => group)
+  return found.length === 0 ? [] : [...found, ...findGroupsBelow([...ids, ...found], shouldFollow, processes)]
 }
 
 /**

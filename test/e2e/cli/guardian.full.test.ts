@@ -286,6 +286,59 @@ describe('a command that creates its own process group', () => {
   })
 })
 
+describe('when the guardian stops a command', () => {
+  const STEP = `sh -c 'trap "" TERM; echo "pid $$"; exec sleep 60'`
+  const NESTED = `"${process.execPath}" "${PROGRAM}" run`
+
+  /** Takes the lock from a running script, and resolves when holdfast has exited. */
+  async function loseLock(name: string, shell: RunningProcess): Promise<void> {
+    await observer.lock(name).forceRelease()
+    await eventually(() => shell.child.exitCode !== null, 'holdfast exits')
+    expect(shell.child.exitCode).toBe(76)
+  }
+
+  test.for([
+    ['a step in its own session that writes to a pipe', `setsid ${STEP} | cat`],
+    [
+      'a step that Node has detached',
+      `"${process.execPath}" -e 'child_process.spawn("sh", ["-c", process.argv[1]], { detached: true, stdio: "inherit" })' 'echo "pid $$"; exec sleep 60'`,
+    ],
+    [
+      'a step in a group whose leader has ended',
+      `bash -c 'set -m; true | (sleep 0.2; exec "$@")' bash ${STEP}`,
+    ],
+    ['a step that ignores TERM under a nested holdfast', `${NESTED} nested --grace 9 -- ${STEP} | cat`],
+  ] as const)('it also stops %s', async ([name, script]) => {
+    const { shell, pid } = await startIgnoringTerm(name, { script })
+    await loseLock(name, shell)
+    expect(isAlive(pid)).toBe(false)
+  })
+
+  test('it also stops a step that starts during the grace period', async () => {
+    const script = `step() { setsid ${STEP.replace('pid', 'step')} | cat; }; trap step TERM; echo "pid $$"; sleep 60 & wait`
+    const { shell } = await startIgnoringTerm('late step', { script, lease: ['--grace', '3'] })
+    await loseLock('late step', shell)
+    expect(shell.out).toContain('step')
+    expect(isAlive(Number(/step (\d+)/.exec(shell.out)?.[1]))).toBe(false)
+  })
+
+  test('the command of a nested holdfast receives TERM once', async () => {
+    const script = `${NESTED} 'nested once' -- sh -c '${IGNORES_TERM}'; true`
+    const { shell } = await startIgnoringTerm('once', { script, lease: ['--grace', '3'] })
+    await loseLock('once', shell)
+    expect((await shell.ended).out.match(/asked/g)).toEqual(['asked'])
+  })
+
+  test('a daemon that has left the process tree survives', async () => {
+    const script = `setsid -f sh -c 'echo "pid $$"; exec sleep 60'; echo detached; sleep 60`
+    const { shell, pid } = await startIgnoringTerm('daemon', { script })
+    await shell.waitForOutput('detached')
+    await loseLock('daemon', shell)
+    expect(isAlive(pid)).toBe(true)
+    process.kill(pid, 'SIGKILL')
+  })
+})
+
 /** Waits until the parent of a process sleeps, and returns its pid. */
 async function blockedParentOf(pid: number): Promise<number> {
   const parent = Number(await parentOf(pid))
