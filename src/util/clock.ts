@@ -95,13 +95,22 @@ class SystemTimer implements Timer {
   }
 }
 
+function readUptimeMs(): number {
+  try {
+    return uptime() * 1_000
+  } catch {
+    // Some sandboxes deny the call. The wall clock is then the only sign of a suspension.
+    return performance.now()
+  }
+}
+
 /** The default clock, which uses the real time and Node's timers. */
 export const systemClock: Clock = {
   now: () => performance.now(),
   wall: () => Date.now(),
   // Under fake timers, use the fake clock for the uptime too. The real uptime would advance while `now()`
   // stands still, and Holdfast would conclude that the machine had been suspended.
-  uptime: () => (timersAreFake() ? performance.now() : uptime() * 1_000),
+  uptime: () => (timersAreFake() ? performance.now() : readUptimeMs()),
   setTimer: (callback, delayMs, keepAlive) => new SystemTimer(callback, delayMs, keepAlive),
 }
 

@@ -1,4 +1,6 @@
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
+import { syncBuiltinESMExports } from 'node:module'
+import os from 'node:os'
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { ManualClock, systemClock } from '../../../src/util/clock.js'
 
 describe('systemClock timers', () => {
@@ -88,6 +90,19 @@ test('systemClock.now(), wall() and uptime() are in milliseconds and do not go b
   after.forEach((time, i) => {
     expect(time).toBeGreaterThanOrEqual(before[i] ?? NaN)
   })
+})
+
+test('systemClock.uptime() follows the monotonic clock if the system denies the uptime', () => {
+  const denied = vi.spyOn(os, 'uptime').mockImplementation(() => {
+    throw new Error('uv_uptime returned EPERM')
+  })
+  syncBuiltinESMExports()
+  onTestFinished(() => {
+    denied.mockRestore()
+    syncBuiltinESMExports()
+  })
+  const times = [systemClock.now(), systemClock.uptime(), systemClock.now()]
+  expect(times).toEqual([...times].sort((a, b) => a - b))
 })
 
 describe('ManualClock', () => {
