@@ -24,6 +24,12 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/(^~|[/\\]|(^|[/\\])\.\.?)$/, 'names a folder, but must name a file: write sqlite:./locks.db'],
 ]
 
+/** A path such as `C:locks.db` is valid, but relative. */
+const LOST_BACKSLASHES: AddressWarning = {
+  message:
+    'The path has no slash after its drive letter, so programs in different folders do not share locks. If it has lost its backslashes, write it as sqlite:C:/locks/app.db',
+}
+
 /**
  * Parses the text after `sqlite:`. It is a literal path, except that `~/` is the home folder. In the URL form
  * `sqlite:///path`, it is percent-encoded.
@@ -38,5 +44,6 @@ export function parseSqliteAddress(text: string): SqliteAddress {
   const path = process
     .getBuiltinModule('node:path')
     .resolve(home === undefined ? literal : home + literal.slice(1))
-  return { store: 'sqlite', display: `sqlite:${path}`, warnings: [], path }
+  const warnings = /^[a-z]:(?![/\\])/i.test(literal) ? [LOST_BACKSLASHES] : []
+  return { store: 'sqlite', display: `sqlite:${path}`, warnings, path }
 }

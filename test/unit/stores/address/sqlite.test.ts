@@ -4,6 +4,7 @@ import { pathToFileURL } from 'node:url'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { describeAddress } from '../../../../src/index.js'
+import { parseAddress } from '../../../../src/stores/address/address.js'
 
 test.for([
   ['sqlite:locks.db', join(process.cwd(), 'locks.db')],
@@ -36,6 +37,17 @@ test.for([
   ['./locks.db', 'write a SQLite file as sqlite:./locks.db'],
 ] as const)('refuses %j: %s', ([address, reason]) => {
   expect(() => describeAddress(address)).toThrow(reason)
+})
+
+test.for([
+  ['sqlite:C:locksapp.db', 1],
+  ['sqlite:///c:app.db', 1],
+  ['sqlite:C:\\locks\\app.db', 0],
+  ['sqlite:///C:/locks/app.db', 0],
+  ['sqlite:./C:locksapp.db', 0],
+] as const)('%j has %i warnings of lost backslashes', ([address, count]) => {
+  const { warnings } = parseAddress(address)
+  expect(warnings.filter(({ message }) => message.includes('backslashes'))).toHaveLength(count)
 })
 
 test('refuses any text with a TypeError, or reads the same path from its file URL', () => {
