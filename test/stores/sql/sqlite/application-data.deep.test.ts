@@ -4,6 +4,7 @@ import { text } from 'node:stream/consumers'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { ensureBetterSqlite3 } from '../../../../tools/servers/better-sqlite3.mjs'
 import { ensureRuntime } from '../../../../tools/servers/runtimes.mjs'
+import { requirePosix } from '../../../support/requirements.js'
 import { lockFileForTest, openRaw } from './lock-file.js'
 import { bundlePrograms } from './programs.js'
 
@@ -17,6 +18,7 @@ let node: string
 let betterSqlite3: string
 
 beforeAll(async () => {
+  requirePosix()
   node = await ensureRuntime('node24')
   betterSqlite3 = await ensureBetterSqlite3(13)
 })

@@ -13,11 +13,11 @@ import { syncBuiltinESMExports } from 'node:module'
 import { join, relative } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
-import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Holdfast, UnavailableError } from '../../../../src/index.js'
 import { ManualClock } from '../../../../src/util/clock.js'
 import { eventually } from '../../../support/eventually.js'
-import { requireLinux } from '../../../support/requirements.js'
+import { requireLinux, requirePosix } from '../../../support/requirements.js'
 import { connect, lockFileForTest, openRaw } from './lock-file.js'
 
 async function expectRefusal(url: string, reason: string): Promise<void> {
@@ -47,6 +47,7 @@ function reportFileSystem(folder: string, type: number): void {
 
 describe('connecting', () => {
   test('reaches one lock through relative paths, URLs and symbolic links, even before the file exists', async () => {
+    requirePosix()
     const folder = join(lockFileForTest().folder, 'my app')
     const path = join(folder, 'my locks.db')
     mkdirSync(folder)
@@ -64,7 +65,8 @@ describe('connecting', () => {
 
   test('refuses a missing folder and a folder in place of the file, and creates nothing', async () => {
     const { folder } = lockFileForTest()
-    await expectRefusal(`sqlite:${folder}/missing/locks.db`, `The folder ${folder}/missing does not exist`)
+    const missing = join(folder, 'missing')
+    await expectRefusal(`sqlite:${join(missing, 'locks.db')}`, `The folder ${missing} does not exist`)
     await expectRefusal(`sqlite:${folder}`, 'The path is not a regular file')
     expect(readdirSync(folder)).toEqual([])
   })
@@ -170,6 +172,8 @@ describe('connecting', () => {
 })
 
 describe('a file that disappears while in use', () => {
+  beforeEach(requirePosix)
+
   const replace = (path: string): void => {
     writeFileSync(`${path}.new`, '')
     renameSync(`${path}.new`, path)

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import type { Holdfast, WaitOptions } from '../../../../src/index.js'
 import { eventually } from '../../../support/eventually.js'
+import { requirePosix } from '../../../support/requirements.js'
 import { connect, lockFileForTest, openRaw } from './lock-file.js'
 import { bundlePrograms, kill, startProgram } from './programs.js'
 
@@ -139,6 +140,7 @@ describe('when the process of a holder has ended', () => {
 
 describe('a live holder keeps its lock', () => {
   test('while it is stopped', async () => {
+    requirePosix()
     const { path, url } = lockFileForTest()
     const [holdfast, holder] = [await connect(url), await startHolder(path, ['lock'])]
     // The holder writes its identity after the grant, and must not be stopped in that write.
@@ -151,6 +153,7 @@ describe('a live holder keeps its lock', () => {
   })
 
   test('after it has read the lock folder', async () => {
+    requirePosix()
     const folder = join(lockFileForTest().folder, 'app')
     mkdirSync(folder)
     const holdfast = await connect(`sqlite:${folder}/locks.db`)

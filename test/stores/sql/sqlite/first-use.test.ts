@@ -5,6 +5,7 @@ import { engineOf } from '../../../contract/latency-environment.js'
 import { startForSuite } from '../../../contract/servers.js'
 import { sqlEnvironment } from '../../../contract/sql-environment.js'
 import { eventually } from '../../../support/eventually.js'
+import { requirePosix } from '../../../support/requirements.js'
 import { lockFileForTest, openRaw, TempLockFile } from './lock-file.js'
 
 const file = startForSuite(() => Promise.resolve(new TempLockFile()))
@@ -22,6 +23,7 @@ test('the first call creates the file, and its hold ends with the process like a
 })
 
 test('a holder learns that the file was deleted', async () => {
+  requirePosix()
   const lockFile = lockFileForTest()
   const { signal } = await unconnected(lockFile.url).lock('deleted').acquire()
   await lockFile.stop()

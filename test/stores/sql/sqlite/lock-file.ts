@@ -24,7 +24,12 @@ export class TempLockFile implements AsyncDisposable {
   }
 
   stop(): Promise<void> {
-    rmSync(this.folder, { recursive: true, force: true })
+    try {
+      rmSync(this.folder, { recursive: true, force: true })
+    } catch (error) {
+      // Windows cannot delete a database that libsql, or a process that was just killed, still has open.
+      if (process.platform !== 'win32') throw error
+    }
     return Promise.resolve()
   }
 

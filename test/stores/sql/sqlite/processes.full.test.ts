@@ -11,6 +11,7 @@ import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { MAX_LOG_BYTES } from '../../../../src/stores/sql/sqlite/file.js'
 import { TrackedPromise } from '../../../contract/concurrency.js'
 import { lifetimeTests } from '../../../support/lifetime.suite.js'
+import { requireLinux, requirePosix } from '../../../support/requirements.js'
 import { connect, lockFileForTest, openRaw, TempLockFile } from './lock-file.js'
 import { bundlePrograms, startProgram } from './programs.js'
 
@@ -75,6 +76,7 @@ test('the log stays small while several processes write without a pause', async 
 })
 
 test('a process that stops in the middle of a write blocks writers until it is killed, and its write is undone', async () => {
+  requirePosix()
   const { path, url } = lockFileForTest()
   const holdfast = await connect(url)
   await holdfast.lock('held').acquire({ leaseTime: 600_000 })
@@ -96,6 +98,7 @@ test('a process that stops in the middle of a write blocks writers until it is k
 })
 
 test('a holder does not look dead from a pid namespace in which its pid is missing', async () => {
+  requireLinux()
   const { path } = lockFileForTest()
   await startProgram([programOf('holder'), path, 'lock'])
   const inNamespace = ['--map-root-user', '--pid', '--fork', process.execPath, programOf('holder')]
@@ -103,6 +106,7 @@ test('a holder does not look dead from a pid namespace in which its pid is missi
 })
 
 test('a file that is mounted without its folder gets a warning and a finding', async () => {
+  requireLinux()
   const { folder, path } = lockFileForTest()
   const mounted = join(folder, 'my locks.db')
   for (const file of [path, mounted]) writeFileSync(file, '')
@@ -114,6 +118,7 @@ test('a file that is mounted without its folder gets a warning and a finding', a
 })
 
 test('a holder does not look dead to another user', async () => {
+  requirePosix()
   const { folder, path } = lockFileForTest()
   writeFileSync(path, '')
   chmodSync(folder, 0o777)
@@ -123,6 +128,7 @@ test('a holder does not look dead to another user', async () => {
 })
 
 test('errors about permissions name the file, its owner and the remedy', async () => {
+  requirePosix()
   const { folder } = lockFileForTest()
   const paths = ['file.db', 'log.db', 'folder/locks.db', 'closed/inner/locks.db'].map((name) =>
     join(folder, name),
@@ -155,6 +161,7 @@ test('errors about permissions name the file, its owner and the remedy', async (
 })
 
 test('a process whose log has vanished after it copied its folder is told of that cause', async () => {
+  requirePosix()
   const { path, url } = lockFileForTest()
   writeFileSync(`${path}.count`, '0')
   const holdfast = await connect(url)
@@ -168,6 +175,7 @@ test('a process whose log has vanished after it copied its folder is told of tha
 })
 
 test('a full disk and read-only files cause errors that name them, and damage nothing', async () => {
+  requireLinux()
   const args = ['--map-root-user', '--mount', process.execPath, programOf('limits'), lockFileForTest().folder]
   const matching = (pattern: RegExp): unknown => expect.stringMatching(pattern)
   expect(JSON.parse((await run('unshare', args)).stdout)).toEqual({

@@ -14,6 +14,8 @@ export function bundlePrograms<Name extends string>(...names: readonly Name[]): 
     symlinkSync(
       join(createRequire(import.meta.url).resolve('libsql'), '../..'),
       join(temp.folder, 'node_modules'),
+      // Unlike a symbolic link, a junction needs no privilege on Windows. Other systems ignore the type.
+      'junction',
     )
     await build({
       entryPoints: names.map((name) => join(import.meta.dirname, `${name}.program.ts`)),
