@@ -43,6 +43,7 @@ export const FINDING_CODES = [
   'multi-primary',
   'no-persistence',
   'no-quorum',
+  'no-release-on-exit',
   'no-replica',
   'not-primary',
   'not-told',

@@ -285,6 +285,8 @@ export interface SqliteFacts {
   readonly logBytes: number
   /** Whether the file is mounted without its folder. */
   readonly isMountedAlone: boolean
+  /** Set if other processes could not tell that this one has ended. */
+  readonly lacksReleaseOnExit?: boolean
   /** The number of hard links to the file. */
   readonly linkCount: number
   /** The tables in the file that Holdfast has not created. */

@@ -52,5 +52,11 @@ export function checkSqlite(facts: SqliteFacts, finding: FindingFactory): readon
         consequence: 'after a reboot, fencing tokens start again from 1.',
         remedy: 'if you use fenced locks, put the file on a disk.',
       }),
+    facts.lacksReleaseOnExit === true &&
+      finding('note', 'no-release-on-exit', {
+        what: "Release on exit is unavailable, because this process cannot identify the system's process table.",
+        consequence: 'if it dies, its locks stay taken until their TTL ends.',
+        remedy: 'on Linux, let it read /proc. Otherwise, lower lockWatchdogTimeout if that is too long.',
+      }),
   ].filter((item) => item !== false)
 }

@@ -7,6 +7,7 @@ import { errorMessageOf } from '../doctor/query.js'
 import type { SqliteConnection } from './connection.js'
 import { OTHER_TABLES } from './other-data.js'
 import { describeFileSystem, isMountedAlone } from './paths.js'
+import { ownProcessId } from './processes.js'
 
 /** Collects the facts about a lock file, and closes the connection. Never rejects. */
 export async function collectFileFacts(
@@ -30,6 +31,7 @@ export async function collectFileFacts(
       ...describeFileSystem(dirname(realPath)),
       logBytes: statSync(`${realPath}-wal`, { throwIfNoEntry: false })?.size ?? 0,
       isMountedAlone: isMountedAlone(realPath),
+      lacksReleaseOnExit: ownProcessId() === undefined,
       linkCount: stats?.nlink ?? 0,
       otherTables: otherTables.rows.map(([name]) => printable(String(name))),
       missingTable: rows.length === 0 && !createTable ? table.name : undefined,

@@ -26,6 +26,7 @@ import { systemClock } from '../../../../src/util/clock.js'
 import { TrackedPromise } from '../../../contract/concurrency.js'
 import { engineOf } from '../../../contract/latency-environment.js'
 import { eventually } from '../../../support/eventually.js'
+import { requirePosix } from '../../../support/requirements.js'
 import { MetricsCollector } from '../../../unit/otel/metrics-collector.js'
 import { connect, lockFileForTest, openRaw } from './lock-file.js'
 
@@ -309,6 +310,7 @@ describe('a waiter', () => {
 
 describe('the -wake file', () => {
   test('gets the mode of the lock file despite the umask, so that other users can signal', () => {
+    requirePosix()
     const { path } = lockFileForTest()
     writeFileSync(path, '')
     chmodSync(path, 0o666)
@@ -317,6 +319,7 @@ describe('the -wake file', () => {
   })
 
   test('never changes the target of a symbolic link in its place', () => {
+    requirePosix()
     const { folder, path } = lockFileForTest()
     const target = `${folder}/target`
     writeFileSync(path, '')
@@ -337,6 +340,16 @@ describe('the doctor', () => {
     expect(codesOf(await (await connect(lockFileForTest().url)).doctor())).toEqual([])
   })
 
+  test('notes that release on exit is unavailable, and still reports ok', async () => {
+    const holdfast = await connect(lockFileForTest().url)
+    const note = expect.objectContaining({ code: 'no-release-on-exit', severity: 'note' }) as unknown
+    expect((await holdfast.doctor()).findings).not.toContainEqual(note)
+    vi.spyOn(process, 'platform', 'get').mockReturnValue('freebsd')
+    const { ok, findings } = await holdfast.doctor()
+    expect(findings).toContainEqual(note)
+    expect(ok).toBe(true)
+  })
+
   test('reports a table that may not be created, hard links and a large log', async () => {
     const { path, url } = lockFileForTest()
     const holdfast = await connect(url, { createTable: false })
@@ -347,6 +360,7 @@ describe('the doctor', () => {
   })
 
   test('reports members of a red lock that share a file or the machine', async () => {
+    requirePosix()
     const { path, url } = lockFileForTest()
     symlinkSync(path, `${path}.link`)
     const members = [await connect(url), await connect(`${url}.link`), await connect(`${url}.other`)]
