@@ -27,12 +27,18 @@ const RUNTIMES = {
     packageName: `@deno/${platform}-${arch}${platform === 'linux' ? '-glibc' : ''}`,
     program: 'deno',
   },
+  workerd: {
+    version: '1.20261211.1',
+    printedVersion: '2026-12-11',
+    packageName: `@cloudflare/workerd-${platform}-${arch === 'x64' ? '64' : arch}`,
+    program: 'bin/workerd',
+  },
 }
 
 /**
  * Resolves to the path of a runtime's executable, downloading it if necessary. `HOLDFAST_NODE24`,
- * `HOLDFAST_BUN` and `HOLDFAST_DENO` name an existing executable instead.
- * @param {'node24' | 'bun' | 'deno'} name
+ * `HOLDFAST_BUN`, `HOLDFAST_DENO` and `HOLDFAST_WORKERD` name an existing executable instead.
+ * @param {'node24' | 'bun' | 'deno' | 'workerd'} name
  * @param {NodeJS.ProcessEnv} [env]
  * @returns {Promise<string>}
  */
@@ -52,12 +58,12 @@ export async function ensureRuntime(name, env = process.env) {
   return join(target, runtime.program)
 }
 
-async function download({ version, packageName, program }, target, errorContext) {
+async function download({ version, printedVersion = version, packageName, program }, target, errorContext) {
   const workFolder = createWorkFolder(dirname(target), errorContext)
   try {
     await install(`${packageName}@${version}`, workFolder, errorContext)
     const packageFolder = join(workFolder, 'node_modules', packageName)
-    const pattern = new RegExp(version.replaceAll('.', '\\.'))
+    const pattern = new RegExp(printedVersion.replaceAll('.', '\\.'))
     checkRuns(join(packageFolder, program), { ...errorContext, pattern })
     moveIntoPlace(packageFolder, target, () => isExecutable(join(target, program)))
   } finally {

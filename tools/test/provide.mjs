@@ -66,10 +66,10 @@ export async function selectServerProjects(stores, hasReleases) {
   return { args, env }
 }
 
-/** Downloads Bun and Deno, and returns the variable that makes vitest.config.ts omit an unavailable one. */
+/** Downloads Bun, Deno and workerd, and returns the variable that makes vitest.config.ts omit an unavailable one. */
 export async function provideRuntimes() {
   const missing = []
-  for (const name of ['bun', 'deno'])
+  for (const name of ['bun', 'deno', 'workerd'])
     if ((await tryProvide(`the smoke test on ${name}`, () => ensureRuntime(name))) === undefined)
       missing.push(name)
   return { HOLDFAST_MISSING_RUNTIMES: missing.join(' ') }

@@ -113,7 +113,11 @@ export class Scope {
     let liveReads = reads
     while (liveReads !== undefined && !mayHaveLiveLease(liveReads)) liveReads = liveReads.previous
     const step = appendStep(liveReads, { target, lease: undefined, entry: undefined })
-    this.#storage.enterWith({ entered, reads: step })
+    try {
+      this.#storage.enterWith({ entered, reads: step })
+    } catch {
+      // Cloudflare Workers lack `enterWith`, so the caller's context does not learn of this read lock.
+    }
     return step
   }
 
@@ -123,7 +127,11 @@ export class Scope {
    */
   close(): void {
     this.#closed = true
-    this.#storage.disable()
+    try {
+      this.#storage.disable()
+    } catch {
+      // Cloudflare Workers lack `disable`.
+    }
   }
 }
 
