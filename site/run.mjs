@@ -1,7 +1,7 @@
 // Previews, builds or tests the site, after installing the packages that it needs.
 import { watch } from 'node:fs'
 import { join } from 'node:path'
-import { ensureDependencies } from '../tools/dependencies.mjs'
+import { ensureDependencies, ensureExtras } from '../tools/dependencies.mjs'
 import { root, writeApiReference, writePages } from './pages.mjs'
 
 const site = import.meta.dirname
@@ -34,7 +34,7 @@ if (!Object.hasOwn(commands, name)) {
   console.error(`usage: node site/run.mjs ${Object.keys(commands).join(' | ')}`)
   process.exit(2)
 }
-if (!ensureDependencies() || !ensureDependencies(site)) process.exit(1)
+if (!ensureExtras() || !ensureDependencies(site)) process.exit(1)
 writeApiReference()
 writePages()
 await commands[name](await import('vitepress'))

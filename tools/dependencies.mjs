@@ -1,7 +1,7 @@
 // Ensures that node_modules matches the lock file. Uses only Node.js built-ins, so it runs in a fresh clone.
 import { spawnSync } from 'node:child_process'
-import { existsSync, readFileSync } from 'node:fs'
-import { join, relative } from 'node:path'
+import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
@@ -16,10 +16,34 @@ export function ensureDependencies(folder = root) {
   if (isInstalled(folder)) return true
   const name = join(relative(root, folder), 'node_modules')
   console.error(`holdfast: ${name} does not match the lock file; running npm ci …`)
-  // Skip install scripts. The dependencies need none, and this project's own script would start a build that
-  // many commands do not need.
+  // The dependencies need no install scripts.
   const args = ['ci', '--ignore-scripts', '--include=dev', '--no-audit', '--no-fund', '--no-update-notifier']
   return runNpm(args, folder) && isInstalled(folder)
+}
+
+/**
+ * Installs the project's packages and those of tools/extras, and returns whether that worked. The extras have their own
+ * lock file, so that `npm ci` and an install from a git URL leave them out. They are linked into the project's
+ * node_modules, where tests, examples, earlier releases and the type checker find them like any other package.
+ */
+export function ensureExtras() {
+  if (!ensureDependencies()) return false
+  const extras = join(root, 'tools/extras')
+  const missingNames = Object.entries(readJson(join(extras, 'package.json')).devDependencies)
+    .filter(
+      ([name, version]) => readJson(join(root, 'node_modules', name, 'package.json'))?.version !== version,
+    )
+    .map(([name]) => name)
+  if (missingNames.length === 0) return true
+  if (!ensureDependencies(extras)) return false
+  for (const name of missingNames) {
+    const link = join(root, 'node_modules', name)
+    rmSync(link, { recursive: true, force: true })
+    mkdirSync(dirname(link), { recursive: true })
+    // Unlike a symbolic link, a junction needs no privilege on Windows.
+    symlinkSync(relative(dirname(link), join(extras, 'node_modules', name)), link, 'junction')
+  }
+  return true
 }
 
 function runNpm(args, cwd) {
@@ -37,9 +61,9 @@ function runNpm(args, cwd) {
 }
 
 function isInstalled(folder) {
-  const lockedPackages = readLockFilePackages(join(folder, 'package-lock.json'))
+  const lockedPackages = readJson(join(folder, 'package-lock.json'))?.packages ?? {}
   // npm records the installed packages in this file.
-  const installedPackages = readLockFilePackages(join(folder, 'node_modules', '.package-lock.json'))
+  const installedPackages = readJson(join(folder, 'node_modules', '.package-lock.json'))?.packages ?? {}
   return Object.entries(lockedPackages).every(([path, entry]) => {
     // The other entries are this repository's own packages, which npm only links.
     if (!path.includes('node_modules/')) return true
@@ -50,6 +74,6 @@ function isInstalled(folder) {
   })
 }
 
-function readLockFilePackages(file) {
-  return existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')).packages : {}
+function readJson(file) {
+  return existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : undefined
 }

@@ -2,7 +2,7 @@
 // only Node.js built-ins, so it runs in a fresh clone.
 import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { ensureDependencies } from './dependencies.mjs'
+import { ensureDependencies, ensureExtras } from './dependencies.mjs'
 import { ensureRedisServer } from './servers/redis-server.mjs'
 import { canLoad } from './test/absences.mjs'
 
@@ -87,7 +87,10 @@ async function main([name = '', ...args]) {
     console.error(`usage: node tools/run.mjs ${Object.keys(commands).join(' | ')} [arguments]`)
     return 2
   }
-  if (!ensureDependencies() || (await runProgram(['tools/build/build-lua.mjs'])) !== 0) return 1
+  // The demo and the quick run are a newcomer's first commands, so they do without the packages of tools/extras.
+  const isFirstRun = name === 'demo' || (['test', 'watch'].includes(name) && args.length === 0)
+  const isInstalled = isFirstRun ? ensureDependencies() : ensureExtras()
+  if (!isInstalled || (await runProgram(['tools/build/build-lua.mjs'])) !== 0) return 1
   const extraArgs = command.needsServer(args) ? await provideServer(command, args) : []
   if (extraArgs === undefined) return 1
   if (

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { ensureDependencies } from '../dependencies.mjs'
+import { ensureExtras } from '../dependencies.mjs'
 import { printSummary } from '../test/summary.mjs'
 import { Tally } from '../test/tally.mjs'
 
@@ -87,7 +87,7 @@ if (unknownName !== undefined) {
   console.error(`Unknown check '${unknownName}'. Choose from: ${Object.keys(checks).join(', ')}`)
   process.exit(2)
 }
-if (!ensureDependencies()) process.exit(1)
+if (!ensureExtras()) process.exit(1)
 const tally = new Tally()
 const names = Object.keys(checks).filter(
   (name) => requestedNames.length === 0 || requestedNames.includes(name) !== hasExceptFlag,
