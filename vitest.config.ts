@@ -107,6 +107,8 @@ export default defineConfig({
     sequence: { sequencer: LongFilesFirst },
     // Suppress the output of passing tests, so that the progress lines stay visible.
     silent: 'passed-only',
+    // The reporter names each test that takes longer than this.
+    slowTestThreshold: 10_000,
     // A larger young generation makes V8 collect garbage less often.
     execArgv: ['--no-warnings', '--max-semi-space-size=64'],
     testTimeout: 30_000,
@@ -119,8 +121,6 @@ export default defineConfig({
     // Without this cache, every project and every run compiles src/ again.
     experimental: { fsModuleCache: true },
     setupFiles: [
-      // First, so that its `afterAll` runs last.
-      'test/support/processor-time.ts',
       'test/support/seed.ts',
       'test/support/restore-mocks.ts',
       'test/support/disable-storages.ts',

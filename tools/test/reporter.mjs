@@ -1,35 +1,17 @@
-// A vitest reporter that prints only progress and failures, and saves the results for vitest.mjs.
+// Vitest's default reporter, without the failures that only mean that a server or system is missing. It also saves the
+// results for vitest.mjs, because vitest's JSON report lacks the errors of hooks and the reasons for skipping.
 import { writeFileSync } from 'node:fs'
 import { DefaultReporter } from 'vitest/node'
 import { recordOf } from './test-record.mjs'
 
-/** The minimum time between two progress lines, which keeps the log short. */
-const PROGRESS_INTERVAL_MS = 10_000
-
 export default class Reporter extends DefaultReporter {
-  #fileCounts = { done: 0, all: 0 }
-  #testCount = 0
-  #progressPrintedAt = 0
-
   constructor() {
+    // Runs that share a terminal would overwrite each other's live summaries.
     super({ summary: false })
   }
 
-  onTestRunStart(specifications) {
-    super.onTestRunStart(specifications)
-    this.#fileCounts.all = specifications.length
-    this.#progressPrintedAt = this.start
-  }
-
   onTestModuleEnd(module) {
-    if (module.state() === 'failed' && shouldPrint(module)) super.onTestModuleEnd(module)
-    this.#fileCounts.done += 1
-    this.#testCount += [...module.children.allTests()].length
-    const now = performance.now()
-    if (now - this.#progressPrintedAt < PROGRESS_INTERVAL_MS) return
-    this.#progressPrintedAt = now
-    const { done, all } = this.#fileCounts
-    this.log(` ${formatTime(now - this.start)}  ${done} of ${all} files, ${this.#testCount} tests`)
+    if (shouldPrint(module)) super.onTestModuleEnd(module)
   }
 
   onTestRunEnd(modules, unhandledErrors, reason) {
@@ -41,11 +23,6 @@ export default class Reporter extends DefaultReporter {
     const path = process.env.HOLDFAST_TEST_RECORD
     if (path !== undefined) writeFileSync(path, JSON.stringify(recordOf(modules, unhandledErrors)))
   }
-}
-
-function formatTime(ms) {
-  const seconds = Math.round(ms / 1_000)
-  return `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`
 }
 
 /**

@@ -1,8 +1,7 @@
-// Runs the steps of a test run, and collects their results and times for the summary.
+// Runs the steps of a test run, and collects their results for the summary.
 import { relative } from 'node:path'
 import { HOW_TO_INSTALL } from '../servers/redis-server.mjs'
 import { TEST_REQUIREMENTS } from './absences.mjs'
-import { StepTimes } from './step-times.mjs'
 import { Tally } from './tally.mjs'
 import { runLanes, runNode } from './vitest.mjs'
 
@@ -11,7 +10,6 @@ export const IS_CI = process.env.HOLDFAST_CI === '1'
 export const tally = new Tally({
   strict: IS_CI || ['--deep', '--interop', '--matrix'].includes(process.argv[2]),
 })
-export const stepTimes = new StepTimes()
 
 export function runVitestStep(title, args, env = {}) {
   return runVitestLanes(title, [{ runs: [{ args, env }] }])
@@ -19,7 +17,7 @@ export function runVitestStep(title, args, env = {}) {
 
 export async function runVitestLanes(title, lanes) {
   console.log(`\n== ${title}`)
-  for (const record of await stepTimes.time(title, () => runLanes(lanes))) countResults(record)
+  for (const record of await runLanes(lanes)) countResults(record)
 }
 
 /** Runs TypeScript programs side by side, and counts each as one test. */
@@ -27,7 +25,7 @@ export async function runProgramStep(title, programs, env = {}) {
   console.log(`\n== ${title}`)
   const runProgram = async (args) =>
     tally.addStep(`${title}: ${args.join(' ')}`, (await runNode(['--import', 'tsx', ...args], env)) === 0)
-  await stepTimes.time(title, () => Promise.all(programs.map(runProgram)).then(() => []))
+  await Promise.all(programs.map(runProgram))
 }
 
 function countResults(record) {

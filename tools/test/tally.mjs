@@ -22,7 +22,7 @@ export class Tally {
 
   /**
    * Adds the record of a vitest run.
-   * @param {Omit<TestRecord, 'withoutServer' | 'processorSeconds'>} record
+   * @param {Omit<TestRecord, 'withoutServer'>} record
    */
   add({ passed, skipped, failed, otherErrors }) {
     this.#passedCount += passed

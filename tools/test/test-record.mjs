@@ -15,7 +15,6 @@ import { TEST_REQUIREMENTS } from './absences.mjs'
  * @property {Skip[]} skipped
  * @property {string[]} otherErrors errors outside of any test: a file that does not load, a hook, an unhandled rejection
  * @property {{ file: string, tests: number, missing: string }[]} withoutServer tests that need a missing server, system or package
- * @property {Record<string, number>} processorSeconds by test file: see test/support/processor-time.ts
  */
 
 /**
@@ -46,9 +45,6 @@ export function recordOf(modules, unhandledErrors) {
         missing,
       }))
     }),
-    processorSeconds: Object.fromEntries(
-      modules.map((module) => [module.moduleId, module.meta().processorSeconds ?? 0]),
-    ),
   }
 }
 

@@ -22,7 +22,7 @@ import {
   tryProvide,
   unpackEarlierReleases,
 } from './provide.mjs'
-import { runVitestStep, stepTimes, tally } from './steps.mjs'
+import { runVitestStep, tally } from './steps.mjs'
 import { printSummary } from './summary.mjs'
 import {
   HAS_NODE_SQLITE,
@@ -140,5 +140,5 @@ switch (mode) {
   default:
     await runVitestStep('selected tests', [mode, ...rest])
 }
-printSummary([...stepTimes.summary(), ...tally.summary()])
+printSummary(tally.summary())
 if (!tally.isGreen) process.exitCode = 1

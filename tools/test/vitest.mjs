@@ -80,5 +80,5 @@ async function runLane({ runs, workers }) {
 }
 
 function emptyRecord() {
-  return { passed: 0, skipped: [], failed: [], otherErrors: [], withoutServer: [], processorSeconds: {} }
+  return { passed: 0, skipped: [], failed: [], otherErrors: [], withoutServer: [] }
 }
