@@ -1,5 +1,5 @@
 /**
- * Which shared suite runs on which client or server, and in which run: the quick run, the full run or the deep run.
+ * Which shared suite runs on which client or server, and in which run: the integration tests, the full run or the deep run.
  *
  * Each entry becomes the test file `.cache/test/stores/STORE/TARGET/SUITE[.full|.deep].test.ts`, so entries run in parallel
  * and are selected like any other file: `npm test -- postgres/rows`. `test/stores/STORE/bind.ts` maps the names to code.
@@ -16,13 +16,13 @@ const MYSQL_IN_DEEP_RUN = { full: ['postgres', 'mariadb'], deep: ['mysql'] } as 
 export const BINDINGS = {
   redis: {
     // plan.ts chooses the objects and clients for each topology and run.
-    contract: { quick: TOPOLOGY_NAMES, full: TOPOLOGY_NAMES, deep: TOPOLOGY_NAMES },
-    'red-lock-contract': { quick: ['independent'], full: ['independent'] },
+    contract: { integration: TOPOLOGY_NAMES, full: TOPOLOGY_NAMES, deep: TOPOLOGY_NAMES },
+    'red-lock-contract': { integration: ['independent'], full: ['independent'] },
     adapter: { full: ['ioredis6', 'node-redis6', 'glide'], deep: ['ioredis5', 'node-redis5'] },
     'moving-slot': { full: ['ioredis6', 'node-redis6', 'glide', ...inMatrixRun('ioredis5', 'node-redis5')] },
-    'no-connection': { quick: ['ioredis6'], full: ['ioredis5', 'node-redis5', 'node-redis6', 'glide'] },
-    // The quick run covers waiters for a plain lock, the full run all other waiters.
-    starvation: { quick: ['ioredis6'], full: ['ioredis6'] },
+    'no-connection': { integration: ['ioredis6'], full: ['ioredis5', 'node-redis5', 'node-redis6', 'glide'] },
+    // The integration tests cover waiters for a plain lock, the full run all other waiters.
+    starvation: { integration: ['ioredis6'], full: ['ioredis6'] },
   },
   sql: {
     contract: { full: DATABASES },
@@ -57,7 +57,7 @@ export const BINDINGS = {
 } as const
 
 /** The test run that an entry belongs to. */
-export type Run = 'quick' | 'full' | 'deep'
+export type Run = 'integration' | 'full' | 'deep'
 
 type Table = typeof BINDINGS
 type TargetsOf<Row> = Extract<Row[keyof Row], readonly string[]>[number]

@@ -32,14 +32,14 @@ describe('the contract test plan', () => {
   })
 })
 
-test('the quick test run covers each lock or synchronizer type, each client library and each server topology', () => {
+test('the integration tests cover each lock or synchronizer type, each client library and each server topology', () => {
   const sampled = cells.filter(({ object, client }) => SAMPLE[object] === client)
   expect(sampled.map(({ object }) => object)).toEqual(OBJECT_NAMES)
   expect(new Set(sampled.map(({ client }) => client))).toEqual(new Set(CLIENT_NAMES))
   expect(new Set(sampled.map(({ topology }) => topology))).toEqual(new Set(TOPOLOGY_NAMES))
 })
 
-describe('the quick, full and deep runs together', () => {
+describe('the gate and the deep run together', () => {
   const selected = cells.filter(({ object, client }) =>
     [SAMPLE[object], ...FURTHER_CLIENTS[object]].includes(client),
   )

@@ -75,7 +75,7 @@ export const PLAN: Readonly<Record<ObjectName, readonly TopologyName[]>> = {
   once: ['single', 'cluster', 'sentinel', 'replicas', 'single', 'secure', 'secure'],
 }
 
-/** The client that runs each object in the quick run. */
+/** The client that runs each object in the integration tests. */
 export const SAMPLE: Readonly<Record<ObjectName, ClientName>> = {
   lock: 'ioredis 6',
   mutex: 'node-redis 6',

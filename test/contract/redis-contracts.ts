@@ -59,7 +59,7 @@ export function declareRedisContracts(
 function plannedObjects(client: ClientName, topology: TopologyName, run: Run): readonly ObjectName[] {
   return OBJECT_NAMES.filter((object) => {
     const isPlanned = PLAN[object][CLIENT_NAMES.indexOf(client)] === topology
-    if (isPlanned && SAMPLE[object] === client) return run === 'quick'
+    if (isPlanned && SAMPLE[object] === client) return run === 'integration'
     const place = FURTHER_CLIENTS[object].indexOf(client)
     if (isPlanned && place >= 0) return run === (place === 0 ? 'full' : 'deep')
     return run === 'full' && (IS_FULL_MATRIX || (isPlanned && IS_MATRIX_RUN))
@@ -77,7 +77,7 @@ export function declareRedLockContracts(run: Run): void {
       )
     const isSampled = client.name === 'ioredis 6'
     const isPlanned = IS_MATRIX_RUN ? canBeSimulated(client) : client.name === 'node-redis 6'
-    if (run === 'quick' ? !isSampled : isSampled || !isPlanned) continue
+    if (run === 'integration' ? !isSampled : isSampled || !isPlanned) continue
     describe(`independent servers with ${client.name}`, () => {
       simulateRedis(() => ({ primaries: servers(5) }))
       redLockSuite(() => redLockRedisEnvironment(client, servers(3)))

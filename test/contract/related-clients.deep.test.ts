@@ -19,5 +19,5 @@ if (process.env['HOLDFAST_CLIENTS'] === undefined) {
   }
 } else
   describe.each(TOPOLOGY_NAMES)('%s', (topology) =>
-    declareRedisContracts(topology, ['quick', 'full', 'deep'], RELATED_CLIENTS),
+    declareRedisContracts(topology, ['integration', 'full', 'deep'], RELATED_CLIENTS),
   )

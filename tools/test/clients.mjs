@@ -111,7 +111,7 @@ function argsToSkipUnsupported(folders) {
     titles.push('secure topology with valkey-glide')
   }
   if (require(folders.redis5).createClientPool === undefined) {
-    tally.leaveOut('the pool of the oldest node-redis 5', 'it is faulty before 5.9, which npm test uses')
+    tally.leaveOut('the pool of the oldest node-redis 5', 'it is faulty before 5.9, which the gate uses')
     titles.push('.*node-redis 5 pool')
   }
   return titles.length === 0 ? [] : ['-t', `^(?!${titles.join('|')})`]

@@ -3,7 +3,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 
-/** @typedef {Record<string, Record<string, Partial<Record<'quick' | 'full' | 'deep', readonly string[]>>>>} Bindings */
+/** @typedef {Record<string, Record<string, Partial<Record<'integration' | 'full' | 'deep', readonly string[]>>>>} Bindings */
 
 /**
  * Writes one test file into `.cache/test/stores` for each combination of store, suite and client in
@@ -30,7 +30,7 @@ function testFilesOf(bindings) {
     Object.entries(suites).flatMap(([suite, runs]) =>
       Object.entries(runs).flatMap(([run, targets]) =>
         targets.map((target) => ({
-          path: `${store}/${target}/${suite}${run === 'quick' ? '' : `.${run}`}.test.ts`,
+          path: `${store}/${target}/${suite}${run === 'integration' ? '' : `.${run}`}.test.ts`,
           source: `// Generated from test/contract/bindings.ts.
 import { BINDERS } from '../../../../../test/stores/${store}/bind.js'
 

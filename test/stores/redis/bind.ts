@@ -48,7 +48,7 @@ export const BINDERS: Binders<'redis'> = {
       simulateRedis(() => ({ primaries: [server()] }))
       starvationSuite({
         open: latencyEnvironmentsOn(server),
-        only: (waiter) => (run === 'quick' ? waiter === 'lock' : waiter !== 'lock'),
+        only: (waiter) => (run === 'integration' ? waiter === 'lock' : waiter !== 'lock'),
       })
     })
   },
