@@ -241,7 +241,7 @@ export interface DiagnosisEvent extends NamedEvent {
    * - `no-ttl`: a holder's key has no TTL.
    * - `unannounced`: the server refused to publish the notification that wakes waiters.
    * - `subscribe-failed`: waiters fall back to polling.
-   * - `link-silent`: the subscriber connection died silently and is being replaced.
+   * - `link-silent`: a connection stopped answering, and is replaced. `lock` is empty if a whole Redis client is.
    * - `self-wait`: a call may be deadlocked, with its own caller or with another call in this process.
    * - `long-wait`: a call has been waiting for at least `longWait` milliseconds.
    * - `left-open`: a lease or permit from `acquire()` has not been released or checked for a long time.

@@ -24,6 +24,13 @@ interface ReplicatedGrantsDependencies {
   ) => Promise<R | WrongTypeReply>
 }
 
+/** One call of a script that grants. */
+export interface GrantRequest<A, R> {
+  readonly definition: ScriptDefinition<A, R>
+  readonly call: ScriptCall
+  readonly delivery: Delivery
+}
+
 /** The reply to an acquire, and the number of replicas that are considered to have acknowledged it. */
 interface AcknowledgedReply<R> {
   readonly reply: R | WrongTypeReply
@@ -55,37 +62,54 @@ export class ReplicatedGrants {
     call: ScriptCall,
     delivery: Delivery,
   ): Promise<R | WrongTypeReply> {
-    const { replication } = this.#dependencies
+    const { adapter, replication } = this.#dependencies
+    const request = { definition, call, delivery }
     const [key = ''] = call.keys
     const cachedRequirement = replication.requirementFor(key)
-    let requirement =
+    const requirement =
       cachedRequirement === 'unknown' ? await this.#resolveRequirement(key, delivery) : cachedRequirement
-    for (;;) {
-      const pendingGrant = this.#runAndWait(requirement, { definition, call, delivery })
-      // If the cached number of replicas is out of date, refresh it while the script runs, so that the
-      // refresh adds no round trip.
-      const recount = replication.isStale(key) ? this.#recountReplicas(key) : undefined
-      const { reply, acks } = await pendingGrant
-      if (recount === undefined || !isGranted(reply)) return reply
-      const mayHaveFailedOver = await recount
-      const newRequirement = replication.requirementFor(key)
-      const hasEnoughAcks =
-        newRequirement === undefined || newRequirement === 'unknown' || newRequirement.acks <= acks
-      if (delivery.abandoned || (hasEnoughAcks && !mayHaveFailedOver)) return reply
-      requirement =
-        newRequirement === 'unknown' ? await this.#resolveRequirement(key, delivery) : newRequirement
-    }
+    const generation = adapter.connectionGeneration
+    const pendingGrant = this.#runAndWait(requirement, request)
+    // If the cached number of replicas is out of date, refresh it while the script runs, so that the
+    // refresh adds no round trip.
+    const recount = replication.isStale(key) ? this.#recountReplicas(key) : undefined
+    const result = await pendingGrant
+    const mayBeResent = adapter.connectionGeneration !== generation
+    if ((recount === undefined && !mayBeResent) || !isGranted(result.reply)) return result.reply
+    const mayHaveFailedOver = (await recount) === true || (mayBeResent && (await this.#recountReplicas(key)))
+    return this.#repeatIfNeeded(request, result, mayHaveFailedOver)
+  }
+
+  /**
+   * Checks a reply that needed no acknowledgements when its script was sent. The script may have been resent to
+   * a new primary since, which has replicas of its own.
+   */
+  async checkResent<A, R>(request: GrantRequest<A, R>, reply: R): Promise<R | WrongTypeReply> {
+    if (!isGranted(reply)) return reply
+    const mayHaveFailedOver = await this.#recountReplicas(request.call.keys[0] ?? '')
+    return this.#repeatIfNeeded(request, { reply, acks: 0 }, mayHaveFailedOver)
+  }
+
+  /** Returns a grant if it satisfies the current replica count, and otherwise runs its script again. */
+  async #repeatIfNeeded<A, R>(
+    { definition, call, delivery }: GrantRequest<A, R>,
+    { reply, acks }: AcknowledgedReply<R>,
+    mayHaveFailedOver: boolean,
+  ): Promise<R | WrongTypeReply> {
+    const requirement = this.#dependencies.replication.requirementFor(call.keys[0] ?? '')
+    const hasEnoughAcks = requirement === undefined || requirement === 'unknown' || requirement.acks <= acks
+    if (delivery.abandoned || (hasEnoughAcks && !mayHaveFailedOver)) return reply
+    return this.run(definition, call, delivery).catch((error: unknown) => {
+      if (!(error instanceof EngineError) || error.outcome === 'unknown') throw error
+      // The first run has granted, so the caller must undo it.
+      throw new EngineError(error.message, { kind: error.kind, outcome: 'unknown', cause: error.cause })
+    })
   }
 
   async #runAndWait<A, R>(
     requirement: AckRequirement | undefined,
-    request: {
-      readonly definition: ScriptDefinition<A, R>
-      readonly call: ScriptCall
-      readonly delivery: Delivery
-    },
+    { definition, call, delivery }: GrantRequest<A, R>,
   ): Promise<AcknowledgedReply<R>> {
-    const { definition, call, delivery } = request
     const { adapter, run, translateError, onDedicatedConnection } = this.#dependencies
     if (requirement === undefined) return { reply: await run(definition, call, delivery), acks: 0 }
     onDedicatedConnection()
@@ -114,7 +138,7 @@ export class ReplicatedGrants {
   }
 
   /**
-   * Refreshes the number of replicas with INFO while an acquire script is in flight, and retries once if INFO
+   * Refreshes the number of replicas with INFO once an acquire script has been sent, and retries once if INFO
    * fails. Resolves to true if the retry was needed: the failure may mean a failover, and the new primary may
    * not have the lock. Rejects if the retry fails too.
    */

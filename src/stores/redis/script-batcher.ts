@@ -242,7 +242,7 @@ class BatchedCall<R> {
     this.#settle(({ failed }) => failed(error))
   }
 
-  #settle(computeResult: (run: ScriptRun<R>) => R): void {
+  #settle(computeResult: (run: ScriptRun<R>) => R | Promise<R>): void {
     const { resolve, reject, run } = this.#pendingCall
     try {
       resolve(computeResult(run))

@@ -13,6 +13,7 @@ import {
 import { parseConfigValue } from './clients/replies.js'
 import { withReplyTimeout, translateError, isCrossSlot } from './errors.js'
 import type { ScriptRunner } from './handlers/script-runner.js'
+import type { GrantRequest } from './replicated-grants.js'
 import { withRoutingKey, type ScriptDefinition } from './script.js'
 import { SHARDED_PUBSUB_PROBE, type Topology } from './topology.js'
 
@@ -33,6 +34,8 @@ export interface DedicatedSender {
     call: ScriptCall,
     delivery: Delivery,
   ): Promise<R | WrongTypeReply>
+  /** Checks the reply to a call that ran on the client's connection, and may have been resent. */
+  checkResent?<A, R>(request: GrantRequest<A, R>, reply: R): Promise<R | WrongTypeReply>
 }
 
 /**
@@ -169,11 +172,16 @@ export class ScriptSender implements ScriptRunner {
     const call = { script, keys, args: values }
     // Check this here instead of in the async `dedicatedSender.run`, so that calls on the client's connection
     // (the common case) do not allocate an extra promise.
-    if (this.#dedicatedSender?.canUseClientConnection(call) === false)
-      return this.#dedicatedSender.run(definition, call, delivery)
+    const dedicated = this.#dedicatedSender
+    if (dedicated?.canUseClientConnection(call) === false) return dedicated.run(definition, call, delivery)
     // `ScriptRouter.run` is inlined here to save a function call on the hot path.
     const { adapter, batcher, translateError } = this.#router
-    const run: ScriptRun<R | WrongTypeReply> = { delivery, decode, failed: translateError }
+    const decodeAndCheck = (rawReply: RawReply): R | Promise<R | WrongTypeReply> => {
+      const reply = decode(rawReply)
+      if (delivery.atMostOnce) return reply
+      return dedicated?.checkResent?.({ definition, call, delivery }, reply) ?? reply
+    }
+    const run: ScriptRun<R | WrongTypeReply> = { delivery, decode: decodeAndCheck, failed: translateError }
     return batcher.enqueue(call, run, batch) ?? adapter.run(call, run)
   }
 }

@@ -46,7 +46,7 @@ export type RawReply = null | number | string | readonly RawReply[]
 export interface ScriptRun<R> {
   readonly delivery: Delivery
   /** Converts the normalised reply into the result. May throw. */
-  readonly decode: (reply: RawReply) => R
+  readonly decode: (reply: RawReply) => R | Promise<R>
   /** Converts an {@link AdapterError} into a result, or throws. */
   readonly failed: (error: unknown) => R
 }

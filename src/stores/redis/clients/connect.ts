@@ -1,5 +1,6 @@
 import { parseAddressOf } from '../../address/address.js'
 import type { RedisAddress } from '../../address/redis.js'
+import { removeSecrets } from '../../address/secrets.js'
 import { checkCertificates } from '../../address/tls-options.js'
 import {
   importOutsideJest,
@@ -27,18 +28,20 @@ import { openGlide } from './glide/connect.js'
 import { openIoredis } from './ioredis/connect.js'
 import { openNodeRedis } from './node-redis/connect.js'
 import { withTimeout } from '../../../util/timeouts.js'
-import { diagnoseConnection, withLiveSeed, withLiveSentinelFirst } from './diagnose.js'
+import { diagnoseConnection, probePrimaries, withLiveSeed, withLiveSentinelFirst } from './diagnose.js'
 
 /** A connected client that Holdfast created and must close. */
 export interface OwnedClient {
   readonly client: object
-  /** Makes one attempt to connect a second client like this one. */
+  /** Makes one attempt to connect a second client like this one. Its error contains no secrets. */
   openAnother(options: ReconnectOptions): Promise<OwnedClient>
   /** Closes the client. Never rejects. */
   close(): Promise<void>
 }
 
 interface ReconnectOptions {
+  /** The key for which the client is needed, or `''` if it is needed for any. */
+  readonly key: string
   /** The addresses of a cluster's primaries, which can stand in for its seeds. */
   readonly knownNodes: readonly string[]
   readonly timeoutMs: number
@@ -169,7 +172,7 @@ export async function connectTo(
       // to the Sentinel, and commands to a healthy primary wait while that is replaced.
       const target = open === openNodeRedis ? await withLiveSentinelFirst(address, deadlineMs) : address
       const source: ClientSource = {
-        address,
+        ...{ url, address, name },
         open: (to, handshake) => open(library as never, to, { handshake, commandTimeoutMs }),
       }
       return await connectWithRetry(source, { target, deadlineMs }, monitor)
@@ -201,6 +204,8 @@ async function withDiagnosis(error: unknown, address: RedisAddress, library: str
 
 /** Opens clients of one library for one address. */
 interface ClientSource {
+  readonly url: string
+  readonly name: keyof typeof PACKAGE_LOADERS
   readonly address: RedisAddress
   readonly open: (target: RedisAddress, handshake: Handshake) => PendingClient
 }
@@ -285,7 +290,11 @@ async function tryConnect(
     const connectedClient = errors === undefined ? client : Promise.race([client, errors.refused])
     return {
       client: await withTimeout(timeoutMs, unlessAborted(connectedClient, signal), true),
-      openAnother: (options) => connectAgain(source, handshake, options),
+      openAnother: (options) =>
+        connectAgain(source, handshake, options).catch((error: unknown) => {
+          removeSecrets(error, source.url)
+          throw error
+        }),
       close: () => pending.close(),
     }
   } catch (error) {
@@ -298,20 +307,24 @@ async function tryConnect(
 async function connectAgain(
   source: ClientSource,
   handshake: Handshake,
-  { knownNodes, timeoutMs, signal }: ReconnectOptions,
+  { key, knownNodes, timeoutMs, signal }: ReconnectOptions,
 ): Promise<OwnedClient> {
-  const { address } = source
+  const { address, name } = source
   const target = await (address.kind === 'cluster'
     ? withLiveSeed(address, knownNodes)
     : withLiveSentinelFirst(address, systemClock.now() + timeoutMs))
+  if (address.kind === 'cluster' && name === '@valkey/valkey-glide') {
+    // A closed client of this library keeps its connections to all nodes for as long as it waits for one of them.
+    const failure = await probePrimaries(target, key)
+    if (failure !== undefined) throw new Error(failure)
+  }
   signal.throwIfAborted()
-  const result = await tryConnect(source, handshake, {
-    target,
-    deadlineMs: systemClock.now() + timeoutMs,
-    signal,
-  })
+  const deadlineMs = systemClock.now() + timeoutMs
+  const result = await tryConnect(source, handshake, { target, deadlineMs, signal })
   if ('client' in result) return result
-  throw result.error
+  const reason = result.reported ?? result.error
+  const needsDiagnosis = !signal.aborted && !isRefusal(reason) && systemClock.now() < deadlineMs
+  throw needsDiagnosis ? await withDiagnosis(reason, target, name) : reason
 }
 
 async function loadInstalledPackage(name: string): Promise<unknown> {

@@ -2,9 +2,10 @@ import type { Credentials, RedisAddress } from '../../address/redis.js'
 import type { Host } from '../../address/syntax.js'
 import { tlsOptions } from '../../address/tls-options.js'
 import { connectionErrorOf } from './errors.js'
-import { hostAndPort } from './replies.js'
+import { hostAndPort, normalise } from './replies.js'
 import { RespConnection } from './shared/resp-connection.js'
 import { ReplyError, type RespReply } from './shared/resp.js'
+import { SlotMap } from './shared/slot-map.js'
 import { withAdvice } from './shared/advice.js'
 import { systemClock } from '../../../util/clock.js'
 import { withTimeout } from '../../../util/timeouts.js'
@@ -69,6 +70,26 @@ export async function withLiveSeed(
     return { ...address, hosts: [host] }
   })
   return Promise.any(probes).catch(() => address)
+}
+
+/**
+ * Asks a cluster's first seed which primary serves `key` now, and sends that a PING. If `key` is empty, every primary
+ * gets one. Resolves to the reason for a failure, or to undefined.
+ */
+export async function probePrimaries(address: RedisAddress, key: string): Promise<string | undefined> {
+  const [seed] = address.hosts
+  if (seed === undefined) return undefined
+  let primaries: readonly string[] = []
+  const seedFailure = await probeServer(seed, address, async (send) => {
+    const slots = normalise(await send(['CLUSTER', 'SLOTS']))
+    const slotMap = new SlotMap({ querySlots: () => Promise.resolve(slots), fallbackHost: seed.host })
+    await slotMap.load()
+    primaries = slotMap.addresses.filter((primary) => key === '' || primary === slotMap.addressOf(key))
+  })
+  const failures = await Promise.all(
+    primaries.map((primary) => probeServer(hostAndPort(primary), address, (send) => send(['PING']))),
+  )
+  return seedFailure ?? failures.find((failure) => failure !== undefined)
 }
 
 async function diagnoseHost(host: Host, address: RedisAddress): Promise<string | undefined> {

@@ -7,6 +7,7 @@ import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { simulateRedis, startForSuite } from '../../../contract/servers.js'
 import { currentSimulation } from '../../../sim/core/simulation.js'
 import { startCluster } from '../../../support/cluster.js'
+import { eventually } from '../../../support/eventually.js'
 import '../../../support/glide.js'
 import { PRIMARY_NAME, startSentinelGroup } from '../../../support/sentinel.js'
 import { connectWith, GLIDE, openConnections, silence, SIMULATED_LIBRARIES } from './connect-with.js'
@@ -109,6 +110,24 @@ test('valkey-glide replaces its dropped links to a cluster', async () => {
   await Promise.all(proxies.map((proxy) => proxy.pass()))
   expect(await work()).toEqual(NAMES)
 })
+
+test('valkey-glide gains no connections to the other primaries while one is down', async () => {
+  await using cluster = await startCluster({ replicas: 0, noFailover: true })
+  const [dead, healthy] = [await cluster.primaryOf(slotOf('a')), await cluster.primaryOf(slotOf('b'))]
+  const holdfast = await connectWith(GLIDE, `redis+cluster://127.0.0.1:${healthy.port}`)
+  await holdfast.lock('a').using({ waitTime: 30_000 }, () => undefined)
+  const countConnections = async () =>
+    String(await healthy.send('CLIENT', 'LIST'))
+      .trim()
+      .split('\n').length
+  const before = await countConnections()
+  await dead.kill()
+  for (let round = 0; round < 3; round++) {
+    await expect(holdfast.lock('a').tryAcquire()).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
+    await expect(holdfast.locks({ pattern: 'none' }).next()).rejects.toThrow()
+  }
+  await eventually(async () => (await countConnections()) <= before, 'only the first connections are open')
+}, 120_000)
 
 test.each(['redis5', 'redis'])(
   'on real time, %s leaves no connection behind after its attempts to reach a frozen Sentinel primary',

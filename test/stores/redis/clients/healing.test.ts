@@ -1,6 +1,8 @@
 /** A client from `connect()` is replaced when its link dies without a reset, and kept when the server is only slow. */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { inspect } from 'node:util'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { collectEvents } from '../../../contract/events.js'
 import { simulateRedis, startForSuite } from '../../../contract/servers.js'
 import { currentSimulation } from '../../../sim/core/simulation.js'
 import { eventually } from '../../../support/eventually.js'
@@ -22,13 +24,32 @@ describe.each(SIMULATED_LIBRARIES)('a client from connect() with %s', (library) 
     const holdfast = await connectWith(library, server().url, { commandTimeout: 20_000 })
     const lock = holdfast.lock('job')
     await lock.using(() => undefined)
+    const diagnoses = collectEvents('holdfast:diagnosis', '')
     for (const waitTime of [5_000, 0, 5_000, 5_000, 5_000]) {
       silence(openConnections())
       expect(await lock.using({ waitTime }, () => 'ran')).toBe('ran')
     }
+    expect(diagnoses.map(({ kind }) => kind)).toEqual(Array(5).fill('link-silent'))
     expect(openConnections()).toHaveLength(1)
     await holdfast.close()
     expect(openConnections()).toEqual([])
+  })
+
+  test.each([
+    ['WRONGPASS', ['ACL', 'SETUSER', 'app', 'resetpass', '>new']],
+    ['max number of clients', ['CONFIG', 'SET', 'maxclients', 1]],
+  ])('says why it was not replaced: %s', async (reason, command) => {
+    await using own = await startRedis()
+    await own.send('ACL', 'SETUSER', 'app', 'on', '>old-secret', '~*', '&*', '+@all')
+    const lock = (await connectWith(library, `redis://app:old-secret@127.0.0.1:${own.port}`)).lock('job')
+    await lock.using(() => undefined)
+    silence(openConnections())
+    await own.send(...command)
+    for (const waitTime of [0, 7_000]) {
+      const error = await lock.acquire({ waitTime }).catch((error: unknown) => error)
+      expect(String(error)).toContain(reason)
+      expect(inspect(error, { depth: 10 })).not.toContain('old-secret')
+    }
   })
 
   test('keeps its leases, and wakes its waiters by message, after all links have died', async () => {

@@ -1,7 +1,9 @@
+import { diagnose } from '../../../../diagnostics.js'
 import { newDelivery, recordAtMostOnce } from '../../../../engine/delivery.js'
 import { systemClock, type Clock } from '../../../../util/clock.js'
 import { withTimeout } from '../../../../util/timeouts.js'
 import { unlessAborted } from '../shared/connecting.js'
+import { LastErrorTracker } from '../shared/last-error.js'
 import { AdapterError, passThroughRun } from '../adapter.js'
 import type { AckRequirement, ClientAdapter, Delivery, HarmfulClientSetting, RawReply } from '../adapter.js'
 import type { Readiness, ReplicatedReply, ScriptCall, ScriptRun, ServerConnection } from '../adapter.js'
@@ -66,6 +68,8 @@ export class HealingAdapter implements ClientAdapter {
   readonly #listenings = new Set<Listening>()
   readonly #reconnectListeners = new Set<() => void>()
   readonly #subscribers = new Set<MovableSubscriber>()
+  /** Why the current client has not been replaced. */
+  #attemptErrors = new LastErrorTracker()
   #isClientClosed = false
 
   constructor(client: OwnedClient, clock: Clock, commandTimeoutMs: number) {
@@ -96,7 +100,7 @@ export class HealingAdapter implements ClientAdapter {
   }
 
   get lastError(): Error | undefined {
-    return this.#adapter.lastError
+    return this.#attemptErrors.error ?? this.#adapter.lastError
   }
 
   /** The wait is watched like a command, because a link can also die during the client's handshake. */
@@ -265,8 +269,10 @@ export class HealingAdapter implements ClientAdapter {
     if (!isNeeded()) return
     const timeoutMs = Math.max(this.#commandTimeoutMs, MIN_ATTEMPT_TIMEOUT_MS)
     const client = await this.#client
-      .openAnother({ knownNodes: this.primaries(), timeoutMs, signal: answered })
-      .catch(() => undefined)
+      .openAnother({ key, knownNodes: this.primaries(), timeoutMs, signal: answered })
+      .catch((error: unknown) => {
+        if (isNeeded()) this.#attemptErrors.record(error)
+      })
     if (client === undefined) return
     const adapter = createAdapter(client.client, this.#clock)
     const isAnswering = await withTimeout(
@@ -284,6 +290,7 @@ export class HealingAdapter implements ClientAdapter {
     this.#client = client
     this.#adapter = adapter
     this.#generationOffset += GENERATIONS_PER_CLIENT
+    this.#attemptErrors = new LastErrorTracker()
     adapter.markOwned()
     for (const listening of this.#listenings) {
       listening.detach?.()
@@ -293,6 +300,7 @@ export class HealingAdapter implements ClientAdapter {
     retire(oldClient, oldAdapter)
     for (const { onReplaced } of requests) onReplaced()
     for (const listener of this.#reconnectListeners) listener()
+    diagnose('', 'link-silent', `${REPLACED_MESSAGE} (${this.seedAddress})`)
   }
 }
 

@@ -39,6 +39,8 @@ export interface ConnectErrors {
 const REFUSAL_PATTERN =
   /\b(WRONGPASS|NOAUTH|NOPERM|No such master|refused to switch database|AuthenticationFailed)\b/
 
+/** A full server refuses for now, so this ends only one attempt to connect. */
+const FULL_PATTERN = /max number of clients/
 const UNSUPPORTED_HANDSHAKE_PATTERN = /\bNOPROTO\b|(unknown|unsupported) command\W+(hello|info)\b/i
 const CONNECTION_CLOSED_PATTERN = /Connection is closed|Socket closed unexpectedly|ECONNRESET|EPIPE/
 /** If HELLO is unknown, valkey-glide retries until its connection timeout, and reports only that. */
@@ -82,7 +84,7 @@ export function watchConnectErrors(
   const refused = new Promise<never>((_resolve, reject) => {
     client.on('error', (error) => {
       lastError = causeOf(error)
-      if (isRefusal(lastError) || blamesHandshake(lastError, address))
+      if (isRefusal(lastError) || blamesHandshake(lastError, address) || FULL_PATTERN.test(String(lastError)))
         reject(isError(lastError) ? lastError : new Error(String(lastError)))
     })
   })

@@ -72,7 +72,11 @@ function failRun<R>({ failed }: ScriptRun<R>, error: AdapterError): Promise<R> {
   })
 }
 
-function handleReply<R>(connection: ScriptConnection, reply: unknown, { decode, failed }: ScriptRun<R>): R {
+function handleReply<R>(
+  connection: ScriptConnection,
+  reply: unknown,
+  { decode, failed }: ScriptRun<R>,
+): R | Promise<R> {
   let rawReply: RawReply
   try {
     rawReply = decodeReply(connection, reply)
