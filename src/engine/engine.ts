@@ -187,6 +187,11 @@ export interface Engine {
   onClosed?(listener: () => void): () => void
   /** The address of the servers and the last connection error, for use in error messages. */
   readonly endpoint?: { readonly address: string; readonly lastError: Error | undefined }
+  /**
+   * Set while the server refuses a login that it once accepted. Operations treat that as an outage. The kind is
+   * `refused` if a standby should give up when the refusals go on.
+   */
+  readonly refusedLogin?: EngineError | undefined
   /** The npm package of the client library, so that error messages can point out an untested version. */
   readonly clientPackage?: string | undefined
   /** The number of the selected database, if one server holds several sets of locks, as Redis does. */

@@ -5,6 +5,7 @@ import { Interrupt } from '../lease/commands/interrupt.js'
 import { RetryDelays } from '../lease/commands/retry.js'
 import { sleep } from '../lease/commands/sleep.js'
 import { isPermanentFailure } from '../lease/commands/failures.js'
+import { LoginWatch } from './leader-logins.js'
 import { typeOf, type Target } from '../lease/targets/target.js'
 import { WakeupSubscription } from '../lease/waiting/wakeup-subscription.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
@@ -90,6 +91,7 @@ class LeaderObserver {
   readonly #pollMs: number
   readonly #interrupt = new Interrupt()
   readonly #subscription: WakeupSubscription
+  readonly #logins: LoginWatch
   /** Whether a release notification has arrived since the leader was last read. */
   #wasNotified = false
   #wakeFromSleep: (() => void) | undefined
@@ -98,6 +100,7 @@ class LeaderObserver {
     this.#runtime = runtime
     this.#target = target
     this.#pollMs = pollMs
+    this.#logins = new LoginWatch(runtime, target.displayName)
     this.#subscription = new WakeupSubscription({
       pubSub: runtime.commands.engine,
       displayName: target.displayName,
@@ -122,6 +125,7 @@ class LeaderObserver {
       this.#subscription.subscribe()
       while (!this.#interrupt.fired) {
         const leader = await this.#readLeader()
+        this.#logins.check()
         if (leader !== 'unknown' && !isSameLeader(leader, lastYieldedLeader)) {
           lastYieldedLeader = leader
           yield leader

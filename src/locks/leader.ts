@@ -13,6 +13,7 @@ import {
   type CurrentLeader,
   type ObserveOptions,
 } from './leader-changes.js'
+import { LoginWatch } from './leader-logins.js'
 import { parseUsingArguments } from './run-with-lease.js'
 import { sleepUnlessAborted } from '../lease/commands/sleep.js'
 
@@ -45,7 +46,7 @@ export interface Leader {
    * `run` discards the callback's result or error, campaigns again, and reruns the callback.
    *
    * Once the `Holdfast` has reached its store, the campaign continues through any outage. It ends early only
-   * if `signal` aborts or, before the first term, `waitTime` elapses.
+   * if `signal` aborts, a database refuses the login for a minute or, before the first term, `waitTime` elapses.
    * @throws the callback's error, or the errors of `campaign`
    * @throws ClosedError if `close()` is called while this process is not the leader
    * @example
@@ -79,7 +80,7 @@ export interface Leader {
    * leader. It may miss terms that begin and end between two polls, and yields nothing while the server is
    * unreachable.
    * @throws during iteration: ClosedError, WrongTypeError, the reason of an aborted `signal`, or
-   * UnavailableError if the server refuses the query
+   * UnavailableError if the server refuses the query, or a database refuses the login for a minute
    * @example
    * ```ts
    * for await (const leader of holdfast.leader('scheduler').observe()) {
@@ -118,7 +119,9 @@ export class LeaderElection extends SingleLock<Term> implements Leader {
     const { options, callback } = parseUsingArguments<UnderTerm<T>>(optionsOrCallback, callbackAfterOptions)
     const campaignOptions = this.#resolveOptions(options)
     for (let hasBeenLeader = false; ; hasBeenLeader = true) {
-      const term = await this.#campaignThroughOutages(campaignOptions, hasBeenLeader)
+      const term = await new LoginWatch(this.runtime, this.name).during(campaignOptions.signal, (signal) =>
+        this.#campaignThroughOutages({ ...campaignOptions, signal }, hasBeenLeader),
+      )
       try {
         return await this.runAndRelease(term, callback, false)
       } catch (error) {

@@ -38,7 +38,7 @@ const STOP_TIMEOUT_MS = 1_000
 export interface DeferredStore {
   readonly traits: StoreTraits
   /**
-   * Makes an attempt to connect, which retries for as long as `connect()` does.
+   * Makes an attempt to connect, which retries for a limited time.
    * @throws UnavailableError with the store's error as its cause; TypeError if no client is installed
    */
   connect(monitor: ConnectMonitor): Promise<ConnectedBackend>
@@ -134,6 +134,10 @@ class DeferredEngine implements Engine, Record<Exclude<keyof Engine, 'lockTable'
   get endpoint(): NonNullable<Engine['endpoint']> {
     // The address is in the error, and the engine may spell it differently.
     return this.#engine?.endpoint ?? { address: '', lastError: this.#explain() }
+  }
+
+  get refusedLogin(): EngineError | undefined {
+    return this.#engine?.refusedLogin
   }
 
   get clientPackage(): string | undefined {

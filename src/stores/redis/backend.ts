@@ -50,6 +50,7 @@ function createEngine(
     batching: settings.batching,
     replication: settings.replication,
     commandTimeoutMs: settings.commandTimeout,
+    loginAccepted: adapter instanceof HealingAdapter,
   })
 }
 

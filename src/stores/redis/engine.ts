@@ -68,6 +68,8 @@ export interface RedisEngineOptions {
   readonly replication?: ReplicationConfig | undefined
   /** How long to wait for the reply to an internal command, such as INFO, or on a dedicated connection. */
   readonly commandTimeoutMs?: number | undefined
+  /** Set if Holdfast has opened the client, so that the server is known to have accepted its login. */
+  readonly loginAccepted?: boolean
 }
 
 const DEFAULT_COMMAND_TIMEOUT_MS = 3_000
@@ -138,7 +140,7 @@ export class RedisEngine implements Engine {
     this.name = `redis (${adapter.library})`
     this.keyPrefix = adapter.keyPrefix
     this.#adapter = adapter
-    this.#firstLoginGuard = new FirstLoginGuard(adapter)
+    this.#firstLoginGuard = new FirstLoginGuard(adapter, options.loginAccepted)
     this.#options = options
     const { replication, clock, commandTimeoutMs = DEFAULT_COMMAND_TIMEOUT_MS } = options
     this.#commandTimeoutMs = commandTimeoutMs
@@ -202,6 +204,10 @@ export class RedisEngine implements Engine {
 
   get endpoint(): { readonly address: string; readonly lastError: Error | undefined } {
     return { address: this.#adapter.seedAddress, lastError: this.#adapter.lastError }
+  }
+
+  get refusedLogin(): EngineError | undefined {
+    return this.#firstLoginGuard.laterRefusal
   }
 
   get database(): number {

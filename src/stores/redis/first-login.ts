@@ -10,11 +10,21 @@ import type { ClientAdapter } from './clients/adapter.js'
 export class FirstLoginGuard {
   readonly #adapter: ClientAdapter
   readonly #watchedDeliveries = new Set<Delivery>()
-  /** Whether any operation has succeeded. */
-  #loginAccepted = false
+  /** Whether `connect()` or any operation has succeeded. */
+  #loginAccepted: boolean
 
-  constructor(adapter: ClientAdapter) {
+  constructor(adapter: ClientAdapter, loginAccepted = false) {
     this.#adapter = adapter
+    this.#loginAccepted = loginAccepted
+  }
+
+  /** The server's rejection of the password, while it keeps the client from reconnecting. */
+  get laterRefusal(): EngineError | undefined {
+    const { lastError, readiness, cluster } = this.#adapter
+    // A cluster client may be ready although a node refuses it.
+    if (readiness === 'ready' && !cluster) return undefined
+    if (lastError === undefined || !isLoginRefusal(lastError)) return undefined
+    return new EngineError(lastError.message, { kind: 'unavailable', outcome: 'not-applied' })
   }
 
   /**

@@ -148,6 +148,15 @@ export class SqlEngine implements Engine {
     return { address: this.#driver.address, lastError: busyError ?? this.#connections.lastError }
   }
 
+  get refusedLogin(): EngineError | undefined {
+    return this.#connections.refusedLogin
+  }
+
+  /** Resolves once the server has answered. The connection stays open for the operations that follow. */
+  ping(): Promise<unknown> {
+    return this.#connections.ping()
+  }
+
   reopen(): void {
     this.#connections.reopen()
   }

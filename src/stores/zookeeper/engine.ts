@@ -160,7 +160,13 @@ export class ZooKeeperEngine implements Engine {
   }
 
   get endpoint(): { readonly address: string; readonly lastError: Error | undefined } {
-    return { address: this.#store.address, lastError: this.#sessions.current.lastError }
+    return { address: this.#store.address, lastError: this.#sessions.lastError }
+  }
+
+  get refusedLogin(): EngineError | undefined {
+    const { lastError } = this.#sessions
+    if (lastError === undefined || !this.#store.isRefusedLogin(lastError)) return undefined
+    return new EngineError(lastError.message, { kind: 'unavailable', outcome: 'not-applied' })
   }
 
   /** For how many milliseconds the session is guaranteed to stay alive after a write that commits. */

@@ -3,6 +3,7 @@ import type { ConnectMonitor } from '../../util/connect-monitor.js'
 import type { ZooKeeperFacts } from '../../engine/facts.js'
 import type { SessionAdapter, StoreAdapter } from './sequential/adapter.js'
 import { formatHost } from '../address/syntax.js'
+import { hasCode } from './clients/errors.js'
 import { openSession, validateSessionConfig } from './clients/open-session.js'
 import type { SessionConfig } from './clients/session.js'
 import { collectFacts } from './doctor/collect-facts.js'
@@ -35,6 +36,10 @@ export class ZooKeeperStore implements StoreAdapter {
     } catch (error) {
       throw toEngineError(error)
     }
+  }
+
+  isRefusedLogin(error: Error): boolean {
+    return hasCode(error, 'AuthFailed') || hasCode(error.cause, 'AuthFailed')
   }
 
   collectFacts(timeoutMs: number): Promise<ZooKeeperFacts> {

@@ -52,6 +52,9 @@ const SLOT_MIGRATING = /access a non local key|undeclared keys were accessed dur
 /** Matches the errors with which proxies and managed services reject commands that they do not forward. */
 const UNSUPPORTED_COMMAND_PATTERN = /unsupported|not supported|not allowed|disabled/i
 const TOO_MANY_CLIENTS = /^ERR max number of clients/
+/** Matches the replies of twemproxy if it loses its server, which may have executed the command. */
+const PROXY_LOST_SERVER =
+  /^ERR (Connection (refused|reset|timed out)|Broken pipe|No route to host|Host is down)/
 const SUBSCRIBER_MODE_PATTERN = /only \(P\|S\)SUBSCRIBE|only \(P\)SUBSCRIBE/
 
 const RETRYABLE_CODES: ReadonlySet<string> = new Set([
@@ -138,6 +141,11 @@ export function isLoginRefusal({ message }: Error): boolean {
   return /\b(WRONGPASS|NOAUTH)\b/.test(message)
 }
 
+/** Whether the server turned a connection away, because of its password or because the server is full. */
+export function isConnectionRefusal(error: Error): boolean {
+  return isLoginRefusal(error) || TOO_MANY_CLIENTS.test(error.message)
+}
+
 /** Whether an error message reports an unknown command or subcommand. */
 export function isUnknownCommand(message: string): boolean {
   return /unknown (sub)?command/i.test(message)
@@ -184,6 +192,8 @@ function classifyClientError(error: unknown): AdapterError {
 
 function classifyServerError(code: string, { error, sameConnection, cluster }: FailedCall): AdapterError {
   const message = messageOf(error)
+  if (PROXY_LOST_SERVER.test(message))
+    return new AdapterError(message, { kind: 'unavailable', outcome: 'unknown', cause: error })
   const mayHaveWritten = SCRIPT_ERROR_PATTERN.test(message) && !REJECTED_BEFORE_WRITE.has(code)
   const outcome = sameConnection && !mayHaveWritten ? 'not-applied' : 'unknown'
   return new AdapterError(withHint(code, message.replace(SCRIPT_LOCATION, ''), cluster), {

@@ -9,11 +9,17 @@ import {
 } from './driver.js'
 import { ConnectionQueue, type ConnectionRequest } from './connection-queue.js'
 import { IdleConnections } from './idle-connections.js'
-import { toPermanentConnectError, toReadableError } from './errors.js'
+import { isRefusedLogin, toConnectRefusal, toReadableError } from './errors.js'
 import { backoffMs } from '../../../util/timeouts.js'
 
 const MIN_BACKOFF_MS = 50
 const MAX_BACKOFF_MS = 1_000
+
+/**
+ * The drivers whose login a server has accepted. A later refusal is an outage, since a password rotation may be in
+ * progress. The pools share this, because `connect()` logs in on a pool of its own.
+ */
+const acceptedDrivers = new WeakSet<SqlDriver<DialectName>>()
 
 /** Options of the connection pool. */
 export interface PoolOptions {
@@ -50,6 +56,7 @@ export class ConnectionPool {
   #draining = false
   #state: 'new' | 'connected' | 'lost' | 'closed' = 'new'
   #lastError: Error | undefined
+  #refusedLogin: EngineError | undefined
 
   constructor(driver: SqlDriver<DialectName>, options: PoolOptions, ping: Ping) {
     this.#ping = ping
@@ -67,6 +74,11 @@ export class ConnectionPool {
   /** The last connection error, or undefined if the server has responded since. */
   get lastError(): Error | undefined {
     return this.#lastError
+  }
+
+  /** Set while the pool has no connection because the server refuses a login that it once accepted. */
+  get refusedLogin(): EngineError | undefined {
+    return this.#refusedLogin
   }
 
   /** Called when the server has responded on any connection. */
@@ -208,7 +220,9 @@ export class ConnectionPool {
     const isReconnect = this.#state === 'lost'
     this.#state = 'connected'
     this.#lastError = undefined
+    this.#refusedLogin = undefined
     this.#failedAttemptCount = 0
+    acceptedDrivers.add(this.#driver)
     this.#scheduleExpiry(connectionLifetimeMs(this.#driver), connection)
     for (const expiredConnection of this.#expiredConnections)
       if (this.#idleConnections.has(expiredConnection)) this.#retire(expiredConnection)
@@ -289,8 +303,12 @@ export class ConnectionPool {
     this.#lastError = toReadableError(error)
     if (this.#openConnections.size === 0) {
       this.#state = 'lost'
-      const refusal = toPermanentConnectError(error, this.#driver.dialect)
-      if (refusal !== undefined) {
+      const { dialect } = this.#driver
+      const refusal = toConnectRefusal(error, dialect)
+      const mayPass =
+        refusal !== undefined && acceptedDrivers.has(this.#driver) && isRefusedLogin(refusal, dialect)
+      this.#refusedLogin = mayPass ? refusal : undefined
+      if (refusal !== undefined && !mayPass) {
         this.#queue.rejectAll(refusal)
         return
       }

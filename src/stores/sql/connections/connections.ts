@@ -1,4 +1,4 @@
-import { abandonedError, type Delivery } from '../../../engine/engine.js'
+import { abandonedError, type Delivery, type EngineError } from '../../../engine/engine.js'
 import { setReplyTimer } from '../../../util/timeouts.js'
 import {
   IDLE_TRANSACTION_TIMEOUT_MS,
@@ -68,6 +68,11 @@ export class Connections {
   /** The last connection error, or undefined if the server has responded since. */
   get lastError(): Error | undefined {
     return this.#pool.lastError
+  }
+
+  /** Set while there is no connection because the server refuses a login that it once accepted. */
+  get refusedLogin(): EngineError | undefined {
+    return this.#pool.refusedLogin
   }
 
   /** Resolves once the server has answered a statement that does nothing. */

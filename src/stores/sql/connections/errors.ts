@@ -102,10 +102,33 @@ const MYSQL_ERROR_CATEGORIES: Readonly<Record<string, ErrorCategory>> = {
   1598: 'unknown', // ER_BINLOG_LOGGING_IMPOSSIBLE
   3100: 'unknown', // ER_RUN_HOOK_ERROR: a replication plugin has failed
   // Proxies use the following codes for problems with their backend server.
+  1105: 'unknown', // ER_UNKNOWN_ERROR: Vitess during a failover
+  1152: 'unknown', // ER_ABORTING_CONNECTION
+  1158: 'unknown', // ER_NET_READ_ERROR
+  1159: 'unknown', // ER_NET_READ_INTERRUPTED
+  1160: 'unknown', // ER_NET_ERROR_ON_WRITE
+  1161: 'unknown', // ER_NET_WRITE_INTERRUPTED
+  2002: 'unknown', // CR_CONNECTION_ERROR
+  2003: 'unknown', // CR_CONN_HOST_ERROR
   2006: 'unknown', // CR_SERVER_GONE_ERROR
   2013: 'unknown', // CR_SERVER_LOST
+  2055: 'unknown', // CR_SERVER_LOST_EXTENDED
   9001: 'unavailable', // ProxySQL: no connection in time
 }
+
+/** Matches the errors with the number 1105 that the program has to repair. Vitess has no other number for them. */
+const VITESS_REFUSAL = /DDL is disabled|code = (PermissionDenied|InvalidArgument|Unimplemented)/
+
+/**
+ * Supavisor and Neon give most failures the first code, and PgBouncer the second. Only the message tells a refused
+ * login from a full pooler or a missing backend.
+ */
+const POOLER_CODES: ReadonlySet<unknown> = new Set(['XX000', '08P01'])
+const POOLER_REFUSED_LOGIN =
+  /password|authentication (fail|error)|no such user|user\b.* not found|no tenant identifier|allow_list|SSL.* required/i
+
+/** The codes for a database that does not exist, or that the user has no privilege to connect to. */
+const NO_DATABASE_ACCESS_CODES: ReadonlySet<string> = new Set(['3D000', '42501', '1049', '1044'])
 
 /**
  * The error codes for a lock wait that failed or timed out. The first is PostgreSQL's; the rest are the NOWAIT and
@@ -128,7 +151,9 @@ export function categoryOf(error: unknown, dialect: DialectName): ErrorCategory 
   const { code, severity, errno } = error as { code?: unknown; severity?: unknown; errno?: unknown }
   if (dialect === 'mysql') {
     const isFromServer = typeof errno === 'number' && errno >= MIN_SERVER_ERRNO && errno <= MAX_SERVER_ERRNO
-    return isFromServer ? (MYSQL_ERROR_CATEGORIES[errno] ?? 'refused') : undefined
+    if (!isFromServer) return undefined
+    if (errno === 1105 && VITESS_REFUSAL.test(toReadableError(error).message)) return 'refused'
+    return MYSQL_ERROR_CATEGORIES[errno] ?? 'refused'
   }
   // Errors from the PostgreSQL server always have a severity. Without one, `code` may be a system error code
   // such as EPIPE.
@@ -172,14 +197,19 @@ export function isContended(error: unknown): boolean {
 }
 
 /**
- * Returns an `EngineError` if a connection attempt failed permanently, for example because of a wrong
- * password. Returns undefined if a retry may succeed.
+ * Returns an `EngineError` if the server or the client library refused a connection, for example because of a wrong
+ * password. Returns undefined if the server is merely unreachable, full or starting.
  */
-export function toPermanentConnectError(error: unknown, dialect: DialectName): EngineError | undefined {
-  // Some poolers report an unknown user or tenant with the code XX000 (internal_error).
-  if (fieldOf(error, 'code') === 'XX000') return engineError('refused', 'not-applied', error)
+export function toConnectRefusal(error: unknown, dialect: DialectName): EngineError | undefined {
+  if (POOLER_CODES.has(fieldOf(error, 'code')) && POOLER_REFUSED_LOGIN.test(String(error)))
+    return engineError('refused', 'not-applied', error)
   const failure = toEngineError({ error, dialect, uncommitted: true })
   return failure instanceof EngineError && failure.kind === 'refused' ? failure : undefined
+}
+
+/** Whether a refused connection may be accepted again with no change to the program, as during a password rotation. */
+export function isRefusedLogin(refusal: EngineError, dialect: DialectName): boolean {
+  return categoryOf(refusal.cause, dialect) !== undefined && !NO_DATABASE_ACCESS_CODES.has(codeOf(refusal))
 }
 
 /** Returns the database's error code from the cause of a wrapped error, or '' if there is none. */

@@ -14,6 +14,8 @@ export interface StoreAdapter {
    * `EngineError`, whose kind is `refused` if a retry would not help.
    */
   open(keepAlive: boolean): Promise<SessionAdapter>
+  /** Whether an error of `open`, or a session's `lastError`, says that a server refused the login. */
+  isRefusedLogin(error: Error): boolean
   /** Probes the servers for the health report of `doctor()`. `timeoutMs` applies to each probe. */
   collectFacts(timeoutMs: number): Promise<StoreFacts>
 }

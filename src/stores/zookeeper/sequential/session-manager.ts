@@ -58,6 +58,11 @@ export class SessionManager {
     return this.#closed
   }
 
+  /** Why there is no connected session, if that is known. */
+  get lastError(): Error | undefined {
+    return this.#lastSessionRefusal ?? this.#currentSession.lastError
+  }
+
   /**
    * Resolves to the session once it is connected. Rejects with {@link EngineError} if the operation is
    * abandoned, the manager is closed, or the servers refuse a new session.
@@ -127,7 +132,7 @@ export class SessionManager {
       try {
         await this.#useSession(await this.#store.open(false))
       } catch (error) {
-        if (error instanceof EngineError && error.kind === 'refused') {
+        if (error instanceof EngineError && (error.kind === 'refused' || this.#store.isRefusedLogin(error))) {
           this.#lastSessionRefusal = error
           this.#sessionRefusalCount += 1
           break

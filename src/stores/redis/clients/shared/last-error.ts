@@ -1,6 +1,6 @@
 import { errorMonitor } from 'node:events'
 import { systemClock } from '../../../../util/clock.js'
-import { isLoginRefusal, connectionErrorOf } from '../errors.js'
+import { isConnectionRefusal, isLoginRefusal, connectionErrorOf } from '../errors.js'
 import { withAdvice } from './advice.js'
 
 interface ErrorEmitter {
@@ -17,12 +17,15 @@ const MAX_ERROR_AGE_MS = 15_000
  * failed, so they must not replace the recorded error.
  */
 const UNINFORMATIVE_ERROR_PATTERN = /Connection is closed\.$|^None of the sentinels are available$/
+/** Matches the errors that follow a server's refusal, since it then closes the connection. They must not replace it. */
+const AFTER_REFUSAL_PATTERN = /EPIPE|ECONNRESET|Socket closed unexpectedly|^timed out/
 
 /** Remembers a client's most recent connection error, so that error messages can include it. */
 export class LastErrorTracker {
   #error: Error | undefined
   #recordedAtMs = -Infinity
   #wasReady = false
+  #isRefused = false
   readonly #loginListeners = new Set<(error: Error) => void>()
 
   /** The most recent error, with advice appended, or undefined if there was none recently. */
@@ -34,6 +37,9 @@ export class LastErrorTracker {
   record(error: unknown): void {
     const connectionError = connectionErrorOf(error)
     if (UNINFORMATIVE_ERROR_PATTERN.test(connectionError.message) && this.error !== undefined) return
+    if (this.#isRefused && AFTER_REFUSAL_PATTERN.test(connectionError.message) && this.error !== undefined)
+      return
+    this.#isRefused = isConnectionRefusal(connectionError)
     const message = withAdvice(connectionError.message)
     const cause = connectionError.cause ?? connectionError
     this.#error = message === connectionError.message ? connectionError : new Error(message, { cause })
@@ -44,6 +50,7 @@ export class LastErrorTracker {
   /** Records that the client has become ready, which shows that the server accepted its password. */
   markReady(): void {
     this.#wasReady = true
+    this.#isRefused = false
   }
 
   /**

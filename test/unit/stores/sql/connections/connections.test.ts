@@ -1,7 +1,7 @@
 /** How Holdfast opens, uses and closes its own SQL connections, tested with a fake driver. */
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { ManualClock } from '../../../../../src/util/clock.js'
-import { abandon, newDelivery } from '../../../../../src/engine/engine.js'
+import { abandon, EngineError, newDelivery } from '../../../../../src/engine/engine.js'
 import type {
   StatementResult,
   SqlConnection,
@@ -281,6 +281,19 @@ describe('when the SQL server is unavailable', () => {
     expect(waiting.result).toMatchObject({ kind: 'refused', outcome: 'not-applied' })
     await clock.advance(TIMEOUT_MS)
     expect(driver.triedAtMs).toHaveLength(1)
+  })
+
+  it.each([
+    ['28P01', 'none'],
+    ['42501', 'refused'],
+    ['3D000', 'refused'],
+  ])('after an accepted login, %s fails a queued statement with: %s', async (code, kind) => {
+    await connections.ping()
+    connections.reopen()
+    driver.refusal = Object.assign(new Error(code), { code, severity: 'FATAL' })
+    const waiting = send('one')
+    await clock.advance(1_000)
+    expect(waiting.result instanceof EngineError ? waiting.result.kind : waiting.result).toBe(kind)
   })
 
   it('a connection that became read-only in a failover is replaced', async () => {

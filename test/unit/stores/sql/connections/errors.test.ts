@@ -3,6 +3,7 @@ import type { SqlDriver } from '../../../../../src/stores/sql/connections/driver
 import {
   SqlConflict,
   isUsableAfter,
+  toConnectRefusal,
   toEngineError,
 } from '../../../../../src/stores/sql/connections/errors.js'
 
@@ -43,7 +44,7 @@ const mysql: Readonly<Record<string, readonly number[]>> = {
   'SqlConflict write-conflict': [1213, 1062, 3101, 1020],
   'SqlConflict no-table': [1146],
   'EngineError unavailable not-applied': [1290, 1836, 1040, 1205, 4031, 1047],
-  'EngineError unavailable unknown': [1180, 2013, 1053, 1317, 1927, 1021, 1598, 3100],
+  'EngineError unavailable unknown': [1180, 2013, 1053, 1317, 1927, 1021, 1598, 3100, 1105, 1158, 2003],
   'EngineError refused not-applied': [1044, 1045, 1142, 1049, 1064],
 }
 
@@ -68,6 +69,23 @@ describe('a database error', () => {
     expect(isUsableAfter(fatal, dialect)).toBe(false)
     expect(isUsableAfter(other, dialect)).toBe(true)
   })
+})
+
+it("Vitess's error 1105 is final if the program has to repair it", () => {
+  const error = Object.assign(mysqlError(1105), { message: 'direct DDL is disabled' })
+  expect(classify(error, 'mysql')).toBe('EngineError refused not-applied')
+})
+
+it.each([
+  ['XX000', 'Tenant or user not found', 'refused'],
+  ['XX000', '(ENOTFOUND) tenant/user postgres.app not found', 'refused'],
+  ['XX000', 'SSL connection is required', 'refused'],
+  ['08P01', 'SASL authentication failed', 'refused'],
+  ['XX000', 'Max client connections reached', undefined],
+  ['XX000', 'MaxClientsInSessionMode: max clients reached', undefined],
+  ['08P01', 'no more connections allowed (max_client_conn)', undefined],
+])('at a login, a pooler\'s error %s "%s" has the kind %s', (code, message, kind) => {
+  expect(toConnectRefusal(Object.assign(postgresError(code), { message }), 'postgres')?.kind).toBe(kind)
 })
 
 describe('a network error during a SQL statement', () => {

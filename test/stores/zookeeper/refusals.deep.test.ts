@@ -1,0 +1,41 @@
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { onTestFinished, test } from 'vitest'
+import { connect } from '../../../src/index.js'
+import { expectToOutlast, PATIENT } from '../../contract/refusals.js'
+import type { DatabaseServer } from '../../support/databases/server.js'
+import { startProxy } from '../../support/proxy.js'
+import { writeForServer } from '../../support/zookeeper/files.js'
+import { startZookeeper } from '../../support/zookeeper/server.js'
+
+function startWithPassword(password: string): Promise<DatabaseServer> {
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-logins-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const logins = join(folder, 'server.jaas')
+  const loginModule = 'org.apache.zookeeper.server.auth.DigestLoginModule'
+  writeForServer(logins, `Server { ${loginModule} required user_ann="${password}"; };`)
+  return startZookeeper({
+    settings: { 'authProvider.1': 'org.apache.zookeeper.server.auth.SASLAuthenticationProvider' },
+    properties: { 'java.security.auth.login.config': logins },
+  })
+}
+
+test('a login that is refused for a later session is an outage', async () => {
+  await using accepting = await startWithPassword('secret')
+  await using refusing = await startWithPassword('rotated')
+  using proxy = await startProxy({ port: accepting.port, opaque: true })
+  // The other server does not know the session. It says so only after the session's timeout.
+  const options = { ...PATIENT, lockWatchdogTimeout: 4_000, zookeeper: { login: 'sasl' } } as const
+  await using holdfast = await connect(`zookeeper://ann:secret@127.0.0.1:${proxy.port}/locks`, options)
+  const moveTo = ({ port }: DatabaseServer): Promise<void> => {
+    proxy.retarget(port)
+    proxy.cutAll()
+    return Promise.resolve()
+  }
+  await expectToOutlast(holdfast, 'refused', {
+    begin: () => moveTo(refusing),
+    end: () => moveTo(accepting),
+    reason: /AuthFailed/,
+  })
+})

@@ -1,0 +1,77 @@
+/** How long a standby and an observer wait while a database refuses connections, tested with a fake driver. */
+import { expect, onTestFinished, test } from 'vitest'
+import { PreparedBackend } from '../../../src/engine/backend.js'
+import { Holdfast, ManualClock } from '../../../src/index.js'
+import { createSqlBackend } from '../../../src/stores/sql/backend.js'
+import { Connections } from '../../../src/stores/sql/connections/connections.js'
+import type { SqlConnection, SqlDriver } from '../../../src/stores/sql/connections/driver.js'
+import { TrackedPromise } from '../../contract/concurrency.js'
+import { collectWarnings } from '../../contract/events.js'
+
+const WRONG_PASSWORD = { code: '28P01', message: 'password authentication failed' }
+const FULL_POOLER = { code: 'XX000', message: 'Max client connections reached' }
+
+/** Returns an instance whose database has accepted one login, and then answers each with `server.refusal`. */
+async function servedInstance() {
+  const clock = new ManualClock()
+  const server: { refusal?: object } = {}
+  let onClosed = (): void => undefined
+  const connection: SqlConnection = {
+    run: () => Promise.resolve({ rows: [], count: 0 }),
+    onClosed: (listener) => (onClosed = listener),
+    end: () => Promise.resolve().then(() => onClosed()),
+    destroy: () => undefined,
+  }
+  const driver: SqlDriver = {
+    name: 'pg',
+    dialect: 'postgres',
+    address: 'postgres://fake',
+    connect: () =>
+      server.refusal === undefined
+        ? Promise.resolve(connection)
+        : Promise.reject(Object.assign(new Error(), { severity: 'FATAL', ...server.refusal })),
+  }
+  const first = new Connections(driver, { maxConnections: 1, timeoutMs: 1_000, clock })
+  await first.ping()
+  await first.close()
+  const backend = new PreparedBackend((settings) => createSqlBackend(driver, settings, false))
+  // The campaign never gives up by itself.
+  const holdfast = new Holdfast(backend, { clock, identity: false, longWait: 0, unavailableAfter: 3_600_000 })
+  onTestFinished(async () => {
+    await Promise.all([holdfast.close({ drain: 0 }), clock.advance(10_000)])
+  })
+  return { clock, server, holdfast }
+}
+
+test('a minute of refused logins ends a standby and an observer, but not a call with a longer waitTime', async () => {
+  const { clock, server, holdfast } = await servedInstance()
+  const warnings = collectWarnings('standby')
+  server.refusal = WRONG_PASSWORD
+  const standby = new TrackedPromise(holdfast.leader('standby').run(() => 0))
+  const observer = new TrackedPromise(holdfast.leader('observed').observe().next())
+  const call = new TrackedPromise(holdfast.lock('call').acquire({ waitTime: 600_000 }))
+  await clock.advance(59_000)
+  expect([standby.state, observer.state]).toEqual(['pending', 'pending'])
+  await clock.advance(11_000)
+  expect(call.state).toBe('pending')
+  await expect(standby.promise).rejects.toMatchObject({
+    code: 'HOLDFAST_UNAVAILABLE',
+    message: "Lock 'standby': password authentication failed (postgres://fake)",
+    outcome: 'not-applied',
+    cause: { code: '28P01' },
+  })
+  await expect(observer.promise).rejects.toThrow('password authentication failed')
+  expect(warnings).toMatchObject([{ code: 'HOLDFAST_LOGIN_REFUSED' }])
+})
+
+test('a full pooler never ends a standby, and starts the minute afresh', async () => {
+  const { clock, server, holdfast } = await servedInstance()
+  server.refusal = WRONG_PASSWORD
+  const standby = new TrackedPromise(holdfast.leader('standby').run(() => 0))
+  await clock.advance(50_000)
+  server.refusal = FULL_POOLER
+  await clock.advance(120_000)
+  server.refusal = WRONG_PASSWORD
+  await clock.advance(50_000)
+  expect(standby.state).toBe('pending')
+})
