@@ -162,10 +162,12 @@ async function openStore(
     case 'sqlite':
     case 'postgres':
     case 'mysql': {
+      if (monitor !== undefined && address.store !== 'sqlite')
+        return loadSqlStore().connectOnFirstUse(url, settings, monitor)
       const { createSqlBackend } = address.store === 'sqlite' ? loadSqliteStore() : loadSqlStore()
       const driver = await (address.store === 'sqlite'
         ? loadSqliteStore().openSqlite(address, settings, timeoutMs)
-        : loadSqlStore().openSql(url, timeoutMs, createPackageLoader(settings.resolveFrom), monitor))
+        : loadSqlStore().openSql(url, timeoutMs, createPackageLoader(settings.resolveFrom)))
       return {
         backend: new PreparedBackend((resolvedOptions) => createSqlBackend(driver, resolvedOptions, false)),
         abandon: noop,

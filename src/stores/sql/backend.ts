@@ -2,7 +2,10 @@ import type { EngineDriver } from './sqlite-driver.js'
 import { SqlEngine } from './engine.js'
 import { subscriberDriverOf } from './traits.js'
 import type { ResolvedHoldfastOptions } from '../../options/options.js'
-import type { Backend } from '../../engine/backend.js'
+import { PreparedBackend, type Backend, type ConnectedBackend } from '../../engine/backend.js'
+import { createPackageLoader } from '../../util/client-library.js'
+import type { ConnectMonitor } from '../../util/connect-monitor.js'
+import { loadSqlDriver, toFirstLoginError } from './clients/connect.js'
 
 /**
  * Creates the backend for a SQL database. `userSupplied` is true if the user passed a pool instead of an
@@ -12,7 +15,7 @@ export function createSqlBackend(
   driver: EngineDriver,
   settings: ResolvedHoldfastOptions,
   userSupplied: boolean,
-): Backend {
+): Backend & { readonly engine: SqlEngine } {
   const { clock, commandTimeout, database } = settings
   const engine = new SqlEngine(driver, {
     clock,
@@ -26,6 +29,35 @@ export function createSqlBackend(
   // after close() can still release their locks.
   const staysUsable = userSupplied || driver.dialect === 'sqlite'
   return { engine, userSupplied, close: () => (staysUsable ? Promise.resolve() : engine.end()) }
+}
+
+/**
+ * Connects to a database for the first call of `createHoldfast(address)`. It logs in on the engine's own pool, so that
+ * the call can use the connection. Retries for up to `commandTimeout`, unless the server rejects the login.
+ * @throws TypeError if no usable library is installed; EngineError if connecting fails
+ */
+export async function connectOnFirstUse(
+  url: string,
+  settings: ResolvedHoldfastOptions,
+  monitor: ConnectMonitor,
+): Promise<ConnectedBackend> {
+  const driver = await loadSqlDriver(url, createPackageLoader(settings.resolveFrom))
+  monitor.signal.throwIfAborted()
+  const backend = createSqlBackend(driver, settings, false)
+  const { engine } = backend
+  monitor.trackErrors(() => engine.endpoint.lastError)
+  monitor.signal.addEventListener('abort', () => {
+    void engine.end()
+    // Closing alone would wait for the statement.
+    engine.reopen()
+  })
+  try {
+    await engine.ping()
+  } catch (error) {
+    await engine.end()
+    throw toFirstLoginError(error, driver)
+  }
+  return { backend: new PreparedBackend(() => backend), abandon: () => engine.end() }
 }
 
 /**

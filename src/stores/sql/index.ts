@@ -1,5 +1,5 @@
 // The entry point of the SQL store. The rest of the library reaches it only through `loadSqlStore`.
-export { createSqlBackend } from './backend.js'
+export { connectOnFirstUse, createSqlBackend } from './backend.js'
 export { openSql } from './clients/connect.js'
 export { sqlDriverOf } from './clients/detect.js'
 export { sqlTraits } from './traits.js'

@@ -3,7 +3,6 @@ import type { MysqlAddress, PostgresAddress } from '../../address/sql.js'
 import { checkCertificates } from '../../address/tls-options.js'
 import { importOutsideJest, createLoadError, untestedVersionNote } from '../../../util/client-library.js'
 import { systemClock } from '../../../util/clock.js'
-import type { ConnectMonitor } from '../../../util/connect-monitor.js'
 import { isError } from '../../../util/errors.js'
 import { Connections } from '../connections/connections.js'
 import { mariadbDriver, type MariadbModule } from './mariadb.js'
@@ -60,42 +59,43 @@ const MYSQL_LIBRARIES: readonly Library<MysqlAddress>[] = [
 
 /**
  * Creates a driver for a `postgres://`, `postgresql://`, `mysql://` or `mariadb://` URL, using the first installed
- * library. Resolves once the server responds. Retries for up to `timeoutMs`, unless the server rejects the login.
- * @throws TypeError if the address is invalid or no usable library is installed; EngineError if connecting fails
+ * library. Does not connect.
+ * @throws TypeError if the address is invalid or no usable library is installed
  */
-// oxlint-disable-next-line max-params -- the last two are optional and rarely given
-export async function openSql(
-  url: string,
-  timeoutMs: number,
-  load: LoadPackage = loadInstalled,
-  monitor?: ConnectMonitor,
-): Promise<SqlDriver> {
+export function loadSqlDriver(url: string, load: LoadPackage = loadInstalled): Promise<SqlDriver> {
   const address = parseAddressOf(url, 'postgres', 'mysql')
   checkCertificates(address.tls)
-  const driver = await (address.store === 'postgres'
+  return address.store === 'postgres'
     ? loadDriver(POSTGRES_LIBRARIES, address, load)
-    : loadDriver(MYSQL_LIBRARIES, address, load))
-  monitor?.signal.throwIfAborted()
+    : loadDriver(MYSQL_LIBRARIES, address, load)
+}
+
+/**
+ * Like {@link loadSqlDriver}, but resolves once the server responds, and leaves no connection open. Retries for up to
+ * `timeoutMs`, unless the server rejects the login.
+ * @throws TypeError if the address is invalid or no usable library is installed; EngineError if connecting fails
+ */
+export async function openSql(url: string, timeoutMs: number, load?: LoadPackage): Promise<SqlDriver> {
+  const driver = await loadSqlDriver(url, load)
   const connections = new Connections(driver, { maxConnections: 1, timeoutMs, clock: systemClock })
-  monitor?.trackErrors(() => connections.lastError)
-  monitor?.signal.addEventListener('abort', () => {
-    void connections.close()
-    // Closing alone would wait for the statement.
-    connections.reopen()
-  })
   // Keep the event loop alive between connection attempts.
-  const keepAliveTimer = systemClock.setTimer(() => undefined, 2 * timeoutMs, monitor === undefined)
+  const keepAliveTimer = systemClock.setTimer(() => undefined, 2 * timeoutMs, true)
   try {
     await connections.ping()
     return driver
   } catch (error) {
-    if (isError(error) && error.cause instanceof OldPostgresError) throw error.cause
-    if (isError(error)) error.message += untestedVersionNote(driver.name)
-    throw error
+    throw toFirstLoginError(error, driver)
   } finally {
     await connections.close()
     keepAliveTimer.cancel()
   }
+}
+
+/** Blames the client library for a failed first login, if its version is too old or untested. */
+export function toFirstLoginError(error: unknown, { name }: SqlDriver): unknown {
+  if (isError(error) && error.cause instanceof OldPostgresError) return error.cause
+  if (isError(error)) error.message += untestedVersionNote(name)
+  return error
 }
 
 async function loadDriver<Address>(

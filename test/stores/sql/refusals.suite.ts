@@ -1,0 +1,40 @@
+/** Tests the logins of an instance on a real database. */
+import { expect, test } from 'vitest'
+import { connect, createHoldfast } from '../../../src/index.js'
+import { expectToOutlast, PATIENT } from '../../contract/refusals.js'
+import { PASSWORD, USER } from '../../support/databases/access.js'
+import type { DatabaseServer } from '../../support/databases/server.js'
+import type { RunQuery } from '../../support/databases/server.suite.js'
+import { startProxy } from '../../support/proxy.js'
+
+/** The statements for the user `rotated`. */
+interface UserStatements {
+  readonly create: readonly string[]
+  readonly setPassword: (password: string) => string
+  readonly reason: RegExp
+}
+
+/** Declares the tests on a server. */
+export function refusalsSuite(server: () => DatabaseServer, query: RunQuery, user: UserStatements): void {
+  const urlThrough = (port: number): string => server().url.replace(`:${server().port}`, `:${port}`)
+
+  test('a login that is refused after connect() is an outage', async () => {
+    const setPassword = (password: string) => query(server().url, user.setPassword(password))
+    for (const statement of user.create) await query(server().url, statement)
+    await setPassword(PASSWORD)
+    await using holdfast = await connect(server().url.replace(`//${USER}`, '//rotated'), PATIENT)
+    // `connect()` leaves no connection open.
+    await expectToOutlast(holdfast, 'refused', {
+      begin: () => setPassword('another'),
+      end: () => setPassword(PASSWORD),
+      reason: user.reason,
+    })
+  })
+
+  test('the first call of createHoldfast(address) runs on the connection of its first login', async () => {
+    using proxy = await startProxy({ port: server().port, opaque: true })
+    // A larger pool also opens a connection for the presence record, which the call does not wait for.
+    await using holdfast = createHoldfast(urlThrough(proxy.port), { commandTimeout: 20_000, connections: 1 })
+    expect(await holdfast.lock('first').using(() => proxy.accepted)).toBe(1)
+  })
+}
