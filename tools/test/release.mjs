@@ -6,14 +6,21 @@ import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
-/** The release that the gate checks. */
-export const LATEST_RELEASE = 'e1316e93'
-
-/** The releases that the deep run checks, oldest first. */
-export const OLDER_RELEASES = ['c336cac', 'c80bc81', '6cf754c3']
-
 /** The released commits, oldest first. Programs written for any of them must keep working. */
-export const RELEASES = [...OLDER_RELEASES, LATEST_RELEASE]
+export const RELEASES = ['c336cac', 'c80bc81', '6cf754c3', 'e1316e93', 'fdbc0f2f']
+
+/** The release that shares objects with today's version in the gate, and whose own tests still run. */
+export const LATEST_RELEASE = String(RELEASES.at(-1))
+
+/**
+ * Returns `commit` and the releases after it.
+ * @param {string} commit
+ * @returns {string[]}
+ */
+export function releasesSince(commit) {
+  if (!RELEASES.includes(commit)) throw new RangeError(`Commit ${commit} is not a release`)
+  return RELEASES.slice(RELEASES.indexOf(commit))
+}
 
 /**
  * Unpacks any release that is missing, and returns the folder of `commit`. Throws in a shallow clone.

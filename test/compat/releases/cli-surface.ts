@@ -1,16 +1,18 @@
-/** Reads the commands, arguments and flags of the built command from its help. Run as a program, it prints them. */
-import { execFile } from 'node:child_process'
-import { promisify } from 'node:util'
-import { freePort } from '../../support/ports.js'
+/** Reads the commands, arguments and flags of the CLI from its definition. */
+import { join } from 'node:path'
+import type { createProgram } from '../../../cli/src/program.js'
 
-export interface Flag {
+type Command = ReturnType<typeof createProgram>
+type Option = Command['options'][number]
+
+interface Flag {
   readonly value: 'none' | 'required' | 'optional'
-  readonly short?: string | undefined
-  readonly env?: string | undefined
-  readonly default?: string | undefined
+  readonly short?: string
+  readonly env?: string
+  readonly default?: string
 }
 
-export interface CommandSurface {
+interface CommandSurface {
   /** In order, without their names: `<>` is required, `[]` is optional, and `...` repeats. */
   readonly arguments: readonly string[]
   readonly flags: Readonly<Record<string, Flag>>
@@ -19,50 +21,38 @@ export interface CommandSurface {
 /** By the full command, such as `holdfast latch set`. */
 export type Surface = Readonly<Record<string, CommandSurface>>
 
-/** `program` is the script of the command. */
-export async function surfaceOf(program: string): Promise<Surface> {
-  const url = `redis://127.0.0.1:${await freePort()}`
-  const surface: Record<string, CommandSurface> = {}
-  const visit = async (path: readonly string[], parameters: readonly string[]): Promise<void> => {
-    const { stdout } = await promisify(execFile)(process.execPath, [program, '--url', url, ...path, '--help'])
-    surface[['holdfast', ...path].join(' ')] = {
-      arguments: parameters.filter((word) => word !== '[options]').map((word) => word.replace(/[\w-]/g, '')),
-      flags: Object.fromEntries(entriesOf(stdout, 'Options').map(flagOf)),
-    }
-    for (const { term } of entriesOf(stdout, 'Commands')) {
-      const [name = '', ...rest] = term.split(' ')
-      // `help` has no help of its own.
-      if (name !== 'help') await visit([...path, name.replace(/\|.*/, '')], rest)
-    }
-  }
-  await visit([], [])
-  return surface
+/** `folder` is the project or an unpacked release. */
+export async function surfaceOf(folder: string): Promise<Surface> {
+  const module = (await import(join(folder, 'cli/src/program.ts'))) as Record<string, () => Command>
+  // The function is called `program` in c80bc81.
+  const program = (module['createProgram'] ?? module['program'])?.()
+  if (program === undefined) throw new Error(`${folder} does not define the command line`)
+  return Object.fromEntries(commandsOf(program, program.name()))
 }
 
-interface Entry {
-  readonly term: string
-  readonly description: string
-}
-
-/** The two columns of a section of the help, with wrapped lines joined. */
-function entriesOf(help: string, heading: string): readonly Entry[] {
-  const section = new RegExp(`^${heading}:\n((?: .*\n)+)`, 'm').exec(help)?.[1] ?? ''
-  const lines = section
-    .replace(/\n {3,}/g, ' ')
-    .split('\n')
-    .filter(Boolean)
-  return lines.map((line) => {
-    const [term = '', description = ''] = line.trim().split(/ {2,}/)
-    return { term, description }
+function commandsOf(command: Command, path: string): readonly (readonly [string, CommandSurface])[] {
+  const help = command.createHelp()
+  const flags = help.visibleOptions(command).map((option) => {
+    return [option.long ?? option.flags, flagOf(option, help.optionDescription(option))] as const
   })
+  const parameters = command.registeredArguments.map(({ required, variadic }) => {
+    const dots = variadic ? '...' : ''
+    return required ? `<${dots}>` : `[${dots}]`
+  })
+  return [
+    [path, { arguments: parameters, flags: Object.fromEntries(flags) }],
+    ...command.commands.flatMap((child) => commandsOf(child, `${path} ${child.name()}`)),
+  ]
 }
 
-function flagOf({ term, description }: Entry): readonly [string, Flag] {
-  const [, short, long = term, bracket] = /^(?:(-\w), )?(--[\w-]+)(?: ([<[]))?/.exec(term) ?? []
-  const value = bracket === undefined ? 'none' : bracket === '<' ? 'required' : 'optional'
+/** Leaves out what the flag lacks, because a later version may add it. Some defaults appear only in the help. */
+function flagOf({ required, optional, short }: Option, description: string): Flag {
   const env = /env: (\w+)/.exec(description)?.[1]
-  return [long, { value, short, env, default: /default: "?([^",)]+)/.exec(description)?.[1] }]
+  const fallback = /default: "?([^",)]+)/.exec(description)?.[1]
+  return {
+    value: required ? 'required' : optional ? 'optional' : 'none',
+    ...(short !== undefined && { short }),
+    ...(env !== undefined && { env }),
+    ...(fallback !== undefined && { default: fallback }),
+  }
 }
-
-if (process.argv[1] === import.meta.filename)
-  console.log(JSON.stringify(await surfaceOf(String(process.argv[2])), undefined, 2))

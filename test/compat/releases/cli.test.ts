@@ -1,29 +1,23 @@
 /** Checks that scripts written for the CLI of each release work with the current build. */
-import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
+import { ensureRelease, releasesSince } from '../../../tools/test/release.mjs'
 import { startHoldfast, holdfast, PROGRAM } from '../../e2e/cli/shell.js'
 import { freePort } from '../../support/ports.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { surfaceOf, type Surface } from './cli-surface.js'
+import { surfaceOf } from './cli-surface.js'
 
-const RECORDED = ['c80bc81', '6cf754c3', 'e1316e93'].flatMap((commit) => {
-  const surface = JSON.parse(readFileSync(join(import.meta.dirname, `${commit}.cli.json`), 'utf8')) as Surface
-  return Object.entries(surface).map(([command, recorded]) => [command, commit, recorded] as const)
-})
+const today = await surfaceOf(join(import.meta.dirname, '../../..'))
 
-describe('commands, arguments and flags', () => {
-  let today: Surface
-  beforeAll(async () => {
-    today = await surfaceOf(PROGRAM)
-  }, 120_000)
+describe.for(releasesSince('c80bc81'))('the commands of %s', async (commit) => {
+  const commands = Object.entries(await surfaceOf(ensureRelease(commit)))
 
-  test.for(RECORDED)('%s still accepts the arguments and flags of %s', ([command, , recorded]) => {
-    expect(today[command]).toMatchObject({ flags: recorded.flags })
+  test.for(commands)('%s still accepts its arguments and flags', ([command, released]) => {
+    expect(today[command]).toMatchObject({ flags: released.flags })
     const all = today[command]?.arguments ?? []
-    expect(all.slice(0, recorded.arguments.length)).toEqual(recorded.arguments)
-    const added = all.slice(recorded.arguments.length)
+    expect(all.slice(0, released.arguments.length)).toEqual(released.arguments)
+    const added = all.slice(released.arguments.length)
     expect(
       added.filter((argument) => argument.startsWith('<')),
       'new required arguments',

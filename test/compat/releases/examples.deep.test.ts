@@ -1,10 +1,16 @@
-/** Runs the release's examples, which users may have copied, against the current build. */
+/** Runs the first release's examples, which users may have copied, against the current build. */
 import { cpSync, mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
 import { examplesIn, runExample } from '../../../tools/test/examples.mjs'
 import { ensureRelease } from '../../../tools/test/release.mjs'
-import { TIMING_SENSITIVE_EXAMPLES } from './exceptions.js'
+
+/** These can fail on a busy machine. */
+const TIMING_SENSITIVE_EXAMPLES: Readonly<Record<string, string>> = {
+  'cache-rebuild.ts': 'if reads are slow, the readers in two clients starve the writer in a third',
+  'graceful-shutdown.ts': 'it must acquire its lock before it terminates itself 100 ms after starting',
+  'long-job.ts': 'it must acquire its lock before it force-releases it 300 ms after starting',
+}
 
 const release = ensureRelease()
 // Copy the examples out of the release folder, where `holdfast` would resolve to the released package.

@@ -1,6 +1,8 @@
 /** Provides the public API of the current sources and of each release. */
 import { join } from 'node:path'
+import type { Engine } from '../../../src/engine/engine.js'
 import * as today from '../../../src/index.js'
+import type { GroupMember } from '../../../src/lease/groups/member.js'
 import { ensureRelease } from '../../../tools/test/release.mjs'
 
 export type Library = typeof today
@@ -15,4 +17,14 @@ export function libraryOf(commit: string): Promise<Library> {
 /** Loads one module of a release. `file` is its path below `src/`, without `.ts`. */
 export async function sourceOf<Module>(commit: string, file: string): Promise<Module> {
   return (await import(join(ensureRelease(commit), 'src', `${file}.ts`))) as Module
+}
+
+/** Returns the target and the runtime of a lock. */
+export function internalsOf(holdfast: today.Holdfast, name: string): GroupMember {
+  // A release's lock is not an instance of today's class.
+  return Reflect.get(holdfast.lock(name), 'asMember') as GroupMember
+}
+
+export function engineOf(holdfast: today.Holdfast): Engine {
+  return internalsOf(holdfast, 'any').runtime.commands.engine
 }

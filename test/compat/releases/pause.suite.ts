@@ -7,8 +7,7 @@ import * as today from '../../../src/engine/model/reservation.js'
 import { newDelivery } from '../../../src/engine/delivery.js'
 import type { ReservationSet } from '../../../src/engine/operations.js'
 import type { Holdfast } from '../../../src/index.js'
-import type { GroupMember } from '../../../src/lease/groups/member.js'
-import { CURRENT, libraryOf, sourceOf } from './libraries.js'
+import { CURRENT, engineOf, internalsOf, libraryOf, sourceOf } from './libraries.js'
 import type { Store } from './stores.js'
 
 const LONG_MS = 600_000
@@ -63,11 +62,5 @@ function newReservation(holdfast: Holdfast, name: string, family: ReservationSet
 }
 
 async function send(holdfast: Holdfast, operation: ReservationSet): Promise<string> {
-  const { engine } = internalsOf(holdfast, 'any').runtime.commands
-  return (await engine.execute(operation, newDelivery())).outcome
-}
-
-function internalsOf(holdfast: Holdfast, name: string): GroupMember {
-  // A release's lock is not an instance of today's class.
-  return Reflect.get(holdfast.lock(name), 'asMember') as GroupMember
+  return (await engineOf(holdfast).execute(operation, newDelivery())).outcome
 }

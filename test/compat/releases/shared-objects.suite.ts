@@ -5,9 +5,11 @@
  */
 import { createConnection } from 'mysql2/promise'
 import pg from 'pg'
-import { assert, describe, expect, onTestFinished, test } from 'vitest'
+import { assert, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { ExclusiveLock, Holdfast, LockInUse, SqlQuery } from '../../../src/index.js'
-import { libraryOf, CURRENT, type Library } from './libraries.js'
+import { releasesSince } from '../../../tools/test/release.mjs'
+import { expectServedInOrder, SLOW_CLOCK } from '../../support/fleet.js'
+import { engineOf, libraryOf, CURRENT, type Library } from './libraries.js'
 import { pauseSuite } from './pause.suite.js'
 import { runRecordSuite } from './run-record.suite.js'
 import { storedTickSuite } from './stored-tick.suite.js'
@@ -32,18 +34,27 @@ const LOCKS: Readonly<Record<string, (holdfast: Holdfast, name: string) => Exclu
 const MISSING: Readonly<Record<Store['kind'], readonly string[]>> = {
   redis: ['SQL guard'],
   postgres: ['watch', 'guarded value'],
-  mysql: ['watch', 'guarded value'],
-  sqlite: ['watch', 'guarded value', 'SQL guard'],
-  zookeeper: ['ticket', 'mutex', 'spin lock', 'semaphore', 'red lock', 'watch', 'guarded value', 'SQL guard'],
+  mysql: ['queue', 'watch', 'guarded value'],
+  sqlite: ['queue', 'watch', 'guarded value', 'SQL guard'],
+  zookeeper: [
+    'queue',
+    'ticket',
+    'mutex',
+    'spin lock',
+    'semaphore',
+    'red lock',
+    'watch',
+    'guarded value',
+    'SQL guard',
+  ],
 }
 
-const ADDED_IN_E1316E93 = ['run record', 'release request', 'pause']
-
-/** Objects that a release does not have yet. */
-const ADDED_AFTER: Readonly<Record<string, readonly string[]>> = {
-  c336cac: ['leader', 'inspection', 'latch with a TTL', 'tick', 'ticket', ...ADDED_IN_E1316E93],
-  c80bc81: ['tick', 'ticket', ...ADDED_IN_E1316E93],
-  '6cf754c3': ADDED_IN_E1316E93,
+/** The objects and stored formats that the earlier releases do not have. */
+const ADDED_IN: Readonly<Record<string, readonly string[]>> = {
+  c80bc81: ['leader', 'inspection', 'latch with a TTL'],
+  '6cf754c3': ['tick', 'ticket'],
+  e1316e93: ['run record', 'release request', 'pause'],
+  fdbc0f2f: ['announced run', 'queue'],
 }
 
 let names = 0
@@ -57,7 +68,8 @@ function newName(): string {
 /** Declares the tests in both orders, because a deployment rolls forward and sometimes back. */
 export async function sharedObjectsSuite(commit: string, store: Store): Promise<void> {
   const release = await libraryOf(commit)
-  const missing = [...MISSING[store.kind], ...(ADDED_AFTER[commit] ?? [])]
+  const [, ...later] = releasesSince(commit)
+  const missing = [...MISSING[store.kind], ...later.flatMap((each) => ADDED_IN[each] ?? [])]
   describe(`${commit} first, then the current version`, () => {
     declareTests(store, missing, [release, CURRENT])
   })
@@ -138,6 +150,15 @@ function declareTests(
     expect(order).toEqual([0, 1, 2, 3])
   })
 
+  for (const type of ['lock', 'mutex'] as const)
+    shared('queue', `both versions wait for a busy ${type} in order of arrival`, async () => {
+      const name = newName()
+      const locks: ExclusiveLock[] = []
+      for (const library of [first, second, first, second])
+        locks.push((await store.holdfast(library, { clock: SLOW_CLOCK }))[type](name))
+      await expectServedInOrder(locks, () => store.readQueue(type, name))
+    })
+
   shared('fenced lock', 'both versions draw from one sequence of tokens', async () => {
     const name = newName()
     const locks = (await both()).map((holdfast) => holdfast.fencedLock(name))
@@ -189,6 +210,26 @@ function declareTests(
   })
 
   if (!missing.includes('run record')) runRecordSuite(store, first, second)
+
+  shared(
+    'announced run',
+    'one version lists a run of which the other has only claimed the tick',
+    async () => {
+      const name = newName()
+      const [mine, theirs] = await both()
+      const engine = engineOf(mine)
+      const execute = engine.execute.bind(engine)
+      let listed: Promise<unknown> | undefined
+      // Until the claim's reply arrives, the run is only in the field `next` of the record.
+      vi.spyOn(engine, 'execute').mockImplementation(async (...args) => {
+        const reply = await execute(...args)
+        if (args[0].op === 'tick.claim') await (listed ??= theirs.jobs({ pattern: `${name}*` }))
+        return reply
+      })
+      await mine.once(name, { at: 1 }, () => 0)
+      expect(await listed).toMatchObject([{ tick: 1, attempt: 1, outcome: 'running' }])
+    },
+  )
 
   shared('release request', "reaches the other version's holder, but not its later calls", async () => {
     // The name of the request escapes these characters.
@@ -296,7 +337,7 @@ function declareTests(
     const name = newName()
     const members = await Promise.all(
       [first, second].map((library) =>
-        Promise.all([0, 1, 2].map((member) => store.holdfast(library, member))),
+        Promise.all([0, 1, 2].map((member) => store.holdfast(library, { member }))),
       ),
     )
     // On a busy machine, a database can take longer than the default member timeout.

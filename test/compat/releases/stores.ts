@@ -6,20 +6,29 @@ import { IOREDIS_6, open } from '../../stores/redis/clients/variants.js'
 import { POSTGRES_CLIENTS } from '../../support/databases/clients.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { eventually } from '../../support/eventually.js'
+import { queueInKey, queueInRow, type ReadQueue } from '../../support/fleet.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 import type { Library } from './libraries.js'
+
+interface InstanceOptions extends Pick<HoldfastOptions, 'clock'> {
+  /** Each member (0 to 2) has separate data, for red locks. */
+  readonly member?: number
+}
 
 /** A store that both versions use. Its constructor registers the hooks that start and stop its servers. */
 export interface Store {
   readonly kind: 'redis' | 'postgres' | 'mysql' | 'sqlite' | 'zookeeper'
-  /** Creates an instance that is closed when the test ends. Each `member` (0 to 2) has separate data, for red locks. */
-  holdfast(library: Library, member?: number): Promise<Holdfast>
+  /** Creates an instance that is closed when the test ends. */
+  holdfast(library: Library, options?: InstanceOptions): Promise<Holdfast>
+  /** Reads the queue of a busy lock. Only Redis and PostgreSQL have one. */
+  readQueue(type: 'lock' | 'mutex', name: string): ReturnType<ReadQueue>
   /** Resolves when this many instances wait for the object. */
   untilWaiters(name: string, count?: number): Promise<void>
 }
 
 /** Every option that changes stored names. */
 const OPTIONS: HoldfastOptions = { keyPrefix: 'app:', nameMapper: (name) => `${name}:mapped` }
+const storedName = (name: string): string => `app:${name}:mapped`
 /** Only limits how long a failing test takes. */
 const TIMEOUT_MS = 45_000
 
@@ -54,8 +63,12 @@ export class RedisStore implements Store {
     return client.raw as object
   }
 
-  async holdfast(library: Library, member = 0): Promise<Holdfast> {
-    return closedAfterTest(new library.Holdfast(await this.client(member), OPTIONS))
+  async holdfast(library: Library, { member = 0, ...options }: InstanceOptions = {}): Promise<Holdfast> {
+    return closedAfterTest(new library.Holdfast(await this.client(member), { ...OPTIONS, ...options }))
+  }
+
+  readQueue(type: 'lock' | 'mutex', name: string): ReturnType<ReadQueue> {
+    return queueInKey(this.server(), type, storedName(name))
   }
 
   /** Counts the subscribers of the object's channels, whatever those are called. */
@@ -98,9 +111,15 @@ export class ServerStore implements Store {
     return this.#server.url
   }
 
-  async holdfast(library: Library, member = 0): Promise<Holdfast> {
+  async holdfast(library: Library, { member = 0, ...options }: InstanceOptions = {}): Promise<Holdfast> {
     const table = member === 0 ? {} : { table: `member_${member}` }
-    return closedAfterTest(await library.Holdfast.connect(this.url, { ...OPTIONS, ...table }))
+    return closedAfterTest(await library.Holdfast.connect(this.url, { ...OPTIONS, ...options, ...table }))
+  }
+
+  readQueue(_type: 'lock' | 'mutex', name: string): ReturnType<ReadQueue> {
+    const query = async (text: string) =>
+      (await POSTGRES_CLIENTS.pg(this.url, text)).map((row) => Object.values(row))
+    return queueInRow({ query }, storedName(name))
   }
 
   /** Counts the calls whose first attempt found the object busy. */

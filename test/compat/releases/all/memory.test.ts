@@ -1,6 +1,6 @@
-/** Runs the releases' contract suites on the memory store, except for what ../contracts.test.ts runs. */
-import { OLDER_RELEASES } from '../../../../tools/test/release.mjs'
+/** Runs the contracts on the memory store that ../contracts.test.ts leaves out. */
 import { suiteOfRelease } from '../suites-of-release.js'
 
-for (const commit of OLDER_RELEASES) suiteOfRelease(commit, 'contract/memory')
-for (const commit of ['6cf754c3', 'e1316e93']) suiteOfRelease(commit, 'contract/memory.full')
+suiteOfRelease('contract/memory.full')
+// The last release whose contracts all use the defaults of `Holdfast.connect` and `new Holdfast`.
+for (const file of ['contract/memory', 'contract/memory.full']) suiteOfRelease(file, { commit: 'e1316e93' })

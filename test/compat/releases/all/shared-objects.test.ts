@@ -1,6 +1,6 @@
 /** Each older release shares every object with today's version, on the stores that it has. */
 import { describe } from 'vitest'
-import { OLDER_RELEASES } from '../../../../tools/test/release.mjs'
+import { RELEASES, releasesSince } from '../../../../tools/test/release.mjs'
 import { TempLockFile } from '../../../stores/sql/sqlite/lock-file.js'
 import { startMariadb } from '../../../support/databases/mysql.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
@@ -10,7 +10,7 @@ import { RedisStore, ServerStore } from '../stores.js'
 
 describe('on redis', async () => {
   const store = new RedisStore()
-  for (const commit of OLDER_RELEASES) await sharedObjectsSuite(commit, store)
+  for (const commit of RELEASES.slice(0, -1)) await sharedObjectsSuite(commit, store)
 })
 
 const STORES = [
@@ -23,6 +23,5 @@ const STORES = [
 describe.for(STORES)('on %s since %s', async ([kind, since, start]) => {
   // The first test creates the table or file with the oldest release's code.
   const store = new ServerStore(kind, start)
-  for (const commit of OLDER_RELEASES.slice(OLDER_RELEASES.indexOf(since)))
-    await sharedObjectsSuite(commit, store)
+  for (const commit of releasesSince(since).slice(0, -1)) await sharedObjectsSuite(commit, store)
 })

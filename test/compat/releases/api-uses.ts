@@ -200,7 +200,7 @@ function usesOfMember(
   if (ts.isConstructorDeclaration(member))
     return cannotBeMade ? [] : calls(member, `new ${type}`, { result: type })
   const name = member.name?.getText() ?? ''
-  const path = name.startsWith('[') ? name : name.startsWith("'") ? `[${name}]` : `.${name}`
+  const path = name.startsWith('[') ? name : /^['"]/.test(name) ? `[${name}]` : `.${name}`
   if (ts.isMethodSignature(member) || ts.isMethodDeclaration(member)) {
     if (isStatic(member)) return calls(member, `${type}${path}`)
     return calls(member, `it${path}`, { typeParameters, it: type })

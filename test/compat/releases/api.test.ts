@@ -1,13 +1,12 @@
 /** Checks that the current declarations are backward compatible with the API report of each release. */
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, test } from 'vitest'
-import { API_REPORTS, UNIMPLEMENTED } from '../../compat/releases/api-reports.js'
+import { compileErrors } from '../../e2e/package/compiler.js'
+import { ENTRY_POINTS, writeApiReports } from './api-reports.js'
 import { generateApiUses } from './api-uses.js'
-import { compileErrors } from './compiler.js'
-import { root } from './consumer.js'
 
-const REPORTS = join(root, 'test/compat/releases')
+const root = join(import.meta.dirname, '../../..')
 const OPTIONS = { module: 'nodenext', moduleResolution: 'nodenext' }
 
 let folder: string
@@ -34,26 +33,30 @@ function errorsByProgram(programs: Readonly<Record<string, string>>): Readonly<R
   return Object.fromEntries(Object.keys(programs).map((name) => [name, about(name)]))
 }
 
+/**
+ * The interfaces that a program cannot implement as it did in a release. `HoldfastEvents` only maps channel names to
+ * types, and has no values. The events and statistics of c336cac contradict c80bc81, whose programs read more fields
+ * from them without a check for undefined.
+ */
+function unimplementedIn(commit: string): RegExp {
+  return commit === 'c336cac' ? /^HoldfastEvents$|^HoldfastStats$|Event$/ : /^HoldfastEvents$/
+}
+
 describe('the current declarations', () => {
-  const nameOf = (file: string): string => file.replaceAll('.', '-')
   let found: Readonly<Record<string, string[]>>
   // One compilation for all reports, because most of its time goes to the declarations that they share.
   beforeAll(() => {
-    const programs = API_REPORTS.map(({ file, module, commit }) => {
-      const report = readFileSync(join(REPORTS, file), 'utf8')
-      return [nameOf(file), generateApiUses(report, module, UNIMPLEMENTED[commit])] as const
+    writeApiReports(folder)
+    const programs = ENTRY_POINTS.map(({ name, module, commit }) => {
+      const report = readFileSync(join(folder, `${name}.api.md`), 'utf8')
+      return [name, generateApiUses(report, module, unimplementedIn(commit))] as const
     })
     found = errorsByProgram(Object.fromEntries(programs))
-  }, 180_000)
+  }, 300_000)
 
-  test.each(API_REPORTS)('of $module still provide the API recorded in $file', ({ file }) => {
-    expect(found[nameOf(file)]).toEqual([])
+  test.each(ENTRY_POINTS)('of $module still provide the API of $commit', ({ name }) => {
+    expect(found[name]).toEqual([])
   })
-})
-
-test('API_REPORTS lists every *.api.md file', () => {
-  const files = readdirSync(REPORTS).filter((file) => file.endsWith('.api.md'))
-  expect(API_REPORTS.map(({ file }) => file).sort()).toEqual(files.sort())
 })
 
 interface Change {

@@ -1,0 +1,3 @@
+import { bindSuite, suiteOfRelease } from '../suites-of-release.js'
+
+suiteOfRelease('stores/sql/postgres/contract', { declare: () => bindSuite('sql', 'contract', 'postgres') })

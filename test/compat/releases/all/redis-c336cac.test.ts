@@ -1,3 +1,0 @@
-import { contractsOnRedis } from '../older-contracts.js'
-
-contractsOnRedis('c336cac')
