@@ -155,7 +155,7 @@ export function pauseCheckFor(reservation: ReservationSet): ReservationSet {
   return { ...reservation, name: `${reservation.name}:holdfast_pause`, permits: 0, ttlMs: 1 }
 }
 
-/** Release 6cf754c3 gives way by storing -n for a request of n permits. A smaller request may then take over. */
+/** An older release gives way by storing -n for a request of n permits. A smaller request may then take over. */
 function mayTakeOver(
   { waitedMs, permits }: Pick<Reservation, 'waitedMs' | 'permits'>,
   current: Reservation,

@@ -24,7 +24,7 @@ export interface ReservationSet {
   readonly waitedMs: number
   /**
    * The number of permits to reserve. An exclusive lock counts as one permit. On a read/write lock, a reader
-   * reserves one permit and a writer reserves `ALL_PERMITS`. A pause has 0. Release 6cf754c3 also stores negative
+   * reserves one permit and a writer reserves `ALL_PERMITS`. A pause has 0. An older release also stores negative
    * numbers, which reserve nothing either.
    */
   readonly permits: number

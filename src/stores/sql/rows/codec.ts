@@ -131,7 +131,7 @@ export function decodeQueue(text: string): KeyState['queue'] {
 /**
  * Whether the row's lock or counter never expires, which is stored as `untilMs === FOREVER_MS`.
  *
- * There is one exception. An older Holdfast version (commit c80bc81) also stores `FOREVER_MS` for a read lock
+ * There is one exception. An older release also stores `FOREVER_MS` for a read lock
  * with a very long but finite lease. In that case one of the per-reader expiry times in `holds` is
  * `FOREVER_MS` too, and this function returns false.
  */

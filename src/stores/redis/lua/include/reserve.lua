@@ -19,7 +19,7 @@ local function reserve(current, write)
     -- waiters would keep taking the reservation from each other. The margin is larger after 6 s of waiting,
     -- because refreshes may then be a second apart.
     local marginMs = tonumber(theirWaitedMs) < 6000 and 300 or 1300
-    -- Release 6cf754c3 gives way by negating its permit count, which lets a smaller request take over.
+    -- An older release gives way by negating its permit count, which lets a smaller request take over.
     if permits >= -tonumber(theirPermits) and waitedMs <= tonumber(theirWaitedMs) + marginMs then
       return 0
     end

@@ -83,7 +83,7 @@ describe('the SQL row codec', () => {
     expect(decode(encode(state)).expiresAtMs).toBe(FOREVER_MS - 1)
   })
 
-  test('decodes a read lease of the maximum length with a finite expiry time when an earlier release (c80bc81) wrote it', () => {
+  test('decodes a read lease of the maximum length with a finite expiry time when an earlier release wrote it', () => {
     const text = JSON.stringify({ r: [['me', 1]], h: [['me:rwlock_timeout:1', Date.now() + FOREVER_MS]] })
     expect(decode({ untilMs: FOREVER_MS, doc: text }).expiresAtMs).toBe(FOREVER_MS - 1)
   })
