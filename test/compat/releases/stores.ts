@@ -118,7 +118,7 @@ export class ServerStore implements Store {
 
   readQueue(_type: 'lock' | 'mutex', name: string): ReturnType<ReadQueue> {
     const query = async (text: string) =>
-      (await POSTGRES_CLIENTS.pg(this.url, text)).map((row) => Object.values(row))
+      (await POSTGRES_CLIENTS.pg(this.url, text)).map((row) => Object.values(row as Record<string, unknown>))
     return queueInRow({ query }, storedName(name))
   }
 
