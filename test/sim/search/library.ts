@@ -40,7 +40,7 @@ const BUNDLE_OPTIONS = {
 } as const
 const PARAMETERS = ['module', 'require', 'process']
 
-export function compileLibrary(entry: string): LoadLibrary {
+function compileLibrary(entry: string): LoadLibrary {
   const { outputFiles } = buildSync({ ...BUNDLE_OPTIONS, entryPoints: [entry], write: false })
   const code = `'use strict';${outputFiles[0]?.text}`
   return loaderOf(compileFunction(code, PARAMETERS, { filename: 'holdfast.js' }) as Evaluate)

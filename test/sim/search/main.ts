@@ -5,7 +5,6 @@ import { compareVersions } from '../fairness/compare.js'
 import { Servers } from './deployments.js'
 import { CHECKS } from './history.js'
 import { libraryOf } from './library.js'
-import { compileMutant, SIMULATED_MUTANTS } from './mutants.js'
 import { OBJECT_KINDS, objectsOf, STORES, VERSIONS } from './scenario.js'
 import { search, type Search } from './search.js'
 import { formatTimeline } from './timeline.js'
@@ -26,7 +25,6 @@ ${Object.entries(CHECKS)
   --requests       only locks whose callers make release requests
   --fleet          only fleets: up to 12 processes in the queue of one lock
   --release NAME   test ${VERSIONS.join(', ')} instead of today's sources
-  --mutant NAME    test a broken copy of the library from test/sim/search/mutants.ts
   --compare        print how callers fare in fixed contended workloads, today and in each release`
 
 /** Further seeds would only repeat the same faults. */
@@ -39,7 +37,6 @@ const SCENARIO_OPTIONS = {
   store: TEXT,
   object: TEXT,
   release: TEXT,
-  mutant: TEXT,
   requests: FLAG,
   fleet: FLAG,
 }
@@ -119,24 +116,16 @@ async function main(): Promise<boolean> {
     console.log(HELP)
     return true
   }
-  const mutantName = oneOf(
-    'mutant',
-    values.mutant,
-    SIMULATED_MUTANTS.map(({ name }) => name),
-  )
-  const mutant = SIMULATED_MUTANTS.find(({ name }) => name === mutantName)
-  const focus = mutant?.focus
   const options = {
-    store: oneOf('store', values.store, STORES) ?? focus?.store,
-    object: oneOf('object', values.object, OBJECT_KINDS) ?? focus?.object,
+    store: oneOf('store', values.store, STORES),
+    object: oneOf('object', values.object, OBJECT_KINDS),
     requests: values.requests,
-    fleet: values.fleet ?? focus?.fleet,
+    fleet: values.fleet,
     firstSeed: wholeNumber(
       values.seed === undefined ? 'from' : 'seed',
       values.seed ?? values.from ?? String(randomInt(1e9)),
     ),
-    library:
-      mutant === undefined ? libraryOf(oneOf('release', values.release, VERSIONS)) : compileMutant(mutant),
+    library: libraryOf(oneOf('release', values.release, VERSIONS)),
   }
   await using servers = new Servers()
   if (values.compare === true) {

@@ -42,7 +42,7 @@ const WORKLOADS: Partial<Record<ObjectKind, typeof useLock>> = {
   watch: useWatch,
 }
 
-/** Runs a scenario. `library` replaces today's sources, for example with a release or a mutant. */
+/** Runs a scenario. `library` replaces today's sources, for example with a release. */
 export async function runScenario(
   scenario: Scenario,
   servers: Servers,
