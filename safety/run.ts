@@ -2,37 +2,17 @@
  * Entry point of the safety run: workers compete for locks while faults are injected, and the checker then
  * analyses the recorded history. See `--help`. The last line of output counts the passed and failed checks.
  */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { deploymentsOf, type Deployment } from './runner/deployments.js'
 import { HELP, parseArguments, type RunOptions } from './runner/arguments.js'
-import { renderFigures } from './report/figures-page.js'
 import { runJob } from './runner/jobs.js'
-import { ALL_MUTANTS, type OrdinaryRunMutant } from './mutants/mutants.js'
+import { MUTANTS, type Mutant } from './mutants.js'
 import { renderReport, type UnfinishedDeployment } from './report/report-page.js'
 import { speaksRedis } from './topologies/topology.js'
 import { renderKnownLimits, type LimitResult } from '../test/faults/limits/report-section.js'
 import { KNOWN_LIMITS } from '../test/faults/limits/known-limits.js'
 import type { Verdict } from '../test/faults/limits/fixture.js'
 import { clientsOf, crashHandler, type Counts, type Outcome } from './runner/trials.js'
-
-/**
- * The mutants that `--short` runs: one each for locks, read/write locks, permits, notifications, starvation,
- * replicas and the other stores.
- */
-const SHORT_MUTANTS: readonly string[] = [
-  'release-blind',
-  'writer-unasked',
-  'permit-short',
-  'release-mute',
-  'reservation-ignored',
-  'writer-starved',
-  'no-wait',
-  'row-overwritten',
-  'cancel-believed',
-  'look-forgotten',
-  'version-ignored',
-  'gap-entered',
-]
 
 /** Reproduces each known scenario in which a lock can have two holders, then repeats it with each remedy. */
 async function demonstrateKnownLimits(): Promise<Counts & { readonly results: readonly LimitResult[] }> {
@@ -59,48 +39,30 @@ async function demonstrateKnownLimits(): Promise<Counts & { readonly results: re
 }
 
 function writeReport(
-  { report, figures }: RunOptions,
+  file: string,
   outcomes: ReadonlyMap<Deployment, Outcome>,
-  { mutants, limit }: { readonly mutants: readonly MutantResult[]; readonly limit: readonly LimitResult[] },
+  limits: readonly LimitResult[],
 ): void {
   const results = [...outcomes.values()].flatMap((outcome) => outcome.result ?? [])
   const unfinished = [...outcomes].flatMap(([deployment, { failure }]): UnfinishedDeployment[] =>
     failure === undefined ? [] : [{ ...deployment, reason: failure }],
   )
-  if (figures !== undefined) writeFileSync(figures, renderFigures(results))
-  if (report === undefined) return
   const command = ['npm run test:safety --', ...process.argv.slice(2)].join(' ')
   const date = new Date().toISOString().slice(0, 10)
-  const previousReport = existsSync(report) ? readFileSync(report, 'utf8') : ''
   writeFileSync(
-    report,
-    renderReport(results, {
-      command,
-      date,
-      mutants,
-      knownLimits: renderKnownLimits(limit),
-      unfinished,
-      before: previousReport,
-    }),
+    file,
+    renderReport(results, { command, date, knownLimits: renderKnownLimits(limits), unfinished }),
   )
 }
 
-/**
- * Returns the mutants to run. `--mutant` selects one by name, regardless of its topology. Without a
- * name, all mutants of the selected topologies are returned, or only a few with `--short`.
- */
-function selectMutants(options: RunOptions): readonly OrdinaryRunMutant[] {
-  const { short, mutant, topologies } = options
-  const runnableMutants = ALL_MUTANTS.filter(
-    ({ topology = 'single' }) => clientsOf(topology, options).length > 0,
+/** Returns the mutants of the selected topologies, or the one that `--mutant` names, regardless of its topology. */
+function selectMutants(options: RunOptions): readonly Mutant[] {
+  const { mutant = 'all', topologies } = options
+  return MUTANTS.filter(
+    ({ name, topology = 'single' }) =>
+      clientsOf(topology, options).length > 0 &&
+      (mutant === 'all' ? topologies.includes(topology) : name === mutant),
   )
-  if (mutant !== undefined && mutant !== 'all') return runnableMutants.filter(({ name }) => name === mutant)
-  const topologyMutants = runnableMutants.filter(({ topology = 'single' }) => topologies.includes(topology))
-  return short ? topologyMutants.filter(({ name }) => SHORT_MUTANTS.includes(name)) : topologyMutants
-}
-
-interface MutantResult extends OrdinaryRunMutant {
-  readonly detected: boolean
 }
 
 async function runInParallel<T>(
@@ -129,12 +91,9 @@ async function main(args: readonly string[]): Promise<number> {
   }
   const mutants = selectMutants(options)
   if (mutants.length > 0) console.log(`mutants: seed ${options.seed}`)
-  const mutantResults: MutantResult[] = []
   await runInParallel(options.concurrency, mutants, async (mutant) => {
     const result = await runJob({ mutant: mutant.name, options })
-    if (result === undefined) return
-    addCounts(result)
-    mutantResults.push({ ...mutant, detected: result.failed === 0 })
+    if (result !== undefined) addCounts(result)
   })
   if (options.mutant === undefined || options.mutant === 'none') {
     const includesKnownLimits =
@@ -154,7 +113,7 @@ async function main(args: readonly string[]): Promise<number> {
         outcomes.set(deployment, outcome)
       }
       // Rewrite the report after each deployment, so that an interrupted run still leaves its results.
-      writeReport(options, outcomes, { mutants: mutantResults, limit: knownLimits.results })
+      if (options.report !== undefined) writeReport(options.report, outcomes, knownLimits.results)
     })
   }
   console.log(`${String(counts.passed)} passed, ${String(counts.failed)} failed`)

@@ -93,7 +93,7 @@ export function countWrites(history: History, holds: readonly Hold[]): WriteCoun
  * Returns the lock holders whose write was lost. A write is lost if another holder read the same old value
  * and wrote later.
  */
-export function lostUpdates(holds: readonly Hold[]): readonly Hold[] {
+function lostUpdates(holds: readonly Hold[]): readonly Hold[] {
   const writers = holds.filter(({ writeAt, stale }) => writeAt !== undefined && !stale)
   return groupByReadValue(writers).flatMap((group) =>
     [...group].sort((a, b) => (a.writeAt ?? 0) - (b.writeAt ?? 0)).slice(0, -1),

@@ -12,7 +12,6 @@ import type { History } from '../history/history.js'
  */
 export interface DataLoss extends Span {
   readonly why: Cause
-  readonly lostAt: number
 }
 
 /**
@@ -23,7 +22,7 @@ export function lossesOf(history: History, key: string, span: Span): DataLoss[] 
   const flushesAndEvictions = history
     .wipesOf(key)
     .filter((flushOrEviction) => intersects(flushOrEviction, span))
-    .map(({ from, to }): DataLoss => ({ from, to, why: 'removed', lostAt: from }))
+    .map(({ from, to }): DataLoss => ({ from, to, why: 'removed' }))
   // Replication lags, so a failover can also lose writes from up to `REPLICATION_LAG_MS` before it began.
   // Clients see the loss only once the new primary has taken over.
   const rollbacks = history
@@ -33,7 +32,6 @@ export function lossesOf(history: History, key: string, span: Span): DataLoss[] 
       from: from - REPLICATION_LAG_MS,
       to: to + REPLICATION_LAG_MS,
       why,
-      lostAt: to,
     }))
   return [...flushesAndEvictions, ...rollbacks].sort((a, b) => a.from - b.from)
 }

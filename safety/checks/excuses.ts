@@ -14,8 +14,6 @@ import type { Grant, Hold, Rollback, History, Removal } from '../history/history
  */
 export interface Excuse extends Span {
   readonly why: Cause
-  /** When the data was lost. The report uses this time to find the responsible fault. */
-  readonly lostAt: number
   /** The number of semaphore permits that the server may have lost. For a lock, this is 1. */
   readonly permits: number
 }
@@ -58,9 +56,7 @@ function excusesAfterRemoval(history: History, hold: Hold, removal: Removal): Ex
   const excusedFrom = history.spec(hold.lock)?.kind === 'red' ? majorityLostAt(hold, removal) : removal.from
   const excusedUntil = lossDetectionDeadline(history, hold, removal)
   const permits = hold.fields.filter((field) => removal.fields.includes(field)).length
-  return excusedFrom < excusedUntil
-    ? [{ from: excusedFrom, to: excusedUntil, why: 'removed', lostAt: removal.from, permits }]
-    : []
+  return excusedFrom < excusedUntil ? [{ from: excusedFrom, to: excusedUntil, why: 'removed', permits }] : []
 }
 
 /**
@@ -103,7 +99,6 @@ function lossDetectionDeadline(history: History, hold: Hold, removal: Span): num
 function excusesAfterRollback(history: History, hold: Hold, rollback: Rollback): Excuse[] {
   const commonFields = {
     to: rollback.to + longestTtlOf(hold),
-    lostAt: rollback.to,
     permits: hold.fields.length,
   }
   const grantLossCause = causeOfLostGrant(history, hold.ownership.grants[0], rollback)

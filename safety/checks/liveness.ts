@@ -40,14 +40,9 @@ export interface Regrant {
   /** The time of the next grant, or undefined if there was none. */
   readonly at: number | undefined
   /**
-   * The time from the end of the fault to the next acquisition. Excludes any time in which the lock, or one
-   * of a multi-lock's member locks, was held.
-   */
-  readonly idleMs: number
-  /**
-   * The part of `idleMs` for which no known cause kept the lock idle. The known causes are another fault, a
-   * stall of the test coordinator, a stale queue entry that a failover restored, and a multi-lock waiting for
-   * one of its other locks.
+   * The time from the end of the fault to the next acquisition in which no known cause kept the lock idle. The known
+   * causes are a hold on the lock or one of its members, another fault, a stall of the test coordinator, a stale queue
+   * entry that a failover restored, and a multi-lock waiting for one of its other locks.
    */
   readonly unexplainedMs: number
 }
@@ -95,7 +90,6 @@ function measureRegrant(
     .filter(({ grantedAt }) => grantedAt < spanUntilRegrant.to)
     .map(believedHeldSpan)
     .filter(({ to }) => to > spanUntilRegrant.from)
-  const idleMs = lengthOutside(spanUntilRegrant, heldSpans)
   const excusedSpans = [
     ...history.faults,
     ...history.stalls('world'),
@@ -103,7 +97,7 @@ function measureRegrant(
     ...spansBlockedByOtherMembers(history, lock, spanUntilRegrant),
   ].filter((span) => intersects(span, spanUntilRegrant))
   const unexplainedMs = lengthOutside(spanUntilRegrant, [...heldSpans, ...excusedSpans])
-  return { fault, lock, at, idleMs, unexplainedMs }
+  return { fault, lock, at, unexplainedMs }
 }
 
 export function checkRegrant(history: History): Finding[] {

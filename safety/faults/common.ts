@@ -83,21 +83,19 @@ const partition: Fault = {
 }
 
 /**
- * Returns a fault that reorders requests across a reconnect. It withholds requests, cuts the connections, and
+ * Reorders requests across a reconnect. It withholds requests, cuts the connections, and
  * delivers the withheld requests after the workers have sent newer ones on new connections.
  */
-export function lateRequests(minMs: number, maxMs: number): Fault {
-  return {
-    name: 'connections cut, their last requests delivered late',
-    on: 'all',
-    inject: async (context) => {
-      for (const { network } of context.workers) network.holdRequestsOnOpenConnections()
-      await sleep(context.random.between(minMs, maxMs))
-      for (const { network } of context.workers) network.cutClients()
-      await sleep(longFaultDurationMs(context))
-      await Promise.all(context.workers.map(({ network }) => network.pass()))
-    },
-  }
+const lateRequests: Fault = {
+  name: 'connections cut, their last requests delivered late',
+  on: 'all',
+  inject: async (context) => {
+    for (const { network } of context.workers) network.holdRequestsOnOpenConnections()
+    await sleep(context.random.between(30, 200))
+    for (const { network } of context.workers) network.cutClients()
+    await sleep(longFaultDurationMs(context))
+    await Promise.all(context.workers.map(({ network }) => network.pass()))
+  },
 }
 
 const withholdReplies: Fault = {
@@ -263,7 +261,7 @@ export const NETWORK_FAULTS = {
   refuseConnections,
   blackHole,
   partition,
-  lateRequests: lateRequests(30, 200),
+  lateRequests,
   heldReplies: withholdReplies,
   heldRepliesToAll: withholdRepliesToAll,
   slowReplies,

@@ -97,9 +97,3 @@ export class SpanIndex<T> {
 function bucketOf(timeMs: number): number {
   return Math.floor(timeMs / BUCKET_MS)
 }
-
-/** Returns a percentile of `values`. `fraction` is between 0 and 1, so 0.5 gives the median. */
-export function percentile(values: readonly number[], fraction: number): number {
-  const sorted = [...values].sort((a, b) => a - b)
-  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * fraction))] ?? NaN
-}

@@ -3,13 +3,11 @@ import { excerpt, inapplicableChecks } from '../checks/checker.js'
 import { summariseCauses } from './cause-summary.js'
 import { CAUSES } from '../checks/causes.js'
 import { CHECKS, type Check, type Finding } from '../checks/findings.js'
-import { handOverTimes } from '../workloads/hand-overs.js'
 import type { Entry } from '../history/events.js'
-import { measureRegrants } from '../checks/liveness.js'
-import { measures, lossSignalTimes, totals, type Measures } from './measures.js'
+import { totals } from './totals.js'
 import { overlapsOf } from '../checks/overlaps.js'
 import { countWriterWaits } from '../checks/starvation.js'
-import { formatOverlapCounts } from './report-page.js'
+import { formatMs, formatOverlapCounts } from './report-page.js'
 import type { History } from '../history/history.js'
 
 const MAX_SHOWN_FINDINGS = 3
@@ -59,7 +57,7 @@ function formatField(name: string, value: unknown, originMs: number): string {
   return typeof value === 'string' ? value : JSON.stringify(value)
 }
 
-/** Prints the totals and timing percentiles of a run. */
+/** Prints the totals of a run. */
 export function printTotals(history: History): void {
   const { sections, nested, faults, processes, refusals, losses, writes } = totals(history)
   console.log(
@@ -75,25 +73,6 @@ export function printTotals(history: History): void {
     console.log(
       `  starvation on '${lock}': judged ${String(judged)} of ${String(total)} waits of writers or large requests`,
     )
-  const handOverStats = handOverTimes(history)
-  if (handOverStats !== undefined)
-    console.log(
-      `  hand-over time from release to grant, ${String(handOverStats.count)} samples outside faults:` +
-        ` p50 ${formatMs(handOverStats.p50)}, p99 ${formatMs(handOverStats.p99)}, max ${formatMs(handOverStats.max)}`,
-    )
-  const idleTimesMs = measureRegrants(history).map(({ unexplainedMs }) => unexplainedMs)
-  if (idleTimesMs.length > 0)
-    console.log(
-      '  time that a lock stayed unheld after a fault ended: max' +
-        ` ${formatMs(Math.max(...idleTimesMs))}; the longest TTL is ${formatMs(history.config.longestTtlMs)}`,
-    )
-  const signalTimes = lossSignalTimes(history)
-  if (signalTimes === undefined) return
-  const { count, p50, p99, max, runningMax } = signalTimes
-  console.log(
-    `  loss signal relative to the earliest possible grant to another caller, ${String(count)} losses:` +
-      ` p50 ${formatMs(p50)}, p99 ${formatMs(p99)}, max ${formatMs(max)}; max excluding stalls ${formatMs(runningMax)}`,
-  )
 }
 
 /** Prints the overlap counts, and each cause of data loss that occurred with its remedy. */
@@ -104,52 +83,6 @@ export function printCauses(history: History): void {
     console.log(`expected  ${description}: ${String(overlaps)} overlaps, ${formatMs(length)} in all`)
     console.log(`          remedy: ${remedy}`)
   }
-}
-
-/** Prints the table of figures for each fault and each lock. */
-export function printTable(history: History): void {
-  const headings = [
-    'fault',
-    'lock',
-    'times',
-    'sections',
-    'overlap',
-    'by force',
-    'expected',
-    'late writes',
-    'lost updates',
-    'losses',
-  ]
-  const rows = [
-    [...headings, 'latest signal', 'longest idle', 'left-overs'],
-    ...measures(history).map(formatRow),
-  ]
-  const columnWidths = (rows[0] ?? []).map((_, column) =>
-    Math.max(...rows.map((row) => row[column]?.length ?? 0)),
-  )
-  for (const row of rows) {
-    const paddedCells = row.map((cell, column) =>
-      column < 2 ? cell.padEnd(columnWidths[column] ?? 0) : cell.padStart(columnWidths[column] ?? 0),
-    )
-    console.log(paddedCells.join('  '))
-  }
-}
-
-function formatRow(row: Measures): string[] {
-  return [
-    row.fault,
-    row.lock,
-    ...[row.times, row.sections].map(String),
-    ...[row.overlapMs, row.forcedMs, row.expectedMs].map(formatMs),
-    ...[row.lateWrites, row.lostUpdates, row.losses].map(String),
-    row.latestSignalMs === undefined ? '-' : formatMs(row.latestSignalMs),
-    row.idleMs === undefined ? '-' : formatMs(row.idleMs),
-    String(row.leftOvers),
-  ]
-}
-
-function formatMs(value: number): string {
-  return `${value.toFixed(value === 0 || Math.abs(value) >= 100 ? 0 : 1)} ms`
 }
 
 function formatCounts(counts: ReadonlyMap<string, number>): string {

@@ -3,10 +3,9 @@ import { titleOf, type Deployment } from '../runner/deployments.js'
 import { inapplicableChecks } from '../checks/checker.js'
 import { summariseCauses } from './cause-summary.js'
 import { CHECKS, type Check, type Finding } from '../checks/findings.js'
-import { measuresByFaultAndLock, faultOf, totals } from './measures.js'
+import { totals } from './totals.js'
 import { overlapsOf, totalMs, type Overlap } from '../checks/overlaps.js'
 import { CAUSES } from '../checks/causes.js'
-import { LONGEST_TTL_MS } from '../worker/plan.js'
 import type { TopologyName } from '../topologies/topology.js'
 import type { History } from '../history/history.js'
 
@@ -19,16 +18,8 @@ export interface ReportInputs {
    * The Markdown section on known limits: scenarios in which two holders are expected, and their remedies.
    */
   readonly knownLimits: string
-  readonly mutants: readonly {
-    readonly name: string
-    readonly description: string
-    readonly topology?: TopologyName | undefined
-    readonly detected: boolean
-  }[]
   /** The deployments that crashed, were cut short or had not finished when the page was written. */
   readonly unfinished?: readonly UnfinishedDeployment[] | undefined
-  /** The previous contents of the report file. */
-  readonly before?: string | undefined
 }
 
 /** A deployment whose test crashed, was interrupted or is still running. */
@@ -46,19 +37,11 @@ export interface DeploymentResult extends Deployment {
 }
 
 const INTRODUCTION = `Worker processes compete for every kind of lock while faults are injected.
-[The README](README.md) explains the method and how to get detailed figures.`
-
-const MATRIX_LEGEND = `Each cell shows the longest time, in milliseconds, that an object stayed unheld after the fault ended, including
-time under later faults. No TTL in the run exceeds ${String(LONGEST_TTL_MS / 1_000)} s. An empty cell means that the fault was not injected there.
-
-"two" gives the total time of the overlaps that the fault caused, and [their cause](#causes-of-overlaps).
-Unexplained overlaps are bold, and count under the last fault before them.
-A column combines all \`acks\` settings, or all databases.`
+[The README](README.md) explains the method.`
 
 const OVERLAP_DEFINITION = `An overlap is a span with two holders, too many permits or a
 latch that opened early. It is explained if an injected fault had removed that key or lost a write to it, within
-[the documented limits](../docs/guarantees.md#what-happens-when-something-goes-wrong). Explained overlaps fail no
-check, so the table can have two-holder cells (marked "two") even if every check passes.`
+[the documented limits](../docs/guarantees.md#what-happens-when-something-goes-wrong). Explained overlaps fail no check.`
 
 /** Returns the report as Markdown. */
 export function renderReport(results: readonly DeploymentResult[], inputs: ReportInputs): string {
@@ -66,65 +49,36 @@ export function renderReport(results: readonly DeploymentResult[], inputs: Repor
   const blocks = [
     '# Safety report',
     INTRODUCTION,
-    `\`${inputs.command}\` wrote this page on ${inputs.date}, with ${new Intl.ListFormat('en-GB').format([...servers, `Node ${process.versions.node}`])}.`,
+    `These are the results of \`${inputs.command}\` on ${inputs.date}, with ${new Intl.ListFormat('en-GB').format([...servers, `Node ${process.versions.node}`])}.`,
     `**Overlaps: ${formatOverlapCounts(results.flatMap(({ history }) => overlapsOf(history)))}.** ${OVERLAP_DEFINITION}`,
     renderUnfinished(inputs),
     renderChecks(results, inputs),
-    '## Results by fault',
+    '## Deployments',
     renderDeployments(results),
-    MATRIX_LEGEND,
-    renderFaultMatrix(results),
     '## Causes of overlaps',
     renderCauses(results),
-    renderMutantsSection(inputs),
-    LIMITS_HEADING,
+    '## Known limits',
     inputs.knownLimits,
   ]
   return `${blocks.filter((block) => block !== '').join('\n\n')}\n`
 }
 
-const MUTANTS_HEADING = '## Mutants'
-const LIMITS_HEADING = '## Known limits'
-
-/** Renders the mutant results. A run without mutants keeps this section from the previous report. */
-function renderMutantsSection({ mutants, command, date, before = '' }: ReportInputs): string {
-  const [, previousText = ''] = before.split(`${MUTANTS_HEADING}\n`)
-  const [previousSection = ''] = previousText.split(LIMITS_HEADING)
-  if (mutants.length === 0 && previousSection !== '')
-    return `${MUTANTS_HEADING}\n${previousSection.trimEnd()}`
-  if (mutants.length === 0) return `${MUTANTS_HEADING}\n\nNo mutants were run.`
-  const undetectedMutants = mutants.filter(({ detected }) => !detected)
-  const detectedRatio = `${String(mutants.length - undetectedMutants.length)} of ${String(mutants.length)}`
-  return [
-    MUTANTS_HEADING,
-    `\`${command}\` detected ${detectedRatio} [deliberately broken locks](mutants/mutants.ts) on ${date}.`,
-    ...undetectedMutants.map(
-      ({ name, description, topology = 'single' }) =>
-        `**Not detected** on ${topology}: ${name} (${description}).`,
-    ),
-  ].join('\n\n')
-}
-
 const DATABASES: readonly TopologyName[] = ['postgres', 'mariadb', 'mysql']
 
 /**
- * Groups the results by their column in the report table. PostgreSQL, MariaDB and MySQL share one column,
+ * Groups the results by their line in the report. PostgreSQL, MariaDB and MySQL share one line,
  * because they run the same store code under the same faults.
  */
-function groupByColumn(
-  results: readonly DeploymentResult[],
-): ReadonlyMap<string, readonly DeploymentResult[]> {
-  const columnNameOf = ({ topology }: DeploymentResult): string =>
+function groupByLine(results: readonly DeploymentResult[]): ReadonlyMap<string, readonly DeploymentResult[]> {
+  const lineNameOf = ({ topology }: DeploymentResult): string =>
     DATABASES.includes(topology) ? 'databases' : topology
   return new Map(
-    results
-      .map(columnNameOf)
-      .map((name) => [name, results.filter((result) => columnNameOf(result) === name)]),
+    results.map(lineNameOf).map((name) => [name, results.filter((result) => lineNameOf(result) === name)]),
   )
 }
 
 function renderDeployments(results: readonly DeploymentResult[]): string {
-  const lines = [...groupByColumn(results)].map(([name, deployments]) => {
+  const lines = [...groupByLine(results)].map(([name, deployments]) => {
     const totalsPerDeployment = deployments.map(({ history }) => totals(history))
     const holdCount = totalsPerDeployment.reduce((sum, { sections, nested }) => sum + sections + nested, 0)
     return `- **${name}** (${holdCount.toLocaleString('en')} holds): ${deployments[0]?.description ?? ''}${describeInapplicableChecks(deployments)}`
@@ -138,44 +92,6 @@ function describeInapplicableChecks([firstResult]: readonly DeploymentResult[]):
   return inapplicableCheckNames.length === 0
     ? ''
     : `. Checks that do not apply: ${inapplicableCheckNames.map((name) => `\`${name}\``).join(', ')}`
-}
-
-/**
- * Renders a table with a row for each fault and a column for each topology. Each cell shows the longest time
- * for which a lock stayed unheld after that fault.
- */
-function renderFaultMatrix(results: readonly DeploymentResult[]): string {
-  if (results.length === 0) return ''
-  const resultsByColumn = groupByColumn(results)
-  const columns = [...resultsByColumn.values()].map(renderColumnCells)
-  const faults = [...new Set(columns.flatMap((cells) => [...cells.keys()]))].sort()
-  const rows = faults.map((fault) => [fault, ...columns.map((cells) => cells.get(fault) ?? '')])
-  return renderTable(['fault', ...resultsByColumn.keys()], rows)
-}
-
-/** Returns the cell texts of one table column, keyed by fault name. */
-function renderColumnCells(deployments: readonly DeploymentResult[]): ReadonlyMap<string, string> {
-  const rows = deployments.flatMap(({ history }) => measuresByFaultAndLock(history))
-  const overlaps = deployments.flatMap(({ history }) =>
-    overlapsOf(history).map((overlap) => ({ ...overlap, fault: faultOf(history, overlap) })),
-  )
-  const renderCell = (fault: string): string => {
-    const idleTimesMs = rows.filter((row) => row.fault === fault).flatMap(({ idleMs }) => idleMs ?? [])
-    const longestIdleText = idleTimesMs.length === 0 ? [] : [formatNumber(Math.max(...idleTimesMs))]
-    return [
-      ...longestIdleText,
-      ...formatOverlapsByCause(overlaps.filter((overlap) => overlap.fault === fault)),
-    ].join('; ')
-  }
-  const faults = new Set([...rows, ...overlaps].map(({ fault }) => fault))
-  return new Map([...faults].map((fault) => [fault, renderCell(fault)]))
-}
-
-function formatOverlapsByCause(overlaps: readonly Overlap[]): string[] {
-  return [...new Set(overlaps.map(({ cause }) => cause?.why))].map((causeName) => {
-    const label = `two ${formatNumber(totalMs(overlaps.filter(({ cause }) => cause?.why === causeName)))}`
-    return causeName === undefined ? `**${label} (unexplained)**` : `${label} (${causeName})`
-  })
 }
 
 /**
@@ -243,18 +159,7 @@ function pluralise(count: number, noun: string): string {
   return `${String(count)} ${noun}${count === 1 ? '' : 's'}`
 }
 
-/** Renders a Markdown table whose first column is left-aligned and whose other columns are right-aligned. */
-export function renderTable(headings: readonly string[], rows: readonly (readonly string[])[]): string {
-  const separatorRow = headings.map((_, column) => (column === 0 ? '---' : '--:'))
-  return [headings, separatorRow, ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n')
-}
-
 /** Formats milliseconds with the unit, using one decimal below 100 ms. */
 export function formatMs(value: number): string {
-  return `${formatNumber(value)} ms`
-}
-
-/** Formats a duration in ms without its unit, using one decimal below 100 ms. */
-export function formatNumber(value: number): string {
-  return value.toFixed(value === 0 || Math.abs(value) >= 100 ? 0 : 1)
+  return `${value.toFixed(value === 0 || value >= 100 ? 0 : 1)} ms`
 }

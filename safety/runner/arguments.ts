@@ -1,6 +1,6 @@
 /** The parsed command line of the safety run. */
 import { parseArgs } from 'node:util'
-import { ALL_MUTANTS } from '../mutants/mutants.js'
+import { MUTANTS } from '../mutants.js'
 import { ACKS, type Acks } from './deployments.js'
 import {
   CLIENTS,
@@ -32,8 +32,6 @@ export interface RunOptions {
   readonly mutant: string | undefined
   /** The file to write the Markdown report to. */
   readonly report: string | undefined
-  /** The file to write the detailed figures for each lock, latch and semaphore to. */
-  readonly figures: string | undefined
   /** A folder in which to keep the history of each deployment. */
   readonly histories: string | undefined
 }
@@ -47,8 +45,8 @@ const ALL_CLIENTS = [...CLIENTS, ...SQL_CLIENTS, ...SQLITE_CLIENTS, BUILT_IN_ZOO
 
 export const HELP = `usage: npm run test:safety -- [options]
 
-  --short              inject each fault of a short list once, with a fixed seed and the default acks, and run a
-                       short list of mutants; without --shape, on single and replicas
+  --short              inject each fault of a short list once, with a fixed seed and the default acks;
+                       without --shape, on single and replicas
   --shape NAME         topology to test (repeatable): ${TOPOLOGIES.join(', ')}
   --seconds N          how long to inject faults for each topology and --acks value (default: ${String(DEFAULT_SECONDS)});
                        calm periods, in which the starvation of writers is checked, come at the start, after
@@ -67,11 +65,9 @@ export const HELP = `usage: npm run test:safety -- [options]
                        is one, or that number whether connected or not (default: all and any; any with --short)
   --fault WORDS        inject only faults whose names contain WORDS (repeatable); the calm periods remain
   --mutant NAME        run only this mutant (a deliberately broken lock), which the checker must detect:
-                       ${ALL_MUTANTS.map(({ name }) => name).join(', ')};
-                       all runs only mutants: those of every --shape (default: all), or with --short their short
-                       list; none skips the mutants
+                       ${MUTANTS.map(({ name }) => name).join(', ')};
+                       all runs only mutants: those of every --shape (default: all); none skips the mutants
   --report FILE        write the report as Markdown; its links assume safety/report.md
-  --figures FILE       write every overlap and the figures for each object and fault (about 3,000 lines)
   --histories FOLDER   keep the recorded histories, in one subfolder for each deployment`
 
 /**
@@ -96,7 +92,6 @@ export function parseArguments(args: readonly string[]): RunOptions | undefined 
       fault: { type: 'string', multiple: true },
       mutant: { type: 'string' },
       report: { type: 'string' },
-      figures: { type: 'string' },
       histories: { type: 'string' },
     },
   })
@@ -116,9 +111,8 @@ export function parseArguments(args: readonly string[]): RunOptions | undefined 
     acks: values.acks?.flatMap(parseAcks) ?? (short ? SHORT_ACKS : DEFAULT_ACKS),
     faults: values.fault ?? [],
     report: values.report,
-    figures: values.figures,
     histories: values.histories,
-    mutant: parseChoice('mutant', values.mutant, [...ALL_MUTANTS.map(({ name }) => name), 'all', 'none']),
+    mutant: parseChoice('mutant', values.mutant, [...MUTANTS.map(({ name }) => name), 'all', 'none']),
   }
 }
 

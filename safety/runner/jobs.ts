@@ -6,9 +6,9 @@ import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import type { Deployment } from './deployments.js'
 import type { RunOptions } from './arguments.js'
-import { ALL_MUTANTS } from '../mutants/mutants.js'
+import { MUTANTS } from '../mutants.js'
 import { History } from '../history/history.js'
-import { runMutant, runOrdinaryMutant, runDeployment, type Outcome } from './trials.js'
+import { runMutant, runDeployment, type Outcome } from './trials.js'
 
 export type Job = { readonly options: RunOptions } & (
   | { readonly deployment: Deployment }
@@ -28,9 +28,8 @@ export function runJob(job: Job): Promise<Outcome | undefined> {
 
 export async function runInProcess(job: Job): Promise<Outcome | undefined> {
   if ('deployment' in job) return runDeployment(job.deployment, job.options)
-  const mutant = ALL_MUTANTS.find(({ name }) => name === job.mutant)
-  if (mutant === undefined) return undefined
-  return 'profile' in mutant ? runMutant(mutant, job.options) : runOrdinaryMutant(mutant, job.options)
+  const mutant = MUTANTS.find(({ name }) => name === job.mutant)
+  return mutant && runMutant(mutant, job.options)
 }
 
 async function runInChild(job: Job): Promise<Outcome | undefined> {

@@ -8,17 +8,18 @@ import { ensureBundle } from '../../tools/test/bundle-hooks.mjs'
 import { deploymentsOf, titleOf, type Deployment } from './deployments.js'
 import type { RunOptions } from './arguments.js'
 import { checkCoverage, checkHistory, checkPartialHistory } from '../checks/checker.js'
+import type { Finding } from '../checks/findings.js'
 import { countWriterWaits } from '../checks/starvation.js'
 import { now } from '../history/journal.js'
 import type { ClientName, WorkloadProfile } from '../worker/protocol.js'
-import { MutatedSource, type Mutant, type OrdinaryRunMutant } from '../mutants/mutants.js'
+import { MutatedSource, type Mutant } from '../mutants.js'
 import { Random } from '../random.js'
 import type { DeploymentResult } from '../report/report-page.js'
-import { printChecks, printCauses, printTable, printTotals } from '../report/console.js'
+import { printChecks, printCauses, printTotals } from '../report/console.js'
 import type { Fault } from '../faults/fault.js'
 import type { TopologyName } from '../topologies/topology.js'
 import { TOPOLOGY_PLANS } from '../topologies/plans.js'
-import { isShared, LOCK_KINDS, lockSpecsFor } from '../workloads/lock-specs.js'
+import { isShared, lockSpecsFor } from '../workloads/lock-specs.js'
 import { Coordinator, type CoordinatorOptions } from './coordinator.js'
 
 const LIBRARY_ENTRY_URL = new URL('../../src/index.ts', import.meta.url).href
@@ -56,7 +57,7 @@ export async function runDeployment(
   options: RunOptions,
 ): Promise<Outcome | undefined> {
   const { topology, acks } = deployment
-  const coordinatorOptions = ordinaryOptionsOf(deployment, options, LIBRARY_ENTRY_URL)
+  const coordinatorOptions = coordinatorOptionsOf(deployment, options)
   const { specs, clients, workerCount, seed } = coordinatorOptions
   if (specs.length === 0 || clients.length === 0) return undefined
   const { description } = TOPOLOGY_PLANS[topology]
@@ -75,7 +76,6 @@ export async function runDeployment(
   keepHistory(coordinator, deployment, options)
   if (options.concurrency > 1) console.log(`\nresults of ${titleOf(deployment)}`)
   printTotals(history)
-  if (!options.short) printTable(history)
   const findings = checkHistory(history)
   const counts = printChecks(history, findings)
   printCauses(history)
@@ -89,11 +89,7 @@ export async function runDeployment(
 }
 
 /** Returns the locks, workers and workload of a deployment. */
-function ordinaryOptionsOf(
-  { topology, acks }: Deployment,
-  options: RunOptions,
-  source: string,
-): CoordinatorOptions {
+function coordinatorOptionsOf({ topology, acks }: Deployment, options: RunOptions): CoordinatorOptions {
   const { excludedKinds, tuning } = TOPOLOGY_PLANS[topology]
   const kinds = options.objects.filter((kind) => !excludedKinds.includes(kind))
   const specs = lockSpecsFor(kinds, {
@@ -108,7 +104,7 @@ function ordinaryOptionsOf(
     specs,
     clients: clientsOf(topology, options),
     profile: { ...DEFAULT_PROFILE, pauseMs: tuning.pauseMs },
-    source,
+    source: LIBRARY_ENTRY_URL,
     startsCalm: specs.some(isShared),
   }
 }
@@ -252,85 +248,43 @@ function createProgressLogger(topology: TopologyName): () => void {
   }
 }
 
-/** Runs a mutant until a check detects it or the time is up. */
+/** Runs a mutant until all of its checks have failed or the time is up. */
 export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Counts> {
   using mutatedSource = new MutatedSource(mutant)
   const { source } = mutatedSource
   await ensureBundle(source)
-  const { profile, topology = 'single' } = mutant
-  const { excludedKinds } = TOPOLOGY_PLANS[topology]
-  const specs = lockSpecsFor([mutant.kind], {
-    spread: topology === 'cluster',
-    mutexes: !excludedKinds.includes('mutex'),
-  })
-  const { seed } = options
-  const workerCount = options.workerCount ?? TOPOLOGY_PLANS[topology].tuning.workerCount
-  const clients = clientsOf(topology, options)
-  const [deployment] = deploymentsOf([topology], [mutant.acks ?? 'all'])
+  const { name, description, kind, topology = 'single', fault, profile, detectedBy } = mutant
+  const [deployment = { topology }] = deploymentsOf([topology], ['all'])
   await using coordinator = await Coordinator.open({
-    topology,
-    acks: deployment?.acks,
-    seed,
-    workerCount,
-    specs,
-    clients,
-    profile,
-    watchdogMs: mutant.watchdogMs,
-    source,
+    ...coordinatorOptionsOf(deployment, { ...options, objects: [kind] }),
+    ...{ profile, source, startsCalm: false },
   })
   const startedAt = now()
-  for (let round = 0; coordinator.crash === undefined && now() - startedAt < DETECTION_TIMEOUT_MS; round++) {
-    const fault = mutant.faults[round % mutant.faults.length]
+  let missingChecks = detectedBy
+  for (let round = 1; coordinator.crash === undefined && now() - startedAt < DETECTION_TIMEOUT_MS; round++) {
     // Let the workers run for longer in each iteration. Checking the history blocks this process, and takes
     // longer as the history grows. Leases that are lost during a check do not count as evidence of the bug,
     // so the workers need enough time between checks.
     if (fault === undefined)
-      await coordinator.runWithoutFaults(900 * Math.min(round + 1, 6), 1_100 * Math.min(round + 1, 6))
+      await coordinator.runWithoutFaults(900 * Math.min(round, 6), 1_100 * Math.min(round, 6))
     else await coordinator.inject(fault)
-    if (isDetected(coordinator, mutant, startedAt)) return { passed: 1, failed: 0 }
+    const findings = findingsSoFar(coordinator)
+    missingChecks = detectedBy.filter((check) => !findings.some((finding) => finding.check === check))
+    if (missingChecks.length > 0) continue
+    const seconds = ((now() - startedAt) / 1_000).toFixed(1)
+    console.log(`  ok    detected by ${detectedBy.join(', ')} after ${seconds} s: ${name} (${description})`)
+    return { passed: 1, failed: 0 }
   }
-  return reportUndetected(coordinator, mutant)
-}
-
-/** Runs a mutant in the short form of the deployment `single`, until a check detects it or the run is over. */
-export async function runOrdinaryMutant(mutant: OrdinaryRunMutant, given: RunOptions): Promise<Counts> {
-  using mutatedSource = new MutatedSource(mutant)
-  const { source } = mutatedSource
-  await ensureBundle(source)
-  const options = { ...given, short: true, seconds: undefined, faults: [], objects: LOCK_KINDS }
-  await using coordinator = await Coordinator.open(ordinaryOptionsOf({ topology: 'single' }, options, source))
-  const startedAt = now()
-  // A check blocks the proxies, so there is only one after the first step, and one at the end.
-  const [firstStep, ...laterSteps] = stepsOf(coordinator, 'single', options)
-  await firstStep?.()
-  if (isDetected(coordinator, mutant, startedAt)) return { passed: 1, failed: 0 }
-  for (const step of laterSteps) await step()
-  await runUntilCovered(coordinator)
-  return isDetected(coordinator, mutant, startedAt)
-    ? { passed: 1, failed: 0 }
-    : reportUndetected(coordinator, mutant)
-}
-
-function reportUndetected(coordinator: Coordinator, mutant: OrdinaryRunMutant): Counts {
-  console.log(`FAILED  not detected: ${mutant.name} (${mutant.description})`)
+  console.log(`FAILED  not detected by ${missingChecks.join(', ')}: ${name} (${description})`)
   if (coordinator.crash !== undefined) console.log(`        ${coordinator.crash}`)
   return { passed: 0, failed: 1 }
 }
 
-function isDetected(
-  coordinator: Coordinator,
-  { name, description, detectedBy }: OrdinaryRunMutant,
-  startedAt: number,
-): boolean {
+function findingsSoFar(coordinator: Coordinator): Finding[] {
   const readAt = now()
   // Ignore two-holder violations with a timestamp after `readAt`, because they are only predictions. The
   // checker assumes that a current holder keeps the lock until its lease expires, but it may release earlier.
-  const finding = checkPartialHistory(coordinator.history())
-    .filter(({ check, at }) => check !== 'overlap' || at <= readAt)
-    .find(({ check }) => detectedBy.includes(check))
-  if (finding === undefined) return false
-  const seconds = ((now() - startedAt) / 1_000).toFixed(1)
-  console.log(`  ok    detected after ${seconds} s: ${name} (${description})`)
-  console.log(`        ${finding.message}`)
-  return true
+  return checkPartialHistory(coordinator.history()).filter(
+    ({ check, at }) => check !== 'overlap' || at <= readAt,
+  )
 }

@@ -280,10 +280,10 @@ class Operation {
 
   /** Runs one call inside the critical section, in one of the ways that the worker's defaults allow. */
   async #runNested(lease: Lease, isInUsingCallback: boolean): Promise<void> {
-    const { plan, call, mode } = this.#options
+    const { call, mode } = this.#options
     const { random, reentersByContext } = this.#caller
     const { mode: nestedMode, waitMs } = random.pick(mode.inner)
-    const holdMs = random.between(0, plan.maxNestedHoldMs ?? 0)
+    const holdMs = random.between(0, 30)
     const nestedPlan = shortHoldPlan(isInUsingCallback ? 'using' : 'acquire', waitMs, holdMs)
     const run = (within?: Lease) => runOperation(this.#caller, nestedMode, nestedPlan, { call, within })
     if (nestedMode.name !== mode.name || (isInUsingCallback && reentersByContext)) await run()

@@ -19,7 +19,6 @@ export interface Plan {
   readonly extendMs: number | undefined
   /** How many more times the holder acquires a lock from inside its critical section. */
   readonly nested: number
-  readonly maxNestedHoldMs?: number
   /** Set for the calls made after all faults have ended, when every worker acquires every lock once more. */
   readonly final?: true | undefined
 }
@@ -33,7 +32,7 @@ export function randomPlan(
   profile: WorkloadProfile,
   watchdogMs: number,
 ): Plan {
-  const { longHoldRate, singleAttemptRate, fixedLeaseRate, maxShortHoldMs = 150 } = profile
+  const { longHoldRate, singleAttemptRate, fixedLeaseRate } = profile
   if (random.chance(singleAttemptRate)) return singleAttemptPlan(random)
   const acquireMethod = random.pick(['acquire', 'using', 'using', 'try'] as const)
   const leaseMs = random.chance(fixedLeaseRate) ? fixedLeaseMs(random) : undefined
@@ -47,10 +46,9 @@ export function randomPlan(
     minHoldMs: mode.permits === undefined && random.chance(0.05) ? random.between(1, 150) : undefined,
     holdMs: isLongHold
       ? (leaseMs ?? watchdogMs) * random.pick([0.7, 1.3, 2.5])
-      : Math.min(random.pick([0, 2, 5, 10, 25, 60, 150]), maxShortHoldMs),
+      : random.pick([0, 2, 5, 10, 25, 60, 150]),
     extendMs: !isLongHold && random.chance(0.1) ? random.between(300, 1_500) : undefined,
     nested: mode.inner.length > 0 && random.chance(0.25) ? random.between(1, 2) : 0,
-    maxNestedHoldMs: Math.min(30, maxShortHoldMs),
   }
 }
 

@@ -58,8 +58,6 @@ export interface WorkloadProfile {
    * `singleAttemptRate`) are not counted.
    */
   readonly fixedLeaseRate: number
-  /** Limits the short holds and the nested ones. A local hand-off happens only within 10 ms of a grant. */
-  readonly maxShortHoldMs?: number
   /** The longest random pause that a caller makes before it acquires its lock again. */
   readonly pauseMs: number
 }

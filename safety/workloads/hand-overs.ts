@@ -8,7 +8,7 @@ import type { Holdfast } from '../../src/index.js'
 import { lossesOf } from '../checks/data-loss.js'
 import type { Finding } from '../checks/findings.js'
 import type { HandOverEvent } from '../history/events.js'
-import { lengthOutside, intersects, percentile, type Span } from '../history/intervals.js'
+import { lengthOutside, intersects, type Span } from '../history/intervals.js'
 import { now } from '../history/journal.js'
 import type { Random } from '../random.js'
 import type { History } from '../history/history.js'
@@ -145,30 +145,4 @@ export function checkHandOvers(history: History): Finding[] {
     const message = `'${lock}' was released, but its waiter was not granted the lock for ${delayMs.toFixed(0)} ms`
     return [{ check: 'wakeup', lock: undefined, at, message, calls: [], ms: delayMs }]
   })
-}
-
-/** Percentiles of the time in ms from a release until the waiter got the lock, while no fault was active. */
-export interface HandOverTimes {
-  readonly count: number
-  readonly p50: number
-  readonly p99: number
-  readonly max: number
-}
-
-export function handOverTimes(history: History): HandOverTimes | undefined {
-  const faultFreeTimes = history.handOvers.flatMap((handOver) => {
-    const { releasedAt: from, grantedAt: to } = handOver
-    if (to === null) return []
-    const span: Span = { from, to }
-    const isFaultFree = unexplainedDelayMs(history, handOver) === to - from
-    return isFaultFree ? [lengthOutside(span, history.stalls(handOver.process))] : []
-  })
-  if (faultFreeTimes.length === 0) return undefined
-  const percentileAt = (fraction: number): number => percentile(faultFreeTimes, fraction)
-  return {
-    count: faultFreeTimes.length,
-    p50: percentileAt(0.5),
-    p99: percentileAt(0.99),
-    max: Math.max(...faultFreeTimes),
-  }
 }

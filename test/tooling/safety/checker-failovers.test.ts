@@ -250,7 +250,7 @@ test('parseArguments() selects topologies, `acks` values and faults, and rejects
     expect(() => parseArguments(wrong)).toThrow(TypeError)
 })
 
-test('the safety report has a column for each topology, and lists each cause of overlapping holds with its remedy', () => {
+test('the safety report lists each cause of overlapping holds with its remedy', () => {
   const failedChecks = grantsAcrossRollback(5, 200, 'alone')
     .fault(4, 250)
     .release(400, '1.1#1', 'stolen').history
@@ -260,10 +260,8 @@ test('the safety report has a column for each topology, and lists each cause of 
       { topology: 'single', description: 'one server', ...parts },
       { topology: 'replicas', description: 'a primary and its replicas', ...parts },
     ],
-    { command: 'npm run test:safety', date: '2026-01-31', mutants: [], knownLimits: '' },
+    { command: 'npm run test:safety', date: '2026-01-31', knownLimits: '' },
   )
-  expect(page).toContain('| fault | single | replicas |')
   expect(page).toContain('(single: 1 overlap, 100 ms; replicas: 1 overlap, 100 ms)')
   expect(page).toContain('`min-replicas-to-write`')
-  expect(page).toContain('two 100 (alone) |')
 })

@@ -6,10 +6,9 @@ import { parseArguments } from '../../../safety/runner/arguments.js'
 import { countWrites } from '../../../safety/checks/canary.js'
 import { excerpt, checkHistory, checkPartialHistory } from '../../../safety/checks/checker.js'
 import type { Entry } from '../../../safety/history/events.js'
-import { lengthInside, lengthOutside, percentile } from '../../../safety/history/intervals.js'
+import { lengthInside, lengthOutside } from '../../../safety/history/intervals.js'
 import { Journal, readJournals } from '../../../safety/history/journal.js'
 import { measureLateness } from '../../../safety/checks/expiry.js'
-import { measures, lossSignalTimes } from '../../../safety/report/measures.js'
 import { Random } from '../../../safety/random.js'
 import { A, B, Scenario, LOCK, TTL } from './scenario.js'
 
@@ -175,7 +174,7 @@ describe('checking lost leases', () => {
     expect(measureLateness(lost(1_040).history)).toMatchObject([{ ms: 28, runningMs: 28 }])
     const stalled = lost(1_040).process(1_038, '1.1', { is: 'stall', from: 900 })
     expect(stalled.failedChecksAtEnd).toEqual([])
-    expect(lossSignalTimes(stalled.history)).toMatchObject({ count: 1, max: 28, runningMax: -10 })
+    expect(measureLateness(stalled.history)).toMatchObject([{ ms: 28, runningMs: -10 }])
   })
 })
 
@@ -574,24 +573,6 @@ test('excerpt() shows the calls involved in a violation and the changes to the l
   ])
 })
 
-test('measures() groups critical sections, overlaps and idle time by fault', () => {
-  const scenario = newScenario()
-    .fault(0, 10)
-    .grant(40, '1.1#1', A)
-    .grant(50, '2.1#1', B)
-    .release(60, '1.1#1')
-    .release(70, '2.1#1')
-  const [row] = measures(scenario.history)
-  expect(row).toMatchObject({
-    fault: 'connections cut',
-    lock: 'all',
-    times: 1,
-    sections: 2,
-    overlapMs: 10,
-    idleMs: 30,
-  })
-})
-
 test('readJournals() merges all files and skips the incomplete last line of a killed process', () => {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-journal-'))
   try {
@@ -607,7 +588,7 @@ test('readJournals() merges all files and skips the incomplete last line of a ki
   }
 })
 
-test('`lengthOutside`, `lengthInside` and `percentile` handle unsorted and overlapping input', () => {
+test('`lengthOutside` and `lengthInside` handle unsorted and overlapping input', () => {
   const span = { from: 0, to: 100 }
   const others = [
     { from: 50, to: 70 },
@@ -618,7 +599,6 @@ test('`lengthOutside`, `lengthInside` and `percentile` handle unsorted and overl
   expect(lengthOutside(span, others)).toBe(59)
   expect(lengthInside(span, others)).toBe(41)
   expect(lengthInside({ from: 5, to: 1 }, others)).toBe(0)
-  expect(percentile([3, 1, 2], 0.5)).toBe(2)
 })
 
 test('`Random` gives the same sequence for the same seed', () => {

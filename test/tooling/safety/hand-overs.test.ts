@@ -1,6 +1,6 @@
 /** Tests the wake-up check on synthetic histories. */
 import { expect, test } from 'vitest'
-import { handOverTimes, LOST_NOTIFICATIONS_FAULT_NAME } from '../../../safety/workloads/hand-overs.js'
+import { LOST_NOTIFICATIONS_FAULT_NAME } from '../../../safety/workloads/hand-overs.js'
 import { Scenario } from './scenario.js'
 
 const lock = 'handed on by 1.1: lock'
@@ -13,7 +13,6 @@ const handed = (grantedAt: number | null): Scenario =>
 
 test('the wake-up check accepts a waiter that gets the lock immediately after the release', () => {
   expect(handed(1_002).failedChecks).toEqual([])
-  expect(handOverTimes(handed(1_002).history)).toEqual({ count: 1, p50: 2, p99: 2, max: 2 })
 })
 
 test.each([
@@ -28,7 +27,6 @@ test('the wake-up check tolerates a late wake-up when a fault or a stall recentl
   expect(handed(4_000).fault(500, 2_500, '2.1').failedChecks).toEqual(['wakeup'])
   expect(handed(null).fault(500, 1_500).failedChecks).toEqual(['wakeup'])
   expect(handed(4_000).process(3_900, '1.1', { is: 'stall', from: 1_001 }).failedChecks).toEqual([])
-  expect(handOverTimes(handed(4_000).fault(500, 2_500).history)).toBeUndefined()
 })
 
 test('the wake-up check tolerates a late wake-up only if notifications were dropped at the release', () => {

@@ -1,14 +1,18 @@
-/** Mutants patch the sources by exact text, so a rename can break one without failing the short safety run. */
+/** The deep run runs the mutants. These tests keep their list complete, and notice a rename that breaks one. */
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { ALL_MUTANTS } from '../../../safety/mutants/mutants.js'
+import { CHECKS } from '../../../safety/checks/findings.js'
+import { MUTANTS } from '../../../safety/mutants.js'
 
-test('each patch of a safety mutant matches its source file exactly once', () => {
-  const stale = ALL_MUTANTS.flatMap(({ name, edits }) =>
-    edits.flatMap(({ file, from }) => {
-      const source = readFileSync(new URL(`../../../src/${file}`, import.meta.url), 'utf8')
-      return source.split(from).length === 2 ? [] : [`${name}: ${from}`]
-    }),
-  )
-  expect(stale).toEqual([])
+/** These fail only on the synthetic histories of checker.deep.test.ts and starvation.test.ts. */
+const WITHOUT_MUTANT = ['revival', 'lateness', 'waiting', 'final', 'exit', 'remains', 'coverage']
+
+test('each check of the safety run has one mutant, or is listed as having none', () => {
+  const checks = [...WITHOUT_MUTANT, ...MUTANTS.flatMap(({ detectedBy }) => detectedBy)]
+  expect(checks.sort()).toEqual(Object.keys(CHECKS).sort())
+})
+
+test.for(MUTANTS)('the patch of the mutant $name matches its source file exactly once', ({ edit }) => {
+  const source = readFileSync(new URL(`../../../src/${edit.file}`, import.meta.url), 'utf8')
+  expect(source.split(edit.from).length - 1).toBe(1)
 })

@@ -1,58 +1,9 @@
-/** Tests the figures and the report of the safety run on synthetic histories. */
+/** Tests the report of the safety run on synthetic histories. */
 import { expect, test } from 'vitest'
-import { renderFigures } from '../../../safety/report/figures-page.js'
-import { measuresByFaultAndLock } from '../../../safety/report/measures.js'
 import { renderReport, type DeploymentResult } from '../../../safety/report/report-page.js'
 import { renderKnownLimits, type LimitResult } from '../../faults/limits/report-section.js'
 import { KNOWN_LIMITS } from '../../faults/limits/known-limits.js'
 import { A, B, Scenario, LOCK } from './scenario.js'
-
-const GHOST = 'client-a:7'
-
-/** A call of A's process gives up and its owner stays too long. Then A's late write overwrites B's update. */
-const disrupted = new Scenario()
-  .fault(1, 5)
-  .call(6, '1.1#1', { is: 'invoke', lock: LOCK, waitMs: 0 })
-  .seen(7, GHOST)
-  .call(8, '1.1#1', { is: 'refused', why: 'HOLDFAST_UNAVAILABLE' })
-  .seen(3_600, GHOST)
-  .grant(3_010, '1.1#2', A)
-  .wrote(3_020, '1.1#2', 'first', 4_500)
-  .release(4_600, '1.1#2', 'expired')
-  .grant(4_040, '2.1#1', B)
-  .wrote(4_050, '2.1#1', 'first')
-  .release(4_060, '2.1#1')
-  .fault(5_000, 5_010).history
-
-test('the safety report attributes late writes, lost updates and leftover state to the preceding fault', () => {
-  expect(measuresByFaultAndLock(disrupted)[0]).toMatchObject({
-    ...{ fault: 'connections cut', lock: LOCK, times: 2, lateWrites: 1, lostUpdates: 1, leftOvers: 1 },
-  })
-})
-
-test("the safety report's figures have rows for latches, unleased permits and hand-overs", () => {
-  const rounds = new Scenario()
-    .fault(1, 5)
-    .process(40, '1.1', { is: 'latch', latch: 'a latch', from: 10, lastAt: 30, openedAt: 27 })
-    .process(50, '1.1', { is: 'latch', latch: 'another', from: 41, lastAt: 45, openedAt: null })
-    .process(60, '1.1', {
-      is: 'semaphore',
-      semaphore: 's',
-      from: 20,
-      most: 4,
-      overAt: 25,
-      overMs: 6,
-      left: 1,
-    })
-    .process(70, '1.1', { is: 'handed', lock: 'l', from: 20, releasedAt: 30, grantedAt: 70 }).history
-  expect(measuresByFaultAndLock(rounds).slice(1)).toMatchObject([
-    { lock: 'count-down latches', sections: 2, overlapMs: 3, leftOvers: 1 },
-    { lock: 'unleased permits', sections: 1, overlapMs: 6, leftOvers: 2 },
-    { lock: 'hand-over locks', sections: 1, idleMs: 40, leftOvers: 0 },
-    { lock: 'shared latches', sections: 0 },
-    { lock: 'shared permits', sections: 0 },
-  ])
-})
 
 /** Ten of three shared permits are out for 15 ms, and a shared latch opens 5 ms before its second count-down. */
 function sharedOverlaps(): Scenario {
@@ -65,63 +16,26 @@ function sharedOverlaps(): Scenario {
     .process(45, '1.1', { is: 'counted', latch: 'l' })
 }
 
-test("the safety report's figures have rows for latches and semaphores that workers share", () => {
-  expect(measuresByFaultAndLock(sharedOverlaps().history).slice(-2)).toMatchObject([
-    { lock: 'shared latches', sections: 1, overlapMs: 5 },
-    { lock: 'shared permits', sections: 5, overlapMs: 15 },
-  ])
-})
-
 const result: DeploymentResult = {
   ...{ topology: 'single', description: 'one server', server: 'Redis 7', findings: [] },
-  history: disrupted,
+  history: new Scenario().grant(10, '1.1#1', A).release(20, '1.1#1').history,
 }
-const inputs = { command: 'npm run test:safety', date: '2026-01-31', mutants: [], knownLimits: '' }
+const inputs = { command: 'npm run test:safety', date: '2026-01-31', knownLimits: '' }
 
-/** Returns the cells of all Markdown table rows on a page. */
-function cellsOf(page: string): string[][] {
-  return page
-    .split('\n')
-    .filter((line) => line.startsWith('| '))
-    .map((line) => line.split('|').map((cell) => cell.trim()))
-}
-
-test('the safety figures page has a row for each deployment, and each row of its per-lock tables fills every column', () => {
-  const [totals = '', objects = ''] = renderFigures([result]).split('\n## ')
-  expect(cellsOf(totals).map(([, first]) => first)).toEqual(['deployment', '---', 'single'])
-  const rows = cellsOf(objects)
-  const [heads = [], , cells = []] = rows
-  const cellOf = (head: string): string | undefined => cells[heads.indexOf(head)]
-  expect(rows.map(({ length }) => length)).toEqual(rows.map(() => heads.length))
-  expect([cellOf('object'), cellOf('lost updates'), cellOf('left-overs')]).toEqual([LOCK, '1', '1'])
-})
-
-test('the safety report has one table, with a row for each fault and the overlaps of each topology', () => {
-  const both = new Scenario()
-    .fault(1, 5)
-    .grant(10, '1.1#1', A)
-    .grant(20, '2.1#1', B)
-    .release(50, '2.1#1')
-    .release(60, '1.1#1').history
-  const replicas = { ...result, topology: 'replicas', description: 'three servers' } as const
+test('the safety report adds up the holds of each topology, and of all databases', () => {
+  const topologies = ['single', 'replicas', 'replicas', 'postgres', 'mysql'] as const
   const page = renderReport(
-    [
-      result,
-      { ...replicas, acks: 'all' },
-      { ...replicas, acks: 'any', history: both },
-      { ...result, topology: 'postgres' },
-      { ...result, topology: 'mysql' },
-    ],
+    topologies.map((topology) => ({ ...result, topology })),
     inputs,
   )
-  expect(cellsOf(page)).toEqual([
-    ['', 'fault', 'single', 'replicas', 'databases', ''],
-    ['', '---', '--:', '--:', '--:', ''],
-    ['', 'connections cut', '3005', '3005; **two 30.0 (unexplained)**', '3005', ''],
+  expect(page.match(/\*\*\w+\*\* \(\d+ holds\)/g)).toEqual([
+    '**single** (1 holds)',
+    '**replicas** (2 holds)',
+    '**databases** (2 holds)',
   ])
 })
 
-test('the safety report counts overlapping holds in its headline, and lists each one with its cause under the responsible fault', () => {
+test('the safety report counts overlapping holds in its headline, and lists the causes of the explained ones', () => {
   const history = sharedOverlaps()
     .fault(100, 120, null, 'locks released by force')
     .grant(105, '1.1#1', A)
@@ -131,13 +45,7 @@ test('the safety report counts overlapping holds in its headline, and lists each
     .release(250, '1.1#1', 'stolen').history
   const page = renderReport([{ ...result, history }], inputs)
   expect(page).toContain('**Overlaps: 2 unexplained (20.0 ms in all), 1 explained (100 ms in all).**')
-  expect(page).toMatch(/^\| connections cut \| .*\*\*two 20.0 \(unexplained\)\*\* \|$/m)
-  expect(page).toMatch(/^\| locks released by force \| .*two 100 \(removed\) \|$/m)
-  expect(page).toMatch(/^\| SCRIPT FLUSH \| [\d.]+ \|$/m)
   expect(page).toMatch(/^- \*\*removed\*\*: .*\(single: 1 overlap, 100 ms\)$/m)
-  expect(renderFigures([{ ...result, history }])).toContain(
-    '- At 150, 100 ms on stock (1.1#1, 2.1#1): removed at 109; locks released by force',
-  )
 })
 
 test('the safety report names the deployments that did not finish', () => {
@@ -153,25 +61,6 @@ test('the safety report names the checks that do not apply to a deployment', () 
   expect(renderReport([{ ...result, topology: 'masters', history }], inputs)).toContain(
     'Checks that do not apply: `server`, `confirmed`, `token`, `fence`, `order`, `starvation`, `takeover`, `ghost`, `count`',
   )
-})
-
-test('a safety run without mutants keeps the mutant results of the previous report', () => {
-  const mutant = { name: 'release-mute', description: 'a release notifies no waiter', detected: true }
-  const before = renderReport([result], { ...inputs, command: 'the full run', mutants: [mutant] })
-  const after = renderReport([result], { ...inputs, command: 'a shorter one', before })
-  expect(after).toContain('`the full run` detected 1 of 1 ')
-  expect(renderReport([result], inputs)).toContain('No mutants were run.')
-  expect(after.match(/^## /gm)).toEqual(before.match(/^## /gm))
-})
-
-test('the safety report highlights a mutant that was not detected', () => {
-  const mutants = [
-    { name: 'release-mute', description: 'a release notifies no waiter', detected: true },
-    { name: 'no-wait', description: 'grants wait for no replica', topology: 'replicas', detected: false },
-  ] as const
-  const page = renderReport([result], { ...inputs, mutants })
-  expect(page).toContain('detected 1 of 2 ')
-  expect(page).toContain('**Not detected** on replicas: no-wait (grants wait for no replica).')
 })
 
 test('the safety report names each failed check and its deployment', () => {
