@@ -34,6 +34,11 @@ jobs:
         run: .ci/run
       - if: contains(fromJSON('["schedule", "workflow_dispatch"]'), github.event_name)
         run: npm ci && npm run test:deep
+      # Only these steps draw new seeds, so they can fail although nothing has changed. They print the seed of a failure.
+      - if: ${{ !cancelled() && github.event_name == 'schedule' }}
+        run: npm run simulate -- --seconds 600
+      - if: ${{ !cancelled() && github.event_name == 'schedule' }}
+        run: HOLDFAST_SEED=random npm test -- --project holdfast test/properties/
 
   portable:
     name: tests on ${{ matrix.os }}

@@ -63,13 +63,13 @@ export const LEFT_TO_DEEP_RUN = [
   "the older releases, the releases' own tests on real servers, and Java's Redisson",
   'repetitions on more clients, topologies, databases, bundlers and runtimes',
   "the slowest tests of single features, such as a ZooKeeper ensemble, Curator, proxies and most of the manual's programs",
-  'the search with new seeds',
 ]
 
-/** Suites that are too slow even for the deep run, with the command that runs each. */
+/** Suites that are too slow even for the deep run, or draw new seeds, with the command that runs each. */
 export const RUN_SEPARATELY = {
   'other versions of Redis and Valkey, and every combination of object, client, topology and database':
     'npm run test:matrix',
+  'the search with new seeds': 'npm run simulate',
   'other versions of the clients': 'npm run test:clients',
   'older versions of Redisson': 'npm run test:interop',
   "the long safety run, also with acks: 'all'": 'npm run test:safety',

@@ -2,7 +2,7 @@
 //   (no arguments)                       the quick run
 //   --integration                        the part of --full that needs no server but Redis, for any system
 //   --full [tests | safety]              the tests of the gate that the quick run omits
-//   --deep [tests | safety | search]     the tests that the gate omits
+//   --deep [tests | safety]              the tests that the gate omits
 //   --releases                           the tests of earlier releases, from all tiers
 //   --coverage [vitest arguments]        branch coverage of src/
 //   --interop                            the extended interoperability tests, on every Redisson version
@@ -40,7 +40,7 @@ import { projectFlags } from './vitest.mjs'
 const PARTS = new Map([
   ['--integration', []],
   ['--full', ['tests', 'safety']],
-  ['--deep', ['tests', 'safety', 'search']],
+  ['--deep', ['tests', 'safety']],
   ['--releases', []],
   ['--interop', []],
 ])
@@ -69,7 +69,6 @@ async function runInteropTests() {
 /** Runs the tests on each named server in turn, with every combination of lock type, client and topology. */
 async function runMatrixTests(names) {
   process.env.HOLDFAST_MATRIX = 'full'
-  process.env.HOLDFAST_SEED ??= 'random'
   for (const name of names) {
     const server = await tryProvide(`the tests on ${name}`, () => ensureServer(name))
     if (server === undefined) continue

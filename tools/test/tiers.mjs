@@ -34,7 +34,6 @@ const DEEP_SHAPES = [
   'mariadb',
   'zookeeper',
 ]
-const SEARCH_SECONDS = 180
 
 const shapeFlags = (shapes) => shapes.flatMap((shape) => ['--shape', shape])
 
@@ -73,10 +72,6 @@ export async function runDeepTests(parts) {
   if (parts.includes('safety')) {
     await runProgramStep('safety run, short form', [[...SHORT_SAFETY_RUN, ...shapeFlags(DEEP_SHAPES)]])
     await runProgramStep('mutants', [['safety/run.ts', '--short', '--mutant', 'all']])
-  }
-  if (parts.includes('search')) {
-    const search = ['test/sim/search/main.ts', '--seconds', String(SEARCH_SECONDS)]
-    await runProgramStep('search with new seeds', [search, search], await provideNode24())
   }
   for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
 }
