@@ -100,7 +100,8 @@ export const MUTANTS: readonly Mutant[] = [
       from: `redis.call('rpush', queue, owner)`,
       to: `redis.call('lpush', queue, owner)`,
     },
-    profile: MIXED_HOLDS,
+    // Any stall of the overtaken waiter excuses it, so its wait must be short.
+    profile: SHORT_HOLDS,
     detectedBy: ['order'],
   },
   {
