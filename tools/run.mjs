@@ -22,7 +22,7 @@ const commands = {
     needsServer: (args) => !asksForHelp(args) && !args.includes('memory'),
   },
   examples: { run: ['tools/test/examples.mjs'], needsServer: () => true, needsBuild: true },
-  interop: { run: ['tools/test/test.mjs', '--interop'], needsServer: () => true },
+  interop: { run: ['tools/test/test.mjs', '--interop'], needsServer: () => true, needsBuild: true },
   matrix: { run: ['tools/test/test.mjs', '--matrix'], needsServer: () => false },
   clients: { run: ['tools/test/clients.mjs'], needsServer: () => true },
   watch: { run: ['tools/test/watch.mjs'], needsServer: () => true, withoutServer: fallBackToServerlessTests },
