@@ -61,6 +61,8 @@ jobs:
       - if: runner.os == 'macOS'
         run: brew install redis
       - run: npm cit
+      # Windows leaves out the tests that would build the package.
+      - run: npm run build
       - run: npm run test:integration
       # The gate's slower SQLite tests, because locks and clocks differ on Windows. The releases need the git history.
       - if: runner.os == 'Windows'
