@@ -288,6 +288,13 @@ describe('a command that creates its own process group', () => {
 
 describe('when the guardian stops a command', () => {
   const STEP = `sh -c 'trap "" TERM; echo "pid $$"; exec sleep 60'`
+  const LEAVES_GROUP = `
+import os, subprocess
+leader = subprocess.Popen(["sleep", "60"], preexec_fn=os.setpgrp)
+step = subprocess.Popen(["sleep", "60"], preexec_fn=lambda: os.setpgid(0, leader.pid))
+leader.kill(); leader.wait()
+print("pid", step.pid, flush=True)
+step.wait()`
   const NESTED = `"${process.execPath}" "${PROGRAM}" run`
 
   /** Takes the lock from a running script, and resolves when holdfast has exited. */
@@ -303,15 +310,22 @@ describe('when the guardian stops a command', () => {
       'a step that Node has detached',
       `"${process.execPath}" -e 'child_process.spawn("sh", ["-c", process.argv[1]], { detached: true, stdio: "inherit" })' 'echo "pid $$"; exec sleep 60'`,
     ],
-    [
-      'a step in a group whose leader has ended',
-      `bash -c 'set -m; true | (sleep 0.2; exec "$@")' bash ${STEP}`,
-    ],
     ['a step that ignores TERM under a nested holdfast', `${NESTED} nested --grace 9 -- ${STEP} | cat`],
   ] as const)('it also stops %s', async ([name, script]) => {
     const { shell, pid } = await startIgnoringTerm(name, { script })
     await loseLock(name, shell)
     expect(isAlive(pid)).toBe(false)
+  })
+
+  test('it also stops a step in another process group on a terminal, even if the leader has ended', async () => {
+    const shell = onTerminal(
+      server.url,
+      `holdfast run --grace 1 'no leader' -- python3 -c '${LEAVES_GROUP}'; echo "code $?"; sleep 60`,
+    )
+    await shell.waitForOutput('pid')
+    await observer.lock('no leader').forceRelease()
+    await shell.waitForOutput('code 76')
+    expect(isAlive(Number(/pid (\d+)/.exec(shell.out)?.[1]))).toBe(false)
   })
 
   test('it also stops a step that starts during the grace period', async () => {
