@@ -36,7 +36,8 @@ export function noReplyError(): EngineError {
  * Matches generic error messages, such as "No answer in time". The last connection error is appended to
  * these, because they do not name a cause.
  */
-const MESSAGE_WITHOUT_CAUSE = /in time$|never called$|(did not connect|not served) within \d+ ms \(\w+\)$/
+const MESSAGE_WITHOUT_CAUSE =
+  /in time$|^timed out$|silent for \d+ s$|never called$|(did not connect|not served) within \d+ ms \(\w+\)$/
 
 /** Adds the server address to an error, and the last known cause if the message gives none. */
 export function withEndpoint(error: Error, { endpoint, clientPackage = '' }: Engine): Error {

@@ -29,6 +29,17 @@ test('valkey-glide replaces the dead links for commands, WAIT and messages', asy
   expect(await (await waiting).release()).toBe('released')
 })
 
+test('valkey-glide says that the server refuses the password of a second client', async () => {
+  await using server = await startRedis()
+  using proxy = await startProxy({ port: server.port })
+  await server.send('ACL', 'SETUSER', 'app', 'on', '>old', '~*', '&*', '+@all')
+  const lock = (await connectWith(GLIDE, `redis://app:old@127.0.0.1:${proxy.port}`)).lock('job')
+  await server.send('ACL', 'SETUSER', 'app', 'resetpass', '>new')
+  proxy.blackHole()
+  await proxy.pass()
+  await expect(lock.acquire({ waitTime: 7_000 })).rejects.toThrow(/WRONGPASS|AuthenticationFailed/)
+})
+
 test('valkey-glide waits for a reply for longer than 3 s if `commandTimeout` allows it', async () => {
   await using server = await startRedis()
   using proxy = await startProxy({ port: server.port })

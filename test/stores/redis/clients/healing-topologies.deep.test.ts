@@ -111,6 +111,24 @@ test('valkey-glide replaces its dropped links to a cluster', async () => {
   expect(await work()).toEqual(NAMES)
 })
 
+test.each(['ioredis', 'redis', GLIDE])(
+  'on real time, %s says that a cluster refuses the password of a second client',
+  async (library) => {
+    await using cluster = await startCluster({ replicas: 0, proxied: true, noFailover: true })
+    const setUser = (...rules: string[]) =>
+      Promise.all(cluster.nodes.map((node) => node.send('ACL', 'SETUSER', 'app', ...rules)))
+    await setUser('on', '>old', '~*', '&*', '+@all')
+    const lock = (await connectWith(library, `redis+cluster://app:old@127.0.0.1:${cluster.port}`)).lock('a')
+    await lock.using({ waitTime: 30_000 }, () => undefined)
+    await setUser('resetpass', '>new')
+    const proxies = cluster.nodes.map((node) => cluster.proxyOf(node))
+    for (const proxy of proxies) proxy.blackHole()
+    await Promise.all(proxies.map((proxy) => proxy.pass()))
+    await expect(lock.acquire({ waitTime: 10_000 })).rejects.toThrow(/WRONGPASS/)
+  },
+  120_000,
+)
+
 test('valkey-glide gains no connections to the other primaries while one is down', async () => {
   await using cluster = await startCluster({ replicas: 0, noFailover: true })
   const [dead, healthy] = [await cluster.primaryOf(slotOf('a')), await cluster.primaryOf(slotOf('b'))]

@@ -45,7 +45,7 @@ describe.each(SIMULATED_LIBRARIES)('a client from connect() with %s', (library) 
     await lock.using(() => undefined)
     silence(openConnections())
     await own.send(...command)
-    for (const waitTime of [0, 7_000]) {
+    for (const waitTime of [0, 7_000, 0]) {
       const error = await lock.acquire({ waitTime }).catch((error: unknown) => error)
       expect(String(error)).toContain(reason)
       expect(inspect(error, { depth: 10 })).not.toContain('old-secret')
