@@ -40,6 +40,8 @@ type TraitKey =
 export interface StoreTraits extends Pick<Engine, TraitKey> {
   /** Set if the engine has {@link Engine.lockTable}. */
   readonly hasLockTable?: true
+  /** Set if any work keeps the process alive, even a lease without a running callback. */
+  readonly staysAliveForWork?: true
   /** Whether the error of an attempt to connect is permanent, such as a wrong password. */
   isRefusal(error: unknown): boolean
 }

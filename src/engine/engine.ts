@@ -155,6 +155,8 @@ export interface Engine {
    * process alive while a lock callback runs or while the process is an elected leader.
    */
   readonly unrefsConnections?: true | undefined
+  /** Tells the engine how to find out whether the instance has work left, for which it may keep the process alive. */
+  keepAliveWhile?(hasWork: () => boolean): void
   /**
    * The maximum time for which a holder may consider its lock held after the last confirmed grant or renewal,
    * even if its lease is longer. ZooKeeper sets it, because its locks end with the session. If undefined,

@@ -82,6 +82,7 @@ export class Runtime implements LockRuntime {
       onRenewed: warnOfForgottenLeases,
     })
     engine.stayConnectedFor?.(() => this.watchdog.holds())
+    engine.keepAliveWhile?.(() => this.#hasWork())
     this.processRef = new ProcessRef(engine.unrefsConnections === true)
     this.compensations = new Compensations(this.commands, clock)
     this.queues = new LockQueues(this)
@@ -212,6 +213,17 @@ export class Runtime implements LockRuntime {
       pending: this.#pendingReleaseCount,
       compensating: this.compensations.size,
     }
+  }
+
+  #hasWork(): boolean {
+    const count =
+      this.watchdog.size + this.openPermits.size + this.#pendingReleaseCount + this.compensations.size
+    return (
+      count > 0 ||
+      this.#calls.first !== undefined ||
+      this.processRef.isReferenced ||
+      !this.commands.deadlines.isEmpty
+    )
   }
 
   /** Implements `Holdfast.close`: drains running work, releases what is held and closes the engine. */

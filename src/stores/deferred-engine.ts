@@ -29,10 +29,13 @@ import type { ResolvedHoldfastOptions } from '../options/options.js'
 import { systemClock } from '../util/clock.js'
 import type { ConnectMonitor } from '../util/connect-monitor.js'
 import { isError } from '../util/errors.js'
+import { PeriodicCheck } from '../util/periodic-check.js'
 import { setReplyTimer, waitAtMost } from '../util/timeouts.js'
 
 /** How long `close()` waits for a stopped attempt. One that ends later still closes what it has opened. */
 const STOP_TIMEOUT_MS = 1_000
+/** How long a process can outlive its last work. */
+const WORK_CHECK_INTERVAL_MS = 100
 
 /** A store that has not been connected to. */
 export interface DeferredStore {
@@ -89,6 +92,8 @@ class DeferredEngine implements Engine, Record<Exclude<keyof Engine, 'lockTable'
   #attempt: Attempt | undefined
   #getLastError: (() => unknown) | undefined
   #backend: Backend | undefined
+  /** Keeps the process alive from an operation until no work is left. Polling spares each call the bookkeeping. */
+  #workCheck: PeriodicCheck | undefined
   #isClosed = false
 
   constructor(store: DeferredStore, settings: ResolvedHoldfastOptions) {
@@ -166,6 +171,7 @@ class DeferredEngine implements Engine, Record<Exclude<keyof Engine, 'lockTable'
   }
 
   execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
+    this.#workCheck?.start()
     return this.#engine?.execute(operation, delivery) ?? this.#connectAndExecute(operation, delivery)
   }
 
@@ -204,6 +210,11 @@ class DeferredEngine implements Engine, Record<Exclude<keyof Engine, 'lockTable'
     })
   }
 
+  keepAliveWhile(hasWork: () => boolean): void {
+    if (this.#store.traits.staysAliveForWork === true)
+      this.#workCheck = new PeriodicCheck(systemClock, WORK_CHECK_INTERVAL_MS, hasWork).ref()
+  }
+
   onClosed(listener: () => void): Unsubscribe {
     return this.#register((engine) => engine.onClosed?.(listener))
   }
@@ -222,6 +233,7 @@ class DeferredEngine implements Engine, Record<Exclude<keyof Engine, 'lockTable'
 
   async close(): Promise<void> {
     this.#isClosed = true
+    this.#workCheck?.close()
     this.#notifyWaiters(closedError())
     const attempt = this.#attempt
     attempt?.controller.abort()

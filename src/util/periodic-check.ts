@@ -3,7 +3,7 @@ import { canTimerStillFire, type Clock, type Timer } from './clock.js'
 
 /**
  * Runs a periodic check for as long as there is something to monitor. It uses one timer while active and none
- * while idle, and never keeps the process alive.
+ * while idle, and keeps the process alive only after {@link ref}.
  */
 export class PeriodicCheck {
   readonly #clock: Clock
@@ -13,6 +13,7 @@ export class PeriodicCheck {
   readonly #asyncContext = new AsyncResource('HoldfastPeriodicCheck')
   #timer: Timer | undefined
   #dueAtMs = 0
+  #keepAlive = false
   #closed = false
 
   /**
@@ -23,6 +24,12 @@ export class PeriodicCheck {
     this.#clock = clock
     this.#intervalMs = intervalMs
     this.#runCheck = check
+  }
+
+  /** Makes the check keep the process alive while it is active. Call it before `start()`. */
+  ref(): this {
+    this.#keepAlive = true
+    return this
   }
 
   /** Starts the periodic check, unless it is already running. */
@@ -40,7 +47,7 @@ export class PeriodicCheck {
           if (this.#runCheck()) this.start()
         },
         Math.max(0, this.#dueAtMs - nowMs),
-        false,
+        this.#keepAlive,
       ),
     )
   }

@@ -10,6 +10,11 @@ export class ProcessRef {
     this.#enabled = enabled
   }
 
+  /** Whether a call of {@link ref} has not been undone, even if this object is disabled. */
+  get isReferenced(): boolean {
+    return this.#refCount > 0
+  }
+
   /** Keeps the process alive until a matching call to `unref()`. */
   ref(): void {
     this.#refCount += 1
@@ -34,4 +39,10 @@ export class ProcessRef {
     this.#keepAliveTimer?.cancel()
     this.#keepAliveTimer = undefined
   }
+}
+
+/** Keeps the process alive until `work` has settled. */
+export function keepAliveDuring<T>(work: Promise<T>): Promise<T> {
+  const timer = systemClock.setTimer(() => undefined, Infinity, true)
+  return work.finally(() => timer.cancel())
 }

@@ -51,7 +51,7 @@ export class KeyspaceListener {
         if (await subscription.live) inactiveTopics.delete(topic)
       }),
     )
-    await waitAtMost(timeoutMs, allSettled, { clock: this.#clock, keepAlive: false })
+    await waitAtMost(timeoutMs, allSettled, { clock: this.#clock, keepAlive: true })
   }
 
   /**

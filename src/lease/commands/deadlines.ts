@@ -32,6 +32,10 @@ export class Deadlines {
     this.#clock = clock
   }
 
+  get isEmpty(): boolean {
+    return this.#pendingCommands.first === undefined
+  }
+
   /** Whether a command with this deadline can be appended while keeping the list sorted by deadline. */
   canAppend(deadlineMs: number): boolean {
     const { last } = this.#pendingCommands

@@ -1,4 +1,5 @@
 import type { Clock } from '../../util/clock.js'
+import { keepAliveDuring } from '../../util/process-ref.js'
 import { setAbandonListener, type Delivery } from '../../engine/delivery.js'
 import {
   EngineError,
@@ -273,7 +274,7 @@ export class RedisEngine implements Engine {
   }
 
   async *scanNames(pattern: string): AsyncGenerator<readonly string[], void, undefined> {
-    await this.#router.topology.checkScan()
+    await keepAliveDuring(this.#router.topology.checkScan())
     yield* scanKeys(this.#adapter, pattern, this.#commandTimeoutMs)
   }
 

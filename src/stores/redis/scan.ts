@@ -1,3 +1,4 @@
+import { keepAliveDuring } from '../../util/process-ref.js'
 import { withReplyTimeout, translateError } from './errors.js'
 import type { ClientAdapter, RawReply } from './clients/adapter.js'
 
@@ -28,7 +29,7 @@ export async function* scanKeys(
 
 async function awaitReply(reply: Promise<RawReply>, timeoutMs: number): Promise<RawReply> {
   try {
-    return await withReplyTimeout(timeoutMs, reply)
+    return await keepAliveDuring(withReplyTimeout(timeoutMs, reply))
   } catch (error) {
     translateError(error)
     return null

@@ -21,6 +21,7 @@ export function redisTraits(address: RedisAddress, { subscriber }: ResolvedHoldf
   return {
     name: 'redis',
     remote: true,
+    staysAliveForWork: true,
     queuesWaiters: subscriber !== 'off',
     database: address.database,
     checkName: isCluster ? checkClusterName : ignore,

@@ -143,6 +143,7 @@ const PACKAGE_LOADERS = {
 /**
  * Connects with the first installed client library that supports the address, and resolves once the server
  * answers PING. Retries with backoff for up to `timeoutMs`, unless the server rejects the login or a command.
+ * With a `monitor`, the client does not keep the process alive.
  * @throws TypeError if the address is invalid, or no installed library supports it
  */
 // oxlint-disable-next-line max-params -- the last three are optional and rarely given
@@ -173,7 +174,8 @@ export async function connectTo(
       const target = open === openNodeRedis ? await withLiveSentinelFirst(address, deadlineMs) : address
       const source: ClientSource = {
         ...{ url, address, name },
-        open: (to, handshake) => open(library as never, to, { handshake, commandTimeoutMs }),
+        open: (to, handshake) =>
+          open(library as never, to, { handshake, commandTimeoutMs, unref: monitor !== undefined }),
       }
       return await connectWithRetry(source, { target, deadlineMs }, monitor)
     } catch (error) {

@@ -11,27 +11,29 @@ import type { Connection } from '../../../sim/core/network.js'
 export const SIMULATED_LIBRARIES = ['ioredis5', 'ioredis', 'redis5', 'redis'] as const
 export const GLIDE = '@valkey/valkey-glide'
 
+/** Returns the option `resolveFrom` for an application that has only this library, until the test ends. */
+export function applicationWith(library: string): string {
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-only-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const link = join(folder, 'node_modules', library.replace(/5$/, ''))
+  mkdirSync(dirname(link), { recursive: true })
+  symlinkSync(
+    fileURLToPath(new URL(`../../../../node_modules/${library}`, import.meta.url)),
+    link,
+    'junction',
+  )
+  return join(folder, 'app.js')
+}
+
 /** Calls `connect()` where only this library is installed, and closes the instance after the test. */
 export async function connectWith(
   library: string,
   url: string,
   options: HoldfastOptions = {},
 ): Promise<Holdfast> {
-  const folder = mkdtempSync(join(tmpdir(), 'holdfast-only-'))
-  try {
-    const link = join(folder, 'node_modules', library.replace(/5$/, ''))
-    mkdirSync(dirname(link), { recursive: true })
-    symlinkSync(
-      fileURLToPath(new URL(`../../../../node_modules/${library}`, import.meta.url)),
-      link,
-      'junction',
-    )
-    const holdfast = await connect(url, { identity: false, ...options, resolveFrom: join(folder, 'app.js') })
-    onTestFinished(() => holdfast.close({ drain: 0 }))
-    return holdfast
-  } finally {
-    rmSync(folder, { recursive: true })
-  }
+  const holdfast = await connect(url, { identity: false, ...options, resolveFrom: applicationWith(library) })
+  onTestFinished(() => holdfast.close({ drain: 0 }))
+  return holdfast
 }
 
 /** Returns the open connections of the simulated test, oldest first. */

@@ -5,6 +5,8 @@ import { UnsupportedAddressError, type OpenOptions, type PendingClient } from '.
 interface ConnectableGlide {
   customCommand(args: readonly string[]): Promise<unknown>
   close(): void
+  /** The connection to the library's native core. Private in the library's types. */
+  readonly socket?: { unref?(): unknown }
 }
 
 /** The exports of `@valkey/valkey-glide` that Holdfast uses. */
@@ -22,6 +24,7 @@ export function openGlide(library: GlideModule, address: RedisAddress, options: 
   const clientPromise = createClient(library, address, options)
   const connect = async (): Promise<object> => {
     const client = await clientPromise
+    if (options.unref === true) client.socket?.unref?.()
     await client.customCommand(['PING'])
     if (address.kind === 'cluster' && address.database > 0) await checkDatabase(client, address.database)
     return client

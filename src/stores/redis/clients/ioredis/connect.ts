@@ -11,13 +11,18 @@ import {
 } from '../shared/connecting.js'
 import { hostAndPort } from '../replies.js'
 import { nodeTls } from '../../../../util/tls.js'
+import type { IoredisClient } from './client.js'
 import { disconnect, type Disconnectable } from './disconnect.js'
 
 interface ConnectableIoredis extends Disconnectable {
   connect(): Promise<unknown>
   ping(): Promise<unknown>
   select(database: number): Promise<unknown>
-  on(event: 'error' | 'ready', listener: (error: unknown) => void): unknown
+  on(event: 'error' | 'ready' | 'connect' | 'reconnecting', listener: (error: unknown) => void): unknown
+  on(event: '+node', listener: (node: ConnectableIoredis) => void): unknown
+  readonly stream?: IoredisClient['stream']
+  /** The timer of the next attempt to reconnect. Private in the library's types. */
+  readonly reconnectTimeout?: { unref?(): unknown } | null
 }
 
 /** The exports of `ioredis` that Holdfast uses. */
@@ -36,15 +41,22 @@ const NO_CLUSTER_DATABASES_MESSAGE =
 export function openIoredis(
   library: IoredisModule,
   address: RedisAddress,
-  { handshake }: OpenOptions = { handshake: 'full' },
+  { handshake, unref }: OpenOptions = { handshake: 'full' },
 ): PendingClient {
   const client = createClient(library, address, handshake)
+  if (unref === true) unrefConnections(client)
   const errors = watchConnectErrors(client, address)
   const close = (): Promise<void> => {
     disconnect(client)
     return Promise.resolve()
   }
   return { client: connectAndPing(client, address), errors, close }
+}
+
+function unrefConnections(client: ConnectableIoredis): void {
+  client.on('connect', () => client.stream?.unref?.())
+  client.on('reconnecting', () => client.reconnectTimeout?.unref?.())
+  client.on('+node', unrefConnections)
 }
 
 async function connectAndPing(client: ConnectableIoredis, address: RedisAddress): Promise<object> {

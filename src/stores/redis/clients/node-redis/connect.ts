@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net'
 import type { Credentials, RedisAddress } from '../../../address/redis.js'
 import type { Host } from '../../../address/syntax.js'
 import { serverNameOf, tlsOptions } from '../../../address/tls-options.js'
@@ -10,8 +11,11 @@ import { SocketCloser } from './socket-closer.js'
 
 interface ConnectableNodeRedis {
   connect(): Promise<unknown>
-  on(event: 'error' | 'connect' | 'ready', listener: (error: unknown) => void): unknown
+  on(event: 'error' | 'connect' | 'ready' | 'node-connect', listener: (error: unknown) => void): unknown
   destroy(): unknown
+  /** Missing in cluster and Sentinel clients. */
+  unref?(): void
+  readonly nodeByAddress?: ReadonlyMap<string, { readonly client?: ConnectableNodeRedis }>
   _pause?(): void
   _unpause?(): void
 }
@@ -31,13 +35,15 @@ export interface NodeRedisModule {
 export function openNodeRedis(
   library: NodeRedisModule,
   address: RedisAddress,
-  { handshake }: OpenOptions = { handshake: 'full' },
+  { handshake, unref = false }: OpenOptions = { handshake: 'full' },
 ): PendingClient {
   const sockets = new SocketCloser()
   const { client, ping } = createClient(library, address, {
     handshake: handshake === 'full' ? {} : minimalHandshakeOptions(library),
     sockets,
+    unref,
   })
+  if (unref) unrefConnections(client)
   const errors = watchConnectErrors(client, address)
   if (address.kind === 'server' || address.kind === 'socket') {
     reconnectAfterLostHandshake(client, sockets)
@@ -49,6 +55,22 @@ export function openNodeRedis(
     return client
   }
   return { client: connectAndPing(), errors, close: () => destroyQuietly(client).then(() => sockets.close()) }
+}
+
+function unrefConnections(client: ConnectableNodeRedis): void {
+  client.unref?.()
+  client.on('node-connect', () => {
+    for (const node of client.nodeByAddress?.values() ?? []) node.client?.unref?.()
+  })
+}
+
+/**
+ * The stream option `construct`, which is the only way to reach the sockets of a Sentinel client. Node.js ignores it
+ * with TLS.
+ */
+function unrefSocket(this: Socket, done: () => void): void {
+  this.unref()
+  done()
 }
 
 /** The pause before reconnecting, in case the server resets every handshake. */
@@ -96,6 +118,12 @@ function minimalHandshakeOptions(library: NodeRedisModule): object {
   return { disableClientInfo: true, ...(defaultsToResp3(unconnectedClient) && { RESP: 2 }) }
 }
 
+interface ClientSettings {
+  readonly handshake: object
+  readonly sockets: SocketCloser
+  readonly unref: boolean
+}
+
 interface CreatedClient {
   readonly client: ConnectableNodeRedis
   readonly ping: () => Promise<unknown>
@@ -104,7 +132,7 @@ interface CreatedClient {
 function createClient(
   library: NodeRedisModule,
   address: RedisAddress,
-  { handshake, sockets }: { readonly handshake: object; readonly sockets: SocketCloser },
+  { handshake, sockets, unref }: ClientSettings,
 ): CreatedClient {
   const { hosts, database, family } = address
   const { signal, reconnectStrategy } = sockets
@@ -114,7 +142,11 @@ function createClient(
   const options = (credentials: Credentials): object => ({
     ...handshake,
     ...definedCredentials(credentials),
-    socket: { ...socket, reconnectStrategy },
+    socket: {
+      ...socket,
+      reconnectStrategy,
+      ...(unref && address.kind === 'sentinel' && { construct: unrefSocket }),
+    },
   })
   switch (address.kind) {
     case 'server':

@@ -19,6 +19,8 @@ export interface OpenOptions {
   readonly handshake: Handshake
   /** Holdfast's `commandTimeout`, for a library that has a timeout of its own. */
   readonly commandTimeoutMs?: number | undefined
+  /** Whether the client's connections should let the process end. */
+  readonly unref?: boolean
 }
 
 /** The errors that a client emits while it connects. */

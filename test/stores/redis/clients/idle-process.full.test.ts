@@ -1,0 +1,41 @@
+import { test } from 'vitest'
+import { eventually } from '../../../support/eventually.js'
+import { startProxy } from '../../../support/proxy.js'
+import { startRedis } from '../../../support/server.js'
+import { expectToEndAfter } from './idle-process.js'
+
+test('every kind of work keeps the process alive, and the idle instance lets it end', async () => {
+  await using server = await startRedis()
+  using proxy = await startProxy({ port: server.port })
+  // These replies outlast a check for work.
+  proxy.delayReplies(300, ({ name }) => ['SCAN', 'SUBSCRIBE', 'CONFIG'].includes(name))
+  await server.send('CONFIG', 'SET', 'notify-keyspace-events', 'KA')
+  const steps = [
+    'scan',
+    'lease',
+    'permit',
+    'term',
+    'waiter',
+    'lostCallback',
+    'watch',
+    'observer',
+    'unreferencedWatch',
+  ]
+  await expectToEndAfter({ library: 'ioredis', url: proxy.url, steps })
+}, 120_000)
+
+test('the process ends after node-redis has reconnected', async () => {
+  await using server = await startRedis()
+  using proxy = await startProxy({ port: server.port })
+  await expectToEndAfter({ library: 'redis', url: proxy.url, steps: ['lease', 'input'] }, async () => {
+    proxy.cutAll()
+    await eventually(() => proxy.connections === 1, 'the client has reconnected')
+  })
+}, 120_000)
+
+test('the process ends while ioredis tries to reconnect', async () => {
+  await using server = await startRedis()
+  await expectToEndAfter({ library: 'ioredis', url: server.url, steps: ['lease', 'input'] }, () =>
+    server.kill(),
+  )
+}, 120_000)

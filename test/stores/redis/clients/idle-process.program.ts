@@ -1,0 +1,63 @@
+/** The child process of idle-process.ts. It prints each step that it stays alive to finish. */
+import { createHoldfast } from '../../../../src/index.js'
+
+const [url = '', resolveFrom = '', ...names] = process.argv.slice(2)
+const options = {
+  resolveFrom,
+  keyPrefix: `${process.pid}:`,
+  commandTimeout: 20_000,
+  unavailableAfter: 40_000,
+}
+const holdfast = createHoldfast(url, options)
+
+/** Outlasts several checks for work, on a timer that does not keep the process alive. */
+const survive = () => new Promise((resolve) => setTimeout(resolve, 400).unref())
+
+/** Releases after a time that only the grant can keep the process alive for. */
+async function hold(acquiring: Promise<{ release(): Promise<unknown> }>): Promise<void> {
+  const grant = await acquiring
+  await survive()
+  await grant.release()
+}
+
+const steps: Record<string, () => Promise<unknown>> = {
+  lease: () => hold(holdfast.lock('lease').acquire()),
+  permit: () => hold(holdfast.semaphore('permit', { permits: 1 }).acquire()),
+  term: () => hold(holdfast.leader('term').campaign()),
+  waiter: async () => {
+    await holdfast.lock('waiter').acquire({ leaseTime: 2_500 })
+    await createHoldfast(url, options)
+      .lock('waiter')
+      .using(() => undefined)
+  },
+  lostCallback: () =>
+    holdfast
+      .lock('lost')
+      .using(async (lease) => {
+        await holdfast.lock('lost').forceRelease()
+        await lease.extend(30_000).catch(() => undefined)
+        await survive()
+      })
+      .catch(() => undefined),
+  scan: () => holdfast.locks({ pattern: 'none' }).next(),
+  watch: async () => {
+    const watch = holdfast.watch('watched', { onChange: () => undefined })
+    await watch.ready
+    await survive()
+    await watch.close()
+  },
+  observer: async () => {
+    const signal = AbortSignal.timeout(1_000)
+    try {
+      for await (const leader of holdfast.leader('observed').observe({ signal })) console.log(leader)
+    } catch (error) {
+      if (!signal.aborted) throw error
+    }
+  },
+  unreferencedWatch: () => holdfast.watch('watched', { onChange: () => undefined, keepAlive: false }).ready,
+  input: () => new Promise((resolve) => process.stdin.on('end', resolve).resume()),
+}
+for (const name of names) {
+  await steps[name]?.()
+  console.log(name)
+}
