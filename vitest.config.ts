@@ -171,12 +171,7 @@ export default defineConfig({
         },
       },
       // These run against earlier releases, and need their commits in the git history. The gate has only the first.
-      // The last asserts real times, so nothing may run beside it.
-      ...Object.entries({
-        releases: '*',
-        'all-releases': 'all/!(cli-c80bc81)',
-        'timed-releases': 'all/cli-c80bc81',
-      }).map(([name, files]) => ({
+      ...Object.entries({ releases: '*', 'all-releases': 'all/*' }).map(([name, files]) => ({
         extends: true as const,
         resolve: resolveConfig,
         plugins: [currentSources()],

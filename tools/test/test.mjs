@@ -55,9 +55,7 @@ const MATRIX_FOLDERS = [
 ]
 
 async function runReleaseTests() {
-  const others = ['--project', '!timed-releases']
-  await runVitestStep('the releases', [...others, 'compat/releases/', '/releases.'])
-  await runVitestStep('the CLI tests of c80bc81', projectFlags(['timed-releases']))
+  await runVitestStep('the releases', ['compat/releases/', '/releases.'])
 }
 
 async function runInteropTests() {

@@ -114,7 +114,6 @@ async function runDeepLanes(stores) {
       },
     ],
   })
-  if (hasReleases) await runVitestStep('the CLI tests of c80bc81', projectFlags(['timed-releases']), node24)
 }
 
 /** Most tests run on Node 24, where they need a quarter less processor time. The others use this Node. */
