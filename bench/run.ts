@@ -3,161 +3,101 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { startRedis } from '../test/support/server.js'
 import { ensureDependencies } from '../tools/dependencies.mjs'
-import { commandLine } from './cases/command-line.js'
-import { commonCases } from './cases/common.js'
-import { sharedHolders } from './cases/shared-holders.js'
-import { contention } from './cases/contention.js'
-import { distant } from './cases/distant.js'
-import { fleet } from './cases/fleet.js'
-import { concurrent, sequential } from './cases/free-locks.js'
-import { growth } from './cases/growth.js'
-import { handOver } from './cases/hand-over.js'
-import { held } from './cases/held.js'
-import { latency } from './cases/latency.js'
-import { memory } from './cases/memory.js'
-import { metrics } from './cases/metrics.js'
-import { mutex } from './cases/mutex.js'
-import { objects } from './cases/objects.js'
-import { permits } from './cases/permits.js'
-import { sql } from './cases/sql.js'
-import { sqlite } from './cases/sqlite.js'
-import { startUp } from './cases/start.js'
-import { waiters } from './cases/waiters.js'
-import { zookeeper } from './cases/zookeeper.js'
-import type { Contender } from './contenders/index.mjs'
-import { labelOf, type Case } from './support/case.js'
-import { findNode } from './support/nodes.js'
-import { printFindings } from './support/print.js'
-import { deleteResult, saveResult, report } from './support/report.js'
+import { CASES } from './cases/index.js'
+import { labelOf } from './contenders/index.mjs'
+import { formatTable, writePage } from './page/page.js'
+import { describeSetup, formatFile, saveResult } from './page/results.js'
+import type { BenchContext, Case, Workload } from './support/case.js'
 
-const CASES: readonly Case[] = [
-  ...commonCases,
-  sequential,
-  concurrent,
-  latency,
-  mutex,
-  metrics,
-  contention,
-  fleet,
-  handOver,
-  distant,
-  permits,
-  held,
-  waiters,
-  objects,
-  sharedHolders,
-  sql,
-  sqlite,
-  zookeeper,
-  growth,
-  memory,
-  startUp,
-  commandLine,
-]
-
-const FULL_RUN = { rounds: 5, sliceMs: 500 }
-const QUICK_RUN = { rounds: 2, sliceMs: 200 }
+const ROUNDS = 5
+const SLICE_MS = 500
 
 const USAGE = `usage: npm run bench -- [case …] [options]
 
-${CASES.map(({ name, title }) => `  ${name.padEnd(14)}${title}`).join('\n')}
+${CASES.map(({ name, title }) => `  ${name.padEnd(17)}${title}`).join('\n')}
 
-  --rounds N      number of rounds; each contender runs once per round (${FULL_RUN.rounds}; fleet runs fewer)
-  --slice MS      how long a contender runs in each round (${FULL_RUN.sliceMs})
-  --only TEXT     run only contenders whose label contains TEXT; can be repeated
-  --workload TEXT run only the tables of fleet whose title contains TEXT, such as Redis,
-                  "16 processes" or "PostgreSQL, 16 busy"; can be repeated
-  --with-release  in fleet, also measure the Lock of the latest release
-  --node NODE     measure ${commonCases.map(({ name }) => name).join(', ')} and sqlite on this Node.js:
-                  current (the default), 24 (downloaded) or an executable; can be repeated
-  --quick         a rough run: fewer and shorter rounds, smaller counts, no pipelining
-  --report        do not measure; update bench/*.md and docs/benchmarks.md from bench/results/
-  --publish       measure, and then update those pages for the measured cases only
+  --workload TEXT  run only the tables whose title contains TEXT, such as "Redis, 16 busy"; can be repeated
+  --publish        replace the measured tables in bench/results/, and generate docs/benchmarks.md
+  --report         do not measure; only generate docs/benchmarks.md
 
-Raw results are saved in bench/results/. The exit code is 1 if an aim was missed, and 2 if a case
-could not be measured or a contender did not run with the settings in its label.`
+These options cannot be combined with --publish:
+
+  --rounds N       number of rounds; each contender runs once per round (${ROUNDS}; fleet runs fewer)
+  --slice MS       how long a contender runs in each round (${SLICE_MS})
+  --only TEXT      run only contenders whose label contains TEXT; can be repeated
+  --with-release   in fleet, also measure the lock of the latest release
+
+The exit code is 1 if a table could not be measured, or a contender did not run as its label says.`
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
+    workload: { type: 'string', multiple: true },
+    publish: { type: 'boolean', default: false },
+    report: { type: 'boolean', default: false },
     rounds: { type: 'string' },
     slice: { type: 'string' },
-    only: { type: 'string', multiple: true, default: [] },
-    workload: { type: 'string', multiple: true, default: [] },
-    'with-release': { type: 'boolean', default: false },
-    publish: { type: 'boolean', default: false },
-    node: { type: 'string', multiple: true, default: ['current'] },
-    report: { type: 'boolean', default: false },
-    quick: { type: 'boolean', default: false },
+    only: { type: 'string', multiple: true },
+    'with-release': { type: 'boolean' },
     help: { type: 'boolean', short: 'h', default: false },
   },
 })
 
-function selectedCases(): readonly Case[] {
-  const unknownNames = positionals.filter((argument) => CASES.every(({ name }) => name !== argument))
-  if (unknownNames.length > 0) throw new Error(`unknown case: ${unknownNames.join(', ')}\n\n${USAGE}`)
-  return CASES.filter(({ name }) => positionals.length === 0 || positionals.includes(name))
+function matches(label: string, texts: readonly string[] | undefined): boolean {
+  return texts?.some((text) => label.includes(text)) ?? true
 }
 
-function createContenderFilter(hasPeers: boolean): (contender: Contender) => boolean {
-  const { only } = values
-  return (contender) => {
-    if (contender.kind === 'peer' && !hasPeers) return false
-    return only.length === 0 || only.some((text) => labelOf(contender).includes(text))
-  }
+function selectWorkloads(): readonly (readonly [Case, Workload])[] {
+  const unknownNames = positionals.filter((argument) => CASES.every(({ name }) => name !== argument))
+  if (unknownNames.length > 0) throw new Error(`unknown case: ${unknownNames.join(', ')}\n\n${USAGE}`)
+  const selection = CASES.filter(({ name }) => positionals.length === 0 || positionals.includes(name))
+    .flatMap((benchCase) => benchCase.workloads.map((workload) => [benchCase, workload] as const))
+    .filter(([, { title }]) => matches(title, values.workload))
+  if (selection.length === 0) throw new Error('--workload matches no table of these cases')
+  return selection
 }
 
 function showProgress(message: string): void {
   if (process.stderr.isTTY) process.stderr.write(`\r\u001b[K${message}`)
 }
 
-async function main(): Promise<void> {
-  const cases = selectedCases()
-  if (values.publish && (values.quick || values.only.length > 0 || values.workload.length > 0))
-    throw new Error(
-      '--publish needs whole cases, so it cannot be combined with --quick, --only or --workload',
-    )
-  const hasPeers = ensureDependencies(fileURLToPath(new URL('.', import.meta.url)))
-  if (values.report) return report(CASES)
-  if (!hasPeers) console.error('holdfast: the peer libraries could not be installed, so they are skipped')
-  const { rounds, sliceMs } = values.quick ? QUICK_RUN : FULL_RUN
-  const bench = {
-    rounds: Number(values.rounds ?? rounds),
-    sliceMs: Number(values.slice ?? sliceMs),
-    quick: values.quick,
-    nodes: await Promise.all(values.node.map(findNode)),
-    isSelected: createContenderFilter(hasPeers),
-    isWorkloadSelected: (title: string) =>
-      values.workload.length === 0 || values.workload.some((text) => title.includes(text)),
-    withRelease: values['with-release'],
-  }
+async function runWorkload(benchCase: Case, { title, measure }: Workload): Promise<void> {
   await using server = await startRedis()
-  const command = ['npm run bench --', ...process.argv.slice(2)].join(' ').replace(/ --$/, '')
-  let missedAimCount = 0
-  for (const { name, title, run } of cases) {
-    deleteResult(name)
+  const bench: BenchContext = {
+    server,
+    rounds: Number(values.rounds ?? ROUNDS),
+    sliceMs: Number(values.slice ?? SLICE_MS),
+    isSelected: (contender) => matches(labelOf(contender), values.only),
+    withRelease: values['with-release'] ?? false,
+    showProgress: (message) => showProgress(`${benchCase.name}, ${title}: ${message}`),
+  }
+  const table = await measure(bench)
+  showProgress('')
+  console.log(`${benchCase.title}\n\n${await formatFile('table.md', formatTable(title, table))}`)
+  const date = new Date().toISOString().slice(0, 10)
+  if (values.publish)
+    await saveResult(benchCase, { title, date, setup: await describeSetup(server), ...table })
+}
+
+async function main(): Promise<void> {
+  const selection = selectWorkloads()
+  if (
+    values.publish &&
+    (values.rounds ?? values.slice ?? values.only ?? values['with-release']) !== undefined
+  )
+    throw new Error('--publish cannot be combined with --rounds, --slice, --only or --with-release')
+  if (!ensureDependencies(fileURLToPath(new URL('.', import.meta.url))))
+    throw new Error('the peer libraries could not be installed')
+  for (const [benchCase, workload] of values.report ? [] : selection) {
     try {
-      const findings = await run({
-        ...bench,
-        server,
-        showProgress: (message) => showProgress(`${name}: ${message}`),
-      })
-      showProgress('')
-      printFindings(title, findings)
-      saveResult(name, findings, command)
-      missedAimCount += findings.aims.filter(({ verdict }) => verdict === 'missed').length
+      await runWorkload(benchCase, workload)
     } catch (error) {
-      // Continue with the remaining cases.
-      console.error(`\n${title}: could not be measured\n`, error)
-      process.exitCode = 2
+      // Continue with the remaining tables.
+      console.error(`\n${benchCase.title}, ${workload.title}: could not be measured\n`, error)
+      process.exitCode = 1
     }
   }
-  if (values.publish) await report(CASES, cases)
-  if (missedAimCount === 0) return
-  console.log(
-    `\n${missedAimCount} aims were missed. If the machine was busy, run the case again while it is idle.`,
-  )
-  process.exitCode ??= 1
+  if (values.publish || values.report) await writePage()
 }
 
 if (values.help) console.log(USAGE)

@@ -259,7 +259,7 @@ for (const [theme, colorScheme] of [
         }
       }
       assert.deepEqual(
-        [...PICTURES, 'free-64.svg'].filter((name) => !shown.has(name)),
+        [...PICTURES, 'concurrent.svg'].filter((name) => !shown.has(name)),
         [],
       )
     }))

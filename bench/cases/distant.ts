@@ -3,22 +3,21 @@
  * to the server, acquires the same lock repeatedly.
  */
 import { startProxy } from '../../test/support/proxy.js'
-import { LOCK, type Contender } from '../contenders/index.mjs'
 import {
-  type BenchContext,
-  type Case,
-  formatNumber,
-  interleave,
-  bestPoints,
-  labelOf,
-} from '../support/case.js'
-import type { Findings, Measured } from '../support/case.js'
-import { analyzeRound, verifyExclusion, type Timeline } from '../support/timeline.js'
+  LOCK,
+  NODE_REDISSON,
+  REDIS_SEMAPHORE,
+  SIMPLE_REDIS_MUTEX,
+  type Contender,
+} from '../contenders/index.mjs'
+import { interleave, type BenchContext, type Case } from '../support/case.js'
 import { Worker } from '../support/processes.js'
-import { verify } from '../support/verify.mjs'
-import { waitingContenders } from '../support/settings.js'
 import { median } from '../support/statistics.js'
+import { tabulate, type Table } from '../support/table.js'
+import { analyzeRound, verifyExclusion, type Timeline } from '../support/timeline.js'
+import { verify } from '../support/verify.mjs'
 
+const CONTENDERS = [LOCK, { ...REDIS_SEMAPHORE, retryMs: 1 }, NODE_REDISSON, SIMPLE_REDIS_MUTEX]
 const ROUND_TRIP_MS = 20
 const HOLD_MS = 20
 /**
@@ -39,7 +38,6 @@ interface RoundResult {
   readonly waits: readonly number[]
   readonly grants: number
 }
-type Series = Measured<RoundResult>
 
 interface NearAndFarWorkers {
   readonly near: Worker
@@ -67,7 +65,7 @@ async function runRound(
   await server.send('FLUSHALL')
 
   const options = { processes: 2, callers: 1, locks: 1, sliceMs, holdMs: HOLD_MS, pauseMs: 0 }
-  verifyExclusion(analyzeRound(timelines, { ...options, from: beginAt, to: endAt, commands: 0, micros: 0 }))
+  verifyExclusion(analyzeRound(timelines, { ...options, from: beginAt, to: endAt }))
   const { requestedAt, acquiredAt, waitingSince } = timelines[1]
   const grantedWaitsMs = Array.from(acquiredAt, (timeMs, i) => timeMs - (requestedAt[i] ?? NaN))
   verify(Math.min(...grantedWaitsMs) >= ROUND_TRIP_MS * 0.9, 'every distant grant should take a round trip')
@@ -78,67 +76,32 @@ async function runRound(
   }
 }
 
-function longestWaitMs({ rounds }: Series): number {
-  return Math.max(...rounds.flatMap(({ waits }) => waits))
-}
-
-function buildRow(series: Series): readonly [string, ...string[]] {
-  const { contender, rounds } = series
-  const figures = [
-    longestWaitMs(series),
-    median(rounds.flatMap(({ waits }) => waits)),
-    median(rounds.map(({ grants }) => grants)),
-  ]
-  return [labelOf(contender), ...figures.map((figure) => formatNumber(figure))]
-}
-
-/**
- * Returns whether to measure a contender in this case. The case includes Holdfast's locks, libraries that
- * wait for a notification, and one polling library with its shortest retry delay.
- */
-function isIncluded({ kind, client, setting, polls, retryMs, file }: Contender): boolean {
-  if (kind === 'ours') return client === LOCK.client
-  if (kind === 'baseline' || setting !== 'default') return false
-  return polls === true ? file === 'redis-semaphore' && retryMs === 1 : true
+async function measure(bench: BenchContext): Promise<Table> {
+  using proxy = await startProxy({ port: bench.server.port })
+  proxy.delayRequests(ROUND_TRIP_MS / 2)
+  proxy.delayReplies(ROUND_TRIP_MS / 2)
+  await using near = new Worker()
+  await using far = new Worker()
+  const all = await interleave(CONTENDERS, bench, (contender) =>
+    runRound(bench, { near, far, farUrl: proxy.url }, contender),
+  )
+  const waitsOf = (rounds: readonly RoundResult[]) => rounds.flatMap(({ waits }) => waits)
+  return tabulate(all, [
+    { name: 'longest wait, ms', decimals: 0, better: 'lower', of: (rounds) => Math.max(...waitsOf(rounds)) },
+    { name: 'p50 wait, ms', decimals: 0, better: 'lower', of: (rounds) => median(waitsOf(rounds)) },
+    {
+      name: 'grants per round',
+      decimals: 0,
+      better: 'higher',
+      of: (rounds) => median(rounds.map(({ grants }) => grants)),
+    },
+  ])
 }
 
 export const distant: Case = {
   name: 'distant',
   title: 'A distant waiter',
-  description: `One process next to the server acquires a lock repeatedly and holds it for ${HOLD_MS} ms. Another process has a round trip of ${ROUND_TRIP_MS} ms. The figure is the distant process's longest wait. A wait that lasts the whole round means that it never got the lock.`,
-  async run(bench): Promise<Findings> {
-    using proxy = await startProxy({ port: bench.server.port })
-    proxy.delayRequests(ROUND_TRIP_MS / 2)
-    proxy.delayReplies(ROUND_TRIP_MS / 2)
-    await using nearWorker = new Worker()
-    await using farWorker = new Worker()
-    const contenders = waitingContenders().filter(
-      (contender) => isIncluded(contender) && bench.isSelected(contender),
-    )
-    const processes = { near: nearWorker, far: farWorker, farUrl: proxy.url }
-    const allSeries = await interleave(contenders, bench, (contender) =>
-      runRound(bench, processes, contender),
-    )
-    const heading = `Wait times of a distant process, in rounds of ${formatNumber(bench.sliceMs * SLICES_PER_ROUND)} ms`
-    return {
-      aims: [],
-      tables: [
-        {
-          title: heading,
-          columns: ['longest ms', 'p50 ms', 'grants per round'],
-          rows: allSeries.map(buildRow),
-        },
-      ],
-      charts: [
-        {
-          file: 'distant',
-          title: heading,
-          value: 'longest wait, ms',
-          lowerIsBetter: true,
-          points: bestPoints(allSeries, { value: longestWaitMs, lowerIsBetter: true }),
-        },
-      ],
-      raw: allSeries,
-    }
-  },
+  description: `A process next to Redis acquires a lock repeatedly and holds it for ${HOLD_MS} ms. The figures are those of
+another process, which has a round trip of ${ROUND_TRIP_MS} ms. A round lasts 5 s, so a wait of 4.9 s never ended.`,
+  workloads: [{ title: 'the distant process', measure }],
 }

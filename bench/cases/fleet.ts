@@ -3,14 +3,13 @@ import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { ensureRelease, LATEST_RELEASE } from '../../tools/test/release.mjs'
-import { inFleets, type Contender } from '../contenders/index.mjs'
-import { atLeast, atMost } from '../support/aims.js'
-import { formatNumber, interleave, labelOf, mergeFindings, ratio } from '../support/case.js'
-import type { AimResult, BenchContext, Case, Findings, Measured, Table } from '../support/case.js'
+import { BLPOP_QUEUE, LOCK, onDatabase, REDIS_SEMAPHORE, type Contender } from '../contenders/index.mjs'
+import { interleave, type BenchContext, type Case } from '../support/case.js'
 import { FLEET_STORES, measureRoundTrip, type FleetServer, type FleetStore } from '../support/fleet-stores.js'
 import { Workers } from '../support/processes.js'
 import { startRelay } from '../support/relay.js'
-import { median, quantile } from '../support/statistics.js'
+import { quantile, sum } from '../support/statistics.js'
+import { tabulate, type Metric, type Table } from '../support/table.js'
 import { analyzeRound, listWaits, verifyExclusion } from '../support/timeline.js'
 import { verify } from '../support/verify.mjs'
 
@@ -22,11 +21,22 @@ const DRAIN_TIMEOUT_MS = 30_000
  * clients, and on PostgreSQL they take seconds to open their connections for notifications.
  */
 const LEAD_IN_FRACTION = 0.75
-const MIN_RATIO_TO_PEER = 0.85
-const MAX_COMMANDS_PER_GRANT = 10
-const MAX_P99_TO_MEDIAN = 2
 
-interface Workload {
+const FAIR_LOCK: Contender = { ...LOCK, name: 'Holdfast fairLock', setting: 'fair' }
+const ON_POSTGRES = onDatabase('pg')
+const CONTENDERS: readonly Contender[] = [
+  LOCK,
+  FAIR_LOCK,
+  { ...LOCK, name: 'Holdfast spinLock', setting: 'spin', retryMs: 10 },
+  { ...REDIS_SEMAPHORE, retryMs: 10 },
+  BLPOP_QUEUE,
+  ON_POSTGRES.lock,
+  { ...FAIR_LOCK, client: 'pg' },
+  { ...ON_POSTGRES.verrou, retryMs: 20 },
+  ON_POSTGRES.sessionLock,
+]
+
+interface Load {
   readonly processes: number
   readonly holdMs: number
   /** Whether each process blocks its event loop for a quarter of the time. */
@@ -35,15 +45,14 @@ interface Workload {
   readonly slices: number
   /** Divides the number of rounds, because they are longer than those of other cases. */
   readonly roundDivisor: number
-  readonly aims?: readonly ('rate' | 'commands' | 'order')[]
 }
 
-const WORKLOADS: readonly Workload[] = [
+const LOADS: readonly Load[] = [
   { processes: 4, holdMs: 5, slices: 2, roundDivisor: 3 },
-  { processes: 16, holdMs: 5, slices: 4, roundDivisor: 2, aims: ['rate', 'commands', 'order'] },
+  { processes: 16, holdMs: 5, slices: 4, roundDivisor: 2 },
   { processes: 16, holdMs: 5, isBusy: true, slices: 4, roundDivisor: 3 },
   // Serving everybody once takes three seconds, so short rounds would cut off the long waits.
-  { processes: 50, holdMs: 50, slices: 20, roundDivisor: 5, aims: ['commands'] },
+  { processes: 50, holdMs: 50, slices: 20, roundDivisor: 5 },
 ]
 
 /** The JIT warm-up. It bypasses the relay, and leaves out large fleets, whose long holds hide slow code. */
@@ -63,14 +72,13 @@ interface RoundResult {
   readonly sent: number
   readonly waits: readonly number[]
 }
-type Series = Measured<RoundResult>
 
 let lockCount = 0
 
 /** Runs one round. Rejects if holds overlapped, a connection was refused or a caller was never served. */
 async function runRound(
   { bench, workers, server, url }: Fleet,
-  { processes, holdMs, isBusy, slices }: Omit<Workload, 'roundDivisor'>,
+  { processes, holdMs, isBusy, slices }: Omit<Load, 'roundDivisor'>,
   contender: Contender,
 ): Promise<RoundResult> {
   const sliceMs = bench.sliceMs * slices
@@ -87,7 +95,7 @@ async function runRound(
   ])
   await workers.close(processes)
   verify(!(await server.hasRefusedConnection()), 'the server should have enough connections for all')
-  const round = { ...load, processes, locks: 1, sliceMs, from, to, commands: 0, micros: 0 }
+  const round = { ...load, processes, locks: 1, sliceMs, from, to }
   const result = analyzeRound(timelines, round)
   verifyExclusion(result)
   verify(result.stuck === 0, `${result.stuck} callers still waited ${DRAIN_TIMEOUT_MS} ms after the round`)
@@ -96,136 +104,91 @@ async function runRound(
   return { granted, toOtherProcess, sent, waits: listWaits(timelines, round) }
 }
 
-function sum(values: readonly number[]): number {
-  return values.reduce((total, value) => total + value, 0)
-}
-
-function perGrant({ rounds }: Series, field: 'sent' | 'toOtherProcess'): number {
+function perGrant(rounds: readonly RoundResult[], field: 'sent' | 'toOtherProcess'): number {
   return sum(rounds.map((round) => round[field])) / sum(rounds.map(({ granted }) => granted))
 }
 
-function waitsOf({ rounds }: Series): readonly number[] {
-  return rounds.flatMap(({ waits }) => waits)
+function rateMetric(name: string, fraction: number): Metric<RoundResult> {
+  const of = (rounds: readonly RoundResult[]): number =>
+    quantile(
+      rounds.map(({ granted }) => granted),
+      fraction,
+    )
+  return { name, decimals: 1, better: 'higher', of }
 }
 
-const COLUMNS: Readonly<Record<string, (series: Series) => string>> = {
-  'grants/s': ({ rounds }) => formatNumber(median(rounds.map(({ granted }) => granted)), 1),
-  'commands per grant': (series) => formatNumber(perGrant(series, 'sent'), 1),
-  'p50 ms': (series) => formatNumber(median(waitsOf(series))),
-  'p99 ms': (series) => formatNumber(quantile(waitsOf(series), 0.99)),
-  'to another process, %': (series) => formatNumber(100 * perGrant(series, 'toOtherProcess')),
-  waits: (series) => formatNumber(waitsOf(series).length),
+function waitMetric(percentile: number): Metric<RoundResult> {
+  const of = (rounds: readonly RoundResult[]): number =>
+    quantile(
+      rounds.flatMap(({ waits }) => waits),
+      percentile / 100,
+    )
+  return { name: `p${percentile} wait, ms`, decimals: 0, better: 'lower', of }
 }
 
-function evaluateAims(
-  title: string,
-  all: readonly Series[],
-  { aims = [], roundMs }: Pick<Workload, 'aims'> & { readonly roundMs: number },
-): readonly AimResult[] {
-  const lock = all.find(({ contender }) => contender.name === 'Lock')
-  const peer = all.find(({ contender }) => contender.file === 'redis-semaphore')
-  if (lock === undefined) return []
-  const p99 = quantile(waitsOf(lock), 0.99)
-  const results = {
-    rate:
-      peer &&
-      atLeast(
-        `${title}: Lock ≥ ${MIN_RATIO_TO_PEER} × ${labelOf(peer.contender)}`,
-        ratio(lock, peer, ({ granted }) => granted),
-        MIN_RATIO_TO_PEER,
-      ),
-    commands: atMost(
-      `${title}: commands per grant ≤ ${MAX_COMMANDS_PER_GRANT}`,
-      perGrant(lock, 'sent'),
-      MAX_COMMANDS_PER_GRANT,
-    ),
-    order: atMost(
-      `${title}: p99 wait ≤ ${MAX_P99_TO_MEDIAN} × the median`,
-      // Waits that the end of the round has cut off look alike, and must not pass for order.
-      p99 < roundMs ? p99 / median(waitsOf(lock)) : Infinity,
-      MAX_P99_TO_MEDIAN,
-    ),
-  }
-  return aims.flatMap((aim) => results[aim] ?? [])
+const METRICS: readonly Metric<RoundResult>[] = [
+  rateMetric('grants/s', 0.5),
+  { name: 'commands', decimals: 1, better: 'lower', of: (rounds) => perGrant(rounds, 'sent') },
+  waitMetric(50),
+  waitMetric(99),
+  { name: 'moved, %', decimals: 0, of: (rounds) => 100 * perGrant(rounds, 'toOtherProcess') },
+]
+
+/** These show whether a difference from the release is more than noise. */
+const SPREAD_METRICS = [rateMetric('slowest round', 0), rateMetric('fastest round', 1)]
+
+/** Builds the latest release, and returns its `lock`. */
+function buildReleasedLock(client: Contender['client']): Contender {
+  const folder = ensureRelease(LATEST_RELEASE)
+  execFileSync(process.execPath, ['tools/build/build.mjs', '--if-stale'], { cwd: folder })
+  const build = pathToFileURL(join(folder, 'dist/index.cjs')).href
+  return { ...LOCK, name: 'Holdfast lock of the latest release', client, build }
 }
 
-function titleOf({ name }: FleetStore, { processes, isBusy, holdMs }: Workload): string {
-  return `${name}, ${processes} ${isBusy === true ? 'busy ' : ''}processes, holds of ${holdMs} ms`
-}
-
-/** What the command line selects on one store. */
-interface Selection {
-  readonly store: FleetStore
-  readonly workloads: readonly Workload[]
-  readonly contenders: readonly Contender[]
-}
-
-function largestFleet(workloads: readonly Workload[]): number {
-  return Math.max(...workloads.map(({ processes }) => processes))
-}
-
-async function measureStore(
-  bench: BenchContext,
-  workers: Workers,
-  { store, workloads, contenders }: Selection,
-): Promise<Findings> {
-  await using server = await store.start(largestFleet(workloads))
+async function measureFleet(bench: BenchContext, store: FleetStore, load: Load): Promise<Table> {
+  const contenders = CONTENDERS.filter(({ client }) => client === store.client)
+  if (bench.withRelease) contenders.push(buildReleasedLock(store.client))
+  await using workers = new Workers(load.processes)
+  await using server = await store.start(load.processes)
   using relay = await startRelay(server.url, RELAY_DELAY_MS)
-  const warmUp = { ...WARM_UP, processes: Math.min(WARM_UP.processes, largestFleet(workloads)) }
+  const warmUp = { ...WARM_UP, processes: Math.min(WARM_UP.processes, load.processes) }
   await interleave(contenders, { ...bench, rounds: 1 }, (contender) =>
     runRound({ bench, workers, server, url: server.url }, warmUp, contender),
   )
   // Only now, because processes that are starting would inflate it.
   const roundTripMs = await measureRoundTrip(store, relay.url)
   verify(roundTripMs >= RELAY_DELAY_MS, `a round trip should take ${RELAY_DELAY_MS} ms, not ${roundTripMs}`)
-  const parts: Findings[] = []
-  for (const workload of workloads) {
-    const title = titleOf(store, workload)
-    const rounds = Math.ceil(bench.rounds / workload.roundDivisor)
-    const roundMs = bench.sliceMs * workload.slices
-    const showProgress = (message: string): void => bench.showProgress(`${title}, ${message}`)
-    const all = await interleave(contenders, { rounds, showProgress }, (contender) =>
-      runRound({ bench, workers, server, url: relay.url }, workload, contender),
-    )
-    const table: Table = {
-      title: `${title}: ${rounds} × ${formatNumber(roundMs)} ms, round trip ${formatNumber(roundTripMs, 1)} ms`,
-      columns: Object.keys(COLUMNS),
-      rows: all.map((series) => [
-        labelOf(series.contender),
-        ...Object.values(COLUMNS).map((formatCell) => formatCell(series)),
-      ]),
-    }
-    const aims = evaluateAims(title, all, { ...workload, roundMs })
-    parts.push({ aims, tables: [table], charts: [], raw: all })
+  const rounds = Math.ceil(bench.rounds / load.roundDivisor)
+  const all = await interleave(contenders, { ...bench, rounds }, (contender) =>
+    runRound({ bench, workers, server, url: relay.url }, load, contender),
+  )
+  return {
+    ...tabulate(all, bench.withRelease ? [...METRICS, ...SPREAD_METRICS] : METRICS),
+    note: `Rounds: ${rounds} × ${(bench.sliceMs * load.slices) / 1_000} s. Round trip: ${roundTripMs.toFixed(1)} ms.`,
   }
-  return mergeFindings(parts)
-}
-
-/** Builds the latest release, and returns its `Lock` on each store. */
-function buildReleasedLocks(): readonly Contender[] {
-  const folder = ensureRelease(LATEST_RELEASE)
-  execFileSync(process.execPath, ['tools/build/build.mjs', '--if-stale'], { cwd: folder })
-  const build = pathToFileURL(join(folder, 'dist/index.cjs')).href
-  return inFleets
-    .filter(({ name }) => name === 'Lock')
-    .map((lock) => ({ ...lock, name: `Lock of ${LATEST_RELEASE}`, build }))
 }
 
 export const fleet: Case = {
   name: 'fleet',
   title: 'A fleet of processes',
-  description: `Each of 4, 16 or 50 processes has one caller, which holds one shared lock for 5 or 50 ms and asks for it again at once. A relay adds ${RELAY_DELAY_MS} ms to each round trip. The aims are for \`Lock\`.`,
-  async run(bench): Promise<Findings> {
-    const contenders = [...inFleets, ...(bench.withRelease ? buildReleasedLocks() : [])]
-    const selections = FLEET_STORES.map((store) => ({
-      store,
-      workloads: WORKLOADS.filter((workload) => bench.isWorkloadSelected(titleOf(store, workload))),
-      contenders: contenders.filter((each) => each.client === store.client && bench.isSelected(each)),
-    })).filter((selection) => selection.workloads.length > 0 && selection.contenders.length > 0)
-    if (selections.length === 0) throw new Error('--workload and --only select nothing')
-    await using workers = new Workers(largestFleet(selections.flatMap(({ workloads }) => workloads)))
-    const parts: Findings[] = []
-    for (const selection of selections) parts.push(await measureStore(bench, workers, selection))
-    return mergeFindings(parts)
-  },
+  description: `Processes with one caller each compete for one lock, and ask for it again at once. A relay delays every
+reply and notification by ${RELAY_DELAY_MS} ms. A busy process blocks its event loop for 50 ms about every 200 ms, except
+while it holds the lock. Add \`--with-release\` to measure the latest release beside the current code.
+
+- **Commands** are those that the clients send for each grant, including subscriptions.
+- **Moved** is the share of grants that go to another process. Where it is low, the last holder often re-acquires, which
+  flatters the rate and the median.
+- **Waits** are pooled over the rounds, each of which follows a lead-in of three quarters of its length. A caller that
+  still waits at the end counts with its wait so far, so a p99 near the length of a round is a lower bound.
+- **Settings.** redis-semaphore polls at its default of 10 ms, and \`@verrou/core\` every 20 ms instead of 250 ms. Shorter
+  delays were not tried. The BLPOP queue and \`pg_advisory_lock\` show the limit: they renew nothing and write nothing to
+  disk. The BLPOP queue is not a usable lock, because it never recovers from a crashed holder.
+- **The processes share the cores** with the relay and the server. That overstates the time lost when many waiters wake
+  or poll at once.`,
+  workloads: FLEET_STORES.flatMap((store) =>
+    LOADS.map((load) => ({
+      title: `${store.name}, ${load.processes} ${load.isBusy === true ? 'busy ' : ''}processes, holds of ${load.holdMs} ms`,
+      measure: (bench: BenchContext) => measureFleet(bench, store, load),
+    })),
+  ),
 }

@@ -1,155 +1,140 @@
-/** Reports how the servers' CPU time grows with the number of locks, processes, waiters and nodes. */
-import { type Case, type Chart, formatNumber, type Findings, type Table } from '../support/case.js'
-import {
-  CALLERS,
-  CALLERS_PER_NODE,
-  HELD_IN_CLUSTER,
-  measureGrowth,
-  type ClusterSeries,
-  type Growth,
-  type PairSeries,
-} from '../support/growth.js'
-import type { PairCost, RenewalCost } from '../support/workloads.js'
-import { median } from '../support/statistics.js'
+/** Measures the servers' CPU time for each operation, from which the forecast is calculated. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { startCluster } from '../../test/support/cluster.js'
+import { startRedis, type RedisServer } from '../../test/support/server.js'
+import { LOCK, type Contender } from '../contenders/index.mjs'
+import type { BenchContext, Case } from '../support/case.js'
+import { COST_COLUMNS } from '../support/forecast.mjs'
+import { holdLocks, lockNames, measureRenewals, TTL_MS, verifyHeld } from '../support/holding.js'
+import type { Slice } from '../support/pairs.js'
+import { Worker, Workers } from '../support/processes.js'
+import { cpuTimeMicros } from '../support/server-stats.js'
+import { median, sum } from '../support/statistics.js'
+import { joinTables, tabulate, type Column, type Table } from '../support/table.js'
+import { verify } from '../support/verify.mjs'
 
-/** Server CPU time per operation in microseconds: the input of `npm run bench:growth`. */
-interface OperationCosts {
-  readonly pair: number
-  readonly renewal: number
-  /** The number of locks that one renewal command covers. */
-  readonly batch: number
-  /** The CPU time that one waiter costs the server each second. */
-  readonly waiter: number
+/** Only an application's own client can have pipelining. */
+const CONTENDER: Contender = { ...LOCK, ownClient: true }
+const NODE_COUNT = 6
+/** With this many callers, a node receives several commands in each socket read, as in production. */
+const CALLERS_PER_NODE = 256
+const WAITER_COUNT = 1_000
+const IDLE_SAMPLE_MS = 3_000
+/** A waiter polls every 5 s, so this period covers two polls. */
+const WAIT_SAMPLE_MS = 10_000
+const HOUR_MS = 3_600_000
+
+interface Deployment {
+  readonly url: string
+  readonly nodes: readonly RedisServer[]
+  /** Returns the CPU time of all nodes while `run` runs, less what they use when idle. */
+  readonly microsOf: (run: () => Promise<unknown>) => Promise<number>
 }
 
-function medianOf(costs: readonly PairCost[], field: keyof PairCost = 'micros'): number {
-  return median(costs.map((cost) => cost[field]))
-}
-
-function buildTables({ held, processes, unbatched, renewals, waiters, nodes }: Growth): readonly Table[] {
-  const buildPairRow = (name: string, { rounds }: PairSeries): Table['rows'][number] => [
-    name,
-    formatNumber(medianOf(rounds), 1),
-    formatNumber(medianOf(rounds, 'perSecond')),
-    formatNumber(medianOf(rounds, 'sent'), 2),
-  ]
-  return [
-    {
-      title: `Acquire and release, ${CALLERS} callers per process unless noted`,
-      columns: ['server, µs per pair', 'pairs/s', 'commands per pair'],
-      rows: [
-        ...held.map((measurement) =>
-          buildPairRow(`with ${formatNumber(measurement.count)} held locks`, measurement),
-        ),
-        ...processes.map((measurement) => buildPairRow(`processes: ${measurement.count}`, measurement)),
-        ...unbatched.map((measurement) =>
-          buildPairRow(`processes: ${measurement.count}, one caller each`, measurement),
-        ),
-      ],
-    },
-    {
-      title: 'Renewals',
-      columns: ['TTL, ms', 'server, µs per renewal', 'commands/s', 'min remaining share of TTL', 'lost'],
-      rows: renewals.flatMap(({ count, rounds }) =>
-        rounds.map((measurement): Table['rows'][number] => [
-          `${formatNumber(count)} locks`,
-          formatNumber(measurement.ttlMs),
-          formatNumber(measurement.micros, 1),
-          formatNumber(measurement.commands),
-          formatNumber(measurement.minTtlFraction, 2),
-          formatNumber(measurement.lost),
-        ]),
-      ),
-    },
-    {
-      title: 'Waiters, each on its own lock',
-      columns: ['server, µs per waiter and second'],
-      rows: waiters.map(({ count, rounds }) => [
-        `${formatNumber(count)} waiters`,
-        formatNumber(median(rounds), 1),
-      ]),
-    },
-    buildClusterTable(nodes),
-  ]
-}
-
-function buildClusterTable(nodes: readonly ClusterSeries[]): Table {
-  return {
-    title: `Clusters, ${CALLERS_PER_NODE} callers per node, ${formatNumber(HELD_IN_CLUSTER)} renewed locks: totals over all nodes`,
-    columns: [
-      'µs per pair',
-      "busiest node's share",
-      'commands per pair, including those in scripts',
-      'µs per pair, pipelining',
-      'µs per pair, one caller',
-      'µs per renewal',
-    ],
-    rows: nodes.map(({ count, rounds, pipelined, unbatched, renewals }) => [
-      `nodes: ${count}`,
-      formatNumber(medianOf(rounds), 1),
-      `${formatNumber(medianOf(rounds, 'busiestShare') * 100)} %`,
-      formatNumber(medianOf(rounds, 'commands'), 1),
-      formatNumber(medianOf(pipelined), 1),
-      formatNumber(medianOf(unbatched), 1),
-      formatNumber(renewals.micros, 1),
-    ]),
+async function observe(url: string, nodes: readonly RedisServer[]): Promise<Deployment> {
+  let idleMicrosPerMs = 0
+  const readMicros = async (): Promise<number> => sum(await Promise.all(nodes.map(cpuTimeMicros)))
+  const microsOf: Deployment['microsOf'] = async (run) => {
+    const [startedAt, microsBefore] = [performance.now(), await readMicros()]
+    await run()
+    return (await readMicros()) - microsBefore - idleMicrosPerMs * (performance.now() - startedAt)
   }
+  idleMicrosPerMs = (await microsOf(() => sleep(IDLE_SAMPLE_MS))) / IDLE_SAMPLE_MS
+  return { url, nodes, microsOf }
 }
 
-function buildChart({ nodes }: Growth): Chart {
-  const points = nodes.flatMap(({ count, rounds, renewals }) => [
-    { name: 'acquire + release', kind: 'ours' as const, x: count, value: medianOf(rounds) },
-    { name: 'renewal', kind: 'ours' as const, x: count, value: renewals.micros },
+function cell(column: Column, value: number): Table {
+  return tabulate([{ contender: CONTENDER, rounds: [value] }], [{ ...column, of: median }])
+}
+
+async function measurePairCost(
+  { rounds, sliceMs }: BenchContext,
+  { url, microsOf }: Deployment,
+  { processes = 1, callers = 1, pipelining = false },
+): Promise<number> {
+  await using workers = new Workers(processes)
+  await workers.call(processes, 'pairs', 'prepare', { contenders: [{ ...CONTENDER, pipelining }], url })
+  const costs: number[] = []
+  while (costs.length <= rounds) {
+    let slices: readonly Slice[] = []
+    const micros = await microsOf(async () => {
+      slices = (await workers.call(processes, 'pairs', 'slice', {
+        index: 0,
+        callers,
+        sliceMs,
+        newNames: true,
+      })) as Slice[]
+    })
+    costs.push(micros / sum(slices.map(({ pairCount }) => pairCount)))
+  }
+  // The first round is the warm-up.
+  return median(costs.slice(1))
+}
+
+async function measureRenewalCost({ url, nodes, microsOf }: Deployment, count: number): Promise<Table> {
+  await using holder = await holdLocks(CONTENDER, url, { count })
+  const [micros, { commands }] = await Promise.all([microsOf(() => sleep(TTL_MS)), measureRenewals(holder)])
+  await verifyHeld(nodes, count)
+  return joinTables([
+    cell(COST_COLUMNS.renewal, micros / (3 * count)),
+    cell(COST_COLUMNS.batch, count / commands),
   ])
-  const title = 'Cluster CPU time per operation, summed over all nodes'
-  return { file: 'growth', title, value: 'µs', xLabel: 'nodes', points }
 }
 
-/**
- * Returns the highest server CPU costs that were measured with default settings, with or without batching.
- * Using the highest costs keeps the forecast of `npm run bench:growth` conservative.
- */
-function findHighestCosts({ processes, unbatched, renewals, waiters, nodes }: Growth): {
-  readonly standalone: OperationCosts
-  readonly cluster: OperationCosts
-} {
-  const highestPairCost = (roundsBySeries: readonly (readonly PairCost[])[]): number =>
-    Math.max(...roundsBySeries.map((rounds) => medianOf(rounds)))
-  const highestRenewalCost = (
-    renewalCosts: readonly RenewalCost[],
-  ): Pick<OperationCosts, 'renewal' | 'batch'> => {
-    const [highestCost] = [...renewalCosts].sort((a, b) => b.micros - a.micros)
-    return { renewal: highestCost?.micros ?? NaN, batch: highestCost?.batch ?? NaN }
-  }
-  // Skip the measurement with the fewest waiters. Its CPU cost is too small to tell apart from an idle
-  // server.
-  const waiter = Math.max(...waiters.slice(1).flatMap(({ rounds }) => rounds))
-  return {
-    standalone: {
-      pair: highestPairCost([...processes, ...unbatched].map(({ rounds }) => rounds)),
-      ...highestRenewalCost(renewals.flatMap(({ rounds }) => rounds)),
-      waiter,
-    },
-    cluster: {
-      pair: highestPairCost(nodes.flatMap((rounds) => [rounds.rounds, rounds.unbatched])),
-      ...highestRenewalCost(nodes.map((series) => series.renewals)),
-      waiter,
-    },
-  }
+/** The locks are not renewed, so that only the waiters cost time. */
+async function measureWaiterCost(): Promise<number> {
+  await using server = await startRedis()
+  await using holder = await holdLocks(CONTENDER, server.url, { count: WAITER_COUNT, ttlMs: HOUR_MS })
+  await holder[Symbol.asyncDispose]()
+  const { url, microsOf } = await observe(server.url, [server])
+  await using waiter = new Worker()
+  await waiter.call('waiters', 'wait', { contender: CONTENDER, url, names: lockNames(WAITER_COUNT) })
+  // Subscribing comes first.
+  await sleep(IDLE_SAMPLE_MS)
+  const micros = await microsOf(() => sleep(WAIT_SAMPLE_MS))
+  verify((await waiter.call('waiters', 'countEnded')) === 0, `all ${WAITER_COUNT} callers should wait`)
+  return micros / (WAIT_SAMPLE_MS / 1_000) / WAITER_COUNT
+}
+
+async function measureStandalone(bench: BenchContext): Promise<Table> {
+  await using server = await startRedis()
+  const deployment = await observe(server.url, [server])
+  return joinTables([
+    cell(COST_COLUMNS.pair, await measurePairCost(bench, deployment, { processes: 8 })),
+    await measureRenewalCost(deployment, 1_000),
+    cell(COST_COLUMNS.waiter, await measureWaiterCost()),
+  ])
+}
+
+async function measureCluster(bench: BenchContext): Promise<Table> {
+  // The nodes share a few cores, and a slow node must not be marked as failed.
+  await using cluster = await startCluster({
+    primaries: NODE_COUNT,
+    replicas: 0,
+    args: ['--cluster-node-timeout', '30000'],
+  })
+  const deployment = await observe(`redis+cluster://127.0.0.1:${cluster.port}`, cluster.nodes)
+  const callers = CALLERS_PER_NODE * NODE_COUNT
+  return joinTables([
+    cell(COST_COLUMNS.pair, await measurePairCost(bench, deployment, {})),
+    cell({ name: 'many callers', decimals: 1 }, await measurePairCost(bench, deployment, { callers })),
+    cell(
+      { name: 'with pipelining', decimals: 1 },
+      await measurePairCost(bench, deployment, { callers, pipelining: true }),
+    ),
+    await measureRenewalCost(deployment, 10_000),
+  ])
 }
 
 export const growth: Case = {
   name: 'growth',
-  title: 'Scaling',
-  description:
-    "Measures the servers' CPU time per operation with few and many held locks, processes and waiters, and in clusters without replicas. The nodes share the cores of one machine, so throughput cannot show the benefit of more nodes. If the total CPU time per lock stays constant, capacity grows linearly with the nodes. Clients use their default settings, without pipelining.",
-  async run(bench): Promise<Findings> {
-    const measurements = await measureGrowth(bench)
-    return {
-      aims: [],
-      tables: buildTables(measurements),
-      charts: [buildChart(measurements)],
-      raw: { costs: findHighestCosts(measurements), ...measurements },
-    }
-  },
+  title: 'Server costs',
+  description: `The CPU time of Redis for each operation, summed over all nodes, less what they use when idle. On one server,
+eight processes with one caller each make the pairs, 1,000 locks are renewed, and 1,000 callers wait for a lock each. The
+cluster has no replicas. One process makes its pairs, with one caller or with ${CALLERS_PER_NODE} for each node, and renews 10,000
+locks. Without pipelining, commands are spread over more connections, and each node reads fewer at a time.`,
+  workloads: [
+    { title: 'one server', measure: measureStandalone },
+    { title: `${NODE_COUNT} nodes`, measure: measureCluster },
+  ],
 }

@@ -1,27 +1,16 @@
 import { constantBackoff } from '../holdfast.mjs'
-import { becomesTrue, verify, verifyHolders, verifyIdentity } from '../support/verify.mjs'
-import { meterLocks } from './meter-locks.mjs'
+import { becomesTrue, verify, verifyHolders } from '../support/verify.mjs'
 
 const SPIN_BACKOFF = constantBackoff(10)
 
 /** Maps each setting name to a function that creates the lock or semaphore to measure. */
 export const settings = {
   lock: (holdfast, name) => holdfast.lock(name),
-  /** A lock whose Holdfast instance does not publish its process details to Redis (`identity: false`). */
-  silent: (holdfast, name) => holdfast.lock(name),
-  /** A lock in a process that records OpenTelemetry metrics. */
-  metered: (holdfast, name) => holdfast.lock(name),
-  /** A lock that is acquired with a fixed `leaseTime`, as in code migrated from redlock. */
-  leased: (holdfast, name) => holdfast.lock(name),
   /** A lock that the uncontended cases take with `using`. */
   using: (holdfast, name) => holdfast.lock(name),
   mutex: (holdfast, name) => holdfast.mutex(name),
   fair: (holdfast, name) => holdfast.fairLock(name),
   spin: (holdfast, name) => holdfast.spinLock(name, { backoff: SPIN_BACKOFF }),
-  fenced: (holdfast, name) => holdfast.fencedLock(name),
-  read: (holdfast, name) => holdfast.readWriteLock(name).read,
-  write: (holdfast, name) => holdfast.readWriteLock(name).write,
-  semaphore: (holdfast, name, permits) => holdfast.semaphore(name, { permits }),
   permits: (holdfast, name, permits) => holdfast.permitSemaphore(name, { permits }),
 }
 
@@ -34,12 +23,9 @@ async function doNothing() {
  * kind of lock named by `setting`.
  */
 async function verifyKey(send, name, { setting }, object) {
-  const expectedType = ['mutex', 'semaphore', 'permits'].includes(setting) ? 'string' : 'hash'
+  const expectedType = ['mutex', 'permits'].includes(setting) ? 'string' : 'hash'
   const type = await send('TYPE', name)
   verify(type === expectedType, `the key of ${setting} should be a ${expectedType}, but is a ${type}`)
-  if (setting === 'lock' || setting === 'silent') await verifyIdentity(send, name, setting === 'lock')
-  if (setting === 'read' || setting === 'write')
-    verify((await send('HGET', name, 'mode')) === setting, `${name} should be in ${setting} mode`)
   if (setting === 'fair') {
     const waiterController = new globalThis.AbortController()
     const waiterSettled = object.acquire({ signal: waiterController.signal }).catch(() => undefined)
@@ -57,13 +43,9 @@ async function verifyKey(send, name, { setting }, object) {
  * @returns {Promise<import('./open.mjs').Locks>}
  */
 export async function createLocks({ redis, send, url, label, setting, ttlMs }) {
-  const { Holdfast } = await import(label.build ?? '../holdfast.mjs')
-  const options = {
-    lockWatchdogTimeout: ttlMs,
-    identity: setting === settings.silent ? false : undefined,
-  }
-  const holdfast = redis === undefined ? await Holdfast.connect(url, options) : new Holdfast(redis, options)
-  const stopMetering = setting === settings.metered ? meterLocks() : undefined
+  const { connect, Holdfast } = await import(label.build ?? '../holdfast.mjs')
+  const options = { lockWatchdogTimeout: ttlMs }
+  const holdfast = label.ownClient ? new Holdfast(redis, options) : await connect(url, options)
   const { leaseMs, holders = 1 } = label
   const acquireOptions = leaseMs === undefined ? undefined : { leaseTime: leaseMs }
   const runUsing = (name, callback = doNothing) => setting(holdfast, name).using(callback)
@@ -87,15 +69,10 @@ export async function createLocks({ redis, send, url, label, setting, ttlMs }) {
           `${name} should be held as a ${label.setting}Lock, but is a ${type}`,
         )
       }
-      if (label.setting === 'fenced') verify(lease.token !== undefined, 'a fenced lock should have a token')
       await lease.release()
       if (setting === settings.using) await runUsing(name, () => verifyKey(send, name, label, object))
-      const attempts = holders === Infinity ? 2 : holders + 1
-      await verifyHolders(() => object.tryAcquire(), { attempts, holders: Math.min(holders, attempts) })
+      await verifyHolders(() => object.tryAcquire(), { attempts: holders + 1, holders })
     },
-    async close() {
-      await holdfast.close({ drain: 0 })
-      await stopMetering?.()
-    },
+    close: () => holdfast.close({ drain: 0 }),
   }
 }

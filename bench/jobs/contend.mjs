@@ -63,7 +63,6 @@ export async function blockEventLoop({ to }) {
 export async function run({ names, callers, beginAt, endAt, holdMs, pauseMs, drainMs }) {
   const grants = { caller: [], requestedAt: [], acquiredAt: [], releasedAt: [] }
   const requestTimeByCaller = new Map()
-  const [sentBefore, cpuBefore] = [commandsSent(), process.cpuUsage()]
 
   async function runCaller(name, index, startDelayMs) {
     if (startDelayMs > 0) await sleep(startDelayMs)
@@ -92,11 +91,8 @@ export async function run({ names, callers, beginAt, endAt, holdMs, pauseMs, dra
   const allCallersDone = Promise.all(callerRuns)
   allCallersDone.catch(() => undefined)
   await Promise.race([allCallersDone, sleep(endAt + drainMs - now())])
-  const { user, system } = process.cpuUsage(cpuBefore)
   return {
     ...Object.fromEntries(Object.entries(grants).map(([key, values]) => [key, Float64Array.from(values)])),
     waitingSince: [...requestTimeByCaller.values()],
-    sent: commandsSent() - sentBefore,
-    cpuMs: (user + system) / 1_000,
   }
 }

@@ -5,17 +5,13 @@ import { commandsSent, openContender } from '../contenders/open.mjs'
 
 const BATCH_SIZE = 500
 
-let contender
-let releases = []
-
 export async function hold({ contender: label, url, ttlMs, names }) {
-  contender = await openContender(label, url, ttlMs)
-  releases = []
+  const contender = await openContender(label, url, ttlMs)
   for (let batchStart = 0; batchStart < names.length; batchStart += BATCH_SIZE) {
     const acquisitions = names
       .slice(batchStart, batchStart + BATCH_SIZE)
       .map((name) => contender.acquire(name))
-    releases.push(...(await Promise.all(acquisitions)))
+    await Promise.all(acquisitions)
   }
 }
 
@@ -39,17 +35,4 @@ export async function measureRenewals({ ms }) {
   await sleep(ms)
   delayMonitor.disable()
   return { ...renewalCost, delayMs: delayMonitor.percentile(99) / 1e6 - 1 }
-}
-
-/** Releases all locks, and resolves with the number that had been lost. */
-export async function releaseAll() {
-  let lostCount = 0
-  for (let batchStart = 0; batchStart < releases.length; batchStart += BATCH_SIZE) {
-    const outcomes = await Promise.allSettled(
-      releases.slice(batchStart, batchStart + BATCH_SIZE).map((release) => release()),
-    )
-    lostCount += outcomes.filter(({ status }) => status === 'rejected').length
-  }
-  await contender.close()
-  return lostCount
 }

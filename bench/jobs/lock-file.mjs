@@ -1,5 +1,4 @@
-// Measures locks that are kept in local files: Holdfast on SQLite, bare statements on SQLite, and proper-lockfile.
-import { randomUUID } from 'node:crypto'
+// Measures locks that are kept in local files: Holdfast on SQLite, and proper-lockfile.
 import fs from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
@@ -16,15 +15,13 @@ let releaseHeld
 let attemptTimes = []
 
 export async function open({ contender, folder }) {
-  const openers = { ours: openHoldfast, baseline: openBareStatements, peer: openProperLockfile }
+  const openers = { ours: openHoldfast, peer: openProperLockfile }
   lock = await openers[contender.kind](contender, folder)
 }
 
-async function openHoldfast({ client, setting }, folder) {
+async function openHoldfast({ client }, folder) {
   const { connect } = await import('../holdfast.mjs')
-  const holdfast = await connect(`sqlite:${join(folder, 'locks.db')}`, {
-    releaseOnExit: setting === 'default',
-  })
+  const holdfast = await connect(`sqlite:${join(folder, 'locks.db')}`)
   const hasLoadedLibsql = require.resolve('libsql') in require.cache
   verify(hasLoadedLibsql === (client === 'libsql'), `Holdfast does not use ${client}`)
   const plainLock = holdfast.lock('bench')
@@ -35,35 +32,15 @@ async function openHoldfast({ client, setting }, folder) {
   }
 }
 
-/** The least that a lock with an expiry needs: one statement to acquire, and one to release. It cannot wait. */
-async function openBareStatements({ client }, folder) {
-  const Database = client === 'libsql' ? require('libsql') : require('node:sqlite').DatabaseSync
-  const database = new Database(join(folder, 'bare.db'))
-  // The page size and the size of the log are Holdfast's.
-  database.exec(`PRAGMA page_size = 1024; PRAGMA wal_autocheckpoint = 4000; PRAGMA journal_mode = WAL;
-    PRAGMA synchronous = NORMAL;
-    CREATE TABLE IF NOT EXISTS locks (name TEXT PRIMARY KEY, owner TEXT, until_ms INTEGER) WITHOUT ROWID`)
-  const [settings] = database.prepare('SELECT * FROM pragma_journal_mode, pragma_synchronous').all()
-  verify(settings.journal_mode === 'wal' && settings.synchronous === 1, 'not WAL with synchronous=NORMAL')
-  const take = database.prepare(`INSERT INTO locks VALUES ('bench', ?, ? + 30000) ON CONFLICT DO
-    UPDATE SET owner = excluded.owner, until_ms = excluded.until_ms WHERE until_ms <= excluded.until_ms - 30000`)
-  const free = database.prepare("UPDATE locks SET until_ms = 0 WHERE name = 'bench' AND owner = ?")
-  const run = (statement, values) => (client === 'libsql' ? statement.run(values) : statement.run(...values))
-  const owner = randomUUID()
-  const tryAcquire = async () =>
-    run(take, [owner, Date.now()]).changes > 0 ? () => run(free, [owner]) : null
-  return { acquire: tryAcquire, tryAcquire }
-}
-
 async function openProperLockfile({ setting, retryMs }, folder) {
   const lockfile = require('proper-lockfile')
   const take = async (path, options) =>
     lockfile[setting.includes('lockSync') ? 'lockSync' : 'lock'](path, options)
-  const options = setting.includes('realpath: false') ? { realpath: false } : {}
-  // Only with `realpath: false` can a missing file be locked.
-  const releaseMissing = await take(join(folder, `missing-${process.pid}`), options).catch(() => undefined)
-  verify((releaseMissing === undefined) === (setting === 'default'), '`realpath` is not as in the label')
-  await releaseMissing?.()
+  const options = { realpath: false }
+  // This would reject without `realpath: false`, because the file is missing.
+  await (
+    await take(join(folder, `missing-${process.pid}`), options)
+  )()
 
   const file = join(folder, 'bench')
   fs.writeFileSync(file, '')
@@ -126,7 +103,7 @@ export async function takeTurns({ endAt, holdMs }) {
     await releaseTurn()
     await sleep(holdMs / 2)
   }
-  return { ...timeline, waitingSince: [], sent: 0, cpuMs: 0 }
+  return { ...timeline, waitingSince: [] }
 }
 
 /**

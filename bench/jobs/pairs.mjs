@@ -1,5 +1,5 @@
 // Runs several contenders in one process. Each acquires and releases uncontended locks for a time slice.
-import { commandsSent, connectionsUsed, disableAsyncStorages, openContender } from '../contenders/open.mjs'
+import { connectionsUsed, disableAsyncStorages, openContender } from '../contenders/open.mjs'
 
 const openContenders = []
 let nameCount = 0
@@ -9,8 +9,8 @@ export async function prepare({ contenders, url }) {
 }
 
 /**
- * Measures acquire/release pairs per second, and the client's CPU time and commands per pair. Each caller
- * uses its own lock, unless `sharedName` is set. With `newNames`, each pair does.
+ * Measures acquire/release pairs per second. Each caller uses its own lock, unless `sharedName` is set. With
+ * `newNames`, each pair does.
  */
 export async function slice({ index, callers, sliceMs, sharedName = false, newNames = false }) {
   const { acquire, pair } = openContenders[index]
@@ -18,12 +18,11 @@ export async function slice({ index, callers, sliceMs, sharedName = false, newNa
   // Before Node.js 24, one contender's storage would slow down the promises of all.
   disableAsyncStorages()
   connectionsUsed()
-  const [cpuBefore, sentBefore] = [process.cpuUsage(), commandsSent()]
   const startedAt = performance.now()
   const runCaller = async (_, i) => {
     const ownName = `bench:${index}:${sharedName ? 0 : i}`
     while (performance.now() - startedAt < sliceMs) {
-      const name = newNames ? `bench:new:${++nameCount}` : ownName
+      const name = newNames ? `bench:${process.pid}:${++nameCount}` : ownName
       if (pair === undefined) {
         const release = await acquire(name)
         await release()
@@ -33,16 +32,5 @@ export async function slice({ index, callers, sliceMs, sharedName = false, newNa
   }
   await Promise.all(Array.from({ length: callers }, runCaller))
   const seconds = (performance.now() - startedAt) / 1_000
-  const { user, system } = process.cpuUsage(cpuBefore)
-  return {
-    pairCount,
-    perSecond: pairCount / seconds,
-    cpuMicros: (user + system) / pairCount,
-    sent: (commandsSent() - sentBefore) / pairCount,
-    connections: connectionsUsed(),
-  }
-}
-
-export async function close() {
-  for (const contender of openContenders) await contender.close()
+  return { pairCount, perSecond: pairCount / seconds, connections: connectionsUsed() }
 }

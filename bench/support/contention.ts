@@ -1,5 +1,4 @@
 /** Runs one round in which callers in several processes contend for locks. */
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { RedisServer } from '../../test/support/server.js'
 import type { Contender } from '../contenders/index.mjs'
 import {
@@ -9,7 +8,6 @@ import {
   type ContentionOptions,
   type Timeline,
 } from './timeline.js'
-import { commandsExecuted, cpuTimeMicros } from './server-stats.js'
 
 /** The workload of each process. Timestamps are in ms on the monotonic clock that all processes share. */
 export interface RunInput {
@@ -38,24 +36,13 @@ function now(): number {
   return Number(process.hrtime.bigint()) / 1e6
 }
 
-/** Measures the server's CPU time between two timestamps, in microseconds. */
-async function cpuMicrosBetween(server: RedisServer, startMs: number, endMs: number): Promise<number> {
-  await sleep(startMs - now())
-  const cpuMicrosBefore = await cpuTimeMicros(server)
-  await sleep(endMs - now())
-  return (await cpuTimeMicros(server)) - cpuMicrosBefore
-}
-
 interface Environment {
   readonly server: RedisServer
   readonly participants: Participants
 }
 
-/**
- * Tracks how many processes of each worker pool have already run the JIT warm-up, for each library and
- * setting.
- */
-const warmProcessCounts = new WeakMap<Participants, Map<string, number>>()
+/** The contenders that have run the JIT warm-up in each pool. */
+const warmContenders = new WeakMap<Participants, Set<Contender>>()
 
 /**
  * Warms up a library before its first measurement in these processes. JIT compilation makes code several
@@ -66,11 +53,9 @@ async function warmUpJit(
   contender: Contender,
   { processes, callers }: ContentionOptions,
 ): Promise<void> {
-  const warmCountByLibrary = warmProcessCounts.get(participants) ?? new Map<string, number>()
-  warmProcessCounts.set(participants, warmCountByLibrary)
-  const key = [contender.file, contender.client, contender.setting].join()
-  if ((warmCountByLibrary.get(key) ?? 0) >= processes) return
-  warmCountByLibrary.set(key, processes)
+  const warm = warmContenders.get(participants) ?? new Set()
+  if (warm.has(contender)) return
+  warmContenders.set(participants, warm.add(contender))
   await participants.open(processes, { contender, url: server.url })
   const beginAt = now() + START_DELAY_MS
   const timingOptions = {
@@ -94,29 +79,19 @@ export async function runContention(
   options: ContentionOptions,
 ): Promise<ContentionResult> {
   const { server, participants } = environment
-  const { processes, callers, locks, sliceMs, holdMs, pauseMs, warmUpMs = WARM_UP_MS } = options
+  const { processes, callers, locks, sliceMs, holdMs, pauseMs } = options
   await warmUpJit(environment, contender, options)
   const round = ++roundCount
   const names = Array.from({ length: locks }, (_, i) => `bench:${round}:${i}`)
   await participants.open(processes, { contender, url: server.url })
-  const commandCountBefore = await commandsExecuted(server)
   const beginAt = now() + START_DELAY_MS
-  const startMs = beginAt + warmUpMs
+  const startMs = beginAt + WARM_UP_MS
   const endAt = startMs + sliceMs
   const times = { beginAt, endAt, holdMs, pauseMs, drainMs: DRAIN_TIMEOUT_MS }
-  const cpuMeasurement = cpuMicrosBetween(server, startMs, endAt)
   const timelines = await participants.run(processes, { names, callers, ...times })
-  const serverCpuMicros = await cpuMeasurement
-  const commandCount = (await commandsExecuted(server)) - commandCountBefore
   await participants.close(processes)
   await server.send('FLUSHALL')
-  const result = analyzeRound(timelines, {
-    ...options,
-    from: startMs,
-    to: endAt,
-    commands: commandCount,
-    micros: serverCpuMicros,
-  })
+  const result = analyzeRound(timelines, { ...options, from: startMs, to: endAt })
   verifyExclusion(result, contender.holders)
   return result
 }

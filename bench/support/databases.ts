@@ -16,6 +16,11 @@ export const DATABASES: readonly Database[] = [
   { name: 'MariaDB', client: 'mysql2', start: () => installAndStartServer('mariadb', startMariadb) },
 ]
 
+/** Returns a server's URL. MariaDB's gets the `mysql:` scheme, which mysql2 expects. */
+export function urlOf({ url }: DatabaseServer): string {
+  return url.replace(/^mariadb/, 'mysql')
+}
+
 async function installAndStartServer(
   program: string,
   start: () => Promise<DatabaseServer>,

@@ -42,16 +42,6 @@ export class JavaProcesses implements Participants, AsyncDisposable {
     }
   }
 
-  /** Measures acquire/release pairs per second of one thread on an uncontended lock. */
-  async pairs(sliceMs: number): Promise<number> {
-    const beginAt = Number(process.hrtime.bigint()) / 1e6
-    const endAt = beginAt + sliceMs
-    const timingOptions = { beginAt, endAt, holdMs: 0, pauseMs: 0, drainMs: 0 }
-    const [timeline] = await this.run(1, { names: ['bench:pairs'], callers: 1, ...timingOptions })
-    const elapsedMs = (timeline?.releasedAt.at(-1) ?? endAt) - (timeline?.requestedAt[0] ?? beginAt)
-    return ((timeline?.releasedAt.length ?? 0) * 1_000) / elapsedMs
-  }
-
   async open(): Promise<void> {
     // The JVMs are already running.
   }
@@ -97,8 +87,7 @@ async function runWorkload(jvm: JavaProcess, input: RunInput): Promise<Timeline>
     releasedAt: extractTimestampsMs(3),
   }
   const callerIndexes = Float64Array.from(turns, ([index]) => index)
-  // Commands and CPU time are not measured for Java.
-  return { caller: callerIndexes, ...timeline, waitingSince: [], sent: NaN, cpuMs: NaN }
+  return { caller: callerIndexes, ...timeline, waitingSince: [] }
 }
 
 function toNanoseconds(ms: number): bigint {

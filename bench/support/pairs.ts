@@ -1,68 +1,71 @@
-/** Measures the rate and cost of uncontended acquire/release pairs, in short interleaved slices. */
-import type { Contender } from '../contenders/index.mjs'
-import { interleave, type BenchContext, type Measured } from './case.js'
-import type { NodeBinary } from './nodes.js'
+/** Measures the rate of uncontended acquire/release pairs, in short interleaved slices. */
+import { labelOf, type Contender } from '../contenders/index.mjs'
+import { interleave, type BenchContext } from './case.js'
 import { Worker } from './processes.js'
-import { commandsExecuted, cpuTimeMicros } from './server-stats.js'
+import { median } from './statistics.js'
+import { joinTables, tabulate, type Table } from './table.js'
+import { becomesTrue, verify } from './verify.mjs'
 
-/** The result of one slice. Costs are per pair. */
-export interface PairsResult {
+export interface Slice {
+  readonly pairCount: number
   readonly perSecond: number
-  readonly cpuMicros: number
-  readonly serverMicros: number
-  /** The commands that the client sent. */
-  readonly sent: number
-  /** The commands that the server executed, including those inside scripts. */
-  readonly executed: number
+  /** The number of connections that sent SQL statements. */
+  readonly connections: number
 }
 
-interface Workload {
-  readonly callers: number
+export interface PairsOptions {
+  /** The numbers of callers to measure. Each gives one column. */
+  readonly callers: readonly number[]
+  readonly url?: string
   /** Whether all callers use one object, instead of one each. */
-  readonly sharedName: boolean
-  readonly node: NodeBinary
+  readonly sharedName?: boolean
+  /** Whether each call uses a new name, as with one lock per order. */
+  readonly newNames?: boolean
+  /** Whether a pair takes milliseconds, so that the warm-up and the slices must be longer. */
+  readonly isSlow?: boolean
 }
 
-type JobResult = Pick<PairsResult, 'perSecond' | 'cpuMicros' | 'sent'> & { readonly pairCount: number }
-
-/**
- * The warm-up uses many callers, to quickly reach the tens of thousands of calls that JIT optimisation needs.
- */
-export const WARM_UP_WORKLOAD = { callers: 64, sliceMs: 700 }
-
-/** Splits the rounds into more and shorter ones, which spreads any background load over the contenders. */
-export function inShortSlices(bench: BenchContext): BenchContext {
-  return { ...bench, rounds: bench.rounds * 5, sliceMs: bench.sliceMs / 6 }
-}
+/** Many callers quickly reach the tens of thousands of calls that JIT optimisation needs. */
+const WARM_UP = { callers: 64, sliceMs: 700 }
 
 /**
  * Measures the contenders in one process. Separate processes would distort the comparison, because one that
  * shares a core with the server has a much shorter round trip.
  */
 export async function measurePairs(
-  contenders: readonly Contender[],
   bench: BenchContext,
-  { node, ...workload }: Workload,
-): Promise<readonly Measured<PairsResult>[]> {
-  const { server, rounds, sliceMs } = inShortSlices(bench)
-  await using worker = new Worker([], node.path)
-  const runSlice = async (contender: Contender, input: object): Promise<PairsResult> => {
-    const [microsBefore, executedBefore] = [await cpuTimeMicros(server), await commandsExecuted(server)]
-    const index = contenders.indexOf(contender)
-    const result = (await worker.call('pairs', 'slice', { ...input, index })) as JobResult
-    const executed = ((await commandsExecuted(server)) - executedBefore) / result.pairCount
-    const serverMicros = ((await cpuTimeMicros(server)) - microsBefore) / result.pairCount
-    return { ...result, executed, serverMicros }
-  }
-  await server.send('FLUSHALL')
-  await worker.call('pairs', 'prepare', { contenders, url: server.url })
+  allContenders: readonly Contender[],
+  { callers: callerCounts, url = bench.server.url, isSlow = false, ...naming }: PairsOptions,
+): Promise<Table> {
+  const contenders = allContenders.filter(bench.isSelected)
+  await using worker = new Worker()
+  await worker.call('pairs', 'prepare', { contenders, url })
+  const runSlice = async (contender: Contender, load: typeof WARM_UP): Promise<Slice> =>
+    (await worker.call('pairs', 'slice', {
+      ...naming,
+      ...load,
+      index: contenders.indexOf(contender),
+    })) as Slice
   for (const contender of contenders) {
-    await runSlice(contender, WARM_UP_WORKLOAD)
-    await runSlice(contender, { ...workload, sliceMs: WARM_UP_WORKLOAD.sliceMs / 2 })
+    for (let i = 1; isSlow && i < bench.rounds; i++) await runSlice(contender, WARM_UP)
+    // A pool opens its connections one by one, so repeat the warm-up until all of them are in use.
+    const { connections = 0 } = contender
+    const isWarm = await becomesTrue(
+      async () => (await runSlice(contender, WARM_UP)).connections >= connections,
+    )
+    verify(isWarm, `${labelOf(contender)} should use ${connections} connections`)
   }
-  const allSeries = await interleave(contenders, { ...bench, rounds }, (contender) =>
-    runSlice(contender, { ...workload, sliceMs }),
-  )
-  await server.send('FLUSHALL')
-  return allSeries
+  // More and shorter rounds spread any background load over the contenders.
+  const [rounds, sliceMs] = [bench.rounds * 5, bench.sliceMs / (isSlow ? 3 : 6)]
+  const tables: Table[] = []
+  for (const callers of callerCounts) {
+    const all = await interleave(
+      contenders,
+      { ...bench, rounds },
+      async (contender) => (await runSlice(contender, { callers, sliceMs })).perSecond,
+    )
+    const name = callers === 1 ? 'pairs/s, one caller' : `pairs/s, ${callers} callers`
+    tables.push(tabulate(all, [{ name, decimals: 0, better: 'higher', of: median }]))
+  }
+  return joinTables(tables)
 }

@@ -63,8 +63,8 @@ export class Worker implements AsyncDisposable {
 export class Workers implements Participants, AsyncDisposable {
   readonly #workers: readonly Worker[]
 
-  constructor(count: number, execPath?: string) {
-    this.#workers = Array.from({ length: count }, () => new Worker([], execPath))
+  constructor(count: number) {
+    this.#workers = Array.from({ length: count }, () => new Worker())
   }
 
   /** Runs the same call in the first `count` workers. */

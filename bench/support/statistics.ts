@@ -10,37 +10,8 @@ export function quantile(values: readonly number[], fraction: number): number {
   return low === high ? low : low + (high - low) * (position - Math.floor(position))
 }
 
-/** A figure with its 95 % confidence interval. */
-export interface Estimate {
-  readonly value: number
-  readonly low: number
-  readonly high: number
-}
-
-const RESAMPLE_COUNT = 2_000
-
-/** Estimates the median and its confidence interval. */
-export function estimate(values: readonly number[]): Estimate {
-  return bootstrap(values, median)
-}
-
-/**
- * Computes `statistic` over the measurement rounds, with a 95 % bootstrap confidence interval. The interval
- * comes from recomputing the statistic on random resamples of the rounds.
- */
-export function bootstrap<Round>(
-  rounds: readonly Round[],
-  statistic: (rounds: readonly Round[]) => number,
-): Estimate {
-  const random = createRandomGenerator(rounds.length)
-  const pickRandomRound = (round: Round): Round => rounds[Math.floor(random() * rounds.length)] ?? round
-  const values = Array.from({ length: RESAMPLE_COUNT }, () => statistic(rounds.map(pickRandomRound)))
-  return { value: statistic(rounds), low: quantile(values, 0.025), high: quantile(values, 0.975) }
-}
-
-/** Divides each value by the base value of the same round. */
-export function ratios(values: readonly number[], base: readonly number[]): readonly number[] {
-  return values.map((value, round) => value / (base[round] ?? NaN))
+export function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0)
 }
 
 /** Returns the items in a random order that depends only on the seed. */
@@ -50,10 +21,7 @@ export function shuffled<Item>(items: readonly Item[], seed: number): readonly I
   return itemsWithKeys.sort((a, b) => a.key - b.key).map(({ item }) => item)
 }
 
-/**
- * Returns a seeded pseudo-random number generator (linear congruential). Seeding ensures that the same
- * measurements always produce the same confidence interval.
- */
+/** Returns a seeded pseudo-random number generator (linear congruential). */
 function createRandomGenerator(seed: number): () => number {
   let state = seed + 1
   return () => {

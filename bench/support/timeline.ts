@@ -1,6 +1,7 @@
 /** Analyses the timelines of callers that contended for locks. All timestamps come from one clock. */
 import { verify } from './verify.mjs'
 import { quantile } from './statistics.js'
+import type { Metric } from './table.js'
 
 export interface ContentionOptions {
   readonly processes: number
@@ -11,8 +12,6 @@ export interface ContentionOptions {
   readonly holdMs: number
   /** How long a caller pauses after each release. */
   readonly pauseMs: number
-  /** How long the callers run before the measurement starts. */
-  readonly warmUpMs?: number
 }
 
 /** The timestamps that one process recorded. The four typed arrays have one element per grant. */
@@ -23,8 +22,6 @@ export interface Timeline {
   readonly releasedAt: Float64Array
   /** The request times of callers that were still waiting at the end. */
   readonly waitingSince: readonly number[]
-  readonly sent: number
-  readonly cpuMs: number
 }
 
 interface Grant {
@@ -42,14 +39,7 @@ export interface ContentionResult {
   readonly toOtherCaller: number
   /** Grants per second that went to a different process than the previous grant. */
   readonly toOtherProcess: number
-  readonly waits: { readonly p50: number; readonly p99: number; readonly max: number }
-  /** The number of grants of each caller. */
-  readonly perCaller: readonly number[]
-  readonly perProcess: readonly number[]
-  /** Commands that the clients sent, per grant. */
-  readonly sent: number
-  /** Commands that the server executed, per grant, including those inside scripts. */
-  readonly executed: number
+  readonly waits: { readonly p50: number; readonly p99: number }
   /**
    * Hand-over latencies in ms, from the start of a release until a waiter in another process holds the lock.
    */
@@ -60,18 +50,12 @@ export interface ContentionResult {
    * The number of callers that still had not acquired the lock when the extra wait after the round timed out.
    */
   readonly stuck: number
-  /** Client CPU time per grant. */
-  readonly cpuMs: number
-  /** Server CPU time per grant. */
-  readonly serverMicros: number
 }
 
-/** A round's options, its measured interval, and the server's command count and CPU time. */
+/** A round's options and its measured interval. */
 export interface RoundInfo extends ContentionOptions {
   readonly from: number
   readonly to: number
-  readonly commands: number
-  readonly micros: number
 }
 
 /**
@@ -85,6 +69,16 @@ const MIN_WAIT_FRACTION = 0.2
  * may request the lock late.
  */
 const MIN_HAND_OVER_FRACTION = 0.8
+
+/** Returns a column of wake-up times. They are pooled, because one round has too few for a percentile. */
+export function wakeUpMetric(percentile: number, decimals: number): Metric<ContentionResult> {
+  const of = (rounds: readonly ContentionResult[]): number =>
+    quantile(
+      rounds.flatMap(({ handOvers }) => handOvers),
+      percentile / 100,
+    )
+  return { name: `wake-up p${percentile} ms`, decimals, better: 'lower', of }
+}
 
 /** Throws if the object had more simultaneous holders than it allows. */
 export function verifyExclusion({ maxHolders }: ContentionResult, allowedHolders = 1): void {
@@ -103,9 +97,9 @@ export function verifyWaiting({ toOtherProcess, handOvers }: ContentionResult, s
   )
 }
 
-/** Computes throughput, latency and fairness from the timelines of all processes. */
+/** Computes throughput and latency from the timelines of all processes. */
 export function analyzeRound(timelines: readonly Timeline[], round: RoundInfo): ContentionResult {
-  const { from, to, commands, micros, callers, locks, sliceMs } = round
+  const { from, to, callers, locks, sliceMs } = round
   const allGrants = timelines.flatMap(extractGrants)
   const lockStats = Array.from({ length: locks }, (_, lock) => {
     const lockGrants = allGrants.filter(({ caller }) => getLockIndex(caller, callers) === lock)
@@ -123,15 +117,10 @@ export function analyzeRound(timelines: readonly Timeline[], round: RoundInfo): 
     granted: measuredGrants.length * roundsPerSecond,
     toOtherCaller: sumOverLocks(({ toOtherCaller }) => toOtherCaller) * roundsPerSecond,
     toOtherProcess: sumOverLocks(({ toOtherProcess }) => toOtherProcess) * roundsPerSecond,
-    waits: { p50: quantile(waits, 0.5), p99: quantile(waits, 0.99), max: quantile(waits, 1) },
-    ...countGrants(measuredGrants, round),
-    sent: timelines.reduce((total, { sent }) => total + sent, 0) / allGrants.length,
-    executed: commands / allGrants.length,
+    waits: { p50: quantile(waits, 0.5), p99: quantile(waits, 0.99) },
     handOvers: lockStats.flatMap(({ handOvers }) => handOvers),
     maxHolders: Math.max(...lockStats.map(({ maxHolders }) => maxHolders)),
     stuck: timelines.reduce((total, { waitingSince }) => total + waitingSince.length, 0),
-    cpuMs: timelines.reduce((total, { cpuMs }) => total + cpuMs, 0) / allGrants.length,
-    serverMicros: micros / measuredGrants.length,
   }
 }
 
@@ -184,20 +173,4 @@ function analyzeLock(grants: readonly Grant[], { from, to, holdMs }: RoundInfo):
       handOvers.push(grant.acquiredAt - previousGrant.releasedAt)
   }
   return { toOtherCaller, toOtherProcess, maxHolders, handOvers }
-}
-
-function countGrants(
-  grants: readonly Grant[],
-  { processes, callers, locks }: ContentionOptions,
-): Pick<ContentionResult, 'perCaller' | 'perProcess'> {
-  const counts = new Map<string, number>()
-  for (const { caller } of grants) counts.set(caller, (counts.get(caller) ?? 0) + 1)
-  const callerIndexes = Array.from({ length: callers * locks }, (_, callerIndex) => callerIndex)
-  const perProcess = Array.from({ length: processes }, (_, process) =>
-    callerIndexes.map((callerIndex) => counts.get(`${process}:${callerIndex}`) ?? 0),
-  )
-  return {
-    perCaller: perProcess.flat(),
-    perProcess: perProcess.map((callerCounts) => callerCounts.reduce((total, count) => total + count, 0)),
-  }
 }

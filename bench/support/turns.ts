@@ -15,8 +15,6 @@ export interface TurnsOptions {
    */
   readonly holdMs: number
   readonly sliceMs: number
-  /** Reads the server's command count. If omitted, commands are not counted. */
-  readonly commands?: () => Promise<number>
 }
 
 let lockCount = 0
@@ -28,10 +26,9 @@ let lockCount = 0
 export async function takeTurns(
   participants: Participants,
   contender: Contender,
-  { url, processes, holdMs, sliceMs, commands = () => Promise.resolve(0) }: TurnsOptions,
+  { url, processes, holdMs, sliceMs }: TurnsOptions,
 ): Promise<ContentionResult> {
   await participants.open(processes, { contender, url })
-  const commandCountBefore = await commands()
   const beginAt = Number(process.hrtime.bigint()) / 1e6 + START_DELAY_MS
   const [from, to] = [beginAt + holdMs, beginAt + holdMs + sliceMs]
   const workload = { callers: 1, holdMs, pauseMs: holdMs / 2 }
@@ -41,17 +38,8 @@ export async function takeTurns(
     ...timingOptions,
     names: [`bench:turns:${++lockCount}`],
   })
-  const serverUsage = { commands: (await commands()) - commandCountBefore, micros: 0 }
   await participants.close(processes)
-  const result = analyzeRound(timelines, {
-    ...workload,
-    ...serverUsage,
-    processes,
-    locks: 1,
-    sliceMs,
-    from,
-    to,
-  })
+  const result = analyzeRound(timelines, { ...workload, processes, locks: 1, sliceMs, from, to })
   verifyExclusion(result)
   if (processes > 1) verifyWaiting(result, sliceMs)
   return result

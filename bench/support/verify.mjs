@@ -117,22 +117,3 @@ export async function verifyHolders(tryAcquire, { attempts, holders }) {
     `${holders} of ${attempts} callers should acquire, but ${grantedLeases.length} did`,
   )
 }
-
-/**
- * Verifies that the lock's holder has a presence record in Redis if `expected` is true, and has none
- * otherwise. A presence record is a key that describes the holder's process.
- * @param {Send} send
- * @param {string} key
- * @param {boolean} expected
- * @returns {Promise<void>}
- */
-export async function verifyIdentity(send, key, expected) {
-  const [owner = ''] = /** @type {string[]} */ (await send('HKEYS', key))
-  const presenceKey = `holdfast_process:${owner.split(':')[0]}`
-  // Poll for the presence record, because Holdfast writes it in the background after its first lock command.
-  const recordExists = await becomesTrue(
-    async () => (await send('EXISTS', presenceKey)) === 1,
-    expected ? TIMEOUT_MS : 100,
-  )
-  verify(recordExists === expected, `${presenceKey} should ${expected ? '' : 'not '}exist`)
-}

@@ -1,146 +1,83 @@
-/** Tests the pages that `npm run bench -- --report` writes. */
+/** Tests how benchmark results are collected and become docs/benchmarks.md. */
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import type { Case, Findings } from '../../../bench/support/case.js'
-import { aimsSection, figuresSection, updatePage } from '../../../bench/support/pages.js'
-import { formatPage } from '../../../bench/support/report.js'
-import { updateSummary } from '../../../bench/support/summary.js'
+import { CASES } from '../../../bench/cases/index.js'
+import {
+  LOCK,
+  LOCK_ON_NODE_REDIS,
+  REDLOCK,
+  SIMPLE_REDIS_MUTEX,
+  type Contender,
+} from '../../../bench/contenders/index.mjs'
+import { formatTable, generatePage } from '../../../bench/page/page.js'
+import { loadResults, replaceResult, type Result } from '../../../bench/page/results.js'
+import { interleave, type Case } from '../../../bench/support/case.js'
+import { median } from '../../../bench/support/statistics.js'
+import { joinTables, tabulate } from '../../../bench/support/table.js'
 
-const caseOf = (title: string): Case => ({
-  name: title,
-  title,
-  description: `What ${title} is.`,
-  run: () => Promise.reject(new Error('this case is never run')),
-})
-const findings: Findings = {
-  aims: [
-    { aim: 'quick', figure: '2', verdict: 'met' },
-    { aim: 'ahead', figure: '1', verdict: 'tie' },
-    { aim: 'small', figure: '9', verdict: 'missed' },
-  ],
-  remarks: ['A remark.'],
-  tables: [{ title: 'all', columns: ['ms'], rows: [['a lock', '1']] }],
-  charts: [{ file: 'picture', title: 'A picture', value: 'ms', points: [] }],
-  raw: undefined,
-}
-const [one, other] = [caseOf('One'), caseOf('Other')]
-
-test('updatePage() replaces only the section of the benchmark that was rerun, and updates the totals', () => {
-  const page = updatePage(PAGE, [one, other], (each) =>
-    each === one ? aimsSection(one, findings) : undefined,
-  )
-  expect(page).toBe(`Of 4 aims, 2 are met, 1 tied and 1 missed.
-
-<!-- figures -->
-
-## One
-
-What One is.
-
-A remark.
-
-| aim | found | met |
-| --- | --- | --- |
-| quick | 2 | yes |
-| ahead | 1 | tie |
-| small | 9 | **no** |
-
-## Other
-
-Old.
-
-| aim   | found | met |
-| ----- | ----- | --- |
-| other | 1     | yes |
-
-<!-- end of figures -->
-
-## What is missed
-`)
+test('docs/benchmarks.md is generated from a result for every workload', async () => {
+  const titlesOf = (items: readonly { readonly title: string }[]) => items.map(({ title }) => title)
+  for (const benchCase of CASES)
+    expect(titlesOf(loadResults(benchCase))).toEqual(titlesOf(benchCase.workloads))
+  const page = readFileSync(new URL('../../../docs/benchmarks.md', import.meta.url), 'utf8')
+  expect(page).toBe(await generatePage())
 })
 
-test('updatePage() changes nothing without a new result', () => {
-  expect(updatePage(PAGE, [one, other], () => undefined)).toBe(PAGE)
-})
-
-test('figuresSection() gives the command, date, machine and versions, then the tables and charts', () => {
-  const runInfo = {
-    command: 'npm run bench',
-    date: '2026-01-31',
-    versions: 'Node 20',
-    machine: '2 cores',
+test('a new result replaces only that of its own workload', () => {
+  const measure = () => Promise.reject(new Error('this case is never run'))
+  const benchCase: Case = {
+    name: '',
+    title: '',
+    description: '',
+    workloads: ['a', 'b'].map((title) => ({ title, measure })),
   }
-  expect(figuresSection(one, { runInfo, findings })).toBe(`## One
-
-\`npm run bench\` on 2026-01-31, 2 cores: Node 20.
-
-**all**
-
-|  | ms |
-| --- | --: |
-| a lock | 1 |
-
-![A picture](charts/picture.svg)`)
+  const result = (title: string, date: string): Result => ({ title, date, setup: '', columns: [], rows: [] })
+  const published = [result('a', 'old'), result('b', 'old'), result('renamed', 'old')]
+  expect(replaceResult(benchCase, published, result('b', 'new'))).toEqual([
+    result('a', 'old'),
+    result('b', 'new'),
+  ])
 })
 
-const SUMMARY = new URL('../../../docs/benchmarks.md', import.meta.url)
-const summary = readFileSync(SUMMARY, 'utf8')
-const figures = readFileSync(new URL('../../../bench/figures.md', import.meta.url), 'utf8')
-
-test('the tables of docs/benchmarks.md are up to date with bench/figures.md', async () => {
-  expect(await formatPage(SUMMARY, updateSummary(summary, figures))).toBe(summary)
+test('a table lists Holdfast first, and marks the figures that beat it on the same client', () => {
+  const column = (
+    name: string,
+    better: 'higher' | 'lower',
+    values: readonly (readonly [Contender, number])[],
+  ) =>
+    tabulate(
+      values.map(([contender, value]) => ({ contender, rounds: [value] })),
+      [{ name, decimals: 0, better, of: median }],
+    )
+  const table = joinTables([
+    column('rate', 'higher', [
+      [REDLOCK, 3_000],
+      [LOCK, 4_000],
+      [LOCK_ON_NODE_REDIS, 1_000],
+      [SIMPLE_REDIS_MUTEX, 2_000],
+    ]),
+    column('ms', 'lower', [
+      [LOCK, 2],
+      [REDLOCK, 1],
+    ]),
+  ])
+  expect(formatTable('title', table)).toBe(`| title | rate | ms |
+| --- | --: | --: |
+| Holdfast lock (ioredis) | 4,000 | 2 |
+| Holdfast lock (own node-redis) | 1,000 | – |
+| redlock 5 (ioredis) | 3,000 | **1** |
+| simple-redis-mutex (node-redis) | **2,000** | – |`)
 })
 
-test("updateSummary() lists the three best competing libraries, in bold where they beat Holdfast's Lock on the same client", () => {
-  const table = `**one caller**
-
-|  | pairs/s |
-| --- | --: |
-| Lock (ioredis) | 4,000 |
-| Lock (node-redis) | 1,000 |
-| SET NX + compare-and-delete (ioredis) | 9,000 |
-| redlock 4 (ioredis) | 500 |
-| redlock 5 (ioredis) | 4,500 |
-| redlock 5 (ioredis, pipelining) | 5,000 |
-| redis-semaphore (ioredis) | 2,500 |
-| redlock-universal (node-redis, lean) | 2,000 |`
-  expect(updateSummary(summary, figures.replace('**one caller**', table))).toContain(`
-| Holdfast Lock (ioredis) | 4,000 | 0.25 |
-| Holdfast Lock (node-redis) | 1,000 | 1.00 |
-| redlock 5 (ioredis, pipelining) | **5,000** | **0.20** |
-| redis-semaphore (ioredis) | 2,500 | 0.40 |
-| redlock-universal (node-redis, lean) | **2,000** | **0.50** |
-
-`)
+test('interleave() varies the order in which the benchmarked libraries run', async () => {
+  const names = ['a', 'b', 'c', 'd', 'e']
+  const order: string[] = []
+  const contenders = names.map((name) => ({ ...LOCK, name }))
+  const bench = { rounds: 5, isSelected: () => true, showProgress: () => undefined }
+  await interleave(contenders, bench, async ({ name }) => order.push(name))
+  for (const name of names) {
+    const before = order.flatMap((one, i) => (one === name ? [order[i - 1]] : []))
+    expect(before).toHaveLength(5)
+    for (const other of names) expect(before.filter((one) => one === other).length).toBeLessThan(4)
+  }
 })
-
-test('updateSummary() throws if a column that it needs is missing from bench/figures.md', () => {
-  expect(() => updateSummary(summary, figures.replaceAll('pairs/s', 'rate'))).toThrow(
-    'has no column "pairs/s"',
-  )
-})
-
-const PAGE = `Of 2 aims, 1 are met, 0 tied and 1 missed.
-
-<!-- figures -->
-
-## One
-
-Old.
-
-| aim | found | met    |
-| --- | ----- | ------ |
-| one | 1     | **no** |
-
-## Other
-
-Old.
-
-| aim   | found | met |
-| ----- | ----- | --- |
-| other | 1     | yes |
-
-<!-- end of figures -->
-
-## What is missed
-`

@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import {
   analyzeRound,
+  listWaits,
   verifyExclusion,
   verifyWaiting,
   type RoundInfo,
@@ -19,14 +20,12 @@ const ONE_SECOND_ROUND: RoundInfo = {
   pauseMs: 0,
   from: 0,
   to: 1_000,
-  commands: 8,
-  micros: 0,
 }
 
 function timeline(turns: readonly Turn[], waitingSince: readonly number[] = []): Timeline {
   const column = (at: 0 | 1 | 2 | 3): Float64Array => Float64Array.from(turns, (turn) => turn[at])
   const times = { requestedAt: column(1), acquiredAt: column(2), releasedAt: column(3) }
-  return { caller: column(0), ...times, waitingSince, sent: turns.length, cpuMs: 0 }
+  return { caller: column(0), ...times, waitingSince }
 }
 
 describe('benchmark round analysis', () => {
@@ -89,7 +88,8 @@ describe('benchmark round analysis', () => {
   })
 
   test('counts a wait that is still pending as lasting until the end of the round', () => {
-    const { waits, stuck } = analyzeRound([timeline([[0, 0, 10, 20]], [100]), timeline([])], ONE_SECOND_ROUND)
-    expect([waits.max, stuck]).toEqual([900, 1])
+    const timelines = [timeline([[0, 0, 10, 20]], [100]), timeline([])]
+    expect(listWaits(timelines, ONE_SECOND_ROUND)).toEqual([10, 900])
+    expect(analyzeRound(timelines, ONE_SECOND_ROUND).stuck).toBe(1)
   })
 })

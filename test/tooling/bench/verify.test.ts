@@ -3,7 +3,7 @@ import { Redis } from 'ioredis'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { Contender } from '../../../bench/contenders/index.mjs'
 import { Worker } from '../../../bench/support/processes.js'
-import { verifyHolders, verifyIdentity, verifyRetryDelay, verifyTtl } from '../../../bench/support/verify.mjs'
+import { verifyHolders, verifyRetryDelay, verifyTtl } from '../../../bench/support/verify.mjs'
 import { Holdfast } from '../../../src/index.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 
@@ -78,15 +78,4 @@ test('verifyHolders() accepts only the real number of permits', async () => {
   await verifyHolders(tryAcquire, { attempts: 3, holders: 2 })
   await expect(verifyHolders(tryAcquire, { attempts: 2, holders: 1 })).rejects.toThrow('but 2 did')
   await expect(verifyHolders(tryAcquire, { attempts: 4, holders: 3 })).rejects.toThrow('but 2 did')
-})
-
-test('verifyIdentity() detects whether the holder has stored the record that identifies its process', async () => {
-  await holdfast.lock('named').acquire()
-  await verifyIdentity(send, 'named', true)
-  await expect(verifyIdentity(send, 'named', false)).rejects.toThrow('should not exist')
-
-  const silent = new Holdfast(redis, { identity: false })
-  await silent.lock('silent').acquire()
-  await verifyIdentity(send, 'silent', false)
-  await silent.close({ drain: 0 })
 })
