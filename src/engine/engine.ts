@@ -163,6 +163,8 @@ export interface Engine {
    * only the lease time limits the holder.
    */
   readonly trustMs?: number | undefined
+  /** Set if the store's clock advances in coarse steps, so that a TTL can end up to one step early. */
+  readonly clockStepMs?: number | undefined
   /** Set if a lock belongs to the session that acquired it, so that it cannot move to another process. */
   readonly sessionBound?: true | undefined
   /** Set if subscribers are not notified when a latch is created, because only an existing one can be watched. */

@@ -124,6 +124,10 @@ class DeferredEngine implements Engine, Record<Exclude<keyof Engine, 'lockTable'
     return this.#engine?.trustMs
   }
 
+  get clockStepMs(): number | undefined {
+    return this.#engine?.clockStepMs
+  }
+
   get maxNames(): number | undefined {
     return this.#engine?.maxNames
   }

@@ -114,6 +114,7 @@ export class Hold implements Scheduled {
   readonly #clock: Clock
   readonly #engineName: string
   readonly #clockDriftFactor: number
+  readonly #clockStepMs: number
   readonly #ackValidityMs: number
   /**
    * When the lease ends according to its TTL on the server. This process may treat the lock as lost earlier,
@@ -146,6 +147,7 @@ export class Hold implements Scheduled {
     this.#clock = init.clock
     this.#engineName = init.engine
     this.#clockDriftFactor = init.drift
+    this.#clockStepMs = init.clockStepMs ?? 0
     this.#ackValidityMs = init.trustMs ?? Infinity
     this.maxValidityMs = this.#ackValidityMs
     this.#onEnd = init.onEnd
@@ -250,7 +252,7 @@ export class Hold implements Scheduled {
    * lock lost. See {@link driftAllowance}. The Kubernetes client-go library uses the same approach.
    */
   allowance(ttlMs: number): number {
-    return driftAllowance(ttlMs, this.#clockDriftFactor)
+    return driftAllowance(ttlMs, this.#clockDriftFactor) + this.#clockStepMs
   }
 
   /**
@@ -527,6 +529,8 @@ export interface HoldInit {
   /** The time of the grant. @defaultValue `clock.now()` */
   readonly atMs?: number
   readonly drift: number
+  /** The step of the store's clock, by which a TTL can end early. @defaultValue 0 */
+  readonly clockStepMs?: number | undefined
   /**
    * How long this process treats the lock as held without a new confirmation from the server, even if the TTL
    * is longer.

@@ -70,6 +70,7 @@ export class SqlEngine implements Engine {
   /** Limits the size of a multi-lock's transaction, and the number of rows that it locks. */
   readonly maxNames = 100
   readonly seesProcesses: boolean
+  readonly clockStepMs: number
   readonly queuesWaiters: boolean
   readonly #processes: Processes | undefined
   readonly #orphanMonitor: OrphanMonitor | undefined
@@ -102,6 +103,7 @@ export class SqlEngine implements Engine {
     const processes = driver.dialect === 'sqlite' ? driver.processes : undefined
     this.#processes = processes
     this.seesProcesses = processes?.ownId !== undefined
+    this.clockStepMs = driver.dialect === 'sqlite' ? driver.clockStepMs : 0
     this.#orphanMonitor = processes && new OrphanMonitor(this.#table, processes)
     this.#rows = new Rows({
       ...sharedDeps,

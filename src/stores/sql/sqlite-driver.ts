@@ -20,6 +20,8 @@ export interface SqliteDriver extends SqlDriver<'sqlite'> {
   readonly notifications: NotificationStatements
   readonly openSubscriber: OpenSubscriberConnection
   readonly processes: Processes
+  /** The step in which SQLite's clock advances, or 0 if it counts every millisecond. */
+  readonly clockStepMs: number
   /** Set while a statement waits for another process to unlock the file. */
   readonly busyError: Error | undefined
   /** Resolves when the next batch of statements may run. */

@@ -24,6 +24,8 @@ import { SqliteSubscriber } from './subscriber.js'
 
 /** How soon a holder that sends no statements learns that the file was deleted or replaced. */
 const MOVE_CHECK_MS = 200
+/** On Windows, SQLite reads `GetSystemTimeAsFileTime`, which normally advances every 15.6 ms. */
+const WINDOWS_CLOCK_STEP_MS = 16
 
 /**
  * Creates the driver for a `sqlite:` address, and opens or creates the file.
@@ -44,6 +46,7 @@ class FileDriver implements SqliteDriver {
   readonly dialect = 'sqlite'
   readonly dialectFor = sqliteDialect
   readonly notifications = SQLITE_NOTIFICATIONS
+  readonly clockStepMs = process.platform === 'win32' ? WINDOWS_CLOCK_STEP_MS : 0
   readonly name: SqliteLibrary['name']
   readonly address: string
   readonly processes: Processes

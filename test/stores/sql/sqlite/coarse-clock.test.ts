@@ -1,0 +1,41 @@
+/** On Windows, SQLite's clock advances 64 times a second, so a TTL can end up to one step early. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { createHoldfast } from '../../../../src/index.js'
+import type { NativeDatabase } from '../../../../src/stores/sql/sqlite/library.js'
+import { currentSimulation } from '../../../sim/core/simulation.js'
+import { simulateEachTest } from '../../../sim/each-test.js'
+import { simulateSqlite } from '../../../sim/stores/sqlite.js'
+import { connect, lockFileForTest, openRaw } from './lock-file.js'
+
+const NOW = "unixepoch('subsec')"
+
+simulateEachTest()
+
+async function simulateWindows(): Promise<void> {
+  await simulateSqlite(currentSimulation())
+  const prototype = Object.getPrototypeOf(await openRaw(':memory:')) as NativeDatabase
+  const prepare = Reflect.get(prototype, 'prepare')
+  // The simulation restores the original method.
+  prototype.prepare = function (this: NativeDatabase, text) {
+    return prepare.call(this, text.replaceAll(NOW, `(CAST(${NOW} * 64 AS INTEGER) / 64.0)`))
+  }
+  const platform = vi.spyOn(process, 'platform', 'get').mockReturnValue('win32')
+  onTestFinished(() => platform.mockRestore())
+}
+
+test.for([24, 250])('a lease of %i ms has ended before the next one starts', async (leaseTime) => {
+  await simulateWindows()
+  const { url } = lockFileForTest()
+  await using holdfast = createHoldfast(url, { releaseOnExit: false })
+  const other = await connect(url)
+  // Each round starts at another point of a step.
+  for (let round = 0; round < 16; round++) {
+    await sleep(round)
+    const name = `job ${String(round)}`
+    const first = await holdfast.lock(name).acquire({ leaseTime })
+    await sleep(leaseTime - 20)
+    while ((await other.lock(name).tryAcquire()) === null) await sleep(1)
+    expect(first.held).toBe(false)
+  }
+})
