@@ -45,7 +45,7 @@ function inAcquire(
   )
 }
 
-const leasesClaim = (field: keyof Lease, value: unknown): Bug =>
+const leasesClaim = (field: keyof Lease | 'token', value: unknown): Bug =>
   inAcquire(async (acquire, options) => Object.defineProperty(await acquire(options), field, { value }))
 const startsLate = (ms: number): Bug =>
   inAcquire((acquire, options) => sleep(ms).then(() => acquire(options)))
