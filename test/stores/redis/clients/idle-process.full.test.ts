@@ -1,4 +1,5 @@
-import { test } from 'vitest'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { expect, test } from 'vitest'
 import { eventually } from '../../../support/eventually.js'
 import { startProxy } from '../../../support/proxy.js'
 import { startRedis } from '../../../support/server.js'
@@ -22,6 +23,18 @@ test('every kind of work keeps the process alive, and the idle instance lets it 
     'unreferencedWatch',
   ]
   await expectToEndAfter({ library: 'ioredis', url: proxy.url, steps })
+}, 120_000)
+
+test('the process stays alive while a release is retried in the background', async () => {
+  await using server = await startRedis()
+  const requireReplicas = (count: number) => server.send('CONFIG', 'SET', 'min-replicas-to-write', count)
+  let outage: Promise<unknown> | undefined
+  await expectToEndAfter({ library: 'ioredis', url: server.url, steps: ['release'] }, async () => {
+    await requireReplicas(1)
+    outage = sleep(3_000).then(() => requireReplicas(0))
+  })
+  await outage
+  expect(await server.send('EXISTS', 'release')).toBe(0)
 }, 120_000)
 
 test('the process ends after node-redis has reconnected', async () => {

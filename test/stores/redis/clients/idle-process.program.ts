@@ -39,6 +39,13 @@ const steps: Record<string, () => Promise<unknown>> = {
         await survive()
       })
       .catch(() => undefined),
+  release: async () => {
+    const impatient = createHoldfast(url, { ...options, keyPrefix: '', commandTimeout: 500 })
+    const lease = await impatient.lock('release').acquire()
+    console.log('acquired')
+    await steps['input']?.()
+    await lease.release()
+  },
   scan: () => holdfast.locks({ pattern: 'none' }).next(),
   watch: async () => {
     const watch = holdfast.watch('watched', { onChange: () => undefined })

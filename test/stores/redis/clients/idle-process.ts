@@ -10,7 +10,7 @@ import { applicationWith } from './connect-with.js'
 const PROGRAM = fileURLToPath(new URL('idle-process.program.ts', import.meta.url))
 
 /**
- * Expects a child process to finish the steps, and then to end by itself. `whileIdle` runs after the first step, and
+ * Expects a child process to finish the steps, and then to end by itself. `whileIdle` runs after the first output, and
  * the step `input` waits for it.
  */
 export async function expectToEndAfter(

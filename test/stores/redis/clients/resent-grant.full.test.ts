@@ -1,5 +1,4 @@
-/** An address moves from a primary without replicas to one with a replica, while an acquire is on its way. */
-import { setTimeout as sleep } from 'node:timers/promises'
+/** An address moves to a primary with more replicas, while an acquire is on its way. */
 import { expect, test } from 'vitest'
 import '../../../support/glide.js'
 import { startProxy } from '../../../support/proxy.js'
@@ -8,13 +7,12 @@ import { startRedis } from '../../../support/server.js'
 import { connectWith, GLIDE } from './connect-with.js'
 
 test.each([
-  { library: 'ioredis', link: 'silent', idleMs: 0, replica: 'frozen' },
-  { library: 'ioredis', link: 'reset', idleMs: 0, replica: 'frozen' },
-  { library: 'redis', link: 'silent', idleMs: 1_100, replica: 'frozen' },
-  { library: GLIDE, link: 'silent', idleMs: 0, replica: 'healthy' },
+  { library: 'redis', link: 'silent', replica: 'frozen' },
+  { library: 'ioredis', link: 'reset', replica: 'frozen' },
+  { library: GLIDE, link: 'silent', replica: 'healthy' },
 ])(
   'a grant that $library resends after a $link link waits for a $replica replica of the new primary',
-  async ({ library, link, idleMs, replica }) => {
+  async ({ library, link, replica }) => {
     await using old = await startRedis()
     await using next = await startReplicas({ replicas: 1 })
     using proxy = await startProxy({ port: old.port })
@@ -23,9 +21,8 @@ test.each([
     await using holdfast = await connectWith(library, proxy.url, options)
     const lock = holdfast.lock('job')
     if (isFrozen) next.replicas[0]?.pause()
-    await lock.using(() => undefined)
-    // After a second, the replicas are counted again beside the acquire.
-    await sleep(idleMs)
+    // The second call leaves a fresh count of the replicas, even if the first was slow.
+    for (let round = 0; round < 2; round++) await lock.using(() => undefined)
     const gate = proxy.holdRequests((request) => request.connection === 1 && request.name === 'EVALSHA')
     const outcome = lock.tryUsing(() => 'ran').catch((error: unknown) => error)
     await gate.caught()
@@ -36,3 +33,19 @@ test.each([
     next.replicas[0]?.resume()
   },
 )
+
+test('a grant that is resent after its link for WAIT has died needs all replicas of the new primary', async () => {
+  await using old = await startReplicas({ replicas: 1 })
+  await using next = await startReplicas({ replicas: 2 })
+  using proxy = await startProxy({ port: old.primary.port })
+  const options = { commandTimeout: 20_000, replication: { acks: 'all', timeout: 1_000 } } as const
+  await using holdfast = await connectWith('ioredis', proxy.url, options)
+  const lock = holdfast.lock('job')
+  await lock.using({ waitTime: 20_000 }, () => undefined)
+  next.replicas[0]?.pause()
+  const waitLink = proxy.requests.filter(({ name }) => name === 'WAIT').at(-1)?.connection
+  proxy.holdRequests(({ connection }) => connection === waitLink)
+  proxy.retarget(next.primary.port)
+  await expect(lock.tryAcquire()).rejects.toMatchObject({ code: 'HOLDFAST_REPLICATION', wanted: 2 })
+  next.replicas[0]?.resume()
+})
