@@ -14,6 +14,7 @@ import { updateQueue } from './model/queue.js'
 import * as readWrite from './model/read-write.js'
 import { reserve } from './model/reservation.js'
 import * as semaphore from './model/semaphore.js'
+import * as spin from './model/spin.js'
 import * as tick from './model/tick.js'
 import type { KeyState, Transition } from './model/state.js'
 import type {
@@ -72,8 +73,8 @@ export const objectHandlers: Handlers<ObjectOperation, [StateStore], false> = {
   'lock.inspect': createHandler('lock', lock.inspect),
   'lock.force': createHandler('lock', lock.force),
 
-  'spin.release': createHandler('lock', lock.releaseSilently),
-  'spin.force': createHandler('lock', lock.forceSilently),
+  'spin.release': createHandler('lock', spin.release),
+  'spin.force': createHandler('lock', spin.force),
 
   'fair.acquire': createFairHandler(fair.acquire),
   'fair.abandon': createFairHandler(fair.abandon),

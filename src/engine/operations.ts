@@ -8,18 +8,12 @@
 import type { FairOperation, FairReplies } from './operations/fair.js'
 import type { FencedOperation, FencedReplies } from './operations/fenced.js'
 import type { LatchOperation, LatchReplies } from './operations/latch.js'
-import type {
-  LockOperation,
-  LockReplies,
-  QueueReplies,
-  QueueUpdate,
-  SpinOperation,
-  SpinReplies,
-} from './operations/lock.js'
+import type { LockOperation, LockReplies, SpinOperation, SpinReplies } from './operations/lock.js'
 import type { MultiOperation, MultiReplies } from './operations/multi.js'
 import type { MutexOperation, MutexReplies } from './operations/mutex.js'
 import type { PermitsOperation, PermitsReplies } from './operations/permits.js'
 import type { PresenceOperation, PresenceReplies } from './operations/presence.js'
+import type { QueueReplies, QueueUpdate } from './operations/queue.js'
 import type { ReadWriteOperation, ReadWriteReplies } from './operations/read-write.js'
 import type { ReservationReplies, ReservationSet } from './operations/reservation.js'
 import type { SemaphoreOperation, SemaphoreReplies } from './operations/semaphore.js'
@@ -37,6 +31,7 @@ export type * from './operations/multi.js'
 export type * from './operations/mutex.js'
 export type * from './operations/permits.js'
 export type * from './operations/presence.js'
+export type * from './operations/queue.js'
 export type * from './operations/read-write.js'
 export type * from './operations/reservation.js'
 export type * from './operations/semaphore.js'

@@ -180,24 +180,6 @@ export function force(
   return { state: withoutOwners(state, evictedOwners), reply: { outcome: 'freed' }, wake: true }
 }
 
-/** The spin lock's release, which wakes no waiter. */
-export function releaseSilently(
-  storedState: KeyState,
-  operation: ReleaseRequest<string>,
-  nowMs: number,
-): Transition<ReleaseReply> {
-  return { ...release(storedState, operation, nowMs), wake: false }
-}
-
-/** The spin lock's forced release, which wakes no waiter. */
-export function forceSilently(
-  storedState: KeyState,
-  operation: ForceReleaseRequest<string>,
-  nowMs: number,
-): Transition<ForceReleaseReply> {
-  return { ...force(storedState, operation, nowMs), wake: false }
-}
-
 function isWrongType(state: KeyState): boolean {
   return state.value !== undefined && state.value.kind !== 'lock'
 }

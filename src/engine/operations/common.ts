@@ -28,12 +28,6 @@ export interface Reservable {
   readonly waitedMs?: number | undefined
 }
 
-/** The part of an acquire request that lets earlier waiters go first. */
-export interface Queueable {
-  /** The instance's id in the queue. If it is undefined, the queue never blocks the request. */
-  readonly waiter?: string | undefined
-}
-
 /** The part of a grant or a renewal that ties the hold to its process. See [the model](../../stores/sql/process-bound.ts). */
 export interface ProcessBound {
   /**

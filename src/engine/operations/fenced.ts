@@ -2,14 +2,8 @@
  * The operations of the fenced lock: a re-entrant lock that issues a higher fencing token with every grant. It uses
  * the `lock.*` operations for everything that involves no token.
  */
-import type {
-  AcquireReply,
-  GrantedReply,
-  HandOffRequest,
-  HandOffReply,
-  Queueable,
-  Reservable,
-} from './common.js'
+import type { AcquireReply, GrantedReply, HandOffRequest, HandOffReply, Reservable } from './common.js'
+import type { Queueable } from './queue.js'
 
 /** Acquires a fenced lock. `count` is the resulting hold count: 1 for a new owner, more for a re-entry. */
 export interface FencedAcquire extends Reservable, Queueable {

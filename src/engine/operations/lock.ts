@@ -12,11 +12,11 @@ import type {
   ReleaseReply,
   RenewRequest,
   RenewReply,
-  Queueable,
   Reservable,
   WrongTypeReply,
 } from './common.js'
 import type { BadTokenReply, FencedGrantedReply } from './fenced.js'
+import type { Queueable } from './queue.js'
 
 /** Acquires a re-entrant lock. `count` is the resulting hold count: 1 for a new owner, more for a re-entry. */
 export interface LockAcquire extends Reservable, Queueable {
@@ -86,29 +86,4 @@ export type SpinOperation = ReleaseRequest<'spin.release'> | ForceReleaseRequest
 export interface SpinReplies {
   'spin.release': ReleaseReply
   'spin.force': ForceReleaseReply
-}
-
-/** Changes [the queue](../model/queue.ts) of a lock or mutex. It neither reads nor changes the lock itself. */
-export interface QueueUpdate {
-  readonly op: 'queue.update'
-  readonly family: 'lock' | 'mutex'
-  readonly name: string
-  /** Lower-case hexadecimal digits. */
-  readonly waiter: string
-  /** `join` also serves to read the waiter's place. `skip` is a `leave` that also removes the waiters ahead. */
-  readonly action: 'join' | 'leave' | 'skip'
-  /** How long the instance's oldest caller has waited, in whole milliseconds. Only `join` uses it. */
-  readonly waitedMs: number
-}
-
-/** The number of waiters ahead of the one that has joined, and the first of all. */
-export interface QueuePlaceReply {
-  readonly outcome: 'joined'
-  readonly ahead: number
-  readonly first: string
-}
-
-/** The reply to {@link QueueUpdate}. */
-export interface QueueReplies {
-  'queue.update': QueuePlaceReply | { readonly outcome: 'left' }
 }

@@ -9,9 +9,9 @@ import type {
   ReleaseReply,
   RenewRequest,
   RenewReply,
-  Queueable,
   Reservable,
 } from './common.js'
+import type { Queueable } from './queue.js'
 
 /** Acquires a mutex for a new owner. */
 export interface MutexAcquire extends Reservable, Queueable {

@@ -33,6 +33,7 @@ import { tickNameOf } from '../../engine/operations/tick.js'
 import { applyToTick } from './sequential/ticks.js'
 import type { SessionAdapter, StoreAdapter } from './sequential/adapter.js'
 import { SessionManager } from './sequential/session-manager.js'
+import { checkObject, rejectWatch } from './sequential/unsupported.js'
 
 /** The handlers by operation name. They are untyped because the combined type is too large for the compiler. */
 const HANDLERS: Readonly<Record<string, unknown>> = {
@@ -356,24 +357,4 @@ export class ZooKeeperEngine implements Engine {
         return { outcome: 'deleted' }
     }
   }
-}
-
-/** The objects that ZooKeeper does not support, each with the advice for its error message. */
-const UNSUPPORTED_OBJECT_ADVICE: Readonly<Partial<Record<ObjectType, string>>> = {
-  mutex: 'use lock()',
-  spinLock: 'use lock(), whose waiters are woken on release instead of polling',
-  semaphore: 'use permitSemaphore(), whose permits are released when their session ends',
-  redLock: 'use lock(), since an ensemble already decides by majority',
-}
-
-/** @throws TypeError if the store does not support this type of object */
-export function checkObject(type: ObjectType, storeName: string): void {
-  const alternative = UNSUPPORTED_OBJECT_ADVICE[type]
-  if (alternative !== undefined)
-    throw new TypeError(`${type}() is not supported on ${storeName}: ${alternative}`)
-}
-
-/** @throws TypeError always */
-export function rejectWatch(storeName: string): void {
-  throw new TypeError(`watch() requires Redis or Valkey, and is not supported on ${storeName}`)
 }

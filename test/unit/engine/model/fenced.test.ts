@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import * as fenced from '../../../../src/engine/model/fenced.js'
 import * as lock from '../../../../src/engine/model/lock.js'
+import * as spin from '../../../../src/engine/model/spin.js'
 import { withoutExpired, FREE, isEmpty, type KeyState } from '../../../../src/engine/model/state.js'
 import type { FencedAcquire } from '../../../../src/engine/operations.js'
 
@@ -81,9 +82,9 @@ describe('the fenced lock model', () => {
 describe('the spin lock model', () => {
   test('releases like a lock, but wakes no waiter', () => {
     const end = { op: '', name, owner: A, keepMs: 0, tombstoneMs: 0 }
-    expect(lock.releaseSilently(held(A), end, 0)).toEqual({ ...lock.release(held(A), end, 0), wake: false })
+    expect(spin.release(held(A), end, 0)).toEqual({ ...lock.release(held(A), end, 0), wake: false })
     const force = { op: '', name, owners: [A] }
-    expect(lock.forceSilently(held(A), force, 0)).toEqual({ ...lock.force(held(A), force, 0), wake: false })
-    expect(lock.releaseSilently(held(A), { ...end, keepMs: 700 }, 100).wake).toBe(false)
+    expect(spin.force(held(A), force, 0)).toEqual({ ...lock.force(held(A), force, 0), wake: false })
+    expect(spin.release(held(A), { ...end, keepMs: 700 }, 100).wake).toBe(false)
   })
 })
