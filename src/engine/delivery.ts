@@ -1,6 +1,6 @@
 /**
  * Tracks the sending of one operation. The engine records how often and when it was sent, and the caller records that
- * it has stopped waiting. Any module may read the fields, but only the functions in this file write them.
+ * it has stopped waiting.
  */
 export interface Delivery {
   /** Whether the caller has stopped waiting. An abandoned operation is never sent or resent. */
@@ -48,14 +48,6 @@ export function abandon(delivery: Delivery): void {
   delivery.onAbandon?.()
 }
 
-/**
- * Sets the listener that {@link abandon} calls, replacing any previous listener. Passing undefined removes
- * the listener.
- */
-export function setAbandonListener(delivery: Delivery, listener: (() => void) | undefined): void {
-  delivery.onAbandon = listener
-}
-
 /** Records that the operation is being sent, and returns `nowMs`. */
 export function recordSend(delivery: Delivery, nowMs: number): number {
   if (delivery.sends === 0) delivery.firstSentAtMs = nowMs
@@ -66,16 +58,11 @@ export function recordSend(delivery: Delivery, nowMs: number): number {
 
 /**
  * Records the first and last send time of an operation that is batched or split into several commands. The
- * send count is not changed; use {@link addSends} for that.
+ * send count is not changed.
  */
 export function recordSendTimes(delivery: Delivery, firstSentAtMs: number, lastSentAtMs: number): void {
   delivery.firstSentAtMs = firstSentAtMs
   delivery.lastSentAtMs = lastSentAtMs
-}
-
-/** Adds to the send count without changing the send times. */
-export function addSends(delivery: Delivery, count: number): void {
-  delivery.sends += count
 }
 
 /**
@@ -84,16 +71,6 @@ export function addSends(delivery: Delivery, count: number): void {
  */
 export function recordConfirmingSend(delivery: Delivery, sentAtMs: number): void {
   delivery.firstSentAtMs = sentAtMs
-}
-
-/** Records what the operation is waiting for. */
-export function recordObstacle(delivery: Delivery, obstacle: string): void {
-  delivery.obstacle = obstacle
-}
-
-/** Records whether the server has certainly received the operation at most once so far. */
-export function recordAtMostOnce(delivery: Delivery, atMostOnce: boolean): void {
-  delivery.atMostOnce = atMostOnce
 }
 
 /**

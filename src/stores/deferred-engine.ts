@@ -10,7 +10,7 @@
  */
 import type { ObjectType } from '../diagnostics.js'
 import { PreparedBackend, type Backend, type ConnectedBackend, type StoreTraits } from '../engine/backend.js'
-import { setAbandonListener, type Delivery } from '../engine/delivery.js'
+import type { Delivery } from '../engine/delivery.js'
 import {
   abandonedError,
   EngineError,
@@ -254,8 +254,8 @@ class DeferredEngine implements Engine, Record<Exclude<keyof Engine, 'lockTable'
   async #connectAndExecute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
     if (delivery.abandoned) throw abandonedError()
     const engine = await this.#connect((giveUp) => {
-      setAbandonListener(delivery, () => giveUp(abandonedError()))
-      return () => setAbandonListener(delivery, undefined)
+      delivery.onAbandon = () => giveUp(abandonedError())
+      return () => (delivery.onAbandon = undefined)
     })
     return await engine.execute(operation, delivery)
   }

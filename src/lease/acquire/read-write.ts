@@ -71,7 +71,7 @@ export async function downgrade(
   { hold }: HeldLease,
 ): Promise<HeldLease | Busy | 'closed'> {
   const { clock } = runtime
-  call.setWriterOwner(hold.owner)
+  call.writerOwner = hold.owner
   if (hold.shareOwner()) call.setOwner(hold.owner)
   const outage = new Outage(runtime)
   for (;;) {
@@ -89,7 +89,7 @@ export async function downgrade(
 
   function handleLostWriteLock(): 'closed' {
     runtime.watchdog.renewSoon(hold)
-    call.setWriterOwner('')
+    call.writerOwner = ''
     return 'closed'
   }
 }

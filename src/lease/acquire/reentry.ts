@@ -119,7 +119,7 @@ async function reenter(
     if (result !== 'closed') return result
     if (isDowngrade) break
   }
-  call.unnest()
+  call.nested = false
   if (runtime.closing) throw new ClosedError(call.target.displayName)
   return tryOrWait(runtime, call, request)
 }

@@ -272,7 +272,7 @@ async function runAttemptStep<G extends object>(
 function recordBusy({ runtime, call, queue }: WaitContext<object>, result: Busy): void {
   if (!queue.isAttemptEarly) runtime.holderInfoCache.prefetch(result.blocker?.holder)
   beginWait(runtime, call, result.blocker)
-  call.recordBlocker(result.blocker)
+  call.lastBlocker = result.blocker
   queue.recordBusy(result)
 }
 

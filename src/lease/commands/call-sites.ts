@@ -87,7 +87,7 @@ export interface TracedCall {
   readonly parent: object | undefined
   readonly startedMs: number
   readonly insideLease: boolean
-  calledAt(site: CallSite): void
+  site: CallSite | undefined
 }
 
 /**
@@ -115,6 +115,6 @@ export class CallSites {
     } else this.#refilledAtMs = nowMs
     if (this.#remainingCaptures > 0) this.#remainingCaptures -= 1
     else if (!call.insideLease) return
-    call.calledAt(new CallSite(MAX_LIBRARY_FRAMES))
+    call.site = new CallSite(MAX_LIBRARY_FRAMES)
   }
 }

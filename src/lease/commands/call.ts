@@ -116,14 +116,6 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
   abstract get outcomeUnknown(): boolean
 
   /**
-   * Makes the next attempt report that the call has waited at least `ms`, so that it can use permits reserved
-   * by an older call. Pass 0 to report the real wait time again.
-   */
-  inheritWait(ms: number): void {
-    this.inheritedWaitMs = ms
-  }
-
-  /**
    * A small object that identifies this call in events. Events do not expose the call itself, because its
    * circular references and internal state make it unsuitable for logging.
    */
@@ -137,18 +129,6 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
    */
   get insideLease(): boolean {
     return this.nested
-  }
-
-  /**
-   * Turns a nested call into an ordinary one that competes for the lock, because its outer lease has ended.
-   */
-  unnest(): void {
-    this.nested = false
-  }
-
-  /** Records the call site. */
-  calledAt(site: CallSite): void {
-    this.site = site
   }
 
   /** Whether to publish the `wait` event. Returns true at most once, and never after the call has ended. */

@@ -152,7 +152,7 @@ export abstract class GroupLease implements MemberLease {
 
   get signal(): AbortSignal {
     this.#lossReporter.observe()
-    for (const member of this.allMembers()) if (member instanceof HeldLease) member.markSignalRead()
+    for (const member of this.allMembers()) if (member instanceof HeldLease) member.signalRead = true
     if (this.#releasePromise === undefined) this.#stillHeld()
     return this.#lossReporter.signal
   }

@@ -9,7 +9,7 @@ import type { HolderFrame } from '../commands/holder-frame.js'
 export interface CallbackEntry {
   /**
    * The uniquely named function that awaits the callback, which identifies the holder in async stack traces.
-   * Undefined once the callback has ended.
+   * Undefined once the callback has ended. The entry lives on in the async context of what the callback started.
    */
   frame: HolderFrame | undefined
   /** Whether the callback is an async function, so that async stack traces show what it awaits. */
@@ -58,12 +58,4 @@ export function runInsideLeases<L, T>(
  */
 export function startInScope<T>(result: T | PromiseLike<T>): Promise<T> {
   return Promise.resolve(result)
-}
-
-/**
- * Records that the callback has ended. The entry object lives on, because timers and promises that the
- * callback started still have it in their async context.
- */
-export function markCallbackEnded(entry: CallbackEntry): void {
-  entry.frame = undefined
 }

@@ -168,22 +168,9 @@ export class Hold implements Scheduled {
     return this.displayOwner
   }
 
-  /** Records that a caller with a fixed `leaseTime` inherits this hold. */
-  recordHeir(): void {
-    this.heirCount += 1
-  }
-
   /** Whether the watchdog must renew at least one of this owner's leases. */
   get watched(): boolean {
     return this.leases.some(isWatched)
-  }
-
-  /**
-   * Records that a database transaction is about to confirm the hold. From then on the lock is never handed
-   * off locally, because only the database knows when the transaction ends.
-   */
-  joinTransaction(): void {
-    this.inTransaction = true
   }
 
   /**

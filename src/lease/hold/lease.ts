@@ -15,13 +15,7 @@ import type { Lease } from './lease-interface.js'
 import { LeaseLossReporter } from './lease-loss.js'
 import { endHold, leaveHold } from './release.js'
 import { SITE_NOT_CAPTURED, type CallSite } from '../commands/call-sites.js'
-import {
-  markCallbackEnded,
-  runInsideLeases,
-  startInScope,
-  type CallbackEntry,
-  type CallbackScope,
-} from './callback-entry.js'
+import { runInsideLeases, startInScope, type CallbackEntry, type CallbackScope } from './callback-entry.js'
 import { typeOf, type Target } from '../targets/target.js'
 import { wallOffset, type Hold, type HoldLease, type RequestListener } from './hold.js'
 import { NestedQueue } from './nested-queue.js'
@@ -162,16 +156,6 @@ export class HeldLease implements Lease, HoldLease {
     if (!this.live) listener.stop()
   }
 
-  /** Records that this lease is one server's part (a vote) of a quorum lease. */
-  voteFor(quorumHold: QuorumHold): void {
-    this.voteOf = quorumHold
-  }
-
-  /** Records that the holder has accessed the `signal` property of this lease or of its group lease. */
-  markSignalRead(): void {
-    this.signalRead = true
-  }
-
   /**
    * Applies the `minHold` option, which keeps the lock taken for a minimum time even after a release. It is
    * applied only when the caller receives the lease, so an aborted acquire still frees the lock at once.
@@ -300,7 +284,7 @@ export class HeldLease implements Lease, HoldLease {
 
   get signal(): AbortSignal {
     this.#markChecked()
-    this.markSignalRead()
+    this.signalRead = true
     if (this.#releasePromise === undefined) this.#stillHeld()
     else this.#loss.end()
     return this.#loss.signal
@@ -338,7 +322,7 @@ export class HeldLease implements Lease, HoldLease {
     const { hold } = this
     const { target, owner } = hold
     this.confirmed = false
-    hold.joinTransaction()
+    hold.inTransaction = true
     const renewOperation = typeOf(target).renew([{ name: target.name, owner }], 1)
     this.confirmed = await engine.confirm(renewOperation, query).catch((error: unknown) => {
       throw error instanceof EngineError ? toUnavailableError(error, this.lock, typeOf(target).noun) : error
@@ -381,7 +365,7 @@ export class HeldLease implements Lease, HoldLease {
       () => {
         this.#runningCallbackCount -= 1
         this.#runtime.processRef.unref()
-        markCallbackEnded(entry)
+        entry.frame = undefined
         returnFrame(frame)
       },
     )
@@ -416,7 +400,7 @@ export class HeldLease implements Lease, HoldLease {
         for (const { lease, entry } of enteredLeases) {
           lease.#runningCallbackCount -= 1
           lease.#runtime.processRef.unref()
-          markCallbackEnded(entry)
+          entry.frame = undefined
         }
         returnFrame(frame)
       },

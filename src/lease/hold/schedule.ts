@@ -15,18 +15,6 @@ export class RenewalState {
    * store asks for this lock to be renewed separately.
    */
   unbatched = false
-
-  planFor(atMs: number): void {
-    this.atMs = atMs
-  }
-
-  setInFlight(inFlight: boolean): void {
-    this.inFlight = inFlight
-  }
-
-  setUnbatched(unbatched: boolean): void {
-    this.unbatched = unbatched
-  }
 }
 
 /** A binary min-heap by due time. Entries store their index, so that any of them can be moved or removed. */

@@ -122,12 +122,13 @@ export class Watchdog {
     const ttlMs = this.ttlOf(hold)
     const periodMs = renewalPeriodOf(hold, ttlMs)
     if (this.#schedule.size === 0 || periodMs < this.#shortestPeriodMs) this.#shortestPeriodMs = periodMs
-    if (!hold.renewable) hold.renewal.planFor(Infinity)
+    if (!hold.renewable) hold.renewal.atMs = Infinity
     else if (hold.renewal.atMs === Infinity)
       // Renew early if little time is left. That happens when a nested call re-enters a lock without raising
       // its TTL.
-      hold.renewal.planFor(
-        Math.min(nowMs + periodMs, hold.deadlineMs - Math.min(ttlMs, hold.maxValidityMs) / 2),
+      hold.renewal.atMs = Math.min(
+        nowMs + periodMs,
+        hold.deadlineMs - Math.min(ttlMs, hold.maxValidityMs) / 2,
       )
     this.#reschedule(hold)
   }
@@ -155,7 +156,7 @@ export class Watchdog {
    */
   renewSoon(hold: Hold, atMs: number = this.#clock.now()): void {
     if (hold.state !== 'held' || hold.renewal.inFlight) return
-    hold.renewal.planFor(Math.min(hold.renewal.atMs, atMs))
+    hold.renewal.atMs = Math.min(hold.renewal.atMs, atMs)
     this.#reschedule(hold)
   }
 
@@ -282,7 +283,7 @@ export class Watchdog {
   }
 
   #markRenewalInFlight(hold: Hold, dueHolds: Hold[]): void {
-    hold.renewal.setInFlight(true)
+    hold.renewal.inFlight = true
     dueHolds.push(hold)
     this.#schedule.put(hold, Math.min(hold.deadlineMs, hold.maxHoldAtMs))
   }
@@ -364,7 +365,7 @@ export class Watchdog {
       const { results, grantedTtlMs } = await this.#commands.send(operation, delivery, options)
       const acknowledgement = { ...sentRenewal, grantedTtlMs, sentAtMs: delivery.firstSentAtMs }
       batch.forEach((hold, i) => {
-        hold.renewal.setInFlight(false)
+        hold.renewal.inFlight = false
         // Ignore the result if the lock was released or lost while the renewal was in flight.
         if (hold.state === 'held') this.#applyResult(hold, results[i], acknowledgement)
       })
@@ -372,7 +373,7 @@ export class Watchdog {
       for (const hold of batch) {
         // In a cluster, retry each lock with its own command. During a slot migration, one lock can otherwise
         // keep the whole batch failing.
-        hold.renewal.setUnbatched(slot !== '')
+        hold.renewal.unbatched = slot !== ''
         this.#onRenewalFailure(hold, error)
       }
     }
@@ -391,8 +392,8 @@ export class Watchdog {
   }
 
   #retryUnbatched(hold: Hold): void {
-    hold.renewal.setUnbatched(true)
-    hold.renewal.planFor(this.#clock.now())
+    hold.renewal.unbatched = true
+    hold.renewal.atMs = this.#clock.now()
     this.#reschedule(hold)
   }
 
@@ -400,13 +401,13 @@ export class Watchdog {
     const { displayName } = hold.target
     hold.acknowledge(acknowledgement)
     if (hold.state !== 'held') return
-    hold.renewal.setUnbatched(false)
+    hold.renewal.unbatched = false
     // A lease with a longer TTL may have joined the hold after this renewal was sent.
     const ttlMs = hold.watched ? Math.min(this.ttlOf(hold), acknowledgement.ttlMs) : this.timeoutMs
-    hold.renewal.planFor(hold.renewable ? acknowledgement.sentAtMs + renewalPeriodOf(hold, ttlMs) : Infinity)
+    hold.renewal.atMs = hold.renewable ? acknowledgement.sentAtMs + renewalPeriodOf(hold, ttlMs) : Infinity
     // If the clocks jumped after this renewal was sent, the remaining time is still uncertain, so renew
     // again.
-    if (hold.doubtful) hold.renewal.planFor(this.#clock.now() + 1)
+    if (hold.doubtful) hold.renewal.atMs = this.#clock.now() + 1
     this.#reschedule(hold)
     this.#onRenewed?.(hold, this.#clock.now())
     if (events.renewed.hasSubscribers)
@@ -433,14 +434,14 @@ export class Watchdog {
    * the store reports that it is gone.
    */
   #onRenewalFailure(hold: Hold, error: unknown): void {
-    hold.renewal.setInFlight(false)
+    hold.renewal.inFlight = false
     if (hold.state !== 'held') return
     const nowMs = this.#clock.now()
     if (events.renewFailed.hasSubscribers) {
       const slack = hold.deadlineMs - nowMs
       events.renewFailed.publish(serialisable({ ...this.#eventFields(hold), slack, error }))
     }
-    hold.renewal.planFor(nowMs + Math.min(MAX_RENEWAL_RETRY_MS, this.ttlOf(hold) / 30))
+    hold.renewal.atMs = nowMs + Math.min(MAX_RENEWAL_RETRY_MS, this.ttlOf(hold) / 30)
     this.#reschedule(hold)
   }
 }

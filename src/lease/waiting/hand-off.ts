@@ -83,7 +83,7 @@ class QueuedCaller implements NextCaller {
   takeOver(hold: Hold): void {
     const { target, options } = this.#call
     const { leaseMs, renewedTtlMs, maxHoldMs } = options
-    if (leaseMs !== undefined) hold.recordHeir()
+    if (leaseMs !== undefined) hold.heirCount += 1
     const leaseInit = { target, hold, watched: leaseMs === undefined, renewedTtlMs, maxHoldMs }
     this.#queue.handOffLease(this.#call, new HeldLease(this.#runtime, leaseInit))
   }

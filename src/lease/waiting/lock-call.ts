@@ -149,28 +149,12 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     return this.nested ? undefined : this.#callerPath
   }
 
-  setWriterOwner(owner: string): void {
-    this.writerOwner = owner
-  }
-
-  recordBlocker(blocker: Busy['blocker']): void {
-    this.lastBlocker = blocker
-  }
-
-  recordPermitCount(count: PermitCount): void {
-    this.permitCount = count
-  }
-
   /**
    * Records that the store granted the lock, but the lease had expired before the reply arrived. Returns how
    * often that has happened to this call.
    */
   countLateGrant(): number {
     return ++this.#lateGrantCount
-  }
-
-  receiveHandOff(lease: HeldLease): void {
-    this.handedOffLease = lease
   }
 
   /**

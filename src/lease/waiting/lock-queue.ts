@@ -397,7 +397,7 @@ export class LockQueue {
 
   /** Passes a lease to the first caller in the queue, without sending a command to the store. */
   handOffLease(headCall: LockCall, lease: HeldLease): void {
-    headCall.receiveHandOff(lease)
+    headCall.handedOffLease = lease
     this.#wakeHead?.('hand-off')
   }
 

@@ -1,5 +1,5 @@
 import { globMatcher } from '../../util/glob.js'
-import { recordAtMostOnce, recordSend, type Delivery } from '../../engine/delivery.js'
+import { recordSend, type Delivery } from '../../engine/delivery.js'
 import { objectHandlers } from '../../engine/model-handlers.js'
 import type {
   KeyEventListener,
@@ -44,7 +44,7 @@ export class MemoryEngine implements Engine {
 
   async execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
     recordSend(delivery, this.#store.clock.now())
-    recordAtMostOnce(delivery, delivery.sends === 1)
+    delivery.atMostOnce = delivery.sends === 1
     // The type of `HANDLERS` guarantees that the handler matches the operation, but the compiler cannot infer that
     // here.
     const handler: unknown = UNTYPED_HANDLERS[operation.op]

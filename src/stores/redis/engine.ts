@@ -1,6 +1,6 @@
 import type { Clock } from '../../util/clock.js'
 import { keepAliveDuring } from '../../util/process-ref.js'
-import { setAbandonListener, type Delivery } from '../../engine/delivery.js'
+import type { Delivery } from '../../engine/delivery.js'
 import {
   EngineError,
   abandonedError,
@@ -330,12 +330,12 @@ export class RedisEngine implements Engine {
     while (this.#adapter.readiness === 'waiting' && !delivery.abandoned) {
       await new Promise<void>((resolve) => {
         const removeListener = this.#adapter.onceReady(resolve)
-        setAbandonListener(delivery, () => {
+        delivery.onAbandon = () => {
           removeListener()
           resolve()
-        })
+        }
       })
-      setAbandonListener(delivery, undefined)
+      delivery.onAbandon = undefined
     }
     if (delivery.abandoned) throw abandonedError()
     const { readiness, library } = this.#adapter

@@ -1,10 +1,4 @@
-import {
-  addSends,
-  recordNoEffect,
-  recordAtMostOnce,
-  recordSendTimes,
-  type Delivery,
-} from '../../engine/delivery.js'
+import { recordNoEffect, recordSendTimes, type Delivery } from '../../engine/delivery.js'
 import { afterTick } from '../../util/defer.js'
 import { AdapterError, type ClientAdapter } from './clients/adapter.js'
 import type { RawReply, Script, ScriptRun, ScriptCall } from './clients/adapter.js'
@@ -218,8 +212,8 @@ class BatchedCall<R> {
   markSent({ sends, firstSentAtMs }: Delivery): void {
     const { delivery } = this
     recordSendTimes(delivery, this.#isFirstSend ? firstSentAtMs : delivery.firstSentAtMs, firstSentAtMs)
-    addSends(delivery, sends)
-    recordAtMostOnce(delivery, false)
+    delivery.sends += sends
+    delivery.atMostOnce = false
   }
 
   /**
@@ -227,7 +221,7 @@ class BatchedCall<R> {
    * was not executed. The call is then resent alone to obtain the actual error.
    */
   complete(reply: RawReply, atMostOnce: boolean): void {
-    recordAtMostOnce(this.delivery, this.#isFirstSend && atMostOnce)
+    this.delivery.atMostOnce = this.#isFirstSend && atMostOnce
     if (reply === null) {
       recordNoEffect(this.delivery)
       if (this.#adapter.readiness === 'ready') this.sendIndividually()
@@ -238,7 +232,7 @@ class BatchedCall<R> {
   }
 
   fail(error: unknown, atMostOnce: boolean): void {
-    recordAtMostOnce(this.delivery, this.#isFirstSend && atMostOnce)
+    this.delivery.atMostOnce = this.#isFirstSend && atMostOnce
     this.#settle(({ failed }) => failed(error))
   }
 

@@ -119,7 +119,7 @@ export class MultiLockRounds {
     if (error === undefined) {
       this.#outage.recordReply()
       this.#lastRefusal = busy ?? new Busy(undefined)
-      this.#call.recordBlocker(busy?.blocker)
+      this.#call.lastBlocker = busy?.blocker
     } else if (!this.#outage.wasCutShort(this.#call, this.#lastRequestAtMs))
       this.#outage.recordFailure(
         this.#toMemberFailure(error, member),

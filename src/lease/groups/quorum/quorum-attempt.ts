@@ -341,7 +341,7 @@ export class QuorumAttempt {
     const { owner, count } = mostFrequentOwner(votes.map(({ holder }) => holder))
     const blocker =
       owner !== undefined && count >= this.#lock.quorum ? { holder: owner, ttlMs: expiresInMs } : undefined
-    this.#call.recordBlocker(blocker)
+    this.#call.lastBlocker = blocker
     const hasStableHolder = this.#hasStableHolder(votes)
     if (blocker !== undefined) return new Busy(blocker)
     return (hasStableHolder && owner !== undefined) || this.#call.options.waitTimeMs === 0

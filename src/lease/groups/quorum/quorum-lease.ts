@@ -186,7 +186,7 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, Recoverab
 
   #registerMemberLease(vote: HeldLease, index: number): void {
     this.#memberIndexByLease.set(vote, index)
-    vote.voteFor(this)
+    vote.voteOf = this
   }
 
   /**

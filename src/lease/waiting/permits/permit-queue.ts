@@ -260,7 +260,7 @@ export class PermitQueue {
       if (grant === undefined) this.#backfill.remove(waiter)
       else this.#retryHeadAfterBackfill(waiter, grant)
     }
-    waiter.inheritWait(0)
+    waiter.inheritedWaitMs = 0
     return wasInFlight
   }
 
@@ -319,7 +319,7 @@ export class PermitQueue {
       if (waiter.permits <= this.#freePermits) {
         if (overtakenWaiter !== undefined) {
           this.#backfill.add(waiter)
-          waiter.inheritWait(overtakenWaiter.waitedMs + RESERVATION_BYPASS_MARGIN_MS)
+          waiter.inheritedWaitMs = overtakenWaiter.waitedMs + RESERVATION_BYPASS_MARGIN_MS
         }
         this.#wake(waiter)
       } else if (

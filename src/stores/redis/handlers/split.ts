@@ -3,7 +3,7 @@
  * so callers group the names by `Engine.batchKey`. The topology may change before the operation is sent. Each
  * wrapper therefore checks the names again, and sends one call per name if they may be on different servers.
  */
-import { newDelivery, recordNoEffect, recordAtMostOnce, type Delivery } from '../../../engine/delivery.js'
+import { newDelivery, recordNoEffect, type Delivery } from '../../../engine/delivery.js'
 import { EngineError, abandonedError } from '../../../engine/engine.js'
 import type { Handlers, HoldId, MultiAcquireReply, RenewReply } from '../../../engine/operations.js'
 import type { MultiOperation, WatchOperation } from '../../../engine/operations.js'
@@ -118,7 +118,7 @@ async function sendOrSplit<R>(
 /** Awaits all calls. If one fails, others may have been applied, so the error's outcome is `unknown`. */
 async function awaitAll<R>(replies: readonly Promise<R>[], delivery: Delivery): Promise<readonly R[]> {
   await Promise.allSettled(replies)
-  recordAtMostOnce(delivery, false)
+  delivery.atMostOnce = false
   try {
     return await Promise.all(replies)
   } catch (error) {

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../util/clock.js'
 import { setReplyTimer } from '../../../util/timeouts.js'
-import { setAbandonListener, type Delivery } from '../../../engine/delivery.js'
+import type { Delivery } from '../../../engine/delivery.js'
 import { abandonedError } from '../../../engine/engine.js'
 import type { SqlConnection } from './driver.js'
 
@@ -52,7 +52,7 @@ export class ConnectionQueue {
     const leaveQueue = (): void => {
       queue.delete(waiter)
       timer.cancel()
-      if (delivery) setAbandonListener(delivery, undefined)
+      if (delivery) delivery.onAbandon = undefined
     }
     const waiter: ConnectionWaiter = {
       take(connection) {
@@ -67,7 +67,7 @@ export class ConnectionQueue {
     const { clock, timeoutMs, timeoutError } = this.#options
     const timer = setReplyTimer(() => waiter.reject(timeoutError()), timeoutMs, { clock, keepAlive: false })
     queue.add(waiter)
-    if (delivery) setAbandonListener(delivery, () => waiter.reject(abandonedError()))
+    if (delivery) delivery.onAbandon = () => waiter.reject(abandonedError())
     if (delivery?.abandoned) waiter.reject(abandonedError())
   }
 

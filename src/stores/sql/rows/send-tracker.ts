@@ -1,5 +1,5 @@
 import type { Clock } from '../../../util/clock.js'
-import { addSends, recordObstacle, recordSendTimes, type Delivery } from '../../../engine/delivery.js'
+import { recordSendTimes, type Delivery } from '../../../engine/delivery.js'
 
 /**
  * Tracks when an operation was sent and whether it may have taken effect, and stores this in the operation's
@@ -58,17 +58,17 @@ export class SendTracker {
   }
 
   recordObstacle(obstacle: string): void {
-    recordObstacle(this.#delivery, obstacle)
+    this.#delivery.obstacle = obstacle
   }
 
   /** Records that a write is being sent. */
   recordWrite(): void {
-    if (this.#writeCount++ === 0) addSends(this.#delivery, 1)
+    if (this.#writeCount++ === 0) this.#delivery.sends += 1
   }
 
   /** Reverses {@link recordWrite} once the write is known to have had no effect. */
   recordNoWrite(): void {
-    if (--this.#writeCount === 0) addSends(this.#delivery, -1)
+    if (--this.#writeCount === 0) this.#delivery.sends -= 1
   }
 }
 

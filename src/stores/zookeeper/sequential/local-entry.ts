@@ -181,23 +181,11 @@ export class LocalQueueEntry implements NodeSpec {
     this.unwatch()
   }
 
-  setConfirmedAt(atMs: number): void {
-    this.confirmedAtMs = atMs
-  }
-
-  setCount(count: number): void {
-    this.count = count
-  }
-
   /** Overrides the expiry, even with an earlier one. The caller must call `scheduleExpiry` again. */
   setExpiry(expiresAtMs: number, nowMs: number): void {
     this.expiresAtMs = expiresAtMs
     this.expirySetAtMs = nowMs
     this.#expiryTimer?.cancel()
-  }
-
-  setMinHoldUntil(untilMs: number): void {
-    this.minHoldUntilMs = untilMs
   }
 
   /** Calls `onExpiry` when the hold expires, taking later extensions into account. */

@@ -140,7 +140,7 @@ export class QueueLocks {
   lowerCount({ count, ...key }: EntryKey & { readonly count: number }): 'kept' | 'gone' {
     const entry = this.#findHeld(this.#sessions.current, key)
     if (entry === undefined) return 'gone'
-    entry.setCount(count)
+    entry.count = count
     return 'kept'
   }
 
@@ -206,7 +206,7 @@ export class QueueLocks {
     const { sentAtMs, confirmedAtMs, missing } = await confirmRenewal(session, nodes, { delivery, clock })
     const results = entries.map((entry): RenewResult => {
       if (entry?.node === undefined || missing.has(entry.node)) return 'gone'
-      entry.setConfirmedAt(confirmedAtMs)
+      entry.confirmedAtMs = confirmedAtMs
       this.#entries.extend(entry, Math.max(sentAtMs, confirmedAtMs) + ttlMs, sentAtMs)
       return 'renewed'
     })
@@ -453,8 +453,8 @@ export class QueueLocks {
     // considers its lease valid until then.
     this.#entries.grant(entry, Math.max(grant.sentAtMs, grant.confirmedAtMs) + grant.leaseMs)
     recordConfirmingSend(delivery, grant.confirmedAtMs)
-    entry.setConfirmedAt(grant.confirmedAtMs)
-    entry.setCount(grant.count ?? 1)
+    entry.confirmedAtMs = grant.confirmedAtMs
+    entry.count = grant.count ?? 1
     return { outcome: 'granted', token: grant.token }
   }
 
@@ -475,7 +475,7 @@ export class QueueLocks {
     const nestedReader =
       entry.kind === 'write' ? this.#entries.find({ kind: 'read', name, owner }) : undefined
     if (nestedReader?.state === 'held') {
-      nestedReader.setMinHoldUntil(untilMs)
+      nestedReader.minHoldUntilMs = untilMs
       return false
     }
     this.#entries.setExpiry(entry, untilMs)

@@ -1,11 +1,4 @@
-import {
-  abandon,
-  addSends,
-  newDelivery,
-  recordSendTimes,
-  setAbandonListener,
-  type Delivery,
-} from '../../../engine/delivery.js'
+import { abandon, newDelivery, recordSendTimes, type Delivery } from '../../../engine/delivery.js'
 import type { Handlers, MultiAcquire, MultiAcquireReply, MultiOperation } from '../../../engine/operations.js'
 import type { LockServices } from './handlers.js'
 import type { AcquireResult } from './locks.js'
@@ -30,14 +23,14 @@ async function acquireAll(
   // Request each lock without waiting. Waiting for one lock while holding another could deadlock.
   const request = { kind: 'lock', owner, leaseMs, count: 1, tokens: false, waits: false } as const
   const attempts = names.map((name) => ({ name, delivery: newDelivery() }))
-  setAbandonListener(delivery, () => {
+  delivery.onAbandon = () => {
     for (const attempt of attempts) abandon(attempt.delivery)
-  })
+  }
   const results = await Promise.allSettled(
     attempts.map((attempt) => locks.acquire({ ...request, name: attempt.name }, attempt.delivery)),
   )
-  setAbandonListener(delivery, undefined)
-  addSends(delivery, 1)
+  delivery.onAbandon = undefined
+  delivery.sends += 1
   recordSendTimes(
     delivery,
     Math.min(...attempts.map((attempt) => attempt.delivery.firstSentAtMs)),

@@ -1,5 +1,5 @@
 import { pause, type Clock } from '../../../util/clock.js'
-import { setAbandonListener, type Delivery } from '../../../engine/delivery.js'
+import type { Delivery } from '../../../engine/delivery.js'
 import { EngineError, abandonedError } from '../../../engine/engine.js'
 import type { SessionAdapter, StoreAdapter } from './adapter.js'
 
@@ -96,11 +96,11 @@ export class SessionManager {
     return new Promise((resolve) => {
       const wake = (): void => {
         this.#waiters.delete(wake)
-        setAbandonListener(delivery, undefined)
+        delivery.onAbandon = undefined
         resolve()
       }
       this.#waiters.add(wake)
-      setAbandonListener(delivery, wake)
+      delivery.onAbandon = wake
     })
   }
 

@@ -1,6 +1,5 @@
 /** Hand-off: a lock passes to the next caller in the same process without becoming free. */
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { recordAtMostOnce } from '../../../../src/engine/delivery.js'
 import { NotHeldError, type AcquireOptions, type HoldfastOptions, type Lease } from '../../../../src/index.js'
 import { pause } from '../../../../src/util/clock.js'
 import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
@@ -233,7 +232,7 @@ describe('hand-off between callers with the same leaseTime', () => {
       fixture.engine.interceptor = (_later, runLater) => runLater()
       runAgain = run
       const reply = await run()
-      recordAtMostOnce(delivery, false)
+      delivery.atMostOnce = false
       return reply
     }
     const lease = await fixture.lock().acquire(options)

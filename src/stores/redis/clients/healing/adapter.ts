@@ -1,5 +1,5 @@
 import { diagnose } from '../../../../diagnostics.js'
-import { newDelivery, recordAtMostOnce } from '../../../../engine/delivery.js'
+import { newDelivery } from '../../../../engine/delivery.js'
 import { systemClock, type Clock } from '../../../../util/clock.js'
 import { withTimeout } from '../../../../util/timeouts.js'
 import { unlessAborted } from '../shared/connecting.js'
@@ -232,7 +232,7 @@ export class HealingAdapter implements ClientAdapter {
       const request = { kind, key: key ?? '', blocksMs, startedAtMs: systemClock.now(), onReplaced }
       const end = (wasAnswered: boolean): void => {
         // A reply to the replaced client says nothing about the copy that has been sent since.
-        if (!watch.end(request, wasAnswered) && delivery !== undefined) recordAtMostOnce(delivery, false)
+        if (!watch.end(request, wasAnswered) && delivery !== undefined) delivery.atMostOnce = false
       }
       watch.begin(request)
       reply.then(

@@ -1,4 +1,4 @@
-import { recordAtMostOnce, recordSend, type Delivery } from '../../../../engine/delivery.js'
+import { recordSend, type Delivery } from '../../../../engine/delivery.js'
 import { abandonedCallError, queuedInTransactionError, replyCode, toAdapterError } from '../errors.js'
 import { AdapterError, type RawReply, type Readiness, type ScriptRun, type ScriptCall } from '../adapter.js'
 import { slotOf } from '../slot.js'
@@ -38,14 +38,14 @@ export function runScript<R>(connection: ScriptConnection, call: ScriptCall, run
   const { delivery } = run
   const isFirstSend = delivery.sends === 0
   const generation = connection.connectionGeneration
-  recordAtMostOnce(delivery, false)
+  delivery.atMostOnce = false
   if (delivery.abandoned) return failRun(run, abandonedCallError(isFirstSend))
   const onFailure = (error: unknown): R | Promise<R> => {
     const code = replyCode(error)
     // Clients resend commands only after a reconnect. If the server replied with an error and the client has
     // not reconnected, the script was therefore sent only once.
     const sameConnection = code !== undefined && connection.connectionGeneration === generation
-    recordAtMostOnce(delivery, isFirstSend && sameConnection)
+    delivery.atMostOnce = isFirstSend && sameConnection
     if (code !== 'NOSCRIPT')
       return run.failed(withScriptCall(call, handleFailure(connection, error, sameConnection)))
     return retryWithSource({ connection, call, delivery, generation, noScript: error }).then(
@@ -58,7 +58,7 @@ export function runScript<R>(connection: ScriptConnection, call: ScriptCall, run
     recordSend(delivery, connection.now())
     return (usesEval ? connection.evaluate(call) : connection.evalsha(call)).then((reply) => {
       if (usesEval) markCached(connection, call)
-      recordAtMostOnce(delivery, isFirstSend && connection.connectionGeneration === generation)
+      delivery.atMostOnce = isFirstSend && connection.connectionGeneration === generation
       return handleReply(connection, reply, run)
     }, onFailure)
   } catch (error) {
@@ -94,16 +94,16 @@ export async function runCommand(
 ): Promise<RawReply> {
   const isFirstSend = delivery.sends === 0
   const { connectionGeneration: generation } = connection
-  recordAtMostOnce(delivery, false)
+  delivery.atMostOnce = false
   if (delivery.abandoned) throw abandonedCallError(isFirstSend)
   try {
     recordSend(delivery, connection.now())
     const reply = await connection.sendCommand(args, key)
-    recordAtMostOnce(delivery, isFirstSend && connection.connectionGeneration === generation)
+    delivery.atMostOnce = isFirstSend && connection.connectionGeneration === generation
     return decodeReply(connection, reply)
   } catch (error) {
     const sameConnection = replyCode(error) !== undefined && connection.connectionGeneration === generation
-    recordAtMostOnce(delivery, isFirstSend && sameConnection)
+    delivery.atMostOnce = isFirstSend && sameConnection
     throw handleFailure(connection, error, sameConnection)
   }
 }
@@ -140,16 +140,16 @@ async function retryWithSource({
       ? abandonedCallError(sameConnection, noScript)
       : notReadyError(sameConnection, noScript)
   }
-  recordAtMostOnce(delivery, false)
+  delivery.atMostOnce = false
   try {
     recordSend(delivery, connection.now())
     const reply = await connection.evaluate(call)
-    recordAtMostOnce(delivery, wasSentAtMostOnce && connection.connectionGeneration === generation)
+    delivery.atMostOnce = wasSentAtMostOnce && connection.connectionGeneration === generation
     return decodeReply(connection, reply)
   } catch (error) {
     const stillSameConnection =
       replyCode(error) !== undefined && connection.connectionGeneration === generation
-    recordAtMostOnce(delivery, wasSentAtMostOnce && stillSameConnection)
+    delivery.atMostOnce = wasSentAtMostOnce && stillSameConnection
     throw withScriptCall(call, handleFailure(connection, error, stillSameConnection))
   }
 }

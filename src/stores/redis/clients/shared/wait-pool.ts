@@ -1,5 +1,5 @@
 import { isError } from '../../../../util/errors.js'
-import { recordAtMostOnce, type Delivery } from '../../../../engine/delivery.js'
+import type { Delivery } from '../../../../engine/delivery.js'
 import { toWaitError } from '../errors.js'
 import { AdapterError, type AckRequirement, type PrimaryLocator, type RawReply } from '../adapter.js'
 import type { ScriptCall, ServerConnection, ReplicatedReply } from '../adapter.js'
@@ -176,7 +176,7 @@ class WaitBatcher {
     } catch (error) {
       this.close()
       for (const request of batch) {
-        recordAtMostOnce(request.delivery, false)
+        request.delivery.atMostOnce = false
         request.reject(
           new AdapterError(String(error), { kind: 'connection', outcome: 'unknown', cause: error }),
         )
