@@ -8,7 +8,7 @@ import { after, test } from 'node:test'
 import { chromium } from 'playwright-core'
 import sirv from 'sirv'
 import ts from 'typescript'
-import { MOVED_PAGES, root } from './pages.mjs'
+import { root } from './pages.mjs'
 
 const built = join(import.meta.dirname, 'build/html')
 const LAPTOP = { width: 1280, height: 640 }
@@ -16,7 +16,7 @@ const PHONE = { width: 360, height: 740 }
 const PICTURES = readdirSync(join(import.meta.dirname, '../docs/images'))
 const MANUAL = readdirSync(join(root, 'docs'))
   .map((name) => `docs/${name}`)
-  .filter((path) => path.endsWith('.md') && path !== 'docs/index.md' && !MOVED_PAGES.includes(path))
+  .filter((path) => path.endsWith('.md') && path !== 'docs/index.md')
 
 function findChromium() {
   const onPath = process.env.PATH.split(delimiter).map((folder) => join(folder, 'chromium'))
@@ -289,7 +289,6 @@ void test('llms.txt lists every page of the manual, as Markdown', async () => {
   const listed = [...index.matchAll(/\]\((.+?)\)/g)].map(([, path]) => path)
   for (const path of listed) assert.match(await (await fetch(`${origin}/${path}`)).text(), /^# /, path)
   assert.ok(MANUAL.includes('docs/using.md'))
-  for (const path of MOVED_PAGES) assert.ok(!listed.includes(path), `${path} stays only for old links`)
   assert.deepEqual(
     MANUAL.filter((path) => !listed.includes(path)),
     [],

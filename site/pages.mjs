@@ -17,9 +17,6 @@ export const PROJECT_PAGES = [
   { text: 'Changelog', path: 'CHANGELOG.md' },
 ]
 
-/** Pages that stay only for old links. They are built, but neither listed nor searched. */
-export const MOVED_PAGES = ['docs/stores.md', 'docs/faults.md']
-
 /** Matches code, which must stay as it is, or else the target of a relative link. */
 const CODE_OR_LINK = /^( *)```.*?^\1```$|`[^`]*`|(?<=\]\()(?![a-z]+:)(?<target>[^)#\s]+)/gms
 
@@ -108,7 +105,6 @@ export function writePages() {
     'README.md',
     'docs/index.md',
     'examples',
-    ...MOVED_PAGES,
     ...PROJECT_PAGES.map(({ path }) => path),
   ])
   // A Set's iterator also visits the items that are added on the way.

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { slug } from 'github-slugger'
 import { defineConfig } from 'vitepress'
 import { readContents } from '../contents.mjs'
-import { MOVED_PAGES, pageOf, pagesFolder, PROJECT_PAGES } from '../pages.mjs'
+import { pageOf, pagesFolder, PROJECT_PAGES } from '../pages.mjs'
 
 function toSidebarItem({ text, path, items }) {
   return items === undefined ? { text, link: `/${pageOf(path)}` } : { text, items: items.map(toSidebarItem) }
@@ -14,7 +14,7 @@ const contents = readContents()
 const guides = contents.filter(({ text }) => text !== 'Reference').flatMap(pathsIn)
 
 /** Only the manual and the API reference are searched, so that reports and source files do not crowd them out. */
-const isSearched = (page) => /^(index\.md|docs\/[^/]+|api\/.+)$/.test(page) && !MOVED_PAGES.includes(page)
+const isSearched = (page) => /^(index\.md|docs\/[^/]+|api\/.+)$/.test(page)
 
 export default defineConfig({
   title: 'Holdfast',
