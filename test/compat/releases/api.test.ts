@@ -59,6 +59,21 @@ describe('the current declarations', () => {
   })
 })
 
+test('wrappers and mocks of createHoldfast compile, whether or not they know of addresses', () => {
+  const wrappers = `import { createHoldfast } from 'holdfast'
+    type Create = typeof createHoldfast
+    export const wrappers: Create[] = [
+      (...args) => createHoldfast(...args),
+      (...args: Parameters<Create>) => createHoldfast(...args),
+      (client, options) => createHoldfast(client, { ...options }),
+      (client: object) => createHoldfast(client),
+      (client: object | string) => createHoldfast(client),
+    ]
+    export const clientOf = (args: Parameters<Create>): object => args[0]
+    export const fromAddress: (address: string) => unknown = createHoldfast`
+  expect(errorsByProgram({ wrappers })).toEqual({ wrappers: [] })
+})
+
 interface Change {
   readonly title: string
   readonly then: string

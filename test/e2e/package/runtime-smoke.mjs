@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import process from 'node:process'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { connect } from 'holdfast'
+import { connect, createHoldfast } from 'holdfast'
 
 const WATCHDOG_TIMEOUT_MS = 1_500
 
@@ -67,3 +67,7 @@ async function runSteps(address) {
 }
 
 for (const address of process.argv.slice(2)) await runSteps(address)
+
+const { Bun } = globalThis
+if (Bun !== undefined)
+  assert.throws(() => createHoldfast(new Bun.SQL('postgres://127.0.0.1/app')), /Pass an address/)
