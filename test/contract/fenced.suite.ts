@@ -53,7 +53,9 @@ function tokens(harness: Harness): void {
       const lease = await lock.acquire()
       const other = await make(name)
       expect(await other.lock.tryAcquire()).toBeNull()
-      await expect(harness.env.settled(other.lock.acquire({ waitTime: 30 }))).rejects.toThrow()
+      await expect(harness.env.settled(other.lock.acquire({ waitTime: 30 }))).rejects.toMatchObject({
+        code: 'HOLDFAST_TIMEOUT',
+      })
       expect(await lock.token()).toBe(lease.token)
     })
 

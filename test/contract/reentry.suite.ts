@@ -550,7 +550,7 @@ export function reentry(harness: Harness, kind: CountingKind = 'lock'): void {
       const attempt = new TrackedPromise(lock.acquire({ signal: controller.signal }))
       await harness.env.until(() => warnings.length > 0, 'the warning is emitted')
       controller.abort()
-      await expect(attempt.promise).rejects.toThrow()
+      await expect(attempt.promise).rejects.toMatchObject({ name: 'AbortError' })
       const selfWaits = diagnoses.filter((event) => event.kind === 'self-wait')
       expect(selfWaits).toMatchObject([{ lock: name }])
       const [{ message } = { message: '' }] = selfWaits

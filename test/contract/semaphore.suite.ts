@@ -459,7 +459,7 @@ function events(harness: Harness): void {
           await semaphoreOf(harness, name, { permits: 2 }),
           await semaphoreOf(harness, name),
         ]
-        await expect(other.acquire()).rejects.toThrow()
+        await expect(other.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_NOT_INITIALISED' })
         const grant = await semaphore.acquire(2)
         const waiter = other.acquire(2)
         await untilAsleep(harness.env, collected.wakeup, () => other.tryAcquire(2))

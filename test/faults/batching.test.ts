@@ -89,7 +89,7 @@ test.each([IOREDIS_6, NODE_REDIS_6])(
       ),
     )
     expect(orders).toEqual([callers, callers])
-    expect(await refused).toMatchObject([{ status: 'rejected' }, { status: 'rejected' }])
+    expect(await refused).toMatchObject([1, 2].map(() => ({ reason: { code: 'HOLDFAST_UNAVAILABLE' } })))
   },
 )
 

@@ -76,7 +76,7 @@ describe('zookeeper.maxEphemeralBytes', () => {
     const lease = await holdfast.lock('b2').acquire()
     await expect(holdfast.lock('b3').acquire()).rejects.toThrow(REFUSED)
     abort.abort()
-    await expect(waiting).rejects.toThrow()
+    await expect(waiting).rejects.toMatchObject({ name: 'AbortError' })
     await lease.release()
     await expect.poll(() => holdfast.stats().compensating).toBe(0)
     expect((await holdfast.multiLock([holdfast.lock('b3'), holdfast.lock('b4')]).acquire()).held).toBe(true)

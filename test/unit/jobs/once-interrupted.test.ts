@@ -72,9 +72,9 @@ test('a host that dies before its claim leaves the last run as it was', async ()
 })
 
 test.for([
-  ['is late for the same tick', 1],
-  ['has a clock that is far ahead', 1e15],
-] as const)('a host that %s does not erase the crash at a claim', async ([, at]) => {
+  ['is late for the same tick', 1, { value: DONE }],
+  ['has a clock that is far ahead', 1e15, { error: expect.any(RangeError) as unknown }],
+] as const)('a host that %s does not erase the crash at a claim', async ([, at, result]) => {
   const { clock, host, other } = fleet()
   const [dying, second] = [host(), host()]
   // After a lost request, the second host tries the lock again, without reading the records first.
@@ -88,7 +88,7 @@ test.for([
   await clock.advance(LEASE_MS + 1)
   isOpen = true
   await clock.advance(2_000)
-  expect(late.settled).toBe(true)
+  expect(late).toMatchObject(result)
   expect(await other.run({ at: 1 })).toEqual({ ran: true, value: 2 })
 })
 
@@ -132,6 +132,20 @@ test('a job whose record cannot be written runs under a new lease if the first e
   const result = trackPromise(run({ at: 1, leaseTime: 1_000 }))
   await clock.advance(LEASE_MS)
   expect(result).toMatchObject({ value: { ran: true, value: 1 } })
+})
+
+test('a success whose start could not be recorded is not repeated', async () => {
+  const { clock, host, other } = fleet()
+  const { run, engine } = host()
+  engine.interceptor = ({ op }, send) => (op === 'record.replace' ? unavailable('not-applied') : send())
+  const job = async () => {
+    await new Promise<void>((resolve) => clock.setTimer(resolve, 10_000))
+    engine.interceptor = (_, send) => send()
+  }
+  const result = trackPromise(run({ at: 1 }, job))
+  await clock.advance(2 * LEASE_MS)
+  expect(result.value).toMatchObject({ ran: true })
+  expect(await other.run({ at: 1 })).toEqual({ ...DONE, outcome: 'succeeded' })
 })
 
 test('the announcement and the claim share one `unavailableAfter`', async () => {

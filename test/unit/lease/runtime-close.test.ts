@@ -6,6 +6,7 @@ import {
   neverReply,
   runtimeFixture,
   trackPromise,
+  unavailable,
   type RuntimeFixture,
 } from '../../support/intercepting-engine.js'
 
@@ -110,6 +111,21 @@ it.each([0, 10_000])('close() undoes an in-flight acquire (drain %i)', async (dr
   expect(call.error).toBeInstanceOf(ClosedError)
   expect(applied).toBe(1)
   expect(closing.settled).toBe(true)
+  expect(await lockInOtherProcess(fixture).isLocked()).toBe(false)
+})
+
+it('close() keeps retrying a pending release until the store is back', async () => {
+  const fixture = runtimeFixture()
+  const { clock, engine } = fixture
+  const lease = await fixture.lock().acquire()
+  engine.interceptor = () => unavailable('not-applied')
+  const release = trackPromise(lease.release())
+  await clock.advance(3_000)
+  expect(release.value).toBe('unknown')
+  trackPromise(fixture.runtime.close(10_000))
+  await clock.advance(1_000)
+  engine.interceptor = (_operation, run) => run()
+  await clock.advance(2_000)
   expect(await lockInOtherProcess(fixture).isLocked()).toBe(false)
 })
 

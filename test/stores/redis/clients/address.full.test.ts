@@ -166,7 +166,7 @@ describe.each(LIBRARIES)('connecting by URL with %s', (library) => {
     try {
       const url = `rediss://127.0.0.1:${secure.port}?sslrootcert=${files.ca}`
       await handOver(`${url}&sslcert=${files.cert}&sslkey=${files.key}`, library, admin)
-      await expect(connectTo(url, 100, onlyInstalled(library))).rejects.toThrow()
+      await expect(connectTo(url, 100, onlyInstalled(library))).rejects.not.toBeInstanceOf(TypeError)
     } finally {
       await admin.send('CONFIG', 'SET', 'tls-auth-clients', 'no')
     }

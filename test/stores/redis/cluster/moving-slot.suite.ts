@@ -201,7 +201,7 @@ export function describeSlotMigration(clients: readonly string[]): void {
       const release = { op: 'read.release', name, owner: one, keepMs: 0, tombstoneMs: 0 } as const
       expect(await executeWithRetry(engine, release)).toEqual({ outcome: 'released' })
       const renewal = { op: 'read.renew', holds: [{ name, owner: two }], ttlMs: 2 * LEASE_MS } as const
-      await expect(engine.execute(renewal, newDelivery())).rejects.toThrow()
+      await expect(engine.execute(renewal, newDelivery())).rejects.toMatchObject({ kind: 'unavailable' })
       await migration.end()
       expect(await executeWithRetry(engine, renewal)).toEqual({ results: ['renewed'] })
     })

@@ -165,7 +165,7 @@ describe('SqlGuard on PostgreSQL', () => {
     await a.query('BEGIN ISOLATION LEVEL SERIALIZABLE')
     await balance(a)
     await sealAndRead(b, 2)
-    await expect(guard.check(queryOn(a), resource, 1)).rejects.toThrow()
+    await expect(guard.check(queryOn(a), resource, 1)).rejects.toMatchObject({ code: '40001' })
     await a.query('ROLLBACK')
   })
 

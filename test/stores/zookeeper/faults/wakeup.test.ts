@@ -130,7 +130,7 @@ test('fault 159: when a waiter in the middle leaves, the next one keeps waiting 
     'both waiters have set their watches',
   )
   stop.abort()
-  await expect(leaving).rejects.toThrow()
+  await expect(leaving).rejects.toMatchObject({ name: 'AbortError' })
   // The client cannot remove the middle waiter's watch from the server, so the holder's node has two.
   const watchesHolder = async () => (await fixture.watchers('159')).get(`/holdfast/159/${node}`) === 2
   await eventually(watchesHolder, 'the last waiter watches the holder')

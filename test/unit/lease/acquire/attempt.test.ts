@@ -39,6 +39,20 @@ it('a delayed duplicate of an acquire request cannot take a fair lock after its 
   expect(await fair.isLocked()).toBe(false)
 })
 
+it.for(['busy', 'reserved'])(
+  'a delayed duplicate of an acquire request cannot take a lock that was refused as %s',
+  async (outcome) => {
+    const { clock, engine, lock } = runtimeFixture()
+    interceptOnce(engine, 'lock.acquire', (operation, _run, delivery) =>
+      resent(operation, () => Promise.resolve({ outcome, holder: 'other', ttlMs: 1 }), delivery),
+    )
+    expect(await lock().tryAcquire()).toBeNull()
+    await clock.advance(0)
+    await deliverDuplicate(engine, 'lock.acquire')
+    expect(await lock().isLocked()).toBe(false)
+  },
+)
+
 it('a delayed duplicate of a refused permit request takes no permit while the caller keeps waiting', async () => {
   const { clock, engine, runtime } = runtimeFixture()
   const seats = new PermitSemaphoreImpl(runtime, { type: 'permits', name: 'x', displayName: 'x', total: 1 })

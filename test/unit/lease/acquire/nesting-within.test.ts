@@ -122,7 +122,7 @@ describe('when a nested call uses neither lease.run() nor the `within` option', 
     secondLeaves.open()
     await second
     await clock.advance(1_000)
-    expect(calls[0]?.settled).toBe(true)
+    expect(calls[0]).toHaveProperty('value')
     expect(warnings).toEqual([])
   })
 

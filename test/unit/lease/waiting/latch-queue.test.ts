@@ -59,7 +59,7 @@ describe('waiting for a latch', () => {
     await fixture.clock.advance(100)
     setCountSilently(fixture, undefined)
     await fixture.clock.advance(5_000)
-    expect(wait.settled).toBe(true)
+    expect(wait).toHaveProperty('value')
   })
 
   it('immediately detects that the count reached zero between the first poll and the subscription', async () => {
@@ -72,7 +72,7 @@ describe('waiting for a latch', () => {
     }
     const wait = trackPromise(fixture.latch().wait())
     await fixture.clock.advance(0)
-    expect(wait.settled).toBe(true)
+    expect(wait).toHaveProperty('value')
   })
 
   it("does not apply a poll's result to a caller that arrived after the poll started", async () => {
@@ -94,7 +94,7 @@ describe('waiting for a latch', () => {
     expect([early.settled, late.settled]).toEqual([true, false])
     await otherProcessLatch(fixture).delete()
     await fixture.clock.advance(0)
-    expect(late.settled).toBe(true)
+    expect(late).toHaveProperty('value')
   })
 
   it('times out each waiter after its own waitTime', async () => {
@@ -135,7 +135,7 @@ describe('a latch during an outage', () => {
     expect(wait.settled).toBe(false)
     fixture.engine.interceptor = (_operation, run) => run()
     await fixture.clock.advance(2_000)
-    expect(wait.settled).toBe(true)
+    expect(wait).toHaveProperty('value')
   })
 
   it('rejects waiters with HOLDFAST_UNAVAILABLE if the engine stays unreachable', async () => {

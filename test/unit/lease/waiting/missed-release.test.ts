@@ -76,7 +76,7 @@ it('a waiter does not check the subscriber connection if release messages arrive
     await fixture.clock.advance(waitsMs)
     await lease.release()
     await fixture.clock.advance(5_000)
-    expect(waiter.settled).toBe(true)
+    expect(waiter).toHaveProperty('value')
   }
   expect(subscriber.checks).toBe(0)
 })

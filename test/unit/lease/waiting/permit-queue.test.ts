@@ -155,7 +155,7 @@ describe('large and small semaphore requests', () => {
     expect(large.settled).toBe(false)
     await job.release()
     await fixture.clock.advance(10_000)
-    expect(large.settled).toBe(true)
+    expect(large).toHaveProperty('value')
     running = false
     await large.value?.release()
     await fixture.clock.advance(100)

@@ -151,7 +151,7 @@ describe('competing requests to a permit semaphore', () => {
     const large = trackPromise(semaphore.using(3, () => undefined))
     await fixture.clock.advance(30_000)
     // The large request was served while the small ones were still running.
-    expect(large.settled).toBe(true)
+    expect(large).toHaveProperty('value')
     running = false
     await fixture.clock.advance(1_000)
     await Promise.all(streams)
