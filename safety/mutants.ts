@@ -17,6 +17,8 @@ export interface Mutant {
   readonly kind: LockKind
   /** Defaults to `single`. */
   readonly topology?: TopologyName
+  /** The watchdog's TTL. Defaults to that of the topology. */
+  readonly watchdogMs?: number
   /** A text replacement in one file under `src`. `from` must occur exactly once. */
   readonly edit: { readonly file: string; readonly from: string; readonly to: string }
   /** The fault that triggers the bug, if it needs one. It is injected repeatedly. */
@@ -192,6 +194,8 @@ export const MUTANTS: readonly Mutant[] = [
     description: 'a killed process counts as alive, so its lock lasts until its TTL ends',
     kind: 'lock',
     topology: 'sqlite',
+    // Stalls do not count as waiting, so the lease must last much longer than the bound.
+    watchdogMs: 3_000,
     edit: { file: 'stores/sql/sqlite/processes.ts', from: "=== 'ESRCH'", to: "=== 'ENEVER'" },
     fault: WORKER_FAULTS.killWorker,
     profile: RENEWED_HOLDS,

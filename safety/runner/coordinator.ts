@@ -34,6 +34,8 @@ export interface CoordinatorOptions {
   /** The clients, which are assigned to workers in rotation. */
   readonly clients: readonly ClientName[]
   readonly profile: WorkloadProfile
+  /** The lease time of locks that the watchdog renews. Defaults to the topology's setting. */
+  readonly watchdogMs?: number | undefined
   /** The file to load Holdfast from. */
   readonly source: string
   /** Whether the run starts with {@link Coordinator.runCalmPeriod}. */
@@ -231,7 +233,7 @@ export class Coordinator implements AsyncDisposable {
         usesOriginalEntryPoints: workerNumber === workerCount,
         callersPerLock: CALLERS_PER_LOCK,
         hasUnleasedPermits: this.#plan.hasUnleasedPermits ?? true,
-        watchdogMs: this.#plan.tuning.watchdogMs,
+        watchdogMs: this.#options.watchdogMs ?? this.#plan.tuning.watchdogMs,
         commandTimeoutMs: this.config.commandTimeoutMs,
         queueEntryTtlMs: QUEUE_ENTRY_TTL_MS,
       },

@@ -257,7 +257,7 @@ export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Co
   const [deployment = { topology }] = deploymentsOf([topology], ['all'])
   await using coordinator = await Coordinator.open({
     ...coordinatorOptionsOf(deployment, { ...options, objects: [kind] }),
-    ...{ profile, source, startsCalm: false },
+    ...{ profile, source, watchdogMs: mutant.watchdogMs, startsCalm: false },
   })
   const startedAt = now()
   let missingChecks = detectedBy
