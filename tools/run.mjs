@@ -21,6 +21,7 @@ const commands = {
     run: ['test/sim/search/main.ts'],
     needsServer: (args) => !asksForHelp(args) && !args.includes('memory'),
   },
+  mutate: { run: ['tools/mutate/main.mjs'], needsServer: (args) => !asksForHelp(args) },
   examples: { run: ['tools/test/examples.mjs'], needsServer: () => true, needsBuild: true },
   interop: { run: ['tools/test/test.mjs', '--interop'], needsServer: () => true, needsBuild: true },
   matrix: { run: ['tools/test/test.mjs', '--matrix'], needsServer: () => false },
