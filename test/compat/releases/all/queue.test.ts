@@ -7,6 +7,8 @@ import { RedisStore, ServerStore, type Store } from '../stores.js'
 
 /** The releases that have `locks()` and both stores, but no queue. */
 const COMMITS = ['c80bc81', '6cf754c3', 'e1316e93']
+// Compiling a release can take longer than a test may on a busy machine.
+await Promise.all(COMMITS.map(libraryOf))
 
 function declareTests(store: Store): void {
   test.each(COMMITS)("%s lists only the locks, and its doctor's findings do not change", async (commit) => {
