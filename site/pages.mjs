@@ -101,12 +101,7 @@ function write(path, text) {
 }
 
 export function writePages() {
-  const paths = new Set([
-    'README.md',
-    'docs/index.md',
-    'examples',
-    ...PROJECT_PAGES.map(({ path }) => path),
-  ])
+  const paths = new Set(['README.md', 'docs/index.md', 'examples', ...PROJECT_PAGES.map(({ path }) => path)])
   // A Set's iterator also visits the items that are added on the way.
   for (const path of paths) for (const linked of writePage(path)) paths.add(linked)
   write('public/llms.txt', llmsIndex())

@@ -799,6 +799,7 @@ export function createHoldfast<T extends string | object>(address: T, options?: 
  */
 // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- as above
 export function createHoldfast<T extends string | object>(
+  // oxlint-disable-next-line typescript/unified-signatures -- `Parameters` of this function must stay an object
   client: T & object,
   options?: HoldfastOptions,
 ): Holdfast

@@ -67,6 +67,7 @@ function formatValue(value) {
   return value.toLocaleString('en', { maximumFractionDigits: decimals })
 }
 
+/** @returns {Promise<string>} */
 export async function draw(chart) {
   const spec = {
     ...buildBarChartSpec(chart),
