@@ -126,6 +126,8 @@ const VITESS_REFUSAL = /DDL is disabled|code = (PermissionDenied|InvalidArgument
 const POOLER_CODES: ReadonlySet<unknown> = new Set(['XX000', '08P01'])
 const POOLER_REFUSED_LOGIN =
   /password|authentication (fail|error)|no such user|user\b.* not found|no tenant identifier|allow_list|SSL.* required/i
+/** Neon's refusals that last until somebody changes the project. */
+const POOLER_FINAL_REFUSAL = /exceeded the .*quota|endpoint (is|has been) disabled/i
 
 /** The codes for a database that does not exist, or that the user has no privilege to connect to. */
 const NO_DATABASE_ACCESS_CODES: ReadonlySet<string> = new Set(['3D000', '42501', '1049', '1044'])
@@ -201,7 +203,10 @@ export function isContended(error: unknown): boolean {
  * password. Returns undefined if the server is merely unreachable, full or starting.
  */
 export function toConnectRefusal(error: unknown, dialect: DialectName): EngineError | undefined {
-  if (POOLER_CODES.has(fieldOf(error, 'code')) && POOLER_REFUSED_LOGIN.test(String(error)))
+  const isRefusal = [POOLER_REFUSED_LOGIN, POOLER_FINAL_REFUSAL].some((pattern) =>
+    pattern.test(String(error)),
+  )
+  if (isRefusal && POOLER_CODES.has(fieldOf(error, 'code')))
     return engineError('refused', 'not-applied', error)
   const failure = toEngineError({ error, dialect, uncommitted: true })
   return failure instanceof EngineError && failure.kind === 'refused' ? failure : undefined
@@ -209,7 +214,8 @@ export function toConnectRefusal(error: unknown, dialect: DialectName): EngineEr
 
 /** Whether a refused connection may be accepted again with no change to the program, as during a password rotation. */
 export function isRefusedLogin(refusal: EngineError, dialect: DialectName): boolean {
-  return categoryOf(refusal.cause, dialect) !== undefined && !NO_DATABASE_ACCESS_CODES.has(codeOf(refusal))
+  const isFinal = NO_DATABASE_ACCESS_CODES.has(codeOf(refusal)) || POOLER_FINAL_REFUSAL.test(refusal.message)
+  return !isFinal && categoryOf(refusal.cause, dialect) !== undefined
 }
 
 /** Returns the database's error code from the cause of a wrapped error, or '' if there is none. */

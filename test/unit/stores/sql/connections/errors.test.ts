@@ -3,6 +3,7 @@ import type { SqlDriver } from '../../../../../src/stores/sql/connections/driver
 import {
   SqlConflict,
   isUsableAfter,
+  isRefusedLogin,
   toConnectRefusal,
   toEngineError,
 } from '../../../../../src/stores/sql/connections/errors.js'
@@ -86,6 +87,15 @@ it.each([
   ['08P01', 'no more connections allowed (max_client_conn)', undefined],
 ])('at a login, a pooler\'s error %s "%s" has the kind %s', (code, message, kind) => {
   expect(toConnectRefusal(Object.assign(postgresError(code), { message }), 'postgres')?.kind).toBe(kind)
+})
+
+it.each([
+  ['Tenant or user not found', true],
+  ['Your project has exceeded the compute time quota. Upgrade your plan to increase limits.', false],
+  ['The endpoint has been disabled. Enable it using Neon API and retry.', false],
+])('a pooler\'s refusal "%s" may pass by itself: %s', (message, mayPass) => {
+  const refusal = toConnectRefusal(Object.assign(postgresError('XX000'), { message }), 'postgres')
+  expect(refusal && isRefusedLogin(refusal, 'postgres')).toBe(mayPass)
 })
 
 describe('a network error during a SQL statement', () => {
