@@ -132,8 +132,12 @@ export function findAwaitedGroups(ids: readonly number[]): readonly number[] {
  * Finds nothing without the /proc of this PID namespace.
  */
 export function findDescendantGroups(ids: readonly number[]): readonly number[] {
+  const processes = listProcesses()
+  // Such a group is followed through its leader, or is not the command's at all, like that of the user's shell.
+  const hasOtherLeader = ({ pid, group }: ProcessInfo): boolean =>
+    pid !== group && processes.some((other) => other.pid === group && !other.isDead)
   // A zombie may be what is left of a daemon's double fork, and then still shares the daemon's group.
-  return findGroupsBelow(ids, (child) => !child.isDead)
+  return findGroupsBelow(ids, (child) => !child.isDead && !hasOtherLeader(child), processes)
 }
 
 function findGroupsBelow(

@@ -1,8 +1,14 @@
 /** Checks that the CLI signals only processes that the command started. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { expect, test } from 'vitest'
-import { isPidReused, identifyLeader, signalAll, signalGroup } from '../../../cli/src/running/processes.js'
+import { expect, onTestFinished, test } from 'vitest'
+import {
+  findDescendantGroups,
+  isPidReused,
+  identifyLeader,
+  signalAll,
+  signalGroup,
+} from '../../../cli/src/running/processes.js'
 import { requireLinux } from '../../support/requirements.js'
 
 test('isPidReused detects a reused pid by its start time', async () => {
@@ -21,4 +27,21 @@ test('isPidReused detects a reused pid by its start time', async () => {
 test("signalGroup() refuses a process group id that is invalid, or that means the caller's own group or all processes", () => {
   // Signal 0 only checks that the target exists.
   for (const id of [0, 1, -1, NaN, 1.5]) expect(signalGroup(id, 0)).toBe(false)
+})
+
+test("a step that joins the group of the user's shell does not make that group the command's", async () => {
+  requireLinux()
+  const program = `import os, time
+shell = os.getpid()
+if os.fork() == 0:
+  os.setpgid(0, 0)
+  if os.fork() == 0:
+    os.setpgid(0, shell)
+    print(os.getppid(), flush=True)
+time.sleep(60)`
+  const shell = spawn('python3', ['-c', program], { detached: true })
+  onTestFinished(() => signalAll([shell.pid ?? 0], 'SIGKILL'))
+  const command = Number(String(await once(shell.stdout, 'data')))
+  expect(command).toBeGreaterThan(1)
+  expect(findDescendantGroups([command])).toEqual([])
 })
