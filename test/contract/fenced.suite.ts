@@ -54,7 +54,7 @@ function tokens(harness: Harness): void {
       const other = await make(name)
       expect(await other.lock.tryAcquire()).toBeNull()
       await expect(harness.env.settled(other.lock.acquire({ waitTime: 30 }))).rejects.toMatchObject({
-        code: 'HOLDFAST_TIMEOUT',
+        code: 'HOLDFAST_WAIT_TIMEOUT',
       })
       expect(await lock.token()).toBe(lease.token)
     })
