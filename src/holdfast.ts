@@ -766,7 +766,9 @@ export function connect(address: string, options?: HoldfastOptions): Promise<Hol
  *
  * The first calls share one attempt to connect, which counts towards their own time limits. If it fails, they reject
  * with `UnavailableError`, and the next call tries again. A refusal, such as a wrong password or a missing client
- * package, is reported without waiting. An unused instance opens nothing and need not be closed.
+ * package, is reported without waiting. An unused instance opens nothing, and an idle one lets the process end.
+ *
+ * Given your own client or pool instead of an address, it uses that, and never closes it.
  * @throws TypeError if the address is malformed
  * @throws TypeError or RangeError for an invalid option
  * @category Connect to a store

@@ -1,4 +1,4 @@
-// The three tiers of tests: the quick run, the full run that completes the gate, and the deep run.
+// The tiers of tests: the quick run, the integration run, the full run that completes the gate, and the deep run.
 import { resolve } from 'node:path'
 import { REDISSON_VERSIONS } from '../servers/redisson-peer.mjs'
 import { ensureRuntime } from '../servers/runtimes.mjs'

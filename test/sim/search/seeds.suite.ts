@@ -12,7 +12,7 @@ const QUICK_SEEDS = 10
 /** One seed in this many runs twice. */
 const REPLAY_EVERY = 4
 
-/** Declares the seeds that the quick run takes, or the others. The quick run needs no earlier release. */
+/** Declares the seeds that the integration run takes, or the others. That run needs no earlier release. */
 export function declareSeeds(store: StoreName, run: 'quick' | 'full'): void {
   const isQuick = (seed: number) =>
     (store === 'memory' || store === 'redis') &&
