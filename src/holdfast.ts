@@ -724,7 +724,7 @@ export class Holdfast implements AsyncDisposable {
     return { type, name: this.#toStoredName(displayName), displayName }
   }
 
-  /** Returns the name as the store sees it, after `nameMapper` and the key prefixes are applied. */
+  /** Applies `nameMapper` and the key prefixes to a name. The doctor's names and adopted tickets pass through here too. */
   #toStoredName(displayName: string, family?: Topic['family']): string {
     const { engine } = this.#backend
     const mappedName = checkMappedName(this.#settings.nameMapper(checkName(displayName)), displayName)

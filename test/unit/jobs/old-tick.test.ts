@@ -61,6 +61,9 @@ test.for([
     await holdfast.once('report', optionsAt(clock.wall()), () => 1)
     await clock.advance(hours * 3_600_000)
   }
-  const warning: unknown = [expect.stringContaining("'report' is still 2030-01-31T"), { code: 'HOLDFAST_OLD_TICK' }]
+  const warning: unknown = [
+    expect.stringContaining("'report' is still 2030-01-31T"),
+    { code: 'HOLDFAST_OLD_TICK' },
+  ]
   expect(warnings).toMatchObject(Array.from({ length: count }, () => warning))
 })
