@@ -9,7 +9,7 @@ import {
   type DialectName,
 } from './driver.js'
 import { ConnectionPool, type PoolOptions } from './connection-pool.js'
-import { isUsableAfter, toEngineError } from './errors.js'
+import { isUsableAfter, toEngineError, toPoolerLoginOutage } from './errors.js'
 import { selectOnPrimary } from './mysql-primary.js'
 
 /** A statement to send, with its options. */
@@ -178,8 +178,9 @@ export class Connections {
 
   #handleFailure(connection: SqlConnection, error: unknown, uncommitted: boolean): Error {
     const dialect = this.#dialect
-    if (!isUsableAfter(error, dialect)) this.#pool.discard(connection, error)
-    return toEngineError({ error, dialect, uncommitted })
+    const outage = toPoolerLoginOutage(error, dialect)
+    if (outage !== undefined || !isUsableAfter(error, dialect)) this.#pool.discard(connection, error)
+    return outage ?? toEngineError({ error, dialect, uncommitted })
   }
 }
 

@@ -231,6 +231,15 @@ export function asNotApplied({ kind, cause, message }: EngineError): EngineError
   return new EngineError(message, { kind, outcome: 'not-applied', cause })
 }
 
+/**
+ * Returns an outage if a statement has failed with a refused login. PgBouncer logs in to the server only when a statement
+ * needs it. The next attempt to connect finds out whether the refusal lasts.
+ */
+export function toPoolerLoginOutage(error: unknown, dialect: DialectName): EngineError | undefined {
+  const isRefused = dialect === 'postgres' && String(fieldOf(error, 'code')).startsWith('28')
+  return isRefused ? engineError('unavailable', 'not-applied', error) : undefined
+}
+
 /** Whether a connection can be reused after this error. */
 export function isUsableAfter(error: unknown, dialect: DialectName): boolean {
   // A SQLite connection has no network that could fail.

@@ -1,10 +1,13 @@
 import { expect, test } from 'vitest'
 import { connect } from '../../../../src/index.js'
+import { TrackedPromise } from '../../../contract/concurrency.js'
+import { collectWarnings } from '../../../contract/events.js'
 import { startForSuite } from '../../../contract/servers.js'
-import { PASSWORD } from '../../../support/databases/access.js'
+import { PASSWORD, USER } from '../../../support/databases/access.js'
 import { POSTGRES_CLIENTS } from '../../../support/databases/clients.js'
 import { startPgbouncer } from '../../../support/databases/pgbouncer.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
+import { eventually } from '../../../support/eventually.js'
 import { refusalsSuite } from '../refusals.suite.js'
 
 const server = startForSuite(() => startPostgres({ fast: true }))
@@ -19,4 +22,23 @@ test('connect() rejects at once if PgBouncer refuses the password', async () => 
   await using pooler = await startPgbouncer({ server: server() })
   const connecting = connect(pooler.url.replace(PASSWORD, 'wrong'), { unavailableAfter: 600_000 })
   await expect(connecting).rejects.toThrow('authentication failed')
+})
+
+test("a standby waits while the server refuses PgBouncer's own login", async () => {
+  await POSTGRES_CLIENTS.pg(server().url, `CREATE USER operator SUPERUSER PASSWORD '${PASSWORD}'`)
+  const run = (text: string) => POSTGRES_CLIENTS.pg(server().url.replace(`//${USER}`, '//operator'), text)
+  // Otherwise each statement would run in a transaction, which only sees its connection close.
+  await run(`ALTER USER ${USER} SET synchronous_commit = on`)
+  // With a lifetime of 0, each statement needs a new login.
+  const settings = { server_lifetime: 0, server_login_retry: 1 }
+  await using pooler = await startPgbouncer({ server: server(), settings })
+  // Only one statement gets the server's error, so there is no presence record and no second call.
+  await using holdfast = await connect(pooler.url, { identity: false, subscriber: 'off' })
+  await holdfast.leader('pooled').run(() => undefined)
+  const warnings = collectWarnings('pooled')
+  await run(`ALTER USER ${USER} PASSWORD 'another'`)
+  const standby = new TrackedPromise(holdfast.leader('pooled').run(() => 'led'))
+  await eventually(() => warnings.length > 0 || standby.state !== 'pending', 'the standby has warned')
+  await run(`ALTER USER ${USER} PASSWORD '${PASSWORD}'`)
+  expect(await standby.promise).toBe('led')
 })
