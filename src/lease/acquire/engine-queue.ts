@@ -13,6 +13,7 @@ const MIN_POLL_MS = 50
  * waiters suspect that its process has crashed.
  */
 const IDLE_HEAD_TIMEOUT_MS = 5_000
+const MAX_IDLE_HEADS = 10_000
 
 /**
  * Returns the TTL of the call's entry in the store's queue of waiters. All attempts of one call must send the
@@ -66,24 +67,31 @@ function timeUntilLastAttemptMs({ target, remainingMs }: LockCall): number {
   return needsLastAttempt ? remainingMs - LAST_ATTEMPT_LEAD_MS : Infinity
 }
 
-/**
- * Tracks how long the first waiter in the store's queue has left a free lock untaken, as seen by each call
- * behind it. `head` is that waiter's owner ID, and `sinceMs` is when the call first noticed it.
- */
-const idleFirstWaiterByCall = new WeakMap<LockCall, { readonly head: string; readonly sinceMs: number }>()
+/** A first waiter that leaves a free lock untaken: its owner ID, and when this instance first noticed it. */
+interface IdleHead {
+  readonly head: string
+  readonly sinceMs: number
+}
 
+/** By lock name. The time outlasts a call, so that calls with a short wait also get past a dead waiter. */
+const idleHeadsByRuntime = new WeakMap<LockRuntime, Map<string, IdleHead>>()
 /**
  * Asks the engine to remove the first waiter from its queue if that waiter has not acquired the free lock for
  * too long. The waiter's process may have been killed, and its entry could block the queue for minutes. The
  * engine keeps the waiter if it is still subscribed to its channel.
  */
 export function skipHeadIfIdle(runtime: LockRuntime, call: LockCall, { ttlMs, head }: QueuedReply): void {
-  const idleFirstWaiter = idleFirstWaiterByCall.get(call)
+  const idleHeads = idleHeadsByRuntime.get(runtime) ?? new Map<string, IdleHead>()
+  idleHeadsByRuntime.set(runtime, idleHeads)
+  const { name } = call.target
+  const idleHead = idleHeads.get(name)
   const nowMs = runtime.clock.now()
-  if (ttlMs !== -2 || head === call.owner) idleFirstWaiterByCall.delete(call)
-  else if (idleFirstWaiter?.head !== head) idleFirstWaiterByCall.set(call, { head, sinceMs: nowMs })
-  else if (nowMs - idleFirstWaiter.sinceMs >= IDLE_HEAD_TIMEOUT_MS) {
-    idleFirstWaiterByCall.set(call, { head, sinceMs: nowMs })
+  if (ttlMs !== -2 || head === call.owner) idleHeads.delete(name)
+  else if (idleHead?.head !== head) {
+    if (idleHeads.size >= MAX_IDLE_HEADS) idleHeads.clear()
+    idleHeads.set(name, { head, sinceMs: nowMs })
+  } else if (nowMs - idleHead.sinceMs >= IDLE_HEAD_TIMEOUT_MS) {
+    idleHeads.set(name, { head, sinceMs: nowMs })
     sendSkipWaiterCommand(runtime, call, head)
   }
 }

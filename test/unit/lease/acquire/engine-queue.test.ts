@@ -1,6 +1,12 @@
 /** Callers in one process that queue for a lock. */
 import { expect, it } from 'vitest'
-import type { WakeNotification, Subscription, Topic } from '../../../../src/engine/engine.js'
+import {
+  newDelivery,
+  type WakeNotification,
+  type Subscription,
+  type Topic,
+} from '../../../../src/engine/engine.js'
+import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
 import {
   lockInOtherProcess,
   neverReply,
@@ -38,4 +44,20 @@ it('acquire() on a silent server fails within unavailableAfter plus one commandT
     await clock.advance(10_501)
     expect(call.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
   }
+})
+
+it('short calls on a free fair lock skip a dead waiter together', async () => {
+  const { clock, engine, runtime } = runtimeFixture()
+  const fair = new PlainLeaseLock(runtime, { type: 'fair', name: 'x', displayName: 'x' }, true)
+  const holder = await fair.acquire()
+  const deadWaiter = { name: 'x', owner: 'dead:1', leaseMs: 30_000, waitMs: 300_000, pollMs: 5_000 }
+  await engine.execute({ op: 'fair.acquire', ...deadWaiter, join: true, wasQueued: false }, newDelivery())
+  await holder.release()
+  const outcomes = []
+  for (let second = 0; second < 7; second++) {
+    const call = trackPromise(fair.tryUsing({ waitTime: 300 }, () => undefined))
+    await clock.advance(1_000)
+    outcomes.push(call.value?.acquired)
+  }
+  expect([outcomes[0], outcomes.at(-1)]).toEqual([false, true])
 })
