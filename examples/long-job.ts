@@ -21,9 +21,11 @@ async function migrate(lease: Lease): Promise<number> {
   return stepCount
 }
 
-setTimeout(() => void lock.forceRelease(), 300)
 try {
-  await lock.using(migrate)
+  await lock.using((lease) => {
+    setTimeout(() => void lock.forceRelease(), 300)
+    return migrate(lease)
+  })
   throw new Error('Expected the lock to be lost')
 } catch (error) {
   if (!(error instanceof LeaseLostError)) throw error
