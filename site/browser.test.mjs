@@ -181,21 +181,6 @@ void test('the sidebar lists every page of the manual, and scrolls to the curren
     )
   }))
 
-void test('an old link to a section that has moved shows a link to its new place', () =>
-  withTab({ viewport: LAPTOP }, async (tab) => {
-    for (const [section, page] of [
-      ['acl-rules', 'redis-rules'],
-      ['confirming-a-transaction', 'database-rules'],
-      ['sessions', 'zookeeper-rules'],
-    ]) {
-      await visit(tab, `/docs/stores#${section}`)
-      const link = tab.locator(`#${section} + a[href$="${page}.html#${section}"]`)
-      await tab.waitForFunction(isOnScreen, await link.elementHandle())
-      await link.click()
-      await tab.waitForFunction(isOnScreen, await tab.locator(`#${section}:is(h2, h3)`).elementHandle())
-    }
-  }))
-
 for (const [name, viewport] of Object.entries({ laptop: LAPTOP, phone: PHONE })) {
   void test(`the home page shows the first example on a ${name}'s first screen`, () =>
     withTab({ viewport }, async (tab) => {

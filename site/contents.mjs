@@ -43,6 +43,7 @@ export function llmsIndex() {
       '- [Examples](examples/index.md)',
       '- [Benchmarks](docs/benchmarks.md)',
       '- [Architecture](docs/architecture.md)',
+      '- [The Redis protocol](docs/protocol.md)',
     ].join('\n'),
   ]
   return `${paragraphs.join('\n\n')}\n`

@@ -13,6 +13,7 @@ export const PROJECT_PAGES = [
   { text: 'Benchmarks', path: 'docs/benchmarks.md' },
   { text: 'The last safety run', path: 'safety/report.md' },
   { text: 'Architecture', path: 'docs/architecture.md' },
+  { text: 'The Redis protocol', path: 'docs/protocol.md' },
   { text: 'Contributing', path: 'CONTRIBUTING.md' },
   { text: 'Changelog', path: 'CHANGELOG.md' },
 ]

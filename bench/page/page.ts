@@ -76,7 +76,7 @@ ${formatNumber(waiters)} waiters. The last three columns give the capacity for e
 ${watchdog / 1_000} s watchdog.`,
     markdownTable([Object.keys(rows[0] ?? {}), ...rows.map((row) => Object.values(row))]),
     `These figures are calculated, not measured. They assume unbatched operations, and ignore the network, uneven names
-and [memory](redis-rules.md#sizing). Costs rise if many processes wait for one lock, or with a long fair-lock queue.`,
+and [memory](redis.md#sizing). Costs rise if many processes wait for one lock, or with a long fair-lock queue.`,
   ]
 }
 

@@ -9,10 +9,6 @@ function toSidebarItem({ text, path, items }) {
   return items === undefined ? { text, link: `/${pageOf(path)}` } : { text, items: items.map(toSidebarItem) }
 }
 
-const pathsIn = ({ path, items }) => items?.flatMap(pathsIn) ?? [path]
-const contents = readContents()
-const guides = contents.filter(({ text }) => text !== 'Reference').flatMap(pathsIn)
-
 /** Only the manual and the API reference are searched, so that reports and source files do not crowd them out. */
 const isSearched = (page) => /^(index\.md|docs\/[^/]+|api\/.+)$/.test(page)
 
@@ -38,8 +34,7 @@ export default defineConfig({
   vite: { build: { assetsInlineLimit: 0, chunkSizeWarningLimit: 2_000 } },
   // Code and the wide tables of events need the room more than an outline does.
   transformPageData({ relativePath, frontmatter }) {
-    if (guides.includes(relativePath) || /^(index\.md|examples\/|docs\/events)/.test(relativePath))
-      frontmatter.aside = false
+    if (/^(index\.md|examples\/|docs\/(tutorial|metrics))/.test(relativePath)) frontmatter.aside = false
   },
   themeConfig: {
     nav: [
@@ -47,7 +42,7 @@ export default defineConfig({
       { text: 'Examples', link: '/examples/', activeMatch: '^/examples/' },
       { text: 'API', link: '/api/holdfast/', activeMatch: '^/api/' },
     ],
-    sidebar: [...contents, { text: 'The project', items: PROJECT_PAGES }].map(toSidebarItem),
+    sidebar: [...readContents(), { text: 'The project', items: PROJECT_PAGES }].map(toSidebarItem),
     outline: [2, 3],
     search: {
       provider: 'local',

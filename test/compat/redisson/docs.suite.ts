@@ -1,4 +1,4 @@
-/** Checks that the programs in docs/redisson.md run, and that docs/redisson-api.md lists every Redisson method. */
+/** Checks that the programs in docs/redisson.md run, and that it lists every Redisson method. */
 import { spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,8 +9,7 @@ import { ensureRedissonPeer, REDISSON_VERSIONS } from '../../../tools/servers/re
 import type { TestScope, RedissonFixture } from './support/fixture.js'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
-const guide = readFileSync(join(root, 'docs/redisson.md'), 'utf8')
-const page = readFileSync(join(root, 'docs/redisson-api.md'), 'utf8')
+const page = readFileSync(join(root, 'docs/redisson.md'), 'utf8')
 
 /** The sections of the page that must list the methods of each Redisson interface. */
 const SECTIONS = {
@@ -82,13 +81,13 @@ function emptyIfClassMissing(error: unknown): readonly string[] {
 
 function section(title: string): string {
   const text = page.split('\n## ').find((part) => part.startsWith(`\`${title}\`\n`))
-  if (text === undefined) throw new Error(`docs/redisson-api.md has no section ${title}`)
+  if (text === undefined) throw new Error(`docs/redisson.md has no section ${title}`)
   return text
 }
 
-/** Returns the guide's only code block in this language. */
+/** Returns the page's only code block in this language. */
 function code(language: 'java' | 'ts'): string {
-  const blocks = guide.split(`\n\`\`\`${language}\n`).slice(1)
+  const blocks = page.split(`\n\`\`\`${language}\n`).slice(1)
   const [block, ...more] = blocks.map((rest) => rest.slice(0, rest.indexOf('\n```')))
   if (block === undefined || more.length > 0)
     throw new Error(`docs/redisson.md must have exactly one ${language} code block`)

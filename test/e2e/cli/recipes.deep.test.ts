@@ -1,4 +1,4 @@
-/** Runs the shell recipes of docs/command-line.md and docs/jobs.md as written, with simulated hosts. */
+/** Runs the shell recipes of docs/cli.md and docs/jobs.md as written, with simulated hosts. */
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { spawn } from 'node:child_process'
 import { tmpdir } from 'node:os'
@@ -10,7 +10,7 @@ import { eventually } from '../../support/eventually.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 import { PROGRAM, RunningProcess } from './shell.js'
 
-const page = readFileSync(new URL('../../../docs/command-line.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../../docs/cli.md', import.meta.url), 'utf8')
 const jobsPage = readFileSync(new URL('../../../docs/jobs.md', import.meta.url), 'utf8')
 const HOSTS = [1, 2, 3]
 
@@ -88,11 +88,12 @@ test('the migration recipe runs one migration at a time and then starts every co
   expect(journal().match(/end start/g)).toHaveLength(3)
 })
 
-/** Returns a time zone in which it is now between 12:00 and 13:00, and today's 03:00 there. */
-function zoneAtNoon(): { readonly zone: string; readonly tick: string } {
-  const now = new Date()
-  const hour = now.getUTCHours()
-  return { zone: `ZONE${hour - 12}`, tick: new Date(now.setUTCHours(hour - 9, 0, 0, 0)).toJSON() }
+/** Returns a time zone in which it is now 03:20, and 03:00 there. */
+function zoneAfterThree(): { readonly zone: string; readonly tick: string } {
+  const tick = new Date(Math.floor(Date.now() / 60_000 - 20) * 60_000)
+  const minutesEast = ((180 - tick.getTime() / 60_000) % 1_440) + 1_440
+  const offset = `${Math.floor(minutesEast / 60) % 24}:${minutesEast % 60}`
+  return { zone: `ZONE-${offset}`, tick: tick.toJSON() }
 }
 
 /** Starts a command three times, with a job that fails at its first attempt. Resolves to the exit codes. */
@@ -109,18 +110,21 @@ async function startThreeTimes(tick: string, variable: string, command: readonly
 }
 
 test('the cron recipe for --at gives every start the scheduled time, and repeats only a failure', async () => {
-  const { zone, tick } = zoneAtNoon()
+  const { zone, tick } = zoneAfterThree()
   const line = /^(?:\S+ +){5}(.*)$/m.exec(recipe('With cron', jobsPage))?.[1] ?? ''
   expect(line, 'cron would turn % into a line break').not.toContain('%')
   expect(await startThreeTimes(tick, `TZ=${zone}`, ['sh', '-c', line])).toEqual([3, 0, 1])
 })
 
 test('the systemd recipe fails until the tick has succeeded', async () => {
-  const { zone, tick } = zoneAtNoon()
+  // In UTC, 03:00 may still be ahead, so move the schedule to the current minute, and keep it clear of midnight.
+  await expect.poll(() => (Date.now() + 20_000) % 86_400_000 >= 20_000, { timeout: 25_000 }).toBe(true)
+  const minute = new Date().toJSON().slice(0, 16)
+  const [, scheduled = ''] = /^OnCalendar=(\S+) UTC$/m.exec(jobsPage) ?? []
   const [, shell = '', line = ''] = /^ExecStart=(\S+) -c '(.*)'$/m.exec(jobsPage) ?? []
   expect(line.replaceAll('$$', ''), 'systemd would expand these characters').not.toMatch(/[%$\\]/)
-  const command = [shell, '-c', line.replaceAll('$$', '$')]
-  expect(await startThreeTimes(tick, `TZ=${zone}`, command)).toEqual([3, 0, 0])
+  const command = [shell, '-c', line.replaceAll('$$', '$').replace(scheduled, minute.slice(11))]
+  expect(await startThreeTimes(`${minute}:00.000Z`, 'TZ=ZONE-2', command)).toEqual([3, 0, 0])
 })
 
 interface CronJob {

@@ -59,6 +59,7 @@ function snippetsOf(guide: string): readonly string[] {
 
 test.each([
   'using',
+  'nesting',
   'choosing',
   'fencing',
   'fair-locks',

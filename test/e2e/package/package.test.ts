@@ -58,7 +58,7 @@ describe('the packed package', () => {
 
   it('contains every file that its Markdown pages link to', () => {
     const pages = packed.files.filter((file) => file.endsWith('.md'))
-    expect(pages).toEqual(expect.arrayContaining(['README.md', 'CHANGELOG.md', 'docs/questions.md']))
+    expect(pages).toEqual(expect.arrayContaining(['README.md', 'CHANGELOG.md', 'docs/platforms.md']))
     const there = (file: string): boolean =>
       packed.files.some((one) => one === file || one.startsWith(`${file}/`))
     const links = pages.flatMap((page) => linksOf(page).map((file) => ({ page, file })))

@@ -11,7 +11,7 @@ export interface LimitResult {
 }
 
 const INTRODUCTION =
-  'Each [known limit](../docs/known-limits.md) was reproduced with two holders, then repeated with a remedy, whose result follows.'
+  'Each [known limit of Redis](../docs/known-limits.md#redis) was reproduced with two holders, then repeated with a remedy, whose result follows.'
 
 /** Returns a Markdown list of the limits and the result of each remedy, or an empty string if none was run. */
 export function renderKnownLimits(results: readonly LimitResult[]): string {

@@ -1,4 +1,4 @@
-/** Checks the statement counts that docs/database-rules.md gives for each type of lock. */
+/** Checks the statement counts that docs/design/sql.md gives for each type of lock. */
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { ManualClock, type Holdfast, type HoldfastOptions } from '../../../src/index.js'
 import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.js'

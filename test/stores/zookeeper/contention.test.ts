@@ -136,9 +136,9 @@ test.each([
   ['`lock`', (holdfast: Holdfast) => holdfast.lock('counted lock')],
   ['`fencedLock`', (holdfast: Holdfast) => holdfast.fencedLock('counted fenced lock')],
   ['`permitSemaphore`', (holdfast: Holdfast) => holdfast.permitSemaphore('counted pool', { permits: 2 })],
-])('a free %s costs the requests and writes that the manual states', async (label, objectOf) => {
-  const manual = await readFile(new URL('../../../docs/zookeeper-rules.md', import.meta.url), 'utf8')
-  const row = new RegExp(`^\\| a (?:free|permit of a) ${label}.*?\\| (\\d+) +\\| (\\d+) `, 'm').exec(manual)
+])('a free %s costs the requests and writes that the design notes state', async (label, objectOf) => {
+  const notes = await readFile(new URL('../../../docs/design/zookeeper.md', import.meta.url), 'utf8')
+  const row = new RegExp(`^\\| a (?:free|permit of a) ${label}.*?\\| (\\d+) +\\| (\\d+) `, 'm').exec(notes)
   // A long session timeout keeps pings out of the count.
   const object = objectOf(await connect(3_600_000))
   await (await object.acquire()).release()

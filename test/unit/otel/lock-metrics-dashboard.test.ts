@@ -155,8 +155,8 @@ test('no two dashboard panels overlap', () => {
   expect(new Set(cells).size).toBe(cells.length)
 })
 
-test('docs/events.md documents every exported metric and attribute, and docs/metrics.md every alert', () => {
-  const page = read('docs/events.md')
+test('docs/metrics.md documents every exported metric and attribute, and every alert', () => {
+  const page = read('docs/metrics.md')
   const metrics = samples.map(({ name }) => name.replace(/_(total|bucket|sum|count)$/, ''))
   const exported = new Set([...metrics, ...samples.flatMap(({ labels }) => Object.keys(labels))])
   // Prometheus replaces the dots in names with underscores.
@@ -165,6 +165,6 @@ test('docs/events.md documents every exported metric and attribute, and docs/met
   )
   const ours = [...exported].filter((name) => name.startsWith('holdfast_') || name === 'error_type')
   expect(ours.filter((name) => !documented.has(name))).toEqual([])
-  const alerts = [...read('docs/metrics.md').matchAll(/^- `(Holdfast\w+)`/gm)].map(([, name]) => name)
+  const alerts = [...page.matchAll(/^- `(Holdfast\w+)`/gm)].map(([, name]) => name)
   expect(alerts).toEqual(rules.map(({ alert }) => alert))
 })

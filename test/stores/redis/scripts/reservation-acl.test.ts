@@ -11,7 +11,7 @@ import { startRedis, type RedisServer } from '../../../support/server.js'
 
 simulateEachTest()
 
-// The ACL rules that docs/deploy.md gave in an older release. Existing users rely on them, so do not add any.
+// The ACL rules that the manual gave in an older release. Existing users rely on them, so do not add any.
 const EVERY_USER = '~app:* +evalsha +eval +publish +subscribe +unsubscribe +ping +info +wait'
 const LOCK =
   '+del +exists +hdel +hexists +hget +hgetall +hscan +hset +pexpire +pttl +set ' +
