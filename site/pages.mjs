@@ -68,7 +68,8 @@ function markdownOf(path) {
   }
   const text = readFileSync(join(root, path), 'utf8')
   if (path === 'README.md') return homePage(text)
-  if (path.endsWith('.md')) return text
+  // A generated page starts with a note for its editors.
+  if (path.endsWith('.md')) return text.replace(/^<!--.*?-->\s*/s, '')
   const [fence, language] = ['`'.repeat(3), posix.extname(path).slice(1) || 'text']
   return `# ${path}\n\n${fence}${language}\n${text}${fence}\n`
 }

@@ -1,5 +1,5 @@
 /**
- * Every code that a finding can have. `docs/doctor.md` describes them. A code never changes its meaning.
+ * Every code that a finding can have. A code never changes its meaning.
  * @category Inspect and monitor
  */
 export const FINDING_CODES = [
@@ -99,7 +99,7 @@ export type FindingSeverity = 'note' | 'warning' | 'error'
 
 /** A problem or observation that the doctor reports, with its consequence and remedy. */
 export interface Finding {
-  /** A stable identifier for this kind of finding. `docs/doctor.md` lists all codes. */
+  /** A stable identifier for this kind of finding. {@link FINDING_CODES} lists all codes. */
   readonly code: FindingCode
   /** How serious the finding is. */
   readonly severity: FindingSeverity

@@ -1,18 +1,19 @@
-/** docs/doctor.md lists exactly the finding codes and options that exist. */
+/** The doctor's pages list exactly the finding codes and options that exist. */
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { FINDING_CODES } from 'holdfast'
 import { resolveDoctorOptions } from '../../../../src/doctor/doctor-options.js'
 
-const page = readFileSync(new URL('../../../../docs/doctor.md', import.meta.url), 'utf8')
-const [options = [], findings = []] = page.split('## Findings').map(rowsOf)
+const [options = [], findings = []] = ['doctor.md', 'design/doctor.md'].map((page) =>
+  rowsOf(readFileSync(new URL(`../../../../docs/${page}`, import.meta.url), 'utf8')),
+)
 
 /** Returns the cells of each table row that starts with a name in backticks. */
 function rowsOf(text: string): readonly (readonly string[])[] {
   return [...text.matchAll(/^\| `([\w-]+)` +\| (.*?) +\| (.*?) +\|$/gm)].map(([, ...cells]) => cells)
 }
 
-test('docs/doctor.md lists exactly the finding codes, each with a severity and a description', () => {
+test('docs/design/doctor.md lists exactly the finding codes, each with a severity and a description', () => {
   expect(findings.map(([code]) => code).sort()).toEqual(FINDING_CODES)
   for (const [, severity, what] of findings) {
     expect(severity).toMatch(/^(error|warning|note)( or warning)?$/)
