@@ -138,15 +138,16 @@ test('every @example in src/ type-checks', { timeout: 120_000 }, () => {
 })
 
 test('every code block in the README and the manual type-checks', { timeout: 120_000 }, () => {
-  // The tutorial's files import each other. tutorial.deep.test.ts runs them. The other two pages need packages
-  // that only test/e2e/package/guides installs, so they are type-checked there.
+  // The tutorial's files import each other. tutorial.deep.test.ts runs them. The TypeScript of the ORMs and
+  // frameworks needs their packages, so test/e2e/package/guides type-checks it for those that are tested.
   const pages = readdirSync(join(ROOT, 'docs')).filter(
-    (file) => file.endsWith('.md') && !['tutorial.md', 'nextjs.md', 'orms.md'].includes(file),
+    (file) => file.endsWith('.md') && !['tutorial.md', 'orms.md'].includes(file),
   )
   // One block shows a program before it moves from redlock, which is not installed.
   const blocks = ['README.md', ...pages.map((page) => `docs/${page}`)]
     .flatMap(codeBlocksIn)
     .filter(({ code }) => !code?.includes("from 'redlock'"))
+    .filter(({ location, extension }) => !(location.startsWith('docs/frameworks.md') && extension === 'ts'))
   expect(blocks).not.toEqual([])
   // Plain JavaScript has no annotations, and does not check every index.
   const options = { allowJs: true, checkJs: true, noImplicitAny: false, noUncheckedIndexedAccess: false }

@@ -22,9 +22,9 @@ const HOST_COUNT = 3
 
 const redis = new Redis(url)
 
-/** The provider of examples/nest-provider.ts. Without its hook, this process would not exit. */
+/** Without this hook, this process would not exit. */
 class ManagedHoldfast extends Holdfast {
-  async onApplicationShutdown(): Promise<void> {
+  async beforeApplicationShutdown(): Promise<void> {
     await this.close()
     redis.disconnect()
   }

@@ -74,13 +74,12 @@ async function run(program: Program, works: boolean): Promise<Awaited<ReturnType
 }
 
 const programs = codeBlocks.filter(isCompleteProgram)
-/** The programs to run here. ZooKeeper programs run with the ZooKeeper tests, and the tutorial, the Express server, Next.js and the ORMs have their own. */
+/** The programs to run here. ZooKeeper programs run with the ZooKeeper tests, and the tutorial, the frameworks and the ORMs have their own. */
 const onRedis = programs.filter(
   (program) =>
     !program.text.includes('zookeeper://') &&
-    !program.text.includes('app.listen(') &&
     !campaigns(program) &&
-    !/^docs\/(tutorial|nextjs|orms)\.md/.test(program.title),
+    !/^docs\/(tutorial|frameworks|orms)\.md/.test(program.title),
 )
 
 describe.concurrent('a complete program in the documentation', () => {
@@ -168,8 +167,8 @@ test('every documented code block that opens a connection is a complete program'
   ).toEqual([])
 })
 
-test('programs and examples close what they opened in a `finally`', () => {
-  const closes = /finally \{\n(?: {2,}.*\n)*? {2,}.*\.(close|stop|onApplicationShutdown)\(/
+test('programs and examples close what they opened in a `finally`, or in the shutdown hook of Nest', () => {
+  const closes = /(finally|beforeApplicationShutdown\(\)) \{\n(?: {2,}.*\n)*? {2,}.*\.(close|stop)\(/
   const open = [...programs.filter(opens), ...examples].filter(({ text }) => !closes.test(text))
   expect(open.map(({ title }) => title)).toEqual([])
 })

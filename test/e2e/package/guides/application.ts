@@ -19,6 +19,12 @@ export function codeBlocksOf(page: string): readonly string[] {
   return [...blocks].map(([, code = '']) => code)
 }
 
+/** Returns the `ts` blocks whose first line is a comment with a matching file name, by that name. */
+export function filesOf(page: string, names: RegExp): Readonly<Record<string, string>> {
+  const files = codeBlocksOf(page).map((code) => [code.slice(3, code.indexOf('\n')), code] as const)
+  return Object.fromEntries(files.filter(([name]) => names.test(name)))
+}
+
 /** Installs the packages on first use. They go into the cache, where the repository's tools do not walk through them. */
 async function ensurePackages(): Promise<string> {
   const lockFile = readFileSync(join(import.meta.dirname, 'package-lock.json'))

@@ -1,4 +1,4 @@
-/** Runs the files of docs/nextjs.md, as written, in Next.js and Hono, with their locks in PostgreSQL. */
+/** Runs the recipes of docs/frameworks.md for Next.js and Hono, as written, with their locks in PostgreSQL. */
 import { once } from 'node:events'
 import { createServer, type ServerResponse } from 'node:http'
 import { join } from 'node:path'
@@ -10,15 +10,12 @@ import { startPostgres } from '../../../support/databases/postgres.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'
 import { eventually, eventuallySlow } from '../../../support/eventually.js'
 import { freePort } from '../../../support/ports.js'
-import { Application, codeBlocksOf, SETUP_TIMEOUT_MS, type Program } from './application.js'
+import { Application, filesOf, SETUP_TIMEOUT_MS, type Program } from './application.js'
 
 const NEXT = '../node_modules/next/dist/bin/next'
 const SLOW_MS = 120_000
 
-/** The guide's files, by the name in their first line. */
-const GUIDE = Object.fromEntries(
-  codeBlocksOf('docs/nextjs.md').map((code) => [code.slice(3, code.indexOf('\n')), code]),
-)
+const GUIDE = filesOf('docs/frameworks.md', /^(lib|app|hono)\b/)
 
 /** What the guide leaves to its reader. Each function of the shop is a request that a test answers. */
 const OWN_FILES = {
@@ -49,6 +46,8 @@ const OWN_FILES = {
     import { serve } from '@hono/node-server'
     import { POST } from './app/api/probe/route'
     import { app } from './hono-app'
+    import { locks } from './lib/locks'
+    app.delete('/chats/:id', (c) => locks().lock('chat:' + c.req.param('id')).requestRelease().then(() => c.body(null, 204)))
     serve({ fetch: app.post('/probe', POST).fetch, hostname: '127.0.0.1', port: Number(process.env.PORT) })`,
   'next.config.mjs': `export default {
     turbopack: { root: import.meta.dirname + '/..' },

@@ -1,20 +1,29 @@
 /** Runs the code of docs/orms.md, as written, with each ORM. The programs in orms/ call it, and print what happened. */
-import { cpSync } from 'node:fs'
+import { cpSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { startMariadb } from '../../../support/databases/mysql.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
+import { root } from '../consumer.js'
 import { Application, codeBlocksOf, SETUP_TIMEOUT_MS } from './application.js'
 
 type Dialect = 'postgres' | 'mysql'
 
-const [deposit, prisma, drizzle, kysely, knex, fenced = '', migrate, ...others] = codeBlocksOf('docs/orms.md')
+// TypeORM and Sequelize are not installed, and the page does not call them tested.
+const blocks = codeBlocksOf('docs/orms.md').filter((code) => !/from '(typeorm|sequelize)'/.test(code))
+const [deposit, prisma, drizzle, kysely, knex, mikro, fenced = '', migrate, ...others] = blocks
 const IMPORTS = `
   import { accounts, db, knex, kysely, prisma } from './database.mjs'
-  import { computeInterest, holdfast } from './shared.mjs'`
+  import { Account, computeInterest, holdfast } from './shared.mjs'`
 
-const forEachOrm = (value: unknown) => ({ Prisma: value, Drizzle: value, Kysely: value, Knex: value })
+const forEachOrm = (value: unknown) => ({
+  Prisma: value,
+  Drizzle: value,
+  Kysely: value,
+  Knex: value,
+  MikroORM: value,
+})
 
 async function writeProject(app: Application, dialect: Dialect): Promise<void> {
   cpSync(join(import.meta.dirname, 'orms'), app.folder, { recursive: true })
@@ -26,9 +35,10 @@ async function writeProject(app: Application, dialect: Dialect): Promise<void> {
     'drizzle.ts': [drizzle],
     'kysely.ts': [kysely],
     'knex.ts': [knex],
+    'mikro.ts': [mikro],
     'migrate.ts': ["import { migrator } from './migrator.mjs'", migrate],
   }
-  for (const [file, blocks] of Object.entries(files)) app.write(file, [IMPORTS, ...blocks].join('\n'))
+  for (const [file, parts] of Object.entries(files)) app.write(file, [IMPORTS, ...parts].join('\n'))
   app.write(
     'schema.prisma',
     `generator client {
@@ -135,6 +145,17 @@ describe.each(['postgres', 'mysql'] as const)('with the dialect %s', (dialect) =
       'by_knex',
       'by_kysely',
     ])
+  })
+
+  test("MikroORM drops the lock table in a schema of its own, unless it has the page's setting", async () => {
+    const page = readFileSync(join(root, 'docs/orms.md'), 'utf8')
+    const [, option = '', schema] = /`schemaGenerator: \{ (\w+): \['(\w+)'\] \}`/.exec(page) ?? []
+    const update = (database: string, setting: object) =>
+      runOnEmptyDatabase(database, ['mikro-migrate.mjs', JSON.stringify(setting)])
+    expect(await update('seen', {})).toMatch(/drop table .*holdfast_locks/)
+    const statements = await update('ignored', { [option]: [schema] })
+    expect(statements).toContain('create table "accounts"')
+    expect(statements).not.toContain('drop')
   })
 
   test("Prisma's migrations accept the lock table in a schema of its own", async () => {

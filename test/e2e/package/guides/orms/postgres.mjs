@@ -1,4 +1,5 @@
 // The variables that docs/orms.md leaves to its reader, on PostgreSQL.
+import { MikroORM } from '@mikro-orm/postgresql'
 import { PrismaPg } from '@prisma/adapter-pg'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { integer, pgTable } from 'drizzle-orm/pg-core'
@@ -6,6 +7,7 @@ import createKnex from 'knex'
 import { Kysely, PostgresDialect } from 'kysely'
 import pg from 'pg'
 import { PrismaClient } from './generated/client.ts'
+import { Account } from './shared.mjs'
 
 const connectionString = process.env.DATABASE_URL
 export const pool = new pg.Pool({ connectionString })
@@ -18,3 +20,4 @@ export const accounts = pgTable('accounts', { id: integer().primaryKey(), balanc
 /** @type {Kysely<{ accounts: { id: number, balance: number } }>} */
 export const kysely = new Kysely({ dialect: new PostgresDialect({ pool }) })
 export const knex = createKnex({ client: 'pg', connection: connectionString })
+export const { em } = await MikroORM.init({ clientUrl: connectionString, entities: [Account] })

@@ -1,7 +1,14 @@
 // The variables of docs/orms.md that are the same on every database.
+import { defineEntity, p } from '@mikro-orm/core'
 import { connect } from 'holdfast'
 
 export const holdfast = await connect(process.env.DATABASE_URL ?? '', { table: 'locks.holdfast_locks' })
+
+export const Account = defineEntity({
+  name: 'Account',
+  tableName: 'accounts',
+  properties: { id: p.integer().primary(), balance: p.integer() },
+})
 
 /** A scenario sets `meanwhile` to act during the slow work. */
 export const slowWork = { meanwhile: async () => {} }

@@ -1,18 +1,30 @@
 // Runs the transactions of docs/orms.md, and prints what happened as JSON.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { SqlGuard } from 'holdfast'
-import { db, knex, kysely, prisma } from './database.mjs'
+import { db, em, knex, kysely, prisma } from './database.mjs'
 import * as withDrizzle from './drizzle.ts'
 import * as withKnex from './knex.ts'
 import * as withKysely from './kysely.ts'
+import * as withMikro from './mikro.ts'
 import * as withPrisma from './prisma.ts'
-import { holdfast, slowWork } from './shared.mjs'
+import { Account, holdfast, slowWork } from './shared.mjs'
 
 const ORMS = {
   Prisma: { ...withPrisma, client: prisma, transaction: (work) => prisma.$transaction(work) },
   Drizzle: { ...withDrizzle, client: db, transaction: (work) => db.transaction(work) },
   Kysely: { ...withKysely, client: kysely, transaction: (work) => kysely.transaction().execute(work) },
   Knex: { ...withKnex, client: knex, transaction: (work) => knex.transaction(work) },
+  MikroORM: {
+    ...withMikro,
+    client: em.fork(),
+    transaction: (work) => em.fork().transactional(work),
+    // The request has loaded the row before it takes the lock, as an authentication guard does.
+    async deposit(id, amount) {
+      const request = em.fork()
+      await request.findOneOrFail(Account, id)
+      await withMikro.deposit(request, id, amount)
+    },
+  },
 }
 const guard = new SqlGuard({ table: 'locks.holdfast_fence', dialect: process.argv[2] })
 

@@ -1,0 +1,123 @@
+/** Runs the Nest recipe of docs/frameworks.md, as written, in an application with MikroORM on PostgreSQL. */
+import { beforeAll, expect, test } from 'vitest'
+import { connect, type Holdfast } from '../../../../src/index.js'
+import { startPostgres } from '../../../support/databases/postgres.js'
+import { eventually } from '../../../support/eventually.js'
+import { freePort } from '../../../support/ports.js'
+import { Application, filesOf, SETUP_TIMEOUT_MS, type Program } from './application.js'
+
+const SLOW_MS = 120_000
+
+/** What the guide leaves to its reader. */
+const OWN_FILES = {
+  // The job lasts until the shutdown has begun and the test has called /finish.
+  'src/shop.ts': `
+    import { once } from 'node:events'
+    import { MikroORM } from '@mikro-orm/postgresql'
+    import { Injectable } from '@nestjs/common'
+    import { Holdfast, type Lease } from 'holdfast'
+    export const finish = Promise.withResolvers<void>()
+    @Injectable()
+    export class Shop {
+      constructor(private readonly orm: MikroORM, private readonly holdfast: Holdfast) {}
+      charge = async (id: string, _lease: Lease) => id + ' is paid'
+      async sendReport(signal: AbortSignal) {
+        console.log('job begins')
+        await once(this.holdfast.closing, 'abort')
+        console.log('connected:', await this.orm.isConnected())
+        await finish.promise
+        signal.throwIfAborted()
+      }
+    }`,
+  // Within one phase, Nest would shut LocksModule down after the ORM, because it is imported first.
+  'src/main.ts': `
+    import { MikroOrmModule } from '@mikro-orm/nestjs'
+    import { MikroORM, PostgreSqlDriver } from '@mikro-orm/postgresql'
+    import { Controller, Module, Post } from '@nestjs/common'
+    import { NestFactory } from '@nestjs/core'
+    import { ScheduleModule, SchedulerRegistry } from '@nestjs/schedule'
+    import { BillingController } from './billing.controller.js'
+    import { LocksModule } from './locks.module.js'
+    import { finish, Shop } from './shop.js'
+    @Controller()
+    class TestController {
+      constructor(private readonly registry: SchedulerRegistry) {}
+      @Post('tick') tick() { this.registry.getCronJobs().forEach((job) => job.fireOnTick()) }
+      @Post('finish') finish() { finish.resolve() }
+    }
+    const orm = { driver: PostgreSqlDriver, clientUrl: process.env.DATABASE_URL, discovery: { warnWhenNoEntities: false } }
+    @Module({
+      imports: [LocksModule, MikroOrmModule.forRoot(orm), ScheduleModule.forRoot()],
+      controllers: [BillingController, TestController],
+      providers: [Shop],
+    })
+    class AppModule {}
+    const app = await NestFactory.create(AppModule)
+    await app.get(MikroORM).connect()
+    await app.enableShutdownHooks().listen(Number(process.env.PORT), '127.0.0.1')
+    console.log('listening')`,
+  'tsconfig.json': JSON.stringify({
+    compilerOptions: {
+      strict: true,
+      target: 'esnext',
+      module: 'nodenext',
+      types: ['node'],
+      skipLibCheck: true,
+      experimentalDecorators: true,
+      emitDecoratorMetadata: true,
+    },
+  }),
+}
+
+let app: Application
+let holdfast: Holdfast
+let server: Program
+let port: number
+
+const untilPrinted = async (text: string): Promise<void> => {
+  await eventually(() => server.output.includes(text) || !server.running, `it prints ${text}`, SLOW_MS)
+  expect(server.output).toContain(text)
+}
+
+async function post(path: string): Promise<number> {
+  const response = await fetch(`http://127.0.0.1:${port}${path}`, { method: 'POST' })
+  await response.text()
+  return response.status
+}
+
+beforeAll(async () => {
+  app = await Application.create()
+  return () => app.remove()
+}, SETUP_TIMEOUT_MS)
+beforeAll(async () => {
+  const guide = filesOf('docs/frameworks.md', /\.(module|controller)\.ts$/)
+  for (const [file, code] of Object.entries({ ...guide, ...OWN_FILES })) app.write(file, code)
+  await app.run(['../node_modules/typescript/bin/tsc'])
+  const postgres = await startPostgres({ fast: true })
+  holdfast = await connect(postgres.url, { table: 'locks.holdfast_locks' })
+  port = await freePort()
+  server = app.start(['src/main.js'], { PORT: String(port), DATABASE_URL: postgres.url })
+  return async () => {
+    await server.kill()
+    await holdfast.close()
+    await postgres.stop()
+  }
+}, SETUP_TIMEOUT_MS)
+beforeAll(() => untilPrinted('listening'), SETUP_TIMEOUT_MS)
+
+test('a busy user gets 409, while another pays', async () => {
+  await using _lease = await holdfast.lock('user:1').acquire()
+  expect(await Promise.all([post('/users/1/pay'), post('/users/2/pay')])).toEqual([409, 201])
+})
+
+test('on SIGTERM, a running job keeps its database and succeeds, and new payments get 503', async () => {
+  await post('/tick')
+  await untilPrinted('job begins')
+  server.signal('SIGTERM')
+  await untilPrinted('connected:')
+  expect(server.output).toContain('connected: true')
+  expect(await post('/users/2/pay')).toBe(503)
+  await post('/finish')
+  await server.ended
+  expect(await holdfast.jobs()).toMatchObject([{ name: 'report', outcome: 'succeeded' }])
+})
