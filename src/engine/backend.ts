@@ -30,7 +30,7 @@ type TraitKey =
   | 'watchesOnlyExisting'
   | 'seesProcesses'
   | 'ordered'
-  | 'queuesWaiters'
+  | 'hasWaitlists'
   | 'database'
   | 'checkName'
   | 'checkObject'

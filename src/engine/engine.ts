@@ -75,7 +75,7 @@ export interface Topic {
    * subscription then covers both that channel and the lock's shared channel.
    */
   readonly owner?: string
-  /** An instance's id in [the lock's queue](./model/queue.ts). The subscription then covers only its own channel. */
+  /** An instance's id in [the lock's waitlist](./model/waitlist.ts). The subscription then covers only its own channel. */
   readonly waiter?: string
 }
 
@@ -173,8 +173,8 @@ export interface Engine {
   readonly seesProcesses?: boolean | undefined
   /** Set if the engine serves waiters in order of arrival, so that even a reader does not overtake a waiting writer. */
   readonly ordered?: true | undefined
-  /** Set if the waiters for an exclusive lock use [a queue](./model/queue.ts). */
-  readonly queuesWaiters?: boolean | undefined
+  /** Set if the waiters for an exclusive lock use [a waitlist](./model/waitlist.ts). */
+  readonly hasWaitlists?: boolean | undefined
   /**
    * The maximum number of locks that one `multi` operation may cover. An engine sets it if a larger operation
    * would exceed the command timeout.

@@ -13,7 +13,7 @@ import type { MultiOperation, MultiReplies } from './operations/multi.js'
 import type { MutexOperation, MutexReplies } from './operations/mutex.js'
 import type { PermitsOperation, PermitsReplies } from './operations/permits.js'
 import type { PresenceOperation, PresenceReplies } from './operations/presence.js'
-import type { QueueReplies, QueueUpdate } from './operations/queue.js'
+import type { WaitlistReplies, WaitlistUpdate } from './operations/waitlist.js'
 import type { ReadWriteOperation, ReadWriteReplies } from './operations/read-write.js'
 import type { ReservationReplies, ReservationSet } from './operations/reservation.js'
 import type { SemaphoreOperation, SemaphoreReplies } from './operations/semaphore.js'
@@ -31,7 +31,7 @@ export type * from './operations/multi.js'
 export type * from './operations/mutex.js'
 export type * from './operations/permits.js'
 export type * from './operations/presence.js'
-export type * from './operations/queue.js'
+export type * from './operations/waitlist.js'
 export type * from './operations/read-write.js'
 export type * from './operations/reservation.js'
 export type * from './operations/semaphore.js'
@@ -51,7 +51,7 @@ export type Operation =
   | LockOperation
   | ReadWriteOperation
   | ReservationSet
-  | QueueUpdate
+  | WaitlistUpdate
   | MutexOperation
   | FairOperation
   | FencedOperation
@@ -72,7 +72,7 @@ export interface Replies
     LockReplies,
     ReadWriteReplies,
     ReservationReplies,
-    QueueReplies,
+    WaitlistReplies,
     MutexReplies,
     FairReplies,
     FencedReplies,

@@ -211,7 +211,7 @@ class FlightLock extends PlainLeaseLock {
       options,
       customWait,
       // Every process must wake at a release, to look for the result.
-      ignoresQueue: true as const,
+      ignoresWaitlist: true as const,
       callerPath: runtime.scope.current,
     }
     try {

@@ -121,7 +121,7 @@ export class RunStarter {
       reentrant: false,
       callerPath: runtime.scope.current,
       customWait,
-      ignoresQueue: true as const,
+      ignoresWaitlist: true as const,
     }
     return acquire(runtime, request, (result) => result)
   }

@@ -79,7 +79,7 @@ class DeferredEngine implements Engine, Record<Exclude<keyof Engine, 'lockTable'
   readonly sessionBound: Engine['sessionBound']
   readonly watchesOnlyExisting: Engine['watchesOnlyExisting']
   readonly ordered: Engine['ordered']
-  readonly queuesWaiters: Engine['queuesWaiters']
+  readonly hasWaitlists: Engine['hasWaitlists']
   readonly database: Engine['database']
   readonly lockTable?: () => Promise<LockTable | undefined>
   /** Set on connecting. Only a lease can ask for it. */
@@ -106,7 +106,7 @@ class DeferredEngine implements Engine, Record<Exclude<keyof Engine, 'lockTable'
     this.sessionBound = traits.sessionBound
     this.watchesOnlyExisting = traits.watchesOnlyExisting
     this.ordered = traits.ordered
-    this.queuesWaiters = traits.queuesWaiters
+    this.hasWaitlists = traits.hasWaitlists
     this.database = traits.database
     if (traits.hasLockTable === true)
       this.lockTable = async () => await (await this.#connectInTime()).lockTable?.()

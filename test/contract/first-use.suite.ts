@@ -57,7 +57,7 @@ function traitsOf(holdfast: Holdfast): object {
     watchesOnlyExisting,
     ordered,
     database,
-    queuesWaiters: engine.queuesWaiters === true,
+    hasWaitlists: engine.hasWaitlists === true,
   }
   return { ...traits, store: engine.name.split(' ')[0] }
 }

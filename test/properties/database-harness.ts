@@ -1,11 +1,12 @@
 /** Runs a history against both the SQL engine on a real database and the model. */
 import { newDelivery, type WakeNotification } from '../../src/engine/engine.js'
 import { withoutExpired, FREE, type KeyState } from '../../src/engine/model/state.js'
+import { updateAfter } from '../../src/engine/model/waitlist.js'
 import type { EngineDriver } from '../../src/stores/sql/sqlite-driver.js'
 import { sqlDriverOf } from '../../src/stores/sql/clients/detect.js'
-import { decode, decodeQueue, encode } from '../../src/stores/sql/rows/codec.js'
+import { decode, decodeWaitlist, encode } from '../../src/stores/sql/rows/codec.js'
 import { Connections } from '../../src/stores/sql/connections/connections.js'
-import { newVersion, queueIdOf, rowIdOf, escapeName } from '../../src/stores/sql/dialects/names.js'
+import { newVersion, waitlistIdOf, rowIdOf, escapeName } from '../../src/stores/sql/dialects/names.js'
 import { SqlEngine } from '../../src/stores/sql/engine.js'
 import { Heartbeat } from '../../src/stores/sql/notifications/heartbeat.js'
 import { Table } from '../../src/stores/sql/table.js'
@@ -182,7 +183,13 @@ export class DatabaseHarness implements AsyncDisposable {
         if ('request' in act)
           return this.#inNewProcess((engine) => engine.execute(act, newDelivery()), listen)
         const owner = 'owner' in act ? act.owner : ''
-        return this.#engines[/[02468]$/.test(owner) ? 1 : 0].execute(act, newDelivery())
+        const engine = this.#engines[/[02468]$/.test(owner) ? 1 : 0]
+        const reply = engine.execute(act, newDelivery())
+        const update = 'joins' in act ? updateAfter(act, 'granted') : undefined
+        // A grant does not wait for its update of the waitlist, but the next update does. This one changes nothing.
+        return update === undefined
+          ? reply
+          : reply.finally(() => engine.execute({ ...update, waiter: 'e' }, newDelivery()))
       }
     }
   }
@@ -209,7 +216,7 @@ export class DatabaseHarness implements AsyncDisposable {
   async #updateRow(name: string, update: (nowMs: number) => Partial<KeyState>): Promise<null> {
     const { state, nowMs, version } = await this.#read(name)
     const row = { id: rowIdOf(name), name: escapeName(name), version: newVersion() }
-    const cells = encode({ ...state, queue: undefined, ...update(nowMs) })
+    const cells = encode({ ...state, waitlist: undefined, ...update(nowMs) })
     const isWritten = await writeRow(this.#table, { ...row, ...cells }, version)
     if (!isWritten) throw new Error('The row was modified concurrently')
     return null
@@ -217,11 +224,11 @@ export class DatabaseHarness implements AsyncDisposable {
 
   async #read(name: string): Promise<{ state: KeyState; nowMs: number; version: number | undefined }> {
     const id = rowIdOf(name)
-    const { nowMs, rows } = await this.#table.readRows([id, queueIdOf(id)])
+    const { nowMs, rows } = await this.#table.readRows([id, waitlistIdOf(id)])
     const row = rows.get(id)
-    const queue = decodeQueue(rows.get(queueIdOf(id))?.doc ?? '')
+    const waitlist = decodeWaitlist(rows.get(waitlistIdOf(id))?.doc ?? '')
     return {
-      state: withoutExpired({ ...(row === undefined ? FREE : decode(row)), queue }, nowMs),
+      state: withoutExpired({ ...(row === undefined ? FREE : decode(row)), waitlist }, nowMs),
       nowMs,
       version: row?.version,
     }
@@ -240,10 +247,10 @@ export class DatabaseHarness implements AsyncDisposable {
 
 /**
  * Joins consecutive operations into steps. A renewal ends its step, because the engine applies renewals last. An update
- * of a queue is a step of its own, because it does not wait for the operations on its lock.
+ * of a waitlist is a step of its own, because it does not wait for the operations on its lock.
  */
 function stepsOf(actions: readonly Action[]): Action[][] {
-  const isOperation = ({ op }: Action) => op !== 'time' && op !== 'queue.update' && !op.startsWith('other.')
+  const isOperation = (act: Action) => !/^(time$|waitlist\.|other\.)/.test(act.op) && !('joins' in act)
   const steps: Action[][] = []
   for (const act of actions) {
     const step = steps.at(-1)

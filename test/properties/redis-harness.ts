@@ -6,6 +6,7 @@ import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { MemoryStore } from '../../src/stores/memory/store.js'
 import type { KeyState, Reservation } from '../../src/engine/model/state.js'
 import { encodeTick } from '../../src/engine/model/tick.js'
+import { updateAfter } from '../../src/engine/model/waitlist.js'
 import type { Operation, Replies } from '../../src/engine/operations.js'
 import { RedisEngine } from '../../src/stores/redis/engine.js'
 import type { ScriptMutation } from './script-mutation.js'
@@ -231,8 +232,14 @@ export class Model {
       case 'other.persist':
         this.#write(act.name, { expiresAtMs: Infinity })
         return null
-      default:
-        return this.#engine.execute(act, newDelivery())
+      default: {
+        const reply = await this.#engine.execute(act, newDelivery())
+        const update = 'joins' in act && 'outcome' in reply ? updateAfter(act, reply.outcome) : undefined
+        return {
+          ...reply,
+          ...(update && { ahead: (await this.#engine.execute(update, newDelivery())).ahead }),
+        }
+      }
     }
   }
 
@@ -354,5 +361,7 @@ export function rounded(ttlMs: number, slackMs: number): number {
 /** Returns the reply with its `ttlMs` rounded as by `rounded`. */
 export function normalizeReply(reply: unknown, slackMs: number): unknown {
   const { ttlMs, ...rest } = { ...(reply as Partial<Replies[Operation['op']]> & { readonly ttlMs?: number }) }
+  // An engine may omit the rank of a waiter that has nobody ahead.
+  if ('ahead' in rest && !rest.ahead) delete rest.ahead
   return ttlMs === undefined ? rest : { ...rest, ttlMs: rounded(ttlMs, slackMs) }
 }

@@ -1,8 +1,8 @@
-/** Several instances that wait for one lock on a real server, and the queue that the server keeps of them. */
+/** Several instances that wait for one lock on a real server, and the waitlist that the server keeps of them. */
 import { expect } from 'vitest'
 import type { ExclusiveLock } from '../../src/index.js'
-import { queueKey } from '../../src/stores/redis/names.js'
-import { queueIdOf, rowIdOf } from '../../src/stores/sql/dialects/names.js'
+import { waitlistKey } from '../../src/stores/redis/names.js'
+import { waitlistIdOf, rowIdOf } from '../../src/stores/sql/dialects/names.js'
 import { systemClock, type Clock } from '../../src/util/clock.js'
 import { CriticalSection } from '../faults/databases/critical-section.js'
 import type { SqlConnection } from '../faults/databases/fixture.js'
@@ -20,25 +20,25 @@ export const SLOW_CLOCK: Clock = {
   setTimer: (callback, delayMs, keepAlive) => systemClock.setTimer(callback, delayMs * SLOWDOWN, keepAlive),
 }
 
-/** Resolves to the waiters in a queue, or to undefined if its key or row does not exist. */
-export type ReadQueue = () => Promise<readonly string[] | undefined>
+/** Resolves to the waiters in a waitlist, or to undefined if its key or row does not exist. */
+export type ReadWaitlist = () => Promise<readonly string[] | undefined>
 
-/** Reads a queue on Redis. */
-export async function queueInKey(
+/** Reads a waitlist on Redis. */
+export async function waitlistInKey(
   server: Pick<RedisServer, 'send'>,
   family: 'lock' | 'mutex',
   name: string,
-): ReturnType<ReadQueue> {
-  const key = queueKey(family, name)
+): ReturnType<ReadWaitlist> {
+  const key = waitlistKey(family, name)
   return waitersIn(await (family === 'lock' ? server.send('HGET', key, 'waiters') : server.send('GET', key)))
 }
 
-/** Reads a queue on PostgreSQL. */
-export async function queueInRow(
+/** Reads a waitlist on PostgreSQL. */
+export async function waitlistInRow(
   connection: Pick<SqlConnection, 'query'>,
   name: string,
-): ReturnType<ReadQueue> {
-  const query = `SELECT doc FROM holdfast_locks WHERE id = '\\x${queueIdOf(rowIdOf(name))}'`
+): ReturnType<ReadWaitlist> {
+  const query = `SELECT doc FROM holdfast_locks WHERE id = '\\x${waitlistIdOf(rowIdOf(name))}'`
   return waitersIn((await connection.query(query))[0]?.[0])
 }
 
@@ -47,16 +47,16 @@ function waitersIn(text: unknown): readonly string[] | undefined {
 }
 
 /**
- * Acquires the first lock, and lets the others join its queue one by one. Each lock needs its own instance.
+ * Acquires the first lock, and lets the others join its waitlist one by one. Each lock needs its own instance.
  * `serve` makes the holder release and ask again at once, and resolves to the indexes in the order of their turns.
  */
 export async function queueUp(
   locks: readonly ExclusiveLock[],
-  readQueue: ReadQueue,
+  readWaitlist: ReadWaitlist,
 ): Promise<{ readonly serve: () => Promise<readonly number[]> }> {
   const [section, order, turns] = [new CriticalSection(), [] as number[], [] as unknown[]]
   const untilLength = (length: number) =>
-    eventually(async () => ((await readQueue())?.length ?? 0) === length, `${length} waiters are queued`)
+    eventually(async () => ((await readWaitlist())?.length ?? 0) === length, `${length} waiters are queued`)
   const takeTurn = (i: number) => {
     const turn = locks[i]?.using(PATIENT, () => (order.push(i), section.work()))
     // `serve` reports a failure. If the test fails before that, closing the instances rejects the calls.
@@ -82,8 +82,8 @@ export async function queueUp(
 /** Asserts that the waiters are served in their order of arrival, and before the holder gets another turn. */
 export async function expectServedInOrder(
   locks: readonly ExclusiveLock[],
-  readQueue: ReadQueue,
+  readWaitlist: ReadWaitlist,
 ): Promise<void> {
-  const { serve } = await queueUp(locks, readQueue)
+  const { serve } = await queueUp(locks, readWaitlist)
   expect(await serve()).toEqual([...[...locks.keys()].slice(1), 0])
 }

@@ -19,7 +19,7 @@ const DEFAULT_TESTS = {
     'test/unit/{diagnostics,errors,holdfast}-*.test.ts',
     'test/contract/memory.test.ts',
     'test/faults/**/*.test.ts',
-    'test/sim/fairness/queue.test.ts',
+    'test/sim/fairness/waitlist.test.ts',
   ],
   exclude: [
     '**/*.deep.test.ts',

@@ -43,6 +43,7 @@ import {
   type ReadWriteValue,
   type Transition,
 } from './state.js'
+import { isBlockedByWaitlist } from './waitlist.js'
 
 const WRONG_TYPE: WrongTypeReply = { outcome: 'wrongType' }
 const WAKE_ALL = { hint: 'all' } as const
@@ -220,7 +221,11 @@ export function writeAcquire(
   if (state.tombstones.has(writer)) return withoutWake(state, { outcome: 'dead' })
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   if (value !== undefined) return withoutWake(state, busyReply(state, value, nowMs))
-  if (isBlockedByReservation(state, operation, FREE_LOCK_AVAILABILITY)) return withoutWake(state, RESERVED)
+  if (
+    isBlockedByReservation(state, operation, FREE_LOCK_AVAILABILITY) ||
+    isBlockedByWaitlist(state, operation)
+  )
+    return withoutWake(state, RESERVED)
   const acquiredState = { ...state, value: writeLockValue(writer), expiresAtMs: nowMs + leaseMs }
   return { state: acquiredState, reply: { outcome: 'granted' }, wake: false }
 }

@@ -46,7 +46,7 @@ export interface KeyState {
   readonly permits?: ReadonlyMap<string, number>
   /** The reservation by which a long-waiting caller keeps later callers from acquiring first. */
   readonly reservation?: Reservation | undefined
-  readonly queue?: WaiterQueue | undefined
+  readonly waitlist?: Waitlist | undefined
   /** Maps each entry that [ends with its process](../../stores/sql/process-bound.ts) to that process. May list past entries. */
   readonly processes?: ReadonlyMap<string, string>
 }
@@ -67,9 +67,11 @@ export interface Reservation {
   readonly endMs: number
 }
 
-/** The instances that wait for an exclusive lock, the longest wait first. See [queue.ts](./queue.ts). */
-export interface WaiterQueue {
+/** The instances that wait for an exclusive lock, the longest wait first. See [waitlist.ts](./waitlist.ts). */
+export interface Waitlist {
   readonly entries: readonly { readonly waiter: string; readonly sinceMs: number }[]
+  /** Whether the store has woken the first waiter, and awaits its attempt. */
+  readonly isAsked: boolean
   readonly endMs: number
 }
 
@@ -172,7 +174,7 @@ export const FREE: KeyState = { value: undefined, expiresAtMs: Infinity, tombsto
 export function isEmpty(state: KeyState): boolean {
   const hasEntries = [state.tombstones, state.permits, state.holds].some((map) => (map?.size ?? 0) > 0)
   const hasRecords =
-    state.requests?.empty === false || (state.round ?? state.reservation ?? state.queue) !== undefined
+    state.requests?.empty === false || (state.round ?? state.reservation ?? state.waitlist) !== undefined
   return (
     state.value === undefined &&
     !hasEntries &&
@@ -187,7 +189,7 @@ export function isEmpty(state: KeyState): boolean {
  * queue entries are kept, because their own models remove them.
  */
 export function withoutExpired(storedState: KeyState, nowMs: number): KeyState {
-  const state = withLiveQueue(withLiveReservation(storedState, nowMs), nowMs)
+  const state = withLiveWaitlist(withLiveReservation(storedState, nowMs), nowMs)
   const isValueExpired = state.value !== undefined && state.expiresAtMs <= nowMs
   const tombstones = state.tombstones
   const hasExpiredTombstone = [...tombstones].some(([, endMs]) => endMs <= nowMs)
@@ -220,8 +222,10 @@ function withLiveReservation(state: KeyState, nowMs: number): KeyState {
   return reservation === undefined || reservation.endMs > nowMs ? state : { ...state, reservation: undefined }
 }
 
-function withLiveQueue(state: KeyState, nowMs: number): KeyState {
-  return state.queue === undefined || state.queue.endMs > nowMs ? state : { ...state, queue: undefined }
+function withLiveWaitlist(state: KeyState, nowMs: number): KeyState {
+  return state.waitlist === undefined || state.waitlist.endMs > nowMs
+    ? state
+    : { ...state, waitlist: undefined }
 }
 
 function liveHolds(holds: KeyState['holds'], nowMs: number): KeyState['holds'] {

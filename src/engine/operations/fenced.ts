@@ -3,10 +3,10 @@
  * the `lock.*` operations for everything that involves no token.
  */
 import type { AcquireReply, GrantedReply, HandOffRequest, HandOffReply, Reservable } from './common.js'
-import type { Queueable } from './queue.js'
+import type { Waitlisted } from './waitlist.js'
 
 /** Acquires a fenced lock. `count` is the resulting hold count: 1 for a new owner, more for a re-entry. */
-export interface FencedAcquire extends Reservable, Queueable {
+export interface FencedAcquire extends Reservable, Waitlisted {
   readonly op: 'fenced.acquire'
   readonly name: string
   readonly owner: string

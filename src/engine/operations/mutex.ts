@@ -11,10 +11,10 @@ import type {
   RenewReply,
   Reservable,
 } from './common.js'
-import type { Queueable } from './queue.js'
+import type { Waitlisted } from './waitlist.js'
 
 /** Acquires a mutex for a new owner. */
-export interface MutexAcquire extends Reservable, Queueable {
+export interface MutexAcquire extends Reservable, Waitlisted {
   readonly op: 'mutex.acquire'
   readonly name: string
   readonly owner: string

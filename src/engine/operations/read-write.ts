@@ -16,6 +16,7 @@ import type {
   Reservable,
 } from './common.js'
 import type { LowerHoldCountRequest } from './lock.js'
+import type { Waitlisted } from './waitlist.js'
 
 /** Acquires the lock for reading. `count` is the resulting hold count: 1 for a new owner, more for a re-entry. */
 export interface ReadAcquire extends Reservable {
@@ -37,7 +38,7 @@ export interface ReadAcquire extends Reservable {
 }
 
 /** Acquires the lock for writing. `count` is the resulting hold count: 1 for a new owner, more for a re-entry. */
-export interface WriteAcquire extends Reservable {
+export interface WriteAcquire extends Reservable, Waitlisted {
   readonly op: 'write.acquire'
   readonly name: string
   readonly owner: string

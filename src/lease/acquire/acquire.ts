@@ -71,7 +71,7 @@ function createCall(runtime: LockRuntime, request: AcquireRequest): LockCall {
         nested || request.parentChecksNesting === true ? undefined : findBlockingLease(runtime, request),
       permits: request.permits,
       backoff: request.backoff,
-      usesQueue: !nested && usesQueue(runtime, request),
+      usesWaitlist: !nested && usesWaitlist(runtime, request),
     })
     publishStart(runtime, call)
     return call
@@ -86,16 +86,16 @@ function createCall(runtime: LockRuntime, request: AcquireRequest): LockCall {
 }
 
 /**
- * A very short wait may have no time for a second attempt, so it ignores the queue. So do the members of a group,
- * because their places in several queues could block each other.
+ * A very short wait may have no time for a second attempt, so it ignores the waitlist. So do the members of a group,
+ * because their places in several waitlists could block each other.
  */
-function usesQueue(
+function usesWaitlist(
   { commands }: LockRuntime,
-  { target, options, subCall, ignoresQueue }: AcquireRequest,
+  { target, options, subCall, ignoresWaitlist }: AcquireRequest,
 ): boolean {
-  if (options.waitTimeMs <= FIRST_ATTEMPT_TIMEOUT_MS || subCall !== undefined || ignoresQueue === true)
+  if (options.waitTimeMs <= FIRST_ATTEMPT_TIMEOUT_MS || subCall !== undefined || ignoresWaitlist === true)
     return false
-  return commands.engine.queuesWaiters === true && typeOf(target).queueFamily !== undefined
+  return commands.engine.hasWaitlists === true && typeOf(target).waitlistFamily !== undefined
 }
 
 /** Whether the call can take the fast path: an exclusive lock that no other local caller is acquiring. */
@@ -117,7 +117,7 @@ function canUseFastPath(
  */
 function finishCall(runtime: LockRuntime, call: LockCall, { subCall }: AcquireRequest): void {
   runtime.finish(call)
-  if (!call.outcomeUnknown && !call.queued) return
+  if (!call.outcomeUnknown && !call.isInEngineQueue) return
   const runUndo = (): void => {
     undoAttempts(runtime, call, { leaseMs: leaseMsOf(runtime, call), sure: !call.outcomeUnknown })
   }

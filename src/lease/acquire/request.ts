@@ -44,8 +44,8 @@ export interface AcquireRequest extends NestableLock {
    * `waitTime` is 0.
    */
   readonly customWait?: ((runtime: LockRuntime, call: LockCall) => Promise<HeldLease | Busy>) | undefined
-  /** Set if `customWait` must not wait for its turn in the lock's queue. */
-  readonly ignoresQueue?: true
+  /** Set if `customWait` must not wait for its turn in the lock's waitlist. */
+  readonly ignoresWaitlist?: true
   /** Set if this call acquires one member of a multi-lock or quorum lock. */
   readonly subCall?: SubCall | undefined
   /**

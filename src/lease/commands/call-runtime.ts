@@ -12,7 +12,7 @@ export interface CallRuntime {
   readonly commands: Commands
   /** The ID of this `Holdfast` instance. Every owner ID from `newOwner` starts with it. */
   readonly clientId: string
-  /** The instance's ID in the queues of locks: 16 digits of `clientId`, which fit into a channel's name. */
+  /** The instance's ID in the waitlists of locks: 16 digits of `clientId`, which fit into a channel's name. */
   readonly waiterId: string
   /** Whether `close` was called. */
   readonly closing: boolean

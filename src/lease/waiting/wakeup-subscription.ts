@@ -29,7 +29,7 @@ export class WakeupSubscription {
   readonly #config: WakeupSubscriptionConfig
   #topic: Topic | undefined
   #subscription: Subscription | undefined
-  #live = false
+  #state: 'opening' | 'live' | 'down' = 'down'
 
   constructor(config: WakeupSubscriptionConfig) {
     this.#config = config
@@ -38,12 +38,17 @@ export class WakeupSubscription {
 
   /** Whether the subscription is delivering messages. */
   get live(): boolean {
-    return this.#live
+    return this.#state === 'live'
+  }
+
+  /** Whether the subscription has been requested, and the server has neither confirmed nor refused it. */
+  get isOpening(): boolean {
+    return this.#state === 'opening'
   }
 
   /** Whether the subscription is live, and notices every change. See {@link Subscription.readsStore}. */
   get readsStore(): boolean {
-    return this.#live && this.#subscription?.readsStore === true
+    return this.live && this.#subscription?.readsStore === true
   }
 
   /** Whether the instance is still opening its first subscriber connection, and has lost a race in the meantime. */
@@ -68,12 +73,14 @@ export class WakeupSubscription {
     const { pubSub, displayName, about } = this.#config
     const subscription = pubSub.subscribe(topic, this.#onNotification)
     this.#subscription = subscription
+    this.#state = 'opening'
     // A silent subscription stands for polling, and has no connection to wait for.
     if (!firstConnections.has(pubSub))
       firstConnections.set(pubSub, subscription.silent ? 'settled' : 'pending')
     void subscription.live.then((live) => {
       if (live || this.#subscription === subscription) firstConnections.set(pubSub, 'settled')
       if (this.#subscription !== subscription) return
+      if (this.isOpening) this.#state = 'down'
       if (live) this.#onNotification('resync')
       else if (subscription.silent !== true)
         diagnose(
@@ -114,18 +121,18 @@ export class WakeupSubscription {
   async countOtherSubscribers(): Promise<number | undefined> {
     const subscriberCount =
       this.#topic === undefined ? undefined : await this.#config.pubSub.subscriberCount?.(this.#topic)
-    return subscriberCount === undefined ? undefined : Math.max(0, subscriberCount - (this.#live ? 1 : 0))
+    return subscriberCount === undefined ? undefined : Math.max(0, subscriberCount - (this.live ? 1 : 0))
   }
 
   /** Closes the subscription. A later `subscribe` opens a new one. */
   unsubscribe(): void {
     this.#subscription?.close()
     this.#subscription = undefined
-    this.#live = false
+    this.#state = 'down'
   }
 
   readonly #onNotification = (notification: WakeNotification): void => {
-    this.#live = notification !== 'down'
+    this.#state = notification === 'down' ? 'down' : 'live'
     this.#config.onNotification(notification)
   }
 }

@@ -23,7 +23,8 @@ import { FirstLoginGuard } from './first-login.js'
 import { fairHandlers } from './handlers/fair.js'
 import { fencedHandlers } from './handlers/fenced.js'
 import { latchHandlers } from './handlers/latch.js'
-import { lockHandlers, queueHandlers, reservationHandlers, spinHandlers } from './handlers/lock.js'
+import { lockHandlers, reservationHandlers, spinHandlers } from './handlers/lock.js'
+import { waitlistHandlers } from './handlers/waitlist.js'
 import { multiHandlers } from './handlers/multi.js'
 import { mutexHandlers } from './handlers/mutex.js'
 import { permitsHandlers } from './handlers/permits.js'
@@ -77,7 +78,7 @@ const DEFAULT_COMMAND_TIMEOUT_MS = 3_000
 const HANDLERS: Handlers<Operation, [ScriptRunner, Delivery], true> = {
   ...lockHandlers,
   ...reservationHandlers,
-  ...queueHandlers,
+  ...waitlistHandlers,
   ...readWriteHandlers,
   ...mutexHandlers,
   ...semaphoreHandlers,
@@ -119,7 +120,7 @@ export class RedisEngine implements Engine {
   readonly name: string
   readonly keyPrefix: string
   readonly remote = true
-  readonly queuesWaiters: boolean
+  readonly hasWaitlists: boolean
   readonly #adapter: ClientAdapter
   readonly #firstLoginGuard: FirstLoginGuard
   readonly #router: ScriptRouter
@@ -164,7 +165,7 @@ export class RedisEngine implements Engine {
       this.#grantRunner = new ScriptSender(router, grants)
     }
     const { subscriber } = options
-    this.queuesWaiters = subscriber !== undefined
+    this.hasWaitlists = subscriber !== undefined
     if (subscriber !== undefined)
       this.#subscriptions = new Subscriptions((events) => subscriber(events, router.sharded === true), clock)
   }

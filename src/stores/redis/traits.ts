@@ -22,7 +22,7 @@ export function redisTraits(address: RedisAddress, { subscriber }: ResolvedHoldf
     name: 'redis',
     remote: true,
     staysAliveForWork: true,
-    queuesWaiters: subscriber !== 'off',
+    hasWaitlists: subscriber !== 'off',
     database: address.database,
     checkName: isCluster ? checkClusterName : ignore,
     checkWatch: isCluster ? checkClusterWatch : ignore,

@@ -25,7 +25,7 @@ export function sqlTraits(
     unrefsConnections: true,
     // An engine that turns out not to see processes ignores a request to bind a hold to one.
     seesProcesses: address.store === 'sqlite',
-    queuesWaiters: address.store === 'postgres' && subscriber !== 'off',
+    hasWaitlists: address.store === 'postgres' && subscriber !== 'off',
     hasLockTable: true,
     checkName: () => undefined,
     checkWatch: rejectWatch,

@@ -124,7 +124,7 @@ export class PeerFairLock {
     this.#refusal = reentrant ? '' : 'NON_REENTRANT_REACQUIRE'
   }
 
-  get queueKey(): string {
+  get waitlistKey(): string {
     return prefixed('redisson_lock_queue', this.name)
   }
 
@@ -156,7 +156,7 @@ export class PeerFairLock {
 
   /** Removes the owner from the queue, as Redisson does when a waiter gives up. */
   async acquireFailed(waitMs: number = FAIR_WAIT_MS): Promise<void> {
-    const keys = [this.queueKey, this.deadlinesKey]
+    const keys = [this.waitlistKey, this.deadlinesKey]
     await run(this.#raw, { script: ACQUIRE_FAILED, keys, args: [this.owner, waitMs] })
   }
 
@@ -179,7 +179,7 @@ export class PeerFairLock {
 
   /** Returns the waiting owners, head of the queue first. */
   async queue(): Promise<readonly string[]> {
-    return texts(await this.#raw.command('LRANGE', this.queueKey, 0, -1))
+    return texts(await this.#raw.command('LRANGE', this.waitlistKey, 0, -1))
   }
 
   async deadlineOf(owner: string = this.owner): Promise<number | undefined> {
@@ -191,7 +191,7 @@ export class PeerFairLock {
   }
 
   get #keys(): readonly string[] {
-    return [this.name, this.queueKey, this.deadlinesKey]
+    return [this.name, this.waitlistKey, this.deadlinesKey]
   }
 
   async #enter(

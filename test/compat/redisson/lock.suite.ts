@@ -2,7 +2,7 @@
 import { describe, expect } from 'vitest'
 import { CriticalSection } from '../../faults/databases/critical-section.js'
 import { eventually } from '../../support/eventually.js'
-import { queueInKey } from '../../support/fleet.js'
+import { waitlistInKey } from '../../support/fleet.js'
 import { exclusiveSuite, both, javaLock, type LockKind } from './exclusive.suite.js'
 import { JavaLock, reference } from './support/java-objects.js'
 import { JavaError } from './support/java-peer.js'
@@ -61,9 +61,9 @@ function turns(fixture: RedissonFixture): void {
       ]
       const counts = takeTurns.map(() => 0)
       let hasQueued = false
-      const readQueue = () => queueInKey(fixture.resources.server, 'lock', scope.name)
+      const readWaitlist = () => waitlistInKey(fixture.resources.server, 'lock', scope.name)
       const watch = async () => {
-        await eventually(async () => ((await readQueue())?.length ?? 0) > 1, 'the instances have queued')
+        await eventually(async () => ((await readWaitlist())?.length ?? 0) > 1, 'the instances have queued')
         counts.fill(0)
         hasQueued = true
       }
@@ -75,7 +75,7 @@ function turns(fixture: RedissonFixture): void {
         }
       })
       await Promise.all([watch().finally(() => (hasQueued = true)), ...loops])
-      await eventually(async () => (await readQueue()) === undefined, 'the queue is empty')
+      await eventually(async () => (await readWaitlist()) === undefined, 'the queue is empty')
     },
   )
 }

@@ -8,7 +8,7 @@ import pg from 'pg'
 import { assert, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { ExclusiveLock, Holdfast, LockInUse, SqlQuery } from '../../../src/index.js'
 import { releasesSince } from '../../../tools/test/release.mjs'
-import { expectServedInOrder, SLOW_CLOCK } from '../../support/fleet.js'
+import { CriticalSection } from '../../faults/databases/critical-section.js'
 import { engineOf, libraryOf, CURRENT, type Library } from './libraries.js'
 import { pauseSuite } from './pause.suite.js'
 import { runRecordSuite } from './run-record.suite.js'
@@ -34,10 +34,10 @@ const LOCKS: Readonly<Record<string, (holdfast: Holdfast, name: string) => Exclu
 const MISSING: Readonly<Record<Store['kind'], readonly string[]>> = {
   redis: ['SQL guard'],
   postgres: ['watch', 'guarded value'],
-  mysql: ['queue', 'watch', 'guarded value'],
-  sqlite: ['queue', 'watch', 'guarded value', 'SQL guard'],
+  mysql: ['waitlist', 'watch', 'guarded value'],
+  sqlite: ['waitlist', 'watch', 'guarded value', 'SQL guard'],
   zookeeper: [
-    'queue',
+    'waitlist',
     'ticket',
     'mutex',
     'spin lock',
@@ -54,7 +54,7 @@ const ADDED_IN: Readonly<Record<string, readonly string[]>> = {
   c80bc81: ['leader', 'inspection', 'latch with a TTL'],
   '6cf754c3': ['tick', 'ticket'],
   e1316e93: ['run record', 'release request', 'pause'],
-  fdbc0f2f: ['announced run', 'queue'],
+  fdbc0f2f: ['announced run', 'waitlist'],
 }
 
 let names = 0
@@ -151,12 +151,21 @@ function declareTests(
   })
 
   for (const type of ['lock', 'mutex'] as const)
-    shared('queue', `both versions wait for a busy ${type} in order of arrival`, async () => {
+    shared('waitlist', `both versions keep getting turns at a busy ${type}`, async () => {
       const name = newName()
-      const locks: ExclusiveLock[] = []
-      for (const library of [first, second, first, second])
-        locks.push((await store.holdfast(library, { clock: SLOW_CLOCK }))[type](name))
-      await expectServedInOrder(locks, () => store.readQueue(type, name))
+      const section = new CriticalSection()
+      const fleet = await Promise.all(
+        [first, second, first, second].map((library) => store.holdfast(library)),
+      )
+      const counts = fleet.map(() => 0)
+      // Nobody stops before all have had their turns, so each turn is won against all the others.
+      const loops = fleet.map(async (holdfast, i) => {
+        while (Math.min(...counts) < 3) {
+          await holdfast[type](name).using(WAITING, () => section.work())
+          counts[i] = (counts[i] ?? 0) + 1
+        }
+      })
+      await expect(Promise.all(loops)).resolves.toHaveLength(4)
     })
 
   shared('fenced lock', 'both versions draw from one sequence of tokens', async () => {

@@ -6,7 +6,7 @@ import { IOREDIS_6, open } from '../../stores/redis/clients/variants.js'
 import { POSTGRES_CLIENTS } from '../../support/databases/clients.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { eventually } from '../../support/eventually.js'
-import { queueInKey, queueInRow, type ReadQueue } from '../../support/fleet.js'
+import { waitlistInKey, waitlistInRow, type ReadWaitlist } from '../../support/fleet.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 import type { Library } from './libraries.js'
 
@@ -20,8 +20,8 @@ export interface Store {
   readonly kind: 'redis' | 'postgres' | 'mysql' | 'sqlite' | 'zookeeper'
   /** Creates an instance that is closed when the test ends. */
   holdfast(library: Library, options?: InstanceOptions): Promise<Holdfast>
-  /** Reads the queue of a busy lock. Only Redis and PostgreSQL have one. */
-  readQueue(type: 'lock' | 'mutex', name: string): ReturnType<ReadQueue>
+  /** Reads the waitlist of a busy lock. Only Redis and PostgreSQL have one. */
+  readWaitlist(type: 'lock' | 'mutex', name: string): ReturnType<ReadWaitlist>
   /** Resolves when this many instances wait for the object. */
   untilWaiters(name: string, count?: number): Promise<void>
 }
@@ -67,15 +67,15 @@ export class RedisStore implements Store {
     return closedAfterTest(new library.Holdfast(await this.client(member), { ...OPTIONS, ...options }))
   }
 
-  readQueue(type: 'lock' | 'mutex', name: string): ReturnType<ReadQueue> {
-    return queueInKey(this.server(), type, storedName(name))
+  readWaitlist(type: 'lock' | 'mutex', name: string): ReturnType<ReadWaitlist> {
+    return waitlistInKey(this.server(), type, storedName(name))
   }
 
   /** Counts the subscribers of the object's channels, whatever those are called. */
   async untilWaiters(name: string, count = 1): Promise<void> {
     const subscribed = async (): Promise<boolean> => {
       const all = (await this.server().send('PUBSUB', 'CHANNELS', `*${name}:*`)) as readonly string[]
-      // A waiter in the lock's queue has a channel of its own too. That of a fair waiter has a UUID before the digits.
+      // A waiter in the lock's waitlist has a channel of its own too. That of a fair waiter has a UUID before the digits.
       const channels = all.filter((channel) => !/(?<!-[\da-f]{12}):[\da-f]{16}$/.test(channel))
       const counts = (await this.server().send('PUBSUB', 'NUMSUB', ...channels)) as readonly unknown[]
       const sum = counts.reduce<number>((all, word, i) => (i % 2 === 0 ? all : all + Number(word)), 0)
@@ -116,10 +116,10 @@ export class ServerStore implements Store {
     return closedAfterTest(await library.Holdfast.connect(this.url, { ...OPTIONS, ...options, ...table }))
   }
 
-  readQueue(_type: 'lock' | 'mutex', name: string): ReturnType<ReadQueue> {
+  readWaitlist(_type: 'lock' | 'mutex', name: string): ReturnType<ReadWaitlist> {
     const query = async (text: string) =>
       (await POSTGRES_CLIENTS.pg(this.url, text)).map((row) => Object.values(row as Record<string, unknown>))
-    return queueInRow({ query }, storedName(name))
+    return waitlistInRow({ query }, storedName(name))
   }
 
   /** Counts the calls whose first attempt found the object busy. */

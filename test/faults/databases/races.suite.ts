@@ -9,7 +9,7 @@ import { startForSuite } from '../../contract/servers.js'
 import { AdminClient } from '../../contract/sql-environment.js'
 import { eventually } from '../../support/eventually.js'
 import { openFixture, POSTGRES, type DatabaseProfile } from './fixture.js'
-import { QUEUE_RACES } from './queue-races.js'
+import { WAITLIST_RACES } from './waitlist-races.js'
 import { connectRacers, declareRaces, ROW_RACES, type Overtake, type Race } from './races.js'
 
 /** One name alone, and a batch. */
@@ -151,7 +151,7 @@ export function raceFaults(profile: DatabaseProfile): void {
     describe(`on ${profile.name}, if a process is overtaken ${when}`, () => {
       const races = {
         ...racesWithSweeper(() => stage().sweeper.table),
-        ...(profile === POSTGRES ? QUEUE_RACES : {}),
+        ...(profile === POSTGRES ? WAITLIST_RACES : {}),
       }
       declareRaces(races, { racers: () => stage().racers, overtake, sizes: SIZES })
     })

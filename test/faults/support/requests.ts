@@ -1,7 +1,15 @@
 /** Matchers that identify the lock operation of a request seen by the proxy. */
+import { withWaitlist } from '../../../src/stores/redis/handlers/waitlist.js'
+import type { ScriptDefinition } from '../../../src/stores/redis/script.js'
 import * as scripts from '../../../src/stores/redis/scripts.js'
 import type { Reply, Request } from '../../support/proxy.js'
 import type { RedisFixture } from './fixture.js'
+
+/** Returns the script of a waiter's later attempts. */
+function joining<A, R>(script: ScriptDefinition<A, R>, family: 'lock' | 'mutex') {
+  const attempt = { name: '', waiter: '', joins: { family, silenceMs: 0, answerMs: 0 } }
+  return withWaitlist(script, attempt, { publish: '' })
+}
 
 const STEPS = {
   acquire: [
@@ -11,6 +19,9 @@ const STEPS = {
     scripts.permitsAcquire,
     scripts.readAcquire,
     scripts.writeAcquire,
+    joining(scripts.lockAcquire, 'lock'),
+    joining(scripts.mutexAcquire, 'mutex'),
+    joining(scripts.writeAcquire, 'lock'),
   ],
   leave: [scripts.lockLeave, scripts.readLeave],
   abandon: [scripts.fairAbandon],

@@ -13,7 +13,7 @@ const LATENCY_MS = 1.2
 
 export interface FleetSpec {
   readonly store: 'redis' | 'postgres'
-  readonly kind: 'lock' | 'mutex' | 'fencedLock'
+  readonly kind: 'lock' | 'mutex' | 'fencedLock' | 'write'
 }
 
 export interface Member extends Instance {
@@ -121,7 +121,8 @@ export class Fleet {
   ): Promise<string> {
     const calledAtMs = this.simulation.nowMs
     try {
-      const lease = await holdfast[this.#kind](NAME).acquire(options)
+      const lock = this.#kind === 'write' ? holdfast.readWriteLock(NAME).write : holdfast[this.#kind](NAME)
+      const lease = await lock.acquire(options)
       const { nowMs } = this.simulation
       this.grants.push({ name, waitedMs: nowMs - calledAtMs, freeMs: nowMs - this.#freeSinceMs })
       await (typeof hold === 'number' ? sleep(hold) : hold)

@@ -1,4 +1,4 @@
-/** Checks what the queue of a busy lock promises to a fleet: see docs/waiting.md. */
+/** Checks what the waitlist of a busy lock promises to a fleet: see docs/waiting.md. */
 import { attemptMsOf, endOf, MAX_FREE_MS, RECONNECT_MS, SUBSCRIBED_POLL_MS } from './check-waits.js'
 import { describeCall, type Call, type FreeSpan, type Hold } from './history.js'
 import type { Run } from './run.js'
@@ -6,9 +6,7 @@ import type { FaultKind, ProcessSpec } from './scenario.js'
 
 /** Well below the time after which waiters pass a silent one, so that a waiter which fails to leave shows. */
 const PROMPT_MS = 50
-/** The shortest time that a first waiter gets to act. */
-const STALL_MS = 250
-/** A call may ignore the queue for this long before its `waitTime` ends. */
+/** A call may ignore the waitlist for this long before its `waitTime` ends. */
 const LAST_STRETCH_MS = 250
 /** A call with no longer a `waitTime` ignores it throughout. */
 const SHORT_WAIT_MS = 100
@@ -19,7 +17,7 @@ const RECOVERY_MS: Partial<Record<FaultKind, number>> = {
   'reset connections': RECONNECT_MS,
 }
 
-/** A time in which a process is dead, frozen or cut off, or in which the queue of all is damaged. */
+/** A time in which a process is dead, frozen or cut off, or in which the waitlist of all is damaged. */
 interface Upset {
   readonly process: Call['process'] | undefined
   readonly fromMs: number
@@ -45,7 +43,7 @@ export class FleetChecker {
     )
     const faults = run.begunFaults.flatMap(({ kind, process, beganMs, durationMs }): Upset | [] => {
       if (kind === 'close') return []
-      if (kind.endsWith('queue')) return { process: undefined, fromMs: beganMs, untilMs: beganMs }
+      if (kind.endsWith('waitlist')) return { process: undefined, fromMs: beganMs, untilMs: beganMs }
       const lastsMs = kind === 'reset connections' ? 0 : durationMs
       const untilMs = beganMs + lastsMs + (RECOVERY_MS[kind] ?? Infinity)
       return { process: workers[process]?.process, fromMs: beganMs, untilMs }
@@ -86,7 +84,7 @@ export class FleetChecker {
     return Math.max(longestMs, untilMs - sinceMs)
   }
 
-  /** A waiter that was in the queue when it was damaged may not know its place for the rest of its wait. */
+  /** A waiter that was in the waitlist when it was damaged may not know its place for the rest of its wait. */
   #mayHaveSilentWaiter(fromMs: number, untilMs: number): boolean {
     return this.#upsets.some(
       (upset) =>
@@ -114,7 +112,7 @@ export class FleetChecker {
       history.report('timed out', `${describeCall(call)} timed out, although ${text}`, untilMs)
     if (freeMs <= promptMs) return
     const isExcused = span.wasReserved || this.#mayHaveSilentWaiter(span.fromMs, untilMs)
-    // With or without a queue, a waiter that has missed the release keeps its reservation until its next poll.
+    // With or without a waitlist, a waiter that has missed the release keeps its reservation until its next poll.
     const mayBeUnheard =
       span.wasReserved &&
       begunFaults.some(({ kind, beganMs }) => kind === 'lose messages' && beganMs < span.fromMs)
@@ -135,18 +133,6 @@ export class FleetChecker {
     )
   }
 
-  /** A first waiter looks dead if it stays first for a while, although others have taken the lock past the queue. */
-  #mayHaveSeemedDead(fromMs: number, untilMs: number): boolean {
-    let [movedMs, wasPassed] = [fromMs, false]
-    for (const { call, grantedMs } of this.#run.history.holds) {
-      if (call.outer !== undefined || grantedMs < fromMs - this.#attemptMs || grantedMs > untilMs) continue
-      if (wasPassed && grantedMs - movedMs > STALL_MS - 2 * this.#attemptMs) return true
-      if (this.#keepsOrder(call, grantedMs)) movedMs = grantedMs
-      else wasPassed = true
-    }
-    return false
-  }
-
   #checkOrder(call: Call): void {
     if (!this.#keepsOrder(call)) return
     // A call does not join while its own process has the lock, as for a `minHold`. A first wait also opens a connection.
@@ -165,7 +151,7 @@ export class FleetChecker {
     )
     if (overtaker === undefined) return
     const wait = [call.startedMs, overtaker.grantedMs] as const
-    if (this.#mayHaveSilentWaiter(...wait) || this.#mayHaveSeemedDead(...wait)) return
+    if (this.#mayHaveSilentWaiter(...wait)) return
     this.#run.history.report(
       'queue',
       `${describeCall(overtaker.call)} overtook ${describeCall(call)}`,

@@ -6,7 +6,7 @@ import {
   hasNetwork,
   isSingleLock,
   objectsOf,
-  QUEUED_LOCKS,
+  WAITLISTED_LOCKS,
   type ObjectKind,
   type Scenario,
 } from './scenario.js'
@@ -76,7 +76,7 @@ export function checkWaits(history: History, scenario: Scenario): void {
     const reservers = ofObject.filter((call) => waitMsOf(call) >= RESERVES_AFTER_MS)
     const pollMs = pollMsOf(scenario, object)
     const hasQueue =
-      hasNetwork(scenario.store) && QUEUED_LOCKS.includes(object) && scenario.options.subscriber !== 'off'
+      hasNetwork(scenario.store) && WAITLISTED_LOCKS.includes(object) && scenario.options.subscriber !== 'off'
     const deathsInQueueMs = ofObject.flatMap((call) => {
       const diedMs = history.deaths.get(call.process) ?? Infinity
       // The entry of a call is removed only after its wait has ended.

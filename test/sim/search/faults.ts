@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Lock } from '../../../src/index.js'
 import { checkOrphans } from './check-leftovers.js'
 import { attemptMsOf } from './check-waits.js'
-import { damageQueue, deleteQueue } from './fleet-store.js'
+import { damageWaitlist, deleteWaitlist } from './fleet-store.js'
 import type { Run, Worker } from './run.js'
 import { isSingleLock, MAX_AIM_MS, objectsOf, type Fault, type FaultKind } from './scenario.js'
 
@@ -79,8 +79,8 @@ const FAULTS: Readonly<Record<FaultKind, Inject>> = {
     await sleep(ms)
     process.clockOffsetMs -= ms
   },
-  'delete queue': deleteQueue,
-  'damage queue': (run, _, ms) => damageQueue(run, ms),
+  'delete waitlist': deleteWaitlist,
+  'damage waitlist': (run, _, ms) => damageWaitlist(run, ms),
   'force release': ({ scenario, leases, operator }) => {
     const replyMs = attemptMsOf(scenario)
     const forces = objectsOf(scenario)

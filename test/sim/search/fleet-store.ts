@@ -1,17 +1,17 @@
-/** Watches the lock of a fleet in the store, and damages its queue. All of it runs in the operator's process. */
+/** Watches the lock of a fleet in the store, and damages its waitlist. All of it runs in the operator's process. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Redis } from 'ioredis'
 import type pg from 'pg'
-import { queueKey, reservationKey } from '../../../src/stores/redis/names.js'
-import { queueIdOf, reservationIdOf, rowIdOf } from '../../../src/stores/sql/dialects/names.js'
-import { QUEUE_FORMAT } from '../../../src/stores/sql/rows/codec.js'
+import { waitlistKey, reservationKey } from '../../../src/stores/redis/names.js'
+import { waitlistIdOf, reservationIdOf, rowIdOf } from '../../../src/stores/sql/dialects/names.js'
+import { WAITLIST_FORMAT } from '../../../src/stores/sql/rows/codec.js'
 import type { FreeSpan } from './history.js'
 import type { Run } from './run.js'
 import { objectsOf } from './scenario.js'
 
 const SAMPLE_MS = 20
 /** The second looks like an entry, but of nobody. */
-const DAMAGED_ENTRIES = ['not a queue', 'abc:1 :: 7', '']
+const DAMAGED_ENTRIES = ['not a waitlist', 'heard abc:1 :: 7', '']
 
 function storedLockOf({ scenario, operator }: Run) {
   const [object] = objectsOf(scenario)
@@ -58,19 +58,19 @@ async function isReserved(run: Run): Promise<boolean> {
   return rowCount === 1
 }
 
-export async function deleteQueue(run: Run): Promise<void> {
+export async function deleteWaitlist(run: Run): Promise<void> {
   const { family, name, redis, pool } = storedLockOf(run)
-  await (redis?.del(queueKey(family, name)) ??
-    pool.query("DELETE FROM holdfast_locks WHERE id = decode($1, 'hex')", [queueIdOf(rowIdOf(name))]))
+  await (redis?.del(waitlistKey(family, name)) ??
+    pool.query("DELETE FROM holdfast_locks WHERE id = decode($1, 'hex')", [waitlistIdOf(rowIdOf(name))]))
 }
 
 /** `variant` is any whole number. On Redis the key becomes a string, which is the wrong type unless it is a mutex's. */
-export async function damageQueue(run: Run, variant: number): Promise<void> {
+export async function damageWaitlist(run: Run, variant: number): Promise<void> {
   const { family, name, redis, pool } = storedLockOf(run)
   const entries = DAMAGED_ENTRIES[variant % DAMAGED_ENTRIES.length] as string
-  await (redis?.set(queueKey(family, name), entries, 'PX', 60_000) ??
+  await (redis?.set(waitlistKey(family, name), entries, 'PX', 60_000) ??
     pool.query("UPDATE holdfast_locks SET doc = $2 WHERE id = decode($1, 'hex')", [
-      queueIdOf(rowIdOf(name)),
-      variant % 2 === 0 ? entries : `${QUEUE_FORMAT}${Date.now() + 60_000} ${entries}`,
+      waitlistIdOf(rowIdOf(name)),
+      variant % 2 === 0 ? entries : `${WAITLIST_FORMAT}${Date.now() + 60_000} ${entries}`,
     ]))
 }

@@ -1,11 +1,11 @@
-/** Derives a fleet from a seed: many processes, mostly with one caller each, that wait in the queue of one lock. */
+/** Derives a fleet from a seed: many processes, mostly with one caller each, that wait in the waitlist of one lock. */
 import { Random } from '../../../safety/random.js'
 import {
   CLIENT_NAMES,
   ENTRIES,
   hasNetwork,
   KEY_PREFIX,
-  QUEUED_LOCKS,
+  WAITLISTED_LOCKS,
   VERSIONS,
   withVisibleClient,
   type Caller,
@@ -26,10 +26,10 @@ const HOLDS: readonly Range[] = [
   [5, 700],
   [500, 2_500],
 ]
-/** Kills and pauses are what the queue must survive, so they are picked most often. */
+/** Kills and pauses are what the waitlist must survive, so they are picked most often. */
 const FAULT_KINDS: readonly FaultKind[] = [
   ...(['kill', 'kill', 'kill', 'pause', 'pause', 'close', 'close'] as const),
-  ...(['delete queue', 'damage queue', 'lose messages', 'reset connections', 'partition'] as const),
+  ...(['delete waitlist', 'damage waitlist', 'lose messages', 'reset connections', 'partition'] as const),
 ]
 /** About how many grants a run makes. */
 const GRANTS = { redis: 120, postgres: 50 }
@@ -37,10 +37,10 @@ const GRANTS = { redis: 120, postgres: 50 }
 export function generateFleet(seed: number, focus: Focus): Scenario {
   const random = new Random(`fleet ${seed}`)
   const randomStore = random.pick(['redis', 'redis', 'redis', 'postgres'] as const)
-  const randomObject = random.pick(QUEUED_LOCKS)
+  const randomObject = random.pick(WAITLISTED_LOCKS)
   const { store = randomStore, object = randomObject } = focus
-  if (!hasNetwork(store) || !QUEUED_LOCKS.includes(object))
-    throw new RangeError(`${object} has no queue on ${store}, so it has no fleets`)
+  if (!hasNetwork(store) || !WAITLISTED_LOCKS.includes(object))
+    throw new RangeError(`${object} has no waitlist on ${store}, so it has no fleets`)
   const size = random.between(4, store === 'postgres' ? 8 : 12)
   const holdMs = random.pick(HOLDS)
   const turnMs = (holdMs[0] + holdMs[1]) / 2 + 5
@@ -77,8 +77,10 @@ export function generateFleet(seed: number, focus: Focus): Scenario {
     [patient, { ...patient, waitTimes: [Infinity, 400] }],
   ]
   const guests = random.shuffled(unusual).slice(0, random.between(1, 2))
+  // Such callers have no deadline that the library could see, and no patient caller clears the way for them.
+  if (random.chance(0.15)) Object.assign(chances, { abort: 1 })
   const guestShare = random.pick([0, 0.3, 0.3, 0.7])
-  // This hold outlasts the queue's own TTL.
+  // This hold outlasts the waitlist's own TTL.
   const firstCallers: Caller[] = [random.chance(0.04) ? { ...patient, holdMs: [70_000, 70_000] } : patient]
   const processes = Array.from({ length: size }, (_, i) => {
     const isRelease = i > 1 && random.chance(releaseShare)
@@ -120,7 +122,7 @@ function generateIncident(
   const spreadMs = random.pick([0, 0, 1_000])
   // For a close, this is the time to drain.
   const durationMs = kind === 'close' ? random.pick([0, 3_000]) : random.between(100, 6_000)
-  const count = kind.endsWith('queue') ? 1 : random.pick([1, random.between(2, size - 1)])
+  const count = kind.endsWith('waitlist') ? 1 : random.pick([1, random.between(2, size - 1)])
   return random
     .shuffled(Array.from({ length: size }, (_, process) => process))
     .slice(0, count)

@@ -23,7 +23,7 @@ ${Object.entries(CHECKS)
   --store NAME     only ${STORES.join(', ')}
   --object NAME    only ${OBJECT_KINDS.join(', ')}
   --requests       only locks whose callers make release requests
-  --fleet          only fleets: up to 12 processes in the queue of one lock
+  --fleet          only fleets: up to 12 processes in the waitlist of one lock
   --release NAME   test ${VERSIONS.join(', ')} instead of today's sources
   --compare        print how callers fare in fixed contended workloads, today and in each release`
 

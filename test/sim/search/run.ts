@@ -206,7 +206,7 @@ export class Run {
   /** Whether a fault has begun that may cost this process a lease or a reply. */
   isDisturbed(worker: Worker): boolean {
     return this.begunFaults.some(({ kind, process }) => {
-      if (kind === 'lose messages' || kind.endsWith('queue')) return false
+      if (kind === 'lose messages' || kind.endsWith('waitlist')) return false
       if (kind === 'close') return this.history.nowMs >= worker.drainEndsMs
       if (this.workers[process] === worker || kind === 'pause server' || kind === 'force release') return true
       // A process that stalls in a transaction keeps its rows locked.

@@ -5,7 +5,7 @@ export const STORES = ['memory', 'redis', 'postgres', 'sqlite'] as const
 export type StoreName = (typeof STORES)[number]
 
 /** The released commits that have the objects of the search. c80bc81 has no SQLite. */
-export const VERSIONS = ['e1316e93', '6cf754c3', 'c80bc81'] as const
+export const VERSIONS = ['fdbc0f2f', 'e1316e93', '6cf754c3', 'c80bc81'] as const
 export type Version = (typeof VERSIONS)[number]
 
 /** The locks with one name and one holder, by the method that creates them. */
@@ -14,8 +14,8 @@ export const SINGLE_LOCKS = ['lock', 'fairLock', 'fencedLock', 'spinLock', 'mute
 /** The locks that have release requests. */
 export const PREEMPTIBLE_LOCKS = ['lock', 'fairLock', 'fencedLock', 'mutex'] as const
 
-/** The locks whose waiting processes form a queue, on the stores with a network. */
-export const QUEUED_LOCKS: readonly ObjectKind[] = ['lock', 'fencedLock', 'mutex']
+/** The locks whose waiting processes form a waitlist, on the stores with a network. */
+export const WAITLISTED_LOCKS: readonly ObjectKind[] = ['lock', 'fencedLock', 'mutex']
 
 export const OBJECT_KINDS = [
   ...SINGLE_LOCKS,
@@ -123,8 +123,8 @@ export type FaultKind =
   | (typeof PROCESS_FAULTS)[number]
   | (typeof NETWORK_FAULTS)[number]
   | 'force release'
-  | 'delete queue'
-  | 'damage queue'
+  | 'delete waitlist'
+  | 'damage waitlist'
 
 /** The faults after which waiters must soon be served again. */
 export const BOUNDED_FAULTS: readonly FaultKind[] = ['kill', 'close', 'lose messages', 'reset connections']
@@ -155,7 +155,7 @@ export interface Scenario {
   readonly faults: readonly Fault[]
   /** Whether the callers of {@link PREEMPTIBLE_LOCKS} make release requests and listen for them. */
   readonly hasReleaseRequests?: boolean
-  /** Whether all callers use one of the {@link QUEUED_LOCKS}, and its queue is checked. */
+  /** Whether all callers use one of the {@link WAITLISTED_LOCKS}, and its waitlist is checked. */
   readonly isFleet?: boolean
   /** The schedule and options of the job that the callers of `once` share. */
   readonly job?: { readonly tickMs: number; readonly attempts: number; readonly overlap: boolean }

@@ -8,7 +8,7 @@ import type {
   ReadWriteOperation,
   ReleaseReply,
 } from '../../../engine/operations.js'
-import { lockTombstoneKey, readWriteChannel, reservationKey } from '../names.js'
+import { lockTombstoneKey, readWriteChannel, reservationKey, waitlistKey } from '../names.js'
 import * as scripts from '../scripts.js'
 import {
   releaseWithFallback,
@@ -17,6 +17,7 @@ import {
   type TombstoneArgs,
 } from './slot-migration.js'
 import { IGNORE_RESERVATIONS, nameOf, ownerOf, toRenewReply, type ScriptRunner } from './script-runner.js'
+import { withWaitlist } from './waitlist.js'
 
 /**
  * The handlers for read/write lock operations. Writers reuse the re-entrant lock's leave and renew scripts.
@@ -58,11 +59,15 @@ export const readWriteHandlers: Handlers<ReadWriteOperation, [ScriptRunner, Deli
   'read.inspect': ({ name }, runner, delivery) => inspectReaders(name, runner, delivery),
   'read.force': ({ name, owners }, runner, delivery) =>
     runner.send(scripts.readForce, { lock: name, ...publishArgs(name, runner), owners }, delivery),
-  'write.acquire': ({ name, owner, count, leaseMs, waitedMs = IGNORE_RESERVATIONS }, runner, delivery) => {
+  'write.acquire': (operation, runner, delivery) => {
+    const { name, owner, count, leaseMs, waitedMs = IGNORE_RESERVATIONS, waiter = '' } = operation
     const tombstone = count > 1 ? name : lockTombstoneKey(name, writerField(owner))
     const reservation = count > 1 ? name : reservationKey('read-write', name)
-    const args = { lock: name, tombstone, reservation, owner, count, leaseMs, waitedMs }
-    const attempt = runner.send(scripts.writeAcquire, args, delivery).then(toWriteAcquireReply)
+    const waitlist = count > 1 ? name : waitlistKey('read-write', name)
+    const args = { lock: name, tombstone, reservation, waitlist, owner, count, leaseMs, waitedMs, waiter }
+    const attempt = runner
+      .send(withWaitlist(scripts.writeAcquire, operation, runner), args, delivery)
+      .then(toWriteAcquireReply)
     if (count > 1) return attempt
     return withBusyFallback(attempt, runner, { owner, inspect: () => inspectWriterOrReaders(name, runner) })
   },

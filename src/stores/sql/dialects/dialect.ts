@@ -1,4 +1,4 @@
-import type { Queueable } from '../../../engine/operations.js'
+import type { Waitlisted } from '../../../engine/operations.js'
 import type { StatementResult, SqlStatement } from '../connections/driver.js'
 
 /** A SQL statement with its parameters and the parser for its result. */
@@ -69,7 +69,7 @@ export interface RowVersion {
  * The row to write when granting a lease on an object that is presumed to be idle. The database computes the end of
  * the lease, raises `untilMs` and `goneMs` to it, and stores it in place of each {@link LEASE_END_MARK} in `doc`.
  */
-export interface Grant extends NewRow, Queueable {
+export interface Grant extends NewRow, Pick<Waitlisted, 'waiter'> {
   readonly leaseMs: number
   /** What the row must contain. An empty `doc` matches a row that is missing or in which everything has expired. */
   readonly presumed: Omit<RowColumns, 'goneMs'>
@@ -110,7 +110,7 @@ export type ChangedRow = NewRow | (NewRow & Update)
 /** The result of a {@link Write}. */
 export interface WriteResult {
   readonly written: ReadonlySet<RowId>
-  /** The rows that were not written, and their reservations and queues. See {@link Dialect.returnsSkippedRows}. */
+  /** The rows that were not written, and their reservations and waitlists. See {@link Dialect.returnsSkippedRows}. */
   readonly skipped?: RowsSnapshot
 }
 

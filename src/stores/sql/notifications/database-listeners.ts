@@ -59,7 +59,7 @@ export class DatabaseListeners implements Listeners {
 
   add(topic: Topic, listener: (notification: WakeNotification) => void): Subscription {
     const { family, name, owner } = topic
-    // The queue's statements notify whatever `wait_ms` says.
+    // A waitlist's statement notifies whatever `wait_ms` says.
     if (topic.waiter !== undefined)
       return this.#subscriptions.add(channelOf(topic), (notification) => {
         this.#deps.onNotification(name)

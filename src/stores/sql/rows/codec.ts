@@ -69,10 +69,10 @@ const UNRELATED_DATA: KeyState = { ...FREE, value: { kind: 'unrelated', hash: fa
 const TICK_FORMAT = '2 '
 /** The same for a run record. */
 const RUN_FORMAT = '3 '
-/** Starts the `doc` of a lock's queue. The expiry follows, and then `waiter:sinceMs` for each entry. */
-export const QUEUE_FORMAT = '4 '
-/** Matches an entry of a queue. PostgreSQL reads the same pattern. */
-export const QUEUE_ENTRY: RegExp = /^[0-9a-f]+:[0-9]+$/
+/** Starts the `doc` of a lock's waitlist. The expiry follows, then `heard` or `asked`, and `waiter:sinceMs` for each entry. */
+export const WAITLIST_FORMAT = '5 '
+/** Matches an entry of a waitlist. PostgreSQL reads the same pattern. */
+export const WAITLIST_ENTRY: RegExp = /^[0-9a-f]+:[0-9]+$/
 
 /** Encodes a state as the columns of a row. */
 export function encode(state: KeyState): RowColumns {
@@ -115,17 +115,17 @@ export function decode({ untilMs, doc: text }: Omit<RowColumns, 'goneMs'>): KeyS
   }
 }
 
-/** Decodes the row of a queue. Returns undefined if it is empty or has no valid expiry, and omits damaged entries. */
-export function decodeQueue(text: string): KeyState['queue'] {
-  const [endText = '', ...entryTexts] = text.slice(QUEUE_FORMAT.length).split(' ')
-  if (!text.startsWith(QUEUE_FORMAT) || !/^\d+$/.test(endText)) return undefined
+/** Decodes the row of a waitlist. Returns undefined if it is empty or has no valid expiry, and omits damaged entries. */
+export function decodeWaitlist(text: string): KeyState['waitlist'] {
+  const [endText = '', state, ...entryTexts] = text.slice(WAITLIST_FORMAT.length).split(' ')
+  if (!text.startsWith(WAITLIST_FORMAT) || !/^\d+$/.test(endText)) return undefined
   const entries = entryTexts
-    .filter((entry) => QUEUE_ENTRY.test(entry))
+    .filter((entry) => WAITLIST_ENTRY.test(entry))
     .map((entry) => {
       const [waiter = '', since] = entry.split(':')
       return { waiter, sinceMs: Number(since) }
     })
-  return { entries, endMs: Number(endText) }
+  return { entries, isAsked: state === 'asked', endMs: Number(endText) }
 }
 
 /**

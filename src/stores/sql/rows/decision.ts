@@ -2,9 +2,9 @@
 import { isGrant } from '../../../engine/grants.js'
 import { withoutExpired, FREE, type KeyState } from '../../../engine/model/state.js'
 import type { RowsSnapshot, Row, RowId } from '../dialects/dialect.js'
-import { queueIdOf, reservationIdOf } from '../dialects/names.js'
+import { waitlistIdOf, reservationIdOf } from '../dialects/names.js'
 import type { Processes } from '../sqlite-driver.js'
-import { decode, decodeQueue, encode } from './codec.js'
+import { decode, decodeWaitlist, encode } from './codec.js'
 import { releaseOrphans } from './orphans.js'
 import { SnapshotStore, type StateChange, type WakeUp } from './snapshot-store.js'
 import type { RowRequest, RowKey } from './request.js'
@@ -89,7 +89,7 @@ export function applyRequestsInMemory(
   const hasWrites = results.some(({ writes }) => writes)
   const outcomes = keys.map((key) => {
     const state = states.get(key.name) ?? FREE
-    const after = key.isReservation ? state : { ...state, reservation: undefined, queue: undefined }
+    const after = key.isReservation ? state : { ...state, reservation: undefined, waitlist: undefined }
     const outcome = { key, row: rows.get(key.id), before: initialStates.get(key.name) ?? FREE, after }
     return { ...outcome, isWritten: hasWrites && needsWrite(outcome, isWriteForced) }
   })
@@ -114,15 +114,15 @@ function stateOf(rows: ReadonlyMap<RowId, Row>, id: RowId): KeyState {
 }
 
 /**
- * Returns the state of a lock or semaphore, merged with its reservation and its queue, which say which waiter
+ * Returns the state of a lock or semaphore, merged with its reservation and its waitlist, which say which waiter
  * is to be served next. The database stores them in separate rows, but the lock logic expects one state.
  */
 function withNextWaiters(state: KeyState, key: RowKey, situation: Situation): KeyState {
   if (key.isReservation) return state
   const storedState = withoutExpired(stateOf(situation.rows, reservationIdOf(key.id)), situation.nowMs)
   const { reservation } = releaseOrphans(key.name, storedState, situation).state
-  const queue = decodeQueue(situation.rows.get(queueIdOf(key.id))?.doc ?? '')
-  return (reservation ?? queue) === undefined ? state : { ...state, reservation, queue }
+  const waitlist = decodeWaitlist(situation.rows.get(waitlistIdOf(key.id))?.doc ?? '')
+  return (reservation ?? waitlist) === undefined ? state : { ...state, reservation, waitlist }
 }
 
 /** Whether the state may have changed. States are immutable, so comparing their fields by reference is enough. */

@@ -8,7 +8,7 @@
  * - cannot grant twice or lose an update. The statement locks the row, and compares its version, or for a grant its
  *   whole state, with the one that the model ran on.
  * - stores no guessed time. The only time in a result is the end of the new lease, which the database computes.
- * - skips no reservation or queue. The model runs without them, and a grant's statement writes nothing while a
+ * - skips no reservation or waitlist. The model runs without them, and a grant's statement writes nothing while a
  *   reservation is live or another waiter is first.
  */
 import type { Clock } from '../../../util/clock.js'
@@ -22,7 +22,7 @@ import {
   type RowId,
   type RowsSnapshot,
 } from '../dialects/dialect.js'
-import { newVersion, escapeName, queueIdOf, reservationIdOf } from '../dialects/names.js'
+import { newVersion, escapeName, waitlistIdOf, reservationIdOf } from '../dialects/names.js'
 import type { Table } from '../table.js'
 import { encode } from './codec.js'
 import { hasLargeDoc, permanentDataCachedUntilMs, RowCache, type CachedRow } from './row-cache.js'
@@ -91,7 +91,7 @@ export class FastPaths {
       return this.#tryGrant(request, key, state)
     const result = dryRun(request, key, unexpired(state))
     if (result === undefined || hasSharedHolds(result.state)) return undefined
-    // A waiter in the queue may try before it has heard of the release. A miss returns the row, as a read would.
+    // A waiter in the waitlist may try before it has heard of the release. A miss returns the row, as a read would.
     if (request.waiter !== undefined && hasOutcome(result, 'busy'))
       return this.#tryGrant(request, key, withoutValue(state))
     if (result.columns.untilMs === 0) return this.#release(result, row)
@@ -244,7 +244,7 @@ function dryRun(request: RowRequest, key: RowKey, presumedState: KeyState): DryR
 /** Whether the rows show why a grant was not written. If not, another statement was writing the row at that moment. */
 function explainsMiss({ rows }: RowsSnapshot, id: RowId, presumedDoc: string): boolean {
   const docOf = (rowId: RowId): string => rows.get(rowId)?.doc ?? ''
-  return docOf(id) !== presumedDoc || docOf(reservationIdOf(id)) !== '' || docOf(queueIdOf(id)) !== ''
+  return docOf(id) !== presumedDoc || docOf(reservationIdOf(id)) !== '' || docOf(waitlistIdOf(id)) !== ''
 }
 
 /** Presumes that the lease has not expired, which the statement verifies. At time 0, any positive expiry will do. */

@@ -21,7 +21,7 @@ import type {
 } from '../../../engine/operations.js'
 import { asNotApplied } from '../connections/errors.js'
 import { FOREVER_MS, type RowsSnapshot } from '../dialects/dialect.js'
-import { queueIdOf, reservationIdOf, rowIdOf } from '../dialects/names.js'
+import { waitlistIdOf, reservationIdOf, rowIdOf } from '../dialects/names.js'
 import type { Processes } from '../sqlite-driver.js'
 import type { Table } from '../table.js'
 import type { AnsweredRequests } from './answered-requests.js'
@@ -216,13 +216,13 @@ export class Rows {
 
   #listRowsToRead(group: RequestGroup): readonly RowRead[] {
     const nowMs = this.#deps.clock.now()
-    const needsQueue = group.pending().some(({ waiter }) => waiter !== undefined)
+    const needsWaitlist = group.pending().some(({ waiter }) => waiter !== undefined)
     return group.rows.flatMap(({ id, isReservation }) => {
       const cached = this.#cache.get(id, nowMs)
       const row = { id, cached: cached !== undefined && hasLargeDoc(cached) ? cached : undefined }
       return isReservation
         ? [row]
-        : [row, { id: reservationIdOf(id) }, ...(needsQueue ? [{ id: queueIdOf(id) }] : [])]
+        : [row, { id: reservationIdOf(id) }, ...(needsWaitlist ? [{ id: waitlistIdOf(id) }] : [])]
     })
   }
 

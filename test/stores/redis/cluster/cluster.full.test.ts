@@ -8,7 +8,7 @@ import { commandCount } from '../replication/fixture.js'
 import { REAL_TIME_LEASE_MS, untilRenewed, untilSettled } from '../../../faults/support/helpers.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import { eventually } from '../../../support/eventually.js'
-import { expectServedInOrder, queueInKey, queueUp, SLOW_CLOCK } from '../../../support/fleet.js'
+import { expectServedInOrder, waitlistInKey, queueUp, SLOW_CLOCK } from '../../../support/fleet.js'
 import { CLUSTER_CLIENTS, connectToCluster, type ClusterInstance } from './clients.js'
 import { inMatrixRun } from '../../../support/matrix.js'
 
@@ -226,17 +226,17 @@ it.each(['on', 'off'] as const)(
       NAMES.map((client) => start(client, { shardedPubSub, clock: SLOW_CLOCK })),
     )
     const locks = fleet.map((holdfast) => holdfast.lock(name))
-    const readQueue = async () => queueInKey(await cluster.primaryOf(slotOf(name)), 'lock', name)
-    const { serve } = await queueUp(locks, readQueue)
-    const waiters = await readQueue()
+    const readWaitlist = async () => waitlistInKey(await cluster.primaryOf(slotOf(name)), 'lock', name)
+    const { serve } = await queueUp(locks, readWaitlist)
+    const waiters = await readWaitlist()
 
     const migration = await cluster.migrate(slotOf(name))
     await migration.moveKeys()
     await migration.end()
-    expect(await readQueue()).toEqual(waiters)
+    expect(await readWaitlist()).toEqual(waiters)
     // A waiter ignores the queue until it has subscribed again.
     expect(await serve()).toHaveLength(locks.length)
-    await expectServedInOrder(locks, readQueue)
+    await expectServedInOrder(locks, readWaitlist)
   },
   60_000,
 )

@@ -93,7 +93,7 @@ describe("the doctor's table of ACL requirements", () => {
     )
     expect(derived.length).toBeGreaterThan(8)
     // These return one of the other keys or channels.
-    const covered = ['latchRoundKey', 'reservationKey', 'queueKey', 'acquireKeys', 'channelOf']
+    const covered = ['latchRoundKey', 'reservationKey', 'waitlistKey', 'acquireKeys', 'channelOf']
     expect(derived.filter((name) => !covered.includes(name) && !needs.includes(name))).toEqual([])
   })
 
@@ -106,7 +106,7 @@ describe("the doctor's table of ACL requirements", () => {
         expect(names.acquireKeys(family, name, 'o:1')).toEqual({
           tombstone: tombstoneKey(name, 'o:1'),
           reservation: names.reservationKey(family, name),
-          queue: names.queueKey(family, name),
+          waitlist: names.waitlistKey(family, name),
         })
   })
 

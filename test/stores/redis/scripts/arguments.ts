@@ -24,10 +24,10 @@ export const MUTEX = 'report'
 export const MUTEX_CHANNEL = 'holdfast_mutex__channel:{report}'
 export const MUTEX_TOMBSTONE_KEY = `holdfast_mutex_tombstone:{report}:${OWNER}`
 
-/** The arguments of a first attempt on an object without a reservation or a queue. */
+/** The arguments of a first attempt on an object without a reservation or a waitlist. */
 export const UNRESERVED = {
   reservation: 'redisson_unlock_latch:{orders:42}:reservation',
-  queue: 'redisson_unlock_latch:{orders:42}:queue',
+  waitlist: 'redisson_unlock_latch:{orders:42}:waitlist',
   waitedMs: 0,
   waiter: '',
 }
@@ -63,8 +63,18 @@ export const mutexes = {
     const { mutex = MUTEX, owner = OWNER } = args
     const tombstone = `holdfast_mutex_tombstone:{${mutex}}:${owner}`
     const reservation = `holdfast_mutex_tombstone:{${mutex}}:reservation`
-    const queue = `holdfast_mutex_tombstone:{${mutex}}:queue`
-    return { mutex, tombstone, reservation, queue, waitedMs: 0, waiter: '', owner, leaseMs: 30_000, ...args }
+    const waitlist = `holdfast_mutex_tombstone:{${mutex}}:waitlist`
+    return {
+      mutex,
+      tombstone,
+      reservation,
+      waitlist,
+      waitedMs: 0,
+      waiter: '',
+      owner,
+      leaseMs: 30_000,
+      ...args,
+    }
   },
   release(args: Partial<MutexReleaseArgs> = {}): MutexReleaseArgs {
     const { mutex = MUTEX, owner = OWNER } = args

@@ -7,7 +7,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { codesIn } from '../doctor/fixture.js'
 import { commandCount, waitForBothReplicas } from '../replication/fixture.js'
 import { eventually } from '../../../support/eventually.js'
-import { expectServedInOrder, queueInKey, queueUp, SLOW_CLOCK } from '../../../support/fleet.js'
+import { expectServedInOrder, waitlistInKey, queueUp, SLOW_CLOCK } from '../../../support/fleet.js'
 import { nodeRedis5 } from '../../../support/node-redis-5.js'
 import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 
@@ -98,9 +98,9 @@ it('every client keeps a lease, its waiter and its place in a queue across a Sen
   )
   const fleet = await Promise.all(Object.keys(CLIENTS).map((name) => start(name, { clock: SLOW_CLOCK })))
   const locks = fleet.map((holdfast) => holdfast.mutex('queued'))
-  const readQueue = async () => queueInKey(await servers.primary(), 'mutex', 'queued')
-  const { serve } = await queueUp(locks, readQueue)
-  const waiters = await readQueue()
+  const readWaitlist = async () => waitlistInKey(await servers.primary(), 'mutex', 'queued')
+  const { serve } = await queueUp(locks, readWaitlist)
+  const waiters = await readWaitlist()
   await sleep(200)
   // Until it is demoted, the old primary accepts writes that are later discarded, which no client can detect.
   const after = await servers.failover()
@@ -119,8 +119,8 @@ it('every client keeps a lease, its waiter and its place in a queue across a Sen
       return isReached && report.places[0] === `127.0.0.1:${String(after.port)}`
     }, `the doctor checks the new primary with ${name}`)
   }
-  await expect.poll(readQueue).toEqual(waiters)
+  await expect.poll(readWaitlist).toEqual(waiters)
   // A waiter ignores the queue until it has subscribed again.
   expect(await serve()).toHaveLength(locks.length)
-  await expectServedInOrder(locks, readQueue)
+  await expectServedInOrder(locks, readWaitlist)
 }, 90_000)

@@ -7,7 +7,7 @@ import { openFixture, POSTGRES, type DatabaseFixture } from '../../../faults/dat
 import { POSTGRES_CLIENTS } from '../../../support/databases/clients.js'
 import { startPgbouncer } from '../../../support/databases/pgbouncer.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'
-import { expectServedInOrder, queueInRow, SLOW_CLOCK } from '../../../support/fleet.js'
+import { expectServedInOrder, waitlistInRow, SLOW_CLOCK } from '../../../support/fleet.js'
 
 let fixture: DatabaseFixture
 let pooler: DatabaseServer
@@ -28,14 +28,14 @@ test('S6: a lock stays exclusive behind PgBouncer in transaction mode', async ()
   })
   await Promise.all(callers)
   expect(section.runs).toBe(18)
-  expect(await queueInRow(fixture, 'S6')).toBeUndefined()
+  expect(await waitlistInRow(fixture, 'S6')).toBeUndefined()
 })
 
 test('waiters behind PgBouncer are served in order if their `subscriber` connects directly', async () => {
   const open = () => fixture.holdfast({ clock: SLOW_CLOCK, subscriber: fixture.openPool().pool }, pooler.url)
   await expectServedInOrder(
     Array.from({ length: 4 }, () => open().lock('queued')),
-    () => queueInRow(fixture, 'queued'),
+    () => waitlistInRow(fixture, 'queued'),
   )
 })
 

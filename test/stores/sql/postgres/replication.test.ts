@@ -7,7 +7,7 @@ import { POSTGRES } from '../../../faults/databases/fixture.js'
 import { postgresReplication } from '../../../support/databases/postgres-replication.js'
 import { ReplicatedDatabase } from '../../../support/databases/replicated.js'
 import { eventually } from '../../../support/eventually.js'
-import { expectServedInOrder, queueInRow, queueUp, SLOW_CLOCK } from '../../../support/fleet.js'
+import { expectServedInOrder, waitlistInRow, queueUp, SLOW_CLOCK } from '../../../support/fleet.js'
 import { startProxy } from '../../../support/proxy.js'
 
 replicationFaults({
@@ -66,14 +66,14 @@ test("a promoted standby serves a lock's queue, although it has missed the last 
   const fleet = Array.from({ length: 4 }, () => new Holdfast(pool, { identity: false, clock: SLOW_CLOCK }))
   const locks = fleet.map((holdfast) => holdfast.fencedLock('orders'))
   let observer = await POSTGRES.openConnection(url)
-  const readQueue = () => queueInRow(observer, 'orders')
+  const readWaitlist = () => waitlistInRow(observer, 'orders')
   try {
-    const { serve } = await queueUp(locks, readQueue)
-    const [first, ...others] = (await readQueue()) ?? []
+    const { serve } = await queueUp(locks, readWaitlist)
+    const [first, ...others] = (await readWaitlist()) ?? []
     // The queue's commits are asynchronous, so a standby may lack any of them.
     const doc = `regexp_replace(doc, '( ${String(first)}:[0-9]+).*', '\\1')`
-    await observer.query(`UPDATE holdfast_locks SET doc = ${doc} WHERE doc LIKE '4 %'`)
-    expect(await readQueue()).toEqual([first])
+    await observer.query(`UPDATE holdfast_locks SET doc = ${doc} WHERE doc LIKE '5 %'`)
+    expect(await readWaitlist()).toEqual([first])
     await fleet[0]?.lock('barrier').using(() => undefined)
 
     await database.promote()
@@ -83,10 +83,10 @@ test("a promoted standby serves a lock's queue, although it has missed the last 
     observer = await POSTGRES.openConnection(database.primary.url)
 
     await expect
-      .poll(async () => new Set(await readQueue()), { timeout: 45_000 })
+      .poll(async () => new Set(await readWaitlist()), { timeout: 45_000 })
       .toEqual(new Set([first, ...others]))
     expect(await serve()).toHaveLength(locks.length)
-    await expectServedInOrder(locks, readQueue)
+    await expectServedInOrder(locks, readWaitlist)
   } finally {
     await Promise.all(fleet.map((holdfast) => holdfast.close({ drain: 0 }))).then(end)
     await observer.end()

@@ -1,5 +1,5 @@
 -- Acquires or re-enters a fenced lock and returns a new fencing token. Safe to retry after a lost reply.
--- KEYS: lock, tombstone, token, reservation, queue
+-- KEYS: lock, tombstone, token, reservation, waitlist
 -- ARGV: owner:string, count:integer, leaseMs:integer, waitedMs:integer, waiter:string
 -- RETURNS 1: granted token:string
 -- RETURNS 0: busy ttlMs:integer holder:string
@@ -9,7 +9,7 @@
 -- RETURNS -4: badToken
 -- RETURNS -5: reserved
 -- INCLUDE: reservation
--- INCLUDE: queue
+-- INCLUDE: waitlist
 -- INCLUDE: owners
 -- INCLUDE: parse-token
 -- INCLUDE: last-token

@@ -1,5 +1,5 @@
 -- Acquires or re-enters a lock. Safe to retry after a lost reply.
--- KEYS: lock, tombstone, reservation, queue
+-- KEYS: lock, tombstone, reservation, waitlist
 -- ARGV: owner:string, count:integer, leaseMs:integer, waitedMs:integer, waiter:string
 -- RETURNS 1: granted
 -- RETURNS 0: busy ttlMs:integer holder:string
@@ -8,7 +8,7 @@
 -- RETURNS -3: wrongType
 -- RETURNS -5: reserved
 -- INCLUDE: reservation
--- INCLUDE: queue
+-- INCLUDE: waitlist
 -- INCLUDE: owners
 -- BATCH: 32
 local lock, owner = KEYS[1], ARGV[1]

@@ -1,12 +1,12 @@
 -- Acquires a mutex by storing the owner's token, like SET NX PX. Safe to retry after a lost reply.
--- KEYS: mutex, tombstone, reservation, queue
+-- KEYS: mutex, tombstone, reservation, waitlist
 -- ARGV: owner:string, leaseMs:integer, waitedMs:integer, waiter:string
 -- RETURNS 1: granted
 -- RETURNS 0: busy ttlMs:integer holder:string
 -- RETURNS -2: dead
 -- RETURNS -5: reserved
 -- INCLUDE: reservation
--- INCLUDE: queue
+-- INCLUDE: waitlist
 -- BATCH: 32
 local mutex, owner = KEYS[1], ARGV[1]
 local found = redis.call('exists', mutex, KEYS[2], KEYS[3], KEYS[4])

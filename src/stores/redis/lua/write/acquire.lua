@@ -1,6 +1,6 @@
 -- Acquires or re-enters a write lock. Safe to retry after a lost reply.
--- KEYS: lock, tombstone, reservation
--- ARGV: owner:string, count:integer, leaseMs:integer, waitedMs:integer
+-- KEYS: lock, tombstone, reservation, waitlist
+-- ARGV: owner:string, count:integer, leaseMs:integer, waitedMs:integer, waiter:string
 -- RETURNS 1: granted
 -- RETURNS 0: busy ttlMs:integer holder:string
 -- RETURNS 2: reading ttlMs:integer holder:string readers:integer
@@ -9,16 +9,17 @@
 -- RETURNS -3: wrongType
 -- RETURNS -5: reserved
 -- INCLUDE: reservation
+-- INCLUDE: waitlist
 -- INCLUDE: owners
 -- INCLUDE: read-write/live-reader
 -- BATCH: 32
 local lock, writer = KEYS[1], ARGV[1] .. ':write'
 local count, leaseMs = tonumber(ARGV[2]), tonumber(ARGV[3])
 
-local found = count == 1 and redis.call('exists', lock, KEYS[2], KEYS[3])
-local onlyReserved = found == 1 and redis.call('hget', KEYS[3], 'waiter')
-if found == 0 or onlyReserved then
-  if onlyReserved and mustYield(onlyReserved, ARGV[4], 0, true) then
+local found = count == 1 and redis.call('exists', lock, KEYS[2], KEYS[3], KEYS[4])
+if found == 0 or found and redis.call('exists', lock, KEYS[2]) == 0 then
+  if found > 0 and (mustYield(redis.call('hget', KEYS[3], 'waiter'), ARGV[4], 0, true)
+    or isBehind(redis.pcall('hget', KEYS[4], 'waiters'), ARGV[5])) then
     return -5
   end
   redis.call('hset', lock, 'mode', 'write', writer, '1')

@@ -1,4 +1,4 @@
-/** The row of a lock's queue, on real connections. */
+/** The row of a lock's waitlist, on real connections. */
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -7,19 +7,19 @@ import { beforeAll, describe, expect, test } from 'vitest'
 import { newDelivery } from '../../../../src/engine/engine.js'
 import type { Holdfast } from '../../../../src/index.js'
 import { EMPTY_ROW_RETENTION_MS } from '../../../../src/stores/sql/dialects/dialect.js'
-import { queueIdOf, rowIdOf } from '../../../../src/stores/sql/dialects/names.js'
+import { waitlistIdOf, rowIdOf } from '../../../../src/stores/sql/dialects/names.js'
 import { Sweeper } from '../../../../src/stores/sql/sweeper.js'
 import { systemClock } from '../../../../src/util/clock.js'
 import { engineOf } from '../../../contract/latency-environment.js'
 import { startForSuite } from '../../../contract/servers.js'
 import { AdminClient } from '../../../contract/sql-environment.js'
 import { openFixture, POSTGRES } from '../../../faults/databases/fixture.js'
-import { updateQueue } from '../../../faults/databases/queue-races.js'
-import { expectServedInOrder, queueInRow, queueUp, SLOW_CLOCK } from '../../../support/fleet.js'
+import { updateWaitlist } from '../../../faults/databases/waitlist-races.js'
+import { expectServedInOrder, waitlistInRow, queueUp, SLOW_CLOCK } from '../../../support/fleet.js'
 
 const fixture = startForSuite(() => openFixture(POSTGRES, { fast: true, trust: true }))
-const readQueue = (name: string) => queueInRow(fixture(), name)
-const idOf = (name: string) => POSTGRES.bytes(queueIdOf(rowIdOf(name)))
+const readWaitlist = (name: string) => waitlistInRow(fixture(), name)
+const idOf = (name: string) => POSTGRES.bytes(waitlistIdOf(rowIdOf(name)))
 
 const POOLS = {
   pg: (isolation: string) => {
@@ -48,7 +48,7 @@ describe.each([
   test(`a ${type} serves its waiters in order`, () =>
     expectServedInOrder(
       fleet.map((holdfast) => holdfast[type](name)),
-      () => readQueue(name),
+      () => readWaitlist(name),
     ))
 
   test('concurrent joins and leaves neither lose an entry nor bring one back', async () => {
@@ -56,25 +56,27 @@ describe.each([
     await Promise.all(
       fleet.map(async (holdfast, i) => {
         for (const digit of digits) {
-          await updateQueue(holdfast, name, ['join', `${digit}${i}`])
-          await updateQueue(holdfast, name, ['join', `${digit}${i + 4}`])
-          await updateQueue(holdfast, name, ['leave', `${digit}${i + 4}`])
+          await updateWaitlist(holdfast, name, ['busy', `${digit}${i}`])
+          await updateWaitlist(holdfast, name, ['busy', `${digit}${i + 4}`])
+          await updateWaitlist(holdfast, name, ['left', `${digit}${i + 4}`])
         }
       }),
     )
-    expect(await readQueue(name)).toEqual(digits.flatMap((digit) => [0, 1, 2, 3].map((i) => `${digit}${i}`)))
+    expect(await readWaitlist(name)).toEqual(
+      digits.flatMap((digit) => [0, 1, 2, 3].map((i) => `${digit}${i}`)),
+    )
   })
 })
 
-describe('a damaged queue', () => {
+describe('a damaged waitlist', () => {
   const FAR_MS = '9000000000000000000'
   const DOCS = {
     'the text of a lock': '{"l":[["somebody",1]]}',
-    'no expiry': '4 soon x:1',
-    'no entries': `4 ${FAR_MS} `,
-    'broken entries': `4 ${FAR_MS} ::b a::b :a:b x y: Z:1 a:-1`,
-    'a name that is too long for a channel': `4 ${FAR_MS} 1:1 ${'€'.repeat(70)}:1`,
-    'huge numbers': `4 ${'9'.repeat(400)} 1:${'9'.repeat(400)}`,
+    'no expiry': '5 soon heard x:1',
+    'no entries': `5 ${FAR_MS} asked `,
+    'broken entries': `5 ${FAR_MS} ? ::b a::b :a:b x y: Z:1 a:-1`,
+    'a name that is too long for a channel': `5 ${FAR_MS} heard 1:1 ${'€'.repeat(70)}:1`,
+    'huge numbers': `5 ${'9'.repeat(400)} heard 1:${'9'.repeat(400)}`,
   }
   const instance = startForSuite(() => Promise.resolve(fixture().holdfast()))
 
@@ -83,48 +85,44 @@ describe('a damaged queue', () => {
     const damage = () =>
       fixture().query(`INSERT INTO holdfast_locks VALUES (${idOf(name)}, '', 1, 0, ${FAR_MS}, 0, '${doc}')
         ON CONFLICT (id) DO UPDATE SET doc = excluded.doc, gone_ms = excluded.gone_ms`)
-    for (const action of ['leave', 'skip'] as const) {
+    for (const event of ['left', 'granted'] as const) {
       await damage()
-      expect(await updateQueue(holdfast, name, [action, '1'])).toEqual({ outcome: 'left' })
+      expect(await updateWaitlist(holdfast, name, [event, '1'])).toEqual({ outcome: 'updated', ahead: 0 })
     }
 
     await damage()
     const acquire = { op: 'mutex.acquire', name, owner: 'me', leaseMs: 60_000, waiter: '1' } as const
     expect(await engineOf(holdfast).execute(acquire, newDelivery())).toEqual({ outcome: 'granted' })
-    expect(await updateQueue(holdfast, name, ['join', '1'])).toEqual({
-      outcome: 'joined',
-      ahead: 0,
-      first: '1',
-    })
+    expect(await updateWaitlist(holdfast, name, ['busy', '1'])).toEqual({ outcome: 'updated', ahead: 0 })
     expect(await fixture().query(`SELECT doc FROM holdfast_locks WHERE id = ${idOf(name)}`)).toEqual([
-      [expect.stringMatching(/^4 \d{13} 1:\d+$/)],
+      [expect.stringMatching(/^5 \d{13} heard 1:\d+$/)],
     ])
   })
 
   test('whose first waiter does not exist and never expires is skipped', async () => {
-    const doc = `4 ${FAR_MS} dead:0`
+    const doc = `5 ${FAR_MS} heard dead:0`
     await fixture().query(
       `INSERT INTO holdfast_locks VALUES (${idOf('dead')}, '', 1, 0, ${FAR_MS}, 0, '${doc}')`,
     )
     await instance()
       .lock('dead')
       .using({ waitTime: 600_000 }, () => undefined)
-    await expect.poll(() => readQueue('dead')).toEqual([])
+    await expect.poll(() => readWaitlist('dead')).toEqual([])
   })
 })
 
 test('a process that waits without a limit behind another waiter stays alive', async () => {
-  await updateQueue(fixture().holdfast(), 'alive', ['join', '1'])
+  await updateWaitlist(fixture().holdfast(), 'alive', ['busy', '1'])
   const program = fileURLToPath(new URL('waiter.program.ts', import.meta.url))
   const args = ['--import', 'tsx', program, fixture().server.url, 'alive']
   expect((await promisify(execFile)(process.execPath, args)).stdout).toBe('granted\n')
 }, 60_000)
 
-test('locks() lists a lock with a queue once, and the doctor finds nothing new', async () => {
+test('locks() lists a lock with a waitlist once, and the doctor finds nothing new', async () => {
   const [one, other] = [fixture().holdfast({ clock: SLOW_CLOCK }), fixture().holdfast({ clock: SLOW_CLOCK })]
   const findings = async () => (await one.doctor()).findings.map(({ code }) => code)
   const before = await findings()
-  const { serve } = await queueUp([one.lock('listed'), other.lock('listed')], () => readQueue('listed'))
+  const { serve } = await queueUp([one.lock('listed'), other.lock('listed')], () => readWaitlist('listed'))
   const listed = []
   for await (const { name, type } of one.locks({ pattern: '*listed*' })) listed.push([name, type])
   expect(listed).toEqual([['listed', 'lock']])
@@ -132,13 +130,14 @@ test('locks() lists a lock with a queue once, and the doctor finds nothing new',
   await serve()
 })
 
-test('the sweeper deletes the row of an expired queue, and keeps a live one', async () => {
+test('the sweeper deletes the row of an expired waitlist, also that of fdbc0f2f, and keeps a live one', async () => {
   const holdfast = fixture().holdfast()
-  for (const name of ['stale', 'live']) await updateQueue(holdfast, name, ['join', '1'])
+  for (const name of ['stale', 'live']) await updateWaitlist(holdfast, name, ['busy', '1'])
   await fixture().query(
     `UPDATE holdfast_locks SET gone_ms = gone_ms - ${2 * EMPTY_ROW_RETENTION_MS} WHERE id = ${idOf('stale')}`,
   )
+  await fixture().query(`INSERT INTO holdfast_locks VALUES (${idOf('old')}, 'old', 1, 0, 1, 0, '4 1 a:1')`)
   await using admin = await AdminClient.open({ openPool: () => POSTGRES.openPool(fixture().server.url) })
   await new Sweeper(systemClock, admin.table).sweep()
-  expect([await readQueue('stale'), await readQueue('live')]).toEqual([undefined, ['1']])
+  expect(await Promise.all(['stale', 'old', 'live'].map(readWaitlist))).toEqual([undefined, undefined, ['1']])
 })

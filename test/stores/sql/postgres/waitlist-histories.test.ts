@@ -1,11 +1,11 @@
-/** Compares the statements of a lock's queue with the model. */
+/** Compares the statements of a lock's waitlist with the model. */
 import { describe } from 'vitest'
 import { POOLS } from '../../../contract/sql-contracts.js'
 import { expectAgreement } from '../../../properties/compare-histories.js'
 import { DatabaseHarness } from '../../../properties/database-harness.js'
 import { testWithHarness } from '../../../properties/harness-fixture.js'
 import { NotificationRecorder } from '../../../properties/notification-recorder.js'
-import { QUEUED } from '../../../properties/queue-history.js'
+import { WAITLISTED } from '../../../properties/waitlist-history.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
 import { IS_FULL_MATRIX } from '../../../support/matrix.js'
 
@@ -22,8 +22,8 @@ const test = testWithHarness(async () => {
 describe.each([
   ['one at a time', false],
   ['in concurrent batches', true],
-])('with operations %s, the queue on PostgreSQL', (_, batched) => {
-  test.for(Object.entries(QUEUED))(
+])('with operations %s, the waitlist on PostgreSQL', (_, batched) => {
+  test.for(Object.entries(WAITLISTED))(
     'matches the model on random histories of a %s',
     ([, { histories, view }], { harness }) =>
       expectAgreement(histories, (history) => harness.send(history, view, batched), { numRuns }),

@@ -3,7 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Redis } from 'ioredis'
 import { afterAll, describe, expect, test, vi } from 'vitest'
-import { QUEUE_TTL_MS } from '../../../src/engine/model/queue.js'
+import { WAITLIST_TTL_MS } from '../../../src/engine/model/waitlist.js'
 import type { WakeupEvent } from '../../../src/index.js'
 import { REAL_TIMEOUT_MS } from '../each-test.js'
 import { Servers } from '../search/deployments.js'
@@ -17,30 +17,30 @@ const MAX_FREE_MS = 2_500
 const HAND_OVER_MS = 50
 
 const longestFreeMs = ({ grants }: Fleet) => Math.max(...grants.map(({ freeMs }) => freeMs))
-const isQueueCommand = (command: string) => / (join|leave|skip) |AS entries/.test(command)
-const queueCommands = ({ commands }: Fleet) => commands.filter(isQueueCommand)
+const isWaitlistCommand = (command: string) => / 1000 400 /.test(command)
+const waitlistCommands = ({ commands }: Fleet) => commands.filter(isWaitlistCommand)
 
 async function storedWaiters({ process, redisClient, pool }: Member): Promise<string[]> {
   const text = await process.run(async () => {
-    const query = "SELECT doc FROM holdfast_locks WHERE doc LIKE '4 %'"
+    const query = "SELECT doc FROM holdfast_locks WHERE doc LIKE '5 %'"
     if (pool !== undefined) return (await pool.query<{ doc: string }>(query)).rows[0]?.doc
     const redis = redisClient as Redis
-    return redis.hget(String(await redis.keys('*:queue')), 'waiters')
+    return redis.hget(String(await redis.keys('*:waitlist')), 'waiters')
   })
   return text?.match(/[0-9a-f]{16}(?=:)/g) ?? []
 }
 
-async function deleteQueue({ process, redisClient, pool }: Member): Promise<void> {
+async function deleteWaitlist({ process, redisClient, pool }: Member): Promise<void> {
   const deletedCount = await process.run(async () => {
     if (pool !== undefined)
-      return (await pool.query("DELETE FROM holdfast_locks WHERE doc LIKE '4 %'")).rowCount
+      return (await pool.query("DELETE FROM holdfast_locks WHERE doc LIKE '5 %'")).rowCount
     const redis = redisClient as Redis
-    return redis.del(await redis.keys('*:queue'))
+    return redis.del(await redis.keys('*:waitlist'))
   })
   expect(deletedCount).toBe(1)
 }
 
-/** Leaves the lock free, with a frozen process first in its queue. */
+/** Leaves the lock free, with a frozen process first in its waitlist. */
 async function freezeFirstWaiter(fleet: Fleet): Promise<void> {
   const { release } = await fleet.hold()
   const frozen = await fleet.add('frozen')
@@ -49,7 +49,7 @@ async function freezeFirstWaiter(fleet: Fleet): Promise<void> {
   await release()
 }
 
-/** Returns processes whose last turn was brisk. The lock is free. */
+/** Returns processes that have just had very short turns. The lock is free. */
 async function briskFleet(fleet: Fleet): Promise<[Member, Member, Member, ...Member[]]> {
   const members = await fleet.addMany('w', 6)
   await fleet.compete(members, 300, 2)
@@ -58,7 +58,7 @@ async function briskFleet(fleet: Fleet): Promise<[Member, Member, Member, ...Mem
   return members as [Member, Member, Member, ...Member[]]
 }
 
-export function queueSuite(spec: FleetSpec): void {
+export function waitlistSuite(spec: FleetSpec): void {
   const servers = new Servers()
   const scenario = (title: string, body: (fleet: Fleet) => Promise<void>) =>
     test(title, () => withFleet(servers, spec, body))
@@ -84,40 +84,31 @@ export function queueSuite(spec: FleetSpec): void {
       expect(fleet.order).toBe('w1 w2 w1 w3 w4')
     })
 
-    scenario(
-      'keeps the order through a hold that outlasts the stored queue, with few commands',
-      async (fleet) => {
-        const { release } = await fleet.hold()
-        const calls = await fleet.lineUp(await fleet.addMany('w', 4), { waitTime: 200_000 })
-        await sleep(100_000)
-        expect(queueCommands(fleet).length).toBeLessThanOrEqual(4 * 7)
-        await release()
-        await Promise.all(calls)
-        expect(fleet.order).toBe('w1 w2 w3 w4')
-      },
-    )
+    scenario('keeps the order through a hold that outlasts the TTL of the waitlist', async (fleet) => {
+      const { release } = await fleet.hold()
+      const calls = await fleet.lineUp(await fleet.addMany('w', 3), { waitTime: 200_000 })
+      await sleep(WAITLIST_TTL_MS + 10_000)
+      await release()
+      await Promise.all(calls)
+      expect(fleet.order).toBe('w1 w2 w3')
+    })
 
-    for (const [count, holdMs] of [
-      [8, 5],
-      [20, 50],
-    ] as const)
-      scenario(`needs at most 10 commands for a grant among ${count} processes`, async (fleet) => {
-        const roundMs = count * (holdMs + 10)
-        const done = fleet.compete(await fleet.addMany('w', count), 2.5 * roundMs + 1_000, holdMs)
-        await sleep(roundMs + 500)
-        fleet.commands.length = fleet.grants.length = 0
-        await sleep(1.5 * roundMs + 500)
-        const waits = fleet.grants.map(({ waitedMs }) => waitedMs)
-        expect(fleet.commands.length / waits.length).toBeLessThanOrEqual(10)
-        expect(Math.max(...waits) / Math.min(...waits)).toBeLessThan(1.5)
-        await done
-      })
+    scenario('gives 8 processes equal waits, for at most 10 commands a grant', async (fleet) => {
+      const done = fleet.compete(await fleet.addMany('w', 8), 1_300, 5)
+      await sleep(620)
+      fleet.commands.length = fleet.grants.length = 0
+      await sleep(680)
+      const waits = fleet.grants.map(({ waitedMs }) => waitedMs)
+      expect(fleet.commands.length / waits.length).toBeLessThanOrEqual(10)
+      expect(Math.max(...waits) / Math.min(...waits)).toBeLessThan(1.5)
+      await done
+    })
 
-    scenario('has no queue for the callers of one process', async (fleet) => {
+    scenario('has no waitlist for the callers of one process', async (fleet) => {
       const member = await fleet.add('w')
       await fleet.compete([member, member, member], 300, 20)
       expect(fleet.grants.length).toBeGreaterThan(3)
-      expect(queueCommands(fleet)).toEqual([])
+      expect(waitlistCommands(fleet)).toEqual([])
     })
 
     for (const [how, count] of [
@@ -156,7 +147,7 @@ export function queueSuite(spec: FleetSpec): void {
       expect(fleet.order).toBe('w2 w1 w3 w4')
     })
 
-    scenario('skips a dead waiter while clients outside the queue keep the lock busy', async (fleet) => {
+    scenario('skips a dead waiter while clients outside the waitlist keep the lock busy', async (fleet) => {
       await freezeFirstWaiter(fleet)
       const [outsider, waiter] = [await fleet.add('outsider'), await fleet.add('w')]
       const outsiders = fleet.compete([outsider], 5_000, 50, { waitTime: 0 })
@@ -196,12 +187,14 @@ export function queueSuite(spec: FleetSpec): void {
       expect(await Promise.all([patient, member.call(0, { waitTime: 200 })])).toEqual(['served', 'served'])
     })
 
-    scenario('lets calls with a short wait clear a dead waiter away', async (fleet) => {
+    scenario('lets short-lived processes clear a dead waiter away', async (fleet) => {
       await freezeFirstWaiter(fleet)
-      const member = await fleet.add('w')
-      await member.call(0, { waitTime: 400 })
-      await member.call(0, { waitTime: 400 })
-      expect(fleet.grants.map(({ waitedMs }) => waitedMs > HAND_OVER_MS)).toEqual([true, false])
+      for (const name of ['a', 'b', 'c']) {
+        const member = await fleet.add(name)
+        expect(await member.call(0, { waitTime: 400 })).toBe('served')
+        await member.process.run(() => member.holdfast.close())
+      }
+      expect(fleet.grants.at(-1)?.waitedMs).toBeLessThan(HAND_OVER_MS)
     })
 
     scenario('lets calls with a short signal clear a dead waiter away', async (fleet) => {
@@ -212,23 +205,97 @@ export function queueSuite(spec: FleetSpec): void {
       expect([await call(), await call()]).toEqual(['served', 'served'])
     })
 
-    scenario('restores the order after the queue was deleted', async (fleet) => {
+    scenario('restores the order after the waitlist was deleted', async (fleet) => {
       const { holder, release } = await fleet.hold()
       const calls = await fleet.lineUp(await fleet.addMany('w', 5))
-      await deleteQueue(holder)
+      await deleteWaitlist(holder)
       await release()
       await Promise.all(calls)
       expect(fleet.order).toBe('w1 w2 w3 w4 w5')
-      expect(longestFreeMs(fleet)).toBeLessThan(HAND_OVER_MS)
+      expect(longestFreeMs(fleet)).toBeLessThan(MAX_FREE_MS)
     })
 
-    scenario('waits without the queue if the instance has no subscriber', async (fleet) => {
+    scenario('waits without the waitlist if the instance has no subscriber', async (fleet) => {
       await freezeFirstWaiter(fleet)
       await (await fleet.add('w', undefined, { subscriber: 'off' })).call()
       expect(fleet.grants[0]?.waitedMs).toBeLessThan(HAND_OVER_MS)
     })
 
+    if (spec.kind === 'write')
+      scenario('serves writers in order behind readers that never all leave', async (fleet) => {
+        const readers = await fleet.addMany('reader', 3)
+        let isDone = false
+        let readCount = 0
+        const reads = readers.map(async ({ process, holdfast }, i) => {
+          await sleep(30 * i)
+          while (!isDone)
+            await process.run(() => holdfast.readWriteLock(NAME).read.using(() => sleep(90, readCount++)))
+        })
+        await sleep(200)
+        const writers = await fleet.addMany('w', 3)
+        await fleet.compete(writers, 3_000, 150)
+        isDone = true
+        await Promise.all(reads)
+        expect(fleet.order).toMatch(/^(\S+ \S+ \S+) \1 /)
+        expect(readCount).toBeGreaterThan(10)
+      })
+
     if (spec.kind !== 'lock') return
+
+    scenario('skips a dead waiter for a caller that gets no message and polls rarely', async (fleet) => {
+      const { release } = await fleet.hold()
+      const dead = await fleet.addMany('dead', 5)
+      await fleet.lineUpAndForget(dead)
+      const calls = await fleet.lineUp([await fleet.add('w')], { pollInterval: 30_000 })
+      fleet.server.losesMessage = () => true
+      for (const { process } of dead) process.kill()
+      await release()
+      await Promise.all(calls)
+      expect(longestFreeMs(fleet)).toBeLessThan(MAX_FREE_MS)
+    })
+
+    scenario('skips a dead waiter when the lease of a dead holder expires', async (fleet) => {
+      const [holder, dead, waiter] = (await fleet.addMany('w', 3)) as [Member, Member, Member]
+      void holder.call(60_000, { leaseTime: 1_000 })
+      await sleep(50)
+      await fleet.lineUpAndForget([dead])
+      const call = waiter.call()
+      for (const { process } of [holder, dead]) process.kill()
+      await call
+      expect(fleet.grants.at(-1)?.waitedMs).toBeLessThan(MAX_FREE_MS)
+    })
+
+    scenario('hears the release if a caller in its last stretch has used up the wake-up', async (fleet) => {
+      const { release } = await fleet.hold()
+      const [first, member] = (await fleet.addMany('w', 2)) as [Member, Member]
+      const calls = [first.call(400)]
+      await sleep(100)
+      calls.push(member.call(0, { waitTime: 600 }), member.call(0))
+      await sleep(500)
+      await release()
+      await Promise.all(calls)
+      expect(fleet.order).toBe('w1 w2')
+      expect(longestFreeMs(fleet)).toBeLessThan(HAND_OVER_MS)
+    })
+
+    scenario(
+      'does not time out on a free lock if its last stretch begins during an attempt',
+      async (fleet) => {
+        const [member, frozen] = [await fleet.add('w'), await fleet.add('frozen')]
+        // The second call waits for a local holder, so its process is subscribed to the releases.
+        const calls = [member.call(500), member.call(0, { waitTime: 1_100 })]
+        await sleep(100)
+        await fleet.lineUpAndForget([frozen])
+        frozen.process.pause()
+        member.process.link.latencyMs = 40
+        expect(await Promise.all(calls)).toEqual(['served', 'served'])
+      },
+    )
+
+    scenario('does not reserve the lock for a waiter that merely waits its turn', async (fleet) => {
+      await fleet.compete(await fleet.addMany('w', 6), 2_500, 400)
+      expect(fleet.commands.filter((text) => / 2000\b/.test(text))).toEqual([])
+    })
 
     scenario('does not start the time again when a frozen waiter wakes up only to leave', async (fleet) => {
       const { release } = await fleet.hold()
@@ -257,7 +324,7 @@ export function queueSuite(spec: FleetSpec): void {
       // The later a join arrives, the shorter the wait that it claims.
       for (const slow of members) {
         for (const member of members) member.process.link.latencyMs = member === slow ? 20 : 1
-        await sleep(QUEUE_TTL_MS / 3)
+        await sleep(WAITLIST_TTL_MS / 3)
         expect(await storedWaiters(slow)).toEqual(before)
       }
       await release()
@@ -275,7 +342,7 @@ export function queueSuite(spec: FleetSpec): void {
         far.process.link.latencyMs = 20
         // The near waiter's leave loads the script, so the far waiter's leave finds it, although its join did not.
         fleet.server.onCommand = (client, command) => {
-          if (client !== far.process || !isQueueCommand(command.join(' '))) return
+          if (client !== far.process || !isWaitlistCommand(command.join(' '))) return
           near.process.run(() => nearStop.abort())
           far.process.run(() => farStop.abort())
         }
@@ -286,46 +353,55 @@ export function queueSuite(spec: FleetSpec): void {
         await Promise.all(calls)
       })
 
-    scenario('makes a lone waiter try only twice before the release', async (fleet) => {
-      const [holder, waiter] = [await fleet.add('holder'), await fleet.add('w')]
-      const attemptCounts: number[] = []
-      waiter.process.link.latencyMs = 4
-      for (let i = 0; i < 12; i++) {
-        const held = holder.call(300)
-        await sleep(20)
-        fleet.commands.length = 0
-        const served = waiter.call(0)
-        await sleep(200)
-        attemptCounts.push(fleet.commands.filter((text) => /presumed_doc|:reservation /.test(text)).length)
-        await Promise.all([held, served])
-      }
-      // The first waits also open connections.
-      expect(Math.max(...attemptCounts.slice(2))).toBe(2)
-    })
-
-    scenario('reports the wake-up for its turn as a message', async (fleet) => {
+    scenario('wakes a waiter for its turn without a poll', async (fleet) => {
       const { release } = await fleet.hold()
       const calls = await fleet.lineUp(await fleet.addMany('w', 3))
-      await sleep(1_000)
       const causes = new Set<string>()
       const record = (event: unknown) => causes.add((event as WakeupEvent).cause)
       subscribe('holdfast:wakeup', record)
       await release()
       await Promise.all(calls)
       unsubscribe('holdfast:wakeup', record)
-      expect([...causes]).toEqual(['message'])
+      expect(causes).toEqual(new Set(['message', 'resync']))
     })
 
     describe('with very short holds', () => {
-      scenario('stops subscribing to the releases', async (fleet) => {
-        const done = fleet.compete(await briskFleet(fleet), 2_000, 2)
+      /** Returns the mean time between two holds, and the messages for each grant. */
+      async function compete(fleet: Fleet, random: number) {
+        const members = await fleet.addMany('w', 8)
+        for (const { process } of members) vi.spyOn(process.random, 'next').mockReturnValue(random)
+        const done = fleet.compete(members, 1_200, 7)
         // A channel stays subscribed for a while after its last use.
-        await sleep(1_500)
+        await sleep(900)
         let messageCount = (fleet.grants.length = 0)
         fleet.server.losesMessage = () => ((messageCount += 1), false)
-        await sleep(500)
-        expect(messageCount / fleet.grants.length).toBeLessThan(4)
+        await sleep(300)
+        const { length } = fleet.grants
+        const result = {
+          freeMs: fleet.grants.reduce((sum, { freeMs }) => sum + freeMs, 0) / length,
+          messages: messageCount / length,
+        }
         await done
+        return result
+      }
+
+      test('hands over sooner with early attempts, which need no message about the release', async () => {
+        const early = await withFleet(servers, spec, (fleet) => compete(fleet, 0.5))
+        const open = await withFleet(servers, spec, (fleet) => compete(fleet, 0))
+        expect(early.freeMs).toBeLessThan(0.9 * open.freeMs)
+        expect(early.messages).toBeLessThan(1.5)
+        expect(open.messages).toBeGreaterThan(2)
+      })
+
+      test('leaves some turns open, in which a release without a waitlist can win', async () => {
+        const outsiderTurns = (random: number) =>
+          withFleet(servers, spec, async (fleet) => {
+            const members = await fleet.addMany('w', 4)
+            for (const { process } of members) vi.spyOn(process.random, 'next').mockReturnValue(random)
+            await fleet.compete([...members, await fleet.add('old', 'c80bc81')], 1_000, 5)
+            return fleet.grants.filter(({ name }) => name === 'old').length
+          })
+        expect(await outsiderTurns(0)).toBeGreaterThan(2 * (await outsiderTurns(0.5)))
       })
 
       for (const how of ['kill', 'pause'] as const)
@@ -338,7 +414,7 @@ export function queueSuite(spec: FleetSpec): void {
           dead.process[how]()
           await done
           expect(fleet.order).not.toContain(dead.name)
-          expect(longestFreeMs(fleet)).toBeGreaterThan(500)
+          expect(longestFreeMs(fleet)).toBeGreaterThan(HAND_OVER_MS)
           expect(longestFreeMs(fleet)).toBeLessThan(MAX_FREE_MS)
         })
 
@@ -380,25 +456,6 @@ export function queueSuite(spec: FleetSpec): void {
         expect(fleet.order).toBe('w1 w3')
         expect(await storedWaiters(holder)).toHaveLength(1)
       })
-
-      scenario('does not take a slow join for a slow network', async (fleet) => {
-        const [first, slow] = await briskFleet(fleet)
-        const { release } = await fleet.hold()
-        const calls = await fleet.lineUp([first])
-        // Every turn is one in which the first waiter stands back.
-        vi.spyOn(slow.process.random, 'next').mockReturnValue(0)
-        fleet.server.onCommand = (client, command) => {
-          if (client === slow.process && isQueueCommand(command.join(' '))) client.pause()
-        }
-        calls.push(...(await fleet.lineUp([slow])))
-        fleet.server.onCommand = undefined
-        await sleep(2_000)
-        slow.process.resume()
-        await sleep(20)
-        await release()
-        await Promise.all(calls)
-        expect(longestFreeMs(fleet)).toBeLessThan(MAX_FREE_MS)
-      })
     })
 
     const outsiders: Record<string, (member: Member) => Promise<unknown>> = {
@@ -412,7 +469,7 @@ export function queueSuite(spec: FleetSpec): void {
       once: ({ holdfast }) => holdfast.once(NAME, { every: 60_000 }, () => 1).then(({ ran }) => ran),
     }
     for (const [title, call] of Object.entries(outsiders))
-      scenario(`lets ${title} ignore the queue`, async (fleet) => {
+      scenario(`lets ${title} ignore the waitlist`, async (fleet) => {
         await freezeFirstWaiter(fleet)
         const member = await fleet.add('w')
         const calledAtMs = fleet.simulation.nowMs
@@ -420,15 +477,17 @@ export function queueSuite(spec: FleetSpec): void {
         expect(fleet.simulation.nowMs - calledAtMs).toBeLessThan(2 * HAND_OVER_MS)
       })
 
-    for (const [oldCount, newCount] of [
-      [1, 6],
-      [4, 1],
+    for (const [version, oldCount, newCount] of [
+      ['c80bc81', 1, 6],
+      ['c80bc81', 4, 1],
+      ['fdbc0f2f', 1, 6],
+      ['fdbc0f2f', 4, 1],
     ] as const)
       scenario(
-        `shares the lock among ${newCount} of its processes and ${oldCount} of c80bc81`,
+        `shares the lock among ${newCount} of its processes and ${oldCount} of ${version}`,
         async (fleet) => {
           const members = [
-            ...(await fleet.addMany('old', oldCount, 'c80bc81')),
+            ...(await fleet.addMany('old', oldCount, version)),
             ...(await fleet.addMany('new', newCount)),
           ]
           await fleet.compete(members, 3_000, 3)

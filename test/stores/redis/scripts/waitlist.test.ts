@@ -1,15 +1,15 @@
-/** The key of a lock's queue under ACL rules, when it is damaged, and on a server that is out of memory. */
+/** The key of a lock's waitlist under ACL rules, when it is damaged, and on a server that is out of memory. */
 import { Redis } from 'ioredis'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { newDelivery } from '../../../../src/engine/engine.js'
-import type { QueueUpdate } from '../../../../src/engine/operations.js'
+import type { WaitlistUpdate } from '../../../../src/engine/operations.js'
 import { Holdfast } from '../../../../src/index.js'
-import { queueKey } from '../../../../src/stores/redis/names.js'
+import { waitlistKey } from '../../../../src/stores/redis/names.js'
 import { engineOf } from '../../../contract/latency-environment.js'
 import { simulateRedis, startForSuite } from '../../../contract/servers.js'
 import { rulesFor } from '../../../support/acl-page.js'
 import { eventually } from '../../../support/eventually.js'
-import { expectServedInOrder, queueInKey, queueUp } from '../../../support/fleet.js'
+import { expectServedInOrder, waitlistInKey, queueUp } from '../../../support/fleet.js'
 import { startRedis } from '../../../support/server.js'
 
 const NAME = 'app:orders'
@@ -17,7 +17,15 @@ const TYPES = [
   ['lock', 'lock'],
   ['fencedLock', 'lock'],
   ['mutex', 'mutex'],
+  ['readWriteLock', 'lock'],
 ] as const
+
+const ACQUIRES = {
+  lock: 'lock.acquire',
+  fencedLock: 'fenced.acquire',
+  mutex: 'mutex.acquire',
+  readWriteLock: 'write.acquire',
+} as const
 
 const server = startForSuite(startRedis)
 simulateRedis(() => ({ primaries: [server()] }))
@@ -33,17 +41,28 @@ function open(login: { readonly username?: string; readonly password?: string } 
 }
 
 test.for(['lock', 'mutex'] as const)('the %s names "a" and "{a}" have different queues', (family) => {
-  expect(queueKey(family, '{a}')).not.toBe(queueKey(family, 'a'))
+  expect(waitlistKey(family, '{a}')).not.toBe(waitlistKey(family, 'a'))
 })
 
-describe.each(TYPES)('the queue of a %s', (type, family) => {
-  const key = queueKey(family, NAME)
-  const readQueue = () => queueInKey(server(), family, NAME)
+describe.each(TYPES)('the waitlist of a %s', (type, family) => {
+  const key = waitlistKey(family, NAME)
+  const readWaitlist = () => waitlistInKey(server(), family, NAME)
   const store = (text: string) =>
     family === 'lock' ? server().send('HSET', key, 'waiters', text) : server().send('SET', key, text)
-  const update = (holdfast: Holdfast, action: QueueUpdate['action'], waiter: string) =>
+  const lockOf = (holdfast: Holdfast) =>
+    type === 'readWriteLock' ? holdfast.readWriteLock(NAME).write : holdfast[type](NAME)
+  const update = (holdfast: Holdfast, event: WaitlistUpdate['event'], waiter: string) =>
     engineOf(holdfast).execute(
-      { op: 'queue.update', family, name: NAME, waiter, action, waitedMs: 0 },
+      {
+        op: 'waitlist.update',
+        family,
+        name: NAME,
+        waiter,
+        event,
+        waitedMs: 0,
+        silenceMs: 1_000,
+        answerMs: 400,
+      },
       newDelivery(),
     )
 
@@ -51,8 +70,8 @@ describe.each(TYPES)('the queue of a %s', (type, family) => {
     await server().send('ACL', 'SETUSER', type, 'on', '>secret', ...rulesFor(type))
     const fleet = [0, 1, 2, 3].map(() => open({ username: type, password: 'secret' }))
     await expectServedInOrder(
-      fleet.map((holdfast) => holdfast[type](NAME)),
-      readQueue,
+      fleet.map((holdfast) => lockOf(holdfast)),
+      readWaitlist,
     )
     // Other entries come from the optional lookup of the holder's process.
     const denied = (await server().send('ACL', 'LOG', '128')) as string[][]
@@ -63,7 +82,7 @@ describe.each(TYPES)('the queue of a %s', (type, family) => {
     const [one, other] = [open(), open()]
     const findings = async () => (await one.doctor()).findings.map(({ code }) => code)
     const before = await findings()
-    const { serve } = await queueUp([one[type](NAME), other[type](NAME)], readQueue)
+    const { serve } = await queueUp([lockOf(one), lockOf(other)], readWaitlist)
     const listed = []
     for await (const { name } of one.locks()) listed.push(name)
     expect(listed).toEqual([NAME])
@@ -75,33 +94,51 @@ describe.each(TYPES)('the queue of a %s', (type, family) => {
     'a key of another type': () => server().send('RPUSH', key, 'a:1'),
     'arbitrary text': () => store('%s ü :: a: :1'),
     'a megabyte of digits': () => store('1'.repeat(1_000_000)),
-    'a first waiter that never expires': () => store('dead:0'),
-    'huge numbers': () => store(`dead:${'9'.repeat(30)} beef:${'9'.repeat(400)}`),
+    'a first waiter that never expires': () => store('heard dead:0'),
+    'huge numbers': () => store(`asked dead:${'9'.repeat(30)} beef:${'9'.repeat(400)}`),
   }
 
   test.each(Object.keys(DAMAGE))('is repaired after %s, and the lock is granted', async (what) => {
     const holdfast = open()
     await DAMAGE[what]?.()
-    await holdfast[type](NAME).using({ waitTime: 600_000 }, () => undefined)
+    await lockOf(holdfast).using({ waitTime: 600_000 }, () => undefined)
 
     await server().send('DEL', key)
     await DAMAGE[what]?.()
-    expect(await update(holdfast, 'join', '1')).toMatchObject({ outcome: 'joined' })
+    expect(await update(holdfast, 'busy', '1')).toMatchObject({ outcome: 'updated' })
     expect(await server().send('PTTL', key)).toBeGreaterThan(0)
-    await update(holdfast, 'skip', '1')
-    expect(await server().send('EXISTS', key)).toBe(0)
+    await server().send('DEL', key)
+  })
+
+  test('is granted although the update of the waitlist fails', async () => {
+    await server().send('ACL', 'SETUSER', `no-${type}`, 'on', '>secret', ...rulesFor(type), '-del')
+    const attempt = {
+      op: ACQUIRES[type],
+      name: NAME,
+      owner: 'me',
+      count: 1,
+      leaseMs: 60_000,
+      waiter: '1',
+    } as const
+    const joins = { family, silenceMs: 1_000, answerMs: 400 }
+    await update(open(), 'busy', '1')
+    const engine = engineOf(open({ username: `no-${type}`, password: 'secret' }))
+    expect(await engine.execute({ ...attempt, joins }, newDelivery())).toMatchObject({ outcome: 'granted' })
+    expect(await readWaitlist()).toEqual(['1'])
+    await server().send('DEL', key, NAME)
+    await server().send('ACL', 'LOG', 'RESET')
   })
 
   test('can be joined and left while the server is out of memory', async () => {
     const [holder, waiter] = [open(), open()]
-    const lease = await holder[type](NAME).acquire()
+    const lease = await lockOf(holder).acquire()
     await server().send('CONFIG', 'SET', 'maxmemory', 1)
     try {
-      const waiting = waiter[type](NAME).acquire({ waitTime: 5_000 }).catch(String)
-      await eventually(async () => (await readQueue())?.length === 1, 'the waiter is queued')
+      const waiting = lockOf(waiter).acquire({ waitTime: 5_000 }).catch(String)
+      await eventually(async () => (await readWaitlist())?.length === 1, 'the waiter is queued')
       expect(await lease.release()).toBe('released')
       expect(await waiting).toMatch(/OOM|out of memory/)
-      await eventually(async () => (await readQueue()) === undefined, 'the waiter has left')
+      await eventually(async () => (await readWaitlist()) === undefined, 'the waiter has left')
     } finally {
       await server().send('CONFIG', 'SET', 'maxmemory', 0)
     }

@@ -1,0 +1,150 @@
+import type { WakeNotification } from '../../engine/engine.js'
+import type { WaitlistRank, WaitlistTerms } from '../../engine/operations.js'
+import type { CallRuntime } from '../commands/call-runtime.js'
+import type { Target } from '../targets/target.js'
+import { Busy, type LockCall } from './lock-call.js'
+import type { RetryPlan } from './poll-schedule.js'
+import { RESERVED_RETRY_MS } from './reserver.js'
+import { WakeupSubscription } from './wakeup-subscription.js'
+
+const SILENCE_MS = 1_000
+const ANSWER_MS = 400
+/** A waiter that is behind polls, in case those ahead have died. The longest poll and the answer make 2.2 s. */
+const POLL_MS_PER_PLACE = 700
+const MAX_POLL_MS = 1_800
+/** A call ignores the waitlist for the second half of its wait, but for no longer than this. */
+const MAX_LAST_STRETCH_MS = 250
+/** If turns take at most this many round trips, waiting for each release would leave the lock free too long. */
+const SHORT_TURN_ROUND_TRIPS = 6
+/** The first waiter then makes up to this many attempts in a row before it waits for the release. */
+const EARLY_ATTEMPTS = 4
+/** The share of turns without early attempts, against which clients outside the waitlist could never win. */
+const OPEN_TURN_SHARE = 1 / 16
+const LEAVE_RETRY_MS = 1_000
+
+/** Returns when the call stops keeping to the waitlist, so that it does not time out on a lock that stays free. */
+export function lastStretchAtMs({ deadlineMs, options }: LockCall): number {
+  return deadlineMs - Math.min(options.waitTimeMs / 2, MAX_LAST_STRETCH_MS)
+}
+
+/** Adds the waiter's rank to a refusal, and when to try again. The first waiter waits for a holder as usual. */
+export function busyAt({ ahead }: WaitlistRank, refusal: Busy): Busy {
+  if (ahead === undefined) return refusal
+  const { blocker, isReserved: isLockFree } = refusal
+  let plan: RetryPlan | undefined
+  if (ahead > 0)
+    plan = pollWithin(isLockFree ? ANSWER_MS / 2 : Math.min(ahead * POLL_MS_PER_PLACE, MAX_POLL_MS))
+  // It has only just become first, or a reservation blocks it. The delay doubles with each such refusal.
+  else if (isLockFree) plan = { ...pollWithin(RESERVED_RETRY_MS), expiresInMs: 0 }
+  return Object.assign(new Busy(blocker, plan, isLockFree), { ahead })
+}
+
+function pollWithin(maxDelayMs: number): RetryPlan {
+  return { expiresInMs: maxDelayMs, minDelayMs: 5, maxDelayMs, strictMax: true }
+}
+
+export interface WaitlistPlaceConfig {
+  readonly runtime: CallRuntime
+  readonly target: Target
+  readonly family: WaitlistTerms['family']
+  /** Whether the local callers can still afford to let others go first. */
+  readonly isPatient: () => boolean
+  readonly onNotification: (notification: WakeNotification) => void
+}
+
+/**
+ * This instance's place in [the waitlist of a lock](../../engine/model/waitlist.ts), from a refusal until the next
+ * grant. The store keeps the order and removes dead waiters. The reply to each attempt names the place, and every
+ * message on the waiter's own channel means "try now".
+ *
+ *     outside ──attempt──▶ behind: hears only its own channel, and polls slowly
+ *        │                   ▲ attempt ▼
+ *        └─────attempt──▶ first: waits for the release, as if there were no waitlist
+ */
+export class WaitlistPlace {
+  readonly #config: WaitlistPlaceConfig
+  readonly #channel: WakeupSubscription
+  /** The waiters ahead: undefined before the first attempt, and then 0 unless the last reply has said otherwise. */
+  #ahead: number | undefined
+  #joined: 'never' | 'earlier' | 'last attempt' = 'never'
+  /** A turn that comes before this time shows that the turns are short. */
+  #shortTurnsUntilMs = -Infinity
+  #earlyAttemptsLeft = 0
+
+  constructor(config: WaitlistPlaceConfig) {
+    const { runtime, target, family, onNotification } = config
+    this.#config = config
+    this.#channel = new WakeupSubscription({
+      pubSub: runtime.commands,
+      displayName: target.displayName,
+      topic: { family, name: target.name, waiter: runtime.waiterId },
+      about: 'releases',
+      onNotification: (notification) => {
+        const areTurnsShort = notification === 'one' && runtime.clock.now() < this.#shortTurnsUntilMs
+        if (areTurnsShort && Math.random() >= OPEN_TURN_SHARE) this.#earlyAttemptsLeft = EARLY_ATTEMPTS
+        this.#shortTurnsUntilMs = -Infinity
+        onNotification(notification)
+      },
+    })
+    this.#channel.subscribe()
+  }
+
+  /** Whether the last attempt may have been refused for another waiter's sake. */
+  get mayHaveYielded(): boolean {
+    return this.#ahead !== 0
+  }
+
+  /** Whether another waiter may go first. This one then neither waits for releases nor reserves the lock. */
+  get mayBeBehind(): boolean {
+    return this.mayHaveYielded && this.#keepsToList
+  }
+
+  /** Whether the store will wake this waiter when its turn has come. */
+  get isBehind(): boolean {
+    return this.#ahead !== undefined && this.#channel.live && this.mayBeBehind
+  }
+
+  /** Whether the next attempt follows at once. */
+  get isAttemptEarly(): boolean {
+    return this.#earlyAttemptsLeft > 0
+  }
+
+  /** Returns the terms on which the attempt joins the waitlist, or undefined if it races for the lock. */
+  beginAttempt(isHandOff: boolean): WaitlistTerms | undefined {
+    const joins = !isHandOff && this.#keepsToList
+    if (joins || this.#joined !== 'never') this.#joined = joins ? 'last attempt' : 'earlier'
+    this.#earlyAttemptsLeft -= 1
+    // This attempt may have used up the message that made the waiter first.
+    this.#ahead = 0
+    return joins ? this.#terms : undefined
+  }
+
+  recordRefusal({ ahead }: Busy, sentAtMs: number | undefined): void {
+    const nowMs = this.#config.runtime.clock.now()
+    this.#ahead = ahead ?? this.#ahead
+    if (ahead !== undefined && ahead > 0)
+      this.#shortTurnsUntilMs = nowMs + ahead * SHORT_TURN_ROUND_TRIPS * (nowMs - (sentAtMs ?? nowMs))
+  }
+
+  /** Gives up the place, because the lock was granted or no caller is left. */
+  leave(isGranted: boolean): void {
+    const { runtime, target } = this.#config
+    this.#channel.unsubscribe()
+    if (this.#joined === 'never' || (isGranted && this.#joined === 'last attempt')) return
+    const entry = { ...this.#terms, name: target.name, waiter: runtime.waiterId }
+    runtime.compensations.abandon(
+      { op: 'waitlist.update', ...entry, event: 'left', waitedMs: 0 },
+      LEAVE_RETRY_MS,
+    )
+  }
+
+  /** A waiter that cannot be woken, or is about to time out, races for the lock instead. */
+  get #keepsToList(): boolean {
+    const channel = this.#channel
+    return (channel.live || (channel.isOpening && !channel.isLate)) && this.#config.isPatient()
+  }
+
+  get #terms(): WaitlistTerms {
+    return { family: this.#config.family, silenceMs: SILENCE_MS, answerMs: ANSWER_MS }
+  }
+}

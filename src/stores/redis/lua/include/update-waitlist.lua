@@ -1,0 +1,57 @@
+-- Applies src/engine/model/waitlist.ts. The stored value is 'heard' or 'asked', and then '<waiter>:<ms>' for each waiter.
+-- The ACL rules do not allow TIME, so the key's TTL is the clock, and <ms> is the wait at the moment when the key expires.
+-- `stored` is the value, false if there is none, or the error of reading it. The callback `write` stores a new value.
+local function updateWaitlist(stored, write)
+  local TTL_MS, event, waiter = 60000, ARGV[1], ARGV[2]
+  stored = type(stored) == 'string' and stored or ''
+  local ttlMs = stored == '' and TTL_MS or redis.call('pttl', KEYS[1])
+  local quietMs, isAsked = math.abs(TTL_MS - ttlMs), string.sub(stored, 1, 6) == 'asked '
+  local entries, index = {}, nil
+  -- The frontier (%f) keeps the search linear in a damaged value.
+  for id, ms in string.gmatch(stored, '%f[%x](%x+):(%d+)') do
+    entries[#entries + 1] = {id = id, waitedMs = tonumber(ms) - ttlMs}
+    index = id == waiter and #entries or index
+  end
+
+  local isChanged, state, woken = false, nil, {}
+  if event == 'granted' or event == 'left' then
+    isChanged = index and table.remove(entries, index)
+    state = index == 1 and event == 'granted' and 'heard'
+    woken, index = {index == 1 and entries[1] or nil}, 1
+  else
+    if not index then
+      index, isChanged = #entries + 1, true
+      while index > 1 and entries[index - 1].waitedMs < tonumber(ARGV[3]) do
+        index = index - 1
+      end
+      table.insert(entries, index, {id = waiter, waitedMs = tonumber(ARGV[3])})
+    end
+    local isSilent = quietMs >= tonumber(ARGV[4])
+    while index > 1 and isAsked and quietMs >= tonumber(ARGV[5]) do
+      woken[#woken + 1], index = table.remove(entries, 1), index - 1
+    end
+    if index == 1 and (isAsked or isSilent or isChanged) then
+      state = 'heard'
+    elseif index > 1 and not isAsked and (event == 'reserved' or isSilent) then
+      state, woken = 'asked', {entries[1]}
+    end
+  end
+  if not isChanged and not state then
+    return {1, index - 1}
+  end
+
+  ttlMs = state and TTL_MS or math.max(1, ttlMs)
+  local texts = {state or isAsked and 'asked' or 'heard'}
+  for i, entry in ipairs(entries) do
+    texts[i + 1] = string.format('%s:%.0f', entry.id, math.max(0, entry.waitedMs + ttlMs))
+  end
+  -- DEL clears a key of another type, and lets a server that is out of memory accept the script's later writes.
+  redis.call('del', KEYS[1])
+  if entries[1] then
+    write(table.concat(texts, ' '), string.format('%.0f', ttlMs))
+  end
+  for _, entry in ipairs(woken) do
+    redis.pcall(ARGV[7], ARGV[6] .. ':' .. entry.id, '0')
+  end
+  return {1, index - 1}
+end

@@ -1,4 +1,0 @@
-import { queueSuite } from './queue.suite.js'
-
-queueSuite({ store: 'postgres', kind: 'lock' })
-queueSuite({ store: 'redis', kind: 'mutex' })

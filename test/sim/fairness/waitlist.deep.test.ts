@@ -1,0 +1,6 @@
+import { waitlistSuite } from './waitlist.suite.js'
+
+waitlistSuite({ store: 'redis', kind: 'fencedLock' })
+waitlistSuite({ store: 'postgres', kind: 'fencedLock' })
+waitlistSuite({ store: 'postgres', kind: 'mutex' })
+waitlistSuite({ store: 'postgres', kind: 'write' })

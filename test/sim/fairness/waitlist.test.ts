@@ -1,0 +1,3 @@
+import { waitlistSuite } from './waitlist.suite.js'
+
+waitlistSuite({ store: 'redis', kind: 'lock' })
