@@ -629,7 +629,8 @@ function checkFunction(value: unknown, optionName: string): (name: string) => st
 function resolveSubscriber(value: unknown): 'auto' | 'off' | object {
   if (value === undefined || value === 'auto') return 'auto'
   if (value === 'off') return 'off'
-  if (typeof value === 'object' && value !== null) return value
+  // A postgres.js client is a function.
+  if (typeof value === 'function' || (typeof value === 'object' && value !== null)) return value
   throw new TypeError(`subscriber must be 'auto', 'off' or a client, but is ${describeValue(value)}`)
 }
 

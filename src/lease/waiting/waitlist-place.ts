@@ -94,7 +94,7 @@ export class WaitlistPlace {
     return this.#ahead !== 0
   }
 
-  /** Whether another waiter may go first. This one then neither waits for releases nor reserves the lock. */
+  /** Whether another waiter may go first. This one then does not wait for releases. */
   get mayBeBehind(): boolean {
     return this.mayHaveYielded && this.#keepsToList
   }

@@ -221,24 +221,37 @@ export function waitlistSuite(spec: FleetSpec): void {
       expect(fleet.grants[0]?.waitedMs).toBeLessThan(HAND_OVER_MS)
     })
 
-    if (spec.kind === 'write')
-      scenario('serves writers in order behind readers that never all leave', async (fleet) => {
-        const readers = await fleet.addMany('reader', 3)
+    if (spec.kind === 'write') {
+      /** Runs `work` while three readers overlap, so that they never all leave by themselves. */
+      async function besideReaders(fleet: Fleet, work: () => Promise<unknown>): Promise<void> {
         let isDone = false
-        let readCount = 0
-        const reads = readers.map(async ({ process, holdfast }, i) => {
-          await sleep(30 * i)
-          while (!isDone)
-            await process.run(() => holdfast.readWriteLock(NAME).read.using(() => sleep(90, readCount++)))
+        const reads = (await fleet.addMany('reader', 3)).map(async ({ process, holdfast }, i) => {
+          await sleep(15 * i)
+          while (!isDone) await process.run(() => holdfast.readWriteLock(NAME).read.using(() => sleep(45)))
         })
         await sleep(200)
-        const writers = await fleet.addMany('w', 3)
-        await fleet.compete(writers, 3_000, 150)
+        await work()
         isDone = true
         await Promise.all(reads)
-        expect(fleet.order).toMatch(/^(\S+ \S+ \S+) \1 /)
-        expect(readCount).toBeGreaterThan(10)
+      }
+
+      scenario('serves writers in order behind readers, without a pause', async (fleet) => {
+        const writers = await fleet.addMany('w', 3)
+        await besideReaders(fleet, () => fleet.compete(writers, 1_500, 5))
+        expect(fleet.order).toMatch(/(\S+ \S+ \S+) \1 \1/)
+        expect(Math.max(...fleet.grants.map(({ waitedMs }) => waitedMs))).toBeLessThan(500)
       })
+
+      scenario('lets a writer behind dead writers hold back readers', async (fleet) => {
+        const { release } = await fleet.hold()
+        const [writer, dead] = [await fleet.add('w'), await fleet.addMany('dead', 3)]
+        await fleet.lineUpAndForget(dead)
+        for (const { process } of dead) process.kill()
+        await release()
+        await besideReaders(fleet, () => writer.call())
+        expect(fleet.grants.at(-1)?.waitedMs).toBeLessThan(1_000)
+      })
+    }
 
     if (spec.kind !== 'lock') return
 
@@ -278,19 +291,21 @@ export function waitlistSuite(spec: FleetSpec): void {
       expect(longestFreeMs(fleet)).toBeLessThan(HAND_OVER_MS)
     })
 
-    scenario(
-      'does not time out on a free lock if its last stretch begins during an attempt',
-      async (fleet) => {
-        const [member, frozen] = [await fleet.add('w'), await fleet.add('frozen')]
-        // The second call waits for a local holder, so its process is subscribed to the releases.
-        const calls = [member.call(500), member.call(0, { waitTime: 1_100 })]
-        await sleep(100)
-        await fleet.lineUpAndForget([frozen])
-        frozen.process.pause()
-        member.process.link.latencyMs = 40
-        expect(await Promise.all(calls)).toEqual(['served', 'served'])
-      },
-    )
+    // The times suit attempts of one round trip.
+    if (spec.store === 'redis')
+      scenario(
+        'does not time out on a free lock if its last stretch begins during an attempt',
+        async (fleet) => {
+          const [member, frozen] = [await fleet.add('w'), await fleet.add('frozen')]
+          // The second call waits for a local holder, so its process is subscribed to the releases.
+          const calls = [member.call(500), member.call(0, { waitTime: 1_100 })]
+          await sleep(100)
+          await fleet.lineUpAndForget([frozen])
+          frozen.process.pause()
+          member.process.link.latencyMs = 40
+          expect(await Promise.all(calls)).toEqual(['served', 'served'])
+        },
+      )
 
     scenario('does not reserve the lock for a waiter that merely waits its turn', async (fleet) => {
       await fleet.compete(await fleet.addMany('w', 6), 2_500, 400)

@@ -1,3 +1,4 @@
+import postgres from 'postgres'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { newDelivery } from '../../../../src/engine/engine.js'
 import { Holdfast } from '../../../../src/index.js'
@@ -28,13 +29,18 @@ test('S6: a lock stays exclusive behind PgBouncer in transaction mode', async ()
   })
   await Promise.all(callers)
   expect(section.runs).toBe(18)
-  expect(await waitlistInRow(fixture, 'S6')).toBeUndefined()
+  // A waiter joins the waitlist until it knows that no notifications arrive.
+  await expect.poll(async () => (await waitlistInRow(fixture, 'S6')) ?? []).toEqual([])
 })
 
 test('waiters behind PgBouncer are served in order if their `subscriber` connects directly', async () => {
-  const open = () => fixture.holdfast({ clock: SLOW_CLOCK, subscriber: fixture.openPool().pool }, pooler.url)
+  const sql = postgres(fixture.server.url)
+  fixture.defer(() => sql.end())
+  const subscribers = [fixture.openPool().pool, sql, fixture.openPool().pool, sql]
   await expectServedInOrder(
-    Array.from({ length: 4 }, () => open().lock('queued')),
+    subscribers.map((subscriber) =>
+      fixture.holdfast({ clock: SLOW_CLOCK, subscriber }, pooler.url).lock('queued'),
+    ),
     () => waitlistInRow(fixture, 'queued'),
   )
 })
