@@ -175,7 +175,9 @@ test('fault 79: waiting writers and readers are all woken by messages after a wr
   const readers = [0, 1, 2].map(() => read.using(() => 'read'))
   await eventually(async () => {
     const [, count] = (await fixture.command('PUBSUB', 'NUMSUB', CHANNEL)) as [string, number]
-    return count === 3
+    // The second writer hears only its own channel until its turn.
+    const ownChannels = (await fixture.command('PUBSUB', 'CHANNELS', `${CHANNEL}:*`)) as string[]
+    return count === 2 && ownChannels.length === 2
   }, 'all waiters subscribe')
   await sleep(100)
   wakeups.length = 0
