@@ -58,13 +58,13 @@ describe.each([IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
 })
 
 describe.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])('with $name', (variant) => {
-  test('five waiters in one process share one subscription, and only the first waiter retries the acquire', async () => {
+  test('five waiters in one process share their subscriptions, and only the first waiter retries the acquire', async () => {
     await using fixture = await openFixture()
     const proxy = await fixture.proxy()
     const holder = fixture.holdfast(LONG_LEASE, fixture.ioredis({ port: proxy.port }))
     const client = await open(variant, proxy.port)
     fixture.defer(() => client.destroy())
-    // No time passes, so the instance neither joins the lock's queue nor uses up its time for hand-offs.
+    // No time passes, so the instance does not use up its time for hand-offs.
     const holdfast = fixture.holdfast({ ...LONG_LEASE, clock: new ManualClock() }, client.raw as object)
     const woken = fixture.record('holdfast:wakeup')
     const waits = fixture.record('holdfast:acquire:wait')
@@ -86,19 +86,20 @@ describe.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])('with $name', (variant)
     )
     await eventually(() => waits.length === 5, 'all calls are waiting')
     await eventually(() => woken.some(({ cause }) => cause === 'resync'), 'the subscription is confirmed')
-    await eventually(() => proxy.count('EVALSHA') >= 2, 'the retry has been sent')
+    await eventually(() => proxy.count('EVALSHA') >= 3, 'the retries have been sent')
     await held.release()
     await Promise.all(waiting)
     const { evalsha = 0, subscribe, ...rest } = sent(proxy)
     expect(rest).toEqual({})
-    expect(subscribe).toBe(1)
-    // The first attempt, the retry after subscribing and the holder's release. Then at most one attempt and one
+    // The releases, and the instance's own channel.
+    expect(subscribe).toBe(2)
+    // The first attempt, a retry after each subscription and the holder's release. Then at most one attempt and one
     // release per waiter, or fewer if they hand the lock over locally.
-    expect(evalsha).toBeLessThanOrEqual(2 + 1 + 5 * 2)
+    expect(evalsha).toBeLessThanOrEqual(3 + 1 + 5 * 2)
     expect(woken.map(({ cause }) => cause)).toContain('message')
   })
 
-  test('fault 79: releasing a write lock causes one attempt per waiting instance, although the release publishes two messages', async () => {
+  test('fault 79: releasing a write lock causes one attempt by the first writer, although the release publishes two messages', async () => {
     await using fixture = await openFixture()
     const holder = fixture.holdfast(LONG_LEASE)
     const others: Holdfast[] = []
@@ -115,7 +116,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])('with $name', (variant)
       each.readWriteLock(NAME).write.acquire({ signal, pollInterval: 3_600_000 }),
     )
     await eventually(
-      () => woken.filter(({ cause }) => cause === 'resync').length === 3,
+      () => woken.filter(({ cause }) => cause === 'resync').length >= 3,
       'each has its subscription confirmed',
     )
     await sleep(100)
@@ -123,8 +124,8 @@ describe.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])('with $name', (variant)
     await held.release()
     const first = await Promise.race(waiting)
     await sleep(100)
-    // The release, and one attempt per instance.
-    expect((await fixture.callCounts()).get('evalsha')).toBe(1 + 3)
+    // The release, the first writer's attempt, and that of the writer whose turn comes next.
+    expect((await fixture.callCounts()).get('evalsha')).toBe(1 + 2)
     controller.abort()
     await Promise.allSettled(waiting)
     await first.release()

@@ -82,7 +82,8 @@ test('fault 44: a waiter does not miss a release between its failed attempt and 
   await answers.caught()
   await holder.release()
   confirmations.release()
-  await eventually(async () => (await subscribers(fixture)) === 1, 'the waiter is subscribed')
+  const channels = async () => (await fixture.command('PUBSUB', 'CHANNELS')) as string[]
+  await eventually(async () => (await channels()).length > 0, 'the waiter is subscribed')
   await fixture.command('PING')
   answers.release()
   expect((await got).held).toBe(true)
