@@ -36,7 +36,8 @@ test('fault 48: waiters on 2,000 locks share one subscriber connection', async (
   const names = Array.from({ length: 2_000 }, (_, index) => `name:${index}`)
   const held = await Promise.all(names.map((name) => holder.lock(name).acquire()))
   const waiting = names.map((name) => holdfast.lock(name).acquire({ pollInterval: 3_600_000 }))
-  await eventually(async () => (await channels(fixture)) === 2_000, 'all waiters subscribe')
+  // Each waiter has the lock's channel and one of its own.
+  await eventually(async () => (await channels(fixture)) === 2 * 2_000, 'all waiters subscribe')
   expect(await subscriberConnections(fixture)).toBe(1)
 
   await Promise.all(held.map((lease) => lease.release()))
