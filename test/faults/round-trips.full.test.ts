@@ -98,7 +98,10 @@ describe.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])('with $name', (variant)
     expect(evalsha).toBeLessThanOrEqual(3 + 1 + 5 * 2)
     expect(woken.map(({ cause }) => cause)).toContain('message')
   })
+})
 
+// Writers that are behind poll the waitlist, so the count is exact only on simulated time, which valkey-glide cannot use.
+describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
   test('fault 79: releasing a write lock causes one attempt by the first writer, although the release publishes two messages', async () => {
     await using fixture = await openFixture()
     const holder = fixture.holdfast(LONG_LEASE)
