@@ -19,7 +19,7 @@ const SHORT_TURN_ROUND_TRIPS = 6
 /** The first waiter then makes up to this many attempts in a row before it waits for the release. */
 const EARLY_ATTEMPTS = 4
 /** The share of turns without early attempts, against which clients outside the waitlist could never win. */
-const OPEN_TURN_SHARE = 1 / 16
+const OPEN_TURN_SHARE = 1 / 6
 const LEAVE_RETRY_MS = 1_000
 
 /** Returns when the call stops keeping to the waitlist, so that it does not time out on a lock that stays free. */
