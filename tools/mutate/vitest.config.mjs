@@ -44,7 +44,7 @@ export default defineConfig({
       'test/support/seed.ts',
       'test/support/restore-mocks.ts',
       'test/support/disable-storages.ts',
-      'tools/mutate/reset-coverage.mjs',
+      'tools/mutate/setup.mjs',
     ],
   },
 })
