@@ -22,6 +22,12 @@ const EARLY_ATTEMPTS = 4
 const OPEN_TURN_SHARE = 1 / 6
 const LEAVE_RETRY_MS = 1_000
 
+/** A plain and a fenced lock of one name share a waitlist but not a local queue, so each needs an entry of its own. */
+export function waiterIdOf({ waiterId }: CallRuntime, { type }: Target): string {
+  // The instance's ID starts with the variant digit of a UUID, which is never `f`.
+  return type === 'fenced' ? `f${waiterId.slice(1)}` : waiterId
+}
+
 /** Returns when the call stops keeping to the waitlist, so that it does not time out on a lock that stays free. */
 export function lastStretchAtMs({ deadlineMs, options }: LockCall): number {
   return deadlineMs - Math.min(options.waitTimeMs / 2, MAX_LAST_STRETCH_MS)
@@ -77,7 +83,7 @@ export class WaitlistPlace {
     this.#channel = new WakeupSubscription({
       pubSub: runtime.commands,
       displayName: target.displayName,
-      topic: { family, name: target.name, waiter: runtime.waiterId },
+      topic: { family, name: target.name, waiter: waiterIdOf(runtime, target) },
       about: 'releases',
       onNotification: (notification) => {
         const areTurnsShort = notification === 'one' && runtime.clock.now() < this.#shortTurnsUntilMs
@@ -131,7 +137,7 @@ export class WaitlistPlace {
     const { runtime, target } = this.#config
     this.#channel.unsubscribe()
     if (this.#joined === 'never' || (isGranted && this.#joined === 'last attempt')) return
-    const entry = { ...this.#terms, name: target.name, waiter: runtime.waiterId }
+    const entry = { ...this.#terms, name: target.name, waiter: waiterIdOf(runtime, target) }
     runtime.compensations.abandon(
       { op: 'waitlist.update', ...entry, event: 'left', waitedMs: 0 },
       LEAVE_RETRY_MS,

@@ -15,6 +15,10 @@ vi.setConfig({ testTimeout: REAL_TIMEOUT_MS })
 const MAX_FREE_MS = 2_500
 /** A few round trips. The shortest pause for a waiter that does not react is far longer. */
 const HAND_OVER_MS = 50
+/** The documented time in which a waiter must answer before it is skipped. */
+const ANSWER_MS = 400
+/** The documented limit on the time between two polls of a waiter that is behind. */
+const MAX_POLL_MS = 1_800
 
 const longestFreeMs = ({ grants }: Fleet) => Math.max(...grants.map(({ freeMs }) => freeMs))
 const isWaitlistCommand = (command: string) => / 1000 400 /.test(command)
@@ -212,7 +216,8 @@ export function waitlistSuite(spec: FleetSpec): void {
       await release()
       await Promise.all(calls)
       expect(fleet.order).toBe('w1 w2 w3 w4 w5')
-      expect(longestFreeMs(fleet)).toBeLessThan(MAX_FREE_MS)
+      // Those behind do not hear the releases, so only their polls can show them the loss.
+      expect(longestFreeMs(fleet)).toBeLessThan(MAX_POLL_MS)
     })
 
     scenario('waits without the waitlist if the instance has no subscriber', async (fleet) => {
@@ -235,12 +240,34 @@ export function waitlistSuite(spec: FleetSpec): void {
         await Promise.all(reads)
       }
 
-      scenario('serves writers in order behind readers, without a pause', async (fleet) => {
+      scenario('serves writers in order behind readers', async (fleet) => {
         const writers = await fleet.addMany('w', 3)
         await besideReaders(fleet, () => fleet.compete(writers, 1_500, 5))
         expect(fleet.order).toMatch(/(\S+ \S+ \S+) \1 \1/)
         expect(Math.max(...fleet.grants.map(({ waitedMs }) => waitedMs))).toBeLessThan(500)
       })
+
+      scenario(
+        'stores no pause when a writer that holds back readers loses the first place',
+        async (fleet) => {
+          const [reader, slow, quick] = (await fleet.addMany('w', 3)) as [Member, Member, Member]
+          const read = reader.process.run(() =>
+            reader.holdfast.readWriteLock(NAME).read.using(() => sleep(900)),
+          )
+          await sleep(50)
+          const calls = [slow.call()]
+          slow.process.pause()
+          await sleep(50)
+          calls.push(quick.call())
+          await sleep(600)
+          slow.process.resume()
+          await Promise.all([read, ...calls])
+          expect(fleet.order).toBe('w2 w3')
+          // During a pause, this writer could not hold back the readers.
+          await besideReaders(fleet, () => quick.call())
+          expect(fleet.grants.at(-1)?.waitedMs).toBeLessThan(500)
+        },
+      )
 
       scenario('lets a writer behind dead writers hold back readers', async (fleet) => {
         const { release } = await fleet.hold()
@@ -267,6 +294,18 @@ export function waitlistSuite(spec: FleetSpec): void {
       expect(longestFreeMs(fleet)).toBeLessThan(MAX_FREE_MS)
     })
 
+    scenario('gives a lock and a fenced lock of one name and instance a place each', async (fleet) => {
+      const { release } = await fleet.hold()
+      const [both, ...others] = (await fleet.addMany('w', 3)) as [Member, ...Member[]]
+      const calls = await fleet.lineUp([both, ...others])
+      const fenced = both.process.run(() => both.holdfast.fencedLock(NAME).using(() => fleet.order))
+      await sleep(100)
+      expect(await storedWaiters(both)).toHaveLength(4)
+      await release()
+      expect(await fenced).toBe('w1 w2 w3')
+      await Promise.all(calls)
+    })
+
     scenario('skips a dead waiter when the lease of a dead holder expires', async (fleet) => {
       const [holder, dead, waiter] = (await fleet.addMany('w', 3)) as [Member, Member, Member]
       void holder.call(60_000, { leaseTime: 1_000 })
@@ -284,28 +323,38 @@ export function waitlistSuite(spec: FleetSpec): void {
       const calls = [first.call(400)]
       await sleep(100)
       calls.push(member.call(0, { waitTime: 600 }), member.call(0))
-      await sleep(500)
+      await sleep(400)
+      // The last stretch begins with one attempt, and then waits for the release too.
+      fleet.commands.length = 0
+      await sleep(100)
+      expect(fleet.commands).toEqual([])
       await release()
       await Promise.all(calls)
       expect(fleet.order).toBe('w1 w2')
       expect(longestFreeMs(fleet)).toBeLessThan(HAND_OVER_MS)
     })
 
-    // The times suit attempts of one round trip.
-    if (spec.store === 'redis')
-      scenario(
-        'does not time out on a free lock if its last stretch begins during an attempt',
-        async (fleet) => {
-          const [member, frozen] = [await fleet.add('w'), await fleet.add('frozen')]
-          // The second call waits for a local holder, so its process is subscribed to the releases.
-          const calls = [member.call(500), member.call(0, { waitTime: 1_100 })]
-          await sleep(100)
-          await fleet.lineUpAndForget([frozen])
-          frozen.process.pause()
-          member.process.link.latencyMs = 40
-          expect(await Promise.all(calls)).toEqual(['served', 'served'])
-        },
-      )
+    scenario(
+      'does not time out on a free lock if its last stretch begins during an attempt',
+      async (fleet) => {
+        const [member, frozen] = [await fleet.add('w'), await fleet.add('frozen')]
+        const held = member.call(400)
+        await sleep(100)
+        await fleet.lineUpAndForget([frozen])
+        frozen.process.pause()
+        await sleep(100)
+        // This call waits for a local holder, so no later subscription to the releases causes an attempt.
+        const call = member.call(0, { waitTime: 400 })
+        fleet.server.onCommand = (client, command) => {
+          if (client === member.process && isWaitlistCommand(command.join(' '))) client.pause()
+        }
+        // The reply to its join arrives in the last stretch, and the next poll would come too late.
+        await sleep(300)
+        fleet.server.onCommand = undefined
+        member.process.resume()
+        expect(await Promise.all([held, call])).toEqual(['served', 'served'])
+      },
+    )
 
     scenario('does not reserve the lock for a waiter that merely waits its turn', async (fleet) => {
       await fleet.compete(await fleet.addMany('w', 6), 2_500, 400)
@@ -429,7 +478,7 @@ export function waitlistSuite(spec: FleetSpec): void {
           dead.process[how]()
           await done
           expect(fleet.order).not.toContain(dead.name)
-          expect(longestFreeMs(fleet)).toBeGreaterThan(HAND_OVER_MS)
+          expect(longestFreeMs(fleet)).toBeGreaterThan(ANSWER_MS)
           expect(longestFreeMs(fleet)).toBeLessThan(MAX_FREE_MS)
         })
 
