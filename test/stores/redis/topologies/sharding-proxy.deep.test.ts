@@ -127,18 +127,22 @@ test.concurrent.for(['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', '
     await using server = await startRedis()
     using proxy = await startProxy({ port: server.port })
     proxy.dropRequest('SUBSCRIBE', Infinity)
+    // A waiter has two channels, so one connection can carry two SUBSCRIBE commands.
+    const attempts = () =>
+      new Set(proxy.requests.filter(({ name }) => name === 'SUBSCRIBE').map(({ connection }) => connection))
+        .size
     const client = await CLIENTS[library].open({ kind: 'server', port: proxy.port })
     try {
       await using holdfast = new Holdfast(client.raw, { identity: false })
       await server.send('SET', 'job', 'another owner')
       const waiting = holdfast.mutex('job').using({ pollInterval: 50 }, () => 'done')
-      await eventually(() => proxy.count('SUBSCRIBE') >= 3, 'the third attempt')
+      await eventually(() => attempts() >= 3, 'the third attempt')
       // Twenty polls outlast the next two reconnect pauses.
       const polls = proxy.count('EVALSHA')
       await eventually(() => proxy.count('EVALSHA') >= polls + 20, 'the waiter polls')
       await server.send('DEL', 'job')
       expect(await waiting).toBe('done')
-      expect(proxy.count('SUBSCRIBE')).toBe(3)
+      expect(attempts()).toBe(3)
     } finally {
       client.destroy()
     }
