@@ -102,8 +102,8 @@ const MUTANTS: readonly Mutant[] = [
   [
     'write/acquire ignores the tombstone',
     'write/acquire',
-    `redis.call('exists', lock, KEYS[2], KEYS[3])`,
-    `redis.call('exists', lock, KEYS[3])`,
+    `redis.call('exists', lock, KEYS[2], KEYS[3], KEYS[4])`,
+    `redis.call('exists', lock, KEYS[3], KEYS[4])`,
   ],
   ['write/acquire shortens the TTL', 'write/acquire', `redis.call('pttl', lock) <= leaseMs`, `true`],
   [
