@@ -10,30 +10,36 @@ const SLOW_MS = 120_000
 
 /** What the guide leaves to its reader. */
 const OWN_FILES = {
-  // The job lasts until the shutdown has begun and the test has called /finish.
+  // The job and the slow payment last into the shutdown, until the test lets each finish.
   'src/shop.ts': `
     import { once } from 'node:events'
     import { MikroORM } from '@mikro-orm/postgresql'
     import { Injectable } from '@nestjs/common'
     import { Holdfast, type Lease } from 'holdfast'
-    export const finish = Promise.withResolvers<void>()
+    export const finish = { job: Promise.withResolvers<void>(), payment: Promise.withResolvers<void>() }
     @Injectable()
     export class Shop {
       constructor(private readonly orm: MikroORM, private readonly holdfast: Holdfast) {}
-      charge = async (id: string, _lease: Lease) => id + ' is paid'
-      async sendReport(signal: AbortSignal) {
-        console.log('job begins')
+      async charge(id: string, _lease: Lease) {
+        if (id !== 'slow') return
+        console.log('payment begins')
         await once(this.holdfast.closing, 'abort')
         console.log('connected:', await this.orm.isConnected())
-        await finish.promise
-        signal.throwIfAborted()
+        await finish.payment.promise
+      }
+      async sendReport(signal: AbortSignal) {
+        console.log('job begins')
+        await once(process, 'SIGTERM')
+        console.log('shutdown begins')
+        await finish.job.promise
+        await this.holdfast.lock('user:3').using({ signal }, () => this.orm.em.fork().execute('SELECT 1'))
       }
     }`,
   // Within one phase, Nest would shut LocksModule down after the ORM, because it is imported first.
   'src/main.ts': `
     import { MikroOrmModule } from '@mikro-orm/nestjs'
     import { MikroORM, PostgreSqlDriver } from '@mikro-orm/postgresql'
-    import { Controller, Module, Post } from '@nestjs/common'
+    import { Controller, Module, Param, Post } from '@nestjs/common'
     import { NestFactory } from '@nestjs/core'
     import { ScheduleModule, SchedulerRegistry } from '@nestjs/schedule'
     import { BillingController } from './billing.controller.js'
@@ -43,7 +49,7 @@ const OWN_FILES = {
     class TestController {
       constructor(private readonly registry: SchedulerRegistry) {}
       @Post('tick') tick() { this.registry.getCronJobs().forEach((job) => job.fireOnTick()) }
-      @Post('finish') finish() { finish.resolve() }
+      @Post('finish/:work') finish(@Param('work') work: 'job' | 'payment') { finish[work].resolve() }
     }
     const orm = { driver: PostgreSqlDriver, clientUrl: process.env.DATABASE_URL, discovery: { warnWhenNoEntities: false } }
     @Module({
@@ -110,14 +116,19 @@ test('a busy user gets 409, while another pays', async () => {
   expect(await Promise.all([post('/users/1/pay'), post('/users/2/pay')])).toEqual([409, 201])
 })
 
-test('on SIGTERM, a running job keeps its database and succeeds, and new payments get 503', async () => {
+test('on SIGTERM, a job can still take locks, a payment keeps its database, and later payments get 503', async () => {
   await post('/tick')
   await untilPrinted('job begins')
+  const payment = post('/users/slow/pay')
+  await untilPrinted('payment begins')
   server.signal('SIGTERM')
+  await untilPrinted('shutdown begins')
+  await post('/finish/job')
   await untilPrinted('connected:')
   expect(server.output).toContain('connected: true')
   expect(await post('/users/2/pay')).toBe(503)
-  await post('/finish')
+  await post('/finish/payment')
+  expect(await payment).toBe(201)
   await server.ended
   expect(await holdfast.jobs()).toMatchObject([{ name: 'report', outcome: 'succeeded' }])
 })
