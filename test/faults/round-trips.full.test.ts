@@ -94,8 +94,8 @@ describe.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])('with $name', (variant)
     // The releases, and the instance's own channel.
     expect(subscribe).toBe(2)
     // The first attempt, a retry after each subscription and the holder's release. Then at most one attempt and one
-    // release per waiter, or fewer if they hand the lock over locally.
-    expect(evalsha).toBeLessThanOrEqual(3 + 1 + 5 * 2)
+    // release per waiter, less their local hand-offs, of which there is at least one.
+    expect(evalsha).toBeLessThanOrEqual(3 + 1 + 5 * 2 - 1)
     expect(woken.map(({ cause }) => cause)).toContain('message')
   })
 })

@@ -62,8 +62,9 @@ function withWaitlistSteps(histories: fc.Arbitrary<Action[]>, family: Family): f
   )
 }
 
-/** Removes the waits, which depend on the time that the test has taken. They show in the order of later entries. */
-const withoutWaits = (text: string) => text.replaceAll(/:\d+/g, '')
+/** Rounds the waits to whole units, and mostly down, which removes the time that the test has taken. */
+const withWholeUnits = (text: string) =>
+  text.replaceAll(/(?<=:)\d+/g, (ms) => String(Math.floor(Number(ms) / TIME_UNIT_MS + 0.3)))
 
 function withWaitlist(view: StateView, family: Family): StateView {
   const isString = family === 'mutex'
@@ -79,7 +80,8 @@ function withWaitlist(view: StateView, family: Family): StateView {
     entries: (name, state, nowMs) => {
       if (state.waitlist === undefined) return view.entries(name, state, nowMs)
       const { entries, isAsked, endMs } = state.waitlist
-      const text = [isAsked ? 'asked' : 'heard', ...entries.map(({ waiter }) => waiter)].join(' ')
+      const waits = entries.map(({ waiter, sinceMs }) => `${waiter}:${endMs - sinceMs}`)
+      const text = withWholeUnits([isAsked ? 'asked' : 'heard', ...waits].join(' '))
       const entry: KeyEntry = {
         type: isString ? 'string' : 'hash',
         value: isString ? text : { waiters: text },
@@ -89,7 +91,7 @@ function withWaitlist(view: StateView, family: Family): StateView {
       return [...view.entries(name, state, nowMs), [`${prefix}:{${name}}:waitlist`, entry]]
     },
     value: (key, value) =>
-      key.endsWith(':waitlist') ? (JSON.parse(withoutWaits(JSON.stringify(value))) as unknown) : value,
+      key.endsWith(':waitlist') ? (JSON.parse(withWholeUnits(JSON.stringify(value))) as unknown) : value,
   }
 }
 

@@ -1,4 +1,5 @@
 /** The key of a lock's waitlist under ACL rules, when it is damaged, and on a server that is out of memory. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { newDelivery } from '../../../../src/engine/engine.js'
@@ -107,7 +108,12 @@ describe.each(TYPES)('the waitlist of a %s', (type, family) => {
     await DAMAGE[what]?.()
     expect(await update(holdfast, 'busy', '1')).toMatchObject({ outcome: 'updated' })
     expect(await server().send('PTTL', key)).toBeGreaterThan(0)
-    await server().send('DEL', key)
+    // Any waiter ahead is asked, and then has its time to answer.
+    await update(holdfast, 'reserved', '1')
+    await sleep(500)
+    expect(await update(holdfast, 'reserved', '1')).toEqual({ outcome: 'updated', ahead: 0 })
+    await update(holdfast, 'granted', '1')
+    expect(await server().send('EXISTS', key)).toBe(0)
   })
 
   test('is granted although the update of the waitlist fails', async () => {
