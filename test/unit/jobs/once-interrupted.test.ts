@@ -1,5 +1,8 @@
 /** What the record of a job says after its host has died at the claim, or has lost the store as the job ended. */
+import { once } from 'node:events'
 import { expect, test } from 'vitest'
+import { newDelivery } from '../../../src/engine/engine.js'
+import { tickNameOf } from '../../../src/engine/operations/tick.js'
 import { listJobs } from '../../../src/jobs/job-status.js'
 import { runOnce } from '../../../src/jobs/once.js'
 import { Runtime } from '../../../src/lease/runtime.js'
@@ -8,7 +11,13 @@ import type { JobLease, OnceOptions } from '../../../src/index.js'
 import { MemoryStore } from '../../../src/stores/memory/store.js'
 import { ManualClock } from '../../../src/util/clock.js'
 import { collectEvents } from '../../contract/events.js'
-import { InterceptingEngine, trackPromise, unavailable } from '../../support/intercepting-engine.js'
+import {
+  InterceptingEngine,
+  neverReply,
+  trackPromise,
+  unavailable,
+} from '../../support/intercepting-engine.js'
+import { interceptOnce } from '../../support/interceptors.js'
 
 const JOB = { type: 'lock', name: 'x', displayName: 'x' } as const
 const LEASE_MS = 30_000
@@ -45,7 +54,14 @@ function fleet() {
     }
   }
   const other = host()
-  return { clock, host, other, status: async () => (await listJobs(other.runtime, 'x', ''))[0] }
+  const status = async () => (await listJobs(other.runtime, 'x', ''))[0]
+  /** A release without run records writes only the tick. */
+  const claimAsOldRelease = (atMs: number) =>
+    other.engine.execute(
+      { op: 'tick.claim', name: tickNameOf('x'), atMs, owner: 'old', toleranceMs: 0 },
+      newDelivery(),
+    )
+  return { clock, host, other, status, claimAsOldRelease }
 }
 
 test.for([
@@ -58,6 +74,40 @@ test.for([
   trackPromise(dying.run({ at: 1, attempts: 1 }))
   await clock.advance(LEASE_MS + 1)
   expect(await other.run({ at: 1 })).toEqual({ ran: true, value: attempt })
+})
+
+test.for([
+  ['of the same tick', 2],
+  ['from a clock that is far ahead', 1e15],
+] as const)("a dead host's announcement %s does not hide the next host's crash", async ([, at]) => {
+  const { clock, host, other } = fleet()
+  await other.run({ at: 1 })
+  const [first, second] = [host(), host()]
+  first.cutOffAfter('record.replace')
+  trackPromise(first.run({ at }))
+  await clock.advance(LEASE_MS + 1)
+  second.cutOffAfter('tick.claim')
+  trackPromise(second.run({ at: 2 }))
+  await clock.advance(LEASE_MS + 1)
+  expect(await other.run({ at: 2 })).toEqual({ ran: true, value: 2 })
+})
+
+test('a tick that an old release has run is not repeated because a dead host had announced it', async () => {
+  const { clock, host, other, claimAsOldRelease } = fleet()
+  const dying = host()
+  dying.cutOffAfter('record.replace')
+  trackPromise(dying.run({ at: 1 }))
+  await clock.advance(LEASE_MS + 1)
+  await claimAsOldRelease(1)
+  expect(await other.run({ at: 1 })).toEqual({ ...DONE, outcome: 'unknown' })
+})
+
+test('a failed tick is not retried if an old release has run a later one just before', async () => {
+  const { host, other, claimAsOldRelease } = fleet()
+  await expect(other.run({ at: 1 }, fail)).rejects.toThrow('failed')
+  const { run, engine } = host()
+  engine.interceptor = ({ op }, send) => (op === 'lock.acquire' ? claimAsOldRelease(2).then(send) : send())
+  expect(await run({ at: 1 })).toMatchObject(DONE)
 })
 
 test('a host that dies before its claim leaves the last run as it was', async () => {
@@ -92,18 +142,29 @@ test.for([
   expect(await other.run({ at: 1 })).toEqual({ ran: true, value: 2 })
 })
 
-test('a host whose lease expired during the claim does not run a tick that another has retried', async () => {
-  const { clock, host, other, status } = fleet()
-  const slow = host()
-  slow.cutOffAfter('tick.claim', 5_000)
-  const result = trackPromise(slow.run({ at: 1, leaseTime: 1_000 }))
-  await clock.advance(2_000)
-  expect(await other.run({ at: 1 })).toEqual({ ran: true, value: 2 })
-  await clock.advance(5_000)
-  expect(result.value).toEqual({ ...DONE, outcome: 'succeeded' })
-  expect(await status()).toMatchObject({ attempt: 2, outcome: 'succeeded' })
-  expect(slow.runtime.stats().held).toBe(0)
-})
+test.for([
+  ['answered', 0],
+  ['unanswered', 3_000],
+] as const)(
+  'a host whose lease expired during the claim, after an %s announcement, does not run a retried tick',
+  async ([, unansweredMs]) => {
+    const { clock, host, other, status } = fleet()
+    const slow = host()
+    slow.cutOffAfter('tick.claim', 5_000)
+    const { interceptor } = slow.engine
+    slow.engine.interceptor = (operation, send, delivery) =>
+      operation.op === 'record.replace' && unansweredMs > 0
+        ? send().then(() => unavailable('unknown'))
+        : interceptor(operation, send, delivery)
+    const result = trackPromise(slow.run({ at: 1, leaseTime: 1_000 }))
+    await clock.advance(unansweredMs + 2_000)
+    expect(await other.run({ at: 1 })).toEqual({ ran: true, value: 2 })
+    await clock.advance(5_000)
+    expect(result.value).toEqual({ ...DONE, outcome: 'succeeded' })
+    expect(await status()).toMatchObject({ attempt: 2, outcome: 'succeeded' })
+    expect(slow.runtime.stats().held).toBe(0)
+  },
+)
 
 test('with `overlap`, a host of an earlier tick does not erase the crash at the claim of a later one', async () => {
   const { clock, host, other } = fleet()
@@ -134,10 +195,14 @@ test('a job whose record cannot be written runs under a new lease if the first e
   expect(result).toMatchObject({ value: { ran: true, value: 1 } })
 })
 
-test('a success whose start could not be recorded is not repeated', async () => {
+test.for([
+  ['written', 'record.replace'],
+  ['read or written', 'record.'],
+] as const)('a success is recorded although at its start the record could not be %s', async ([, failing]) => {
   const { clock, host, other } = fleet()
+  await other.run({ at: 0 })
   const { run, engine } = host()
-  engine.interceptor = ({ op }, send) => (op === 'record.replace' ? unavailable('not-applied') : send())
+  engine.interceptor = ({ op }, send) => (op.startsWith(failing) ? unavailable('not-applied') : send())
   const job = async () => {
     await new Promise<void>((resolve) => clock.setTimer(resolve, 10_000))
     engine.interceptor = (_, send) => send()
@@ -146,6 +211,54 @@ test('a success whose start could not be recorded is not repeated', async () => 
   await clock.advance(2 * LEASE_MS)
   expect(result.value).toMatchObject({ ran: true })
   expect(await other.run({ at: 1 })).toEqual({ ...DONE, outcome: 'succeeded' })
+})
+
+test('a success that is recorded only after a retry has failed ends the attempts', async () => {
+  const { clock, host, other } = fleet()
+  const { run, cutOff } = host()
+  trackPromise(run({ at: 1, leaseTime: 1_000 }, () => cutOff(5_000)))
+  await clock.advance(2_000)
+  await expect(other.run({ at: 1 }, fail)).rejects.toThrow('failed')
+  await clock.advance(5_000)
+  expect(await other.run({ at: 1 })).toEqual({ ...DONE, outcome: 'succeeded' })
+})
+
+test('a job that fails after it has lost its lease is retried', async () => {
+  const { clock, host, other } = fleet()
+  const job = ({ signal }: JobLease) => once(signal, 'abort').then(fail)
+  trackPromise(host().run({ at: 1, maxHold: 1_000 }, job))
+  await clock.advance(2_000)
+  expect(await other.run({ at: 1 })).toEqual({ ran: true, value: 2 })
+})
+
+test('with `overlap`, an earlier run that fails late keeps the last success', async () => {
+  const { other, status } = fleet()
+  const run = (at: number, job?: () => unknown) => other.run({ at, overlap: true }, job)
+  await run(1)
+  await expect(run(2, () => run(3, fail))).rejects.toThrow('failed')
+  expect(await status()).toMatchObject({ tick: 3, lastSuccessAt: expect.any(Number) as unknown })
+  expect(await run(1)).toEqual({ ...DONE, outcome: 'succeeded' })
+})
+
+test.for([
+  ['tick.inspect', 'not-applied'],
+  ['tick.claim', 'unknown'],
+] as const)('if %s gets no answer, the error has the outcome %s', async ([failing, outcome]) => {
+  const { clock, host } = fleet()
+  const { run, engine } = host()
+  engine.interceptor = (operation, send, delivery) =>
+    operation.op === failing ? neverReply(operation, send, delivery) : send()
+  const result = trackPromise(run({ at: 1 }))
+  await clock.advance(LEASE_MS)
+  expect(result.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome })
+})
+
+test('a status is read again if the next tick has run between its reads', async () => {
+  const { host, other } = fleet()
+  await other.run({ at: 1 })
+  const { runtime, engine } = host()
+  interceptOnce(engine, 'record.inspect', (_, send) => other.run({ at: 2 }).then(send))
+  expect(await listJobs(runtime, 'x', '')).toMatchObject([{ tick: 2, outcome: 'succeeded' }])
 })
 
 test('the announcement and the claim share one `unavailableAfter`', async () => {

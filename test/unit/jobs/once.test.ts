@@ -79,9 +79,10 @@ test('a call without a job does not use up the tick', async () => {
   expect(await holdfast.once('x', { at: 1 }, job)).toMatchObject({ ran: true })
 })
 
-test('the cron coordinator rejects unknown options and keys that node-cron does not make', async () => {
+test('the cron coordinator rejects invalid options, and keys that node-cron does not make', async () => {
   const holdfast = await inMemory()
   expect(() => holdfast.cronCoordinator({ every: 1 } as object)).toThrow(/Unknown key 'every'/)
+  expect(() => holdfast.cronCoordinator({ renew: true, maxHold: 0 })).toThrow(/maxHold must be from 1/)
   await expect(holdfast.cronCoordinator().shouldRun('report')).rejects.toThrow(/a colon and an ISO time/)
 })
 

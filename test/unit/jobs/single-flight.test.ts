@@ -4,6 +4,8 @@ import { SingleFlights } from '../../../src/jobs/single-flight.js'
 import { runtimeFixture, trackPromise, unavailable } from '../../support/intercepting-engine.js'
 import { inMemory, MetricsCollector } from '../otel/metrics-collector.js'
 
+const TARGET = { type: 'lock', name: 'x', displayName: 'x' } as const
+
 test.for([
   [{ check: undefined }, 'check must be a function, but is undefined'],
   [{ waitTime: -1 }, 'waitTime must be from 0'],
@@ -33,10 +35,47 @@ test('checks once more before it reports an unavailable store', async () => {
   const { runtime, engine, clock } = runtimeFixture()
   engine.interceptor = () => unavailable('not-applied')
   const check = vi.fn<() => string | undefined>(() => 'saved').mockReturnValueOnce(undefined)
-  const target = { type: 'lock', name: 'n', displayName: 'n' } as const
-  const call = trackPromise(new SingleFlights(runtime).join(target, { check, waitTime: 1_000 }, () => 'ran'))
+  const call = trackPromise(new SingleFlights(runtime).join(TARGET, { check, waitTime: 1_000 }, () => 'ran'))
   await clock.advance(2_000)
   expect(call.value).toBe('saved')
+})
+
+/** Calls of one name, whose work lasts until the test settles it. */
+function flights() {
+  const { runtime, clock, lock } = runtimeFixture()
+  const singleFlights = new SingleFlights(runtime)
+  const runs: { resolve: (value: string) => void; reject: (error: Error) => void }[] = []
+  const work = () => new Promise<string>((resolve, reject) => runs.push({ resolve, reject }))
+  const call = (options = {}) =>
+    trackPromise(singleFlights.join(TARGET, { check: () => undefined, ...options }, work))
+  return { clock, lock, runs, call }
+}
+
+test('a caller that joins after another has given up still shares the failure of the running work', async () => {
+  const { clock, runs, call } = flights()
+  call()
+  call({ waitTime: 100 })
+  await clock.advance(200)
+  const late = call()
+  await clock.advance(0)
+  runs[0]?.reject(new Error('refused'))
+  await clock.advance(0)
+  expect([runs.length, late.error]).toEqual([1, new Error('refused')])
+})
+
+test('work that ends after it has lost its lock does not answer the callers of the next run', async () => {
+  const { clock, lock, runs, call } = flights()
+  call()
+  await clock.advance(0)
+  await lock().forceRelease()
+  await clock.advance(10_000)
+  const later = [call(), call()]
+  await clock.advance(0)
+  for (const [i, { resolve }] of runs.entries()) {
+    resolve(`run ${i + 1}`)
+    await clock.advance(0)
+  }
+  expect(later).toMatchObject([{ value: 'run 2' }, { value: 'run 2' }])
 })
 
 test('the `flights` metric counts each call by its outcome', async () => {
