@@ -1,5 +1,6 @@
 /** `close()` while calls are waiting, in flight or holding a lock. */
 import { expect, it } from 'vitest'
+import { EngineError } from '../../../src/engine/engine.js'
 import { ClosedError, LeaseLostError } from '../../../src/errors.js'
 import {
   lockInOtherProcess,
@@ -128,6 +129,26 @@ it('close() keeps retrying a pending release until the store is back', async () 
   await clock.advance(2_000)
   expect(await lockInOtherProcess(fixture).isLocked()).toBe(false)
 })
+
+it.for([
+  ['unavailable', 3_000],
+  ['closed', 0],
+] as const)(
+  'close() gives up a pending release if the client is %s, and sends nothing afterwards',
+  async ([kind, waitMs]) => {
+    const { clock, engine, lock, runtime } = runtimeFixture()
+    const lease = await lock().acquire()
+    engine.interceptor = () => Promise.reject(new EngineError(kind, { kind, outcome: 'not-applied' }))
+    trackPromise(lease.release())
+    await clock.advance(3_000)
+    const closing = trackPromise(runtime.close())
+    await clock.advance(waitMs + 2_000)
+    expect(closing.settled).toBe(true)
+    engine.requests.length = 0
+    await clock.advance(10_000)
+    expect(engine.requests).toEqual([])
+  },
+)
 
 it('close() aborts and releases leases from acquire() when the drain ends', async () => {
   const fixture = runtimeFixture()

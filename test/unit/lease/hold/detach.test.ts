@@ -2,7 +2,7 @@
 import { assert, describe, expect, onTestFinished, test } from 'vitest'
 import { newDelivery } from '../../../../src/engine/engine.js'
 import type { Operation } from '../../../../src/engine/operations.js'
-import { Holdfast, type AdoptOptions, type HoldfastOptions } from '../../../../src/index.js'
+import { Holdfast, type AdoptOptions, type HoldfastOptions, type ManualClock } from '../../../../src/index.js'
 import { adopt } from '../../../../src/lease/acquire/adopt.js'
 import { issueTicket } from '../../../../src/lease/targets/ticket.js'
 import { FencedLockImpl } from '../../../../src/locks/fenced-lock.js'
@@ -13,7 +13,13 @@ import {
   trackPromise,
   type Interceptor,
 } from '../../../support/intercepting-engine.js'
-import { deliverDuplicate, interceptOnce, requestsOf, resent } from '../../../support/interceptors.js'
+import {
+  blockBeforeReply,
+  deliverDuplicate,
+  interceptOnce,
+  requestsOf,
+  resent,
+} from '../../../support/interceptors.js'
 
 const LONG = { leaseTime: 600_000 }
 /** Long enough for a call to give up, and shorter than the TTL of an adopted lease. */
@@ -71,6 +77,20 @@ describe('detach()', () => {
     expect(detaching.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' })
     expect([await lease.release(), await lock().isLocked()]).toEqual(['unknown', false])
   })
+
+  test.for([
+    ['stolen', 'in time', () => (_, run) => run()],
+    ['expired', 'after the deadline', (clock) => blockBeforeReply(clock, 30_000)],
+    ['expired', 'to a command that was resent', () => resent],
+  ] satisfies [string, string, (clock: ManualClock) => Interceptor][])(
+    'reports the lease as %s if the refusal comes %s',
+    async ([reason, , fault]) => {
+      const { lease, lock, engine, clock } = await held()
+      await lock().forceRelease()
+      interceptOnce(engine, 'lock.transfer', fault(clock))
+      await expect(lease.detach(LONG)).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason })
+    },
+  )
 
   test('refuses a late duplicate of the acquire, which would revive the ticket', async () => {
     const { lease: first, lock, engine, adoptTicket } = await held()
