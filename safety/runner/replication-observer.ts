@@ -70,8 +70,9 @@ export class ReplicationObserver {
 
 /**
  * Whether a script's reply says that the lock was granted. Only grants are recorded. A refused attempt is not
- * followed by WAIT, so it would be matched with the WAIT command of a later grant.
+ * followed by WAIT, so it would be matched with the WAIT command of a later grant. An attempt that joins the
+ * waitlist wraps its reply in a further array.
  */
 function isGrant(value: Reply['value']): boolean {
-  return value === 1 || (Array.isArray(value) && value[0] === 1)
+  return value === 1 || (Array.isArray(value) && isGrant(value[0]))
 }

@@ -140,6 +140,10 @@ test('`ReplicationObserver` records the granted owners, WAIT replies and replica
   reply(`EVAL text 1 lock ${String(second)} 1`, 1, 2)
   reply('WAIT 1 1000', new Error('UNBLOCKED'))
   reply('WAIT 2 1000', 2, 2)
+  // A fenced lock's attempts that join the waitlist: a refusal with its rank, and a grant with its token.
+  reply(`EVAL text 1 lock ${String(first)} 1`, [[0, 300, 'holder'], 1])
+  reply(`EVAL text 1 lock ${String(second)} 1`, [[1, '7']])
+  reply('WAIT 1 1000', 1)
   reply('INFO replication', 'role:slave\r\nconnected_slaves:0\r\n')
   reply(
     'INFO replication',
@@ -148,6 +152,7 @@ test('`ReplicationObserver` records the granted owners, WAIT replies and replica
   expect(recorded).toEqual([
     { is: 'waited', seat: 1, way: 0, owners: [first], asked: 1, acks: null },
     { is: 'waited', seat: 1, way: 0, owners: [second], asked: 2, acks: 2 },
+    { is: 'waited', seat: 1, way: 0, owners: [second], asked: 1, acks: 1 },
     { is: 'replicas', seat: 1, way: 0, inStep: 1 },
   ])
 })
