@@ -41,7 +41,7 @@ export class InterceptingEngine extends MemoryEngine {
 
 /** Creates a runtime with an intercepting engine and a manual clock. */
 export function runtimeFixture(options: HoldfastOptions = {}): RuntimeFixture {
-  const clock = new ManualClock()
+  const clock = options.clock instanceof ManualClock ? options.clock : new ManualClock()
   const store = new MemoryStore(clock)
   const engine = new InterceptingEngine(store)
   const runtime = new Runtime(engine, resolveHoldfastOptions({ identity: false, ...options, clock }))

@@ -107,6 +107,25 @@ it('a late renewal reply does not revive an expired or released lease', async ()
   expect(fixture.runtime.stats().held).toBe(0)
 })
 
+it.each([100, SLOW_MS])(
+  'a renewal reply after %i ms does not undo an updateLeaseTime() that was sent later',
+  async (afterMs) => {
+    const fixture = runtimeFixture()
+    const seats = new PermitSemaphoreImpl(fixture.runtime, {
+      type: 'permits',
+      name: 'seats',
+      displayName: 'seats',
+      total: 3,
+    })
+    scriptRenewals(fixture, { afterMs }, NEVER)
+    const lease = await seats.acquire()
+    await fixture.clock.advance(FIRST_RENEWAL_MS + 1)
+    await seats.updateLeaseTime(lease.ids[0] ?? '', 5_000)
+    await fixture.clock.advance(5_000)
+    expect(lease.held).toBe(false)
+  },
+)
+
 it("a lease is aborted as 'stolen' when a late renewal reply reports that the lock is gone", async () => {
   const fixture = runtimeFixture()
   const lease = await fixture.lock().acquire()

@@ -58,6 +58,7 @@ describe('a lease expires locally before it expires in the engine', () => {
 
   test('after a machine suspension, `held` is false until the engine confirms the lease', async () => {
     const { clock, lock } = await open()
+    clock.block(3_600_000)
     const lease = await lock.acquire({ leaseTime: 60_000 })
     clock.sleepMachine(30_000)
     expect(lease.held).toBe(false)
@@ -78,7 +79,9 @@ describe('a lease expires locally before it expires in the engine', () => {
   })
 
   test('the watchdog renews every lease after a machine suspension that the wall clock did not show', async () => {
-    const { clock, lock, engine } = runtimeFixture()
+    const clock = new ManualClock()
+    clock.block(3_600_000)
+    const { lock, engine } = runtimeFixture({ clock })
     clock.wall = () => 1_000_000 + clock.now()
     await lock('watched').acquire()
     const timedLease = await lock('bare').acquire({ leaseTime: 60_000 })

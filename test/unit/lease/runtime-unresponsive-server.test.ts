@@ -45,7 +45,7 @@ it('after several unanswered commands, the timeout error says how long the serve
 it('the timeout error does not mention a silent server if it replied recently, even if many concurrent commands time out', async () => {
   const fixture = runtimeFixture()
   Object.assign(fixture.engine, { connected: true })
-  for (let round = 0; round < 2; round += 1) {
+  for (let round = 0; round < 3; round += 1) {
     stopReplying(fixture)
     const calls = Array.from({ length: 10 }, (_, i) => trackPromise(fixture.lock(String(i)).tryAcquire()))
     await fixture.clock.advance(3_000)
