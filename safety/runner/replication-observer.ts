@@ -74,5 +74,5 @@ export class ReplicationObserver {
  * waitlist wraps its reply in a further array.
  */
 function isGrant(value: Reply['value']): boolean {
-  return value === 1 || (Array.isArray(value) && isGrant(value[0]))
+  return value === 1 || (Array.isArray(value) && isGrant(value[0] ?? null))
 }

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { expect, test } from 'vitest'
 import { newDelivery } from '../../../src/engine/engine.js'
 import { tickNameOf } from '../../../src/engine/operations/tick.js'
-import { listJobs } from '../../../src/jobs/job-status.js'
+import { listJobs, resetJob } from '../../../src/jobs/job-status.js'
 import { runOnce } from '../../../src/jobs/once.js'
 import { Runtime } from '../../../src/lease/runtime.js'
 import { resolveHoldfastOptions } from '../../../src/options/options.js'
@@ -259,6 +259,16 @@ test('a status is read again if the next tick has run between its reads', async 
   const { runtime, engine } = host()
   interceptOnce(engine, 'record.inspect', (_, send) => other.run({ at: 2 }).then(send))
   expect(await listJobs(runtime, 'x', '')).toMatchObject([{ tick: 2, outcome: 'succeeded' }])
+})
+
+test('a reset also deletes a record that has changed since it was read', async () => {
+  const { host, other, status } = fleet()
+  await expect(other.run({ at: 1 }, fail)).rejects.toThrow('failed')
+  const { runtime, engine } = host()
+  interceptOnce(engine, 'record.replace', (_, send) => other.run({ at: 1 }).then(send))
+  await resetJob(runtime, JOB)
+  await expect(other.run({ at: 1 }, fail)).rejects.toThrow('failed')
+  expect(await status()).toMatchObject({ outcome: 'failed', lastSuccessAt: undefined })
 })
 
 test('the announcement and the claim share one `unavailableAfter`', async () => {

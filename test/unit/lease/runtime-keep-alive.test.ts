@@ -19,10 +19,14 @@ function trackTimers(clock: Clock): ReadonlySet<unknown> {
   const referenced = new Set<unknown>()
   const setTimer = clock.setTimer.bind(clock)
   vi.spyOn(clock, 'setTimer').mockImplementation((callback, delayMs, keepAlive) => {
-    const setReferenced = (on: boolean) => void (on ? referenced.add(timer) : referenced.delete(timer))
-    const timer = setTimer(() => (setReferenced(false), callback()), delayMs, keepAlive)
+    const setReferenced = (on: boolean): unknown => (on ? referenced.add(timer) : referenced.delete(timer))
+    const ending = (action: () => void) => () => {
+      setReferenced(false)
+      action()
+    }
+    const timer = setTimer(ending(callback), delayMs, keepAlive)
     setReferenced(keepAlive)
-    return { cancel: () => (setReferenced(false), timer.cancel()), keepAlive: setReferenced }
+    return { cancel: ending(() => timer.cancel()), keepAlive: setReferenced }
   })
   return referenced
 }
@@ -51,8 +55,11 @@ describe.each(Object.entries(OUTAGES))('with a %s store', (_, outage) => {
     const context = await duringOutage(op, outage)
     const { clock, referenced } = context
     const call = trackPromise(start(context))
-    for (await clock.advance(0); !call.settled; await clock.advance(100))
+    await clock.advance(0)
+    while (!call.settled) {
       expect(referenced.size).toBeGreaterThan(0)
+      await clock.advance(100)
+    }
     for (let i = 0; i < 50; i++) {
       expect(referenced.size).toBe(0)
       await clock.advance(100)
