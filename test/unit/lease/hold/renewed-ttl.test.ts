@@ -2,7 +2,7 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { Holdfast, ManualClock, type HoldfastOptions } from '../../../../src/index.js'
 import { lockOf } from '../../../contract/harness.js'
-import { runtimeFixture, unavailable } from '../../../support/intercepting-engine.js'
+import { neverReply, runtimeFixture, unavailable } from '../../../support/intercepting-engine.js'
 import { interceptOnce, requestsOf } from '../../../support/interceptors.js'
 
 const renewed = (leaseTime: number) => ({ leaseTime, renew: true })
@@ -74,10 +74,13 @@ describe('the watchdog', () => {
     expect(batches.sort()).toEqual(['30000 a,b', '30000 a,b', '60000 c,d'])
   })
 
-  test('retries a failed renewal within a short TTL', async () => {
+  test.for([
+    ['a failed', () => unavailable('not-applied')],
+    ['an unanswered', neverReply],
+  ] as const)('retries %s renewal within a short TTL', async ([, fault]) => {
     const { lock, clock, engine } = runtimeFixture()
     const lease = await lock().acquire(renewed(900))
-    interceptOnce(engine, 'lock.renew', () => unavailable('not-applied'))
+    interceptOnce(engine, 'lock.renew', fault)
     await clock.advance(1_800)
     expect(lease.held).toBe(true)
   })
