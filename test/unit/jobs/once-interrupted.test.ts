@@ -271,6 +271,16 @@ test('a reset also deletes a record that has changed since it was read', async (
   expect(await status()).toMatchObject({ outcome: 'failed', lastSuccessAt: undefined })
 })
 
+test('after the tick was deleted by hand, the success of an earlier tick is not repeated', async () => {
+  const { other } = fleet()
+  await other.run({ at: 2 })
+  const name = tickNameOf('x')
+  const { text } = await other.engine.execute({ op: 'record.inspect', name }, newDelivery())
+  await other.engine.execute({ op: 'record.replace', name, expected: text, text: '' }, newDelivery())
+  expect(await other.run({ at: 1 })).toEqual({ ran: true, value: 1 })
+  expect(await other.run({ at: 1 })).toEqual({ ...DONE, outcome: 'succeeded' })
+})
+
 test('the announcement and the claim share one `unavailableAfter`', async () => {
   const { clock, host } = fleet()
   const { run, engine } = host()
