@@ -56,6 +56,8 @@ async function main() {
   return runNode([stryker, 'run', 'tools/mutate/stryker.config.json', '--mutate', targets.join(',')], {
     // Stryker does not run on Node 20.
     HOLDFAST_TEST_NODE: await ensureRuntime('node24'),
+    // Some tests unpack a release, and git refuses that in Stryker's untracked copy of the sources.
+    GIT_DIR: git('rev-parse', '--absolute-git-dir').trim(),
     HOLDFAST_MUTATION_TESTS: values.tests?.join('\n'),
   })
 }
