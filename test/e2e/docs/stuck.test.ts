@@ -44,8 +44,12 @@ async function expectManualRelease(
   try {
     const { owner } = await of(holder).acquire()
     const next = of(waiter).acquire()
-    // After subscribing, the waiter retries once. The reply to `isLocked` arrives after that retry.
-    await eventually(() => causes.includes('resync'), 'the waiter has subscribed')
+    // A waiter first subscribes to its own channel of the waitlist, and only then to the releases.
+    const isOwnChannel = (channel: unknown) => /\}:[0-9a-f]{16}$/.test(String(channel))
+    const hearsReleases = async () => !(await admin.pubsub('CHANNELS')).every(isOwnChannel)
+    await eventually(hearsReleases, 'the waiter has subscribed')
+    // It then retries once. That retry is sent during the first of these calls, and answered before the second.
+    await of(waiter).isLocked()
     await of(waiter).isLocked()
     await type(admin, owner)
     await (await next).release()

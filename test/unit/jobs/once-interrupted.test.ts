@@ -275,7 +275,8 @@ test('after the tick was deleted by hand, the success of an earlier tick is not 
   const { other } = fleet()
   await other.run({ at: 2 })
   const name = tickNameOf('x')
-  const { text } = await other.engine.execute({ op: 'record.inspect', name }, newDelivery())
+  const reply = await other.engine.execute({ op: 'record.inspect', name }, newDelivery())
+  const text = 'text' in reply ? reply.text : ''
   await other.engine.execute({ op: 'record.replace', name, expected: text, text: '' }, newDelivery())
   expect(await other.run({ at: 1 })).toEqual({ ran: true, value: 1 })
   expect(await other.run({ at: 1 })).toEqual({ ...DONE, outcome: 'succeeded' })
