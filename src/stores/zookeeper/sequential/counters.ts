@@ -43,7 +43,7 @@ export class Counters {
   async apply<R>({ name, kind, step }: CounterUpdate<R>, delivery: Delivery): Promise<R> {
     const session = await this.#sessions.ready(delivery)
     const topic: Topic = { family: kind === 'latch' ? 'latch' : 'semaphore', name }
-    if (name.startsWith(RELEASE_REQUEST_PREFIX)) this.#requestSweeper.start()
+    if (name.startsWith(RELEASE_REQUEST_PREFIX)) await this.#requestSweeper.start()
     for (;;) {
       if (delivery.abandoned) throw abandonedError()
       const watch = this.#wakeUps.watchFor(topic, kind)

@@ -21,14 +21,15 @@ const BATCH_PAUSE_MS = 10
  * Deletes the expired release requests of all processes. A request must outlive its sender's session, so its node is
  * persistent, and nobody may ever use its name again.
  *
- * No process may live as long as a request, so the first sweep starts at once. A shared record lets the processes take
- * turns, and nobody waits for a sweep.
+ * A process may end after one request, so that request waits for the first batch. A shared record lets the processes
+ * take turns.
  */
 export class RequestSweeper {
   readonly #clock: Clock
   readonly #sessions: SessionManager
   readonly #deleteIfExpired: (name: string) => Promise<void>
-  #isStarted = false
+  /** Undefined until the first sweep starts. */
+  #onIdle: (() => void) | undefined
 
   constructor(clock: Clock, sessions: SessionManager, deleteIfExpired: (name: string) => Promise<void>) {
     this.#clock = clock
@@ -36,17 +37,20 @@ export class RequestSweeper {
     this.#deleteIfExpired = deleteIfExpired
   }
 
-  /** Sweeps whenever a sweep is due, until the engine is closed. */
-  start(): void {
-    if (!this.#isStarted) void this.#run()
-    this.#isStarted = true
+  /** Sweeps whenever a sweep is due, until the engine is closed. The first call lasts until a sweep ends or pauses. */
+  async start(): Promise<void> {
+    if (this.#onIdle !== undefined) return
+    await new Promise<void>((resolve) => {
+      this.#onIdle = resolve
+      void this.#run()
+    })
   }
 
   async #run(): Promise<void> {
     // After a failure, the next sweep deletes the remaining nodes.
     while (!this.#sessions.closed)
       await Promise.allSettled([
-        this.#sweepIfDue(this.#sessions.current),
+        this.#sweepIfDue(this.#sessions.current).finally(this.#onIdle),
         pause(this.#clock, INTERVAL_MS, false),
       ])
   }
@@ -59,17 +63,10 @@ export class RequestSweeper {
     // A time too far ahead comes from a wrong clock.
     const remainingMs = Number(schedule?.text) - startedAtMs
     if (remainingMs > 0 && remainingMs <= INTERVAL_MS) return
-    const claim = (): Promise<boolean | undefined> =>
-      session.ticks.write(SCHEDULE_NAME, String(this.#clock.wall() + CLAIM_MS), schedule).catch(ignoreRefusal)
-    const isLarge = childCount > MAX_SMALL_ROOT_CHILDREN
-    if (isLarge) await pause(this.#clock, LARGE_ROOT_PAUSE_MS, false)
-    // Listing a small root beside the claim sends the first deletions before a process's only request is answered.
-    const [isClaimed, earlyNames] = await Promise.all([
-      claim(),
-      isLarge ? undefined : session.listNames(RELEASE_REQUEST_PREFIX),
-    ])
-    if (isClaimed === false) return
-    await this.#deleteExpired(session, earlyNames ?? (await session.listNames(RELEASE_REQUEST_PREFIX)))
+    if (childCount > MAX_SMALL_ROOT_CHILDREN) await this.#pause(LARGE_ROOT_PAUSE_MS)
+    const claim = session.ticks.write(SCHEDULE_NAME, String(this.#clock.wall() + CLAIM_MS), schedule)
+    if ((await claim.catch(ignoreRefusal)) === false) return
+    await this.#deleteExpired(session, await session.listNames(RELEASE_REQUEST_PREFIX))
     await session.ticks.write(
       SCHEDULE_NAME,
       String(startedAtMs + RELEASE_REQUEST_TTL_MS),
@@ -82,10 +79,15 @@ export class RequestSweeper {
     const start = Math.floor(Math.random() * names.length)
     const rotatedNames = [...names.slice(start), ...names.slice(0, start)]
     for (let offset = 0; offset < names.length && session.state === 'up'; offset += BATCH_SIZE) {
-      if (offset > 0) await pause(this.#clock, BATCH_PAUSE_MS, false)
+      if (offset > 0) await this.#pause(BATCH_PAUSE_MS)
       // A node that this user may not read or delete must not end the sweep.
       await Promise.allSettled(rotatedNames.slice(offset, offset + BATCH_SIZE).map(this.#deleteIfExpired))
     }
+  }
+
+  #pause(durationMs: number): Promise<void> {
+    this.#onIdle?.()
+    return pause(this.#clock, durationMs, false)
   }
 }
 
