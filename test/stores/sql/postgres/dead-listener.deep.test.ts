@@ -26,11 +26,11 @@ test.each(['pg', 'postgres'])(
     cable.mute()
     await eventually(async () => {
       const lease = await holder.lock('job').acquire()
-      const before = wakeups.length
       const waiting = waiter.lock('job').using(() => undefined)
-      const isSubscribed = () =>
-        wakeups.slice(before).some(({ lock, cause }) => lock === 'job' && cause === 'resync')
-      await eventually(isSubscribed, 'the waiter has subscribed again')
+      const marks = () => fixture.query(`SELECT FROM holdfast_locks ${fixture.where('job')} AND wait_ms > 0`)
+      await eventually(async () => (await marks()).length === 1, 'the waiter has subscribed to the releases')
+      // Each subscription causes an attempt, which would find the lock free without a message.
+      for (let i = 0; i < 4; i++) await waiter.lock('job').isLocked()
       await lease.release()
       await waiting
       return wakeups.some(({ cause }) => cause === 'message')
