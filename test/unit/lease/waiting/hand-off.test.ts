@@ -100,7 +100,10 @@ describe('hand-off to the next local waiter', () => {
     expect(next[0]?.value).not.toHaveProperty('owner', lease.owner)
   })
 
-  it('passes over a waiter that aborts in the same tick as the release', async () => {
+  it.each([
+    ['before', ['release', 'acquire']],
+    ['after', []],
+  ])('passes over a waiter that aborts just %s the release', async (when, expected) => {
     const fixture = runtimeFixture()
     const lease = await fixture.lock().acquire()
     const controller = new AbortController()
@@ -108,12 +111,13 @@ describe('hand-off to the next local waiter', () => {
     const next = trackPromise(fixture.lock().acquire())
     await fixture.clock.advance(5)
     fixture.engine.requests.length = 0
+    if (when === 'before') controller.abort(new Error('gone'))
     void lease.release()
     controller.abort(new Error('gone'))
     await fixture.clock.advance(0)
     expect(head.error).toMatchObject({ message: 'gone' })
     expect(next.value).toMatchObject({ held: true })
-    expect(commandNames(fixture)).toEqual([])
+    expect(commandNames(fixture)).toEqual(expected)
   })
 })
 

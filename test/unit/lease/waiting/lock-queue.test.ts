@@ -5,6 +5,7 @@ import {
   runtimeFixture,
   trackPromise,
 } from '../../../support/intercepting-engine.js'
+import { createFixture, read, write } from './reserver-fixture.js'
 
 it('a lock waiter does not miss a release message that arrives during an attempt', async () => {
   const fixture = runtimeFixture()
@@ -77,4 +78,67 @@ it('the second waiter takes over if the first waiter aborts during an attempt', 
   await clock.advance(0)
   expect(first.error).toMatchObject({ message: 'gone' })
   expect(second.value).toMatchObject({ held: true })
+})
+
+it('a pollInterval applies until the last waiter that set it has left', async () => {
+  const fixture = runtimeFixture()
+  await lockInOtherProcess(fixture).acquire()
+  trackPromise(fixture.lock().acquire())
+  for (const waitTime of [1_000, 2_000, 3_000])
+    trackPromise(fixture.lock().acquire({ waitTime, pollInterval: 100 }))
+  const attemptsIn = async (ms: number) => {
+    fixture.engine.requests.length = 0
+    await fixture.clock.advance(ms)
+    return fixture.engine.requests.length
+  }
+  await attemptsIn(2_050)
+  expect(await attemptsIn(900)).toBe(9)
+  await attemptsIn(200)
+  expect(await attemptsIn(2_000)).toBe(0)
+})
+
+it('a timeout names the local caller that has just acquired the lock', async () => {
+  const fixture = runtimeFixture()
+  const lease = await lockInOtherProcess(fixture).acquire()
+  const first = fixture.lock().acquire()
+  const second = trackPromise(fixture.lock().acquire({ waitTime: 500 }))
+  await fixture.clock.advance(10)
+  await lease.release()
+  await fixture.clock.advance(500)
+  expect(second.error).toMatchObject({ holder: (await first).owner })
+})
+
+it('the readers that have queued behind a writer acquire together', async () => {
+  const fixture = createFixture()
+  const writer = await fixture.inUnrelatedContext(() => write(fixture.start().holdfast))
+  const { holdfast } = fixture.start(10)
+  const readers = Array.from({ length: 10 }, () => fixture.inUnrelatedContext(() => read(holdfast)))
+  await fixture.clock.advance(200)
+  await writer.release()
+  expect(await fixture.timeToSettle(Promise.all(readers), 400)).toBeLessThan(40)
+})
+
+it('a reader sends nothing while a writer of its process holds readers back', async () => {
+  const fixture = createFixture()
+  await fixture.inUnrelatedContext(() => read(fixture.start().holdfast))
+  const { engine, holdfast } = fixture.start()
+  trackPromise(write(holdfast))
+  await fixture.clock.advance(100)
+  const reader = trackPromise(fixture.inUnrelatedContext(() => read(holdfast)))
+  await fixture.clock.advance(100)
+  expect(reader.settled).toBe(false)
+  expect(engine.requests.map(({ op }) => op)).not.toContain('read.acquire')
+})
+
+it('a lock is released, and not handed off, to a member of a multi-lock', async () => {
+  const fixture = createFixture()
+  const { engine, holdfast } = fixture.start()
+  const lease = await fixture.inUnrelatedContext(() => holdfast.lock('x').acquire())
+  const waiter = trackPromise(holdfast.multiLock([holdfast.lock('x'), holdfast.lock('y')]).acquire())
+  await fixture.clock.advance(5)
+  engine.requests.length = 0
+  await lease.release()
+  await fixture.clock.advance(0)
+  expect(engine.requests[0]?.op).toBe('lock.release')
+  expect(waiter.value).toMatchObject({ held: true })
 })
