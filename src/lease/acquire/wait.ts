@@ -273,10 +273,10 @@ function recordBusy({ runtime, call, queue }: WaitContext<object>, result: Busy)
   const holder = result.blocker?.holder
   // Most holders that a waiter sees from the waitlist are gone before a message could name them.
   const mayLast = result.ahead === undefined || (call.lastBlocker?.holder ?? holder) === holder
-  if (mayLast && !queue.isAttemptEarly) runtime.holderInfoCache.prefetch(holder)
   beginWait(runtime, call, result.blocker)
   call.lastBlocker = result.blocker
   queue.recordBusy(result)
+  if (mayLast && queue.waitsForHolder) runtime.holderInfoCache.prefetch(holder)
 }
 
 /**

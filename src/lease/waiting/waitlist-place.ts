@@ -1,5 +1,6 @@
 import type { WakeNotification } from '../../engine/engine.js'
 import type { WaitlistRank, WaitlistTerms } from '../../engine/operations.js'
+import type { Timer } from '../../util/clock.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
 import type { Target } from '../targets/target.js'
 import { Busy, type LockCall } from './lock-call.js'
@@ -18,8 +19,8 @@ const MAX_LAST_STRETCH_MS = 250
 const SHORT_TURN_ROUND_TRIPS = 6
 /** The first waiter then makes up to this many attempts in a row before it waits for the release. */
 const EARLY_ATTEMPTS = 4
-/** The share of turns without early attempts, against which clients outside the waitlist could never win. */
-const OPEN_TURN_SHARE = 1 / 6
+/** The share of turns whose early attempts begin a turn later, so that clients outside the waitlist can win. */
+const OPEN_TURN_SHARE = 1 / 12
 const LEAVE_RETRY_MS = 1_000
 
 /** A plain and a fenced lock of one name share a waitlist but not a local queue, so each needs an entry of its own. */
@@ -73,9 +74,10 @@ export class WaitlistPlace {
   /** The waiters ahead: undefined before the first attempt, and then 0 unless the last reply has said otherwise. */
   #ahead: number | undefined
   #joined: 'never' | 'earlier' | 'last attempt' = 'never'
-  /** A turn that comes before this time shows that the turns are short. */
-  #shortTurnsUntilMs = -Infinity
+  /** The last refusal behind other waiters. The time from there to the wake-up shows how long a turn takes. */
+  #behindSince: { readonly atMs: number; readonly ahead: number; readonly roundTripMs: number } | undefined
   #earlyAttemptsLeft = 0
+  #openTurn: Timer | undefined
 
   constructor(config: WaitlistPlaceConfig) {
     const { runtime, target, family, onNotification } = config
@@ -86,10 +88,10 @@ export class WaitlistPlace {
       topic: { family, name: target.name, waiter: waiterIdOf(runtime, target) },
       about: 'releases',
       onNotification: (notification) => {
-        const areTurnsShort = notification === 'one' && runtime.clock.now() < this.#shortTurnsUntilMs
-        if (areTurnsShort && Math.random() >= OPEN_TURN_SHARE) this.#earlyAttemptsLeft = EARLY_ATTEMPTS
-        this.#shortTurnsUntilMs = -Infinity
-        onNotification(notification)
+        const delayMs = notification === 'one' ? this.#beginTurn() : 0
+        this.#openTurn?.cancel()
+        if (delayMs === 0) onNotification(notification)
+        else this.#openTurn = runtime.clock.setTimer(() => onNotification(notification), delayMs, false)
       },
     })
     this.#channel.subscribe()
@@ -129,19 +131,32 @@ export class WaitlistPlace {
     const nowMs = this.#config.runtime.clock.now()
     this.#ahead = ahead ?? this.#ahead
     if (ahead !== undefined && ahead > 0)
-      this.#shortTurnsUntilMs = nowMs + ahead * SHORT_TURN_ROUND_TRIPS * (nowMs - (sentAtMs ?? nowMs))
+      this.#behindSince = { atMs: nowMs, ahead, roundTripMs: nowMs - (sentAtMs ?? nowMs) }
   }
 
   /** Gives up the place, because the lock was granted or no caller is left. */
   leave(isGranted: boolean): void {
     const { runtime, target } = this.#config
     this.#channel.unsubscribe()
+    this.#openTurn?.cancel()
     if (this.#joined === 'never' || (isGranted && this.#joined === 'last attempt')) return
     const entry = { ...this.#terms, name: target.name, waiter: waiterIdOf(runtime, target) }
     runtime.compensations.abandon(
       { op: 'waitlist.update', ...entry, event: 'left', waitedMs: 0 },
       LEAVE_RETRY_MS,
     )
+  }
+
+  /** Allows early attempts if the turns are short. Returns the time until the first attempt. */
+  #beginTurn(): number {
+    const since = this.#behindSince
+    this.#behindSince = undefined
+    // Readers are outside the waitlist too, and must not wait for an open turn.
+    if (since === undefined || this.#config.family === 'read-write') return 0
+    const turnMs = (this.#config.runtime.clock.now() - since.atMs) / since.ahead
+    if (turnMs >= SHORT_TURN_ROUND_TRIPS * since.roundTripMs) return 0
+    this.#earlyAttemptsLeft = EARLY_ATTEMPTS
+    return Math.random() < OPEN_TURN_SHARE ? turnMs : 0
   }
 
   /** A waiter that cannot be woken, or is about to time out, races for the lock instead. */

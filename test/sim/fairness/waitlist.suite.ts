@@ -77,6 +77,8 @@ export function waitlistSuite(spec: FleetSpec): void {
       await Promise.all([...calls, holder.call()])
       expect(fleet.order).toBe('w5 w4 w3 w2 w1 holder')
       expect(longestFreeMs(fleet)).toBeLessThan(HAND_OVER_MS)
+      // A grant removes its waiter, which therefore sends no leave.
+      expect(fleet.commands.filter((command) => / left /.test(command))).toEqual([])
     })
 
     scenario('counts the time that a caller has waited behind another of its process', async (fleet) => {
@@ -188,7 +190,30 @@ export function waitlistSuite(spec: FleetSpec): void {
       const member = await fleet.add('w')
       const patient = member.call(0, { waitTime: 60_000 })
       await sleep(50)
-      expect(await Promise.all([patient, member.call(0, { waitTime: 200 })])).toEqual(['served', 'served'])
+      expect(await Promise.all([patient, member.call(0, { waitTime: 120 })])).toEqual(['served', 'served'])
+    })
+
+    scenario('keeps to the waitlist again after a hurried caller has left', async (fleet) => {
+      const { release } = await fleet.hold()
+      const [distant, member] = (await fleet.addMany('w', 2)) as [Member, Member]
+      distant.process.link.latencyMs = 15
+      const calls = await fleet.lineUp([distant, member])
+      expect(await member.call(0, { waitTime: 150 })).toBe('HOLDFAST_WAIT_TIMEOUT')
+      await sleep(800)
+      await release()
+      await Promise.all(calls)
+      expect(fleet.order).toBe('w1 w2')
+    })
+
+    scenario('does not time out on a free lock after a more hurried caller has left', async (fleet) => {
+      const { release } = await fleet.hold()
+      const [frozen, member] = (await fleet.addMany('w', 2)) as [Member, Member]
+      await fleet.lineUpAndForget([frozen])
+      frozen.process.pause()
+      const calls = [60_000, 150, 600, 60_000].map((waitTime) => member.call(0, { waitTime }))
+      await sleep(200)
+      await release()
+      expect(await Promise.all(calls)).toEqual(['served', 'HOLDFAST_WAIT_TIMEOUT', 'served', 'served'])
     })
 
     scenario('lets short-lived processes clear a dead waiter away', async (fleet) => {
@@ -246,6 +271,17 @@ export function waitlistSuite(spec: FleetSpec): void {
         expect(fleet.order).toMatch(/(\S+ \S+ \S+) \1 \1/)
         expect(Math.max(...fleet.grants.map(({ waitedMs }) => waitedMs))).toBeLessThan(500)
       })
+
+      if (spec.store === 'redis')
+        scenario('lets readers in between writers with very short holds', async (fleet) => {
+          const { process, holdfast } = await fleet.add('reader')
+          const writes = fleet.compete(await fleet.addMany('w', 3), 1_000, 5)
+          for (let i = 0; i < 5; i++) {
+            await sleep(100)
+            await process.run(() => holdfast.readWriteLock(NAME).read.using({ waitTime: 200 }, () => 1))
+          }
+          expect(new Set(await writes)).toEqual(new Set(['served']))
+        })
 
       scenario(
         'stores no pause when a writer that holds back readers loses the first place',
@@ -417,6 +453,53 @@ export function waitlistSuite(spec: FleetSpec): void {
         await Promise.all(calls)
       })
 
+    if (spec.store === 'redis')
+      scenario(
+        'looks up the holder only for the first waiter, and for one that is about to time out',
+        async (fleet) => {
+          await fleet.hold()
+          const [first, second] = (await fleet.addMany('w', 2)) as [Member, Member]
+          const lookups = () => fleet.commands.filter((command) => command.startsWith('GET ')).length
+          await fleet.lineUpAndForget([first])
+          expect(lookups()).toBe(1)
+          const [call] = await fleet.lineUp([second], { waitTime: 600 })
+          expect(lookups()).toBe(1)
+          await call
+          expect(lookups()).toBe(2)
+        },
+      )
+
+    scenario('ignores the releases when its next caller is behind other waiters', async (fleet) => {
+      const { release } = await fleet.hold()
+      const [busy, ...others] = (await fleet.addMany('w', 7)) as [Member, ...Member[]]
+      const calls = await fleet.lineUp([busy, ...others, busy])
+      let attemptCount = 0
+      fleet.server.onCommand = (client, command) => {
+        if (client === busy.process && isWaitlistCommand(command.join(' '))) attemptCount += 1
+      }
+      await release()
+      await Promise.all(calls)
+      expect(fleet.order).toBe('w1 w2 w3 w4 w5 w6 w7 w1')
+      expect(attemptCount).toBeLessThan(others.length)
+    })
+
+    scenario('gets the lock when the reservation of a dead outsider has expired', async (fleet) => {
+      const { release } = await fleet.hold()
+      const [winner, member] = (await fleet.addMany('w', 2)) as [Member, Member]
+      const dead = await fleet.add('dead', undefined, { subscriber: 'off' })
+      const calls = [winner.call(1_000)]
+      await fleet.lineUpAndForget([dead])
+      await sleep(1_500)
+      // The outsider reserves the lock when it sees that it has been overtaken.
+      await release()
+      await sleep(800)
+      dead.process.kill()
+      calls.push(member.call(0, { pollInterval: 30_000 }))
+      await Promise.all(calls)
+      expect(fleet.grants.at(-1)?.freeMs).toBeGreaterThan(ANSWER_MS)
+      expect(fleet.grants.at(-1)?.freeMs).toBeLessThan(MAX_FREE_MS)
+    })
+
     scenario('wakes a waiter for its turn without a poll', async (fleet) => {
       const { release } = await fleet.hold()
       const calls = await fleet.lineUp(await fleet.addMany('w', 3))
@@ -451,10 +534,11 @@ export function waitlistSuite(spec: FleetSpec): void {
 
       test('hands over sooner with early attempts, which need no message about the release', async () => {
         const early = await withFleet(servers, spec, (fleet) => compete(fleet, 0.5))
-        const open = await withFleet(servers, spec, (fleet) => compete(fleet, 0))
-        expect(early.freeMs).toBeLessThan(0.9 * open.freeMs)
+        // Writers make no early attempts.
+        const usual = await withFleet(servers, { ...spec, kind: 'write' }, (fleet) => compete(fleet, 0.5))
+        expect(early.freeMs).toBeLessThan(0.9 * usual.freeMs)
         expect(early.messages).toBeLessThan(1.5)
-        expect(open.messages).toBeGreaterThan(2)
+        expect(usual.messages).toBeGreaterThan(2)
       })
 
       test('leaves some turns open, in which a release without a waitlist can win', async () => {
@@ -463,9 +547,25 @@ export function waitlistSuite(spec: FleetSpec): void {
             const members = await fleet.addMany('w', 4)
             for (const { process } of members) vi.spyOn(process.random, 'next').mockReturnValue(random)
             await fleet.compete([...members, await fleet.add('old', 'c80bc81')], 1_000, 5)
+            fleet.grants.shift()
+            expect(longestFreeMs(fleet)).toBeLessThan(HAND_OVER_MS)
             return fleet.grants.filter(({ name }) => name === 'old').length
           })
         expect(await outsiderTurns(0)).toBeGreaterThan(2 * (await outsiderTurns(0.5)))
+      })
+
+      scenario('does not subscribe for a waiter that has left during its open turn', async (fleet) => {
+        const members = await briskFleet(fleet)
+        // A channel stays subscribed for a while after its last use.
+        await sleep(600)
+        const calls = members.map((member) => {
+          vi.spyOn(member.process.random, 'next').mockReturnValue(0)
+          return member.call(7, { signal: member.process.run(() => AbortSignal.timeout(45)) })
+        })
+        await sleep(45)
+        fleet.commands.length = 0
+        await Promise.all([...calls, sleep(100)])
+        expect(fleet.commands.filter((command) => /^(subscribe|listen) /i.test(command))).toEqual([])
       })
 
       for (const how of ['kill', 'pause'] as const)
