@@ -274,6 +274,8 @@ export class ZooKeeperEngine implements Engine {
   async close(): Promise<void> {
     this.#isClosing = true
     this.#entries.minHolds.warnOfExit()
+    const sweep = this.#services.counters.requestSweeper.finishFirstBatch()
+    if (sweep !== undefined) await sweep
     if (this.#entries.isEmpty) await this.#sessions.close()
     else if (!this.connected) this.#closeIfStillDisconnected()
   }

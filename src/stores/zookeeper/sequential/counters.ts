@@ -27,23 +27,23 @@ export interface CounterUpdate<R> {
  * computes the new state in memory, and writes it if the version is unchanged.
  */
 export class Counters {
+  readonly requestSweeper: RequestSweeper
   readonly #clock: Clock
   readonly #sessions: SessionManager
   readonly #wakeUps: WakeUpDispatcher
-  readonly #requestSweeper: RequestSweeper
 
   constructor({ clock, sessions, wakeUps }: QueueDependencies) {
     this.#clock = clock
     this.#sessions = sessions
     this.#wakeUps = wakeUps
-    this.#requestSweeper = new RequestSweeper(clock, sessions, (name) => this.#deleteIfExpired(name, 'latch'))
+    this.requestSweeper = new RequestSweeper(clock, sessions, (name) => this.#deleteIfExpired(name, 'latch'))
   }
 
   /** Runs the update, and retries it on a write conflict. Writes nothing if the state is unchanged. */
   async apply<R>({ name, kind, step }: CounterUpdate<R>, delivery: Delivery): Promise<R> {
     const session = await this.#sessions.ready(delivery)
     const topic: Topic = { family: kind === 'latch' ? 'latch' : 'semaphore', name }
-    if (name.startsWith(RELEASE_REQUEST_PREFIX)) await this.#requestSweeper.start()
+    if (name.startsWith(RELEASE_REQUEST_PREFIX)) this.requestSweeper.start()
     for (;;) {
       if (delivery.abandoned) throw abandonedError()
       const watch = this.#wakeUps.watchFor(topic, kind)

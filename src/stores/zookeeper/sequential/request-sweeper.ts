@@ -16,20 +16,22 @@ const LARGE_ROOT_PAUSE_MS = 3_000
 const BATCH_SIZE = 50
 /** Pending requests keep a process alive, but this pause does not, so a process can exit after any batch. */
 const BATCH_PAUSE_MS = 10
+const MAX_CLOSE_DELAY_MS = 500
 
 /**
  * Deletes the expired release requests of all processes. A request must outlive its sender's session, so its node is
  * persistent, and nobody may ever use its name again.
  *
- * A process may end after one request, so that request waits for the first batch. A shared record lets the processes
- * take turns.
+ * No process may live as long as a request, so the first sweep starts at once, and `close()` waits for its first batch.
+ * A shared record lets the processes take turns.
  */
 export class RequestSweeper {
   readonly #clock: Clock
   readonly #sessions: SessionManager
   readonly #deleteIfExpired: (name: string) => Promise<void>
-  /** Undefined until the first sweep starts. */
-  #onIdle: (() => void) | undefined
+  /** Resolves when the first sweep ends or pauses. */
+  #firstBatch: Promise<void> | undefined
+  #onIdle = (): void => undefined
 
   constructor(clock: Clock, sessions: SessionManager, deleteIfExpired: (name: string) => Promise<void>) {
     this.#clock = clock
@@ -37,13 +39,17 @@ export class RequestSweeper {
     this.#deleteIfExpired = deleteIfExpired
   }
 
-  /** Sweeps whenever a sweep is due, until the engine is closed. The first call lasts until a sweep ends or pauses. */
-  async start(): Promise<void> {
-    if (this.#onIdle !== undefined) return
-    await new Promise<void>((resolve) => {
+  /** Sweeps whenever a sweep is due, until the engine is closed. */
+  start(): void {
+    this.#firstBatch ??= new Promise((resolve) => {
       this.#onIdle = resolve
       void this.#run()
     })
+  }
+
+  /** Waits briefly for the first batch. Returns undefined if no sweep has started. */
+  finishFirstBatch(): Promise<void> | undefined {
+    return this.#firstBatch && Promise.race([this.#firstBatch, pause(this.#clock, MAX_CLOSE_DELAY_MS, false)])
   }
 
   async #run(): Promise<void> {
@@ -86,7 +92,7 @@ export class RequestSweeper {
   }
 
   #pause(durationMs: number): Promise<void> {
-    this.#onIdle?.()
+    this.#onIdle()
     return pause(this.#clock, durationMs, false)
   }
 }
