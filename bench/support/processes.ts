@@ -72,8 +72,11 @@ export class Workers implements Participants, AsyncDisposable {
     return Promise.all(this.#workers.slice(0, count).map((worker) => worker.call(job, name, input)))
   }
 
+  /** Opens a few at a time, or the first commands would time out while dozens of workers load their modules. */
   async open(count: number, input: unknown): Promise<void> {
-    await this.call(count, 'contend', 'open', input)
+    const workers = this.#workers.slice(0, count)
+    while (workers.length > 0)
+      await Promise.all(workers.splice(0, 4).map((worker) => worker.call('contend', 'open', input)))
   }
 
   async run(count: number, input: RunInput): Promise<readonly Timeline[]> {

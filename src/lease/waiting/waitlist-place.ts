@@ -62,7 +62,7 @@ export interface WaitlistPlaceConfig {
 /**
  * This instance's place in [the waitlist of a lock](../../engine/model/waitlist.ts), from a refusal until the next
  * grant. The store keeps the order and removes dead waiters. The reply to each attempt names the place, and every
- * message on the waiter's own channel means "try now".
+ * message on the waiter's own channel causes an attempt.
  *
  *     outside ──attempt──▶ behind: hears only its own channel, and polls slowly
  *        │                   ▲ attempt ▼
@@ -112,7 +112,7 @@ export class WaitlistPlace {
     return this.#ahead !== undefined && this.#channel.live && this.mayBeBehind
   }
 
-  /** Whether the next attempt follows at once. */
+  /** Whether a refusal is followed by another attempt at once. */
   get isAttemptEarly(): boolean {
     return this.#earlyAttemptsLeft > 0
   }
