@@ -153,7 +153,8 @@ export class WaitlistPlace {
     this.#behindSince = undefined
     // Readers are outside the waitlist too, and must not wait for an open turn.
     if (since === undefined || this.#config.family === 'read-write') return 0
-    const turnMs = (this.#config.runtime.clock.now() - since.atMs) / since.ahead
+    // On average, the first of those turns was half over.
+    const turnMs = (this.#config.runtime.clock.now() - since.atMs) / (since.ahead - 0.5)
     if (turnMs >= SHORT_TURN_ROUND_TRIPS * since.roundTripMs) return 0
     this.#earlyAttemptsLeft = EARLY_ATTEMPTS
     return Math.random() < OPEN_TURN_SHARE ? turnMs : 0

@@ -75,3 +75,18 @@ describe.each(['redis', 'postgres'] as const)('on %s, beside fdbc0f2f', (store) 
     expect(now.commands).toBeLessThanOrEqual(4 * before.commands)
   })
 })
+
+test('an outsider gets at least half as many turns as beside fdbc0f2f', async ({ annotate }) => {
+  const share = (version?: Version) =>
+    withFleet(servers, { store: 'redis', kind: 'lock' }, async (fleet) => {
+      await fleet.compete(
+        [...(await fleet.addMany('w', 4, version)), await fleet.add('old', 'c80bc81')],
+        6_000,
+        5,
+      )
+      return fleet.grants.filter(({ name }) => name === 'old').length / fleet.grants.length
+    })
+  const [before, now] = [await share('fdbc0f2f'), await share()]
+  await annotate(`${(100 * now).toFixed(0)} % of the turns, against ${(100 * before).toFixed(0)} %`)
+  expect(now).toBeGreaterThan(before / 2)
+})
