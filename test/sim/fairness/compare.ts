@@ -1,9 +1,10 @@
-/** `npm run simulate -- --compare`: runs the same workloads on the releases and on today's sources. */
+/** `npm run simulate -- --compare`: runs the same workloads on a release and on today's sources. */
 import type { Servers } from '../search/deployments.js'
 import type { Call, History } from '../search/history.js'
 import { libraryOf } from '../search/library.js'
 import { runScenario } from '../search/run.js'
 import type { StoreName } from '../search/scenario.js'
+import { compareRow, HEADER, type Figures } from './figures.js'
 import { scenarioOf, WORKLOADS, type Workload } from './workloads.js'
 
 export interface Service {
@@ -25,7 +26,7 @@ export function serviceByCaller(
     if (role !== 'local') return role
     return claim.share > 0.5 ? 'large' : waitTimeMs === 0 ? 'probes' : 'small'
   }
-  const endMs = (history.calls[0]?.startedMs ?? 0) + durationMs - 100
+  const { endMs } = spanOf(history, durationMs)
   const served = new Set(history.holds.filter(({ grantedMs }) => grantedMs < endMs).map(({ call }) => call))
   const started = history.calls.filter(({ startedMs }) => startedMs < endMs)
   const kinds = [...new Set(started.map(kindOf))].sort()
@@ -41,22 +42,62 @@ export function serviceByCaller(
   )
 }
 
-/** Prints a Markdown table. Each cell has the share of calls served, their number, and the longest wait. */
-export async function compareVersions(servers: Servers, store: StoreName, seed: number): Promise<void> {
-  console.log('| workload | caller | c80bc81 | 6cf754c3 | today |\n| --- | --- | --: | --: | --: |')
-  for (const [name, workload] of Object.entries(WORKLOADS)) {
+/** The workload runs from its first call until shortly before its callers stop. */
+function spanOf({ calls }: History, durationMs: number): { startMs: number; endMs: number } {
+  const startMs = calls[0]?.startedMs ?? 0
+  return { startMs, endMs: startMs + durationMs - 100 }
+}
+
+/** Returns the rows of one run: each kind of caller, and then the totals. */
+function rowsOf(workload: Workload, history: History, durationMs: number): Record<string, Figures> {
+  const { startMs, endMs } = spanOf(history, durationMs)
+  const rows: Record<string, Figures> = {}
+  const services = Object.entries(serviceByCaller(workload, history, durationMs))
+  for (const [kind, { calls, served, longestWaitMs }] of services.filter(([each]) => each !== 'long'))
+    rows[kind] = { grants: calls * served, 'served, %': 100 * served, 'longest wait, ms': longestWaitMs }
+  const commands = history.timeline.filter(
+    ({ isCommand, atMs }) => isCommand && atMs >= startMs && atMs < endMs,
+  )
+  const grants = history.holds.filter(({ grantedMs }) => grantedMs < endMs)
+  const cost = commands.length === 0 ? {} : { 'commands a grant': commands.length / grants.length }
+  return { ...rows, all: { ...cost, violations: history.findings.length } }
+}
+
+export interface Comparison {
+  readonly release: string
+  readonly store: StoreName
+  readonly seed: number
+  /** Selects the workloads whose names contain one of these texts. */
+  readonly filters: readonly string[]
+}
+
+/** Yields the lines of the report, as soon as each workload has run. */
+export async function* compareWithRelease(
+  servers: Servers,
+  { release, store, seed, filters }: Comparison,
+): AsyncGenerator<string> {
+  const workloads = selectWorkloads(filters)
+  let worseCount = 0
+  yield `${release} → today, on ${store} with seed ${seed}\n\n${HEADER}`
+  for (const [name, workload] of workloads) {
     const scenario = scenarioOf(workload, store, seed)
-    const results: Record<string, Service>[] = []
-    for (const version of ['c80bc81', '6cf754c3', undefined] as const) {
-      const history = await runScenario(scenario, servers, libraryOf(version))
-      results.push(serviceByCaller(workload, history, scenario.durationMs))
-    }
-    for (const kind of Object.keys(results[0] ?? {}).filter((each) => each !== 'long')) {
-      const cells = results.map((result) => {
-        const { served, calls, longestWaitMs } = result[kind] as Service
-        return `${Math.round(100 * served)} % of ${calls}, ${(longestWaitMs / 1_000).toFixed(1)} s`
-      })
-      console.log(`| ${[name, kind, ...cells].join(' | ')} |`)
+    const measure = async (version?: string): Promise<Record<string, Figures>> =>
+      rowsOf(workload, await runScenario(scenario, servers, libraryOf(version)), scenario.durationMs)
+    const [before, now] = [await measure(release), await measure()]
+    yield name
+    for (const kind of Object.keys({ ...before, ...now })) {
+      const row = compareRow(kind, before[kind] ?? {}, now[kind] ?? {})
+      worseCount += row.worseCount
+      yield row.text
     }
   }
+  yield `\nClearly worse: ${worseCount}. Another --seed shows whether a difference is chance.`
+}
+
+function selectWorkloads(filters: readonly string[]): [string, Workload][] {
+  const names = Object.keys(WORKLOADS)
+  const unknown = filters.find((text) => !names.some((name) => name.includes(text)))
+  if (unknown !== undefined)
+    throw new RangeError(`No workload has '${unknown}' in its name. They are:\n  ${names.join('\n  ')}`)
+  return Object.entries(WORKLOADS).filter(([name]) => filters.some((text) => name.includes(text)))
 }

@@ -99,7 +99,7 @@ export class History {
   readonly confirmations: { readonly names: readonly string[]; endedMs: number }[] = []
   /** When each killed process died. */
   readonly deaths = new Map<SimProcess, number>()
-  readonly timeline: { readonly text: string; readonly isCommand: boolean }[] = []
+  readonly timeline: { readonly atMs: number; readonly text: string; readonly isCommand: boolean }[] = []
   readonly #simulation: Simulation
 
   constructor(simulation: Simulation) {
@@ -120,7 +120,11 @@ export class History {
   log(text: string, process = currentProcess(), isCommand = false): void {
     const line = `${(this.nowMs / 1_000).toFixed(6).padStart(11)}  ${process?.name.padEnd(8)}  ${text}`
     // The ports of the real servers and the folders of SQLite files differ between runs.
-    this.timeline.push({ text: line.replace(/127\.0\.0\.1:\d+|holdfast-search-\w+/g, 'server'), isCommand })
+    this.timeline.push({
+      atMs: this.nowMs,
+      text: line.replace(/127\.0\.0\.1:\d+|holdfast-search-\w+/g, 'server'),
+      isCommand,
+    })
   }
 
   report(check: Check, message: string, atMs = this.nowMs): void {
