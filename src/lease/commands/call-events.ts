@@ -30,6 +30,7 @@ export function beginWait(
 ): void {
   runtime.waitMonitor.begin()
   const rootCall = call.parent ?? call
+  rootCall.hasWaited = true
   // Publish the event at most once, and not after the call has ended. A call may already have timed out here,
   // because the local queue polls on behalf of its calls and the reply can arrive late.
   if (!events.wait.hasSubscribers || !rootCall.takeWaitEvent()) return
