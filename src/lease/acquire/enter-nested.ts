@@ -42,7 +42,8 @@ export async function enterNested(
   if (!nestedQueue.tryEnter()) {
     if (nestedQueue.closed) return handleEndedOuterLease(call, outerLease)
     if (waitTimeMs === 0) return new Busy(undefined)
-    const hasTimeLimit = waitTimeMs !== Infinity
+    // A multi-lock waits for as long as its `waitTime` allows, also for a member that it re-enters.
+    const hasTimeLimit = waitTimeMs !== Infinity || call.wholeCall !== call
     runtime.waitMonitor.begin()
     const outcome = await nestedQueue.enter(
       call,
