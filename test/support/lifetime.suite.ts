@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { test } from 'vitest'
+import { connect } from '../../src/index.js'
 import { TS_LOADER } from './ts-loader.js'
 
 const program = fileURLToPath(new URL('lifetime.program.ts', import.meta.url))
@@ -29,5 +30,14 @@ export function lifetimeTests(url: () => string, objects: readonly string[]): vo
     expect,
   }) => {
     expect(await run(url(), ['close'])).toEqual(['close'])
+  })
+
+  test.concurrent('after close({ finish: true }), a late job records its end and releases, and the process ends', async ({
+    expect,
+  }) => {
+    expect(await run(url(), ['finish'])).toEqual(['finish'])
+    await using holdfast = await connect(url())
+    expect(await holdfast.jobs({ pattern: 'late' })).toMatchObject([{ outcome: 'unknown' }])
+    expect(await holdfast.lock('late').isLocked()).toBe(false)
   })
 }
