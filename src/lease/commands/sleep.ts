@@ -69,11 +69,11 @@ export async function sleepUnlessAborted(
 /** The sleeping calls of one queue, in the order in which they started to sleep. */
 export class Sleepers<C extends Interrupt, WakeValue> {
   readonly #clock: Clock
-  readonly #onAwake: (() => void) | undefined
+  readonly #onAwake: ((call: C) => void) | undefined
   readonly #wakeFunctionByCall = new Map<C, (result: WakeValue) => void>()
 
   /** `onAwake` is called synchronously whenever a sleep ends, for any reason. */
-  constructor(clock: Clock, onAwake?: () => void) {
+  constructor(clock: Clock, onAwake?: (call: C) => void) {
     this.#clock = clock
     this.#onAwake = onAwake
   }
@@ -98,7 +98,7 @@ export class Sleepers<C extends Interrupt, WakeValue> {
         this.#wakeFunctionByCall.set(call, wake)
         return () => {
           this.#wakeFunctionByCall.delete(call)
-          this.#onAwake?.()
+          this.#onAwake?.(call)
         }
       },
     })
