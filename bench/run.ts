@@ -3,12 +3,14 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { startRedis } from '../test/support/server.js'
 import { ensureDependencies } from '../tools/dependencies.mjs'
-import { CASES } from './cases/index.js'
+import { CASES as PUBLISHED_CASES } from './cases/index.js'
+import { traffic } from './cases/traffic.js'
 import { labelOf } from './contenders/index.mjs'
 import { formatTable, writePage } from './page/page.js'
 import { describeSetup, formatFile, saveResult } from './page/results.js'
 import type { BenchContext, Case, Workload } from './support/case.js'
 
+const CASES = [...PUBLISHED_CASES, traffic]
 const ROUNDS = 5
 const SLICE_MS = 500
 
@@ -22,10 +24,11 @@ ${CASES.map(({ name, title }) => `  ${name.padEnd(17)}${title}`).join('\n')}
 
 These options cannot be combined with --publish:
 
-  --rounds N       number of rounds; each contender runs once per round (${ROUNDS}; fleet runs fewer)
+  --rounds N       number of rounds; each contender runs once per round (${ROUNDS}; fleet runs fewer, and traffic a fifth)
   --slice MS       how long a contender runs in each round (${SLICE_MS})
   --only TEXT      run only contenders whose label contains TEXT; can be repeated
-  --with-release   in fleet, also measure the lock of the latest release
+  --with-release   in fleet and traffic, also measure the latest release
+  --set NAME=VALUE in traffic, replace a setting of bench/support/traffic.ts, such as rate=56; can be repeated
 
 The exit code is 1 if a table could not be measured, or a contender did not run as its label says.`
 
@@ -39,6 +42,7 @@ const { values, positionals } = parseArgs({
     slice: { type: 'string' },
     only: { type: 'string', multiple: true },
     'with-release': { type: 'boolean' },
+    set: { type: 'string', multiple: true },
     help: { type: 'boolean', short: 'h', default: false },
   },
 })
@@ -69,6 +73,7 @@ async function runWorkload(benchCase: Case, { title, measure }: Workload): Promi
     sliceMs: Number(values.slice ?? SLICE_MS),
     isSelected: (contender) => matches(labelOf(contender), values.only),
     withRelease: values['with-release'] ?? false,
+    settings: values.set ?? [],
     showProgress: (message) => showProgress(`${benchCase.name}, ${title}: ${message}`),
   }
   const table = await measure(bench)
@@ -83,9 +88,9 @@ async function main(): Promise<void> {
   const selection = selectWorkloads()
   if (
     values.publish &&
-    (values.rounds ?? values.slice ?? values.only ?? values['with-release']) !== undefined
+    (values.rounds ?? values.slice ?? values.only ?? values.set ?? values['with-release']) !== undefined
   )
-    throw new Error('--publish cannot be combined with --rounds, --slice, --only or --with-release')
+    throw new Error('--publish cannot be combined with --rounds, --slice, --only, --set or --with-release')
   if (!ensureDependencies(fileURLToPath(new URL('.', import.meta.url))))
     throw new Error('the peer libraries could not be installed')
   for (const [benchCase, workload] of values.report ? [] : selection) {

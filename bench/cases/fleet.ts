@@ -1,13 +1,10 @@
 /** Measures many processes, with one caller each, that compete for one lock over a network. */
-import { execFileSync } from 'node:child_process'
-import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
-import { ensureRelease, LATEST_RELEASE } from '../../tools/test/release.mjs'
 import { BLPOP_QUEUE, LOCK, onDatabase, REDIS_SEMAPHORE, type Contender } from '../contenders/index.mjs'
 import { interleave, type BenchContext, type Case } from '../support/case.js'
 import { FLEET_STORES, measureRoundTrip, type FleetServer, type FleetStore } from '../support/fleet-stores.js'
 import { Workers } from '../support/processes.js'
 import { startRelay } from '../support/relay.js'
+import { buildReleased } from '../support/release.js'
 import { quantile, sum } from '../support/statistics.js'
 import { tabulate, type Metric, type Table } from '../support/table.js'
 import { analyzeRound, listWaits, verifyExclusion } from '../support/timeline.js'
@@ -137,17 +134,9 @@ const METRICS: readonly Metric<RoundResult>[] = [
 /** These show whether a difference from the release is more than noise. */
 const SPREAD_METRICS = [rateMetric('slowest round', 0), rateMetric('fastest round', 1)]
 
-/** Builds the latest release, and returns its `lock`. */
-function buildReleasedLock(client: Contender['client']): Contender {
-  const folder = ensureRelease(LATEST_RELEASE)
-  execFileSync(process.execPath, ['tools/build/build.mjs', '--if-stale'], { cwd: folder })
-  const build = pathToFileURL(join(folder, 'dist/index.cjs')).href
-  return { ...LOCK, name: 'Holdfast lock of the latest release', client, build }
-}
-
 async function measureFleet(bench: BenchContext, store: FleetStore, load: Load): Promise<Table> {
   const contenders = CONTENDERS.filter(({ client }) => client === store.client)
-  if (bench.withRelease) contenders.push(buildReleasedLock(store.client))
+  if (bench.withRelease) contenders.push(buildReleased({ ...LOCK, client: store.client }))
   await using workers = new Workers(load.processes)
   await using server = await store.start(load.processes)
   using relay = await startRelay(server.url, RELAY_DELAY_MS)

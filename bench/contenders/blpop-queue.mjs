@@ -2,7 +2,7 @@
 // TTL and no owner, and needs a connection per waiter.
 export const settings = { default: {} }
 
-export function createLocks({ redis }) {
+export function createLocks({ redis, label: { holders = 1 } }) {
   const idleConnections = []
   const allConnections = []
   const initialisedNames = new Set()
@@ -16,13 +16,16 @@ export function createLocks({ redis }) {
   }
 
   return {
-    async acquire(name) {
+    async acquire(name, waitMs = Infinity) {
       if (!initialisedNames.has(name)) {
         initialisedNames.add(name)
-        if (await redis.setnx(`${name}:begun`, 1)) await redis.rpush(name, 1)
+        if (await redis.setnx(`${name}:begun`, 1)) await redis.rpush(name, Array(holders).fill(1))
       }
       const connection = borrowConnection()
-      await connection.blpop(name, 0)
+      if ((await connection.blpop(name, waitMs === Infinity ? 0 : waitMs / 1_000)) === null) {
+        idleConnections.push(connection)
+        throw new Error('timeout')
+      }
       return async () => {
         await redis.rpush(name, 1)
         idleConnections.push(connection)

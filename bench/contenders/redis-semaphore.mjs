@@ -3,7 +3,7 @@ import { Mutex, Semaphore } from 'redis-semaphore'
 export const settings = { default: {} }
 
 export function createLocks({ redis, label: { retryMs, holders }, ttlMs }) {
-  const options = {
+  const defaults = {
     // With the default of 10 s, waiting callers would fail.
     acquireTimeout: Infinity,
     ...(retryMs && { retryInterval: retryMs }),
@@ -12,7 +12,8 @@ export function createLocks({ redis, label: { retryMs, holders }, ttlMs }) {
   }
   return {
     key: (name) => `${holders ? 'semaphore' : 'mutex'}:${name}`,
-    async acquire(name) {
+    async acquire(name, waitMs) {
+      const options = waitMs === undefined ? defaults : { ...defaults, acquireTimeout: waitMs }
       const lock = holders ? new Semaphore(redis, name, holders, options) : new Mutex(redis, name, options)
       await lock.acquire()
       return () => lock.release()

@@ -13,6 +13,8 @@ export interface BenchContext {
   readonly isSelected: (contender: Contender) => boolean
   /** Whether to measure the latest release beside the current code. */
   readonly withRelease: boolean
+  /** The assignments of `--set`, such as `rate=56`. */
+  readonly settings: readonly string[]
   /** Shows a progress message on the terminal. */
   readonly showProgress: (message: string) => void
 }

@@ -22,7 +22,7 @@ export function shuffled<Item>(items: readonly Item[], seed: number): readonly I
 }
 
 /** Returns a seeded pseudo-random number generator (linear congruential). */
-function createRandomGenerator(seed: number): () => number {
+export function createRandomGenerator(seed: number): () => number {
   let state = seed + 1
   return () => {
     state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0

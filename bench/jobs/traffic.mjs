@@ -1,0 +1,88 @@
+// A worker job that makes planned calls on time, whether or not earlier ones have ended.
+import { subscribe } from 'node:diagnostics_channel'
+import { setInterval } from 'node:timers'
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
+import { commandsSent, openContender } from '../contenders/open.mjs'
+
+const WARM_UP_CALLERS = 10
+const WARM_UP_PAIRS = 10
+const STANDING_LEASES = 5
+/** A process that is behind its plan reads replies after this many calls. */
+const CALLS_PER_TURN = 10
+
+let contender
+let lostCount = 0
+
+const nameOf = (index) => `bench:traffic:${index}`
+
+/** Samples the resident memory. On Linux, the kernel's own peak can be that of the parent process. */
+function trackPeakBytes() {
+  let peak = 0
+  const sample = () => (peak = Math.max(peak, process.memoryUsage.rss()))
+  setInterval(sample, 100)
+  return sample
+}
+
+export async function open({ contender: label, url }) {
+  contender = await openContender(label, url)
+  const warmUp = async (_, caller) => {
+    for (let i = 0; i < WARM_UP_PAIRS; i++) {
+      const release = await contender.acquire(`bench:warm-up:${process.pid}:${caller}`)
+      await release()
+    }
+  }
+  await Promise.all(Array.from({ length: WARM_UP_CALLERS }, warmUp))
+}
+
+/** Takes leases that the traffic does not ask for, and counts their losses. */
+export async function holdStandingLeases() {
+  subscribe('holdfast:lost', ({ lock }) => (lostCount += Number(lock.includes('bench:standing:'))))
+  for (let i = 0; i < STANDING_LEASES; i++) await contender.acquire(`bench:standing:${process.pid}:${i}`)
+}
+
+export async function holdMostPopular(count) {
+  for (let i = 0; i < count; i++) await contender.acquire(nameOf(0), 10_000)
+}
+
+/** Makes a call, and records its outcome in it. */
+async function makeCall(call, now) {
+  try {
+    const [name, secondName] = call.names.map(nameOf)
+    const release = await contender.acquire(name, call.waitMs, secondName)
+    call.grantedAt = now()
+    if (call.holdMs > 0) await sleep(call.holdMs)
+    call.releasedAt = now()
+    await release()
+  } catch (error) {
+    call.error = error.code ?? error.message
+  }
+  call.endedAt = now()
+}
+
+/** @param {{ calls: import('../support/traffic.js').Call[], beginAt: number, callers: number, drainMs: number }} input */
+export async function run({ calls, beginAt, callers, drainMs }) {
+  const now = () => Number(process.hrtime.bigint()) / 1e6 - beginAt
+  await sleep(Math.max(0, -now()))
+  const peakBytes = trackPeakBytes()
+  const [sentBefore, cpuBefore, bytesBefore] = [commandsSent(), process.cpuUsage(), peakBytes()]
+  const burst = calls.filter(({ at }) => at === 0)
+  const remaining = burst.values()
+  const running = Array.from({ length: Math.min(callers, burst.length) }, async () => {
+    for (const call of remaining) await makeCall(call, now)
+  })
+  for (const [i, call] of calls.slice(burst.length).entries()) {
+    if (i % CALLS_PER_TURN === 0) await nextTurn()
+    while (call.at > now()) await sleep(Math.ceil(call.at - now()))
+    running.push(makeCall(call, now))
+  }
+  await Promise.race([Promise.all(running), sleep(drainMs)])
+  const { user, system } = process.cpuUsage(cpuBefore)
+  return {
+    outcomes: calls,
+    endAt: now(),
+    commands: commandsSent() - sentBefore,
+    cpuSeconds: (user + system) / 1e6,
+    megabytes: (peakBytes() - bytesBefore) / 1e6,
+    lost: lostCount,
+  }
+}
