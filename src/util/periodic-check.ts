@@ -1,4 +1,3 @@
-import { AsyncResource } from 'node:async_hooks'
 import { canTimerStillFire, type Clock, type Timer } from './clock.js'
 
 /**
@@ -9,8 +8,6 @@ export class PeriodicCheck {
   readonly #clock: Clock
   readonly #intervalMs: number
   readonly #runCheck: () => boolean
-  /** Runs the timer in the async context of the `Holdfast`, not of the request that happened to start it. */
-  readonly #asyncContext = new AsyncResource('HoldfastPeriodicCheck')
   #timer: Timer | undefined
   #dueAtMs = 0
   #keepAlive = false
@@ -40,24 +37,20 @@ export class PeriodicCheck {
     // postpone the check indefinitely.
     this.#dueAtMs = Math.min(this.#timer === undefined ? Infinity : this.#dueAtMs, nowMs + this.#intervalMs)
     this.#timer?.cancel()
-    this.#timer = this.#asyncContext.runInAsyncScope(() =>
-      this.#clock.setTimer(
-        () => {
-          this.#timer = undefined
-          if (this.#runCheck()) this.start()
-        },
-        Math.max(0, this.#dueAtMs - nowMs),
-        this.#keepAlive,
-      ),
+    this.#timer = this.#clock.setTimer(
+      () => {
+        this.#timer = undefined
+        if (this.#runCheck()) this.start()
+      },
+      Math.max(0, this.#dueAtMs - nowMs),
+      this.#keepAlive,
     )
   }
 
   /** Stops the check permanently. */
   close(): void {
-    if (this.#closed) return
     this.#closed = true
     this.#timer?.cancel()
     this.#timer = undefined
-    this.#asyncContext.emitDestroy()
   }
 }
