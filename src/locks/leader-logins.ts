@@ -16,6 +16,7 @@ export class LoginWatch {
   readonly #runtime: LockRuntime
   readonly #name: string
   #refusedSinceMs: number | undefined
+  #lastCause: unknown
 
   constructor(runtime: LockRuntime, name: string) {
     this.#runtime = runtime
@@ -40,7 +41,10 @@ export class LoginWatch {
       const message = `${error.message}. Holdfast keeps trying to log in${givesUp ? ' for a minute' : ''}. If the password has changed, restart this process with the new one.`
       warn('HOLDFAST_LOGIN_REFUSED', message, this.#name)
     }
-    if (givesUp && clock.now() - this.#refusedSinceMs >= GIVE_UP_AFTER_MS) throw error
+    // Between two logins, the store repeats the last refusal, which may be outdated.
+    const isNew = refusal.cause !== this.#lastCause
+    this.#lastCause = refusal.cause
+    if (givesUp && isNew && clock.now() - this.#refusedSinceMs >= GIVE_UP_AFTER_MS) throw error
   }
 
   /** Runs `wait` with a signal that follows `signal`, and also aborts with the error of {@link check}. */
