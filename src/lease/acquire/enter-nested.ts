@@ -145,6 +145,7 @@ async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Ho
   // again instead of reporting that it was lost.
   const count = hold.countFrozen ? Math.max(2, hold.count) : hold.count + 1
   const delivery = newDelivery()
+  const startedAtMs = clock.now()
   const wallOffsetMs = wallOffset(clock)
   try {
     const deadlineMs = call.attemptDeadline(commands.timeoutMs)
@@ -158,6 +159,8 @@ async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Ho
     if (reply.outcome === 'granted') {
       hold.recordCount(count)
       hold.recordToken(tokenOf(reply))
+      // ZooKeeper answers a re-entry from an earlier confirmation, which does not cover a sleep of the machine since.
+      if (delivery.firstSentAtMs < startedAtMs && hold.doubtful) return
       hold.acknowledge({
         sentAtMs: delivery.firstSentAtMs,
         wallOffsetMs,
