@@ -47,12 +47,17 @@ function hasController(client: object): boolean {
  * Returns the error text for a multi-database client or its `{ client, controller }` pair, including what to
  * use instead. Returns undefined for any other value.
  */
-export function describeMultiDbClient(value: object): string | undefined {
+export function describeMultiDbClient(
+  value: object,
+): { readonly given: string; readonly remedy: string } | undefined {
   const client: unknown = 'controller' in value ? Reflect.get(value, 'client') : value
   if (typeof client !== 'object' || client === null || !isNodeRedis(client) || !isMultiDbClient(client))
     return undefined
   const suffix = factorySuffix(client)
-  return `a client from createMultiDb${suffix}, which may fail over to a database where your locks are not held: pass a client from create${suffix}`
+  return {
+    given: `a client from createMultiDb${suffix}, which may fail over to a database where your locks are not held`,
+    remedy: `Pass a client from create${suffix}`,
+  }
 }
 
 /**
