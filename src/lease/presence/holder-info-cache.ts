@@ -1,5 +1,6 @@
 import { EngineError, newDelivery } from '../../engine/engine.js'
 import { formatIdentity } from '../../identity.js'
+import { inRootContext } from '../../util/root-context.js'
 import type { Commands } from '../commands/commands.js'
 import { parsePresence, type PresenceRecord } from '../targets/presence-record.js'
 import { isDetachedOwner } from '../targets/ticket.js'
@@ -83,7 +84,8 @@ export class HolderInfoCache {
     const nowMs = this.#commands.clock.now()
     const lookup = this.#lookups.get(client)
     if (lookup !== undefined && nowMs - lookup.startedAtMs < RECORD_MAX_AGE_MS) return lookup.record
-    const record = this.#fetchFromStore(client)
+    // The cached promise keeps its async context.
+    const record = inRootContext(() => this.#fetchFromStore(client))
     evictOldestIfFull(this.#lookups)
     this.#lookups.delete(client)
     this.#lookups.set(client, { record, startedAtMs: nowMs })
