@@ -6,10 +6,11 @@ import { tickNameOf } from '../../../src/engine/operations/tick.js'
 import { listJobs, resetJob } from '../../../src/jobs/job-status.js'
 import { runOnce } from '../../../src/jobs/once.js'
 import { Runtime } from '../../../src/lease/runtime.js'
+import { PlainLeaseLock } from '../../../src/locks/single-lock.js'
 import { resolveHoldfastOptions } from '../../../src/options/options.js'
 import type { JobLease, OnceOptions } from '../../../src/index.js'
 import { MemoryStore } from '../../../src/stores/memory/store.js'
-import { ManualClock } from '../../../src/util/clock.js'
+import { ManualClock, pause } from '../../../src/util/clock.js'
 import { collectEvents } from '../../contract/events.js'
 import {
   InterceptingEngine,
@@ -332,4 +333,19 @@ test.for([
   await clock.advance(9_000)
   expect(closing.settled).toBe(true)
   expect(await status()).toMatchObject({ outcome })
+})
+
+test('`once` reports a lock that is stolen while the record of the end is still pending', async () => {
+  const { clock, host, other } = fleet()
+  const { run, engine } = host()
+  const result = trackPromise(
+    run({ at: 1 }, async () => {
+      await pause(clock, 5_000, true)
+      engine.interceptor = ({ op }, send) => (op === 'record.replace' ? unavailable('not-applied') : send())
+    }),
+  )
+  await clock.advance(6_000)
+  await new PlainLeaseLock(other.runtime, JOB, true).forceRelease()
+  await clock.advance(10_000)
+  expect(result.error).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
 })

@@ -4,6 +4,7 @@ import { EngineError } from '../../../../src/engine/engine.js'
 import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
 import { PermitSemaphoreImpl } from '../../../../src/synchronizers/permit-semaphore/permit-semaphore.js'
 import {
+  lockInOtherProcess,
   neverReply,
   runtimeFixture,
   trackPromise,
@@ -126,3 +127,31 @@ it.for(['busy', 'reserved'])(
     expect(await seats.acquired()).toBe(1)
   },
 )
+
+it('a release reports a theft if its hand-off certainly had no effect', async () => {
+  const { clock, engine, lock } = runtimeFixture()
+  const holder = await lock().acquire()
+  trackPromise(lock().acquire({ leaseTime: 10_000 }))
+  await clock.advance(0)
+  interceptOnce(engine, 'lock.pass', async () => {
+    await lock().forceRelease()
+    return unavailable('not-applied')
+  })
+  expect(await holder.release()).toBe('stolen')
+})
+
+it('an outage is not blamed on a failure from before the last reply', async () => {
+  const fixture = runtimeFixture()
+  const { clock, engine, lock } = fixture
+  await lockInOtherProcess(fixture).acquire()
+  const cause = new Error('ECONNRESET')
+  interceptOnce(engine, 'lock.acquire', () =>
+    Promise.reject(new EngineError(cause.message, { kind: 'unavailable', outcome: 'not-applied', cause })),
+  )
+  const call = trackPromise(lock().acquire())
+  await clock.advance(2_000)
+  engine.interceptor = neverReply
+  await clock.advance(60_000)
+  expect(call.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
+  expect(String(call.error)).not.toContain(cause.message)
+})

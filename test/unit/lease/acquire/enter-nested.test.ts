@@ -27,6 +27,17 @@ it("releasing a nested lease that never reached the server leaves the server's h
   expect(await parent.release()).toBe('released')
 })
 
+it("a nested release whose reply was lost does not inflate the server's hold count at the next re-entry", async () => {
+  const fixture = runtimeFixture()
+  const parent = await fixture.lock().acquire()
+  const nested = await fixture.lock().acquire({ within: parent })
+  fixture.engine.interceptor = (_operation, run) => run().then(() => unavailable('unknown'))
+  expect(await nested.release()).toBe('still-held')
+  fixture.engine.interceptor = (_operation, run) => run()
+  await (await fixture.lock().acquire({ within: parent })).release()
+  expect(await lockInOtherProcess(fixture).holdCount()).toBe(1)
+})
+
 it('a re-entry after a lost reply does not recreate a lock that was force-released', async () => {
   const fixture = runtimeFixture({ commandTimeout: 1_000 })
   const parent = await fixture.lock().acquire()

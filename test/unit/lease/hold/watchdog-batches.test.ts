@@ -1,6 +1,6 @@
 /** How the watchdog groups renewals, and what it does when the engine defers one. */
 import { expect, it } from 'vitest'
-import { runtimeFixture, type InterceptingEngine } from '../../../support/intercepting-engine.js'
+import { runtimeFixture, unavailable, type InterceptingEngine } from '../../../support/intercepting-engine.js'
 import { interceptOnce, replyWith, requestsOf } from '../../../support/interceptors.js'
 
 const PERIOD_MS = 10_000
@@ -32,4 +32,16 @@ it('the watchdog renews locks in different hash slots with one command per slot,
     ['a1', 'a2'],
     ['b1', 'b2'],
   ])
+})
+
+it.for([
+  ['together on a single server', '', [['x', 'y']]],
+  ['one by one in a cluster', '42', [['x'], ['y']]],
+] as const)('the watchdog retries the locks of a failed renewal %s', async ([, slot, retries]) => {
+  const { clock, engine, lock } = runtimeFixture()
+  Object.assign(engine, { batchKey: () => slot })
+  for (const name of ['x', 'y']) await lock(name).acquire()
+  interceptOnce(engine, 'lock.renew', () => unavailable('not-applied'))
+  await clock.advance(PERIOD_MS * 1.5)
+  expect(renewedNames(engine).slice(1).sort()).toEqual(retries)
 })
