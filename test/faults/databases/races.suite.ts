@@ -8,6 +8,7 @@ import { Gate, TrackedPromise } from '../../contract/concurrency.js'
 import { startForSuite } from '../../contract/servers.js'
 import { AdminClient } from '../../contract/sql-environment.js'
 import { eventually } from '../../support/eventually.js'
+import { BUSY_SEMAPHORE_RACES } from './busy-semaphore-races.js'
 import { openFixture, POSTGRES, type DatabaseProfile } from './fixture.js'
 import { WAITLIST_RACES } from './waitlist-races.js'
 import { connectRacers, declareRaces, ROW_RACES, type Overtake, type Race } from './races.js'
@@ -154,5 +155,8 @@ export function raceFaults(profile: DatabaseProfile): void {
         ...(profile === POSTGRES ? WAITLIST_RACES : {}),
       }
       declareRaces(races, { racers: () => stage().racers, overtake, sizes: SIZES })
+      // Busy semaphores share no statements.
+      if (profile === POSTGRES)
+        declareRaces(BUSY_SEMAPHORE_RACES, { racers: () => stage().racers, overtake, sizes: [1] })
     })
 }
