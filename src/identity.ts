@@ -1,6 +1,6 @@
 import { hostname } from 'node:os'
 import { describeValue } from './util/errors.js'
-import { rejectUnknownKeys } from './options/option-checks.js'
+import { assertString, rejectUnknownKeys } from './options/option-checks.js'
 
 /**
  * The details that a `Holdfast` publishes about its process, so that other processes can see who holds a
@@ -106,8 +106,7 @@ function checkIdentityField(
 ): string | undefined {
   if (value === undefined || isValidIdentityField(value, field)) return value
   const optionName = `identity.${field}`
-  if (typeof value !== 'string')
-    throw new TypeError(`${optionName} must be a string, but is ${describeValue(value)}`)
+  assertString(value, optionName)
   const maxLength = String(MAX_IDENTITY_LENGTHS[field])
   throw new RangeError(
     `${optionName} must have 1 to ${maxLength} characters, none of them a control character, but is ${describeValue(value)}`,

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { EngineError, type Engine } from '../engine/engine.js'
 import type { StoreFacts, ZooKeeperFacts } from '../engine/facts.js'
 import type { ResolvedHoldfastOptions } from '../options/options.js'
-import { systemClock } from '../util/clock.js'
+import { keepAliveDuring } from '../util/process-ref.js'
 import type { ResolvedDoctorOptions } from './doctor-options.js'
 import { findingFactory, serverLabel, type Finding } from './finding.js'
 import { checkClient } from './redis/check-client.js'
@@ -37,26 +37,21 @@ export async function runDoctor(
     nameOf: probeNameFactory(instance, options.name),
   }))
   const connectErrors = new Map<Engine, EngineError>()
-  // A store's connections and retry timers may all be unreferenced, so keep the event loop alive.
-  const keepAliveTimer = systemClock.setTimer(() => undefined, Infinity, true)
-  const engineFactPairs = await Promise.all(
-    probeTargets.map(async ({ instance, nameOf }) => {
-      const request = {
-        objects: options.objects,
-        probeName: nameOf,
-        timeoutMs: instance.settings.commandTimeout,
-      }
-      const facts = await instance.engine.collectFacts?.(request).catch((error: unknown) => {
-        if (!(error instanceof EngineError)) throw error
-        connectErrors.set(instance.engine, error)
-        return undefined
-      })
-      return [instance.engine, facts] as const
-    }),
-  ).finally(() => {
-    keepAliveTimer.cancel()
+  const engineFactPairs = probeTargets.map(async ({ instance, nameOf }) => {
+    const request = {
+      objects: options.objects,
+      probeName: nameOf,
+      timeoutMs: instance.settings.commandTimeout,
+    }
+    const facts = await instance.engine.collectFacts?.(request).catch((error: unknown) => {
+      if (!(error instanceof EngineError)) throw error
+      connectErrors.set(instance.engine, error)
+      return undefined
+    })
+    return [instance.engine, facts] as const
   })
-  const factsByEngine = new Map(engineFactPairs)
+  // A store's connections and retry timers may all be unreferenced, so keep the event loop alive.
+  const factsByEngine = new Map(await keepAliveDuring(Promise.all(engineFactPairs)))
   const findings = instances.flatMap((instance) => {
     const error = connectErrors.get(instance.engine)
     return error === undefined

@@ -1,6 +1,7 @@
 import { StaleTokenError } from '../errors.js'
 import { describeValue } from '../util/errors.js'
 import { warnOfInvisibleCharacter } from '../util/invisible-characters.js'
+import { assertString } from '../options/option-checks.js'
 
 /**
  * Stops a stale lock holder from accessing a resource that is managed by a single process.
@@ -66,8 +67,7 @@ export function checkToken(token: unknown): number {
 
 /** Validates the name of a guarded resource. @throws TypeError or RangeError */
 export function checkResource(name: unknown): string {
-  if (typeof name !== 'string')
-    throw new TypeError(`The guarded resource's name must be a string, but is ${describeValue(name)}`)
+  assertString(name, "The guarded resource's name")
   if (name === '' || !name.isWellFormed())
     throw new RangeError(`The guarded resource's name must be valid Unicode and not empty`)
   warnOfInvisibleCharacter(name)

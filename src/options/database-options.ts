@@ -1,5 +1,4 @@
-import { describeValue } from '../util/errors.js'
-import { checkRange } from './option-checks.js'
+import { assertString, checkBoolean, checkRange } from './option-checks.js'
 
 /** Options for PostgreSQL, MySQL, MariaDB and SQLite. */
 export interface DatabaseOptions {
@@ -57,9 +56,8 @@ const MAX_CONNECTIONS = 100
  */
 export function resolveDatabase(options: DatabaseOptions): ResolvedDatabase {
   const { table, createTable = true, createFile = true, connections } = options
-  for (const [name, value] of Object.entries({ createTable, createFile }))
-    if (typeof value !== 'boolean')
-      throw new TypeError(`${name} must be a boolean, but is ${describeValue(value)}`)
+  checkBoolean(createTable, 'createTable')
+  checkBoolean(createFile, 'createFile')
   const poolSize =
     connections === undefined ? 3 : checkRange(connections, 'connections', { min: 1, max: MAX_CONNECTIONS })
   if (!Number.isInteger(poolSize))
@@ -74,7 +72,7 @@ export function formatTableName({ schema, name }: TableName): string {
 }
 
 function parseTableName(table: unknown = 'holdfast_locks'): TableName {
-  if (typeof table !== 'string') throw new TypeError(`table must be a string, but is ${describeValue(table)}`)
+  assertString(table, 'table')
   const [, schema, name] = TABLE_NAME_PATTERN.exec(table) ?? []
   if (name === undefined)
     throw new RangeError(

@@ -1,6 +1,13 @@
 import { findGlobMistake } from '../util/glob.js'
 import type { ExclusiveLock } from '../locks/lock.js'
-import { checkAbortSignal, checkDuration, rejectUnknownKeys } from '../options/option-checks.js'
+import {
+  checkFunction,
+  checkBoolean,
+  assertString,
+  checkAbortSignal,
+  checkDuration,
+  rejectUnknownKeys,
+} from '../options/option-checks.js'
 import { describeValue } from '../util/errors.js'
 import { warnOfInvisibleCharacter } from '../util/invisible-characters.js'
 import type { WatchCallback, WatchErrorCallback } from './change.js'
@@ -106,7 +113,7 @@ export function resolveWatchOptions(options: WatchOptions = {}): ResolvedWatchOp
     exactBytes: checkDuration(options.exactUpTo, 'exactUpTo', { min: 0, max: MAX_OPTION_VALUE }) ?? 65_536,
     buffer: checkDuration(options.buffer, 'buffer', { min: 1, max: MAX_OPTION_VALUE }) ?? 1_000,
     signal: options.signal === undefined ? undefined : checkAbortSignal(options.signal),
-    keepAlive: checkKeepAliveOption(options.keepAlive),
+    keepAlive: options.keepAlive === undefined ? true : checkBoolean(options.keepAlive, 'keepAlive'),
     under: options.under === undefined ? undefined : checkLockOption(options.under),
   }
 }
@@ -137,20 +144,13 @@ export function resolveWatchKeys(keys: WatchKeys): string | readonly string[] {
   return pattern
 }
 
-/** Returns `value` if it is a function. `label` names it in the error message. @throws TypeError */
-export function checkCallback<F>(value: F, label: string): F {
-  if (typeof value === 'function') return value
-  throw new TypeError(`${label} must be a function, but is ${describeValue(value)}`)
-}
-
 function isList(keys: WatchKeys): keys is readonly string[] {
   return Array.isArray(keys)
 }
 
 function checkKey(value: unknown, label: unknown = 'A key'): string {
   const errorLabel = typeof label === 'string' ? label : 'A key'
-  if (typeof value !== 'string')
-    throw new TypeError(`${errorLabel} must be a string, but is ${describeValue(value)}`)
+  assertString(value, errorLabel)
   if (value.length === 0) throw new RangeError(`${errorLabel} must not be empty`)
   if (!value.isWellFormed())
     throw new RangeError(
@@ -163,19 +163,13 @@ function checkKey(value: unknown, label: unknown = 'A key'): string {
 function checkCallbacksOption<F>(value: F | readonly F[] | undefined, optionName: string): readonly F[] {
   if (value === undefined) return []
   const callbacks: readonly F[] = Array.isArray(value) ? (value as readonly F[]) : [value as F]
-  return callbacks.map((callback) => checkCallback(callback, optionName))
+  return callbacks.map((callback) => checkFunction(callback, optionName))
 }
 
 function checkNotificationsOption(value: unknown): 'auto' | 'off' {
   if (value === undefined || value === 'auto') return 'auto'
   if (value === 'off') return 'off'
   throw new TypeError(`notifications must be 'auto' or 'off', but is ${describeValue(value)}`)
-}
-
-function checkKeepAliveOption(value: unknown): boolean {
-  if (value === undefined) return true
-  if (typeof value === 'boolean') return value
-  throw new TypeError(`keepAlive must be a boolean, but is ${describeValue(value)}`)
 }
 
 function checkLockOption(value: unknown): ExclusiveLock {

@@ -1,5 +1,5 @@
 import { describeValue } from '../../util/errors.js'
-import { rejectUnknownKeys } from '../../options/option-checks.js'
+import { assertString, rejectUnknownKeys } from '../../options/option-checks.js'
 import { type AcquireOptions } from '../../options/options.js'
 import type { PermitArguments } from '../call-arguments.js'
 
@@ -36,8 +36,7 @@ export function checkPermitArguments<Arguments extends LeasedPermitArguments>(ar
 
 /** Validates and lowercases a permit id. @throws TypeError or RangeError */
 export function checkPermitId(value: unknown): string {
-  if (typeof value !== 'string')
-    throw new TypeError(`A permit's id must be a string, but is ${describeValue(value)}`)
+  assertString(value, "A permit's id")
   if (/^[0-9a-f]{32}$/i.test(value)) return value.toLowerCase()
   throw new RangeError(`A permit's id must be 32 hex characters, but is ${JSON.stringify(value)}`)
 }
