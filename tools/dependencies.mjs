@@ -1,24 +1,40 @@
 // Ensures that node_modules matches the lock file. Uses only Node.js built-ins, so it runs in a fresh clone.
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { copyFileSync, existsSync, mkdirSync, readFileSync, renameSync } from 'node:fs'
+import { rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
-
-// How many lines of an npm error to show. The remaining lines are npm's usage text.
-const MAX_ERROR_LINES = 6
 
 /**
  * Runs `npm ci` in `folder` unless its packages match the lock file. Returns whether they match afterwards.
  */
 export function ensureDependencies(folder = root) {
   if (isInstalled(folder)) return true
-  const name = join(relative(root, folder), 'node_modules')
-  console.error(`holdfast: ${name} does not match the lock file; running npm ci …`)
-  // The dependencies need no install scripts.
-  const args = ['ci', '--ignore-scripts', '--include=dev', '--no-audit', '--no-fund', '--no-update-notifier']
-  return runNpm(args, folder) && isInstalled(folder)
+  const description = `the packages of ${join(relative(root, folder), 'package-lock.json')}`
+  return runCleanInstall(folder, description) && isInstalled(folder)
+}
+
+/**
+ * Like `ensureDependencies()`, but a fresh clone gets only these packages and their dependencies, in the versions of the
+ * lock file. The next command that needs more installs the rest.
+ * @param {readonly string[]} names
+ * @returns {boolean}
+ */
+export function ensurePackages(names) {
+  const { devDependencies } = readJson(join(root, 'package.json'))
+  if (names.every((name) => installedVersionOf(name) === devDependencies[name])) return true
+  if (existsSync(join(root, 'node_modules'))) return ensureDependencies()
+  // npm installs only the part of a lock file that the package.json beside it needs.
+  const folder = join(root, '.cache/partial-install')
+  const dependencies = Object.fromEntries(names.map((name) => [name, devDependencies[name]]))
+  mkdirSync(folder, { recursive: true })
+  writeFileSync(join(folder, 'package.json'), JSON.stringify({ dependencies }))
+  for (const file of ['package-lock.json', '.npmrc']) copyFileSync(join(root, file), join(folder, file))
+  if (!runCleanInstall(folder, names.join(', '))) return false
+  renameSync(join(folder, 'node_modules'), join(root, 'node_modules'))
+  return true
 }
 
 /**
@@ -30,9 +46,7 @@ export function ensureExtras() {
   if (!ensureDependencies()) return false
   const extras = join(root, 'tools/extras')
   const missingNames = Object.entries(readJson(join(extras, 'package.json')).devDependencies)
-    .filter(
-      ([name, version]) => readJson(join(root, 'node_modules', name, 'package.json'))?.version !== version,
-    )
+    .filter(([name, version]) => installedVersionOf(name) !== version)
     .map(([name]) => name)
   if (missingNames.length === 0) return true
   if (!ensureDependencies(extras)) return false
@@ -46,17 +60,25 @@ export function ensureExtras() {
   return true
 }
 
-function runNpm(args, cwd) {
+/** @param {string} name */
+function installedVersionOf(name) {
+  return readJson(join(root, 'node_modules', name, 'package.json'))?.version
+}
+
+function runCleanInstall(cwd, description) {
+  console.error(`holdfast: installing ${description} …`)
+  // The dependencies need no install scripts.
+  const args = ['ci', '--ignore-scripts', '--include=dev', '--no-audit', '--no-fund', '--no-update-notifier']
   const npmCliPath = process.env.npm_execpath ?? ''
   const [command, ...leadingArgs] = /\.c?js$/.test(npmCliPath) ? [process.execPath, npmCliPath] : ['npm']
-  const { status, stderr, error } = spawnSync(command, [...leadingArgs, ...args], {
+  const { status, error } = spawnSync(command, [...leadingArgs, ...args, '--loglevel=error'], {
     cwd,
-    encoding: 'utf8',
+    // npm's progress and result go to stderr, which leaves stdout to the command itself.
+    stdio: ['ignore', process.stderr, process.stderr],
     shell: process.platform === 'win32' && command === 'npm',
   })
   if (status === 0) return true
-  const cause = error?.message ?? stderr.trim().split('\n').slice(0, MAX_ERROR_LINES).join('\n')
-  console.error(`holdfast: npm ${args[0]} failed: ${cause}`)
+  console.error(`holdfast: could not install ${description}: ${error?.message ?? 'npm ci failed'}`)
   return false
 }
 

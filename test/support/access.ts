@@ -1,7 +1,6 @@
 /** Authentication and TLS settings for test servers. */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { generate } from 'selfsigned'
 
 /** What a server requires of clients, including the tests' own raw connections. */
 export interface Access {
@@ -21,6 +20,8 @@ export interface Certificates {
 
 /** Generates a CA and a server certificate signed by it. */
 export async function makeCertificates(): Promise<Certificates> {
+  // The demo uses this file without installing the package.
+  const { generate } = await import('selfsigned')
   const kind = { keyType: 'ec', algorithm: 'sha256' } as const
   const authority = await generate([{ name: 'commonName', value: 'Holdfast test authority' }], {
     ...kind,

@@ -59,6 +59,7 @@ function getCachedServerPath(env) {
 }
 
 async function download(server) {
+  console.error(`holdfast: found no Redis 7.0 or newer; trying to download it into ${dirname(server)} …`)
   const prepareStagingFolder = (folder) => {
     writeWrapper(folder, 'usr/bin/redis-server')
     checkRuns(join(folder, 'redis-server'), { ...ERROR_CONTEXT, pattern: SUPPORTED_VERSION })
