@@ -24,7 +24,7 @@ function runCi(scripts: Record<string, string>) {
   return { status, lines: stdout.trimEnd().split('\n') }
 }
 
-test('.ci/run sums the results of all steps', () => {
+test('.ci/run sums the results of all steps, and prints the duration of each', () => {
   const { status, lines } = runCi({
     test: reports('100 passed, 0 failed, 1 skipped'),
     check: branchOn('--except', reports('8 passed, 0 failed'), reports('2 passed, 0 failed')),
@@ -32,6 +32,8 @@ test('.ci/run sums the results of all steps', () => {
   })
   expect(lines.at(-1)).toBe('1110 passed, 0 failed, 3 skipped')
   expect(status).toBe(0)
+  for (const step of ['npm cit', 'check -- build weight', 'check -- --except build weight', 'test:full'])
+    expect(lines).toContainEqual(expect.stringMatching(`${step}: \\d+ min \\d+ s$`))
 })
 
 test('.ci/run counts a failed check, a non-zero exit code and a missing summary as failures', () => {
