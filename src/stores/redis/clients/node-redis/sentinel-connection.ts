@@ -1,8 +1,6 @@
-import type { WaitConnection } from '../shared/wait-pool.js'
 import type { NodeRedisSentinel, SentinelLease } from './client.js'
 import { SingleAttempt } from './send-once.js'
-import type { RawReply, Readiness, ScriptCall } from '../adapter.js'
-import { normalise } from '../replies.js'
+import type { ServerConnection } from '../adapter.js'
 
 const CANNOT_DUPLICATE_MESSAGE =
   'this node-redis Sentinel client cannot be duplicated: set `replication: { acks: 0 }`, or upgrade to node-redis 6'
@@ -12,10 +10,7 @@ const CANNOT_DUPLICATE_MESSAGE =
  * to the primary. It duplicates the whole Sentinel client and reserves one connection from the copy. The copy
  * keeps the process alive until it is closed.
  */
-export class SentinelWaitConnection implements WaitConnection {
-  readonly cluster = false
-  readonly connectionGeneration = 0
-  readonly now: () => number
+export class SentinelConnection implements ServerConnection {
   readonly ready: Promise<unknown>
   readonly #client: NodeRedisSentinel
   #reservedConnection: SentinelLease | undefined
@@ -23,25 +18,16 @@ export class SentinelWaitConnection implements WaitConnection {
   #clientId: unknown
   #closed = false
 
-  constructor(source: NodeRedisSentinel, now: () => number) {
+  constructor(source: NodeRedisSentinel) {
     const client = source.duplicate?.({ masterPoolSize: 1, replicaPoolSize: 0 })
     if (client === undefined) throw new Error(CANNOT_DUPLICATE_MESSAGE)
-    this.now = now
     this.#client = client
     this.#client.on('error', () => undefined)
     this.ready = this.#open()
   }
 
-  get readiness(): Readiness {
-    return this.#closed || this.#clientId === undefined || this.#client.isReady !== true ? 'closed' : 'ready'
-  }
-
-  evalsha({ script, keys, args }: ScriptCall): Promise<unknown> {
-    return this.#send(['EVALSHA', script.sha, String(keys.length), ...keys, ...args])
-  }
-
-  evaluate({ script, keys, args }: ScriptCall): Promise<unknown> {
-    return this.#send(['EVAL', script.source, String(keys.length), ...keys, ...args])
+  get isOpen(): boolean {
+    return !this.#closed && this.#clientId !== undefined && this.#client.isReady === true
   }
 
   /**
@@ -49,19 +35,12 @@ export class SentinelWaitConnection implements WaitConnection {
    * connection, so after a reconnect it would report success too early.
    */
   async command(args: readonly string[]): Promise<unknown> {
+    // A script needs no check of its own, because the WAIT that follows it has one.
+    if (args[0]?.startsWith('EVAL') === true) return this.#send(args)
     const [reply, id] = await Promise.all([this.#send(args), this.#send(['CLIENT', 'ID'])])
     if (id !== this.#clientId)
       throw new Error('The Sentinel client reconnected, so the reply may come from a different connection')
     return reply
-  }
-
-  decode(reply: unknown): RawReply {
-    return normalise(reply)
-  }
-
-  /** Closes the connection after a READONLY reply. The next connection then looks up the current primary. */
-  onReadonly(): void {
-    this.close()
   }
 
   close(): void {
