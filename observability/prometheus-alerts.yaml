@@ -62,6 +62,27 @@ groups:
           summary: 'Callers of {{ $labels.job }} wait long for a {{ $labels.holdfast_lock_type }}'
           description: 'One call in 20 waits for more than {{ $value | humanizeDuration }}.'
 
+      # A process holds something all the time, the holds that it ends explain less than half of that time, and callers wait.
+      # Waiters may have another type than the holder, as a writer behind a reader does.
+      - alert: HoldfastLockStuck
+        expr: >-
+          (
+            min_over_time(holdfast_lock_held{holdfast_lock_type!~"leader|semaphore|countDownLatch"}[3m]) > 0
+            unless min_over_time(holdfast_lock_held[3m]) / 2 < sum without (holdfast_outcome) (
+              rate({__name__=~"holdfast_lock_hold_time(_seconds)?_sum"}[3m])
+            )
+          )
+          and on (job, holdfast_lock_name) (
+            holdfast_lock_waiting{holdfast_lock_type!~"leader|semaphore|countDownLatch"} > 0
+            or rate(holdfast_lock_contentions_total{holdfast_lock_type!~"leader|semaphore|countDownLatch"}[10m]) > 0
+          )
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }} ({{ $labels.instance }}) does not release a {{ $labels.holdfast_lock_type }} {{ $labels.holdfast_lock_name }}'
+          description: Callers are waiting or timing out. The holder is shown by "holdfast ls".
+
       # Candidates are remembered for an hour, so that the alert also fires when all of them are gone.
       - alert: HoldfastNoLeader
         expr: >-

@@ -1,4 +1,4 @@
-/** Evaluates the shipped job alerts and panels with Prometheus's own engine, on what the exporter serves for real calls. */
+/** Evaluates the shipped alerts and panels with Prometheus's own engine, on what the exporter serves for real calls. */
 import { execFile } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,6 +10,7 @@ import { MeterProvider } from '@opentelemetry/sdk-metrics'
 import { expect, onTestFinished, test } from 'vitest'
 import { ManualClock } from '../../../src/index.js'
 import { observeLocks } from '../../../src/otel/index.js'
+import { pause } from '../../../src/util/clock.js'
 import { ensurePromtool } from '../../../tools/servers/prometheus.mjs'
 import { samplesOf } from '../../unit/otel/exposition.js'
 import { inMemory } from '../../unit/otel/metrics-collector.js'
@@ -19,16 +20,60 @@ const SCRAPES_PER_HOUR = 60 / SCRAPE_MINUTES
 const pathOf = (file: string): string =>
   fileURLToPath(new URL(`../../../observability/${file}`, import.meta.url))
 
+type Series = readonly { series: string; values: string }[]
+
+function startScraper(
+  metrics: RegExp,
+  names: true | ((name: string) => string | undefined) = true,
+): { scrape(): Promise<void>; series(): Series } {
+  const exporter = new PrometheusExporter({ preventServerStart: true })
+  const provider = new MeterProvider({ readers: [exporter] })
+  const stop = observeLocks({ meter: provider.getMeter('holdfast'), tracer: false, names })
+  onTestFinished(() => (stop(), provider.shutdown()))
+  const valuesBySeries = new Map<string, (number | '_')[]>()
+  let scrapeCount = 0
+  return {
+    async scrape() {
+      const text = new PrometheusSerializer().serialize((await exporter.collect()).resourceMetrics)
+      for (const { name, labels, value } of samplesOf(text, { job: 'app' })) {
+        if (!metrics.test(name)) continue
+        const pairs = Object.entries(labels).filter(([label]) => label !== '__name__')
+        const series = `${name}{${pairs.map(([label, text]) => `${label}="${text}"`).join()}}`
+        valuesBySeries.set(series, [
+          ...(valuesBySeries.get(series) ?? Array<'_'>(scrapeCount).fill('_')),
+          value,
+        ])
+      }
+      scrapeCount += 1
+    },
+    series: () => [...valuesBySeries].map(([series, values]) => ({ series, values: values.join(' ') })),
+  }
+}
+
+async function evaluate(series: Series, interval: string, expectations: readonly object[]): Promise<void> {
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-alerts-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const tests = [{ interval, input_series: series, promql_expr_test: expectations }]
+  const file = join(folder, 'tests.json')
+  writeFileSync(
+    file,
+    JSON.stringify({
+      rule_files: [pathOf('prometheus-alerts.yaml')],
+      evaluation_interval: interval,
+      tests,
+    }),
+  )
+  const { stdout } = await promisify(execFile)(await ensurePromtool(), ['test', 'rules', file])
+  expect(stdout).toContain('SUCCESS')
+}
+
 /**
  * Scrapes 28 hours of hourly jobs, from the epoch, where promtool's clock starts. `healthy` always succeeds, `flaky`
  * fails in hour 5, `stopped` is called only once, and `unstartable` is refused in its only call, in hour 10. `crashed`
  * never records an end, `retired` is reset in hour 1, and `coordinated` cannot record a success.
  */
-async function scrapeSeries(): Promise<readonly { series: string; values: string }[]> {
-  const exporter = new PrometheusExporter({ preventServerStart: true })
-  const provider = new MeterProvider({ readers: [exporter] })
-  const stop = observeLocks({ meter: provider.getMeter('holdfast'), tracer: false, names: true })
-  onTestFinished(() => (stop(), provider.shutdown()))
+async function scrapeJobs(): Promise<Series> {
+  const scraper = startScraper(/^holdfast_job/)
   const clock = new ManualClock(1)
   const holdfast = await inMemory({ clock })
   const coordinator = holdfast.cronCoordinator()
@@ -38,7 +83,6 @@ async function scrapeSeries(): Promise<readonly { series: string; values: string
   await coordinator.shouldRun(key)
   await new Promise((started) => void holdfast.once('crashed', { at: 0 }, () => new Promise(started)))
   await holdfast.lock('crashed').forceRelease()
-  const valuesBySeries = new Map<string, (number | '_')[]>()
   for (let scrape = 0; scrape <= 28 * SCRAPES_PER_HOUR; scrape++) {
     const [hour, at] = [scrape / SCRAPES_PER_HOUR, clock.wall()]
     const calls = [
@@ -52,16 +96,10 @@ async function scrapeSeries(): Promise<readonly { series: string; values: string
       hour === 10 && holdfast.once('unstartable', { at: 2 * at }, () => 0),
     ]
     await Promise.allSettled(calls.filter((call) => call !== false))
-    const text = new PrometheusSerializer().serialize((await exporter.collect()).resourceMetrics)
-    for (const { name, labels, value } of samplesOf(text, { job: 'app' })) {
-      if (!name.startsWith('holdfast_job')) continue
-      const pairs = Object.entries(labels).filter(([label]) => label !== '__name__')
-      const series = `${name}{${pairs.map(([label, text]) => `${label}="${text}"`).join()}}`
-      valuesBySeries.set(series, [...(valuesBySeries.get(series) ?? Array<'_'>(scrape).fill('_')), value])
-    }
+    await scraper.scrape()
     await clock.advance(SCRAPE_MINUTES * 60_000)
   }
-  return [...valuesBySeries].map(([series, values]) => ({ series, values: values.join(' ') }))
+  return scraper.series()
 }
 
 function firing(time: string, alert: string, ...names: readonly string[]): object {
@@ -88,9 +126,6 @@ test(
   'the alerts and panels show a failed run, a failure to start and a missed run',
   { timeout: 180_000 },
   async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'holdfast-alerts-'))
-    onTestFinished(() => rmSync(folder, { recursive: true }))
-    const interval = `${SCRAPE_MINUTES}m`
     const expectations = [
       firing('4h30m', 'HoldfastJobFailed'),
       firing('5h30m', 'HoldfastJobFailed', 'flaky'),
@@ -112,17 +147,43 @@ test(
         coordinated: 0,
       }),
     ]
-    const tests = [{ interval, input_series: await scrapeSeries(), promql_expr_test: expectations }]
-    const file = join(folder, 'tests.json')
-    writeFileSync(
-      file,
-      JSON.stringify({
-        rule_files: [pathOf('prometheus-alerts.yaml')],
-        evaluation_interval: interval,
-        tests,
-      }),
+    await evaluate(await scrapeJobs(), `${SCRAPE_MINUTES}m`, expectations)
+  },
+)
+
+test(
+  'a hung holder with waiters fires an alert until it releases, unlike a leader or a busy lock',
+  { timeout: 180_000 },
+  async () => {
+    const scraper = startScraper(
+      /^holdfast_lock_(held|waiting|contentions|hold_time_sum)/,
+      (name) => name.split(':')[0],
     )
-    const { stdout } = await promisify(execFile)(await ensurePromtool(), ['test', 'rules', file])
-    expect(stdout).toContain('SUCCESS')
+    const clock = new ManualClock(1)
+    const holdfast = await inMemory({ clock, longWait: 0 })
+    const work = (seconds: number) => () => pause(clock, seconds * 1_000, false)
+    const hang = work(12 * 60)
+    void Promise.allSettled([
+      ...['awaited', 'timed-out', 'orders:stuck', 'unwanted'].map((name) => holdfast.lock(name).using(hang)),
+      ...['awaited', 'orders:stuck'].map((name) => holdfast.lock(name).using(work(1))),
+      holdfast.readWriteLock('reader').read.using(hang),
+      holdfast.readWriteLock('reader').write.using(work(1)),
+      ...Array.from({ length: 3 }, () => holdfast.leader('leader').run(hang)),
+      ...Array.from({ length: 300 }, () => holdfast.lock('busy').using(work(3))),
+      ...Array.from({ length: 10 }, () => holdfast.lock('slow').using(work(120))),
+    ])
+    for (let scrape = 0; scrape <= 28; scrape++) {
+      await scraper.scrape()
+      void Promise.allSettled([
+        holdfast.lock('timed-out').using({ waitTime: 1_000 }, work(1)),
+        holdfast.lock(`orders:${scrape}`).using(work(5)),
+      ])
+      await clock.advance(30_000)
+    }
+    const stuck = ['awaited', 'timed-out', 'orders', 'reader']
+    await evaluate(scraper.series(), '30s', [
+      ...['4m', '13m'].map((time) => firing(time, 'HoldfastLockStuck')),
+      ...['7m', '9m', '11m'].map((time) => firing(time, 'HoldfastLockStuck', ...stuck)),
+    ])
   },
 )
