@@ -58,6 +58,7 @@ export class RetriedRequest<R> {
   readonly #send: Send<R>
   readonly #idempotent: boolean
   #resendUntilMs = Infinity
+  #lastDelivery: Delivery | undefined
 
   /**
    * Creates the request without sending it. Resending normally stops before the server forgets the request
@@ -80,9 +81,14 @@ export class RetriedRequest<R> {
     })
   }
 
+  /** Goes on in the background after {@link sendUntil} has failed, unless a slow server answers after all. */
+  async resumeUntil(retryUntilMs: number): Promise<void> {
+    if ((await this.#lastDelivery?.awaitLateReply?.()) !== true) await this.sendUntil(retryUntilMs, false)
+  }
+
   async #sendOnce(retryUntilMs: number, keepAlive: boolean): Promise<R> {
     const { clock, commands } = this.#runtime
-    const delivery = newDelivery()
+    const delivery = (this.#lastDelivery = newDelivery())
     if (clock.now() >= this.#resendUntilMs)
       throw new EngineError('The request got no reply, and it is too late to resend it safely', {
         kind: 'refused',
@@ -91,6 +97,7 @@ export class RetriedRequest<R> {
     try {
       return await this.#send(delivery, {
         deadlineMs: Math.min(retryUntilMs, clock.now() + commands.timeoutMs),
+        limitMs: Math.min(retryUntilMs, this.#idempotent ? Infinity : clock.now() + RESEND_WINDOW_MS),
         keepAlive,
       })
     } catch (error) {

@@ -174,7 +174,7 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
       runtime.compensations.background(
         this.semaphore,
         'A release of permits got no reply and is being retried',
-        () => retriedRelease.sendUntil(clock.now() + RELEASE_RETRY_WINDOW_MS, false),
+        () => retriedRelease.resumeUntil(clock.now() + RELEASE_RETRY_WINDOW_MS),
       )
       return 'unknown'
     } finally {

@@ -1,0 +1,44 @@
+import type { Clock } from '../../util/clock.js'
+import { Line, type Place } from './line.js'
+
+/** The commands that one server has yet to answer. It tells a server that is behind from one that has stopped. */
+export class Backlog {
+  /** Each line has its own window, so neither can starve the other. */
+  readonly patient: Line
+  readonly urgent: Line
+  #lastSent = 0
+  #lastAnswered = 0
+  #answeredAtMs = -Infinity
+
+  constructor(clock: Clock) {
+    this.patient = new Line(clock, 'patient')
+    this.urgent = new Line(clock, 'urgent')
+  }
+
+  /** Adds a command to its line. It may pass those in the other line, except for its own name. */
+  join(place: Place): void {
+    const otherLine = place.line === this.patient ? this.urgent : this.patient
+    otherLine.flush(place.command.name)
+    place.line.join(place)
+  }
+
+  /** Returns the sequence number of a command that is being sent. */
+  recordSend(): number {
+    return ++this.#lastSent
+  }
+
+  recordReply(sequence: number, nowMs: number): void {
+    this.#lastAnswered = sequence
+    this.#answeredAtMs = nowMs
+  }
+
+  /** When the server last came closer to a sent command. `-Infinity` if it has passed it, as after a lost reply. */
+  approachedAtMs(sequence: number): number {
+    return this.#lastAnswered < sequence ? this.#answeredAtMs : -Infinity
+  }
+
+  /** When the server last came closer to the commands that wait in a line. */
+  movedAtMs({ repliedAtMs, oldestUnanswered }: Line): number {
+    return Math.max(repliedAtMs, this.approachedAtMs(oldestUnanswered?.sequence ?? 0))
+  }
+}
