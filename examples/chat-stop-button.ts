@@ -41,9 +41,9 @@ async function startServer(): Promise<{ url: string; close(): Promise<void> }> {
   return {
     url: `http://127.0.0.1:${String((server.address() as AddressInfo).port)}`,
     async close() {
-      server.close()
+      await once(server.close(), 'close', { signal: AbortSignal.timeout(10_000) }).catch(console.error)
+      await holdfast.close({ finish: true })
       server.closeAllConnections()
-      await holdfast.close()
     },
   }
 }

@@ -1,5 +1,5 @@
 // Shuts down gracefully on SIGTERM: new calls are refused, waiting calls reject, the leader steps down, and running
-// work finishes while still holding its lock. The process then exits by itself.
+// work finishes, even if it needs another lock. The process then exits by itself.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { ClosedError, createHoldfast } from 'holdfast'
@@ -11,7 +11,7 @@ const holdfast = createHoldfast(redis)
 // kill the process if no listener remained.
 process.on('SIGTERM', () => {
   console.log('SIGTERM: closing')
-  void holdfast.close({ drain: 5_000 })
+  void holdfast.close({ finish: true, drain: 5_000 })
 })
 
 // For this example, the program sends itself SIGTERM twice once the job and the leader have both started.
@@ -24,6 +24,7 @@ function markStarted(): void {
 const work = holdfast.lock('shutdown:job').using(async (lease) => {
   markStarted()
   await sleep(400)
+  await holdfast.lock('shutdown:item').using(() => sleep(10))
   console.log(`the work is finished, its lock was held to the end: ${String(lease.held)}`)
 })
 // The leader runs until it loses the lock or the instance starts closing.

@@ -46,8 +46,8 @@ try {
   console.log(`two requests for one order at once: ${responses.join(' and ')}`)
   if (responses.join() !== '200,409') throw new Error('One payment and one refusal were expected')
 } finally {
-  server.close()
+  await once(server.close(), 'close', { signal: AbortSignal.timeout(10_000) }).catch(console.error)
+  await holdfast.close({ finish: true })
   server.closeAllConnections()
-  await holdfast.close()
   redis.disconnect()
 }

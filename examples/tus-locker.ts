@@ -49,9 +49,9 @@ async function startServer(directory: string): Promise<{ url: string; close(): P
   return {
     url: `http://127.0.0.1:${String((server.address() as AddressInfo).port)}/files`,
     async close() {
-      server.close()
+      await once(server.close(), 'close', { signal: AbortSignal.timeout(10_000) }).catch(console.error)
+      await holdfast.close({ finish: true })
       server.closeAllConnections()
-      await holdfast.close()
     },
   }
 }

@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { runInThisContext } from 'node:vm'
+import { Cron } from 'croner'
 import express, { type RequestHandler } from 'express'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { connect, isHoldfastError, ManualClock, type Holdfast } from '../../../src/index.js'
@@ -44,6 +45,7 @@ beforeAll(async () => {
   await once(server, 'listening')
   const scope = {
     once,
+    Cron,
     isHoldfastError,
     process: signals,
     connect: () => holdfast,
@@ -106,14 +108,14 @@ describe.each([
   })
 })
 
-test('on SIGTERM, the server finishes a running request and answers a waiting one with 503', async () => {
+test('on SIGTERM, the server refuses new connections, and finishes both a running and a waiting request', async () => {
   const running = post('/users/4/charge')
   await expect.poll(() => events).toEqual(['begin 4'])
   const waiting = post('/users/4/charge')
   await expect.poll(() => holdfast.stats().waiting).toBe(1)
   signals.emit('SIGTERM')
-  expect(await waiting).toBe('503 Try again later')
+  await expect.poll(() => server.listening).toBe(false)
   gate.open()
-  expect(await running).toBe('200 "4 is paid"')
+  expect([await running, await waiting]).toEqual(Array(2).fill('200 "4 is paid"'))
   await ended
 })

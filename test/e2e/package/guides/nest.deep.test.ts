@@ -10,46 +10,44 @@ const SLOW_MS = 120_000
 
 /** What the guide leaves to its reader. */
 const OWN_FILES = {
-  // The job and the slow payment last into the shutdown, until the test lets each finish.
+  // The job and the slow payment last into the shutdown: until Holdfast closes, and until SIGWINCH.
   'src/shop.ts': `
     import { once } from 'node:events'
     import { MikroORM } from '@mikro-orm/postgresql'
     import { Injectable } from '@nestjs/common'
     import { Holdfast, type Lease } from 'holdfast'
-    export const finish = { job: Promise.withResolvers<void>(), payment: Promise.withResolvers<void>() }
     @Injectable()
     export class Shop {
       constructor(private readonly orm: MikroORM, private readonly holdfast: Holdfast) {}
       async charge(id: string, _lease: Lease) {
         if (id !== 'slow') return
+        const mayFinish = once(process, 'SIGWINCH')
         console.log('payment begins')
-        await once(this.holdfast.closing, 'abort')
-        console.log('connected:', await this.orm.isConnected())
-        await finish.payment.promise
+        await mayFinish
       }
       async sendReport(signal: AbortSignal) {
         console.log('job begins')
-        await once(process, 'SIGTERM')
-        console.log('shutdown begins')
-        await finish.job.promise
+        await once(this.holdfast.closing, 'abort')
         await this.holdfast.lock('user:3').using({ signal }, () => this.orm.em.fork().execute('SELECT 1'))
+        console.log('connected:', await this.orm.isConnected())
       }
     }`,
   // Within one phase, Nest would shut LocksModule down after the ORM, because it is imported first.
   'src/main.ts': `
     import { MikroOrmModule } from '@mikro-orm/nestjs'
     import { MikroORM, PostgreSqlDriver } from '@mikro-orm/postgresql'
-    import { Controller, Module, Param, Post } from '@nestjs/common'
+    import { Controller, Module, Post } from '@nestjs/common'
     import { NestFactory } from '@nestjs/core'
     import { ScheduleModule, SchedulerRegistry } from '@nestjs/schedule'
+    import { Holdfast } from 'holdfast'
     import { BillingController } from './billing.controller.js'
     import { LocksModule } from './locks.module.js'
-    import { finish, Shop } from './shop.js'
+    import { Shop } from './shop.js'
     @Controller()
     class TestController {
-      constructor(private readonly registry: SchedulerRegistry) {}
+      constructor(private readonly registry: SchedulerRegistry, private readonly holdfast: Holdfast) {}
+      @Post('waiting') waiting() { console.log('waiting:', this.holdfast.stats().waiting) }
       @Post('tick') tick() { this.registry.getCronJobs().forEach((job) => job.fireOnTick()) }
-      @Post('finish/:work') finish(@Param('work') work: 'job' | 'payment') { finish[work].resolve() }
     }
     const orm = { driver: PostgreSqlDriver, clientUrl: process.env.DATABASE_URL, discovery: { warnWhenNoEntities: false } }
     @Module({
@@ -116,19 +114,27 @@ test('a busy user gets 409, while another pays', async () => {
   expect(await Promise.all([post('/users/1/pay'), post('/users/2/pay')])).toEqual([409, 201])
 })
 
-test('on SIGTERM, a job can still take locks, a payment keeps its database, and later payments get 503', async () => {
+test('on SIGTERM, accepted payments finish, and a job can still take locks and use its database', async () => {
   await post('/tick')
   await untilPrinted('job begins')
   const payment = post('/users/slow/pay')
   await untilPrinted('payment begins')
+  const blocker = await holdfast.lock('user:2').acquire()
+  const waiting = post('/users/2/pay')
+  await eventually(() => post('/waiting').then(() => server.output.includes('waiting: 1')), 'a payment waits')
   server.signal('SIGTERM')
-  await untilPrinted('shutdown begins')
-  await post('/finish/job')
-  await untilPrinted('connected:')
-  expect(server.output).toContain('connected: true')
-  expect(await post('/users/2/pay')).toBe(503)
-  await post('/finish/payment')
-  expect(await payment).toBe(201)
+  await eventually(
+    () =>
+      post('/waiting').then(
+        () => false,
+        () => true,
+      ),
+    'the server refuses requests',
+  )
+  await blocker.release()
+  server.signal('SIGWINCH')
+  expect([await payment, await waiting]).toEqual([201, 201])
   await server.ended
+  expect(server.output).toContain('connected: true')
   expect(await holdfast.jobs()).toMatchObject([{ name: 'report', outcome: 'succeeded' }])
 })

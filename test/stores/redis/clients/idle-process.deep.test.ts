@@ -12,7 +12,7 @@ const LIBRARIES = [...SIMULATED_LIBRARIES, 'iovalkey']
 function testIdleProcess(libraries: readonly string[], url: () => string): void {
   test.each(libraries)(
     'with %s, the process ends after its work',
-    (library) => expectToEndAfter({ library, url: url(), steps: ['lease', 'scan', 'waiter'] }),
+    (library) => expectToEndAfter({ library, url: url(), steps: ['lease', 'scan', 'waiter', 'lateWork'] }),
     120_000,
   )
 }

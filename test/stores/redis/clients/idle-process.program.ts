@@ -1,5 +1,6 @@
 /** The child process of idle-process.ts. It prints each step that it stays alive to finish. */
-import { createHoldfast } from '../../../../src/index.js'
+import assert from 'node:assert/strict'
+import { connect, createHoldfast } from '../../../../src/index.js'
 
 const [url = '', resolveFrom = '', ...names] = process.argv.slice(2)
 const options = {
@@ -45,6 +46,16 @@ const steps: Record<string, () => Promise<unknown>> = {
     console.log('acquired')
     await steps['input']?.()
     await lease.release()
+  },
+  lateWork: async () => {
+    const closing = await connect(url, options)
+    await new Promise<void>((started) => {
+      void closing.lock('endless').using(() => new Promise(() => started()))
+    })
+    const job = closing.once('late', { every: 3_600_000 }, () => closing.close({ drain: 0, finish: true }))
+    await assert.rejects(job, { reason: 'closed' })
+    assert.equal((await holdfast.jobs({ pattern: 'late' }))[0]?.outcome, 'unknown')
+    assert.equal(await holdfast.lock('late').isLocked(), false)
   },
   scan: () => holdfast.locks({ pattern: 'none' }).next(),
   watch: async () => {
