@@ -3,14 +3,14 @@ import { vi } from 'vitest'
 import { connect, type HoldfastOptions } from '../../src/index.js'
 import { newDelivery, type Delivery } from '../../src/engine/engine.js'
 import { ZooKeeperEngine } from '../../src/stores/zookeeper/engine.js'
-import type { SessionAdapter } from '../../src/stores/zookeeper/sequential/adapter.js'
-import { decodeCounter, type CounterKind } from '../../src/stores/zookeeper/sequential/counter-data.js'
+import { decodeCounter } from '../../src/stores/zookeeper/sequential/counter-data.js'
 import { holdersAndWaiters, type QueueEntryKind } from '../../src/engine/model/sequence-queue.js'
 import { withoutExpired } from '../../src/engine/model/state.js'
 import type { Operation } from '../../src/engine/operations.js'
-import type { Session } from '../../src/stores/zookeeper/clients/session.js'
+import type { ClientSession } from '../../src/stores/zookeeper/clients/client-session.js'
 import { encodeName } from '../../src/stores/zookeeper/znodes/layout.js'
 import { ZnodeSession } from '../../src/stores/zookeeper/znodes/session.js'
+import type { CounterKind } from '../../src/stores/zookeeper/znodes/counters.js'
 import type { DatabaseServer } from '../support/databases/server.js'
 import { eventually } from '../support/eventually.js'
 import { openTestSession } from '../support/zookeeper/session.js'
@@ -55,12 +55,12 @@ export async function zookeeperEnvironment(
 
 /** A separate session for inspecting and changing znodes without Holdfast. */
 class AdminClient {
-  readonly #session: Session
-  readonly #adapter: SessionAdapter
+  readonly #session: ClientSession
+  readonly #adapter: ZnodeSession
   /** The expiry of each hold that `steal` created. */
   readonly #expiryByOwner = new Map<string, number>()
 
-  constructor(session: Session) {
+  constructor(session: ClientSession) {
     this.#session = session
     this.#adapter = new ZnodeSession(session, 'elsewhere 1')
   }

@@ -41,8 +41,9 @@ const allowedImports = {
   'model-handlers': 'model-handlers model contract base',
   memory: 'memory model-handlers model contract base',
   sql: 'sql model-handlers model subscriptions contract base',
-  sequential: 'sequential model contract base',
-  zookeeper: 'zookeeper zookeeper-client sequential model contract base',
+  zookeeper: 'zookeeper sequential znodes zookeeper-client model contract base',
+  sequential: 'sequential model contract base types: znodes',
+  znodes: 'znodes zookeeper-client model contract base',
   'zookeeper-client': 'zookeeper-client base',
   subscriptions: 'subscriptions contract base',
   redis: 'redis clients subscriptions contract base',
@@ -77,6 +78,7 @@ function layerOfStoreFolder(store, folder) {
   if (store === 'address') return 'base'
   if (store === 'zookeeper' && folder === 'clients') return 'zookeeper-client'
   if (store === 'zookeeper' && (folder === 'sequential' || folder === 'engine.ts')) return 'sequential'
+  if (store === 'zookeeper' && folder !== 'backend.ts') return 'znodes'
   return store === 'redis' && folder === 'clients' ? 'clients' : store
 }
 

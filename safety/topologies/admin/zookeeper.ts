@@ -1,10 +1,10 @@
 /** The coordinator's admin client for ZooKeeper. It has its own session and bypasses the proxies. */
-import type { QueueNode } from '../../../src/stores/zookeeper/sequential/adapter.js'
 import { decodeCounter } from '../../../src/stores/zookeeper/sequential/counter-data.js'
 import { holdersAndWaiters } from '../../../src/engine/model/sequence-queue.js'
-import type { Session } from '../../../src/stores/zookeeper/clients/session.js'
+import type { ClientSession } from '../../../src/stores/zookeeper/clients/client-session.js'
 import { ignoreCodes } from '../../../src/stores/zookeeper/znodes/errors.js'
 import { ZnodeSession } from '../../../src/stores/zookeeper/znodes/session.js'
+import type { QueueNode } from '../../../src/stores/zookeeper/znodes/types.js'
 import { fourLetterCommand } from '../../../test/support/zookeeper/server.js'
 import { openTestSession } from '../../../test/support/zookeeper/session.js'
 import type { LockState } from './redis.js'
@@ -23,7 +23,7 @@ interface Server {
 }
 
 interface OpenSession {
-  readonly session: Session
+  readonly session: ClientSession
   readonly znodes: ZnodeSession
 }
 

@@ -1,7 +1,6 @@
 import type { ProcessIdentity } from '../../identity.js'
 import type { ConnectMonitor } from '../../util/connect-monitor.js'
 import type { ZooKeeperFacts } from '../../engine/facts.js'
-import type { SessionAdapter, StoreAdapter } from './sequential/adapter.js'
 import { formatHost } from '../address/syntax.js'
 import { hasCode } from './clients/errors.js'
 import { openSession, validateSessionConfig } from './clients/open-session.js'
@@ -13,8 +12,10 @@ import { ZnodeSession, type ZnodeSessionOptions } from './znodes/session.js'
 type StoreConfig = SessionConfig & Pick<ZnodeSessionOptions, 'maxEphemeralBytes'>
 
 /** Opens sessions with one ZooKeeper ensemble, and probes its servers for the health report of `doctor()`. */
-export class ZooKeeperStore implements StoreAdapter {
+export class ZooKeeperStore {
+  /** The store's name in messages. */
   readonly name = 'zookeeper'
+  /** The servers and the root path, for messages. */
   readonly address: string
   readonly #config: StoreConfig
   readonly #processLabel: string
@@ -28,7 +29,11 @@ export class ZooKeeperStore implements StoreAdapter {
     this.#processLabel = identity === undefined ? '' : `${identity.host} ${String(identity.pid)}`
   }
 
-  async open(keepAlive: boolean, monitor?: ConnectMonitor): Promise<SessionAdapter> {
+  /**
+   * Opens a session. If `keepAlive` is false, the process may exit in the meantime. Rejects with an
+   * `EngineError`, whose kind is `refused` if a retry would not help.
+   */
+  async open(keepAlive: boolean, monitor?: ConnectMonitor): Promise<ZnodeSession> {
     const { address, maxEphemeralBytes } = this.#config
     try {
       const session = await openSession(this.#config, keepAlive, monitor)
@@ -38,10 +43,12 @@ export class ZooKeeperStore implements StoreAdapter {
     }
   }
 
+  /** Whether an error of `open`, or a session's `lastError`, says that a server refused the login. */
   isRefusedLogin(error: Error): boolean {
     return hasCode(error, 'AuthFailed') || hasCode(error.cause, 'AuthFailed')
   }
 
+  /** Probes the servers for the health report of `doctor()`. `timeoutMs` applies to each probe. */
   collectFacts(timeoutMs: number): Promise<ZooKeeperFacts> {
     return collectFacts(this.#config, timeoutMs)
   }

@@ -1,6 +1,7 @@
 import { systemClock } from '../../../src/util/clock.js'
 import { openSession, parseZooKeeperAddress } from '../../../src/stores/zookeeper/clients/open-session.js'
-import type { Session, SessionConfig } from '../../../src/stores/zookeeper/clients/session.js'
+import type { SessionConfig } from '../../../src/stores/zookeeper/clients/session.js'
+import type { ClientSession } from '../../../src/stores/zookeeper/clients/client-session.js'
 
 /** Opens a session that can be closed with `await using`. */
 export async function openTestSession(
@@ -19,4 +20,4 @@ export async function openTestSession(
   return Object.assign(session, { [Symbol.asyncDispose]: () => session.close() })
 }
 
-export type OpenedSession = Session & AsyncDisposable
+export type OpenedSession = ClientSession & AsyncDisposable

@@ -16,7 +16,6 @@ import type {
   CreateMode,
   NodeData,
   SessionValidity,
-  Session,
   SessionListener,
   SessionConfig,
   Stat,
@@ -24,6 +23,7 @@ import type {
   MultiOpResult,
   Watcher,
   WriteResult,
+  SessionState,
 } from './session.js'
 import { Watches } from './watches.js'
 
@@ -45,12 +45,24 @@ const INITIAL_HANDSHAKE_TIMEOUT_MS = 2_000
 const MAX_FAILED_RESTORE_CHECKS = 2
 
 /**
- * Implements {@link Session} by reconnecting to the next server whenever the connection fails.
+ * One session with a ZooKeeper ensemble, as returned by `openSession`. An ended session is never revived: the
+ * caller must open a new one and recreate its ephemeral nodes and watches.
+ *
+ * - **Order.** Requests are sent in call order, and the server executes them in that order. Calls
+ *   with no `await` between them are pipelined.
+ * - **Timeouts.** Every request settles within a quarter of `timeoutMs`, because the client disconnects from a server
+ *   that does not respond. Without a connection, requests reject at once: see {@link ClientSession.whenUp}.
+ * - **Paths** are relative to the address's root (`/holdfast` by default): `/orders` is
+ *   `/holdfast/orders` on the server.
+ *
+ * Methods reject only with {@link ZooKeeperError}.
+ *
+ * The session reconnects to the next server whenever the connection fails:
  *
  *   down ──handshake and login succeed──▶ up ──connection lost──▶ down
  *   down, up ──a server reports expiry, or close()──▶ ended
  */
-export class ClientSession implements Session {
+export class ClientSession {
   readonly #config: SessionConfig
   readonly #clock: Clock
   readonly #login: Login | undefined
@@ -65,7 +77,7 @@ export class ClientSession implements Session {
   /** The open connection, or the current connection attempt. */
   #connection: Connection | undefined
   #lastZxid = 0n
-  #state: Session['state'] = 'down'
+  #state: SessionState = 'down'
   #downSinceMs: number
   #hasEverConnected = false
   #endReason: ZooKeeperError | undefined
@@ -90,22 +102,29 @@ export class ClientSession implements Session {
     void this.#connect()
   }
 
+  /** The session's id, which its nodes show as `ephemeralOwner`. */
   get id(): bigint {
     return this.#connectResponse.id
   }
 
+  /** The negotiated session timeout. Each new connection negotiates it again. */
   get timeoutMs(): number {
     return this.#connectResponse.timeoutMs
   }
 
-  get state(): Session['state'] {
+  get state(): SessionState {
     return this.#state
   }
 
+  /**
+   * How long the session is guaranteed to live, based on the last committed write. Undefined before any
+   * write.
+   */
   get validity(): SessionValidity | undefined {
     return this.#validity
   }
 
+  /** Why the session is disconnected, for error messages. A successful connection clears it. */
   get lastError(): Error | undefined {
     return this.#lastError
   }
@@ -118,6 +137,7 @@ export class ClientSession implements Session {
     return (await this.#failures.diagnose()) ?? this.#lastError
   }
 
+  /** Creates a znode (`create2` or `createContainer`). */
   create(path: string, data: Uint8Array, mode: CreateMode): Promise<WriteResult<CreatedNode>> {
     const reply = this.#write(this.#requests.create(path, data, mode))
     this.#ephemeralTracker.track(
@@ -127,10 +147,12 @@ export class ClientSession implements Session {
     return reply
   }
 
+  /** Replaces a znode's data, if it has the given `version`. `stat.mzxid` is the zxid of this write. */
   setData(path: string, data: Uint8Array, version?: number): Promise<WriteResult<{ readonly stat: Stat }>> {
     return this.#write(this.#requests.setData(path, data, version))
   }
 
+  /** Deletes a znode, if it has the given `version`. */
   delete(path: string, version?: number): Promise<WriteResult<object>> {
     const reply = this.#write(this.#requests.delete(path, version))
     this.#ephemeralTracker.track(
@@ -140,6 +162,10 @@ export class ClientSession implements Session {
     return reply
   }
 
+  /**
+   * Applies all operations atomically. On failure, the error has the failed operation's code and `opIndex`. A
+   * successful reply shows that the session is alive, provided that `ops` is not empty.
+   */
   multi(ops: readonly MultiOp[]): Promise<WriteResult<{ readonly results: readonly MultiOpResult[] }>> {
     // Answer an empty `multi` locally, and report no guarantee that the session is alive. A server would
     // accept an empty `multi` even from an expired session.
@@ -153,18 +179,21 @@ export class ClientSession implements Session {
     return reply
   }
 
+  /** Lists a znode's children in no particular order (`getChildren2`). The result may lag behind the leader. */
   children(path: string, watcher?: Watcher): Promise<Children> {
     const registerWatch =
       watcher && (() => this.#watches.add('children', this.#requests.serverPath(path), watcher))
     return this.#read(this.#requests.children(path, watcher !== undefined), registerWatch)
   }
 
+  /** Reads a znode's data. The result may lag behind the leader. */
   getData(path: string, watcher?: Watcher): Promise<NodeData> {
     const registerWatch =
       watcher && (() => this.#watches.add('data', this.#requests.serverPath(path), watcher))
     return this.#read(this.#requests.getData(path, watcher !== undefined), registerWatch)
   }
 
+  /** Makes the server catch up with the leader, so that later reads see all previously committed writes. */
   async sync(path: string): Promise<void> {
     await this.send(this.#requests.sync(path))
   }
@@ -202,15 +231,18 @@ export class ClientSession implements Session {
     }
   }
 
+  /** Removes a watcher on the client side. Does nothing if it has already fired or was never set. */
   unwatch(path: string, watcher: Watcher): void {
     this.#watches.remove(this.#requests.serverPath(path), watcher)
   }
 
+  /** Subscribes to changes of the session's state. Returns a function that unsubscribes. */
   listen(listener: SessionListener): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }
 
+  /** Resolves once the session is connected. Rejects after `timeoutMs`, or if the session ends. */
   whenUp(timeoutMs: number): Promise<void> {
     if (this.#state === 'up') return Promise.resolve()
     if (this.#endReason !== undefined) return Promise.reject(this.#endReason)
@@ -234,6 +266,10 @@ export class ClientSession implements Session {
     })
   }
 
+  /**
+   * Ends the session, which deletes its ephemeral nodes. Without a connection, the servers expire it after
+   * `timeoutMs` instead. Waits at most two seconds for the server, and never rejects.
+   */
   close(): Promise<void> {
     this.#closePromise ??= this.#closeSession()
     return this.#closePromise

@@ -5,7 +5,7 @@ import type { ZooKeeperAddress } from '../../address/zookeeper.js'
 import { connectionLossError } from './connection.js'
 import { hasCode } from './errors.js'
 import { ClientSession } from './client-session.js'
-import type { Session, SessionConfig } from './session.js'
+import type { SessionConfig } from './session.js'
 import { nodeTls } from '../../../util/tls.js'
 
 /**
@@ -30,7 +30,7 @@ export async function openSession(
   config: SessionConfig,
   keepAlive = true,
   monitor?: ConnectMonitor,
-): Promise<Session> {
+): Promise<ClientSession> {
   validateSessionConfig(config)
   const { clock, openTimeoutMs } = config
   const deadlineMs = clock.now() + openTimeoutMs

@@ -1,5 +1,5 @@
 /**
- * The interface of Holdfast's own minimal ZooKeeper client, which this folder implements. It supports only
+ * The types of Holdfast's own minimal ZooKeeper client, which this folder implements. It supports only
  * the requests that the locks need.
  *
  * Holdfast does not use a client library because it needs the send and reply times of individual pings and
@@ -28,68 +28,8 @@ export interface SessionConfig {
   readonly tls?: ConnectionOptions | undefined
 }
 
-/**
- * One session with a ZooKeeper ensemble, as returned by `openSession`. An ended session is never revived: the
- * caller must open a new one and recreate its ephemeral nodes and watches.
- *
- * - **Order.** Requests are sent in call order, and the server executes them in that order. Calls
- *   with no `await` between them are pipelined.
- * - **Timeouts.** Every request settles within a quarter of `timeoutMs`, because the client disconnects from a server
- *   that does not respond. Without a connection, requests reject at once: see {@link Session.whenUp}.
- * - **Paths** are relative to the address's root (`/holdfast` by default): `/orders` is
- *   `/holdfast/orders` on the server.
- *
- * Methods reject only with {@link ZooKeeperError}.
- */
-export interface Session {
-  /** The session's id, which its nodes show as `ephemeralOwner`. */
-  readonly id: bigint
-  /** The negotiated session timeout. Each new connection negotiates it again. */
-  readonly timeoutMs: number
-  /** `down` means that the client is reconnecting. For `ended`, see {@link SessionListener.onEnded}. */
-  readonly state: 'up' | 'down' | 'ended'
-  /**
-   * How long the session is guaranteed to live, based on the last committed write. Undefined before any
-   * write.
-   */
-  readonly validity: SessionValidity | undefined
-  /** Why the session is disconnected, for error messages. A successful connection clears it. */
-  readonly lastError: Error | undefined
-
-  /** Creates a znode (`create2` or `createContainer`). */
-  create(path: string, data: Uint8Array, mode: CreateMode): Promise<WriteResult<CreatedNode>>
-  /** Replaces a znode's data, if it has the given `version`. `stat.mzxid` is the zxid of this write. */
-  setData(path: string, data: Uint8Array, version?: number): Promise<WriteResult<{ readonly stat: Stat }>>
-  /** Deletes a znode, if it has the given `version`. */
-  delete(path: string, version?: number): Promise<WriteResult<object>>
-  /**
-   * Applies all operations atomically. On failure, the error has the failed operation's code and `opIndex`. A
-   * successful reply shows that the session is alive, provided that `ops` is not empty.
-   */
-  multi(ops: readonly MultiOp[]): Promise<WriteResult<{ readonly results: readonly MultiOpResult[] }>>
-
-  /** Lists a znode's children in no particular order (`getChildren2`). The result may lag behind the leader. */
-  children(path: string, watcher?: Watcher): Promise<Children>
-  /** Reads a znode's data. The result may lag behind the leader. */
-  getData(path: string, watcher?: Watcher): Promise<NodeData>
-  /** Makes the server catch up with the leader, so that later reads see all previously committed writes. */
-  sync(path: string): Promise<void>
-
-  /** Creates the root node and its ancestors if they are missing. */
-  ensureRoot(): Promise<void>
-
-  /** Removes a watcher on the client side. Does nothing if it has already fired or was never set. */
-  unwatch(path: string, watcher: Watcher): void
-  /** Resolves once the session is connected. Rejects after `timeoutMs`, or if the session ends. */
-  whenUp(timeoutMs: number): Promise<void>
-  /** Subscribes to changes of the session's state. Returns a function that unsubscribes. */
-  listen(listener: SessionListener): () => void
-  /**
-   * Ends the session, which deletes its ephemeral nodes. Without a connection, the servers expire it after
-   * `timeoutMs` instead. Waits at most two seconds for the server, and never rejects.
-   */
-  close(): Promise<void>
-}
+/** `down` means that the client is reconnecting. For `ended`, see {@link SessionListener.onEnded}. */
+export type SessionState = 'up' | 'down' | 'ended'
 
 /** Callbacks for changes of a session's state. They are called synchronously. */
 export interface SessionListener {

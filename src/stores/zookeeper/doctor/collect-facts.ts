@@ -2,7 +2,8 @@
 import type { ProbeResult, ZooKeeperFacts, RootNodeFacts, EnsembleSession } from '../../../engine/facts.js'
 import { hasCode } from '../clients/errors.js'
 import { openSession, validateSessionConfig } from '../clients/open-session.js'
-import type { Session, SessionConfig } from '../clients/session.js'
+import type { SessionConfig } from '../clients/session.js'
+import type { ClientSession } from '../clients/client-session.js'
 import { decodeName, parseQueueNode } from '../znodes/layout.js'
 import { probeHost, messageOf, probeLock } from './probes.js'
 
@@ -61,12 +62,12 @@ async function collectSessionFacts(config: SessionConfig, timeoutMs: number): Pr
 }
 
 /** Counts the voting servers. The configuration of a standalone server lists none. */
-async function countVotingMembers(session: Session): Promise<number> {
+async function countVotingMembers(session: ClientSession): Promise<number> {
   const { data } = await session.getData('/zookeeper/config')
   return data.toString().match(/^server\.\d+=(?!.*:observer)/gm)?.length ?? 1
 }
 
-async function inspectRoot(session: Session, root: string): Promise<RootNodeFacts> {
+async function inspectRoot(session: ClientSession, root: string): Promise<RootNodeFacts> {
   try {
     return await inspectChildren(session, root, (await session.children(root)).names)
   } catch (error) {
@@ -78,7 +79,7 @@ async function inspectRoot(session: Session, root: string): Promise<RootNodeFact
 }
 
 async function inspectChildren(
-  session: Session,
+  session: ClientSession,
   root: string,
   names: readonly string[],
 ): Promise<RootNodeFacts> {
@@ -96,7 +97,7 @@ async function inspectChildren(
 
 /** Classifies a child of the root as a Holdfast object, as unrelated data, or as unreadable under its ACL. */
 async function classifyZnode(
-  session: Session,
+  session: ClientSession,
   root: string,
   znodeName: string,
 ): Promise<'holdfast' | 'unrelated' | 'unreadable'> {

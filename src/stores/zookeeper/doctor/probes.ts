@@ -6,7 +6,7 @@ import { formatHost, type Host } from '../../address/syntax.js'
 import { groupByFamily, describeEndpoint, resolveEndpoints } from '../clients/endpoints.js'
 import { hasCode } from '../clients/errors.js'
 import { readStatus, sendCommand, type ProbeOptions } from '../clients/four-letter-words.js'
-import type { Session } from '../clients/session.js'
+import type { ClientSession } from '../clients/client-session.js'
 
 const NO_DATA = Buffer.alloc(0)
 
@@ -54,7 +54,7 @@ async function probeServer(address: string, probeOptions: ProbeOptions): Promise
  * success. If `root` does not exist, the trial runs under its closest existing ancestor, because a real lock
  * would need to create nodes there.
  */
-export async function probeLock(session: Session, root: string): Promise<TestLockFailure | undefined> {
+export async function probeLock(session: ClientSession, root: string): Promise<TestLockFailure | undefined> {
   try {
     await acquireAndRelease(session, `${root}/~doctor-${randomUUID()}`)
     return undefined
@@ -66,7 +66,7 @@ export async function probeLock(session: Session, root: string): Promise<TestLoc
   }
 }
 
-async function acquireAndRelease(session: Session, parent: string): Promise<void> {
+async function acquireAndRelease(session: ClientSession, parent: string): Promise<void> {
   await session.create(parent, NO_DATA, 'container')
   try {
     const { path } = await session.create(

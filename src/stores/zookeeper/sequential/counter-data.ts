@@ -1,48 +1,8 @@
 import { RequestRecords } from '../../../engine/model/request-records.js'
 import { FREE, isEmpty, type KeyState } from '../../../engine/model/state.js'
+import type { StoredCounter } from '../znodes/counters.js'
 
-/**
- * What a counter counts: a latch's remaining count, or a semaphore's permits. The value is also used as the
- * name of the counter's znode.
- */
-export type CounterKind = 'latch' | 'permits'
-
-/** A counter as read from ZooKeeper, with the version needed to update it. */
-export interface StoredCounter {
-  /** The counter's stored JSON, or undefined if the counter's znode does not exist. */
-  readonly json: string | undefined
-  /**
-   * The version of the counter's parent znode, or -1 if the parent does not exist. A write of the counter
-   * succeeds only if this version is unchanged.
-   */
-  readonly version: number
-  /** True if the parent znode has children that do not belong to this kind of counter. */
-  readonly hasUnrelatedData: boolean
-  /**
-   * True if the parent znode has a child named `locks`, which holds a semaphore's queue of waiters. The queue
-   * may be empty.
-   */
-  readonly hasQueue: boolean
-}
-
-/** A conditional write of a counter. An undefined `json` deletes the node. */
-export interface CounterWrite {
-  readonly json: string | undefined
-  /** If false, the node is ephemeral and ends with the writer's session. */
-  readonly persistent: boolean
-  readonly previous: StoredCounter
-}
-
-/** Reads counters, and writes them with compare-and-set. */
-export interface CounterStore {
-  /** Reads a counter. If it exists, `onChange` is called once, when it changes or is deleted. */
-  read(name: string, kind: CounterKind, onChange?: () => void): Promise<StoredCounter>
-  /**
-   * Writes a counter with compare-and-set. Returns false if the caller must read the counter again and retry,
-   * usually because another client has changed it.
-   */
-  write(name: string, kind: CounterKind, write: CounterWrite): Promise<boolean>
-}
+export type { CounterKind, StoredCounter } from '../znodes/counters.js'
 
 /**
  * The JSON stored in a counter's znode. `requests` records the recently applied requests, so that a retry is

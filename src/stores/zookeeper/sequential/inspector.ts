@@ -5,8 +5,8 @@ import { holdersAndWaiters, type QueueEntryKind } from '../../../engine/model/se
 import type { InspectReply, DescribeLockReply } from '../../../engine/operations.js'
 import type { LocalEntries } from './local-entries.js'
 import { isWrongType, remainingMs, UNKNOWN_TTL_MS, type QueueDependencies } from './shared.js'
-import type { QueueNode } from './adapter.js'
 import type { SessionManager } from './session-manager.js'
+import type { QueueNode } from '../znodes/types.js'
 
 const MAX_LISTED_OWNERS = 100
 

@@ -2,8 +2,10 @@ import { randomUUID } from 'node:crypto'
 import type { Clock, Timer } from '../../../util/clock.js'
 import type { Topic } from '../../../engine/engine.js'
 import type { QueueEntryKind } from '../../../engine/model/sequence-queue.js'
-import type { NodeSpec, SessionAdapter, PathAllocation, QueueNode } from './adapter.js'
 import { SerialQueue } from '../../../util/defer.js'
+import type { NodeSpec, QueueNode } from '../znodes/types.js'
+import type { ZnodeSession } from '../znodes/session.js'
+import type { PathAllocation } from '../znodes/ephemeral-budget.js'
 
 const TOPIC_FAMILY_BY_NODE_KIND: Readonly<Record<QueueEntryKind, Topic['family']>> = {
   lock: 'lock',
@@ -50,7 +52,7 @@ export class LocalQueueEntry implements NodeSpec {
   readonly kind: QueueEntryKind
   readonly owner: string
   /** The session that owns the entry's ephemeral node. */
-  readonly session: SessionAdapter
+  readonly session: ZnodeSession
   /** How many times the owner has acquired this re-entrant lock without releasing it. */
   count = 1
   /** When this entry's node was created. Undefined if the reply to the create request was lost. */
@@ -78,7 +80,7 @@ export class LocalQueueEntry implements NodeSpec {
   readonly #operationQueue = new SerialQueue()
 
   /** Creates an entry. Pass `inheritedNode` if the entry takes over the queue node of another entry. */
-  constructor({ name, kind, owner }: EntryKey, session: SessionAdapter, inheritedNode?: InheritedNode) {
+  constructor({ name, kind, owner }: EntryKey, session: ZnodeSession, inheritedNode?: InheritedNode) {
     this.name = name
     this.kind = kind
     this.owner = owner

@@ -1,8 +1,9 @@
 import { pause, type Clock } from '../../../util/clock.js'
 import { EngineError } from '../../../engine/engine.js'
 import { RELEASE_REQUEST_PREFIX, RELEASE_REQUEST_TTL_MS } from '../../../engine/operations/latch.js'
-import type { SessionAdapter, StoredTick } from './adapter.js'
 import type { SessionManager } from './session-manager.js'
+import type { ZnodeSession } from '../znodes/session.js'
+import type { StoredTick } from '../znodes/ticks.js'
 
 /** The record with the time, in epoch milliseconds, before which no process starts another sweep. */
 const SCHEDULE_NAME = 'holdfast_request:sweep'
@@ -61,7 +62,7 @@ export class RequestSweeper {
       ])
   }
 
-  async #sweepIfDue(session: SessionAdapter): Promise<void> {
+  async #sweepIfDue(session: ZnodeSession): Promise<void> {
     const startedAtMs = this.#clock.wall()
     const readSchedule = (): Promise<StoredTick | undefined> =>
       session.ticks.read(SCHEDULE_NAME).catch(ignoreRefusal)
@@ -80,7 +81,7 @@ export class RequestSweeper {
     )
   }
 
-  async #deleteExpired(session: SessionAdapter, names: readonly string[]): Promise<void> {
+  async #deleteExpired(session: ZnodeSession, names: readonly string[]): Promise<void> {
     // Start anywhere, or short sweeps would all stop at the same requests that have not expired.
     const start = Math.floor(Math.random() * names.length)
     const rotatedNames = [...names.slice(start), ...names.slice(0, start)]

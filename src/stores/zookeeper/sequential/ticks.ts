@@ -14,13 +14,13 @@ import {
   replaceRecord,
 } from '../../../engine/model/tick.js'
 import type { ReplyOf, TickOperation } from '../../../engine/operations.js'
-import type { SessionAdapter } from './adapter.js'
+import type { ZnodeSession } from '../znodes/session.js'
 
 /** Applies an operation to a job's record, and resolves to the reply. */
 export async function applyToTick(
   operation: TickOperation,
   delivery: Delivery,
-  { session, clock }: { readonly session: SessionAdapter; readonly clock: Clock },
+  { session, clock }: { readonly session: ZnodeSession; readonly clock: Clock },
 ): Promise<ReplyOf<TickOperation>> {
   const { op, name } = operation
   for (;;) {

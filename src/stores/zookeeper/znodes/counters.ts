@@ -1,8 +1,7 @@
-import type { PathAllocation } from '../sequential/adapter.js'
-import type { CounterWrite, StoredCounter, CounterKind, CounterStore } from '../sequential/counter-data.js'
 import { ZooKeeperError, type ZooKeeperErrorCode } from '../clients/errors.js'
-import type { Session, MultiOp } from '../clients/session.js'
-import type { EphemeralBudget } from './ephemeral-budget.js'
+import type { MultiOp } from '../clients/session.js'
+import type { ClientSession } from '../clients/client-session.js'
+import type { EphemeralBudget, PathAllocation } from './ephemeral-budget.js'
 import { toEngineError, ignoreCodes } from './errors.js'
 import { encodeName } from './layout.js'
 
@@ -23,12 +22,44 @@ const ALLOWED_SIBLING_NODES: Readonly<Record<CounterKind, readonly string[]>> = 
 }
 
 /**
+ * What a counter counts: a latch's remaining count, or a semaphore's permits. The value is also used as the
+ * name of the counter's znode.
+ */
+export type CounterKind = 'latch' | 'permits'
+
+/** A counter as read from ZooKeeper, with the version needed to update it. */
+export interface StoredCounter {
+  /** The counter's stored JSON, or undefined if the counter's znode does not exist. */
+  readonly json: string | undefined
+  /**
+   * The version of the counter's parent znode, or -1 if the parent does not exist. A write of the counter
+   * succeeds only if this version is unchanged.
+   */
+  readonly version: number
+  /** True if the parent znode has children that do not belong to this kind of counter. */
+  readonly hasUnrelatedData: boolean
+  /**
+   * True if the parent znode has a child named `locks`, which holds a semaphore's queue of waiters. The queue
+   * may be empty.
+   */
+  readonly hasQueue: boolean
+}
+
+/** A conditional write of a counter. An undefined `json` deletes the node. */
+interface CounterWrite {
+  readonly json: string | undefined
+  /** If false, the node is ephemeral and ends with the writer's session. */
+  readonly persistent: boolean
+  readonly previous: StoredCounter
+}
+
+/**
  * Stores the counter of a latch or semaphore in a child node of its znode. Each write deletes and recreates
  * the child, which resets the child's version. Concurrent writes are therefore detected through the version
  * of the parent znode, which each write checks and increments.
  */
-export class CounterZnodes implements CounterStore {
-  readonly #session: Session
+export class CounterZnodes {
+  readonly #session: ClientSession
   readonly #createParent: (path: string) => Promise<void>
   readonly #ephemeralBudget: EphemeralBudget
   /**
@@ -37,12 +68,17 @@ export class CounterZnodes implements CounterStore {
    */
   readonly #ephemeralNodes = new Map<string, { readonly allocation: PathAllocation }>()
 
-  constructor(session: Session, createParent: (path: string) => Promise<void>, budget: EphemeralBudget) {
+  constructor(
+    session: ClientSession,
+    createParent: (path: string) => Promise<void>,
+    budget: EphemeralBudget,
+  ) {
     this.#ephemeralBudget = budget
     this.#session = session
     this.#createParent = createParent
   }
 
+  /** Reads a counter. If it exists, `onChange` is called once, when it changes or is deleted. */
   async read(name: string, kind: CounterKind, onChange?: () => void): Promise<StoredCounter> {
     const path = `/${encodeName(name)}`
     const trackedNode = this.#ephemeralNodes.get(`${path}/${kind}`)
@@ -67,6 +103,10 @@ export class CounterZnodes implements CounterStore {
     }
   }
 
+  /**
+   * Writes a counter with compare-and-set. Returns false if the caller must read the counter again and retry,
+   * usually because another client has changed it.
+   */
   async write(
     name: string,
     kind: CounterKind,

@@ -1,5 +1,4 @@
 import { EngineError } from '../../../engine/engine.js'
-import type { PathAllocation } from '../sequential/adapter.js'
 
 /**
  * The default limit on the total size of a session's ephemeral paths. It is just below ZooKeeper's default
@@ -8,6 +7,18 @@ import type { PathAllocation } from '../sequential/adapter.js'
 const DEFAULT_LIMIT_BYTES = 1_000_000
 /** The size of the length prefix that ZooKeeper's transaction log stores before each path. */
 const LENGTH_PREFIX_BYTES = 4
+
+/**
+ * The bytes that one node's path uses out of `maxEphemeralBytes`, which limits the total path length of a
+ * session's ephemeral nodes.
+ */
+export interface PathAllocation {
+  /**
+   * Returns the path's bytes to the session's `maxEphemeralBytes` budget. Call this once the node is known
+   * not to exist. Further calls do nothing.
+   */
+  free(): void
+}
 
 /**
  * Limits the total size of the paths of a session's ephemeral nodes. When a session ends, ZooKeeper writes

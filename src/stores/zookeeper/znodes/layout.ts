@@ -3,8 +3,8 @@
  * of other clients.
  */
 import { firstEntry, type QueueEntryKind } from '../../../engine/model/sequence-queue.js'
-import type { NodeSpec, QueueSnapshot, QueueNode } from '../sequential/adapter.js'
 import type { Children } from '../clients/session.js'
+import type { NodeSpec, QueueSnapshot, QueueNode } from './types.js'
 
 /** The text before the sequence number, by which Curator recognises the kind of a node. */
 const NODE_NAME_MARKER_BY_KIND: Readonly<Record<QueueEntryKind, string>> = {

@@ -1,6 +1,6 @@
-import type { QueueSnapshot } from '../sequential/adapter.js'
-import type { Session } from '../clients/session.js'
+import type { ClientSession } from '../clients/client-session.js'
 import { parseQueue } from './layout.js'
+import type { QueueSnapshot } from './types.js'
 
 interface InFlightListing {
   readonly snapshot: Promise<QueueSnapshot>
@@ -17,10 +17,10 @@ interface InFlightListing {
  * reply lists the whole queue.
  */
 export class SharedListings {
-  readonly #session: Session
+  readonly #session: ClientSession
   readonly #inFlightByPath = new Map<string, InFlightListing>()
 
-  constructor(session: Session) {
+  constructor(session: ClientSession) {
     this.#session = session
   }
 

@@ -1,14 +1,8 @@
-import type {
-  NodeSpec,
-  PermitQueue,
-  ReservationStore,
-  ReservationData,
-  QueueNode,
-  StoredReservation,
-} from '../sequential/adapter.js'
-import type { Session } from '../clients/session.js'
+import type { ClientSession } from '../clients/client-session.js'
 import { ignoreCodes } from './errors.js'
 import { nodePathPrefix, encodeName, parseQueueNode } from './layout.js'
+import type { NodeSpec, QueueNode } from './types.js'
+import type { ReservationSet } from '../../../engine/operations.js'
 
 /**
  * The suffix that replaces the sequence number in the name of a reservation node that must not block anyone.
@@ -23,23 +17,48 @@ const RESERVATION_NAME_PATTERN = /^_c_([\da-f-]{36})-reserved-lock-(-?\d+|last)$
  */
 const RESERVATION_DATA_PATTERN = /^(\S+) (\d+) (-?\d+) (\d+)$/
 
+/** The fields of a `ReservationSet` operation that are stored in the reservation's node. */
+type ReservationData = Pick<ReservationSet, 'id' | 'waitedMs' | 'permits' | 'ttlMs'>
+
+/** A reservation read from its node. */
+export interface StoredReservation extends ReservationData {
+  readonly node: QueueNode
+  /** The node's data version, which changes with each refresh. */
+  readonly version: number
+}
+
+/** The nodes in a semaphore's queue, in sequence order. */
+export interface PermitQueue {
+  readonly reservations: readonly QueueNode[]
+  /**
+   * The queue nodes of waiters that use another library, such as Apache Curator. The first Curator waiter
+   * also has a permit node, although it does not hold that permit yet.
+   */
+  readonly otherWaiters: readonly QueueNode[]
+}
+
 /**
  * Stores reservations, which set permits aside for a long-waiting caller, as children of the semaphore's
  * `locks` znode. Apache Curator clients queue under that znode to acquire a permit. A node's data is `id
  * waitedMs permits ttlMs`. Older Holdfast versions ignore these nodes.
+ * A reservation with `permits` of 0 or less does not block the queue.
  */
-export class ReservationZnodes implements ReservationStore {
-  readonly #session: Session
+export class ReservationZnodes {
+  readonly #session: ClientSession
   readonly #createParent: (path: string) => Promise<void>
 
-  constructor(session: Session, createParent: (path: string) => Promise<void>) {
+  constructor(session: ClientSession, createParent: (path: string) => Promise<void>) {
     this.#session = session
     this.#createParent = createParent
   }
 
+  /**
+   * Lists the semaphore's queue. With `fresh`, the list reflects all earlier writes. `onChange` is called once, when a
+   * node is created or deleted.
+   */
   async list(
     name: string,
-    { fresh, onChange }: Parameters<ReservationStore['list']>[1] = {},
+    { fresh, onChange }: { readonly fresh?: boolean; readonly onChange?: (() => void) | undefined } = {},
   ): Promise<PermitQueue> {
     const path = queuePath(name)
     const [, children] = await Promise.all([
@@ -54,6 +73,7 @@ export class ReservationZnodes implements ReservationStore {
     }
   }
 
+  /** Reads a reservation. Returns undefined if its node no longer exists. */
   async read(node: QueueNode): Promise<StoredReservation | undefined> {
     const nodeData = await ignoreCodes('NoNode', this.#session.getData(node.path))
     if (nodeData === undefined) return undefined
@@ -63,6 +83,7 @@ export class ReservationZnodes implements ReservationStore {
     return { node, version: nodeData.stat.version, id, waitedMs, permits, ttlMs }
   }
 
+  /** Creates a node at the end of the queue. After a lost reply, the node can be found by `spec.id`. */
   async create(spec: NodeSpec, data: ReservationData): Promise<QueueNode> {
     const blocksOtherWaiters = data.permits > 0
     const path = reservationPathPrefix(spec) + (blocksOtherWaiters ? '' : SORTS_LAST_SUFFIX)
@@ -80,11 +101,17 @@ export class ReservationZnodes implements ReservationStore {
     }
   }
 
+  /**
+   * Updates a reservation's data. Returns false if the caller must create a new node instead, because the
+   * node was deleted or needs a different name. The name shows whether the reservation blocks other waiters,
+   * which it does only while `permits` is positive.
+   */
   async update({ path }: QueueNode, data: ReservationData): Promise<boolean> {
     if (path.endsWith(SORTS_LAST_SUFFIX) !== data.permits <= 0) return false
     return (await ignoreCodes('NoNode', this.#session.setData(path, encodeReservation(data)))) !== undefined
   }
 
+  /** Deletes a reservation unless it has been updated since it was read. */
   async deleteIfUnchanged({ node, version }: StoredReservation): Promise<void> {
     await ignoreCodes(['NoNode', 'BadVersion'], this.#session.delete(node.path, version))
   }

@@ -1,18 +1,9 @@
 import { randomUUID } from 'node:crypto'
 import { EngineError } from '../../../engine/engine.js'
-import type {
-  ConfirmOptions,
-  NodeSpec,
-  QueueSnapshot,
-  SessionAdapter,
-  SessionAdapterListener,
-  Confirmation,
-  PathAllocation,
-  QueueNode,
-} from '../sequential/adapter.js'
 import { ZooKeeperError } from '../clients/errors.js'
-import type { SessionValidity, Session, MultiOp, Stat } from '../clients/session.js'
-import { EphemeralBudget } from './ephemeral-budget.js'
+import type { SessionValidity, MultiOp, Stat, SessionState, SessionListener } from '../clients/session.js'
+import type { ClientSession } from '../clients/client-session.js'
+import { EphemeralBudget, type PathAllocation } from './ephemeral-budget.js'
 import { rethrowAsUnknownOutcome, toEngineError, withEngineErrors, ignoreCodes } from './errors.js'
 import { SharedListings } from './listings.js'
 import { permitPathPrefix, PermitZnodes } from './permits.js'
@@ -29,6 +20,7 @@ import {
   parseQueueNode,
   pathWithSameSequence,
 } from './layout.js'
+import type { NodeSpec, QueueSnapshot, Confirmation, QueueNode } from './types.js'
 
 const NO_DATA = Buffer.alloc(0)
 const GUARANTEED_FRACTION_OF_SESSION_TIMEOUT = 2 / 3
@@ -52,17 +44,28 @@ export interface ZnodeSessionOptions {
   readonly maxEphemeralBytes?: number | undefined
 }
 
+/** Options for `confirmNode`, the write that verifies that a queue node still exists. */
+interface ConfirmOptions {
+  /** The owner id to write into the node. If it is omitted, the node keeps its current owner. */
+  readonly owner?: string | undefined
+  /** Whether to issue a fencing token higher than all earlier ones. */
+  readonly issueToken: boolean
+}
+
 /**
- * Implements {@link SessionAdapter} on a client session. Each lock is a znode whose ephemeral sequential
- * children form its queue.
+ * The engine's view of one session, in terms of lock names and queue nodes. Each lock is a znode whose ephemeral
+ * sequential children form its queue. Requests are executed in the order in which they are sent. Store failures
+ * reject with `EngineError`.
  */
-export class ZnodeSession implements SessionAdapter {
+export class ZnodeSession {
+  /** For how many milliseconds the session is guaranteed to stay alive after a write that commits. */
   readonly validityMs: number
+  /** The storage for counters: the count of each latch, and the total number of permits of each semaphore. */
   readonly counters: CounterZnodes
   readonly permits: PermitZnodes
   readonly reservations: ReservationZnodes
   readonly ticks: TickZnodes
-  readonly #session: Session
+  readonly #session: ClientSession
   readonly #listings: SharedListings
   /** The host and pid, stored in each queue node for operators. */
   readonly #processLabel: string
@@ -70,7 +73,7 @@ export class ZnodeSession implements SessionAdapter {
   readonly #ephemeralBudget: EphemeralBudget
 
   constructor(
-    session: Session,
+    session: ClientSession,
     processLabel: string,
     { root = '', maxEphemeralBytes }: ZnodeSessionOptions = {},
   ) {
@@ -93,22 +96,33 @@ export class ZnodeSession implements SessionAdapter {
     this.validityMs = session.timeoutMs * GUARANTEED_FRACTION_OF_SESSION_TIMEOUT
   }
 
-  get state(): SessionAdapter['state'] {
+  get state(): SessionState {
     return this.#session.state
   }
 
+  /** Why the session is disconnected. A successful connection clears it. */
   get lastError(): Error | undefined {
     return this.#session.lastError
   }
 
-  listen(listener: SessionAdapterListener): () => void {
+  listen(listener: SessionListener): () => void {
     return this.#session.listen(listener)
   }
 
+  /**
+   * Counts a new node's path against the session's `maxEphemeralBytes` limit. Call this before creating the
+   * node.
+   *
+   * @throws EngineError if the limit would be exceeded
+   */
   allocate(spec: NodeSpec): PathAllocation {
     return this.#ephemeralBudget.allocate(pathPrefixOf(spec) + SEQUENCE_PLACEHOLDER)
   }
 
+  /**
+   * Creates a node at the end of the queue, and lists the queue. After a lost reply, the node can be found by
+   * `spec.id`.
+   */
   async enqueue(
     spec: NodeSpec,
   ): Promise<Confirmation & { readonly node: QueueNode; readonly queue: QueueSnapshot }> {
@@ -129,6 +143,10 @@ export class ZnodeSession implements SessionAdapter {
     return { node, queue, ...this.#toConfirmation(created.validity) }
   }
 
+  /**
+   * Creates a node at the same queue position (sequence number) as an existing node, so that both can hold
+   * the lock together. Returns undefined if the existing node has been deleted.
+   */
   async createBeside(
     spec: NodeSpec,
     siblingNode: QueueNode,
@@ -146,6 +164,7 @@ export class ZnodeSession implements SessionAdapter {
     return result && node && { node, ...this.#toConfirmation(result.validity) }
   }
 
+  /** Lists a lock's queue. With `syncWithLeader`, the list includes all writes committed before this call. */
   async listQueue(name: string, syncWithLeader = false): Promise<QueueSnapshot> {
     const path = lockPath(name)
     const syncReply = syncWithLeader ? this.#session.sync(path) : undefined
@@ -155,6 +174,10 @@ export class ZnodeSession implements SessionAdapter {
     return queue ?? { nodes: [], hasUnrelatedData: false, token: 0 }
   }
 
+  /**
+   * Sets a one-time watch for the node's deletion or change. Returns the node's owner and a function that
+   * removes the watch, or undefined if the node no longer exists.
+   */
   async watch(
     node: QueueNode,
     onChange: () => void,
@@ -167,15 +190,21 @@ export class ZnodeSession implements SessionAdapter {
     return { owner: decodeOwner(nodeData.data, node), stop }
   }
 
+  /** Reads the node's owner id. Returns undefined if the node no longer exists. */
   async readOwner(node: QueueNode): Promise<string | undefined> {
     const nodeData = await ignoreCodes('NoNode', this.#session.getData(node.path))
     return nodeData && decodeOwner(nodeData.data, node)
   }
 
+  /** Returns the node's `ctime` by the server's clock, or undefined if the node no longer exists. */
   async readCreationTime({ path }: QueueNode): Promise<number | undefined> {
     return (await ignoreCodes('NoNode', this.#session.getData(path)))?.stat.ctime
   }
 
+  /**
+   * Sends a write that verifies that the node still exists and the session is alive. Returns undefined if the
+   * node is gone. The returned fencing `token` is 0 unless `issueToken` is true.
+   */
   async confirmNode(
     { path }: QueueNode,
     { owner, issueToken }: ConfirmOptions,
@@ -193,6 +222,7 @@ export class ZnodeSession implements SessionAdapter {
     }
   }
 
+  /** Confirms with a write that these nodes exist, and reports those that are missing. */
   async confirmNodes(
     nodes: readonly QueueNode[],
   ): Promise<Confirmation & { readonly missing: ReadonlySet<QueueNode> }> {
@@ -216,6 +246,7 @@ export class ZnodeSession implements SessionAdapter {
     }
   }
 
+  /** Deletes a node. Returns false if it was already deleted. */
   async deleteNode({ path }: QueueNode): Promise<boolean> {
     return (await ignoreCodes('NoNode', this.#session.delete(path))) !== undefined
   }
@@ -232,20 +263,27 @@ export class ZnodeSession implements SessionAdapter {
     }
   }
 
+  /**
+   * Describes the znode that stores this lock name: its path and its contents. The text is used in the
+   * message of a `WrongTypeError`.
+   */
   async describe(name: string): Promise<string> {
     const path = lockPath(name)
     const children = await ignoreCodes('NoNode', this.#session.children(path))
     return `Node '${this.#root}${path}' holds ${describeChildren(children?.names ?? [])}`
   }
 
+  /** Returns a fresh ZooKeeper transaction id (zxid), which it obtains by making a dummy write. */
   async nextZxid(): Promise<number> {
     return (await this.#writeProbe()).czxid
   }
 
+  /** Returns the leader's wall clock in epoch milliseconds, which it obtains by making a dummy write. */
   async readClock(): Promise<number> {
     return (await this.#writeProbe()).ctime
   }
 
+  /** Lists the names of all locks, semaphores and latches that have a znode, and that start with `prefix`. */
   async listNames(prefix = ''): Promise<readonly string[]> {
     const [, children] = await Promise.all([
       ignoreCodes('NoNode', this.#session.sync('/')),
@@ -257,10 +295,15 @@ export class ZnodeSession implements SessionAdapter {
     return znodeNames.flatMap((znodeName) => decodeName(znodeName) ?? [])
   }
 
+  /** Returns the number of nodes directly below the root, without listing them. */
   async countRootChildren(): Promise<number> {
     return (await ignoreCodes('NoNode', this.#session.getData('/')))?.stat.numChildren ?? 0
   }
 
+  /**
+   * Stores the record that describes a running Holdfast client in an ephemeral node, for other processes to
+   * read.
+   */
   async publishPresence(clientId: string, presenceRecord: string): Promise<void> {
     const path = `${PRESENCE_PATH}/${clientId}`
     const data = Buffer.from(presenceRecord)
@@ -268,6 +311,7 @@ export class ZnodeSession implements SessionAdapter {
     await this.#retryIfParentMissing(PRESENCE_PATH, () => this.#session.create(path, data, 'ephemeral'))
   }
 
+  /** Returns the record that a client stored with `publishPresence`, or undefined if it cannot be read. */
   async readPresence(clientId: string): Promise<string | undefined> {
     const nodeData = await ignoreCodes(
       UNREADABLE_PRESENCE_CODES,
@@ -276,6 +320,7 @@ export class ZnodeSession implements SessionAdapter {
     return nodeData?.data.toString()
   }
 
+  /** Lists the Holdfast clients that have described themselves with `publishPresence`. */
   async listClients(): Promise<readonly string[]> {
     return (await ignoreCodes(UNREADABLE_PRESENCE_CODES, this.#session.children(PRESENCE_PATH)))?.names ?? []
   }
@@ -284,6 +329,10 @@ export class ZnodeSession implements SessionAdapter {
     await ignoreCodes('NoNode', this.#session.delete(`${PRESENCE_PATH}/${clientId}`))
   }
 
+  /**
+   * Returns an id that identifies this ensemble and root path, and is the same for all sessions. The id is
+   * created if it does not exist yet.
+   */
   async readDataId(): Promise<string> {
     for (;;) {
       const nodeData = await ignoreCodes('NoNode', this.#session.getData(DATA_ID_PATH))
@@ -294,6 +343,7 @@ export class ZnodeSession implements SessionAdapter {
     }
   }
 
+  /** Ends the session, which deletes its ephemeral nodes. Never rejects. */
   close(): Promise<void> {
     return this.#session.close()
   }

@@ -1,13 +1,18 @@
-import type { StoredTick, TickStore } from '../sequential/adapter.js'
-import type { Session } from '../clients/session.js'
+import type { ClientSession } from '../clients/client-session.js'
 import { ignoreCodes } from './errors.js'
 import { decodeName, encodeName } from './layout.js'
 
-/** Stores each record of a job in a persistent znode. */
-export class TickZnodes implements TickStore {
-  readonly #session: Session
+/** The data of a job's tick record or run record, with the version needed to update it. */
+export interface StoredTick {
+  readonly text: string
+  readonly version: number
+}
 
-  constructor(session: Session) {
+/** Stores each record of a job in a persistent znode. */
+export class TickZnodes {
+  readonly #session: ClientSession
+
+  constructor(session: ClientSession) {
     this.#session = session
   }
 
@@ -24,6 +29,7 @@ export class TickZnodes implements TickStore {
     return node && { text: node.data.toString(), version: node.stat.version }
   }
 
+  /** An empty text deletes the record. Resolves to false if the record has changed since `previous` was read. */
   async write(name: string, text: string, previous: StoredTick | undefined): Promise<boolean> {
     const data = Buffer.from(text)
     const write: Promise<object> =

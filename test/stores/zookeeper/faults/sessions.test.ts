@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import type { Session } from '../../../../src/stores/zookeeper/clients/session.js'
+import type { ClientSession } from '../../../../src/stores/zookeeper/clients/client-session.js'
 import { eventually } from '../../../support/eventually.js'
 import { startZookeeper } from '../../../support/zookeeper/server.js'
 import { openTestSession } from '../../../support/zookeeper/session.js'
@@ -18,7 +18,7 @@ beforeAll(async () => {
 afterAll(() => fixture[Symbol.asyncDispose]())
 
 /** Records the state changes of a session. */
-function recordEvents(session: Session): string[] {
+function recordEvents(session: ClientSession): string[] {
   const events: string[] = []
   session.listen({
     onDown: () => events.push('down'),

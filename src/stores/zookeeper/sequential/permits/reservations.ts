@@ -14,9 +14,10 @@ import type { LocalQueueEntry } from '../local-entry.js'
 import type { LocalEntries } from '../local-entries.js'
 import type { WakeUpDispatcher } from '../wake-ups.js'
 import type { QueueDependencies } from '../shared.js'
-import type { SessionAdapter, PermitQueue, StoredReservation } from '../adapter.js'
 import { MIN_HOLD_BACK_MS } from '../stalled-readers.js'
 import type { SessionManager } from '../session-manager.js'
+import type { ZnodeSession } from '../../znodes/session.js'
+import type { PermitQueue, StoredReservation } from '../../znodes/reservations.js'
 
 type SetReservationReply = ReservationReplies['reservation.set']
 
@@ -81,7 +82,7 @@ export class Reservations {
   }
 
   /** Reads the current reservation, and returns how it affects the request. */
-  async admissionFor(session: SessionAdapter, operation: TimedAcquire): Promise<Admission> {
+  async admissionFor(session: ZnodeSession, operation: TimedAcquire): Promise<Admission> {
     const { name } = operation
     const watch = this.#wakeUps.watchFor({ family: 'semaphore', name }, 'queue')
     const queue = await session.reservations.list(name, { onChange: watch?.onChange })
@@ -141,7 +142,7 @@ export class Reservations {
    * the queue applies.
    */
   async #readActiveReservation(
-    session: SessionAdapter,
+    session: ZnodeSession,
     name: string,
     { reservations: [firstNode] }: PermitQueue,
   ): Promise<StoredReservation | undefined> {
@@ -158,7 +159,7 @@ export class Reservations {
    * Deletes a reservation unless it is refreshed within its TTL. A local timer avoids comparing the clocks of
    * different hosts.
    */
-  #scheduleExpiryCheck(session: SessionAdapter, reservation: StoredReservation): void {
+  #scheduleExpiryCheck(session: ZnodeSession, reservation: StoredReservation): void {
     const { path } = reservation.node
     if (this.#pathsWithExpiryCheck.has(path)) return
     this.#pathsWithExpiryCheck.add(path)
