@@ -1,6 +1,6 @@
 /** Multi-locks and red locks: a failed attempt must leave no member locked. */
 import { describe, expect, test } from 'vitest'
-import { multiAcquire } from '../../src/stores/redis/scripts.js'
+import { lockAcquire, multiAcquire } from '../../src/stores/redis/scripts.js'
 import { simulateEachTest } from '../sim/each-test.js'
 import { eventually } from '../support/eventually.js'
 import type { Request } from '../support/proxy.js'
@@ -65,8 +65,8 @@ test('fault 93: a multi-lock uses a new owner id after an unanswered attempt', a
   const holdfast = fixture.holdfast({ commandTimeout: 300 }, fixture.ioredis({ port: proxy.port }))
   const locks = [holdfast.lock(NAMES[0]), holdfast.lock(NAMES[1])]
   await holdfast.multiLock(locks).using(() => 0)
-  const { sha } = multiAcquire.script
-  const isAttempt = ({ argv }: Request): boolean => argv[1] === sha
+  const shas = [multiAcquire.script.sha, lockAcquire.script.sha]
+  const isAttempt = ({ argv }: Request): boolean => shas.includes(argv[1] ?? '')
   const ownerOf = ({ argv }: Request): string => argv[3 + Number(argv[2])] ?? ''
   await fixture.command('HSET', NAMES[0], OTHER_OWNER, 1)
   proxy.requests.length = 0

@@ -72,7 +72,7 @@ test('a reader may be rejected while the confirmed transaction of another reader
   expect(await violationsOf({ store: 'postgres', durationMs: 2_000, processes })).toEqual([])
 })
 
-test('a multi-lock that waits for its turn behind a blocked one of its process does not count as idle', async () => {
+test('a multi-lock of free members does not wait behind a blocked one of its process', async () => {
   const object = 'multiLock'
   const multi = {
     object,

@@ -141,18 +141,20 @@ it('a multi-lock with a leaseTime keeps its acquired members while it waits for 
   )
   const theirs = otherProcess(fixture)
   const other = (name: string) => lockOf(theirs, name)
-  const last = await other('c').acquire()
+  let blocker = await other('b').acquire()
   const call = trackPromise(locks.acquire({ leaseTime: 1_000 }))
-  // Lets the time that each round waits for a member grow.
-  await fixture.clock.advance(20_000)
-  const middle = await other('b').acquire()
-  await last.release()
-  await fixture.clock.advance(200)
+  // Each retreat doubles the time that the call waits for a member.
+  for (const name of 'cbcbcbc') {
+    await fixture.clock.advance(1_000)
+    const previous = blocker
+    blocker = await other(name).acquire()
+    await previous.release()
+  }
   for (let i = 0; i < 7; i++) {
     await fixture.clock.advance(200)
-    expect([await other('a').isLocked(), await other('c').isLocked()]).toEqual([true, true])
+    expect([await other('a').isLocked(), await other('b').isLocked()]).toEqual([true, true])
   }
-  await middle.release()
+  await blocker.release()
   await fixture.clock.advance(100)
   expect(call.value).toMatchObject({ held: true })
   random.mockRestore()

@@ -30,7 +30,7 @@ it('a multi-lock attempt fails and releases all members when one member is lost 
 
 it('a multi-lock makes no further attempt when waitTime ends during the pause between attempts', async () => {
   const { clock, engine, multi } = setUpLossInFirstRound()
-  // The first pause lasts at least 2.5 ms.
+  // The pause lasts 25 ms.
   const trying = trackPromise(multi.tryAcquire({ leaseTime: 10_000, waitTime: 2 }))
   await clock.advance(2)
   expect(trying).toEqual({ settled: true, value: null })

@@ -1,0 +1,70 @@
+import { ReplicationError, UnavailableError } from '../../../errors.js'
+import { beginWait } from '../../commands/call-events.js'
+import type { ServerFailure } from '../../commands/failures.js'
+import { Busy, type LockCall } from '../../waiting/lock-call.js'
+import type { LockRuntime } from '../../waiting/lock-runtime.js'
+import { Outage, UNRESPONSIVE_AFTER_MS } from '../../waiting/outage.js'
+
+/** Follows the requests of one multi-lock call, to tell whether a busy lock or a failed server has stopped it. */
+export class MemberOutcomes {
+  readonly #runtime: LockRuntime
+  readonly #call: LockCall
+  readonly #outage: Outage<ServerFailure>
+  #lastRefusal = new Busy(undefined)
+  #requestedAtMs = 0
+  #hadWaited = false
+
+  constructor(runtime: LockRuntime, call: LockCall) {
+    this.#runtime = runtime
+    this.#call = call
+    this.#outage = new Outage(runtime)
+  }
+
+  /** Whether `waitTime` has run out, or an outage has lasted for `unavailableAfter`. */
+  get shouldGiveUp(): boolean {
+    return this.#call.overdue || this.#outage.shouldGiveUp(this.#call)
+  }
+
+  beginRequest(): void {
+    this.#requestedAtMs = this.#runtime.clock.now()
+    this.#hadWaited = this.#call.hasWaited
+  }
+
+  recordReply(): void {
+    this.#outage.recordReply()
+    this.#call.failingSinceMs = undefined
+  }
+
+  recordRefusal(refusal: Busy): void {
+    // A request that timed out behind another caller of this process may have heard nothing from the store.
+    if (this.#wasCutShort && refusal.blocker === undefined && refusal.retryPlan === undefined) return
+    this.recordReply()
+    this.#lastRefusal = refusal
+    if (!this.#call.overdue) beginWait(this.#runtime, this.#call, refusal.blocker)
+  }
+
+  recordFailure(error: ServerFailure): void {
+    if (this.#wasCutShort) return
+    // This request probably had the same problem, but timed out before the server could report it.
+    if (this.#outage.error instanceof ReplicationError && error instanceof UnavailableError) return
+    this.#outage.recordFailure(error, Math.max(this.#requestedAtMs, this.#call.lineMovedAtMs))
+    this.#call.failingSinceMs = this.#outage.sinceMs
+    if (!this.shouldGiveUp) beginWait(this.#runtime, this.#call)
+  }
+
+  /**
+   * Returns the result of a call that gives up.
+   * @throws the last error, unless the store has replied since
+   */
+  endWait(): Busy {
+    if (this.#outage.error !== undefined) throw this.#outage.error
+    return this.#lastRefusal
+  }
+
+  /** Whether earlier waits have left the request so little of `waitTime` that their cause stands. */
+  get #wasCutShort(): boolean {
+    const { clock, settings } = this.#runtime
+    const limitMs = Math.min(UNRESPONSIVE_AFTER_MS, settings.commandTimeout)
+    return this.#hadWaited && this.#call.overdue && clock.now() - this.#requestedAtMs < limitMs
+  }
+}
