@@ -47,8 +47,8 @@ const FIRST_CALLS: Record<string, (holdfast: Holdfast, name: string) => unknown>
 /** The facts that callers read without waiting for a connection. */
 function traitsOf(holdfast: Holdfast): object {
   const engine = engineOf(holdfast)
-  const { keyPrefix, remote, unrefsConnections, sessionBound, watchesOnlyExisting, ordered, database } =
-    engine
+  const { keyPrefix, database } = engine
+  const { remote, unrefsConnections, sessionBound, watchesOnlyExisting, ordered } = engine.traits
   const traits = {
     keyPrefix,
     remote,
@@ -57,7 +57,7 @@ function traitsOf(holdfast: Holdfast): object {
     watchesOnlyExisting,
     ordered,
     database,
-    hasWaitlists: engine.hasWaitlists === true,
+    hasWaitlists: engine.traits.hasWaitlists === true,
   }
   return { ...traits, store: engine.name.split(' ')[0] }
 }

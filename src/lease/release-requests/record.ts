@@ -68,7 +68,7 @@ export class RequestRecord {
     const options = { deadlineMs: clock.now() + commands.timeoutMs, keepAlive: false }
     const inspect: LatchInspect = { op: 'latch.inspect', name: this.name }
     const reply = await commands.send(inspect, newDelivery(), options)
-    if (reply.outcome !== 'missing' || commands.engine.watchesOnlyExisting !== true) return idOf(reply)
+    if (reply.outcome !== 'missing' || commands.engine.traits.watchesOnlyExisting !== true) return idOf(reply)
     await commands.send(this.#setOperation(NO_REQUEST), newDelivery(), options)
     return idOf(await commands.send(inspect, newDelivery(), options))
   }

@@ -8,6 +8,7 @@ import type {
   WakeNotification,
   Subscription,
   Topic,
+  StoreTraits,
 } from '../../engine/engine.js'
 import type { Handlers, Operation, ReplyOf } from '../../engine/operations.js'
 import type { MemoryStore } from './store.js'
@@ -34,6 +35,7 @@ type Handler<O extends Operation> = (operation: O, store: MemoryStore) => ReplyO
 export class MemoryEngine implements Engine {
   readonly name = 'memory'
   readonly keyPrefix = ''
+  readonly traits: StoreTraits = {}
   readonly #store: MemoryStore
   readonly #detachFromStore: () => void
 
@@ -90,14 +92,6 @@ export class MemoryEngine implements Engine {
 
   batchKey(): string {
     return ''
-  }
-
-  checkName(): void {
-    // There is nothing to check: the memory store accepts any name.
-  }
-
-  checkWatch(): void {
-    // Any key or pattern can be watched.
   }
 
   close(): Promise<void> {

@@ -19,7 +19,7 @@ test('the first call creates the file, and its hold ends with the process like a
   expect(existsSync(path)).toBe(false)
   await using _lease = await lock.acquire()
   const rows = JSON.stringify((await openRaw(path)).prepare('SELECT doc FROM holdfast_locks').all())
-  expect(rows.includes(`${String(process.pid)}@`)).toBe(engineOf(holdfast).seesProcesses)
+  expect(rows.includes(`${String(process.pid)}@`)).toBe(engineOf(holdfast).traits.seesProcesses)
 })
 
 test('a holder learns that the file was deleted', async () => {

@@ -1,4 +1,5 @@
 import type { ObjectType } from '../../../diagnostics.js'
+import type { StoreTraits } from '../../../engine/engine.js'
 
 /** The objects that ZooKeeper does not support, each with the advice for its error message. */
 const UNSUPPORTED_OBJECT_ADVICE: Readonly<Partial<Record<ObjectType, string>>> = {
@@ -8,14 +9,24 @@ const UNSUPPORTED_OBJECT_ADVICE: Readonly<Partial<Record<ObjectType, string>>> =
   redLock: 'use lock(), since an ensemble already decides by majority',
 }
 
+/** The traits of ZooKeeper. Every name is valid, because `encodeName` escapes what a path cannot contain. */
+export const ZOOKEEPER_TRAITS: StoreTraits = {
+  ordered: true,
+  sessionBound: true,
+  watchesOnlyExisting: true,
+  unrefsConnections: true,
+  checkObject,
+  checkWatch: rejectWatch,
+}
+
 /** @throws TypeError if the store does not support this type of object */
-export function checkObject(type: ObjectType, storeName: string): void {
+function checkObject(type: ObjectType): void {
   const alternative = UNSUPPORTED_OBJECT_ADVICE[type]
   if (alternative !== undefined)
-    throw new TypeError(`${type}() is not supported on ${storeName}: ${alternative}`)
+    throw new TypeError(`${type}() is not supported on zookeeper: ${alternative}`)
 }
 
 /** @throws TypeError always */
-export function rejectWatch(storeName: string): void {
-  throw new TypeError(`watch() requires Redis or Valkey, and is not supported on ${storeName}`)
+function rejectWatch(): void {
+  throw new TypeError('watch() requires Redis or Valkey, and is not supported on zookeeper')
 }
