@@ -22,15 +22,28 @@ export interface CounterUpdate<R> {
   readonly step: (state: KeyState, nowMs: number, stored: StoredCounter) => Transition<R>
 }
 
+type CounterId = Pick<CounterUpdate<unknown>, 'name' | 'kind'>
+
+/** An update whose caller awaits the reply. */
+interface PendingUpdate {
+  readonly delivery: Delivery
+  /** Its reply is a function that resolves the caller's promise. */
+  readonly step: CounterUpdate<() => void>['step']
+  readonly reject: (error: unknown) => void
+}
+
 /**
- * Updates the counters of latches and semaphores with optimistic concurrency. An update reads the counter,
- * computes the new state in memory, and writes it if the version is unchanged.
+ * Updates the counters of latches and semaphores with optimistic concurrency. It reads a counter, computes the
+ * new state in memory, and writes it if the version is unchanged. Updates that arrive meanwhile share the next
+ * read and write, so that they do not compete for one version.
  */
 export class Counters {
   readonly requestSweeper: RequestSweeper
   readonly #clock: Clock
   readonly #sessions: SessionManager
   readonly #wakeUps: WakeUpDispatcher
+  /** Has an entry for each counter that is being read or written. */
+  readonly #queues = new Map<string, Set<PendingUpdate>>()
 
   constructor({ clock, sessions, wakeUps }: QueueDependencies) {
     this.#clock = clock
@@ -41,32 +54,58 @@ export class Counters {
 
   /** Runs the update, and retries it on a write conflict. Writes nothing if the state is unchanged. */
   async apply<R>({ name, kind, step }: CounterUpdate<R>, delivery: Delivery): Promise<R> {
-    const session = await this.#sessions.ready(delivery)
-    const topic: Topic = { family: kind === 'latch' ? 'latch' : 'semaphore', name }
+    await this.#sessions.ready(delivery)
     if (name.startsWith(RELEASE_REQUEST_PREFIX)) this.requestSweeper.start()
-    for (;;) {
-      if (delivery.abandoned) throw abandonedError()
-      const watch = this.#wakeUps.watchFor(topic, kind)
-      const storedCounter = await session.counters.read(name, kind, watch?.onChange)
-      if (storedCounter.json !== undefined) watch?.markActive()
-      const state = decodeCounter(storedCounter)
-      const nowMs = this.#clock.wall()
-      const transition = step(state, nowMs, storedCounter)
-      if (transition.state === state) return transition.reply
-      const json = encodeCounter(transition.state)
-      // Compare the JSON, because `withoutExpired` can return a new object although nothing has expired. A
-      // needless write wakes all waiters, whose reads would then write again.
-      const isUnchanged = json === encodeCounter(withoutExpired(state, nowMs))
-      // An expired count is removed nevertheless, because the process that set it may have exited.
-      if (isUnchanged && state.expiresAtMs > nowMs) return transition.reply
-      recordSend(delivery, this.#clock.now())
-      const persistent = transition.state.value !== undefined
-      if (!(await session.counters.write(name, kind, { json, persistent, previous: storedCounter }))) continue
-      const needsCleanup =
-        !persistent || (storedCounter.json === undefined && transition.state.expiresAtMs < Infinity)
-      if (needsCleanup && json !== undefined) this.#scheduleCleanup(name, kind, transition.state)
-      return transition.reply
+    return new Promise((resolve, reject) => {
+      const pendingStep: PendingUpdate['step'] = (...input) => {
+        const transition = step(...input)
+        return { ...transition, reply: () => resolve(transition.reply) }
+      }
+      void this.#enqueue({ name, kind }, { delivery, step: pendingStep, reject })
+    })
+  }
+
+  /** Queues an update, and works through the queue if nobody else does. Never rejects. */
+  async #enqueue(counter: CounterId, update: PendingUpdate): Promise<void> {
+    const key = `${counter.kind} ${counter.name}`
+    if (this.#queues.get(key)?.add(update) !== undefined) return
+    const queue = new Set([update])
+    this.#queues.set(key, queue)
+    while (queue.size > 0) {
+      // An update must not use a read that was sent before it arrived, which could miss a completed write.
+      const batch = [...queue]
+      const settled = await this.#attempt(counter, batch).catch((error: unknown) => rejectAll(batch, error))
+      for (const each of settled) queue.delete(each)
     }
+    this.#queues.delete(key)
+  }
+
+  /** Reads the counter once, and writes it at most once. Returns the updates that it has settled. */
+  async #attempt(
+    { name, kind }: CounterId,
+    batch: readonly PendingUpdate[],
+  ): Promise<readonly PendingUpdate[]> {
+    const { counters } = this.#sessions.current
+    const topic: Topic = { family: kind === 'latch' ? 'latch' : 'semaphore', name }
+    const watch = this.#wakeUps.watchFor(topic, kind)
+    const previous = await counters.read(name, kind, watch?.onChange)
+    if (previous.json !== undefined) watch?.markActive()
+    const { state, settled, writers, replies } = runSteps(batch, previous, this.#clock.wall())
+    if (writers.length > 0) {
+      const json = encodeCounter(state)
+      const persistent = state.value !== undefined
+      for (const { delivery } of writers) recordSend(delivery, this.#clock.now())
+      try {
+        if (!(await counters.write(name, kind, { json, persistent, previous }))) return settled
+      } catch (error) {
+        // The others have seen a state that may not be stored, so they run again.
+        return [...settled, ...rejectAll(writers, error)]
+      }
+      const needsCleanup = !persistent || (previous.json === undefined && state.expiresAtMs < Infinity)
+      if (needsCleanup && json !== undefined) this.#scheduleCleanup(name, kind, state)
+    }
+    for (const reply of replies) reply()
+    return batch
   }
 
   /** Deletes the counter's node once its value and all its idempotency records have expired. */
@@ -91,6 +130,48 @@ export class Counters {
     if (encodeCounter(withoutExpired(decodeCounter(previous), this.#clock.wall())) === undefined)
       await counters.write(name, kind, { json: undefined, persistent: false, previous })
   }
+}
+
+interface BatchResult {
+  readonly state: KeyState
+  /** The updates that need no write: the abandoned ones, and the reads before the first change. */
+  readonly settled: readonly PendingUpdate[]
+  /** The updates that changed the state. */
+  readonly writers: readonly PendingUpdate[]
+  /** To be called once the state is stored. */
+  readonly replies: readonly (() => void)[]
+}
+
+/** Applies the updates in order, and settles those that do not depend on the write. */
+function runSteps(batch: readonly PendingUpdate[], stored: StoredCounter, nowMs: number): BatchResult {
+  let state = decodeCounter(stored)
+  const settled: PendingUpdate[] = []
+  const writers: PendingUpdate[] = []
+  const replies: (() => void)[] = []
+  for (const update of batch) {
+    if (update.delivery.abandoned) {
+      update.reject(abandonedError())
+      settled.push(update)
+      continue
+    }
+    // Expired records alone are no reason to write, which would wake all waiters. An expired count is removed,
+    // because the process that set it may have exited.
+    const liveState = withoutExpired(state, nowMs)
+    const transition = update.step(liveState, nowMs, stored)
+    if (transition.state !== liveState || state.expiresAtMs <= nowMs) writers.push(update)
+    state = transition.state
+    if (writers.length > 0) replies.push(transition.reply)
+    else {
+      transition.reply()
+      settled.push(update)
+    }
+  }
+  return { state, settled, writers, replies }
+}
+
+function rejectAll(updates: readonly PendingUpdate[], error: unknown): readonly PendingUpdate[] {
+  for (const { reject } of updates) reject(error)
+  return updates
 }
 
 type LatchTransitions = {
