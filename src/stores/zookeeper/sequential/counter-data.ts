@@ -2,8 +2,6 @@ import { RequestRecords } from '../../../engine/model/request-records.js'
 import { FREE, isEmpty, type KeyState } from '../../../engine/model/state.js'
 import type { StoredCounter } from '../znodes/counters.js'
 
-export type { CounterKind, StoredCounter } from '../znodes/counters.js'
-
 /**
  * The JSON stored in a counter's znode. `requests` records the recently applied requests, so that a retry is
  * not applied twice. `round` identifies the current use of a latch, from being set until reaching zero. Times

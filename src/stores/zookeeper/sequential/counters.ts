@@ -9,7 +9,8 @@ import type { WakeUpDispatcher } from './wake-ups.js'
 import { RequestSweeper } from './request-sweeper.js'
 import type { QueueDependencies } from './shared.js'
 import type { SessionManager } from './session-manager.js'
-import { decodeCounter, encodeCounter, type StoredCounter, type CounterKind } from './counter-data.js'
+import { decodeCounter, encodeCounter } from './counter-data.js'
+import type { CounterKind, StoredCounter } from '../znodes/counters.js'
 
 /** The delay added before an expired counter is deleted, to allow for clock skew between hosts. */
 const CLOCK_SKEW_MS = 5_000
