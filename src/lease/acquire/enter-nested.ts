@@ -12,7 +12,8 @@ import { recordNesting } from './self-wait.js'
 import { leaveHold } from '../hold/release.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { typeOf } from '../targets/target.js'
-import { wallOffset, type Hold } from '../hold/hold.js'
+import { wallOffset } from '../hold/deadline.js'
+import type { Hold } from '../hold/hold.js'
 
 const EARLIER_COMMANDS_TIMEOUT_ERROR = new EngineError(
   'Timed out waiting for replies to earlier commands of the enclosing lease',
@@ -140,7 +141,7 @@ async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Ho
   const { clock, commands } = runtime
   const { target } = call
   if (hold.countFrozen && !needsReply(call, hold)) return
-  const ttlMs = hold.ttlToRequest(leaseMsOf(runtime, call))
+  const ttlMs = hold.deadline.ttlToRequest(leaseMsOf(runtime, call))
   // Send a hold count of at least 2. The store treats a count of 1 as a new acquire, and would grant the lock
   // again instead of reporting that it was lost.
   const count = hold.countFrozen ? Math.max(2, hold.count) : hold.count + 1
@@ -160,7 +161,7 @@ async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Ho
       hold.recordCount(count)
       hold.recordToken(tokenOf(reply))
       // ZooKeeper answers a re-entry from an earlier confirmation, which does not cover a sleep of the machine since.
-      if (delivery.firstSentAtMs < startedAtMs && hold.doubtful) return
+      if (delivery.firstSentAtMs < startedAtMs && hold.deadline.isDoubtful()) return
       hold.acknowledge({
         sentAtMs: delivery.firstSentAtMs,
         wallOffsetMs,

@@ -8,7 +8,7 @@ import { wrongLockTypeError } from '../../acquire/holders.js'
 import type { GroupMember } from '../member.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { waitedMsOf } from '../../waiting/reserver.js'
-import { wallOffset } from '../../hold/hold.js'
+import { wallOffset } from '../../hold/deadline.js'
 import { bindIf, endsWithProcess } from '../../targets/process-bound.js'
 
 /** The result of trying to acquire all members with one command. */

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { ManualClock } from '../../../../src/util/clock.js'
-import { Hold, wallOffset } from '../../../../src/lease/hold/hold.js'
+import { wallOffset } from '../../../../src/lease/hold/deadline.js'
+import { Hold } from '../../../../src/lease/hold/hold.js'
 
 const target = { type: 'read', name: 'catalogue', displayName: 'catalogue' } as const
 
@@ -27,29 +28,29 @@ function grant(ttlMs: number) {
 describe('a hold that must be confirmed by the server at least every trustMs', () => {
   test('needs no renewal if its lease is shorter than trustMs', () => {
     const { hold } = grant(5_000)
-    expect([hold.deadlineMs, hold.renewable]).toEqual([4_998, false])
+    expect([hold.deadline.atMs, hold.renewable]).toEqual([4_998, false])
   })
 
   test('limits its deadline to trustMs when the lease is longer, and moves the deadline forward with each confirmation', () => {
     const { clock, hold, confirm } = grant(60_000)
-    expect([hold.deadlineMs, hold.renewable]).toEqual([9_998, true])
+    expect([hold.deadline.atMs, hold.renewable]).toEqual([9_998, true])
     for (let at = 5_000; at < 50_000; at += 5_000) {
       clock.block(5_000)
-      confirm(hold.ttlToRequest(1))
-      expect(hold.deadlineMs).toBe(at + 9_998)
+      confirm(hold.deadline.ttlToRequest(1))
+      expect(hold.deadline.atMs).toBe(at + 9_998)
     }
   })
 
   test('requests only the remaining lease time in each renewal, and expires when the lease ends', () => {
     const { clock, hold, confirm } = grant(18_000)
     clock.block(5_000)
-    expect(hold.ttlToRequest(1)).toBe(12_998)
-    confirm(hold.ttlToRequest(1))
+    expect(hold.deadline.ttlToRequest(1)).toBe(12_998)
+    confirm(hold.deadline.ttlToRequest(1))
     clock.block(5_000)
-    expect(hold.ttlToRequest(1)).toBe(7_998)
-    confirm(hold.ttlToRequest(1))
-    expect(hold.deadlineMs).toBeGreaterThan(17_900)
-    expect(hold.deadlineMs).toBeLessThanOrEqual(17_998)
+    expect(hold.deadline.ttlToRequest(1)).toBe(7_998)
+    confirm(hold.deadline.ttlToRequest(1))
+    expect(hold.deadline.atMs).toBeGreaterThan(17_900)
+    expect(hold.deadline.atMs).toBeLessThanOrEqual(17_998)
     expect(hold.renewable).toBe(false)
     clock.block(8_000)
     expect(hold.held).toBe(false)
@@ -60,7 +61,7 @@ describe('a hold that must be confirmed by the server at least every trustMs', (
     clock.block(6_000)
     confirm(50_000)
     confirm(50_000, 3_000)
-    expect(hold.deadlineMs).toBe(15_998)
+    expect(hold.deadline.atMs).toBe(15_998)
   })
 
   test('expires after trustMs without an acknowledgement', () => {
