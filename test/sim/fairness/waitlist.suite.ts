@@ -21,7 +21,7 @@ const ANSWER_MS = 400
 const MAX_POLL_MS = 1_800
 
 const longestFreeMs = ({ grants }: Fleet) => Math.max(...grants.map(({ freeMs }) => freeMs))
-const isWaitlistCommand = (command: string) => / 1000 400 /.test(command)
+const isWaitlistCommand = (command: string) => / [15]000 400 /.test(command)
 const waitlistCommands = ({ commands }: Fleet) => commands.filter(isWaitlistCommand)
 
 async function storedWaiters({ process, redisClient, pool }: Member): Promise<string[]> {
@@ -272,6 +272,22 @@ export function waitlistSuite(spec: FleetSpec): void {
         expect(Math.max(...fleet.grants.map(({ waitedMs }) => waitedMs))).toBeLessThan(500)
       })
 
+      scenario('serves writers that have waited for a second before a later reader', async (fleet) => {
+        const { process, holdfast } = await fleet.add('reader')
+        // The reader would win every race.
+        process.link.latencyMs = 0.8
+        const writers = await fleet.addMany('w', 5)
+        const orderAtSecondRead = process.run(async () => {
+          const { read } = holdfast.readWriteLock(NAME)
+          await read.using(() => sleep(1_700))
+          return read.using(() => fleet.order)
+        })
+        // These writes are too short for the next writer to subscribe before it reserves.
+        const holdMs = spec.store === 'redis' ? 3 : 14
+        await Promise.all(writers.map((writer, i) => sleep(100 * (i + 1)).then(() => writer.call(holdMs))))
+        expect(await orderAtSecondRead).toBe('w1 w2 w3 w4 w5')
+      })
+
       if (spec.store === 'redis')
         scenario('lets readers in between writers with very short holds', async (fleet) => {
           const { process, holdfast } = await fleet.add('reader')
@@ -328,6 +344,37 @@ export function waitlistSuite(spec: FleetSpec): void {
       await release()
       await Promise.all(calls)
       expect(longestFreeMs(fleet)).toBeLessThan(MAX_FREE_MS)
+    })
+
+    scenario(
+      'leaves the first waiter asleep behind a long holder, also after a change of holder',
+      async (fleet) => {
+        const { release } = await fleet.hold()
+        const [successor, ...standbys] = (await fleet.addMany('w', 3)) as [Member, ...Member[]]
+        const held = successor.call(20_000)
+        await sleep(100)
+        const calls = await fleet.lineUp(standbys)
+        await release()
+        await sleep(3_000)
+        let messageCount = 0
+        fleet.server.losesMessage = () => ((messageCount += 1), false)
+        await sleep(15_000)
+        // Each message costs two writes. Another waiter may ask just before one of the first waiter's three polls.
+        expect(messageCount).toBeLessThanOrEqual(3)
+        await Promise.all([held, ...calls])
+      },
+    )
+
+    scenario('removes a dead waiter behind a long holder', async (fleet) => {
+      const { release } = await fleet.hold()
+      const dead = await fleet.add('dead')
+      await fleet.lineUpAndForget([dead])
+      dead.process.kill()
+      const calls = await fleet.lineUp([await fleet.add('w')])
+      await sleep(7_000)
+      await release()
+      await Promise.all(calls)
+      expect(longestFreeMs(fleet)).toBeLessThan(HAND_OVER_MS)
     })
 
     scenario('gives a lock and a fenced lock of one name and instance a place each', async (fleet) => {
