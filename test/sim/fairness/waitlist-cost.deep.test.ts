@@ -38,7 +38,7 @@ describe.each(['redis', 'postgres'] as const)('on %s, beside fdbc0f2f', (store) 
     expect(now.messages).toBeLessThanOrEqual(before.messages)
   })
 
-  // On PostgreSQL, long turns cost slightly more than that: see docs/design/waitlist.md.
+  // On PostgreSQL, long turns cost slightly more than that.
   test.each(
     store === 'redis'
       ? [
