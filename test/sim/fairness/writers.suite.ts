@@ -37,8 +37,8 @@ export function writersSuite(
       await read.using(() => sleep(1_700))
       return read.using(() => fleet.order)
     })
-    // These writes are too short for the next writer to subscribe before it reserves.
-    const holdMs = spec.store === 'redis' ? 3 : 14
+    // On PostgreSQL, these writes are too short for the next writer to subscribe before it reserves.
+    const holdMs = spec.store === 'redis' ? 3 : 12
     await Promise.all(writers.map((writer, i) => sleep(100 * (i + 1)).then(() => writer.call(holdMs))))
     expect(await orderAtSecondRead).toBe('w1 w2 w3 w4 w5')
   })
