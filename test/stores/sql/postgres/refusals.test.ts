@@ -1,5 +1,6 @@
+import pg from 'pg'
 import { expect, test } from 'vitest'
-import { connect } from '../../../../src/index.js'
+import { connect, createHoldfast } from '../../../../src/index.js'
 import { TrackedPromise } from '../../../contract/concurrency.js'
 import { collectWarnings } from '../../../contract/events.js'
 import { startForSuite } from '../../../contract/servers.js'
@@ -16,6 +17,22 @@ refusalsSuite(server, POSTGRES_CLIENTS.pg, {
   create: ['CREATE USER rotated SUPERUSER'],
   setPassword: (password) => `ALTER USER rotated PASSWORD '${password}'`,
   reason: /password authentication failed/,
+})
+
+test('a pause between logins does not delay the release of a permit that never expires', async () => {
+  const run = (text: string) => POSTGRES_CLIENTS.pg(server().url, text)
+  await run(`CREATE USER holder SUPERUSER PASSWORD '${PASSWORD}'`)
+  let refusalsLeft = 0
+  const password = () => (refusalsLeft-- > 0 ? 'wrong' : PASSWORD)
+  const { hostname: host, port } = new URL(server().url)
+  const pool = new pg.Pool({ host, port: Number(port), database: 'postgres', user: 'holder', password })
+  await using holdfast = createHoldfast(pool, { identity: false, commandTimeout: 25_000 })
+  const grant = await holdfast.semaphore('kept', { permits: 1 }).acquire()
+  // Their pauses would outlast commandTimeout.
+  refusalsLeft = 5
+  await run("SELECT pg_terminate_backend(pid, 30000) FROM pg_stat_activity WHERE usename = 'holder'")
+  expect(await grant.release()).toBe('released')
+  expect(refusalsLeft).toBeLessThan(0)
 })
 
 test('connect() rejects at once if PgBouncer refuses the password', async () => {
