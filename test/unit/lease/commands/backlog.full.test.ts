@@ -130,6 +130,16 @@ describe('beside a burst', () => {
     expect(waiter.value?.held).toBe(true)
   })
 
+  it('calls for other names do not wait behind a busy row', async () => {
+    const { burst, clock, runtime, server } = slowServer(100)
+    const readLock = new PlainLeaseLock(runtime, { type: 'read', name: 'x', displayName: 'x' }, true)
+    server.loses = (operation) => nameOf(operation) === 'x'
+    for (let i = 0; i < 300; i++) trackPromise(readLock.acquire())
+    const calls = burst(3)
+    await clock.advance(2 * STEP_MS)
+    expect(successes(calls)).toBe(3)
+  })
+
   it('a frozen cluster node does not hold up the others', async () => {
     const { burst, clock, engine, lock, server } = slowServer(100)
     Object.assign(engine, { serverOf: (name: string) => name.charAt(0) })
@@ -149,6 +159,15 @@ describe('short calls', () => {
     await clock.advance(6_000)
     burst(300, { waitTime: 5_000 })
     expect(sent('lock.acquire')).toBe(301)
+  })
+
+  it('are all sent at once right after a late reply, if the window had room', async () => {
+    const { burst, clock, occupy, sent } = slowServer(10)
+    occupy(0.2)
+    burst(2, { waitTime: 100 })
+    await clock.advance(3 * STEP_MS)
+    burst(300, { waitTime: 0 })
+    expect(sent('lock.acquire')).toBe(302)
   })
 
   it.for([500, 2_000])('with a waitTime of %i ms recover from tenfold overload', async (waitTime) => {
