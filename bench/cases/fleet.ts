@@ -169,6 +169,8 @@ while it holds the lock. Add \`--with-release\` to measure the latest release be
   flatters the rate and the median.
 - **Waits** are pooled over the rounds, each of which follows a lead-in of three quarters of its length. A caller that
   still waits at the end counts with its wait so far, so a p99 near the length of a round is a lower bound.
+- **Cold starts count.** Holdfast opens its connection for notifications at the first wait. With 50 processes on PostgreSQL,
+  the longest waits can be those that began while all of them were logging in.
 - **Settings.** redis-semaphore polls at its default of 10 ms, and \`@verrou/core\` every 20 ms instead of 250 ms. Shorter
   delays were not tried. The BLPOP queue and \`pg_advisory_lock\` show the limit: they renew nothing and write nothing to
   disk. The BLPOP queue is not a usable lock, because it never recovers from a crashed holder.

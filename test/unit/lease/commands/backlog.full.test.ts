@@ -66,6 +66,17 @@ describe('a burst of calls for free locks', () => {
     expect([successes(calls), sent('lock.acquire'), lease.held]).toEqual([2_000, 2_001, true])
   })
 
+  it('succeeds within its waitTime although its callbacks keep the server busy for longer', async () => {
+    const { clock, lock, server } = slowServer(500)
+    const query = () => new Promise<void>((resolve) => server.queue.push(resolve))
+    const work = () => Promise.all(Array.from({ length: 6 }, query))
+    const calls = Array.from({ length: 1_200 }, (_, i) =>
+      trackPromise(lock(`item:${i}`).using({ waitTime: 10_000 }, work)),
+    )
+    await clock.advance(25_000)
+    expect(successes(calls)).toBe(1_200)
+  })
+
   it('is no outage while the server answers earlier commands of any kind', async () => {
     const { burst, clock, occupy } = slowServer(100, { unavailableAfter: 0 })
     occupy(4)
