@@ -1,5 +1,5 @@
 import type { Clock } from '../../util/clock.js'
-import { Line, type Place } from './line.js'
+import { Line } from './line.js'
 
 /** The commands that one server has yet to answer. It tells a server that is behind from one that has stopped. */
 export class Backlog {
@@ -15,11 +15,11 @@ export class Backlog {
     this.urgent = new Line(clock, 'urgent')
   }
 
-  /** Adds a command to its line. It may pass those in the other line, except for its own name. */
-  join(place: Place): void {
-    const otherLine = place.line === this.patient ? this.urgent : this.patient
-    otherLine.flush(place.command.name)
-    place.line.join(place)
+  /** Returns whether a new command may be sent at once. It may pass those in the other line, except for its own name. */
+  admit(line: Line, name: string): boolean {
+    const otherLine = line === this.patient ? this.urgent : this.patient
+    otherLine.flush(name)
+    return line.hasRoomFor(name)
   }
 
   /** Returns the sequence number of a command that is being sent. */
