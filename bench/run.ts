@@ -3,14 +3,12 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { startRedis } from '../test/support/server.js'
 import { ensureDependencies } from '../tools/dependencies.mjs'
-import { CASES as PUBLISHED_CASES } from './cases/index.js'
-import { traffic } from './cases/traffic.js'
+import { CASES } from './cases/index.js'
 import { labelOf } from './contenders/index.mjs'
 import { formatTable, writePage } from './page/page.js'
 import { describeSetup, formatFile, saveResult } from './page/results.js'
 import type { BenchContext, Case, Workload } from './support/case.js'
 
-const CASES = [...PUBLISHED_CASES, traffic]
 const ROUNDS = 5
 const SLICE_MS = 500
 

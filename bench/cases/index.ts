@@ -10,6 +10,7 @@ import { latency } from './latency.js'
 import { permits } from './permits.js'
 import { sql } from './sql.js'
 import { sqlite } from './sqlite.js'
+import { traffic } from './traffic.js'
 import { zookeeper } from './zookeeper.js'
 
 /** In the order of docs/benchmarks.md. */
@@ -21,6 +22,7 @@ export const CASES: readonly Case[] = [
   permits,
   contention,
   fleet,
+  traffic,
   handOver,
   distant,
   held,
