@@ -1,24 +1,31 @@
-import { DEFAULT_MAX_POLL_MS } from './poll-schedule.js'
-
-/** Counts the callers of a queue by their explicit `pollInterval`, so that finding the shortest needs no search of the callers. */
+/**
+ * Counts the callers of a queue by their `pollInterval`, so that finding the shortest needs no search of the callers.
+ * An undefined interval stands for the default.
+ */
 export class PollIntervals {
-  readonly #callerCounts = new Map<number, number>()
+  readonly #callerCounts = new Map<number | undefined, number>()
 
   /** Returns true if no other caller has this interval. */
-  add(pollMs: number): boolean {
+  add(pollMs: number | undefined): boolean {
     const count = this.#callerCounts.get(pollMs) ?? 0
     this.#callerCounts.set(pollMs, count + 1)
     return count === 0
   }
 
-  remove(pollMs: number): void {
+  remove(pollMs: number | undefined): void {
     const count = this.#callerCounts.get(pollMs) ?? 0
     if (count > 1) this.#callerCounts.set(pollMs, count - 1)
     else this.#callerCounts.delete(pollMs)
   }
 
-  /** Returns undefined if no caller has set an interval. */
-  shortestMs(headPollMs: number = DEFAULT_MAX_POLL_MS): number | undefined {
-    return this.#callerCounts.size === 0 ? undefined : Math.min(headPollMs, ...this.#callerCounts.keys())
+  get includesDefault(): boolean {
+    return this.#callerCounts.has(undefined)
+  }
+
+  /** The shortest interval that a caller has set, or `Infinity`. */
+  get shortestMs(): number {
+    let shortestMs = Infinity
+    for (const pollMs of this.#callerCounts.keys()) shortestMs = Math.min(shortestMs, pollMs ?? Infinity)
+    return shortestMs
   }
 }

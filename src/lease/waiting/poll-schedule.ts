@@ -40,6 +40,8 @@ export interface RetryPlan {
 export interface PollOptions {
   /** The `pollInterval` option. */
   readonly pollMs: number | undefined
+  /** Whether the poll also serves a caller without that option. `pollMs` can then only shorten the delay. */
+  readonly includesDefault?: boolean
   /** The delays between polls, for lock types that publish no release notifications, such as spin locks. */
   readonly backoff?: BackoffDelays | undefined
   /** Brings a poll at the default interval forward to a whole second, so that the polls of many queues share a batch. */
@@ -131,8 +133,8 @@ export class PollSchedule {
       options.backoff,
     ))
     const { pollMs } = options
-    const maxIntervalMs =
-      this.#delayLimits.strictMax === true ? Math.min(maxDelayMs, pollMs ?? Infinity) : (pollMs ?? maxDelayMs)
+    const isCapped = this.#delayLimits.strictMax === true || options.includesDefault === true
+    const maxIntervalMs = isCapped ? Math.min(maxDelayMs, pollMs ?? Infinity) : (pollMs ?? maxDelayMs)
     const delayMs = Math.min(intervalMs, maxIntervalMs)
     let pollAtMs = startMs + delayMs
     if (options.aligned === true && delayMs === DEFAULT_MAX_POLL_MS) pollAtMs -= pollAtMs % ALIGNMENT_MS

@@ -97,6 +97,18 @@ it('a pollInterval applies until the last waiter that set it has left', async ()
   expect(await attemptsIn(2_000)).toBe(0)
 })
 
+it('a waiter keeps the default pollInterval behind one with a longer interval', async () => {
+  const fixture = runtimeFixture()
+  await lockInOtherProcess(fixture).acquire({ leaseTime: 600_000 })
+  for (const pollInterval of [60_000, undefined]) {
+    trackPromise(fixture.lock().acquire({ pollInterval }))
+    await fixture.clock.advance(1_000)
+  }
+  fixture.engine.requests.length = 0
+  await fixture.clock.advance(15_000)
+  expect(fixture.engine.requests).toHaveLength(3)
+})
+
 it('a timeout names the local caller that has just acquired the lock', async () => {
   const fixture = runtimeFixture()
   const lease = await lockInOtherProcess(fixture).acquire()
