@@ -1,5 +1,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
-import type { HoldfastEvents, WakeupEvent } from '../../src/index.js'
+import { vi } from 'vitest'
+import type { ExclusiveLock, HoldfastEvents, WakeupEvent } from '../../src/index.js'
+import { SingleLock } from '../../src/locks/single-lock.js'
 import { TrackedPromise } from './concurrency.js'
 import { addCleanup, type Environment } from './harness.js'
 
@@ -50,6 +52,25 @@ export async function untilAsleep(
 ): Promise<void> {
   await env.until(() => wakeups.some(({ cause }) => cause === 'resync'), 'the waiter has subscribed')
   await env.settled(attempt())
+}
+
+/** Returns {@link untilAsleep} for a waiter that may join a waitlist. Call it before the waiter subscribes. */
+export function followWaiter(
+  env: Pick<Environment, 'until' | 'settled'>,
+  wakeups: readonly WakeupEvent[],
+  lock: ExclusiveLock,
+): () => Promise<void> {
+  const engine = lock instanceof SingleLock ? lock.asMember.runtime.commands.engine : undefined
+  const subscriptions = engine && vi.spyOn(engine, 'subscribe').mock.results
+  return async () => {
+    await untilAsleep(env, wakeups, () => lock.tryAcquire())
+    // In a waitlist, the first resync is that of the waiter's own channel. The one for the releases follows.
+    const second = subscriptions?.[1]
+    if (second?.type !== 'return') return
+    await env.settled(second.value.live)
+    // The waiter's next attempt is sent during the first of these calls, and answered before the second.
+    await env.settled(lock.isLocked().then(() => lock.isLocked()))
+  }
 }
 
 /** Collects Holdfast's process warnings that mention a lock, until the test ends. */

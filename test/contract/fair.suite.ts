@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import type { FairLock, FairLockOptions, Lease } from '../../src/index.js'
-import { collectEvents, untilAsleep, startWaiting } from './events.js'
+import { collectEvents, followWaiter, startWaiting } from './events.js'
 import { eventLoopTurns, type TrackedPromise } from './concurrency.js'
 import { commonLockTests } from './common-lock.suite.js'
 import { lockHarness, type Depth, type Harness } from './harness.js'
@@ -261,8 +261,9 @@ function optionsAndInterop(harness: Harness): void {
         const [holder, waiting] = [await harness.env.holdfast(), await harness.env.holdfast()]
         const lease = await holder[one](name).acquire({ leaseTime: 600_000 })
         const wakeups = collectEvents('holdfast:wakeup', name)
+        const untilAsleep = followWaiter(harness.env, wakeups, waiting[other](name))
         const next = waiting[other](name).acquire()
-        await untilAsleep(harness.env, wakeups, () => waiting[other](name).tryAcquire())
+        await untilAsleep()
         await lease.release()
         expect((await harness.env.settled(next)).held).toBe(true)
         expect(wakeups.at(-1)?.cause).toBe('message')

@@ -1,7 +1,6 @@
-import { describe, expect, test, vi } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import type { ExclusiveLock, Holdfast, Lease, WakeupEvent } from '../../src/index.js'
-import { SingleLock } from '../../src/locks/single-lock.js'
-import { wakeupCauseIgnoringPolls, collectEvents, untilAsleep } from './events.js'
+import { wakeupCauseIgnoringPolls, collectEvents, followWaiter } from './events.js'
 import { eventLoopTurns, Gate, TrackedPromise } from './concurrency.js'
 import { SHORT_TTL_MS, lockOf, TRAITS, type LockHarness } from './harness.js'
 import { engineOf } from './latency-environment.js'
@@ -25,18 +24,11 @@ function isWokenByMessage({ harness, kind }: LockHarness): boolean {
  */
 async function untilWaiterSleeps(locks: LockHarness, wakeups: readonly WakeupEvent[], mine: ExclusiveLock) {
   const { harness, kind } = locks
-  const engine = mine instanceof SingleLock ? mine.asMember.runtime.commands.engine : undefined
-  const subscriptions = engine && vi.spyOn(engine, 'subscribe').mock.results
+  const untilAsleep = followWaiter(harness.env, wakeups, mine)
   if (kind === 'mutex' && !harness.sharedPoll)
     await harness.env.until(() => wakeups.length >= MUTEX_POLLS, 'the poll interval has grown')
-  if (isWokenByMessage(locks)) await untilAsleep(harness.env, wakeups, () => mine.tryAcquire())
+  if (isWokenByMessage(locks)) await untilAsleep()
   else await harness.env.until(() => wakeups.length > 0, 'the waiter has polled')
-  // In a waitlist, the first resync is that of the waiter's own channel. The one for the releases follows.
-  const second = subscriptions?.[1]
-  if (second?.type !== 'return' || !isWokenByMessage(locks)) return
-  await harness.env.settled(second.value.live)
-  // The waiter's next attempt is sent during the first of these calls, and answered before the second.
-  await harness.env.settled(mine.isLocked().then(() => mine.isLocked()))
 }
 
 /** Whether this lock type's waiters subscribe to release messages in this environment. */
