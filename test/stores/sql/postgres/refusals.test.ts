@@ -1,4 +1,5 @@
 import pg from 'pg'
+import postgres from 'postgres'
 import { expect, test } from 'vitest'
 import { connect, createHoldfast } from '../../../../src/index.js'
 import { TrackedPromise } from '../../../contract/concurrency.js'
@@ -33,6 +34,13 @@ test('a pause between logins does not delay the release of a permit that never e
   await run("SELECT pg_terminate_backend(pid, 30000) FROM pg_stat_activity WHERE usename = 'holder'")
   expect(await grant.release()).toBe('released')
   expect(refusalsLeft).toBeLessThan(0)
+})
+
+test('logs in with the password that a postgres.js instance has now', async () => {
+  const sql = postgres(server().url.replace(PASSWORD, 'outdated'))
+  await using holdfast = createHoldfast(sql)
+  Object.assign(sql.options, { pass: PASSWORD })
+  expect(await holdfast.lock('rotated').using((lease) => lease.held)).toBe(true)
 })
 
 test('connect() rejects at once if PgBouncer refuses the password', async () => {
