@@ -4,6 +4,7 @@ import { selectTests, survivorsOf } from '../../tools/mutate/selection.mjs'
 test.each([
   ['src/lease/hold/hold.ts:10-12', 'test/unit/lease/hold'],
   ['./src/holdfast.ts', 'test/unit'],
+  ['src/synchronizers/count-down-latch.ts', 'test/unit/synchronizers/**'],
   ['src/jobs/new-folder/file.ts:1:4-1:9', 'test/unit/jobs'],
 ])('%s is judged by %s and the contracts in memory, and with --all also by the faults', (target, folder) => {
   const nearest = [`${folder}/*.test.ts`, 'test/contract/memory.test.ts']

@@ -1,5 +1,5 @@
 // Chooses the tests for a mutation run, and the mutants for the next one.
-import { existsSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
 import { posix } from 'node:path'
 
 const FURTHER_TESTS = [
@@ -25,7 +25,7 @@ const UNSUITABLE_TESTS = [
  * @returns {{ include: string[], exclude: string[] }}
  */
 export function selectTests(targets, { all }) {
-  const nearestTests = new Set(targets.map((target) => `${unitFolderOf(target)}/*.test.ts`))
+  const nearestTests = new Set(targets.map(unitTestsOf))
   return {
     include: [...nearestTests, 'test/contract/memory.test.ts', ...(all ? FURTHER_TESTS : [])],
     exclude: UNSUITABLE_TESTS,
@@ -33,13 +33,14 @@ export function selectTests(targets, { all }) {
 }
 
 /**
- * Returns the folder of test/unit that mirrors the target's folder, or else its nearest parent.
+ * Returns the glob for the folder of test/unit that mirrors the target's folder, or else for its nearest parent.
  * @param {string} target
  */
-function unitFolderOf(target) {
+function unitTestsOf(target) {
   let folder = posix.join('test/unit', posix.relative('src', posix.dirname(target)))
   while (!existsSync(folder)) folder = posix.dirname(folder)
-  return folder
+  const hasOwnTests = readdirSync(folder).some((name) => name.endsWith('.test.ts'))
+  return hasOwnTests ? `${folder}/*.test.ts` : `${folder}/**/*.test.ts`
 }
 
 /**
