@@ -13,10 +13,7 @@ import { verify } from '../support/verify.mjs'
 const RELAY_DELAY_MS = 3
 const START_DELAY_MS = 30
 const DRAIN_TIMEOUT_MS = 30_000
-/**
- * Before a round is measured, the fleet runs for this fraction of its length, so that a backlog forms. Each round has new
- * clients, and on PostgreSQL they take seconds to open their connections for notifications.
- */
+/** Before a round is measured, the fleet runs for this fraction of its length, so that a backlog forms. */
 const LEAD_IN_FRACTION = 0.75
 
 const FAIR_LOCK: Contender = { ...LOCK, name: 'Holdfast fairLock', setting: 'fair' }
@@ -79,7 +76,8 @@ async function runRound(
   contender: Contender,
 ): Promise<RoundResult> {
   const sliceMs = bench.sliceMs * slices
-  await workers.open(processes, { contender, url })
+  await workers.open(processes, { contender, url, listens: true })
+  await workers.call(processes, 'contend', 'endWarmUp')
   const beginAt = Number(process.hrtime.bigint()) / 1e6 + START_DELAY_MS
   const from = beginAt + sliceMs * LEAD_IN_FRACTION
   const to = from + sliceMs
@@ -169,8 +167,7 @@ while it holds the lock. Add \`--with-release\` to measure the latest release be
   flatters the rate and the median.
 - **Waits** are pooled over the rounds, each of which follows a lead-in of three quarters of its length. A caller that
   still waits at the end counts with its wait so far, so a p99 near the length of a round is a lower bound.
-- **Cold starts count.** Holdfast opens its connection for notifications at the first wait. With 50 processes on PostgreSQL,
-  the longest waits can be those that began while all of them were logging in.
+- **Cold starts are left out.** Holdfast opens its connection for notifications before the lead-in.
 - **Settings.** redis-semaphore polls at its default of 10 ms, and \`@verrou/core\` every 20 ms instead of 250 ms. Shorter
   delays were not tried. The BLPOP queue and \`pg_advisory_lock\` show the limit: they renew nothing and write nothing to
   disk. The BLPOP queue is not a usable lock, because it never recovers from a crashed holder.

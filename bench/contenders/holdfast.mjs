@@ -1,3 +1,4 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { constantBackoff } from '../holdfast.mjs'
 import { becomesTrue, verify, verifyHolders } from '../support/verify.mjs'
 
@@ -39,6 +40,22 @@ async function verifyKey(send, name, { setting }, object) {
 }
 
 /**
+ * Opens the connection for notifications, and keeps it open by waiting for a latch.
+ * @param {import('../holdfast.mjs').CountDownLatch} latch
+ * @returns {Promise<() => Promise<unknown>>} the function that ends the wait
+ */
+async function listen(latch) {
+  let isListening = false
+  const onWakeup = ({ cause }) => (isListening ||= cause === 'resync')
+  subscribe('holdfast:wakeup', onWakeup)
+  await latch.trySetCount(1)
+  const wait = latch.wait()
+  verify(await becomesTrue(() => isListening), 'Holdfast should listen for notifications')
+  unsubscribe('holdfast:wakeup', onWakeup)
+  return () => Promise.all([wait, latch.countDown()])
+}
+
+/**
  * @param {import('./open.mjs').Context} context
  * @returns {Promise<import('./open.mjs').Locks>}
  */
@@ -58,6 +75,7 @@ export async function createLocks({ redis, send, url, label, setting, ttlMs }) {
       }
     },
     pair: setting === settings.using ? (name) => runUsing(name) : undefined,
+    listen: (name) => listen(holdfast.countDownLatch(name)),
     async verify(name) {
       const object = setting(holdfast, name, holders)
       const lease = await object.acquire(acquireOptions)

@@ -10,6 +10,7 @@ const MEAN_MS_BETWEEN_BLOCKS = 150
 const NEVER_NOTIFIED = new Int32Array(new SharedArrayBuffer(4))
 
 let contender
+let stopListening
 let holderCount = 0
 let openCount = 0
 
@@ -18,16 +19,22 @@ function now() {
   return Number(process.hrtime.bigint()) / 1e6
 }
 
-export async function open({ contender: label, url }) {
+export async function open({ contender: label, url, listens = false }) {
   contender = await openContender(label, url)
   // Warm up on a fresh lock name. The previously measured library may have left a Redis key of a different
   // type under the old name.
   const name = `bench:warm-up:${process.pid}:${++openCount}`
-  // Trigger lazy initialisation before the measurement: scripts, subscriptions and JIT compilation.
+  // Trigger lazy initialisation before the measurement: scripts and JIT compilation.
   for (let i = 0; i < 20; i++) {
     const release = await contender.acquire(name)
     await release()
   }
+  stopListening = listens ? await contender.listen?.(`${name}:listen`) : undefined
+}
+
+/** Ends the wait that `listens` started. Call it just before `run`, because an idle connection soon closes. */
+export async function endWarmUp() {
+  await stopListening?.()
 }
 
 export async function close() {
