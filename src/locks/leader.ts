@@ -46,7 +46,8 @@ export interface Leader {
    * `run` discards the callback's result or error, campaigns again, and reruns the callback.
    *
    * Once the `Holdfast` has reached its store, the campaign continues through any outage. It ends early only
-   * if `signal` aborts, a database refuses the login for a minute or, before the first term, `waitTime` elapses.
+   * if `signal` aborts, a database refuses the login for a minute, or `waitTime` elapses. `waitTime` limits each wait
+   * behind another leader, but it limits an outage only before the first term.
    * @throws the callback's error, or the errors of `campaign`
    * @throws ClosedError if `close()` is called while this process is not the leader
    * @example
