@@ -17,6 +17,8 @@ import { tabulate, type Metric, type Table } from '../support/table.js'
 import type { ContentionResult } from '../support/timeline.js'
 
 const CALLERS_PER_PROCESS = 16
+/** The processes share the grants, and their compilers share the cores, so more of them take longer to warm up. */
+const JIT_WARM_UP_MS_PER_PROCESS = 3_000
 
 const CONTENDERS: readonly Contender[] = [
   LOCK,
@@ -39,9 +41,10 @@ async function measure(bench: BenchContext, processes: number): Promise<Table> {
   await using workers = new Workers(processes)
   await using redisson = bench.isSelected(REDISSON) ? await startRedisson(server, processes) : undefined
   const options = { processes, callers: CALLERS_PER_PROCESS, locks: 1, sliceMs, holdMs: 0, pauseMs: 0 }
+  const jitWarmUpMs = processes * JIT_WARM_UP_MS_PER_PROCESS
   const all = await interleave(CONTENDERS, bench, (contender) => {
     const participants = contender === REDISSON && redisson !== undefined ? redisson : workers
-    return runContention({ server, participants }, contender, options)
+    return runContention({ server, participants, jitWarmUpMs }, contender, options)
   })
   const { columns, rows } = tabulate(all, [
     {

@@ -39,6 +39,7 @@ function now(): number {
 interface Environment {
   readonly server: RedisServer
   readonly participants: Participants
+  readonly jitWarmUpMs?: number
 }
 
 /** The contenders that have run the JIT warm-up in each pool. */
@@ -49,7 +50,7 @@ const warmContenders = new WeakMap<Participants, Set<Contender>>()
  * times faster during the first seconds.
  */
 async function warmUpJit(
-  { server, participants }: Environment,
+  { server, participants, jitWarmUpMs = JIT_WARM_UP_MS }: Environment,
   contender: Contender,
   { processes, callers }: ContentionOptions,
 ): Promise<void> {
@@ -60,7 +61,7 @@ async function warmUpJit(
   const beginAt = now() + START_DELAY_MS
   const timingOptions = {
     beginAt,
-    endAt: beginAt + JIT_WARM_UP_MS,
+    endAt: beginAt + jitWarmUpMs,
     holdMs: 0,
     pauseMs: 0,
     drainMs: DRAIN_TIMEOUT_MS,
