@@ -10,7 +10,7 @@ export const COST_COLUMNS = {
 }
 
 export const DEFAULT_LOAD = {
-  nodes: [1, 3, 6, 100],
+  nodes: [1, 6, 20, 100],
   locks: 1_000_000,
   pairs: 30_000,
   waiters: 10_000,
