@@ -88,6 +88,12 @@ if (unknownName !== undefined) {
   process.exit(2)
 }
 if (!ensureExtras()) process.exit(1)
+// The sources import a generated file, which a fresh clone lacks.
+const generated = await runNode(['tools/build/build-lua.mjs'])
+if (!generated.ok) {
+  console.error(generated.output.trimEnd())
+  process.exit(1)
+}
 const tally = new Tally()
 const names = Object.keys(checks).filter(
   (name) => requestedNames.length === 0 || requestedNames.includes(name) !== hasExceptFlag,
