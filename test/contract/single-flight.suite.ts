@@ -128,7 +128,8 @@ function sharing(harness: Harness): void {
     const holder = await holdElsewhere()
     const reply = new Gate()
     let checks = 0
-    const check = () => (++checks === 1 ? undefined : reply.opened.then(() => 'read before the invalidation'))
+    // A further wake-up causes a third check, which starts after the invalidation and finds nothing.
+    const check = () => (++checks === 2 ? reply.opened.then(() => 'read before the invalidation') : undefined)
     const early = call({ check })
     await env.until(() => checks === 2, 'the check without the lock has started')
     const late = await startWaiting(env, name, () => call({}, () => 'fresh'))
