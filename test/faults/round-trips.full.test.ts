@@ -69,10 +69,11 @@ describe.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])('with $name', (variant)
     const woken = fixture.record('holdfast:wakeup')
     const waits = fixture.record('holdfast:acquire:wait')
 
-    // Warm up: open the subscriber connection and cache the scripts.
+    // Warm up: open the subscriber connection, and cache the scripts and the holder's presence record.
     const warm = await holder.lock('warm').acquire()
     const warming = holdfast.lock('warm').using(() => undefined)
-    await eventually(() => woken.some(({ cause }) => cause === 'resync'), 'the subscriber is connected')
+    await eventually(() => proxy.count('SUBSCRIBE') === 2, 'the waiter has subscribed')
+    await eventually(() => proxy.count('GET') === 1, 'the waiter has looked up the holder')
     await warm.release()
     await warming
     const held = await holder.lock(NAME).acquire()
