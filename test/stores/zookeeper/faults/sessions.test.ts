@@ -82,6 +82,7 @@ test('fault 130: a session stays alive while it only receives watch events', asy
     await other.delete(path)
     await sleep(30)
   }
+  await session.sync('/')
   expect(events).toEqual(paths)
   expect((await other.getData('/quiet')).stat.ephemeralOwner).toBe(session.id)
 })
