@@ -81,7 +81,10 @@ export function onTerminal(url: string, script: string, shell = 'bash'): Running
   return startInNewSession('script', ['-qefc', `${shell} -c ${quoted}`, '/dev/null'], url)
 }
 
-/** Starts any program in its own session, with `HOLDFAST_URL` set. */
+/**
+ * Starts any program in its own session, with `HOLDFAST_URL` set. Start only a few at once: Linux's autogroup
+ * scheduling gives each session as much processor time as all test workers and their servers together.
+ */
 export function startInNewSession(file: string, args: readonly string[], url: string): RunningProcess {
   // Use a new session, or the child would inherit the test runner's terminal.
   const child = spawn(file, args, {

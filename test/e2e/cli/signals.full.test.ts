@@ -112,23 +112,22 @@ describe.for([
         documented(state, effect, asPid1),
       )
       expect([...exits, ...ignored, ...stops]).toHaveLength(ALL.length)
-      await Promise.all(
-        exits.map(async (last) => {
-          const running = await inState(state, asPid1)
-          const pid = holdfastIn(running)
-          for (const signal of ignored) await deliver(pid, signal)
-          for (const signal of stops) {
-            process.kill(pid, signal)
-            await eventually(() => /^State:\s+T/m.test(statusOf(pid)), 'holdfast is stopped')
-            await deliver(pid, 'SIGCONT')
-          }
-          process.kill(pid, last)
-          const { code, err } = await running.ended
-          expect(code).toBe(128 + constants.signals[last])
-          expect(err).not.toMatch(/debugger|inspector/i)
-          expect(err.includes('under an init')).toBe(asPid1)
-        }),
-      )
+      // One at a time, or these sessions would starve the other test files: see `startInNewSession`.
+      for (const last of exits) {
+        const running = await inState(state, asPid1)
+        const pid = holdfastIn(running)
+        for (const signal of ignored) await deliver(pid, signal)
+        for (const signal of stops) {
+          process.kill(pid, signal)
+          await eventually(() => /^State:\s+T/m.test(statusOf(pid)), 'holdfast is stopped')
+          await deliver(pid, 'SIGCONT')
+        }
+        process.kill(pid, last)
+        const { code, err } = await running.ended
+        expect(code).toBe(128 + constants.signals[last])
+        expect(err).not.toMatch(/debugger|inspector/i)
+        expect(err.includes('under an init')).toBe(asPid1)
+      }
     },
   )
 
