@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { constantBackoff, exponentialBackoff, type BackoffPolicy } from '../../src/index.js'
-import { collectEvents } from './events.js'
+import { collectEvents, untilAsleep } from './events.js'
 import { eventLoopTurns, TrackedPromise } from './concurrency.js'
 import { commonLockTests } from './common-lock.suite.js'
 import { lockHarness, type Depth, type Harness } from './harness.js'
@@ -62,19 +62,33 @@ function noPubSub(harness: Harness): void {
     return [...info.matchAll(calls)].map(([, ...rest]) => rest)
   }
 
-  harness.timed(
-    "a plain lock's waiter gets no message when a spin lock of the same name is released, and detects the release by polling",
-    async () => {
+  // A shared poll reads the row, so it needs no message from the holder.
+  if (harness.sharedPoll)
+    test("the shared poll wakes a plain lock's waiter when a spin lock of the same name is released", async () => {
       const name = harness.uniqueName()
       const lease = await (await harness.env.holdfast()).spinLock(name).acquire()
       const wakeups = collectEvents('holdfast:wakeup', name)
-      const waiter = (await harness.env.holdfast()).lock(name).acquire({ pollInterval: 20 })
-      await harness.env.advance(50)
+      const lock = (await harness.env.holdfast()).lock(name)
+      const waiter = lock.acquire({ pollInterval: 60_000 })
+      await untilAsleep(harness.env, wakeups, () => lock.tryAcquire())
       await lease.release()
       expect((await harness.env.settled(waiter)).held).toBe(true)
-      expect(wakeups.map(({ cause }) => cause)).not.toContain('message')
-    },
-  )
+      expect(wakeups.at(-1)?.cause).toBe('message')
+    })
+  else
+    harness.timed(
+      "a plain lock's waiter gets no message when a spin lock of the same name is released, and detects the release by polling",
+      async () => {
+        const name = harness.uniqueName()
+        const lease = await (await harness.env.holdfast()).spinLock(name).acquire()
+        const wakeups = collectEvents('holdfast:wakeup', name)
+        const waiter = (await harness.env.holdfast()).lock(name).acquire({ pollInterval: 20 })
+        await harness.env.advance(50)
+        await lease.release()
+        expect((await harness.env.settled(waiter)).held).toBe(true)
+        expect(wakeups.map(({ cause }) => cause)).not.toContain('message')
+      },
+    )
 }
 
 /** Tests the delays between attempts. */
