@@ -35,7 +35,8 @@ export function batchesOn(brand: DatabaseProfile): void {
     const statements = async (work: () => Promise<unknown>) => {
       const before = cable.sent.length
       await work()
-      return cable.sent.length - before
+      // The sweeper starts at a random time.
+      return cable.sent.slice(before).filter((text) => !text.includes('ORDER BY id LIMIT')).length
     }
     return { cable, holdfast, engine, statements }
   }
