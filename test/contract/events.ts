@@ -61,13 +61,14 @@ export function followWaiter(
   lock: ExclusiveLock,
 ): () => Promise<void> {
   const engine = lock instanceof SingleLock ? lock.asMember.runtime.commands.engine : undefined
-  const subscriptions = engine && vi.spyOn(engine, 'subscribe').mock.results
+  const subscriptions = engine && vi.spyOn(engine, 'subscribe').mock
   return async () => {
     await untilAsleep(env, wakeups, () => lock.tryAcquire())
     // In a waitlist, the first resync is that of the waiter's own channel. The one for the releases follows.
-    const second = subscriptions?.[1]
-    if (second?.type !== 'return') return
-    await env.settled(second.value.live)
+    if (subscriptions?.calls[0]?.[0].waiter === undefined) return
+    await env.until(() => subscriptions.calls.length > 1, 'the waiter subscribes to the releases')
+    for (const result of subscriptions.results)
+      if (result.type === 'return') await env.settled(result.value.live)
     // The waiter's next attempt is sent during the first of these calls, and answered before the second.
     await env.settled(lock.isLocked().then(() => lock.isLocked()))
   }

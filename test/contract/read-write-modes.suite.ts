@@ -77,6 +77,14 @@ export function readWriteModes(harness: Harness): void {
             [`${writing.owner}:write`]: 1,
             [writing.owner]: 1,
           })
+          if (harness.sharedPoll) {
+            // The nested read has changed the row, which causes attempts that must not find the write released.
+            await harness.env.until(
+              () => wakeups.some(({ cause }) => cause === 'message'),
+              'the poll has run',
+            )
+            expect(await other.read.tryAcquire()).toBeNull()
+          }
           wakeups.length = 0
           expect(await writing.release()).toBe('released')
           expect(reading.held).toBe(true)

@@ -1,9 +1,9 @@
 /** Checks that the manual commands in docs/stuck.md free a lock and wake its next waiter. */
 import { readFileSync } from 'node:fs'
-import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { Redis } from 'ioredis'
 import { expect, test } from 'vitest'
-import { Holdfast, type WakeupEvent } from '../../../src/index.js'
+import { Holdfast, ManualClock, type ExclusiveLock } from '../../../src/index.js'
+import { collectEvents, followWaiter } from '../../contract/events.js'
 import { eventually } from '../../support/eventually.js'
 import { startRedis } from '../../support/server.js'
 
@@ -20,12 +20,7 @@ function commandsAfter(marker: string): readonly (readonly string[])[] {
   )
 }
 
-type Kind = (holdfast: Holdfast) => MutexLike
-
-interface MutexLike {
-  acquire(): Promise<{ readonly owner: string; release(): Promise<unknown> }>
-  isLocked(): Promise<boolean>
-}
+type Kind = (holdfast: Holdfast) => ExclusiveLock
 
 /**
  * Starts a holder and a waiter for `orders:42`, runs the manual commands, and asserts that a message woke the
@@ -37,25 +32,19 @@ async function expectManualRelease(
 ): Promise<void> {
   await using server = await startRedis()
   const [admin, one, two] = [new Redis(server.url), new Redis(server.url), new Redis(server.url)]
-  const [holder, waiter] = [new Holdfast(one), new Holdfast(two)]
-  const causes: string[] = []
-  const recordCause = (message: unknown): void => void causes.push((message as WakeupEvent).cause)
-  subscribe('holdfast:wakeup', recordCause)
+  // The waiter's time stands still, because a poll between two commands would find the lock free.
+  const [holder, waiter] = [new Holdfast(one), new Holdfast(two, { clock: new ManualClock() })]
+  const wakeups = collectEvents('holdfast:wakeup', 'orders:42')
   try {
     const { owner } = await of(holder).acquire()
-    const next = of(waiter).acquire()
-    // A waiter first subscribes to its own channel of the waitlist, and only then to the releases.
-    const isOwnChannel = (channel: unknown) => /\}:[0-9a-f]{16}$/.test(String(channel))
-    const hearsReleases = async () => !(await admin.pubsub('CHANNELS')).every(isOwnChannel)
-    await eventually(hearsReleases, 'the waiter has subscribed')
-    // It then retries once. That retry is sent during the first of these calls, and answered before the second.
-    await of(waiter).isLocked()
-    await of(waiter).isLocked()
+    const lock = of(waiter)
+    const untilAsleep = followWaiter({ until: eventually, settled: (promise) => promise }, wakeups, lock)
+    const next = lock.acquire()
+    await untilAsleep()
     await type(admin, owner)
     await (await next).release()
-    expect(causes.at(-1)).toBe('message')
+    expect(wakeups.at(-1)?.cause).toBe('message')
   } finally {
-    unsubscribe('holdfast:wakeup', recordCause)
     await Promise.all([holder.close({ drain: 0 }), waiter.close({ drain: 0 })])
     for (const client of [admin, one, two]) client.disconnect()
   }

@@ -113,8 +113,9 @@ async function expectReplacement(waiting: WaitCase): Promise<void> {
       () => woken.slice(before).some(({ cause }) => cause === 'resync'),
       'the waiter subscribes',
     )
-    // Let the attempt that follows the subscription fail.
+    // Let the attempt that follows the subscription fail. If this process pauses meanwhile, so does its proxy.
     await new Promise((resolve) => setTimeout(resolve, 200))
+    await waiter.lock('through the proxy').isLocked()
     await end()
     await waited
     return woken.at(-1)?.cause === 'message'

@@ -2,9 +2,10 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import type { WakeNotification } from '../../../../src/engine/engine.js'
 import { channelOf } from '../../../../src/stores/sql/dialects/names.js'
+import { followWaiter } from '../../../contract/events.js'
 import { recordEvents } from '../../../faults/databases/events.js'
 import { openFixture, POSTGRES, type DatabaseFixture } from '../../../faults/databases/fixture.js'
 import { eventually } from '../../../support/eventually.js'
@@ -105,16 +106,25 @@ test('S7: notifications wake a waiter again after a server restart', async () =>
   const lease = await fixture.holdfast().lock('S7').acquire()
   const wakeups = recordEvents('holdfast:wakeup')
   const causes = () => wakeups.map(({ cause }) => cause)
-  const resyncs = () => causes().filter((cause) => cause === 'resync').length
-  const lock = fixture.holdfast().lock('S7')
+  const { holdfast, engine } = fixture.engine()
+  let resyncs = 0
+  const subscribe = engine.subscribe.bind(engine)
+  vi.spyOn(engine, 'subscribe').mockImplementation((topic, listener) =>
+    subscribe(topic, (notification) => {
+      if (notification === 'resync') resyncs += 1
+      listener(notification)
+    }),
+  )
+  const { settledResults: replies } = vi.spyOn(engine, 'execute').mock
+  const lock = holdfast.lock('S7')
+  const untilAsleep = followWaiter({ until: eventually, settled: (promise) => promise }, wakeups, lock)
   const waiting = lock.acquire()
-  await eventually(() => resyncs() > 0, 'the subscription is live')
-  const before = resyncs()
+  await untilAsleep()
   await fixture.server.restart()
   await fixture.reconnect()
-  await eventually(() => resyncs() > before, 'the waiter has resubscribed')
-  // This queues behind the attempt that the resync has started, which would otherwise find the lock free.
-  await lock.tryAcquire()
+  await eventually(() => resyncs === 2, 'the waiter has resubscribed to its own channel and to the releases')
+  // The attempts that follow would otherwise find the lock free.
+  await eventually(() => replies.every(({ type }) => type !== 'incomplete'), 'the attempts have ended')
   await lease.release()
   await (await waiting).release()
   expect(causes().at(-1)).toBe('message')
