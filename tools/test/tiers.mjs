@@ -99,14 +99,22 @@ async function runGateLanes(stores) {
 
 async function runDeepLanes(stores) {
   const { node24, servers, hasReleases } = await prepareLanes(stores)
+  // These start programs in sessions of their own. Linux shares processor time by session, so they would starve the
+  // databases' tests on real time.
+  await runVitestLanes('the CLI and the package', [
+    { workers: 2, runs: [{ args: [...projectFlags(['cli']), DEEP_FILTER], env: node24 }] },
+    {
+      workers: 1,
+      runs: [{ args: [...projectFlags(['package']), DEEP_FILTER], env: await provideRuntimes() }],
+    },
+  ])
   await runInLanes('deep run', {
-    library: [{ args: [...projectFlags(['holdfast', 'cli', 'releases']), DEEP_FILTER], env: node24 }],
+    library: [{ args: [...projectFlags(['holdfast', 'releases']), DEEP_FILTER], env: node24 }],
     servers: [
       { ...servers, args: [...servers.args, DEEP_FILTER] },
       hasReleases ? { args: projectFlags(['all-releases']), env: node24 } : undefined,
     ],
     programs: [
-      { args: [...projectFlags(['package']), DEEP_FILTER], env: await provideRuntimes() },
       await provideInteropRun(REDISSON_VERSIONS.slice(0, 1)),
       {
         args: [...projectFlags(['sqlite']), FULL_FILTER, DEEP_FILTER],
