@@ -36,18 +36,17 @@ export function innodbFaults(profile: DatabaseProfile): void {
     test('S14: 12 instances acquiring and releasing one lock cause no deadlock', async () => {
       const before = await fixture.queryNumber(profile.deadlocksQuery)
       const ended = performance.now() + 3_000
+      let count = 0
       const turns = Array.from({ length: 12 }, async () => {
         const lock = fixture.holdfast().lock('S14')
-        let count = 0
-        while (performance.now() < ended) {
+        // A slow machine takes longer, instead of testing too few grants.
+        while (performance.now() < ended || count < 50) {
           const lease = await lock.tryAcquire()
           if (lease !== null) count++
           await lease?.release()
         }
-        return count
       })
-      const counts = await Promise.all(turns)
-      expect(counts.reduce((sum, count) => sum + count)).toBeGreaterThan(12)
+      await Promise.all(turns)
       expect(await fixture.queryNumber(profile.deadlocksQuery)).toBe(before)
     })
 
