@@ -6,20 +6,6 @@ import { LATEST_RELEASE } from '../../../tools/test/release.mjs'
  * belong in exceptions.ts.
  */
 export const EDITS: Readonly<Record<string, readonly (readonly [from: string, to: string])[]>> = {
-  // As in today's simulator, a process stays itself in the async context in which the library was loaded.
-  'd53ebd30 sim/core/builtins.ts': [
-    [
-      'const realPid',
-      `wrap(AsyncResource.prototype, 'runInAsyncScope', {
-        apply: (run, resource, [work, self, ...args]) => {
-          const caller = currentProcess()
-          const call = () => work.apply(self, args)
-          return run.call(resource, () => (caller && !currentProcess() ? caller.run(call) : call()))
-        },
-      })
-      const realPid`,
-    ],
-  ],
   [`${LATEST_RELEASE} contract/zookeeper-contracts.ts`]: [
     ["time: 'real',", "time: 'real', timedTests: false,"],
   ],
