@@ -14,7 +14,7 @@ let maxReaders = 0
 const redis = new Redis(url)
 const holdfast = createHoldfast(redis)
 // The readers and the writer of a process share one lock object, so that neither side starves the other.
-const { read, write } = holdfast.readWriteLock('prices')
+const { read, write } = holdfast.readWriteLock('lock:prices')
 
 async function handleRequests(requestCount: number): Promise<number> {
   const handleRequest = async (): Promise<void> => {

@@ -31,7 +31,7 @@ async function startServer(): Promise<{ url: string; close(): Promise<void> }> {
   const holdfast = await connect(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379')
   const server = createServer((request, response) => {
     const [, id = '', action] = (request.url ?? '').split('/')
-    const chat = holdfast.lock(`chat:${id}`)
+    const chat = holdfast.lock(`lock:chat:${id}`)
     void (action === 'stop' ? chat.requestRelease() : answer(chat, response)).then(
       () => response.end(),
       () => response.destroy(),

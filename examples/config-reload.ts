@@ -36,7 +36,7 @@ async function startService(name: string) {
 
   const auditWatch = holdfast.watch(KEY, {
     interval: 100,
-    under: holdfast.lock('config:limits:audit'),
+    under: holdfast.lock('lock:config:limits:audit'),
     onChange: async ({ key }) => void log.push(`${key} = ${String(await redis.get(key))}`),
     onExpire: ({ key }) => log.push(`${key} has expired`),
   })

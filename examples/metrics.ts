@@ -16,15 +16,18 @@ const server = createServer((request, response) => {
   exporter.getMetricsRequestHandler(request, response)
 })
 const provider = new MeterProvider({ readers: [exporter] })
-// Label `orders:42` as `orders`, to keep the label cardinality low.
-observeLocks({ meter: provider.getMeter('holdfast'), names: (name) => name.split(':')[0] })
+// Label `lock:orders:42` as `orders`, to keep the label cardinality low.
+observeLocks({
+  meter: provider.getMeter('holdfast'),
+  names: (name) => name.replace(/^lock:/, '').split(':')[0],
+})
 
 const redis = new Redis(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379')
 const holdfast = createHoldfast(redis)
 
 try {
   await once(server.listen(0, '127.0.0.1'), 'listening')
-  await Promise.all([1, 2, 3, 4, 5].map(() => holdfast.lock('orders:42').using(() => sleep(20))))
+  await Promise.all([1, 2, 3, 4, 5].map(() => holdfast.lock('lock:orders:42').using(() => sleep(20))))
 
   const { port } = server.address() as AddressInfo
   const metricsText = await (await fetch(`http://127.0.0.1:${String(port)}/metrics`)).text()

@@ -26,7 +26,7 @@ interface Job {
 }
 
 async function print({ desk, title, pages, signal }: Job): Promise<string> {
-  const printerLock = desks[desk]?.holdfast.fairLock('printer:first-floor')
+  const printerLock = desks[desk]?.holdfast.fairLock('lock:printer:first-floor')
   if (printerLock === undefined) throw new Error('No such desk')
   try {
     return await printerLock.using({ signal }, async () => {

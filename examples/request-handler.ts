@@ -25,7 +25,7 @@ async function pay(request: IncomingMessage, response: ServerResponse): Promise<
   })
   try {
     await holdfast
-      .lock('payment:order-42')
+      .lock('lock:payment:order-42')
       .using({ waitTime: 300, signal: disconnectController.signal }, () => sleep(500))
     response.writeHead(200).end('paid')
   } catch (error) {

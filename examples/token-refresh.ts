@@ -35,7 +35,7 @@ async function refreshAndSave(): Promise<string> {
 }
 
 function getAccessToken(): Promise<string> {
-  return holdfast.singleFlight(account, { check: loadIfFresh, waitTime: 10_000 }, refreshAndSave)
+  return holdfast.singleFlight(`lock:${account}`, { check: loadIfFresh, waitTime: 10_000 }, refreshAndSave)
 }
 
 try {

@@ -12,7 +12,7 @@ const holdfast = createHoldfast(pool)
 async function transfer(amount: number, pauseMs: number): Promise<'done' | 'refused'> {
   const client = await pool.connect()
   try {
-    await holdfast.lock('accounts').using({ leaseTime: 1_000 }, async (lease) => {
+    await holdfast.lock('lock:accounts').using({ leaseTime: 1_000 }, async (lease) => {
       const { rows } = await client.query<{ name: string; balance: number }>('SELECT * FROM example_accounts')
       const [annaBalance = 0, bertBalance = 0] = ['anna', 'bert'].map(
         (account) => rows.find(({ name }) => name === account)?.balance,

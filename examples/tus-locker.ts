@@ -19,7 +19,7 @@ function createLocker(holdfast: Holdfast): Locker {
       return {
         async lock(signal, cancel) {
           lease = await holdfast
-            .lock(`upload:${id}`)
+            .lock(`lock:upload:${id}`)
             .tryAcquire({ requestRelease: true, waitTime: 30_000, signal })
           // tus responds with the status and body of the error.
           if (lease === null) throw Object.assign(new Error('The upload is locked'), ERRORS.ERR_LOCK_TIMEOUT)

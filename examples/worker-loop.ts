@@ -20,7 +20,7 @@ let finishedCount = 0
 async function runWorker(): Promise<void> {
   for (let job = jobs.shift(); job !== undefined; job = jobs.shift()) {
     const { customer } = job
-    await holdfast.lock(`jobs:${customer}`).using(async () => {
+    await holdfast.lock(`lock:jobs:${customer}`).using(async () => {
       if (busyCustomers.has(customer)) throw new Error(`Two jobs of ${customer} at once`)
       busyCustomers.add(customer)
       await sleep(20)

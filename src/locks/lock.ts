@@ -148,7 +148,7 @@ interface LockAdditions {
    * @throws UnavailableError, WrongTypeError, ClosedError
    * @example
    * ```ts
-   * await holdfast.lock('chat:42').requestRelease()
+   * await holdfast.lock('lock:chat:42').requestRelease()
    * ```
    */
   requestRelease(): Promise<void>

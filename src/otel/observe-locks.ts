@@ -17,7 +17,7 @@ export interface ObserveOptions {
   readonly tracer?: Tracer | false | undefined
   /**
    * Whether metrics and spans include lock names. Each name creates its own series, so use `true` only with
-   * few names. A function maps a name to a label (`orders:42` to `orders`), or to undefined for none.
+   * few names. A function maps a name to a label (`lock:orders:42` to `orders`), or to undefined for none.
    * @defaultValue `false`
    */
   readonly names?: boolean | ((name: string) => string | undefined) | undefined
@@ -36,9 +36,9 @@ const OPTION_NAMES: ReadonlySet<string> = new Set<keyof ObserveOptions>(['meter'
  * ```ts
  * import { observeLocks } from 'holdfast/otel'
  *
- * // Label `orders:42` as `orders`, to keep the number of series small.
- * const stop = observeLocks({ names: (name) => name.split(':')[0] })
- * await holdfast.lock('orders:42').using(() => doWork())
+ * // Label `lock:orders:42` as `orders`, to keep the number of series small.
+ * const stop = observeLocks({ names: (name) => name.replace(/^lock:/, '').split(':')[0] })
+ * await holdfast.lock('lock:orders:42').using(() => doWork())
  * stop()
  * ```
  */

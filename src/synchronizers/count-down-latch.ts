@@ -37,7 +37,7 @@ export interface CountDownLatch {
    * @throws UnavailableError, WrongTypeError, ClosedError
    * @example
    * ```ts
-   * await holdfast.countDownLatch('import:42').trySetCount(3, { ttl: 600_000 })
+   * await holdfast.countDownLatch('latch:import:42').trySetCount(3, { ttl: 600_000 })
    * ```
    */
   trySetCount(count: number, options?: TrySetOptions): Promise<boolean>
@@ -50,7 +50,7 @@ export interface CountDownLatch {
    * @example
    * ```ts
    * await doWork()
-   * await holdfast.countDownLatch('import:42').countDown()
+   * await holdfast.countDownLatch('latch:import:42').countDown()
    * ```
    */
   countDown(): Promise<number>
@@ -65,7 +65,7 @@ export interface CountDownLatch {
    * @throws UnavailableError, WrongTypeError, ClosedError, or the reason of an aborted `signal`
    * @example
    * ```ts
-   * await holdfast.countDownLatch('import:42').wait({ waitTime: 60_000 })
+   * await holdfast.countDownLatch('latch:import:42').wait({ waitTime: 60_000 })
    * ```
    */
   wait(options?: WaitOptions): Promise<void>
@@ -74,7 +74,7 @@ export interface CountDownLatch {
    * @throws UnavailableError, WrongTypeError, ClosedError, or the reason of an aborted `signal`
    * @example
    * ```ts
-   * if (await holdfast.countDownLatch('import:42').tryWait()) await buildReport()
+   * if (await holdfast.countDownLatch('latch:import:42').tryWait()) await buildReport()
    * ```
    */
   tryWait(options?: WaitOptions): Promise<boolean>

@@ -46,14 +46,14 @@ function addListCommands(holdfast: Command): void {
   addSimpleCommand(holdfast, {
     usage: 'ls [pattern]',
     description: 'list held locks, optionally matching a glob',
-    example: "ls 'orders:*'",
+    example: "ls 'lock:orders:*'",
     exits: { 0: 'success, even if no lock is held' },
     load: async () => (await import('../commands/inspect.js')).list,
   })
   addSimpleCommand(holdfast, {
     usage: 'top [pattern]',
     description: 'show a live table of held locks; q quits',
-    example: "top 'orders:*' -d 5",
+    example: "top 'lock:orders:*' -d 5",
     exits: { 0: 'stopped with the q key', ...INTERRUPTED_EXIT },
     load: async () => (await import('../commands/top.js')).top,
   }).option('-d, --interval <duration>', 'refresh interval, e.g. 2 or 500ms', parseSeconds, 1)
@@ -63,7 +63,7 @@ function addLockCommands(holdfast: Command): void {
   addSimpleCommand(holdfast, {
     usage: 'show <name>',
     description: "show a lock's holders and waiters",
-    example: 'show orders:42',
+    example: 'show lock:orders:42',
     exits: { 0: 'the lock is held', 1: 'the lock is free', ...UNAVAILABLE_EXIT },
     load: async () => (await import('../commands/inspect.js')).show,
   })
@@ -79,7 +79,7 @@ function addLockCommands(holdfast: Command): void {
   addSimpleCommand(holdfast, {
     usage: 'free <name>',
     description: 'force the release of a lock',
-    example: 'free orders:42',
+    example: 'free lock:orders:42',
     exits: {
       0: 'the lock was released',
       1: 'the lock is not held, you declined, or the holder changed',

@@ -9,7 +9,7 @@ import type { DetachOptions } from './detach.js'
  * @category Hold a lock
  * @example
  * ```ts
- * await using lease = await holdfast.lock('orders').acquire()
+ * await using lease = await holdfast.lock('lock:orders').acquire()
  * await fetch('https://api.example/orders/sync', { method: 'POST', signal: lease.signal })
  * ```
  */
@@ -35,7 +35,7 @@ export interface Lease extends AsyncDisposable, AddedMethods<LeaseAdditions> {
    * @throws NotHeldError if the lease was released
    * @example
    * ```ts
-   * await holdfast.lock('orders').using(async (lease) => {
+   * await holdfast.lock('lock:orders').using(async (lease) => {
    *   for (const id of [1, 2, 3]) {
    *     lease.assertHeld()
    *     await fetch(`https://api.example/orders/${id}/ship`, { method: 'POST' })
@@ -64,7 +64,7 @@ export interface Lease extends AsyncDisposable, AddedMethods<LeaseAdditions> {
    * throws
    * @example
    * ```ts
-   * const lock = holdfast.lock('orders')
+   * const lock = holdfast.lock('lock:orders')
    * await using lease = await lock.acquire()
    * await lease.run(() => lock.using((inner) => console.log(inner.holdCount))) // 2
    * ```
@@ -75,7 +75,7 @@ export interface Lease extends AsyncDisposable, AddedMethods<LeaseAdditions> {
    * that another owner holds. The method is bound, so it can be passed on: `work.finally(lease.release)`.
    * @example
    * ```ts
-   * const lease = await holdfast.lock('orders').acquire()
+   * const lease = await holdfast.lock('lock:orders').acquire()
    * try {
    *   await fetch('https://api.example/orders/sync', { method: 'POST', signal: lease.signal })
    * } finally {
@@ -94,7 +94,7 @@ interface LeaseAdditions {
    * waiting. It never aborts unless the lease was acquired with `requestRelease` or `preemptible`.
    * @example
    * ```ts
-   * await holdfast.lock('chat:42').using({ requestRelease: true }, (lease) =>
+   * await holdfast.lock('lock:chat:42').using({ requestRelease: true }, (lease) =>
    *   doWork(AbortSignal.any([lease.signal, lease.releaseRequested])),
    * )
    * ```
@@ -133,7 +133,7 @@ interface LeaseAdditions {
    * @throws UnavailableError or ReplicationError; the lease has then ended, and Holdfast releases the lock
    * @example
    * ```ts
-   * await using lease = await holdfast.lock('export:42').acquire({ waitTime: 0 })
+   * await using lease = await holdfast.lock('lock:export:42').acquire({ waitTime: 0 })
    * const ticket = await lease.detach({ leaseTime: 600_000 })
    * await fetch('https://worker.example/exports', { method: 'POST', body: ticket })
    * ```

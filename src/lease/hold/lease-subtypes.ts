@@ -11,7 +11,7 @@ import { typeOf } from '../targets/target.js'
  * @category Protect data from a stale holder
  * @example
  * ```ts
- * await holdfast.fencedLock('orders').using(async (lease) => {
+ * await holdfast.fencedLock('lock:orders').using(async (lease) => {
  *   const headers = { 'fencing-token': String(lease.token) }
  *   await fetch('https://storage.example/orders', { method: 'PUT', headers, signal: lease.signal })
  * })

@@ -7,7 +7,7 @@ import { checkDuration, checkMillisecondsArgument, rejectUnknownKeys } from '../
  * @example
  * ```ts
  * const jitter: BackoffPolicy = { sequence: () => ({ next: () => 10 + Math.random() * 40 }) }
- * const lock = holdfast.spinLock('orders', { backoff: jitter })
+ * const lock = holdfast.spinLock('lock:orders', { backoff: jitter })
  * ```
  */
 export interface BackoffPolicy {
@@ -50,7 +50,7 @@ const EXPONENTIAL_OPTION_KEYS: ReadonlySet<string> = new Set<keyof ExponentialBa
  * @category Choose another kind of lock
  * @example
  * ```ts
- * const lock = holdfast.spinLock('orders', { backoff: exponentialBackoff({ initial: 5, max: 500 }) })
+ * const lock = holdfast.spinLock('lock:orders', { backoff: exponentialBackoff({ initial: 5, max: 500 }) })
  * ```
  */
 export function exponentialBackoff(options: ExponentialBackoffOptions = {}): BackoffPolicy {
@@ -70,7 +70,7 @@ export function exponentialBackoff(options: ExponentialBackoffOptions = {}): Bac
  * @category Choose another kind of lock
  * @example
  * ```ts
- * const lock = holdfast.spinLock('orders', { backoff: constantBackoff(100) })
+ * const lock = holdfast.spinLock('lock:orders', { backoff: constantBackoff(100) })
  * ```
  */
 export function constantBackoff(ms = 64): BackoffPolicy {

@@ -23,7 +23,7 @@ function commandsAfter(marker: string): readonly (readonly string[])[] {
 type Kind = (holdfast: Holdfast) => ExclusiveLock
 
 /**
- * Starts a holder and a waiter for `orders:42`, runs the manual commands, and asserts that a message woke the
+ * Starts a holder and a waiter for `lock:orders:42`, runs the manual commands, and asserts that a message woke the
  * waiter.
  */
 async function expectManualRelease(
@@ -34,7 +34,7 @@ async function expectManualRelease(
   const [admin, one, two] = [new Redis(server.url), new Redis(server.url), new Redis(server.url)]
   // The waiter's time stands still, because a poll between two commands would find the lock free.
   const [holder, waiter] = [new Holdfast(one), new Holdfast(two, { clock: new ManualClock() })]
-  const wakeups = collectEvents('holdfast:wakeup', 'orders:42')
+  const wakeups = collectEvents('holdfast:wakeup', 'lock:orders:42')
   try {
     const { owner } = await of(holder).acquire()
     const lock = of(waiter)
@@ -52,7 +52,7 @@ async function expectManualRelease(
 
 test('the redis-cli commands in docs/stuck.md identify the holder, free the lock and wake the waiter', () =>
   expectManualRelease(
-    (holdfast) => holdfast.lock('orders:42'),
+    (holdfast) => holdfast.lock('lock:orders:42'),
     async (admin, owner) => {
       const inspections = commandsAfter('## With nothing but redis-cli')
       const [, ...name] = inspections.find(([command]) => command === 'HGETALL') ?? []
@@ -65,16 +65,16 @@ test('the redis-cli commands in docs/stuck.md identify the holder, free the lock
   ))
 
 test.each<[string, Kind]>([
-  ['A mutex has the channel', (holdfast) => holdfast.mutex('orders:42')],
-  ['a read/write lock', (holdfast) => holdfast.readWriteLock('orders:42').write],
-  ['a fair lock', (holdfast) => holdfast.fairLock('orders:42')],
+  ['A mutex has the channel', (holdfast) => holdfast.mutex('lock:orders:42')],
+  ['a read/write lock', (holdfast) => holdfast.readWriteLock('lock:orders:42').write],
+  ['a fair lock', (holdfast) => holdfast.fairLock('lock:orders:42')],
 ])(
   'publishing on the channel documented in docs/stuck.md wakes a waiter (documented after: %s)',
   (marker, of) =>
     expectManualRelease(of, async (admin) => {
       const [, channel = ''] = /^\s`([^`]+)`/.exec(page.split(marker).at(-1) ?? '') ?? []
-      const first = await admin.lindex('redisson_lock_queue:{orders:42}', 0)
-      await admin.del('orders:42')
-      await admin.publish(channel.replace('…', 'orders:42') + (first ?? ''), '0')
+      const first = await admin.lindex('redisson_lock_queue:{lock:orders:42}', 0)
+      await admin.del('lock:orders:42')
+      await admin.publish(channel.replace('…', 'lock:orders:42') + (first ?? ''), '0')
     }),
 )

@@ -122,7 +122,7 @@ test(
     const haveStarted = () => printed('Waiting').length === 2 && printed('Processing').length > 0
     await eventually(haveStarted, 'one works and one waits', STEP_TIMEOUT_MS)
     await using observer = await connect(`sqlite:${join(folder, 'orders-locks.db')}`)
-    const holderPid = async () => (await observer.lock('orders:42').holder())?.process?.pid
+    const holderPid = async () => (await observer.lock('lock:orders:42').holder())?.process?.pid
     const holder = printed('Processing')[0]
     const waiter = both.find((command) => command !== holder)
     expect(await holderPid()).toBe(holder?.pid)

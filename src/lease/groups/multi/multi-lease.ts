@@ -14,7 +14,7 @@ import { releaseInBatches } from './batch-release.js'
  * to every member, and `release()` resolves to the worst outcome among them.
  * @example
  * ```ts
- * const accounts = holdfast.multiLock([holdfast.lock('account:1'), holdfast.lock('account:2')])
+ * const accounts = holdfast.multiLock([holdfast.lock('lock:account:1'), holdfast.lock('lock:account:2')])
  * const lease = await accounts.acquire({ waitTime: 5_000 })
  * try {
  *   console.log(lease.leases.map((member) => member.lock))

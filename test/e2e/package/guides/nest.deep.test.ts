@@ -28,7 +28,7 @@ const OWN_FILES = {
       async sendReport(signal: AbortSignal) {
         console.log('job begins')
         await once(this.holdfast.closing, 'abort')
-        await this.holdfast.lock('user:3').using({ signal }, () => this.orm.em.fork().execute('SELECT 1'))
+        await this.holdfast.lock('lock:user:3').using({ signal }, () => this.orm.em.fork().execute('SELECT 1'))
         console.log('connected:', await this.orm.isConnected())
       }
     }`,
@@ -110,7 +110,7 @@ beforeAll(async () => {
 beforeAll(() => untilPrinted('listening'), SETUP_TIMEOUT_MS)
 
 test('a busy user gets 409, while another pays', async () => {
-  await using _lease = await holdfast.lock('user:1').acquire()
+  await using _lease = await holdfast.lock('lock:user:1').acquire()
   expect(await Promise.all([post('/users/1/pay'), post('/users/2/pay')])).toEqual([409, 201])
 })
 
@@ -119,7 +119,7 @@ test('on SIGTERM, accepted payments finish, and a job can still take locks and u
   await untilPrinted('job begins')
   const payment = post('/users/slow/pay')
   await untilPrinted('payment begins')
-  const blocker = await holdfast.lock('user:2').acquire()
+  const blocker = await holdfast.lock('lock:user:2').acquire()
   const waiting = post('/users/2/pay')
   await eventually(() => post('/waiting').then(() => server.output.includes('waiting: 1')), 'a payment waits')
   server.signal('SIGTERM')

@@ -47,7 +47,7 @@ const OWN_FILES = {
     import { POST } from './app/api/probe/route'
     import { app } from './hono-app'
     import { locks } from './lib/locks'
-    app.delete('/chats/:id', (c) => locks().lock('chat:' + c.req.param('id')).requestRelease().then(() => c.body(null, 204)))
+    app.delete('/chats/:id', (c) => locks().lock('lock:chat:' + c.req.param('id')).requestRelease().then(() => c.body(null, 204)))
     serve({ fetch: app.post('/probe', POST).fetch, hostname: '127.0.0.1', port: Number(process.env.PORT) })`,
   'next.config.mjs': `export default {
     turbopack: { root: import.meta.dirname + '/..' },
@@ -128,7 +128,7 @@ async function startChat(server: Server, id: string) {
 /** Expects the answer to be saved under the chat's lock. */
 async function expectLockedSave(id: string, answer: string): Promise<void> {
   const { body, response } = await shopCall(`/save/${id}`)
-  expect({ body, locked: await isLocked(`chat:${id}`) }).toEqual({ body: answer, locked: true })
+  expect({ body, locked: await isLocked(`lock:chat:${id}`) }).toEqual({ body: answer, locked: true })
   response.end()
 }
 
@@ -181,7 +181,7 @@ describe.each([
     expect((await two.send(`/users/${anna}/pay`)).status).toBe(409)
     charge.response.end('paid')
     expect(await (await first).json()).toBe('paid')
-    expect(await isLocked(`user:${anna}`)).toBe(false)
+    expect(await isLocked(`lock:user:${anna}`)).toBe(false)
   })
 
   test('keep a streamed answer locked until it is saved, and release it before the body ends', async () => {
@@ -191,7 +191,7 @@ describe.each([
     chat.model.end(' last')
     await expectLockedSave(id, 'first last')
     expect(await chat.readRest()).toContain('last')
-    expect(await isLocked(`chat:${id}`)).toBe(false)
+    expect(await isLocked(`lock:chat:${id}`)).toBe(false)
   })
 
   test('finish and save the answer under the lock after the client has left', async () => {
@@ -202,7 +202,7 @@ describe.each([
     expect((await two.send(`/chats/${id}`)).status).toBe(409)
     chat.model.end(' last')
     await expectLockedSave(id, 'first last')
-    await untilFree(`chat:${id}`)
+    await untilFree(`lock:chat:${id}`)
   })
 
   test('finish the answer of a client that has stopped reading', async () => {
@@ -211,13 +211,13 @@ describe.each([
     const rest = 'x'.repeat(20_000_000) // more than the sockets can buffer
     chat.model.end(rest)
     await expectLockedSave(id, `first${rest}`)
-    await untilFree(`chat:${id}`)
+    await untilFree(`lock:chat:${id}`)
     chat.leave()
   })
 
   test('release the lock of a client that left while it was waiting', async () => {
     const id = idOf('impatient')
-    const lease = await holdfast.lock(`chat:${id}`).acquire()
+    const lease = await holdfast.lock(`lock:chat:${id}`).acquire()
     const client = new AbortController()
     const pending = one.send(`/chats/${id}`, { body: id, signal: client.signal })
     await eventuallySlow(async () => (await one.probe()).waiting === 1, 'the request waits')
@@ -226,7 +226,7 @@ describe.each([
     await lease.release()
     ;(await shopCall(`/generate/${id}`)).response.end('unread')
     await expectLockedSave(id, 'unread')
-    await untilFree(`chat:${id}`)
+    await untilFree(`lock:chat:${id}`)
   })
 
   test('stop an answer from the other server, and save its beginning', async () => {
@@ -235,7 +235,7 @@ describe.each([
     expect((await two.send(`/chats/${id}`, { method: 'DELETE' })).status).toBe(204)
     await expectLockedSave(id, 'first')
     await chat.readRest()
-    expect(await isLocked(`chat:${id}`)).toBe(false)
+    expect(await isLocked(`lock:chat:${id}`)).toBe(false)
   })
 
   test('log a failed answer, end its body and release its lock', async () => {
@@ -243,7 +243,7 @@ describe.each([
     const chat = await startChat(one, id)
     chat.model.destroy()
     await Promise.allSettled([chat.readRest()])
-    expect(await isLocked(`chat:${id}`)).toBe(false)
+    expect(await isLocked(`lock:chat:${id}`)).toBe(false)
     await expect.poll(() => one.program.output).toContain('terminated')
     expect(calls).toEqual([])
   })
@@ -272,7 +272,7 @@ describe.each([
     chat.model.end(' last')
     await expectLockedSave(id, 'first last')
     await one.program.ended
-    expect(await isLocked(`chat:${id}`)).toBe(false)
+    expect(await isLocked(`lock:chat:${id}`)).toBe(false)
   })
 })
 

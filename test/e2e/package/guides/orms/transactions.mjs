@@ -55,7 +55,7 @@ async function depositWithLostLock({ deposit }) {
   const blocker = await knex.transaction()
   await blocker('accounts').where({ id }).forUpdate()
   const outcome = outcomeOf(deposit(id, 10))
-  while (!(await holdfast.lock(`account:${id}`).forceRelease())) await sleep(20)
+  while (!(await holdfast.lock(`lock:account:${id}`).forceRelease())) await sleep(20)
   await blocker.commit()
   return { outcome: await outcome, balance: await balanceOf(id) }
 }
@@ -75,14 +75,15 @@ async function useGuard({ queryOf, client, transaction }, name) {
 async function addInterestTwice() {
   const id = await openAccount()
   await withPrisma.addInterest(id)
-  slowWork.meanwhile = () => guard.seal(withPrisma.queryOf(prisma), `account:${id}`, Number.MAX_SAFE_INTEGER)
+  slowWork.meanwhile = () =>
+    guard.seal(withPrisma.queryOf(prisma), `lock:account:${id}`, Number.MAX_SAFE_INTEGER)
   return { stale: await outcomeOf(withPrisma.addInterest(id)), balance: await balanceOf(id) }
 }
 
 /** The mistake of which the page warns: a second caller gets the lock before the first has committed. */
 async function lockInsideTransaction() {
   const id = await openAccount()
-  const lock = holdfast.lock(`account:${id}`)
+  const lock = holdfast.lock(`lock:account:${id}`)
   const [first, second] = [await knex.transaction(), await knex.transaction()]
   await lock.using(() => first('accounts').where({ id }).update({ balance: 110 }))
   await lock.using(async () => {
