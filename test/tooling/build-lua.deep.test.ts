@@ -217,7 +217,6 @@ const BODIES: readonly (readonly [from: string, to: string, buildError: string])
   ['return 1', 'goto done', 'does not parse as Lua 5.1'],
   ["'-- ", '[[\n-- ', 'does not parse as Lua 5.1'],
   ["'px'", '[[p\nx]]', 'lua/lock/take.lua:9: a string literal must not span lines'],
-  ['-- the lock', '\n'.repeat(60), 'has 72 lines; 60 are allowed'],
 ]
 
 describe('build-lua with an invalid script body', () => {

@@ -9,13 +9,10 @@ import { checkChunk, parse, strip } from './lua/body.mjs'
 import { emit } from './lua/emit.mjs'
 import { readHeader } from './lua/header.mjs'
 
-const MAX_LINES = 60
-
 function readScript(folder, name, problems) {
   const path = `${folder}/${name}.lua`
   const report = (text, line) => problems.push(`lua/${name}.lua${line ? `:${line}` : ''}: ${text}`)
   const body = readFileSync(path, 'utf8')
-  checkLength(body, report)
   const header = readHeader(body, report)
   const sources = [...header.includes.map((include) => readInclude(folder, include, report)), body]
   if (!parse(body, report)) return undefined
@@ -37,13 +34,7 @@ function readInclude(folder, include, report) {
   }
   const source = readFileSync(path, 'utf8')
   const reportInInclude = (text, line) => report(`include/${include}.lua: ${text}`, line)
-  checkLength(source, reportInInclude)
   return parse(source, reportInInclude) ? source : ''
-}
-
-function checkLength(source, report) {
-  const lineCount = source.trimEnd().split('\n').length
-  if (lineCount > MAX_LINES) report(`has ${lineCount} lines; ${MAX_LINES} are allowed`)
 }
 
 function readScripts(folder, problems) {
