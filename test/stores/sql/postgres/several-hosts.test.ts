@@ -1,0 +1,47 @@
+/** Tests that a postgres.js client with several hosts leads Holdfast to the primary. */
+import postgres from 'postgres'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { createHoldfast } from '../../../../src/index.js'
+import { postgresDriverOf } from '../../../../src/stores/sql/clients/postgres-js.js'
+import { postgresReplication } from '../../../support/databases/postgres-replication.js'
+import { startPostgres } from '../../../support/databases/postgres.js'
+import { ReplicatedDatabase } from '../../../support/databases/replicated.js'
+import { startTcpProxy } from '../../../support/databases/tcp-proxy.js'
+
+let database: ReplicatedDatabase
+beforeAll(async () => {
+  database = await ReplicatedDatabase.start(postgresReplication({ fast: true }))
+})
+afterAll(() => database[Symbol.asyncDispose]())
+
+function clientOf(...servers: { readonly port: number }[]): postgres.Sql {
+  const hosts = servers.map(({ port }) => `127.0.0.1:${port}`).join()
+  return postgres(database.primary.url.replace(/127[^/]*/, hosts), { target_session_attrs: 'read-write' })
+}
+
+test('a lock is granted if a silent host and a standby are listed before the primary', async () => {
+  using silent = await startTcpProxy(database.primary.port)
+  silent.sever()
+  await using holdfast = createHoldfast(clientOf(silent, database.standby, database.primary))
+  expect(await holdfast.lock('job').using({ waitTime: 25_000 }, () => 'done')).toBe('done')
+})
+
+test('an old primary that was made read-only is skipped, and later connections do not try it first', async () => {
+  await using old = await startPostgres({ fast: true, settings: { default_transaction_read_only: 'on' } })
+  const driver = postgresDriverOf({ ...clientOf(old, database.primary) })
+  const connectedPort = async (signal?: AbortSignal): Promise<unknown> => {
+    const connection = await driver?.connect(30_000, signal)
+    const result = await connection?.run('SELECT inet_server_port()', [])
+    await connection?.end()
+    return result?.rows[0]?.[0]
+  }
+  await Promise.all([1, 2].map(() => expect(connectedPort()).rejects.toThrow('no writable primary')))
+  expect(await connectedPort()).toBe(database.primary.port)
+  await expect(connectedPort(AbortSignal.abort())).rejects.toThrow('no longer needed')
+  expect(await connectedPort()).toBe(database.primary.port)
+})
+
+test('the error names the cause if all hosts are standbys', async () => {
+  const driver = postgresDriverOf({ ...clientOf(database.standby, database.standby) })
+  await expect(driver?.connect(30_000)).rejects.toThrow('no writable primary')
+})
