@@ -1,5 +1,5 @@
-// Shuts down gracefully on SIGTERM: new calls are refused, waiting calls reject, the leader steps down, and running
-// work finishes, even if it needs another lock. The process then exits by itself.
+// Shuts down gracefully on SIGTERM or SIGINT: new calls are refused, waiting calls reject, the leader steps down, and
+// running work finishes, even if it needs another lock. The process then exits by itself.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { ClosedError, createHoldfast } from 'holdfast'
@@ -9,10 +9,11 @@ const holdfast = createHoldfast(redis)
 
 // Use `on` rather than `once`. Wrappers such as npm can deliver SIGTERM twice, and the second signal would
 // kill the process if no listener remained.
-process.on('SIGTERM', () => {
-  console.log('SIGTERM: closing')
-  void holdfast.close({ finish: true, drain: 5_000 })
-})
+for (const signal of ['SIGINT', 'SIGTERM'])
+  process.on(signal, () => {
+    console.log(`${signal}: closing`)
+    void holdfast.close({ finish: true, drain: 5_000 })
+  })
 
 // For this example, the program sends itself SIGTERM twice once the job and the leader have both started.
 let startedCount = 0

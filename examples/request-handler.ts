@@ -13,6 +13,9 @@ const holdfast = createHoldfast(redis)
 const HTTP_STATUS_BY_ERROR_CODE: Readonly<Record<string, number>> = {
   HOLDFAST_WAIT_TIMEOUT: 409,
   HOLDFAST_UNAVAILABLE: 503,
+  HOLDFAST_REPLICATION: 503,
+  HOLDFAST_QUORUM: 503,
+  HOLDFAST_CLOSED: 503,
 }
 
 async function pay(request: IncomingMessage, response: ServerResponse): Promise<void> {

@@ -19,6 +19,7 @@ const RUN_HELP = `
 ${DURATIONS_HELP}
 flock's --timeout, --nb, --shared and --exclusive also work. -s and -x use a
 read/write lock, which cannot share a name with a plain run.
+--every is a window, not the schedule: give a daily, weekly or monthly job 1h.
 
 Examples:
   holdfast run migrate -w 5m -- npm run migrate

@@ -104,6 +104,9 @@ interface LeaseAdditions {
    * Verifies that the lease is still held, inside a transaction on the database that stores the lock. No
    * other holder can then acquire the lock until that transaction ends. Call it as the last statement before
    * `COMMIT`, and roll back if it throws.
+   *
+   * It is unsafe in a transaction of postgres.js 3, also through an ORM: after a dropped connection, a stale
+   * holder's write commits by itself. Use postgres.js 4 or pg.
    * @param query - Runs a statement on the transaction's connection.
    * @throws LeaseLostError if the lease is lost; NotHeldError if it was released
    * @throws UnavailableError if the database cannot be reached, and whatever `query` rejects with

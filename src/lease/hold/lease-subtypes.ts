@@ -57,7 +57,7 @@ export interface Term extends FencedLease {
    * const term = await holdfast.leader('scheduler').campaign()
    * const timer = setInterval(() => console.log('leading'), 1_000)
    * term.signal.addEventListener('abort', () => clearInterval(timer))
-   * process.once('SIGTERM', () => void term.resign())
+   * for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void term.resign())
    * ```
    */
   resign(): Promise<ReleaseOutcome>

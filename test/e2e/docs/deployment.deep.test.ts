@@ -76,7 +76,7 @@ test.each([
       ticks.push(String(at))
       old.child.send(at)
       await deployment.untilPrinted(`begun ${at}`)
-      old.child.kill('SIGTERM')
+      old.child.kill('SIGINT') // as PM2 does
       await old.ended
       expect(old.child.exitCode).toBe(0)
       expect(await holdfast.jobs()).toMatchObject([{ tick: at, outcome: 'succeeded' }])

@@ -25,7 +25,6 @@ const scope = {
       tick.at = at
       void run().then(() => console.log(`called ${at} ${port}`))
     })
-    process.channel?.unref()
     return new Cron(pattern, { paused: true }, run)
   },
   chargeCustomer: () => sleep(20, 'paid'),

@@ -7,7 +7,7 @@ import { runInThisContext } from 'node:vm'
 import { Cron } from 'croner'
 import express, { type RequestHandler } from 'express'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import { connect, isHoldfastError, ManualClock, type Holdfast } from '../../../src/index.js'
+import { ClosedError, connect, isHoldfastError, ManualClock, type Holdfast } from '../../../src/index.js'
 import { Gate } from '../../contract/concurrency.js'
 import { eventually } from '../../support/eventually.js'
 
@@ -23,13 +23,14 @@ let server: Server
 const events: string[] = []
 let gate = new Gate()
 
-const signals = new EventEmitter()
+const signals = Object.assign(new EventEmitter(), { exit: () => server.closeAllConnections() })
 let ended: Promise<void>
 
 async function work(id: string): Promise<string> {
   events.push(`begin ${id}`)
   await gate.opened
   events.push(`end ${id}`)
+  if (id.startsWith('HOLDFAST_')) throw Object.assign(new ClosedError(), { code: id })
   if (id === 'bad') throw new Error('it cannot be paid')
   return `${id} is paid`
 }
@@ -100,13 +101,21 @@ describe.each([
   })
 
   test('answers a busy lock with 409, and does not name the holder', async () => {
-    await using _lease = await holdfast.lock(`${kind}:3`).acquire()
+    await using _lease = await holdfast.lock(`lock:${kind}:3`).acquire()
     const answer = pay('3')
     await expect.poll(() => holdfast.stats().waiting).toBe(1)
     await clock.advance(5_000)
     expect(await answer).toBe('409 Busy, try again')
   })
 })
+
+test.each(['UNAVAILABLE', 'REPLICATION', 'QUORUM', 'CLOSED'])(
+  'answers HOLDFAST_%s with 503',
+  async (code) => {
+    gate.open()
+    expect(await post(`/users/HOLDFAST_${code}/charge`)).toBe('503 Try again later')
+  },
+)
 
 test('on SIGTERM, the server refuses new connections, and finishes both a running and a waiting request', async () => {
   const running = post('/users/4/charge')
