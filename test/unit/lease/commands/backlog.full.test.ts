@@ -106,6 +106,7 @@ describe('a burst of calls for free locks', () => {
     const { burst, clock, engine, lock } = slowServer(10)
     burst(400)
     const call = trackPromise(lock().acquire({ waitTime: 7_000 }))
+    burst(100)
     await clock.advance(7_000)
     expect(call.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'not-applied' })
     expect(String(call.error)).toContain('7000 ms (waitTime): it was not sent')
@@ -121,6 +122,34 @@ describe('beside a burst', () => {
     const calls = burst(1, { waitTime: 700 })
     await clock.advance(3_000)
     expect(successes(calls)).toBe(1)
+  })
+
+  it('a later call without a waitTime does not wait for the whole burst', async () => {
+    const { burst, clock, lock } = slowServer(500)
+    const calls = burst(1_000)
+    const doneBefore = trackPromise(lock().using(() => successes(calls)))
+    await clock.advance(5_000)
+    expect(doneBefore.value).toBeLessThan(WINDOW)
+    expect(successes(calls)).toBe(1_000)
+  })
+
+  it('later calls for one lock keep their order', async () => {
+    const { burst, clock, fairLock } = slowServer(500)
+    burst(300)
+    const order: number[] = []
+    for (const i of [1, 2, 3]) void fairLock.using(() => order.push(i))
+    await clock.advance(3_000)
+    expect(order).toEqual([1, 2, 3])
+  })
+
+  it('newer calls do not starve the burst', async () => {
+    const { burst, clock } = slowServer(500)
+    const calls = burst(300)
+    for (let step = 0; step < 25; step++) {
+      burst(50)
+      await clock.advance(STEP_MS)
+    }
+    expect(successes(calls)).toBe(300)
   })
 
   it('a short call does not pass an earlier call for its own lock', async () => {
