@@ -17,6 +17,17 @@ export function stallGraceMs(deadlineMs: number, nowMs: number): number {
   return latenessMs > STALL_THRESHOLD_MS ? Math.min(latenessMs, MAX_STALL_GRACE_MS) : 0
 }
 
+/** An attempt that outlasts its timeout by more than this was held up by this process, not by the server. */
+const LONG_STALL_MS = 1_000
+
+/**
+ * How much of a failed attempt's duration was a stall of this process, and so is no outage. Half of the timeout still
+ * counts, so that a process which keeps stalling gives up in the end.
+ */
+export function stalledMs(tookMs: number, timeoutMs: number): number {
+  return tookMs > timeoutMs + LONG_STALL_MS ? tookMs - timeoutMs / 2 : 0
+}
+
 interface TimerOptions {
   readonly clock: Clock
   readonly keepAlive: boolean

@@ -76,11 +76,12 @@ export async function downgrade(
   const outage = new Outage(runtime)
   for (;;) {
     const pauseMs = outage.nextBackoffMs()
+    const startedAtMs = clock.now()
     try {
       const result = await READ_STRATEGY.attempt(runtime, call)
       if (result !== 'retry') return result instanceof Busy ? handleLostWriteLock() : result
     } catch (error) {
-      outage.handleFailure({ call, error, startedAtMs: call.startedMs })
+      outage.handleFailure({ call, error, startedAtMs })
       if (pauseMs >= Math.min(call.remainingMs, outage.remainingGraceMs(call))) throw error
     }
     await sleep(call, { clock, ms: Math.min(pauseMs, call.remainingMs) })

@@ -70,13 +70,18 @@ export class RetriedRequest<R> {
     this.#idempotent = idempotent
   }
 
-  /** Retries until the request is answered or `retryUntilMs` is reached. @throws EngineError */
-  sendUntil(retryUntilMs: number, keepAlive: boolean): Promise<R> {
+  /**
+   * Retries until the request is answered or `retryUntilMs` is reached. A stall of the process postpones that, up to
+   * `limitMs`.
+   * @throws EngineError
+   */
+  sendUntil(retryUntilMs: number, keepAlive: boolean, limitMs: number = Infinity): Promise<R> {
     const { commands } = this.#runtime
-    const getDeadlineMs = (): number => Math.min(retryUntilMs, this.#resendUntilMs)
+    const getLimitMs = (): number => Math.min(limitMs, this.#resendUntilMs)
     return retry(commands, {
-      attempt: () => this.#sendOnce(getDeadlineMs(), keepAlive),
-      shouldRetry: (error, atMs) => !this.#runtime.closed && atMs < getDeadlineMs() && isRetryable(error),
+      attempt: (deadlineMs) => this.#sendOnce(Math.min(deadlineMs, getLimitMs()), keepAlive),
+      deadlineMs: retryUntilMs,
+      shouldRetry: (error, atMs) => !this.#runtime.closed && atMs < getLimitMs() && isRetryable(error),
       keepAlive,
     })
   }

@@ -1,5 +1,5 @@
 import type { Clock } from '../../util/clock.js'
-import { backoffMs } from '../../util/timeouts.js'
+import { backoffMs, stalledMs } from '../../util/timeouts.js'
 
 const FIRST_RETRY_DELAY_MS = 50
 const MAX_RETRY_DELAY_MS = 1_000
@@ -21,8 +21,10 @@ export class RetryDelays {
 
 /** The operation that {@link retry} repeats, and the condition for repeating it. */
 export interface RetryOptions<T> {
-  /** Makes one attempt. */
-  readonly attempt: () => Promise<T>
+  /** Makes one attempt, given the current deadline. */
+  readonly attempt: (deadlineMs: number) => Promise<T>
+  /** No retry starts after this time. A stall of the process postpones it. */
+  readonly deadlineMs?: number
   /** Whether to retry after this error. `retryAtMs` is the time at which the retry would start. */
   readonly shouldRetry: (error: unknown, retryAtMs: number) => boolean
   /** Whether the delays between attempts keep the process alive. */
@@ -34,24 +36,31 @@ export interface RetryOptions<T> {
 /** The part of `Commands` that times the delays between attempts. */
 export interface RetryTimer {
   readonly clock: Clock
+  readonly timeoutMs: number
   pause(ms: number, keepAlive: boolean): Promise<void>
 }
 
 /**
- * Repeats an attempt with backoff until it succeeds. Rejects with the last error once `shouldRetry` is false.
+ * Repeats an attempt with backoff until it succeeds. Rejects with the last error at the deadline, or once
+ * `shouldRetry` is false.
  */
 export async function retry<T>(timer: RetryTimer, options: RetryOptions<T>): Promise<T> {
   const { attempt, shouldRetry, keepAlive } = options
   const delays = new RetryDelays()
+  let { deadlineMs = Infinity } = options
+  let attemptAtMs = timer.clock.now()
   const backOff = async (error: unknown): Promise<void> => {
     const delayMs = delays.next()
-    if (!shouldRetry(error, timer.clock.now() + delayMs)) throw error
+    const nowMs = timer.clock.now()
+    deadlineMs += stalledMs(nowMs - attemptAtMs, timer.timeoutMs)
+    attemptAtMs = nowMs + delayMs
+    if (!shouldRetry(error, attemptAtMs) || attemptAtMs >= deadlineMs) throw error
     await timer.pause(delayMs, keepAlive)
   }
   if ('initialError' in options) await backOff(options.initialError)
   for (;;) {
     try {
-      return await attempt()
+      return await attempt(deadlineMs)
     } catch (error) {
       await backOff(error)
     }

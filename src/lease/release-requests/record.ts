@@ -99,9 +99,10 @@ export class RequestRecord {
           : runtime.commands.send(operation, delivery, options),
       operation.op === 'latch.inspect',
     )
+    const limitMs = Math.max(deadlineMs, interrupt.wholeCall?.deadlineMs ?? Infinity)
     runtime.beginRelease()
     try {
-      const reply = await request.sendUntil(deadlineMs, true).catch((error: unknown) => {
+      const reply = await request.sendUntil(deadlineMs, true, limitMs).catch((error: unknown) => {
         throw this.#giveUp(operation, toEngineError(error), request.outcomeUnknown)
       })
       if (reply.outcome === 'wrongType') throw createWrongTypeError(this.#latch, reply)
