@@ -7,6 +7,7 @@ import type {
   UnavailableServer,
 } from '../engine/facts.js'
 import { findingFactory, type Finding } from './finding.js'
+import { MOVE_ADVICE } from './remedies.js'
 
 /** The facts needed to check whether two members of a red lock share a server. */
 export interface MemberFacts {
@@ -65,7 +66,7 @@ function checkMemberCount(memberCount: number): readonly Finding[] {
         memberCount === 1
           ? 'a red lock on one server is no safer than a plain lock, and costs more.'
           : `an even number of members adds no safety: this red lock tolerates no more failures than a red lock with ${String(memberCount - 1)}.`,
-      remedy: 'use three or five members.',
+      remedy: `use three or five members. ${MOVE_ADVICE}`,
     }),
   ]
 }
@@ -75,7 +76,7 @@ function clusterNodeFinding(server: MemberServer): Finding {
     what: 'This member is a single node of a Redis cluster.',
     consequence:
       'the node answers MOVED for keys outside its hash slots, so this member refuses most lock names. Those locks may never reach a majority.',
-    remedy: 'give each member its own server, outside any cluster.',
+    remedy: `give each member its own server, outside any cluster. ${MOVE_ADVICE}`,
   })
 }
 
@@ -95,7 +96,7 @@ function checkIndependence(server: MemberServer, otherServer: MemberServer): rea
   }
   const consequence =
     'the members are not independent: a single failure affects both, so holding the lock on a majority of members is not reliable.'
-  const remedy = 'give each member its own server, which must not be a replica.'
+  const remedy = `give each member its own server, which must not be a replica. ${MOVE_ADVICE}`
   if (hasSameField('run_id'))
     return [
       finding('error', 'member-same-server', {
@@ -119,7 +120,7 @@ function checkIndependence(server: MemberServer, otherServer: MemberServer): rea
     finding('warning', 'member-same-host', {
       what: `Both members run on ${hostOf(server.address)}.`,
       consequence: 'if that machine fails, the red lock loses two members at once.',
-      remedy: 'put each member on its own machine.',
+      remedy: `put each member on its own machine. ${MOVE_ADVICE}`,
     }),
   ]
 }

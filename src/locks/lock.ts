@@ -95,8 +95,7 @@ export interface ExclusiveLock<L extends Lease = Lease> extends AddedMethods<Loc
    * @throws the errors of `using`, except WaitTimeoutError
    * @example
    * ```ts
-   * // Of several hosts that start this job within a minute, only one runs it.
-   * await holdfast.lock('nightly').tryUsing({ minHold: 60_000 }, (lease) => doWork(lease.signal))
+   * await holdfast.lock('report').tryUsing({ waitTime: 1_000 }, (lease) => doWork(lease.signal))
    * ```
    */
   tryUsing<T>(options: AcquireOptions, callback: UnderLease<T, L>): Promise<TryUsingResult<T>>
@@ -117,7 +116,8 @@ export interface ExclusiveLock<L extends Lease = Lease> extends AddedMethods<Loc
   remainingTime(): Promise<number>
   /**
    * Frees the lock regardless of its holder, and resolves to whether it was held. Meant for operators: the
-   * holder keeps running, and detects the loss only at its next renewal.
+   * holder keeps running, and detects the loss only at its next renewal. With a fixed `leaseTime`, it may
+   * trust the lock until that ends.
    * @throws WrongTypeError if the key holds other data, which is left unchanged
    * @throws UnavailableError, ClosedError
    * @example

@@ -37,7 +37,9 @@ async function confirm({ name, holders, queue }: LockInUse): Promise<void> {
       `${quoted(name)} is held by ${describeProcess(holder)}${heldForText === '' ? '' : `, for ${heldForText}`}`,
     )
   }
-  log('A running holder notices the release only at its next renewal, so it may overlap with the next holder')
+  log(
+    'A running holder notices the release only at its next renewal, if it has one, so it may overlap with the next holder',
+  )
   const waiterCountText = `${String(queue.length)} ${queue.length === 1 ? 'caller is' : 'callers are'} waiting`
   const terminal = createInterface({ input: process.stdin, output: process.stderr })
   // If the user presses Ctrl-C or Ctrl-D at the prompt, treat the answer as "no".

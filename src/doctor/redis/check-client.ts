@@ -1,7 +1,9 @@
 import type { ClientProblem, HarmfulClientSetting } from '../../engine/facts.js'
 import { findingFactory, type Finding, type FindingSeverity } from '../finding.js'
 
-const CLIENT_PROBLEMS: Readonly<Record<ClientProblem, readonly [FindingSeverity, consequence: string]>> = {
+const CLIENT_PROBLEMS: Readonly<
+  Record<ClientProblem, readonly [FindingSeverity, consequence: string, furtherSteps?: string]>
+> = {
   'offline-queue': [
     'note',
     'while the server is unreachable, your own commands wait in the offline queue, and may run after you have lost the lock. Holdfast bypasses this queue.',
@@ -17,6 +19,7 @@ const CLIENT_PROBLEMS: Readonly<Record<ClientProblem, readonly [FindingSeverity,
   'key-prefix': [
     'note',
     'Holdfast adds this prefix to every lock name. With ioredis, that takes an extra connection. Other programs, including Java ones, must use the same prefix to share these locks.',
+    'Use the same value, and give Holdfast an address or a client without a prefix. Otherwise it is added twice, and old and new processes do not share locks.',
   ],
   'no-reconnect': [
     'warning',
@@ -36,12 +39,12 @@ const CLIENT_PROBLEMS: Readonly<Record<ClientProblem, readonly [FindingSeverity,
 export function checkClient(client: string, settings: readonly HarmfulClientSetting[]): readonly Finding[] {
   const finding = findingFactory('client')
   return settings.map(({ problem, setting, recommended }) => {
-    const [severity, consequence] = CLIENT_PROBLEMS[problem]
+    const [severity, consequence, ...furtherSteps] = CLIENT_PROBLEMS[problem]
     const description = `The client (${client}) has ${setting}.`
     return finding(severity, `client-${problem}`, {
       what: description,
       consequence,
-      remedy: `set ${recommended}.`,
+      remedy: [`set ${recommended}.`, ...furtherSteps].join(' '),
     })
   })
 }

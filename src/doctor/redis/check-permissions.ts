@@ -29,7 +29,8 @@ function selectDeniedFinding(reason: string, finding: FindingFactory): Finding {
     what: `The client cannot select its database: ${reason}`,
     consequence:
       'some clients silently stay in database 0: they can acquire locks there that other processes hold in the intended database.',
-    remedy: 'grant the user +select.',
+    remedy:
+      'stop the programs that log in as this user, grant it +select, and start them again. A client that stays connected remains in database 0.',
   })
 }
 

@@ -1,6 +1,7 @@
 /** Checks whether a Redis server's persistence settings keep locks through a restart. */
 import type { ProbeResult, InfoFields } from '../../engine/facts.js'
 import type { FindingFactory, Finding } from '../finding.js'
+import { configRemedy } from '../remedies.js'
 
 /** A server's persistence state and settings. */
 export interface PersistenceFacts {
@@ -69,8 +70,7 @@ function checkAppendFsync(
         what: 'appendonly is yes and appendfsync is no.',
         consequence:
           'if the machine crashes, locks granted in about the last 30 seconds are lost and can be granted again. Restarting only the server process loses nothing.',
-        remedy:
-          'CONFIG SET appendfsync always (every grant is written to disk before the reply), or everysec.',
+        remedy: `${configRemedy('appendfsync always')} The value everysec costs less, but can lose the last one or two seconds.`,
       }),
     ]
   return [
@@ -78,14 +78,12 @@ function checkAppendFsync(
       what: `appendonly is yes and appendfsync is ${appendfsync.value}.`,
       consequence:
         'if the machine crashes, locks granted in the last one or two seconds are lost and can be granted again. Restarting only the server process loses nothing.',
-      remedy:
-        'CONFIG SET appendfsync always if that risk is unacceptable; it costs a disk write per operation.',
+      remedy: `if that risk is unacceptable, ${configRemedy('appendfsync always')} It costs a disk write per operation.`,
     }),
   ]
 }
 
-const ENABLE_AOF_REMEDY =
-  'CONFIG SET appendonly yes, and CONFIG REWRITE. On the members of a red lock, also set appendfsync always, which costs a disk write per operation.'
+const ENABLE_AOF_REMEDY = `${configRemedy('appendonly yes')} On the members of a red lock, also set appendfsync always, which costs a disk write per operation.`
 
 function checkSnapshots(
   saveSetting: ProbeResult<string> | undefined,

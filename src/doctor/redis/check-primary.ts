@@ -7,6 +7,7 @@ import type {
 } from '../../engine/facts.js'
 import type { ResolvedReplication } from '../../options/replication-options.js'
 import { findingFactory, serverLabel, formatMs, type FindingFactory, type Finding } from '../finding.js'
+import { MOVE_ADVICE } from '../remedies.js'
 import { checkMemory } from './check-memory.js'
 import { checkKeyspaceEvents, checkShardedPubSub } from './check-pubsub.js'
 import { checkPersistence } from './check-persistence.js'
@@ -68,7 +69,8 @@ function unreachableFinding(reason: string, isCluster: boolean, finding: Finding
     consequence: isCluster
       ? 'locks whose names hash to this node cannot be acquired, and held ones are lost when their leases expire. Other locks keep working.'
       : 'no lock can be acquired, and held locks are lost when their leases expire.',
-    remedy: 'start the server or promote a replica, and check the address, password and network.',
+    remedy:
+      'check the address, password and network, and that the server is running. Promote a replica only once the old primary has stopped.',
   })
 }
 
@@ -79,8 +81,7 @@ function checkProxy(shardCount: number | undefined, finding: FindingFactory): re
       what: `This address is a sharding proxy: scripts with different keys ran on ${String(shardCount)} servers.`,
       consequence:
         'two callers can hold the same lock if the proxy remaps the lock’s key to another server, or if any program batches locks in one script. Waiters may have to poll, and grants may not wait for replicas.',
-      remedy:
-        "connect to one server, or to a cluster with a cluster client. Until then set batching: 'off' in every program, and keep the proxy's list of servers fixed.",
+      remedy: `connect to one server, or to a cluster with a cluster client. Until then set batching: 'off' in every program, and keep the proxy's list of servers fixed. ${MOVE_ADVICE}`,
     }),
   ]
 }
@@ -161,7 +162,8 @@ function checkClock(
       what: `The server's clock is ${formatMs(Math.abs(offsetMs))} ms ${direction} the local clock (±${formatMs(uncertaintyMs)} ms); clockTolerance is ${formatMs(toleranceMs)} ms.`,
       consequence:
         'semaphore permits and entries in the queue of a fair lock expire at a time set by clients. Clock skew can make them expire late, or while still in use. Other locks do not use client clocks.',
-      remedy: 'use NTP or chrony to sync the clocks of servers and clients.',
+      remedy:
+        "use NTP or chrony to sync the clocks of servers and clients. Correct a server's clock gradually, because a step forward ends leases early.",
     }),
   ]
 }

@@ -64,7 +64,8 @@ function checkReplicaClock(
     finding('warning', 'replica-clock', {
       what: `The clock of the replica ${address} is ${formatMs(Math.abs(offsetMs))} ms ${direction} its primary's (±${formatMs(uncertaintyMs)} ms); clockTolerance is ${formatMs(toleranceMs)} ms.`,
       consequence: `expiry times are replicated as timestamps: if this replica takes over, ${effect}.`,
-      remedy: 'use NTP or chrony to sync the clocks of all servers.',
+      remedy:
+        "use NTP or chrony to sync the clocks of all servers. Correct a server's clock gradually, because a step forward ends leases early.",
     }),
   ]
 }

@@ -3,6 +3,7 @@ import type { ProbeResult, InfoFields } from '../../engine/facts.js'
 import { listedReplicas, type ListedReplicas } from '../../engine/replicas.js'
 import type { ResolvedReplication } from '../../options/replication-options.js'
 import type { FindingFactory, Finding } from '../finding.js'
+import { configRemedy } from '../remedies.js'
 
 /** A server's replication state and settings. */
 export interface ReplicationFacts {
@@ -63,7 +64,8 @@ function checkMinReplicas(
     finding('error', 'min-replicas-unmet', {
       what: `min-replicas-to-write is ${String(requiredCount)}, and ${inSyncCount} replicas are in sync.`,
       consequence: 'every write is refused (NOREPLICAS): locks cannot be acquired, renewed or released.',
-      remedy: 'bring the replicas back, or lower min-replicas-to-write.',
+      remedy:
+        'bring the replicas back. Lower min-replicas-to-write only if none of them has been promoted, or two primaries grant the same locks.',
     }),
   ]
 }
@@ -73,8 +75,7 @@ function minReplicasOffFinding(finding: FindingFactory): Finding {
     what: 'min-replicas-to-write or min-replicas-max-lag is 0.',
     consequence:
       'a primary that is cut off from its replicas keeps granting locks to clients that still reach it, while a promoted replica grants the same locks.',
-    remedy:
-      'CONFIG SET min-replicas-to-write 1 and min-replicas-max-lag 10. A primary then rejects writes after 10 seconds without a replica, even if the replicas are merely down.',
+    remedy: `${configRemedy('min-replicas-to-write 1', 'min-replicas-max-lag 10')} A primary then rejects writes after 10 seconds without a replica, even if the replicas are merely down.`,
   })
 }
 
@@ -110,7 +111,7 @@ function checkAcks(
         what: `The replication option asks for ${String(acks)} replicas, and ${String(onlineCount)} are in sync.`,
         consequence: 'no lock can be acquired: every attempt fails with a ReplicationError.',
         remedy:
-          "bring the replicas back, lower acks, or use 'majority' or 'all', which adapt to the number of available replicas.",
+          "bring the replicas back. If none of them has been promoted, you can lower acks, or use 'majority' or 'all'. Those count only the replicas in sync, so without any, a failover can lose a grant.",
       }),
     ]
   if (onlineCount === 1 && syncing.length === 0)

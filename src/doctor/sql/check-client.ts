@@ -18,7 +18,8 @@ export function checkDatabaseClock(
       what: `The database's clock is ${formatMs(Math.abs(offsetMs))} ms ${offsetMs > 0 ? 'ahead of' : 'behind'} the local clock (±${formatMs(uncertaintyMs)} ms); clockTolerance is ${formatMs(toleranceMs)} ms.`,
       consequence:
         'leases are timed by the database’s clock. If that clock is wrong, correcting it or promoting a replica can move the time forward and end leases early.',
-      remedy: 'use NTP or chrony to sync the clocks of all servers.',
+      remedy:
+        "use NTP or chrony to sync the clocks of all servers. Correct a server's clock gradually, because a step forward ends leases early.",
     }),
   ]
 }

@@ -17,6 +17,9 @@ const SEMI_SYNC_VARIABLES = [
  * expire during a replica outage, and the server then stops waiting for replicas.
  */
 const SAFE_SEMI_SYNC_TIMEOUT_MS = 3_600_000
+/** A replica becomes semi-synchronous only when it reconnects. */
+const ENABLE_ON_REPLICAS =
+  'enable it on the replicas (rpl_semi_sync_…_enabled), and run STOP REPLICA IO_THREAD and START REPLICA IO_THREAD there'
 
 /** Checks that a MySQL or MariaDB server accepts writes, and keeps commits through a crash or failover. */
 export function checkMysql(
@@ -34,7 +37,7 @@ export function checkMysql(
     ...(replicationGroup?.multiPrimary === true ? [multiPrimaryFinding(replicationGroup.what, finding)] : []),
     ...checkDurability(variables, replicationGroup !== undefined, finding),
     ...(replicationGroup === undefined && 'value' in replicas
-      ? checkReplicas(variables, replicas.value.count, finding)
+      ? checkReplicas(variables, replicas.value, finding)
       : []),
   ]
 }
@@ -58,7 +61,8 @@ function writableReplicaFinding(sourceAddress: string, finding: FindingFactory):
   return finding('warning', 'not-primary', {
     what: `The client is connected to a replica (of ${sourceAddress}) that accepts writes.`,
     consequence: `programs connected to ${sourceAddress} see the locks taken here late or never, and can acquire the same locks.`,
-    remedy: 'connect all programs to the same server, and SET GLOBAL read_only = ON on its replicas.',
+    remedy:
+      "connect all programs to the same server, and set read_only = ON on its replicas, also in their configuration. That does not stop administrators: use an unprivileged user, or MySQL's super_read_only.",
   })
 }
 
@@ -100,22 +104,35 @@ function checkDurability(
       what: `${name} is ${settings.get(name) ?? ''}.`,
       consequence:
         'if the machine crashes, locks granted in about the last second are lost and can be granted again.',
-      remedy: `SET GLOBAL ${name} = 1.`,
+      remedy: `SET GLOBAL ${name} = 1. Put the same in the server's configuration, or a restart undoes it.`,
     }),
   )
 }
 
 function checkReplicas(
   settings: InfoFields,
-  replicaCount: number,
+  { count, synchronous }: { readonly count: number; readonly synchronous: number },
   finding: FindingFactory,
 ): readonly Finding[] {
-  if (replicaCount === 0) return [noReplicaFinding(finding)]
   const activeSemiSync = SEMI_SYNC_VARIABLES.find(({ prefix }) => settings.get(`${prefix}_status`) === 'ON')
-  if (activeSemiSync !== undefined) return checkSemiSyncFallback(settings, activeSemiSync, finding)
+  if (activeSemiSync !== undefined)
+    return [
+      ...(synchronous === 0 ? [noSemiSyncReplicaFinding(finding)] : []),
+      ...checkSemiSyncFallback(settings, activeSemiSync, finding),
+    ]
+  if (count === 0) return [noReplicaFinding(finding)]
   const problem = 'semi-synchronous replication is not active'
-  const remedy = 'enable it on this server and its replicas (rpl_semi_sync_…_enabled)'
-  return [asyncReplicationFinding({ count: replicaCount, what: problem, remedy }, finding)]
+  const remedy = `${ENABLE_ON_REPLICAS}. Then enable it on this server, and in each server's configuration`
+  return [asyncReplicationFinding({ count, what: problem, remedy }, finding)]
+}
+
+function noSemiSyncReplicaFinding(finding: FindingFactory): Finding {
+  return finding('error', 'replication-unmet', {
+    what: 'Semi-synchronous replication is active, but no connected replica uses it.',
+    consequence:
+      'no lock can be acquired until the server stops waiting for a replica. After that, a failover can lose locks.',
+    remedy: `bring the replicas back, or ${ENABLE_ON_REPLICAS}.`,
+  })
 }
 
 /**

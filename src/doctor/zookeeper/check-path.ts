@@ -1,6 +1,7 @@
 /** Checks the existence, permissions and children of the locks' parent node. */
 import type { ProbeResult, RootNodeFacts, TestLockFailure } from '../../engine/facts.js'
 import type { FindingFactory, Finding } from '../finding.js'
+import { MOVE_ADVICE } from '../remedies.js'
 
 const MAX_LISTED_NAMES = 5
 const MAX_NAME_LENGTH = 60
@@ -101,7 +102,8 @@ function deniedNodesFinding(path: string, names: readonly string[], finding: Fin
   return finding('error', 'path-rights', {
     what: `The ACLs of these nodes below ${path} deny access to this user: ${formatNames(names)}.`,
     consequence: 'these locks cannot be acquired.',
-    remedy: "use one login for all programs that share locks, or remove acl: 'creator' from all of them.",
+    remedy:
+      "use one login for all programs that share locks, or remove acl: 'creator' from all of them. Existing nodes keep their ACL until you change it with setAcl.",
   })
 }
 
@@ -110,7 +112,7 @@ function unrelatedNodesFinding(path: string, names: readonly string[], finding: 
     what: `These nodes below ${path} are not locks: ${formatNames(names)}.`,
     consequence:
       'locks with these names cannot be acquired, and the program that created these nodes may treat Holdfast’s nodes as its own.',
-    remedy: 'end the address with a path that only locks use, such as /locks.',
+    remedy: `end the address with a path that only locks use, such as /locks. ${MOVE_ADVICE}`,
   })
 }
 

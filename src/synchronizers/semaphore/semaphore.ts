@@ -139,8 +139,11 @@ export interface Semaphore extends AddedMethods<SemaphoreAdditions> {
    * ```ts
    * const semaphore = holdfast.semaphore('downloads', { permits: 5 })
    * const drained = await semaphore.drain()
-   * await doWork()
-   * if (drained > 0) await semaphore.release(drained)
+   * try {
+   *   await doWork()
+   * } finally {
+   *   if (drained > 0) await semaphore.release(drained)
+   * }
    * ```
    */
   drain(): Promise<number>
@@ -177,8 +180,8 @@ export interface Semaphore extends AddedMethods<SemaphoreAdditions> {
 interface SemaphoreAdditions {
   /**
    * Deletes the counter, and resolves to whether it existed. With the `permits` option, the next `acquire`
-   * recreates it, **ignoring permits that are still held**. Call it when the semaphore is idle, or to recover
-   * the permits of crashed processes.
+   * recreates it, **ignoring permits that are still held**. Their release then raises the limit for good, so
+   * call it only while no running process holds any. Otherwise, recover a crashed process's permits with `add`.
    *
    * If the call rejects with `outcome: 'unknown'`, the counter may have been deleted; retry it.
    * @throws UnavailableError, WrongTypeError, ClosedError

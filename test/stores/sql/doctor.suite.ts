@@ -162,7 +162,9 @@ export function doctorOn({ start, product, replicateFrom, semiSync }: DoctorSuit
     const source = await createConnection(urlOf(primary))
     for (const statement of semiSync) await source.query(statement)
     await source.end()
-    expect(findingText(await diagnose({}, urlOf(primary)), 'replication-fallback')).toContain('after 10 s')
+    const halfEnabled = await diagnose({}, urlOf(primary))
+    expect(findingText(halfEnabled, 'replication-fallback')).toContain('after 10 s')
+    expect(findingText(halfEnabled, 'replication-unmet')).toContain('no connected replica uses it')
   })
 }
 

@@ -35,7 +35,7 @@ export function checkIndependence(lock: QuorumLockConfig): void {
 
 function memberCountMessage(count: number): string {
   return count === 1
-    ? 'A red lock with one member is no safer than a plain lock and has more overhead. Use at least three members, or a plain lock'
+    ? 'A red lock with one member is no safer than a plain lock and has more overhead. Use at least three members, or a plain lock. Stop all programs that use the lock before you change its members'
     : `A red lock with ${String(count)} members tolerates no more failures than one with ${String(count - 1)}. Use an odd number of members`
 }
 

@@ -155,7 +155,7 @@ class FileDriver implements SqliteDriver {
     const { sharedFileSystem } = describeFileSystem(realPath)
     if (sharedFileSystem !== undefined)
       this.#warnOnce(
-        `the lock file is on a ${sharedFileSystem} file system, as Docker Desktop's bind mounts and WSL's /mnt/c are. Processes inside and outside the virtual machine can hold the same lock and damage the file. Use a Docker volume, or a folder on the Linux disk`,
+        `the lock file is on a ${sharedFileSystem} file system, as Docker Desktop's bind mounts and WSL's /mnt/c are. Processes inside and outside the virtual machine can hold the same lock and damage the file. Stop them all, and move the files to a Docker volume or a folder on the Linux disk`,
       )
   }
 
@@ -176,7 +176,7 @@ class FileDriver implements SqliteDriver {
     const [table] = file.listOtherTables() ?? []
     if (table !== undefined)
       this.#warnOnce(
-        `the lock file also has the table '${printable(table)}' of another program. Their writes can collide and damage it: give Holdfast a file of its own`,
+        `the lock file also has the table '${printable(table)}' of another program. Their writes can collide and damage it. Stop all processes that use these locks, then give Holdfast a file of its own`,
       )
   }
 

@@ -30,7 +30,7 @@ const MEANINGS: Readonly<Record<string, Meaning>> = {
   NOTADB: ['refused', NOT_A_DATABASE_MESSAGE],
   CORRUPT: [
     'refused',
-    'The lock file is damaged. Stop the processes that use it, then delete it and its -wal and -shm files',
+    'The lock file is damaged. Stop the processes that use it, then delete it and its -wal and -shm files. That also erases the counters of fencing tokens and the ticks of jobs',
   ],
 }
 

@@ -23,15 +23,15 @@ export function harmfulIoredisSettings(client: IoredisClient): readonly HarmfulC
   const options: IoredisSettings = client.options
   const nodeSettings: IoredisSettings = cluster ? (client.options.redisOptions ?? {}) : options
   const harmfulSettings: HarmfulClientSetting[] = []
+  // With even one retry, ioredis resends an unanswered command when it reconnects, also after its timeout.
+  const noQueue = `enableOfflineQueue: false${cluster ? '' : ' and maxRetriesPerRequest: 0'}`
   if (options.enableOfflineQueue !== false)
-    harmfulSettings.push(
-      harmfulSetting('offline-queue', 'enableOfflineQueue: true', 'enableOfflineQueue: false'),
-    )
+    harmfulSettings.push(harmfulSetting('offline-queue', 'enableOfflineQueue: true', noQueue))
   if (typeof nodeSettings.commandTimeout !== 'number')
     harmfulSettings.push(harmfulSetting('no-timeout', 'commandTimeout: none', 'commandTimeout: 5000'))
   if (nodeSettings.maxRetriesPerRequest === null)
     harmfulSettings.push(
-      harmfulSetting('endless-retries', 'maxRetriesPerRequest: null', 'maxRetriesPerRequest: 1'),
+      harmfulSetting('endless-retries', 'maxRetriesPerRequest: null', 'maxRetriesPerRequest: 0'),
     )
   if (hasPrefix(options.keyPrefix))
     harmfulSettings.push(

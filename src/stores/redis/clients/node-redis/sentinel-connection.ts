@@ -3,7 +3,7 @@ import { SingleAttempt } from './send-once.js'
 import type { ServerConnection } from '../adapter.js'
 
 const CANNOT_DUPLICATE_MESSAGE =
-  'this node-redis Sentinel client cannot be duplicated: set `replication: { acks: 0 }`, or upgrade to node-redis 6'
+  'this node-redis Sentinel client cannot be duplicated: set `replication: { acks: 0 }` if you accept that a failover can lose a lock, or upgrade to node-redis 6'
 
 /**
  * A connection that runs scripts followed by WAIT, for Sentinel clients that do not expose their connection
