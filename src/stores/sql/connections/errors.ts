@@ -93,8 +93,23 @@ const MYSQL_ERROR_CATEGORIES: Readonly<Record<string, ErrorCategory>> = {
   3024: 'unavailable', // ER_QUERY_TIMEOUT
   1969: 'unavailable', // ER_STATEMENT_TIMEOUT: MariaDB
   1041: 'unavailable', // ER_OUT_OF_RESOURCES
+  1135: 'unavailable', // ER_CANT_CREATE_THREAD
+  3032: 'reconnect', // ER_SERVER_OFFLINE_MODE
+  6400: 'reconnect', // ER_SERVER_OFFLINE_MODE_REASON
+  6401: 'reconnect', // ER_SERVER_OFFLINE_MODE_USER
+  // Group Replication raises the following errors before a transaction's first statement runs.
+  3781: 'reconnect', // ER_GR_HOLD_WAIT_TIMEOUT
+  3782: 'reconnect', // ER_GR_HOLD_KILLED
+  3783: 'reconnect', // ER_GR_HOLD_MEMBER_STATUS_ERROR
+  3796: 'reconnect', // ER_GRP_TRX_CONSISTENCY_NOT_ALLOWED
+  3797: 'reconnect', // ER_GRP_TRX_CONSISTENCY_BEFORE
+  3798: 'reconnect', // ER_GRP_TRX_CONSISTENCY_AFTER_ON_TRX_BEGIN
+  3799: 'reconnect', // ER_GRP_TRX_CONSISTENCY_BEGIN_NOT_ALLOWED
+  4094: 'reconnect', // ER_OPERATION_NOT_ALLOWED_WHILE_PRIMARY_CHANGE_IS_RUNNING
   // The following errors can occur during or after a commit, so the outcome is unknown.
   1053: 'unknown', // ER_SERVER_SHUTDOWN
+  1080: 'unknown', // ER_FORCING_CLOSE
+  3169: 'unknown', // ER_SESSION_WAS_KILLED
   1317: 'unknown', // ER_QUERY_INTERRUPTED
   1927: 'unknown', // ER_CONNECTION_KILLED
   1021: 'unknown', // ER_DISK_FULL

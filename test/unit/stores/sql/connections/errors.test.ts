@@ -44,8 +44,10 @@ const postgres: Readonly<Record<string, readonly string[]>> = {
 const mysql: Readonly<Record<string, readonly number[]>> = {
   'SqlConflict write-conflict': [1213, 1062, 3101, 1020],
   'SqlConflict no-table': [1146],
-  'EngineError unavailable not-applied': [1290, 1836, 1040, 1205, 4031, 1047],
-  'EngineError unavailable unknown': [1180, 2013, 1053, 1317, 1927, 1021, 1598, 3100, 1105, 1158, 2003],
+  'EngineError unavailable not-applied': [1290, 1836, 1040, 1205, 4031, 1047, 1135],
+  'EngineError unavailable unknown': [
+    1180, 2013, 1053, 1317, 1927, 1021, 1598, 3100, 1105, 1158, 2003, 1080, 3169,
+  ],
   'EngineError refused not-applied': [1044, 1045, 1142, 1049, 1064],
 }
 
@@ -70,6 +72,16 @@ describe('a database error', () => {
     expect(isUsableAfter(fatal, dialect)).toBe(false)
     expect(isUsableAfter(other, dialect)).toBe(true)
   })
+})
+
+it.each([
+  ['offline mode', [3032, 6400, 6401]],
+  ['a change in a replication group', [3781, 3782, 3783, 3796, 3797, 3798, 3799, 4094]],
+])('on MySQL, %s is an outage that needs a new connection', (_, numbers) => {
+  for (const error of numbers.map(mysqlError)) {
+    expect(classify(error, 'mysql'), error.message).toBe('EngineError unavailable not-applied')
+    expect(isUsableAfter(error, 'mysql'), error.message).toBe(false)
+  }
 })
 
 it("Vitess's error 1105 is final if the program has to repair it", () => {
