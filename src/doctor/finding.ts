@@ -77,6 +77,7 @@ export const FINDING_CODES = [
   'table-exposed',
   'table-grown',
   'table-missing',
+  'table-published',
   'table-rights',
   'table-row-security',
   'table-unfit',

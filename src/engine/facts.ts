@@ -214,6 +214,8 @@ export interface TableFacts {
   readonly unusableReason: string
   /** How the table is stored; undefined if it does not exist. */
   readonly storage: ProbeResult<TableStorage> | undefined
+  /** The PostgreSQL publications that will include the table once it is created; undefined if it exists. */
+  readonly publications?: ProbeResult<readonly string[]> | undefined
   /** Tables of the same name in other schemas. Empty if the option `table` names a schema. */
   readonly sameNameTables: readonly string[]
   /**
@@ -227,11 +229,8 @@ export interface TableFacts {
 /** The number of replicas that are connected to a database server. */
 export interface ReplicaCounts {
   readonly count: number
-  /**
-   * How many of the replicas confirm commits synchronously. Only replicas whose state the database user may
-   * read are counted.
-   */
-  readonly synchronous: number
+  /** How many of the replicas confirm commits synchronously; undefined if the user may not read their state. */
+  readonly synchronous: number | undefined
 }
 
 /** The ids that show whether two database servers are independent. */

@@ -53,11 +53,14 @@ function unreachableFinding({ address, down: reason }: UnavailableServer, findin
 function checkFailedProbes(facts: DatabaseFacts, finding: FindingFactory): readonly Finding[] {
   const { settings, replicaOf, replicas, oldestTransactionMs, table, clock } = facts
   const storage = 'value' in table ? table.value.storage : table
+  const isSyncStateHidden = 'value' in replicas && replicas.value.synchronous === undefined
   const probes: readonly (readonly [string, ProbeResult<unknown> | undefined])[] = [
     ['its settings', settings],
     ['whether it is a replica', replicaOf],
     ['its replicas', replicas],
+    ['whether its replicas are synchronous', isSyncStateHidden ? SYNC_STATE_HIDDEN : undefined],
     ['how the table is stored', storage],
+    ['its publications', 'value' in table ? table.value.publications : undefined],
     ['the oldest open transaction', oldestTransactionMs],
     ['its clock', clock],
   ]
@@ -73,6 +76,8 @@ function checkFailedProbes(facts: DatabaseFacts, finding: FindingFactory): reado
     }),
   ]
 }
+
+const SYNC_STATE_HIDDEN = { why: 'only members of pg_read_all_stats can see their state' }
 
 const MONITORING_GRANTS = {
   postgres: 'GRANT pg_monitor TO …',

@@ -1,5 +1,5 @@
 /** Checks crash and failover safety on PostgreSQL. */
-import type { DatabaseFacts, InfoFields } from '../../engine/facts.js'
+import type { DatabaseFacts, InfoFields, ReplicaCounts } from '../../engine/facts.js'
 import type { FindingFactory, Finding } from '../finding.js'
 import { asyncReplicationFinding, noReplicaFinding } from './replica-findings.js'
 
@@ -16,7 +16,7 @@ export function checkPostgres(
         what: 'The client is connected to a replica.',
         consequence: 'a replica accepts no writes: no lock can be acquired.',
         remedy:
-          'connect to the primary. If the address lists several hosts, add target_session_attrs=read-write.',
+          'connect to the primary. To follow a failover, connect through a proxy that routes to the primary, or give createHoldfast a postgres.js client that lists all hosts.',
       }),
     ]
   return [
@@ -53,7 +53,7 @@ function checkDurability(settings: InfoFields, finding: FindingFactory): readonl
 
 function checkStandbys(
   settings: InfoFields,
-  { count, synchronous }: { readonly count: number; readonly synchronous: number },
+  { count, synchronous }: ReplicaCounts,
   finding: FindingFactory,
 ): readonly Finding[] {
   const standbyNames = settings.get('synchronous_standby_names') ?? ''
@@ -65,10 +65,12 @@ function checkStandbys(
     ]
   }
   const requiredCount = parseRequiredStandbyCount(standbyNames)
-  if (synchronous >= requiredCount) return []
+  // If the replicas' state is hidden, their number can still be too low.
+  if ((synchronous ?? count) >= requiredCount) return []
+  const ableCount = synchronous === undefined ? `at most ${String(count)}` : String(synchronous)
   return [
     finding('error', 'replication-unmet', {
-      what: `synchronous_standby_names is ${standbyNames}, so ${String(requiredCount)} of the replicas must confirm each commit, but ${String(synchronous)} can.`,
+      what: `synchronous_standby_names is ${standbyNames}, so ${String(requiredCount)} of the replicas must confirm each commit, but ${ableCount} can.`,
       consequence: 'every commit waits for a missing replica, so no lock can be acquired.',
       remedy: 'bring the replicas back, or remove them from synchronous_standby_names and reload.',
     }),

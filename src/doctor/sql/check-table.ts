@@ -25,6 +25,7 @@ export function checkTable(
   return [
     tableSummaryFinding(facts, table, finding),
     ...(typeof state === 'object' && !readOnly ? [missingTableFinding(table, state.missing, finding)] : []),
+    ...checkPublications(table, finding),
     ...(table.sameNameTables.length > 0 ? [ambiguousTableFinding(table, finding)] : []),
     ...(table.skippedHooks.length > 0 ? [skippedHooksFinding(table, finding)] : []),
     ...(table.missingPrivileges.length > 0 ? [missingPrivilegesFinding(table, facts.user, finding)] : []),
@@ -46,6 +47,18 @@ function tableSummaryFinding(
     consequence: 'programs that use another table, schema or database do not share these locks.',
     remedy: 'check that all programs that share locks report the same database and table.',
   })
+}
+
+function checkPublications({ name, publications }: TableFacts, finding: FindingFactory): readonly Finding[] {
+  if (publications === undefined || 'why' in publications || publications.value.length === 0) return []
+  return [
+    finding('warning', 'table-published', {
+      what: `Once ${name} is created, a publication will include it (${publications.value.join(', ')}).`,
+      consequence: 'at the first lock, a subscriber that lacks the table stops replicating all tables.',
+      remedy:
+        'create the table on each subscriber and then here, and run ALTER SUBSCRIPTION … REFRESH PUBLICATION on the subscribers: see "Logical replication" in docs/databases.md in the holdfast package.',
+    }),
+  ]
 }
 
 function ambiguousTableFinding({ name, sameNameTables }: TableFacts, finding: FindingFactory): Finding {

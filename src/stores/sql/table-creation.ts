@@ -6,7 +6,7 @@ import type { Connections } from './connections/connections.js'
 import type { DialectName } from './connections/driver.js'
 import { SqlConflict } from './connections/errors.js'
 import type { Query } from './dialects/dialect.js'
-import { findApiAccess, findPrismaTable } from './dialects/surroundings.js'
+import { findApiAccess, findPrismaTable, findPublications } from './dialects/surroundings.js'
 import type { TableLocation } from './table-locator.js'
 
 const MOVE_ADVICE =
@@ -72,7 +72,14 @@ async function warnOfSurroundings(
       `Holdfast created its lock table ${name} among Prisma's tables, so prisma migrate dev will report drift and offer to reset the database. ${remedy}. ${MOVE_ADVICE}`,
     )
   }
-  const apiAccess = dialectName === 'postgres' ? await ask(findApiAccess(dialect.table)) : undefined
+  if (dialectName !== 'postgres') return
+  const publications = (await ask(findPublications(table.schema))) ?? []
+  if (publications.length > 0)
+    warn(
+      'HOLDFAST_TABLE_PUBLISHED',
+      `Holdfast created its lock table ${name}, and a publication includes it (${publications.join(', ')}). A subscriber that lacks the table stops replicating all tables. Create it on each subscriber now, and run ALTER SUBSCRIPTION … REFRESH PUBLICATION there: see "Logical replication" in docs/databases.md in the holdfast package.`,
+    )
+  const apiAccess = await ask(findApiAccess(dialect.table))
   if (apiAccess !== undefined)
     warn(
       'HOLDFAST_TABLE_EXPOSED',

@@ -36,6 +36,25 @@ export function findApiAccess(table: string): Query<ApiAccess | undefined> {
   }
 }
 
+/**
+ * Finds the PostgreSQL publications that include every new table of a schema: `FOR ALL TABLES` and `FOR TABLES IN
+ * SCHEMA`. The latter are read from `pg_depend`, because their own catalog does not exist before PostgreSQL 15.
+ */
+export function findPublications(schema: string): Query<readonly string[]> {
+  return {
+    text: `SELECT p.pubname::text FROM pg_catalog.pg_publication AS p
+        WHERE p.puballtables OR EXISTS (
+          SELECT FROM pg_catalog.pg_depend AS on_publication
+            JOIN pg_catalog.pg_depend AS on_schema USING (classid, objid)
+            JOIN pg_catalog.pg_namespace AS n ON (n.tableoid, n.oid) = (on_schema.refclassid, on_schema.refobjid)
+          WHERE (p.tableoid, p.oid) = (on_publication.refclassid, on_publication.refobjid)
+            AND n.nspname = $1::text::name)
+        ORDER BY 1`,
+    values: [schema],
+    parse: ({ rows }) => rows.flat().map(String),
+  }
+}
+
 /** Finds out whether a schema has the table in which Prisma records its migrations. */
 export function findPrismaTable(dialect: SqlDriver['dialect'], schema: string): Query<boolean> {
   const text =

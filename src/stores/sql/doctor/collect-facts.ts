@@ -4,6 +4,7 @@ import { formatTableName } from '../../../options/database-options.js'
 import type { SqlFacts, DatabaseFacts, TableFacts } from '../../../engine/facts.js'
 import type { SqlDriver } from '../connections/driver.js'
 import type { Connections } from '../connections/connections.js'
+import { findPublications } from '../dialects/surroundings.js'
 import type { Table } from '../table.js'
 import { createStatementsOf } from '../table-creation.js'
 import { probeAccess } from './table-access.js'
@@ -64,7 +65,13 @@ export async function collectFacts(deps: FactsDependencies, timeoutMs: number): 
 }
 
 async function collectTableFacts(
-  { table, createTable, driver, probesCreate }: FactsDependencies & { readonly probesCreate: boolean },
+  {
+    table,
+    createTable,
+    driver,
+    connections,
+    probesCreate,
+  }: FactsDependencies & { readonly probesCreate: boolean },
   query: RunQuery,
 ): Promise<TableFacts> {
   const location = await table.inspect()
@@ -78,11 +85,17 @@ async function collectTableFacts(
           FACT_QUERIES[driver.dialect].storage(query, { table: dialect.table, schema, name }),
         )
       : undefined
+  const publicationsQuery = findPublications(schema)
+  const publications =
+    driver.dialect === 'postgres' && access.state !== 'exists'
+      ? await toProbeResult(connections.run(publicationsQuery).then(publicationsQuery.parse))
+      : undefined
   return {
     name: formatTableName(tableName),
     createStatement: createStatementsOf(location),
     ...access,
     storage,
+    publications,
     sameNameTables,
     skippedHooks,
   }

@@ -66,8 +66,9 @@ export const POSTGRES_FACT_QUERIES: FactQueries = {
     const rows = await query(`SELECT sync_state FROM pg_stat_replication AS r
       WHERE state IS DISTINCT FROM 'backup' AND NOT EXISTS (
         SELECT 1 FROM pg_replication_slots AS s WHERE s.active_pid = r.pid AND s.slot_type = 'logical')`)
-    // `sync_state` is NULL for a user who lacks the privilege to see it. Such a standby is presumed synchronous.
-    const synchronousStandbys = rows.filter(([state = '']) => ['', 'sync', 'quorum'].includes(state))
+    // `sync_state` is NULL for a user who lacks the privilege to see it.
+    if (rows.some(([state]) => state === '')) return { count: rows.length, synchronous: undefined }
+    const synchronousStandbys = rows.filter(([state = '']) => ['sync', 'quorum'].includes(state))
     return { count: rows.length, synchronous: synchronousStandbys.length }
   },
 

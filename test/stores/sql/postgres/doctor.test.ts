@@ -307,6 +307,11 @@ test('the doctor reports asynchronous replication, a replica, and red lock membe
   }, 'the replica is streaming')
   const report = await diagnose({}, primary.url)
   expect(findingCodes(report)).toContain('replication-async (warning)')
+  expect(findingText(report, 'not-told')).toBe('')
+  await onPrimary.query(`CREATE ROLE plain LOGIN PASSWORD '${PASSWORD}'`)
+  const unprivileged = await diagnose({}, primary.url.replace(`${USER}:`, 'plain:'))
+  expect(findingCodes(unprivileged)).toContain('replication-async (warning)')
+  expect(findingText(unprivileged, 'not-told')).toContain('whether its replicas are synchronous')
   expect(findingCodes(await diagnose({}, replica.url))).toEqual([
     'database-table (note)',
     'not-primary (error)',

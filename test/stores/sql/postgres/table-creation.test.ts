@@ -1,5 +1,5 @@
 /** Tests the creation of the lock table's schema, and the warnings about where the table was created. */
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { openFixture, POSTGRES, type DatabaseFixture } from '../../../faults/databases/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 import { findingText, problemCodes } from '../doctor.js'
@@ -120,4 +120,22 @@ describe('a lock table that the roles of a web API can reach', () => {
     await fixture.query('REVOKE USAGE ON SCHEMA secured FROM anon')
     expect(await exposure('secured.locks')).toBe('')
   })
+})
+
+test.each([
+  ['ALL TABLES', 'not_yet_made.locks', true],
+  ['TABLES IN SCHEMA public', 'published', true],
+  ['TABLES IN SCHEMA public', 'unpublished.locks', false],
+  ['TABLE orders', 'unlisted', false],
+])('with a publication FOR %s, the doctor and the creation of %s warn: %s', async (scope, table, warns) => {
+  const warnings = collectWarnings('HOLDFAST_TABLE_PUBLISHED')
+  const diagnose = async () => findingText(await open(table).doctor(), 'table-published')
+  await fixture.query(`CREATE TABLE orders (id int); CREATE PUBLICATION reporting FOR ${scope}`)
+  onTestFinished(async () => {
+    await fixture.query('DROP PUBLICATION reporting; DROP TABLE orders')
+  })
+  expect(await diagnose()).toMatch(warns ? '(reporting)' : /^$/)
+  expect(await useLock(table)).toBe('done')
+  expect(warnings).toEqual(warns ? [expect.stringContaining('(reporting)')] : [])
+  expect(await diagnose()).toBe('')
 })

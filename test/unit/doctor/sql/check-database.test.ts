@@ -82,6 +82,7 @@ test('the doctor reports nothing for a healthy database', () => {
 const mysql = { dialect: 'mysql' } as const
 const galera = { wsrep_on: 'ON', wsrep_cluster_size: '3', innodb_flush_log_at_trx_commit: '1' }
 const group = { group_replication_group_name: 'g', group_replication_single_primary_mode: 'OFF' }
+const hiddenReplica = { value: { count: 1, synchronous: undefined } }
 const HOUR_MS = 3_600_000
 
 /** Each case differs from a healthy database in one way, and must cause exactly this finding. */
@@ -125,6 +126,7 @@ const PROBLEMS: readonly (readonly [FindingCode, FindingSeverity, FactOverrides,
     { settings: { synchronous_standby_names: 'ANY 2 (a, b, c)' } },
     /ANY 2 \(a, b, c\), so 2 of the replicas must confirm each commit, but 1 /,
   ],
+  ['not-told', 'note', { replicas: hiddenReplica }, /whether its replicas are synchronous/],
   [
     'replication-async',
     'warning',
@@ -226,5 +228,13 @@ test('the doctor warns about a SQLite lock file that is mounted without its fold
   } as const
   expect(checkDatabase(facts, DEFAULT_OPTIONS)).toMatchObject([
     { code: 'file-sharing', severity: 'warning', remedy: 'mount the folder instead.' },
+  ])
+})
+
+test('too few replicas are an error even if their state is hidden', () => {
+  const settings = { synchronous_standby_names: 'ANY 2 (a, b)' }
+  expect(findingsFor({ settings, replicas: hiddenReplica })).toMatchObject([
+    { code: 'replication-unmet', what: expect.stringContaining('but at most 1 can') as unknown },
+    { code: 'not-told' },
   ])
 })
