@@ -1,4 +1,5 @@
 import type { Clock } from '../../util/clock.js'
+import { Callers } from '../commands/callers.js'
 import type { Interrupt } from '../commands/interrupt.js'
 import { Sleepers } from '../commands/sleep.js'
 
@@ -15,11 +16,12 @@ export type EnterResult = 'entered' | 'closed' | 'timeout' | 'interrupted'
 export class NestedQueue {
   #busy = false
   #closed: boolean
+  readonly #callers = new Callers<Interrupt>()
   readonly #waiters: Sleepers<Interrupt, 'entered' | 'closed'>
 
   /** If `open` is false, the queue starts closed and admits no caller. */
   constructor(clock: Clock, open: boolean) {
-    this.#waiters = new Sleepers(clock)
+    this.#waiters = new Sleepers(clock, (call) => this.#callers.delete(call))
     this.#closed = !open
   }
 
@@ -39,12 +41,13 @@ export class NestedQueue {
   enter(call: Interrupt, waitMs: number): Promise<EnterResult> {
     if (this.#closed) return Promise.resolve('closed')
     if (this.tryEnter()) return Promise.resolve('entered')
+    this.#callers.add(call)
     return this.#waiters.sleep(call, waitMs)
   }
 
   /** Admits the next waiter. */
   leave(): void {
-    const [next] = this.#waiters
+    const next = this.#callers.first
     if (next === undefined) this.#busy = false
     else this.#waiters.wake(next, 'entered')
   }
