@@ -5,7 +5,7 @@ import { log, logIfInteractive } from './output/print.js'
 import { quoted } from './output/text.js'
 
 /** The options that select a store and its locks. */
-export interface StoreOptions {
+export interface StoreOptions extends Pick<HoldfastOptions, 'fencingTokens'> {
   readonly url: string
   readonly prefix?: string
   readonly table?: string
@@ -79,7 +79,7 @@ export function holderNameOf(program: string): string | undefined {
 }
 
 function libraryOptions(storeOptions: StoreOptions): HoldfastOptions {
-  const { prefix, table, tableFromEnv = false, wait = 0 } = storeOptions
+  const { prefix, table, tableFromEnv = false, wait = 0, fencingTokens } = storeOptions
   const { store, display } = parseStoreAddress(storeOptions)
   if (store !== 'sql' && table !== undefined && !tableFromEnv)
     throw new Exit(EXIT_CODES.usage, `--table applies only to SQL databases, but the address is ${display}`)
@@ -89,6 +89,7 @@ function libraryOptions(storeOptions: StoreOptions): HoldfastOptions {
     )
   return {
     keyPrefix: prefix,
+    fencingTokens,
     table: store === 'sql' ? table : undefined,
     unavailableAfter: Math.max(CONNECT_TIMEOUT_MS, wait * 1_000),
     // Disable the long-wait warning: a long wait is normal for a command, and visible to its user.

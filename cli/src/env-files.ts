@@ -3,7 +3,7 @@
 // `node --env-file` keeps a byte order mark in the name of the first variable.
 import { quoted } from './output/text.js'
 
-const STORE_VARIABLES = ['HOLDFAST_URL', 'HOLDFAST_PREFIX', 'HOLDFAST_TABLE']
+const STORE_VARIABLES = ['HOLDFAST_URL', 'HOLDFAST_PREFIX', 'HOLDFAST_TABLE', 'HOLDFAST_FENCING_TOKENS']
 
 const INVISIBLE_CHARACTER = [/[\p{Cc}\p{Cf}]/u, 'an invisible character'] as const
 const STRAY_TEXT_PATTERNS = [

@@ -40,6 +40,7 @@ export async function runDoctor(
   const engineFactPairs = probeTargets.map(async ({ instance, nameOf }) => {
     const request = {
       objects: options.objects,
+      fencingTokens: instance.settings.fencingTokens,
       probeName: nameOf,
       timeoutMs: instance.settings.commandTimeout,
     }

@@ -2,6 +2,7 @@
  * The facts that an engine collects about its servers and its client library. `holdfast.doctor()` uses them
  * to find configuration problems.
  */
+import type { FencingTokens } from './operations/fenced.js'
 
 /**
  * A feature whose permissions the doctor can check. Most are named after their factory method on `Holdfast`.
@@ -54,9 +55,14 @@ export const OBJECT_KINDS = Object.keys(OBJECT_KIND_SET) as readonly ObjectKind[
 /** The value that a probe returned, or the reason why it failed. */
 export type ProbeResult<T> = { readonly value: T } | { readonly why: string }
 
-/** Specifies what an engine should probe when it collects facts for the doctor. */
-export interface FactsRequest {
+/** What an application uses, which determines the permissions that it needs. */
+export interface Usage {
   readonly objects: readonly ObjectKind[]
+  readonly fencingTokens: FencingTokens
+}
+
+/** Specifies what an engine should probe when it collects facts for the doctor. */
+export interface FactsRequest extends Usage {
   /**
    * Returns the n-th lock name that the doctor may use to test permissions. The names are distinct, include
    * the key prefix, and are not used by any real lock.

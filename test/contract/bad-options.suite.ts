@@ -48,6 +48,12 @@ const INVALID_HOLDFAST_OPTIONS: readonly InvalidOption[] = [
   ['lockWatchdogTimeout', Infinity, 'RangeError', 'but is Infinity'],
   ['clockDrift', 0.6, 'RangeError', 'clockDrift must be from 0 to 0.5, but is 0.6'],
   ['clockDrift', '1%', 'TypeError', 'clockDrift must be a number, but is the string "1%"'],
+  [
+    'fencingTokens',
+    'time',
+    'TypeError',
+    `fencingTokens must be 'counter' or 'clock', but is the string "time"`,
+  ],
   ['keyPrefix', 7, 'TypeError', 'keyPrefix must be a valid string, but is 7'],
   ['keyPrefix', '\udc00', 'TypeError', 'keyPrefix must be a valid string'],
   ['nameMapper', 'x', 'TypeError', 'nameMapper must be a function, but is the string "x"'],

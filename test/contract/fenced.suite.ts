@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { TokenFloor, type FencedLease, type StaleTokenError } from '../../src/index.js'
+import { ManualClock, TokenFloor, type FencedLease, type StaleTokenError } from '../../src/index.js'
 import { detaching } from './detach.suite.js'
 import { commonLockTests } from './common-lock.suite.js'
 import { SHORT_LEASE_MS, lockHarness, type Depth, type Harness } from './harness.js'
@@ -10,6 +10,7 @@ export function fencedSuite(harness: Harness, depth: Depth = 'complete'): void {
     const locks = lockHarness(harness, 'fenced')
     commonLockTests(locks, depth)
     tokens(harness)
+    if (!harness.sessions) clockTokens(harness)
     detaching(harness)
     harness.declareSlowTests()
   })
@@ -217,6 +218,44 @@ function tokens(harness: Harness): void {
       })
     },
   )
+}
+
+function clockTokens(harness: Harness): void {
+  describe("with fencingTokens: 'clock'", () => {
+    const open = () => harness.env.holdfast({ fencingTokens: 'clock' })
+    const isTime = (token = 0): boolean =>
+      harness.time === 'manual'
+        ? token === Math.floor((new ManualClock().wall() + harness.env.now()) * 1_000)
+        : token > Date.UTC(2001) * 1_000 && token < Date.UTC(2101) * 1_000
+
+    test("a first grant, a term, a re-entry, an adoption and a multi-lock's member get the time", async () => {
+      const holdfast = await open()
+      const counting = await harness.env.holdfast()
+      const outer = await holdfast.lock(harness.uniqueName()).acquire()
+      const detached = await counting.fencedLock(harness.uniqueName()).acquire()
+      const members = [harness.uniqueName(), harness.uniqueName()].map((name) => holdfast.fencedLock(name))
+      const leases = [
+        await holdfast.fencedLock(harness.uniqueName()).acquire(),
+        await holdfast.leader(harness.uniqueName()).campaign(),
+        await holdfast.fencedLock(outer.lock).acquire({ within: outer }),
+        await holdfast.adopt(await detached.detach({ leaseTime: 600_000 })),
+      ]
+      for (const lease of leases) expect(lease?.token).toSatisfy(isTime)
+      await holdfast.multiLock(members).acquire()
+      for (const member of members) expect(await member.token()).toSatisfy(isTime)
+    })
+
+    test('tokens rise beside an instance without the option, and from a counter that is ahead of the clock', async () => {
+      const name = harness.uniqueName()
+      const clock = (await open()).fencedLock(name)
+      const counter = (await harness.env.holdfast()).fencedLock(name)
+      const first = await clock.using(({ token }) => token)
+      expect(await counter.using(({ token }) => token)).toBe(first + 1)
+      expect(await clock.using(({ token }) => token)).toBeGreaterThan(first + 1)
+      await counter.raiseToken(9e15)
+      expect(await clock.using(({ token }) => token)).toBe(9e15 + 1)
+    })
+  })
 }
 
 /**

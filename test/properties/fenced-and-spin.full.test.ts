@@ -59,8 +59,8 @@ const FENCED_MUTANTS: readonly Mutant[] = [
     'a nested entry gets no new token',
     {
       script: 'fenced/acquire',
-      from: `local token = redis.call('incr', KEYS[3])`,
-      to: `local token = held and last or redis.call('incr', KEYS[3])`,
+      from: `local token = issueToken(KEYS[3], ARGV[6])`,
+      to: `local token = held and tostring(lastToken(KEYS[3])) or issueToken(KEYS[3], ARGV[6])`,
     },
   ],
   [
@@ -75,8 +75,8 @@ const FENCED_MUTANTS: readonly Mutant[] = [
     'the token counter expires with the lock',
     {
       script: 'fenced/acquire',
-      from: `return {1, string`,
-      to: `redis.call('pexpire', KEYS[3], ARGV[3]) return {1, string`,
+      from: `return {1, token`,
+      to: `redis.call('pexpire', KEYS[3], ARGV[3]) return {1, token`,
     },
   ],
   [
@@ -104,7 +104,7 @@ const FENCED_MUTANTS: readonly Mutant[] = [
 const FENCED_HAND_OFF_MUTANTS: readonly Mutant[] = [
   [
     'a hand-off reuses the previous token',
-    { script: 'fenced/pass', from: `redis.call('incr', KEYS[3])`, to: `last` },
+    { script: 'fenced/pass', from: `issueToken(KEYS[3], ARGV[5])`, to: `tostring(lastToken(KEYS[3]))` },
   ],
   [
     'a failed hand-off consumes a token',

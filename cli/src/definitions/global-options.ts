@@ -21,6 +21,11 @@ export function addGlobalOptions(holdfast: Command): void {
     .option('--url-file <path>', 'read the address from a file')
     .addOption(new Option('--prefix <text>', 'prefix for lock names').env('HOLDFAST_PREFIX'))
     .addOption(new Option('--table <name>', 'SQL lock table, as name or schema.name').env('HOLDFAST_TABLE'))
+    .addOption(
+      new Option('--fencing-tokens <source>', 'with clock, tokens keep rising if the store loses data')
+        .choices(['counter', 'clock'])
+        .env('HOLDFAST_FENCING_TOKENS'),
+    )
     .option('--json', 'print JSON')
     .configureOutput({
       // Commander's error messages quote the invalid argument, which may be a URL with a password. Hide

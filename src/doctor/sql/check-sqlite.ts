@@ -49,8 +49,8 @@ export function checkSqlite(facts: SqliteFacts, finding: FindingFactory): readon
     isInMemory &&
       finding('note', 'no-persistence', {
         what: 'The lock file is in memory (tmpfs).',
-        consequence: 'after a reboot, fencing tokens start again from 1.',
-        remedy: 'if you use fenced locks, put the file on a disk.',
+        consequence: 'after a reboot, fencing counters start again from 1.',
+        remedy: "if you use fenced locks, put the file on a disk or set fencingTokens: 'clock'.",
       }),
     facts.lacksReleaseOnExit === true &&
       finding('note', 'no-release-on-exit', {

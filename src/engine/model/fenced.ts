@@ -2,6 +2,8 @@
  * The model of the fenced lock. The state is that of the re-entrant lock, plus a token counter that never expires.
  *
  * - Every grant, including a re-entry or a hand-off, increments the counter and returns it as the token.
+ * - With `fencingTokens: 'clock'`, it also lifts the counter to the store's time in microseconds, so that tokens keep
+ *   rising if the counter is lost.
  * - The counter never decreases.
  * - If the counter holds unrelated data or is at its maximum, nothing is granted and the reply is `badToken`.
  */
@@ -10,13 +12,14 @@ import type {
   BadTokenReply,
   FencedAcquire,
   FencedAcquireReply,
+  FencedPass,
   FencedPassReply,
   FencedRaise,
   FencedToken,
   FencedTokenReply,
-  HandOffRequest,
   HandOffReply,
   LockTransfer,
+  TokenRequest,
   TransferReply,
 } from '../operations.js'
 import * as lock from './lock.js'
@@ -32,6 +35,12 @@ type TokenReply = WithoutTokenKeyName<FencedTokenReply>
 
 type RefusalReply<Reply> = Exclude<Reply, { readonly outcome: 'granted' }>
 
+/** The store's clocks: `nowMs` for TTLs, and `wallMs`, which counts from 1970, for tokens. */
+export interface FencedClocks {
+  readonly nowMs: number
+  readonly wallMs: number
+}
+
 /** The highest token. Larger values are not exact as JavaScript numbers. */
 const MAX_TOKEN = Number.MAX_SAFE_INTEGER
 
@@ -42,22 +51,25 @@ const MAX_TOKEN = Number.MAX_SAFE_INTEGER
 export function acquire(
   storedState: KeyState,
   operation: FencedAcquire,
-  nowMs: number,
+  { nowMs, wallMs }: FencedClocks,
 ): Transition<WithoutTokenKeyName<FencedAcquireReply>> {
   return withToken<RefusalReply<AcquireReply>>(
     storedState,
     lock.acquire(storedState, { ...operation, op: 'lock.acquire' }, nowMs),
-    nowMs,
+    { nowMs, minToken: minTokenOf(operation, wallMs) },
   )
 }
 
 /** Hands the lock to the next owner with a new token. */
 export function pass(
   storedState: KeyState,
-  operation: HandOffRequest<string>,
-  nowMs: number,
+  operation: FencedPass,
+  { nowMs, wallMs }: FencedClocks,
 ): Transition<WithoutTokenKeyName<FencedPassReply>> {
-  return withToken<RefusalReply<HandOffReply>>(storedState, lock.pass(storedState, operation, nowMs), nowMs)
+  return withToken<RefusalReply<HandOffReply>>(storedState, lock.pass(storedState, operation, nowMs), {
+    nowMs,
+    minToken: minTokenOf(operation, wallMs),
+  })
 }
 
 /**
@@ -75,7 +87,7 @@ export function pass(
 export function transfer(
   storedState: KeyState,
   operation: LockTransfer,
-  nowMs: number,
+  { nowMs, wallMs }: FencedClocks,
 ): Transition<WithoutTokenKeyName<TransferReply>> {
   const { op, name, owner, nextOwner, leaseMs, issuesToken } = operation
   const isDuplicate = lock.countsOf(withoutExpired(storedState, nowMs)).has(nextOwner)
@@ -85,23 +97,29 @@ export function transfer(
   if (reply.outcome !== 'granted')
     return { state: nextState, reply: { outcome: reply.outcome === 'gone' ? 'gone' : 'taken' }, wake: false }
   const granted = { state: nextState, reply: { outcome: 'granted', token: 0 }, wake: !isDuplicate } as const
-  return issuesToken ? withToken<never>(storedState, granted, nowMs) : granted
+  return issuesToken
+    ? withToken<never>(storedState, granted, { nowMs, minToken: minTokenOf(operation, wallMs) })
+    : granted
+}
+
+function minTokenOf({ fencingTokens }: TokenRequest, wallMs: number): number {
+  return fencingTokens === 'clock' ? Math.floor(wallMs * 1_000) : 1
 }
 
 /**
- * Takes the result of an operation on the re-entrant lock. If the lock was granted, increments the token
+ * Takes the result of an operation on the re-entrant lock. If the lock was granted, raises the token
  * counter and adds the new fencing token to the reply.
  */
 function withToken<Refusal extends { readonly outcome: string }>(
   storedState: KeyState,
   { state, reply, wake }: Transition<Refusal | GrantWithoutToken>,
-  nowMs: number,
+  { nowMs, minToken }: { readonly nowMs: number; readonly minToken: number },
 ): Transition<Refusal | (GrantWithoutToken & { readonly token: number }) | Omit<BadTokenReply, 'key'>> {
   if (!isGranted(reply)) return { state, reply, wake }
   const lastToken = state.token ?? 0
-  if (lastToken === 'unrelated' || lastToken >= MAX_TOKEN)
+  if (lastToken === 'unrelated' || lastToken >= MAX_TOKEN || minToken > MAX_TOKEN)
     return withoutWake(withoutExpired(storedState, nowMs), { outcome: 'badToken' })
-  const token = lastToken + 1
+  const token = Math.max(lastToken + 1, minToken)
   return { state: { ...state, token }, reply: { outcome: 'granted', token }, wake }
 }
 
@@ -114,7 +132,11 @@ function isGranted(reply: { readonly outcome: string }): reply is GrantWithoutTo
 }
 
 /** Raises the token counter to at least `floor`. */
-export function raise(storedState: KeyState, { floor }: FencedRaise, nowMs: number): Transition<TokenReply> {
+export function raise(
+  storedState: KeyState,
+  { floor }: FencedRaise,
+  { nowMs }: FencedClocks,
+): Transition<TokenReply> {
   const state = withoutExpired(storedState, nowMs)
   const lastToken = state.token ?? 0
   if (lastToken === 'unrelated') return withoutWake(state, { outcome: 'badToken' })
@@ -123,7 +145,11 @@ export function raise(storedState: KeyState, { floor }: FencedRaise, nowMs: numb
 }
 
 /** Reads the highest token issued so far, or 0 if there is none. */
-export function token(storedState: KeyState, _operation: FencedToken, nowMs: number): Transition<TokenReply> {
+export function token(
+  storedState: KeyState,
+  _operation: FencedToken,
+  { nowMs }: FencedClocks,
+): Transition<TokenReply> {
   const state = withoutExpired(storedState, nowMs)
   const lastToken = state.token ?? 0
   if (lastToken === 'unrelated') return withoutWake(state, { outcome: 'badToken' })

@@ -5,14 +5,26 @@
 import type { AcquireReply, GrantedReply, HandOffRequest, HandOffReply, Reservable } from './common.js'
 import type { Waitlisted } from './waitlist.js'
 
+/** Where tokens come from: the last token plus 1, or the store's time in microseconds if that is higher. */
+export type FencingTokens = 'counter' | 'clock'
+
+/** An operation that may issue a token. */
+export interface TokenRequest {
+  /** @defaultValue `'counter'` */
+  readonly fencingTokens?: FencingTokens | undefined
+}
+
 /** Acquires a fenced lock. `count` is the resulting hold count: 1 for a new owner, more for a re-entry. */
-export interface FencedAcquire extends Reservable, Waitlisted {
+export interface FencedAcquire extends Reservable, Waitlisted, TokenRequest {
   readonly op: 'fenced.acquire'
   readonly name: string
   readonly owner: string
   readonly count: number
   readonly leaseMs: number
 }
+
+/** Hands a fenced lock to the next owner. */
+export interface FencedPass extends HandOffRequest<'fenced.pass'>, TokenRequest {}
 
 /** Reads the highest token issued so far. */
 export interface FencedToken {
@@ -56,7 +68,7 @@ export type FencedPassReply = Exclude<HandOffReply, GrantedReply> | FencedGrante
 export type FencedTokenReply = { readonly outcome: 'known'; readonly token: number } | BadTokenReply
 
 /** The operations that the fenced lock does not share with the re-entrant lock. */
-export type FencedOperation = FencedAcquire | HandOffRequest<'fenced.pass'> | FencedToken | FencedRaise
+export type FencedOperation = FencedAcquire | FencedPass | FencedToken | FencedRaise
 
 /** The reply to each {@link FencedOperation}. */
 export interface FencedReplies {

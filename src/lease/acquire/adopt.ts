@@ -99,6 +99,7 @@ async function takeOver(runtime: LockRuntime, call: LockCall, ticket: Ticket): P
     leaseMs: ttlMs,
     tombstoneMs: 0,
     issuesToken: typeOf(target).hasTokens === true,
+    fencingTokens: runtime.settings.fencingTokens,
   })
   const { reply, sentAtMs, sentOnce } = await sendTransfer(runtime, operation, call).catch(
     (error: unknown) => {

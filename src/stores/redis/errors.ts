@@ -10,10 +10,11 @@ const WRONG_TYPE_REPLY: WrongTypeReply = { outcome: 'wrongType' }
 /** Matches the server's CROSSSLOT error and the equivalent messages of proxies. */
 const CROSS_SLOT = /CROSSSLOT|same slot/i
 /**
- * Matches the errors for an unknown or forbidden command in a script. These errors give a line number but do
- * not name the command.
+ * Matches the errors for an unknown or forbidden command in a script. These errors give a line number, but
+ * only the last, which is that of Redis 7.2 and later, names the command.
  */
-const COMMAND_REFUSED_IN_SCRIPT = /Unknown (Redis )?command called from|can't run this command/i
+const COMMAND_REFUSED_IN_SCRIPT =
+  /Unknown (Redis )?command called from|can't run this command|no permissions to run/i
 
 /** Matches Redis 7.0's ACL error for a key. Later versions name the key themselves. */
 const KEY_REFUSED = /no permissions to access one of the keys/
@@ -92,8 +93,11 @@ function describeUnsafeName({ keys }: ScriptCall): string | undefined {
 }
 
 function describeFailedCommand({ script }: ScriptCall, cause: unknown): string | undefined {
-  const [, lineNumber] = /user_script: ?(\d+)/.exec(isError(cause) ? cause.message : '') ?? []
+  const message = isError(cause) ? cause.message : ''
+  const [, lineNumber] = /user_script: ?(\d+)/.exec(message) ?? []
   const line = script.source.split('\n')[Number(lineNumber) - 1] ?? ''
-  const commands = [...line.matchAll(/\b(?:call|try)\('(\w+)'/g)].map(([, name = '']) => name.toUpperCase())
-  return commands.length === 0 ? undefined : `the script ${script.name} needs ${commands.join(' and ')}`
+  const commands = [...line.matchAll(/\b(?:call|try)\('(\w+)'/g)].map(([, name = '']) => name)
+  if (commands.length === 0) return undefined
+  const needs = `the script ${script.name} needs ${commands.map((name) => name.toUpperCase()).join(' and ')}`
+  return message.includes('Unknown') ? needs : `${needs}; grant the user +${commands.join(' +')}`
 }

@@ -46,6 +46,16 @@ export function fencedSuite(fixture: RedissonFixture): void {
       },
     )
 
+    fixture.test('continue in Java from a clock token', async (scope) => {
+      const { java } = await fenced(scope)
+      const node = (await scope.holdfast({ fencingTokens: 'clock' })).fencedLock(scope.name)
+      const first = await node.using(({ token }) => token)
+      expect(first).toBeGreaterThan(1e15)
+      expect(await java.lockAndGetToken()).toBe(first + 1)
+      await java.unlock()
+      expect(await node.using(({ token }) => token)).toBeGreaterThan(first + 1)
+    })
+
     fixture.test('strictly increase in order of acquisition under contention', async (scope) => {
       const { node } = await fenced(scope)
       await expectSafeContention(scope, {

@@ -10,7 +10,7 @@ import { waitlistInKey, waitlistInRow, type ReadWaitlist } from '../../support/f
 import { startRedis, type RedisServer } from '../../support/server.js'
 import type { Library } from './libraries.js'
 
-interface InstanceOptions extends Pick<HoldfastOptions, 'clock'> {
+interface InstanceOptions extends Pick<HoldfastOptions, 'clock' | 'fencingTokens'> {
   /** Each member (0 to 2) has separate data, for red locks. */
   readonly member?: number
 }

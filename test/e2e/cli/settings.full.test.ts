@@ -162,3 +162,24 @@ test.for([`--ulr=${ADDRESS}`, ADDRESS])('the usage error for %s hides the passwo
   expect(err).toMatch(/unknown (option '--ulr=…'|command 'redis:\/\/…')/)
   expect(err).not.toContain(SECRET)
 })
+
+test('--fencing-tokens and HOLDFAST_FENCING_TOKENS select clock tokens, which ZooKeeper refuses', async () => {
+  const env = { HOLDFAST_URL: server.url, HOLDFAST_FENCING_TOKENS: 'clock' }
+  const echo = ['-c', 'echo $HOLDFAST_TOKEN']
+  const fenced = await withEnv(
+    { HOLDFAST_URL: server.url },
+    'run',
+    'timed',
+    '--fenced',
+    '--fencing-tokens',
+    'clock',
+    ...echo,
+  )
+  const elected = await withEnv(env, 'elect', 'timed leader', ...echo)
+  expect(fenced.out + elected.out).toMatch(/^\d{16}\n\d{16}\n$/)
+  expect(await withEnv({ ...env, HOLDFAST_FENCING_TOKENS: 'time' }, 'ls')).toMatchObject({ code: 64 })
+  // The refusal precedes any connection.
+  const refused = await withEnv({ ...env, HOLDFAST_URL: `zookeeper://127.0.0.1:${server.port}/locks` }, 'ls')
+  expect(refused.code).toBe(64)
+  expect(refused.err).toContain('not supported on ZooKeeper, whose tokens')
+})

@@ -1,6 +1,6 @@
 /** Fencing tokens and the guards that check them. */
 import { expect, test } from 'vitest'
-import { RedisGuard } from '../../../src/index.js'
+import { RedisGuard, StaleTokenError, TokenFloor } from '../../../src/index.js'
 import { simulateEachTest } from '../../sim/each-test.js'
 import { raw } from '../../support/raw.js'
 import { openFixture } from '../support/fixture.js'
@@ -38,6 +38,29 @@ test('fault 122: the fencing token keeps increasing after forceRelease(), expiry
   await connection[Symbol.asyncDispose]()
   tokens.push((await lock.acquire()).token)
   expect(tokens).toEqual([1, 2, 3, 4])
+})
+
+test('fault 122: with clock tokens, a guard accepts only the new holder after a restart without data', async () => {
+  await using fixture = await openFixture()
+  const acquire = () =>
+    fixture.holdfast({ fencingTokens: 'clock' }).fencedLock('order').acquire({ leaseTime: 600_000 })
+  const floor = new TokenFloor('order')
+  const stale = await acquire()
+  floor.pass(stale.token)
+  await fixture.server.kill()
+  await fixture.server.start()
+  floor.pass((await acquire()).token)
+  expect(() => floor.pass(stale.token)).toThrow(StaleTokenError)
+})
+
+test('fault 122: a clock token rises in a hand-off after the counter was evicted', async () => {
+  await using fixture = await openFixture()
+  const lock = fixture.holdfast({ fencingTokens: 'clock' }).fencedLock('order')
+  const [first, second] = [lock.acquire(), lock.acquire()]
+  const lease = await first
+  expect(await fixture.command('DEL', 'redisson_lock_token:{order}')).toBe(1)
+  await lease.release()
+  expect((await second).token).toBeGreaterThan(lease.token)
 })
 
 test('fault 123: RedisGuard rejects a write with a stale token once the next holder has read the value', async () => {

@@ -13,6 +13,7 @@ describe('resolveHoldfastOptions()', () => {
       keyPrefix: '',
       releaseOnExit: false,
       lazyResults: 'warn',
+      fencingTokens: 'counter',
       rejectsSelfWait: false,
       longWait: 30_000,
       identity: { host: hostname(), pid: process.pid, name: undefined, version: undefined },

@@ -53,8 +53,15 @@ export async function collectFacts(
   }
   const sharded = await usesShardedPubSub(engine, request.timeoutMs)
   const probeNames = findProbeNames(adapter, request)
-  const { objects, timeoutMs } = request
-  const probeOptions = { objects, timeoutMs, clock: engine.clock, database: adapter.database, sharded }
+  const { objects, fencingTokens, timeoutMs } = request
+  const probeOptions = {
+    objects,
+    fencingTokens,
+    timeoutMs,
+    clock: engine.clock,
+    database: adapter.database,
+    sharded,
+  }
   const [subscriber, proxiedShards, ...primaries] = await Promise.all([
     probeSubscriber(engine, request, sharded),
     countProxiedShards(adapter, request),

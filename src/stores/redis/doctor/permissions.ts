@@ -2,16 +2,15 @@
  * Probes the user's ACL permissions on one server, with a script that runs commands without changing any
  * data.
  */
-import type { ProbeResult, MissingPermissions, ObjectKind } from '../../../engine/facts.js'
+import type { ProbeResult, MissingPermissions, ObjectKind, Usage } from '../../../engine/facts.js'
 import { isPermissionError, isUnknownCommand } from '../clients/errors.js'
 import { doctorProbe } from '../scripts.js'
 import type { ServerQuery } from './query.js'
-import { requiredCommands, ACL_REQUIREMENTS, USER_NAMES_PLACEHOLDER } from './requirements.js'
+import { commandsOf, requiredCommands, ACL_REQUIREMENTS, USER_NAMES_PLACEHOLDER } from './requirements.js'
 import { createsKey, probeCommand, keyCreatingProbes, verdictOf, type Verdict } from './probes.js'
 
 /** The kinds of lock or synchronizer whose permissions are probed, and an unused lock name for the probes. */
-export interface PermissionProbeOptions {
-  readonly objects: readonly ObjectKind[]
+export interface PermissionProbeOptions extends Usage {
   readonly name: string
   readonly publish: 'PUBLISH' | 'SPUBLISH'
 }
@@ -56,9 +55,9 @@ export async function probePermissions(
   const verdicts = await collectVerdicts(query, options)
   if ('why' in verdicts) return verdicts
   const missingPermissions = options.objects.map((objectKind) =>
-    findMissingPermissions(objectKind, options.name, verdicts.value),
+    findMissingPermissions(objectKind, options, verdicts.value),
   )
-  const missingCommands = requiredCommands(options.objects).filter(
+  const missingCommands = requiredCommands(options).filter(
     (command) => verdicts.value.get(command) === 'missing',
   )
   return { value: { missingPermissions: missingPermissions.filter(hasMissingPermissions), missingCommands } }
@@ -89,7 +88,7 @@ async function collectVerdicts(
 ): Promise<ProbeResult<Verdicts>> {
   const verdicts = await runProbes(query, buildProbes(options))
   if ('why' in verdicts) return verdicts
-  const keyCreatingCommands = requiredCommands(options.objects).filter(createsKey)
+  const keyCreatingCommands = requiredCommands(options).filter(createsKey)
   const canCleanUp = ['set', 'del'].every(
     (command) => verdicts.value.get(keyProbeId(command, options.name)) === 'allowed',
   )
@@ -102,7 +101,7 @@ async function collectVerdicts(
 
 function buildProbes(options: PermissionProbeOptions): ReadonlyMap<string, readonly string[]> {
   const probes = new Map<string, readonly string[]>()
-  for (const command of requiredCommands(options.objects))
+  for (const command of requiredCommands(options))
     if (!createsKey(command)) probes.set(command, probeCommand(command, options.name))
   for (const key of keysOf(options))
     for (const command of KEY_PROBE_COMMANDS) probes.set(keyProbeId(command, key), probeCommand(command, key))
@@ -139,8 +138,13 @@ function channelsOf({ objects, name }: PermissionProbeOptions): ReadonlySet<stri
   )
 }
 
-function findMissingPermissions(object: ObjectKind, name: string, verdicts: Verdicts): MissingPermissions {
-  const { commands, keys, channels } = ACL_REQUIREMENTS[object]
+function findMissingPermissions(
+  object: ObjectKind,
+  options: PermissionProbeOptions,
+  verdicts: Verdicts,
+): MissingPermissions {
+  const { name } = options
+  const { keys, channels } = ACL_REQUIREMENTS[object]
   const isKeyDenied = (key: string): boolean =>
     KEY_PROBE_COMMANDS.some((command) => verdicts.get(keyProbeId(command, key)) === 'key')
   const isChannelDenied = (channel: string): boolean =>
@@ -148,7 +152,7 @@ function findMissingPermissions(object: ObjectKind, name: string, verdicts: Verd
   const requiredKeys = [{ pattern: USER_NAMES_PLACEHOLDER, forName: (key: string) => key }, ...keys]
   return {
     object,
-    commands: commands.filter((command) => verdicts.get(command) === 'command'),
+    commands: commandsOf(object, options).filter((command) => verdicts.get(command) === 'command'),
     keys: requiredKeys.filter(({ forName }) => isKeyDenied(forName(name))).map(({ pattern }) => pattern),
     channels: channels.filter(({ forName }) => isChannelDenied(forName(name))).map(({ pattern }) => pattern),
   }

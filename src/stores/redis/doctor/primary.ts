@@ -5,6 +5,7 @@ import type {
   ClockReading,
   InfoFields,
   ObjectKind,
+  Usage,
   PrimaryFacts,
   UnavailableServer,
 } from '../../../engine/facts.js'
@@ -14,14 +15,13 @@ import { parseInfoFields, parseConfigValue } from '../clients/replies.js'
 import { withReplyTimeout } from '../errors.js'
 import { SHARDED_PUBSUB_PROBE } from '../topology.js'
 import { createQuery, messageOf, readClock, type ServerQuery } from './query.js'
-import { requiredCommands, ACL_REQUIREMENTS } from './requirements.js'
+import { commandsOf, requiredCommands } from './requirements.js'
 import { collectReplicaFacts } from './replica.js'
 import { probeScripting, probePermissions, probeWrite, type PermissionReport } from './permissions.js'
 
 /** Specifies which primary to probe, and for which kinds of lock or synchronizer. */
-export interface PrimaryProbeOptions {
+export interface PrimaryProbeOptions extends Usage {
   readonly address: string
-  readonly objects: readonly ObjectKind[]
   /**
    * An unused lock name on which to probe permissions. It hashes to one of this primary's slots. Undefined if
    * no such name was found.
@@ -66,7 +66,7 @@ async function queryFacts(
   options: PrimaryProbeOptions,
   clock: ProbeResult<ClockReading>,
 ): Promise<FactsWithoutReplicas> {
-  const { address, objects, name, database } = options
+  const { address, name, database } = options
   const [info, settings, unknownCommands, user, scripts, wait, selected, sharded, cluster] =
     await Promise.all([
       query('INFO').then(toInfoFields),
@@ -75,7 +75,7 @@ async function queryFacts(
           async (setting) => [setting, toConfigValue(await query('CONFIG', 'GET', setting))] as const,
         ),
       ),
-      findUnknownCommands(query, objects),
+      findUnknownCommands(query, options),
       query('ACL', 'WHOAMI'),
       probeScripting(query),
       query('WAIT', '0', '1').then(discardReplyValue),
@@ -88,13 +88,13 @@ async function queryFacts(
   const permissions =
     'why' in scripts || name === undefined
       ? { why: 'why' in scripts ? scripts.why : "no probe name hashes to one of this server's slots" }
-      : await probePermissions(query, { objects, name, publish: options.sharded ? 'SPUBLISH' : 'PUBLISH' })
+      : await probePermissions(query, { ...options, name, publish: options.sharded ? 'SPUBLISH' : 'PUBLISH' })
   return {
     address,
     info,
     settings: new Map(settings),
     clock,
-    missingCommands: mergeMissingCommands(objects, unknownCommands, permissions),
+    missingCommands: mergeMissingCommands(options, unknownCommands, permissions),
     user: 'value' in user && typeof user.value === 'string' ? user.value : undefined,
     scripts,
     database: selected,
@@ -109,9 +109,9 @@ async function queryFacts(
 /** Returns the required commands that the server does not have, according to COMMAND INFO. */
 async function findUnknownCommands(
   query: ServerQuery,
-  objects: readonly ObjectKind[],
+  usage: Usage,
 ): Promise<ProbeResult<readonly string[]>> {
-  const commands = [...SCRIPTING_COMMANDS, ...requiredCommands(objects), 'publish', 'subscribe']
+  const commands = [...SCRIPTING_COMMANDS, ...requiredCommands(usage), 'publish', 'subscribe']
   const reply = await query('COMMAND', 'INFO', ...commands)
   if ('why' in reply) return reply
   if (!Array.isArray(reply.value)) return { why: 'the reply to COMMAND INFO is not a list' }
@@ -124,7 +124,7 @@ async function findUnknownCommands(
  * The probes matter when the user may not run COMMAND INFO.
  */
 function mergeMissingCommands(
-  objects: readonly ObjectKind[],
+  usage: Usage,
   unknownCommands: ProbeResult<readonly string[]>,
   permissions: ProbeResult<PermissionReport>,
 ): PrimaryFacts['missingCommands'] {
@@ -134,7 +134,7 @@ function mergeMissingCommands(
     ['value' in unknownCommands ? unknownCommands.value : [], commandsMissingInProbes].flat(),
   )
   return {
-    value: new Map([...missingCommands].map((command) => [command, objectsRequiring(command, objects)])),
+    value: new Map([...missingCommands].map((command) => [command, objectsRequiring(command, usage)])),
   }
 }
 
@@ -142,9 +142,9 @@ function isEmpty(entry: RawReply): boolean {
   return entry === null || (Array.isArray(entry) && entry.length === 0)
 }
 
-function objectsRequiring(command: string, objects: readonly ObjectKind[]): readonly ObjectKind[] {
-  const dependentObjects = objects.filter((object) => ACL_REQUIREMENTS[object].commands.includes(command))
-  return dependentObjects.length > 0 ? dependentObjects : objects
+function objectsRequiring(command: string, usage: Usage): readonly ObjectKind[] {
+  const dependentObjects = usage.objects.filter((object) => commandsOf(object, usage).includes(command))
+  return dependentObjects.length > 0 ? dependentObjects : usage.objects
 }
 
 function toInfoFields(reply: ProbeResult<RawReply>): ProbeResult<InfoFields> {

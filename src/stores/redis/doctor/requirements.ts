@@ -2,7 +2,7 @@
  * The commands, keys and channels that an ACL must allow for each kind of lock or synchronizer. A test
  * compares these lists with the Lua scripts.
  */
-import type { ObjectKind } from '../../../engine/facts.js'
+import type { ObjectKind, Usage } from '../../../engine/facts.js'
 import { tickNameOf } from '../../../engine/operations/tick.js'
 import {
   fairDeadlinesKey,
@@ -33,7 +33,7 @@ export interface DerivedKeyOrChannel {
 
 /** The ACL permissions that one kind of lock or synchronizer requires. */
 export interface AclRequirements {
-  /** The Redis commands that the Lua scripts of this lock or synchronizer call. */
+  /** The Redis commands that the Lua scripts of this lock or synchronizer call with the default options. */
   readonly commands: readonly string[]
   readonly keys: readonly DerivedKeyOrChannel[]
   readonly channels: readonly DerivedKeyOrChannel[]
@@ -163,8 +163,14 @@ export const ACL_REQUIREMENTS: Readonly<Record<ObjectKind, AclRequirements>> = {
 }
 
 /** Returns the commands that the given kinds of lock or synchronizer require, without duplicates. */
-export function requiredCommands(objects: readonly ObjectKind[]): readonly string[] {
-  return [...new Set(objects.flatMap((objectKind) => ACL_REQUIREMENTS[objectKind].commands))]
+export function requiredCommands(usage: Usage): readonly string[] {
+  return [...new Set(usage.objects.flatMap((object) => commandsOf(object, usage)))]
+}
+
+/** Returns the commands that one kind of lock or synchronizer requires with these options. */
+export function commandsOf(object: ObjectKind, { fencingTokens }: Omit<Usage, 'objects'>): readonly string[] {
+  const { commands } = ACL_REQUIREMENTS[object]
+  return object === 'fencedLock' && fencingTokens === 'clock' ? [...commands, 'time'] : commands
 }
 
 function commandList(text: string): readonly string[] {

@@ -81,6 +81,8 @@ export class FastPaths {
    * undefined if the operation has no fast path.
    */
   try(request: RowRequest, key: RowKey): Attempt | undefined {
+    // A clock token needs the database's time, which only a read returns.
+    if ('fencingTokens' in request.operation && request.operation.fencingTokens === 'clock') return undefined
     const { cache, clock } = this.#deps
     const row = cache.get(key.id, clock.now())
     if (row === undefined) return this.#tryGrant(request, key, FREE)

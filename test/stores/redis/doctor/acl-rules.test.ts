@@ -103,3 +103,21 @@ describe('with only its documented ACL rules', () => {
     },
   )
 })
+
+test("with fencingTokens: 'clock', a user without +time gets no lock, and the error and the doctor name the rule", async () => {
+  await using server = await startRedis()
+  await server.send('ACL', 'SETUSER', 'clock', 'on', '>secret', ...rulesFor('fencedLock'))
+  const url = `redis://clock:secret@127.0.0.1:${server.port}`
+  await using holdfast = await Holdfast.connect(url, { fencingTokens: 'clock', identity: false })
+  const remedies = async (): Promise<readonly string[]> => {
+    const { findings } = await holdfast.doctor({ objects: ['lock', 'fencedLock'], name: 'app:x' })
+    return findings.filter(({ code }) => code === 'acl-object').map(({ remedy }) => remedy)
+  }
+  const lock = holdfast.fencedLock('app:x')
+  await expect(lock.acquire()).rejects.toThrow('needs TIME; grant the user +time')
+  expect([await lock.isLocked(), await lock.token()]).toEqual([false, 0])
+  expect(await remedies()).toEqual(['ACL SETUSER … +time.'])
+  await server.send('ACL', 'SETUSER', 'clock', '+time')
+  expect(await lock.using(({ token }) => token)).toBeGreaterThan(1e15)
+  expect(await remedies()).toEqual([])
+})

@@ -157,7 +157,9 @@ test('doctor() warns about denied keys for every lock type by default, and sugge
 })
 
 test("the doctor's permission probes create no key, except for the commands that `createsKey()` identifies", async () => {
-  for (const command of requiredCommands(OBJECT_KINDS).filter((one) => !createsKey(one))) {
+  for (const command of requiredCommands({ objects: OBJECT_KINDS, fencingTokens: 'clock' }).filter(
+    (one) => !createsKey(one),
+  )) {
     await server.send(...probeCommand(command, 'app:nothing')).catch(() => undefined)
     expect(await server.send('DBSIZE'), command).toBe(0)
   }

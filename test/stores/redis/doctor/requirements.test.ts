@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
 import { OBJECT_KINDS, type ObjectKind } from '../../../../src/engine/facts.js'
-import { ACL_REQUIREMENTS } from '../../../../src/stores/redis/doctor/requirements.js'
+import { ACL_REQUIREMENTS, commandsOf } from '../../../../src/stores/redis/doctor/requirements.js'
 import { createsKey, probeCommand } from '../../../../src/stores/redis/doctor/probes.js'
 import * as names from '../../../../src/stores/redis/names.js'
 
@@ -67,7 +67,7 @@ describe("the doctor's table of ACL requirements", () => {
   it.each(OBJECT_KINDS)('lists exactly the commands that %s runs', (object) => {
     const scripts = SCRIPTS[object].flatMap(filesOf).flatMap((file) => commandsIn(file))
     const called = [...scripts, ...(DIRECT_COMMANDS[object] ?? [])]
-    expect([...ACL_REQUIREMENTS[object].commands].sort()).toEqual([...new Set(called)].sort())
+    expect([...commandsOf(object, { fencingTokens: 'clock' })].sort()).toEqual([...new Set(called)].sort())
   })
 
   it('is checked against every folder of Lua scripts', () => {

@@ -19,6 +19,7 @@ beforeEach(() => fixture.clear())
 const args = (overrides: Partial<scripts.LockAcquireArgs> = {}): scripts.FencedAcquireArgs => ({
   ...locks.acquire(overrides),
   token: TOKEN,
+  fencingTokens: 'counter',
 })
 const acquire = (
   overrides: Partial<scripts.LockAcquireArgs> = {},

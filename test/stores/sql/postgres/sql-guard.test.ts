@@ -1,7 +1,9 @@
 import { Client } from 'pg'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import { SqlGuard, type SqlQuery } from '../../../../src/index.js'
+import { createHoldfast, SqlGuard, type SqlQuery } from '../../../../src/index.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
+import { postgresReplication } from '../../../support/databases/postgres-replication.js'
+import { ReplicatedDatabase } from '../../../support/databases/replicated.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'
 import { eventually } from '../../../support/eventually.js'
 
@@ -33,8 +35,8 @@ afterEach(async () => {
   await Promise.all([a.end(), b.end()])
 })
 
-async function connect(): Promise<Client> {
-  const client = new Client({ connectionString: server.url })
+async function connect({ url } = server): Promise<Client> {
+  const client = new Client({ connectionString: url })
   client.on('error', () => undefined)
   await client.connect()
   return client
@@ -249,3 +251,26 @@ async function waitForRowLockWaiter(): Promise<void> {
   }, 'a transaction waits for a row lock')
   await observer.end()
 }
+
+test("clock tokens do not prevent a lost update if a failover of the guard's database loses a seal", async () => {
+  await using database = await ReplicatedDatabase.start(postgresReplication({ fast: true }))
+  await using holdfast = createHoldfast('memory:', { fencingTokens: 'clock' })
+  const nextToken = () => holdfast.fencedLock(resource).using(({ token }) => token)
+  const [staleToken, newToken] = [await nextToken(), await nextToken()]
+  const primary = await connect(database.primary)
+  await primary.query(`${guard.schema}; CREATE TABLE accounts AS SELECT 42 AS id, 100 AS balance`)
+  const staleRead = await sealAndRead(primary, staleToken)
+
+  await primary.query('SET synchronous_commit = local')
+  database.cut()
+  const newRead = await sealAndRead(primary, newToken)
+  await expect(checkAndWrite(primary, staleToken, 0)).rejects.toMatchObject({ code: 'HOLDFAST_STALE_TOKEN' })
+  await primary.end()
+  await database.promote()
+
+  const promoted = await connect(database.primary)
+  await checkAndWrite(promoted, staleToken, staleRead + 10)
+  await checkAndWrite(promoted, newToken, newRead + 10)
+  expect(await balance(promoted)).toBe(110)
+  await promoted.end()
+})

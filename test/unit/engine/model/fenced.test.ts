@@ -8,6 +8,7 @@ import type { FencedAcquire } from '../../../../src/engine/operations.js'
 const A = 'client:1'
 const B = 'client:2'
 const name = 'orders'
+const WALL_MS = 1_800_000_000_000
 
 const held = (owner: string, token?: number, expiresAtMs = 5_000): KeyState => ({
   value: { kind: 'lock', counts: new Map([[owner, 1]]) },
@@ -19,9 +20,10 @@ const acquire = (state: KeyState, overrides: Partial<FencedAcquire> = {}, nowMs 
   fenced.acquire(
     state,
     { op: 'fenced.acquire', name, owner: A, count: 1, leaseMs: 5_000, ...overrides },
-    nowMs,
+    { nowMs, wallMs: WALL_MS },
   )
-const token = (state: KeyState, nowMs = 0) => fenced.token(state, { op: 'fenced.token', name }, nowMs).reply
+const token = (state: KeyState, nowMs = 0) =>
+  fenced.token(state, { op: 'fenced.token', name }, { nowMs, wallMs: WALL_MS }).reply
 
 describe('the fenced lock model', () => {
   test('issues a new token for a first acquire, a nested acquire and a repeated acquire', () => {
@@ -32,6 +34,14 @@ describe('the fenced lock model', () => {
     const repeated = acquire(nested.state, { count: 2 })
     expect(repeated.reply).toEqual({ outcome: 'granted', token: 3 })
     expect(repeated.state.value).toEqual(nested.state.value)
+  })
+
+  test('issues the wall time in microseconds as a clock token, unless the counter has reached it', () => {
+    const micros = WALL_MS * 1_000
+    const replies = [7, micros, micros + 5].map(
+      (last) => acquire({ ...FREE, token: last }, { fencingTokens: 'clock' }).reply,
+    )
+    expect(replies).toMatchObject([{ token: micros }, { token: micros + 1 }, { token: micros + 6 }])
   })
 
   test('does not consume a token when it refuses a caller', () => {

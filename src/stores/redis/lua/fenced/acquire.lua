@@ -1,6 +1,6 @@
 -- Acquires or re-enters a fenced lock and returns a new fencing token. Safe to retry after a lost reply.
 -- KEYS: lock, tombstone, token, reservation, waitlist
--- ARGV: owner:string, count:integer, leaseMs:integer, waitedMs:integer, waiter:string
+-- ARGV: owner:string, count:integer, leaseMs:integer, waitedMs:integer, waiter:string, fencingTokens:string
 -- RETURNS 1: granted token:string
 -- RETURNS 0: busy ttlMs:integer holder:string
 -- RETURNS -1: lost
@@ -13,6 +13,7 @@
 -- INCLUDE: owners
 -- INCLUDE: parse-token
 -- INCLUDE: last-token
+-- INCLUDE: issue-token
 -- BATCH: 32
 local lock, owner = KEYS[1], ARGV[1]
 local count, leaseMs = tonumber(ARGV[2]), tonumber(ARGV[3])
@@ -36,14 +37,12 @@ if not held and (mustYield(redis.call('hget', KEYS[4], 'waiter'), ARGV[4], 0, tr
   return -5
 end
 
-local last = lastToken(KEYS[3])
-if not last or last == 9007199254740991 then
+-- Issue a new fencing token even if this call is a retry. The token from the earlier attempt may already be
+-- in use, and no token may be issued twice.
+local token = issueToken(KEYS[3], ARGV[6])
+if not token then
   return -4
 end
--- Issue a new fencing token even if this call is a retry. The token from the earlier attempt may already be
--- in use, and no token may be issued twice. INCR is the script's first write, so a server that is out of
--- memory rejects the script before anything has changed.
-local token = redis.call('incr', KEYS[3])
 -- The caller passes the new hold count instead of an increment, so a duplicate call does not raise the count
 -- twice.
 if not held or tonumber(held) < count then
@@ -52,5 +51,4 @@ end
 if redis.call('pttl', lock) < leaseMs then
   redis.call('pexpire', lock, ARGV[3])
 end
--- Return the token as a string, because some clients round integers near 2^53.
-return {1, string.format('%.0f', token)}
+return {1, token}

@@ -1,6 +1,6 @@
 -- Hands a fenced lock directly to the next owner, with a new fencing token and a new lease. Safe to retry.
 -- KEYS: lock, tombstone, token, reservation
--- ARGV: owner:string, nextOwner:string, leaseMs:integer, waitedMs:integer
+-- ARGV: owner:string, nextOwner:string, leaseMs:integer, waitedMs:integer, fencingTokens:string
 -- RETURNS 1: granted token:string
 -- RETURNS 0: gone
 -- RETURNS -1: taken
@@ -10,6 +10,7 @@
 -- INCLUDE: reservation
 -- INCLUDE: parse-token
 -- INCLUDE: last-token
+-- INCLUDE: issue-token
 local lock, nextOwner = KEYS[1], ARGV[2]
 local alreadyPassed = redis.call('hexists', lock, nextOwner) == 1
 if not alreadyPassed and redis.call('exists', KEYS[2]) == 1 then
@@ -21,12 +22,10 @@ end
 if not alreadyPassed and mustYield(redis.call('hget', KEYS[4], 'waiter'), ARGV[4], 0, true) then
   return -5
 end
-local last = lastToken(KEYS[3])
-if not last or last == 9007199254740991 then
+local token = issueToken(KEYS[3], ARGV[5])
+if not token then
   return -4
 end
--- INCR is the first write, so a server that is out of memory rejects the script before anything has changed.
-local token = redis.call('incr', KEYS[3])
 if not alreadyPassed then
   redis.call('hdel', lock, ARGV[1])
   redis.call('hset', lock, nextOwner, 1)
@@ -35,5 +34,4 @@ end
 if redis.call('pttl', lock) < tonumber(ARGV[3]) then
   redis.call('pexpire', lock, ARGV[3])
 end
--- Return the token as a string, because some clients round integers near 2^53.
-return {1, string.format('%.0f', token)}
+return {1, token}

@@ -1,6 +1,6 @@
 -- Moves a held lock to an owner of another process, with a new TTL and a new fencing token. Safe to retry.
 -- KEYS: lock, tombstone, nextTombstone, token
--- ARGV: owner:string, nextOwner:string, leaseMs:integer, tombstoneMs:integer, channel:string, publish:string
+-- ARGV: owner:string, nextOwner:string, leaseMs:integer, tombstoneMs:integer, channel:string, publish:string, fencingTokens:string
 -- RETURNS 1: granted token:string
 -- RETURNS 0: gone
 -- RETURNS -1: taken
@@ -10,16 +10,14 @@
 -- INCLUDE: transfer
 -- INCLUDE: parse-token
 -- INCLUDE: last-token
+-- INCLUDE: issue-token
 local refusal = refuseTransfer()
 if refusal then
   return refusal
 end
-local last = lastToken(KEYS[4])
-if not last or last == 9007199254740991 then
+local token = issueToken(KEYS[4], ARGV[7])
+if not token then
   return -4
 end
--- INCR is the first write, so a server that is out of memory rejects the script before anything has changed.
-local token = redis.call('incr', KEYS[4])
 transfer()
--- Return the token as a string, because some clients round integers near 2^53.
-return {1, string.format('%.0f', token)}
+return {1, token}
