@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import type { Check } from './checks/findings.js'
 import { REDIS_NETWORK_FAULTS, WORKER_FAULTS } from './faults/common.js'
+import { DATA_LOSS_FAULTS } from './faults/data-loss.js'
 import type { Fault } from './faults/fault.js'
 import { TempFolder } from './runner/temp-folder.js'
 import type { TopologyName } from './topologies/topology.js'
@@ -107,14 +108,11 @@ export const MUTANTS: readonly Mutant[] = [
     detectedBy: ['order'],
   },
   {
-    name: 'token-still',
-    description: 'the token of a fenced lock does not increase',
+    name: 'clock-ignored',
+    description: "`fencingTokens: 'clock'` is ignored, so tokens restart when the counter is lost",
     kind: 'fenced',
-    edit: {
-      file: `${LUA_FOLDER}/fenced/acquire.lua`,
-      from: `local token = redis.call('incr', KEYS[3])`,
-      to: `local token = redis.call('exists', KEYS[3]) == 0 and redis.call('incr', KEYS[3]) or 1`,
-    },
+    edit: { file: `${LUA_FOLDER}/include/issue-token.lua`, from: `fencingTokens == 'clock'`, to: `false` },
+    fault: DATA_LOSS_FAULTS.flush,
     profile: MIXED_HOLDS,
     detectedBy: ['token'],
   },

@@ -160,13 +160,16 @@ function replyRecordingDeadline(history: History, { process }: Hold, { to }: Rol
 /**
  * Returns the earliest time at which a failover may have lost this holder's fencing token. From then on, the
  * new primary may issue the same token again. Considers only acquisitions that completed by time `at`.
- * Returns `Infinity` if no failover could have lost the token.
+ * Returns `Infinity` if no failover could have lost the token. A clock token counts as lost only if it was granted
+ * while there were two primaries.
  */
 export function tokenLostAt(history: History, hold: Hold, at: number = Infinity): number {
   const [firstGrant, ...nestedGrants] = hold.ownership.grants
   const losses = history.rollbacksOf(hold.lock).filter((rollback) => {
     const isGrantLost = (grant: Grant): boolean =>
-      grant.to <= at && causeOfLostGrant(history, grant, rollback) !== undefined
+      grant.to <= at &&
+      (history.config.clockTokens !== true || hadTwoPrimaries(rollback, grant)) &&
+      causeOfLostGrant(history, grant, rollback) !== undefined
     // A successful renewal after the failover proves that the owner's first acquisition survived. It proves
     // nothing about re-entrant acquisitions.
     return (
@@ -174,6 +177,10 @@ export function tokenLostAt(history: History, hold: Hold, at: number = Infinity)
     )
   })
   return Math.min(...losses.map(({ takeoverAt }) => takeoverAt))
+}
+
+function hadTwoPrimaries({ takeoverAt, to }: Rollback, span: Span): boolean {
+  return takeoverAt < to && intersects(span, { from: takeoverAt, to })
 }
 
 /**

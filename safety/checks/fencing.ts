@@ -6,7 +6,7 @@ import type { Hold, History } from '../history/history.js'
 
 /**
  * Checks that each fencing token is higher than the tokens of all earlier acquisitions. There are two
- * exceptions: the same owner may get the same token again, and acquisitions that a failover lost are ignored.
+ * exceptions: the same owner may get the same token again, and tokens that a failover lost are ignored.
  * The rule still applies after a forced release or a lost renewal, because neither changes the token counter.
  */
 export function checkTokens(history: History): Finding[] {

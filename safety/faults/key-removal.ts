@@ -3,7 +3,7 @@
  * same pipeline as the removal, so the history lists exactly the holders that were removed.
  *
  * In production, an operator has to restore lost fencing counters and semaphore counters. The safety run
- * plays that role and restores them immediately.
+ * plays that role and restores them immediately, except for the counters of clock tokens.
  */
 import { RespConnection } from '../../test/support/resp-connection.js'
 import { encode, type Value } from '../../test/support/resp.js'
@@ -18,7 +18,7 @@ import type { LockSpec } from '../workloads/lock-specs.js'
  * What a fault needs to flush or evict one server's keys and record the loss. `specs` lists the locks that
  * have keys on that server.
  */
-export interface RemovalContext extends Pick<FaultContext, 'specs' | 'members' | 'record'> {
+export interface RemovalContext extends Pick<FaultContext, 'specs' | 'members' | 'clockTokens' | 'record'> {
   /** The server's hash slots. Undefined means all slots. */
   readonly slots?: Slots | undefined
 }
@@ -73,7 +73,7 @@ elseif redis.call('exists', KEYS[2]) == 0 then redis.call('set', KEYS[1], ARGV[1
 /** A Lua script that returns a lock's remaining TTL, followed by its owners. KEYS: the lock's key. */
 const READ_OWNERS_SCRIPT = `return {redis.call('pttl', KEYS[1]), unpack(redis.call('hkeys', KEYS[1]))}`
 
-/** Flushes the server, except for fencing counters. `followingCommands` are sent in the same pipeline. */
+/** Flushes the server, except for counters that need repair. `followingCommands` are sent in the same pipeline. */
 export async function flushAll(
   port: number,
   removalContext: RemovalContext,
@@ -82,7 +82,7 @@ export async function flushAll(
   const { specs, record, slots } = removalContext
   await using connection = await RespConnection.open(port)
   const snapshotScriptSha = String(await connection.send('SCRIPT', 'LOAD', SNAPSHOT_SCRIPT))
-  const counterKeys = tokenCounterKeys(specs)
+  const counterKeys = countersToRestore(removalContext)
   const votes = await readOwnersOnOtherServers(port, removalContext)
   const flushSentAt = now()
   const snapshots = await sendPipelined(connection, [
@@ -117,7 +117,7 @@ export async function evictRandomKeys(port: number, removalContext: RemovalConte
     ...specs.map((spec) => ['EVALSHA', sha, ...snapshotArgs(spec)]),
     ['KEYS', '{*:rwlock_timeout:*'],
   ]
-  const repairCommands = await buildRepairCommands(connection, specs)
+  const repairCommands = await buildRepairCommands(connection, removalContext)
   await connection.send(
     'CONFIG',
     'SET',
@@ -210,12 +210,15 @@ function sendPipelined(connection: RespConnection, commands: readonly Command[])
 
 async function buildRepairCommands(
   connection: RespConnection,
-  specs: readonly LockSpec[],
+  context: RemovalContext,
 ): Promise<readonly Command[]> {
   const tokenCounters = await Promise.all(
-    tokenCounterKeys(specs).map(async (key) => ({ key, value: Number(await connection.send('GET', key)) })),
+    countersToRestore(context).map(async (key) => ({
+      key,
+      value: Number(await connection.send('GET', key)),
+    })),
   )
-  const semaphores = specs.filter(({ kind }) => kind === 'permits')
+  const semaphores = context.specs.filter(({ kind }) => kind === 'permits')
   return [
     ...tokenCounters.map(({ key, value }) => [
       'EVAL',
@@ -231,7 +234,8 @@ async function buildRepairCommands(
   ]
 }
 
-function tokenCounterKeys(specs: readonly LockSpec[]): string[] {
+function countersToRestore({ specs, clockTokens = false }: RemovalContext): string[] {
+  if (clockTokens) return []
   return specs.filter(({ kind }) => kind === 'fenced').map(({ name }) => `redisson_lock_token:{${name}}`)
 }
 

@@ -311,6 +311,8 @@ export interface RunConfig {
   readonly counts?: boolean | undefined
   /** Whether the store frees a renewed lease as soon as its process has ended. @defaultValue false */
   readonly releasesOnExit?: boolean | undefined
+  /** Whether the workers set `fencingTokens: 'clock'`. @defaultValue false */
+  readonly clockTokens?: boolean | undefined
   /** All locks of the run, including the members of multi-locks. */
   readonly locks: readonly LockSpec[]
   /** The longest TTL that any lease may have. */

@@ -27,6 +27,8 @@ export interface RunOptions {
   /** The `acks` settings to test on each topology that has Redis replicas. */
   readonly acks: readonly Acks[]
   readonly client: ClientName | undefined
+  /** The workers' `fencingTokens`. Undefined means the deployment's default. */
+  readonly tokens: 'counter' | 'clock' | undefined
   /** Selects the faults whose names contain one of these strings. An empty list selects all faults. */
   readonly faults: readonly string[]
   readonly mutant: string | undefined
@@ -63,6 +65,8 @@ export const HELP = `usage: npm run test:safety -- [options]
                        Node 24, which is downloaded)
   --acks ${ACKS.join('|')}     replicas that must acknowledge a grant (repeatable): all connected ones, any one if there
                        is one, or that number whether connected or not (default: all and any; any with --short)
+  --tokens SOURCE      the workers' fencingTokens, counter or clock; ZooKeeper ignores it
+                       (default: clock on Redis, except with --acks all; counter elsewhere)
   --fault WORDS        inject only faults whose names contain WORDS (repeatable); the calm periods remain
   --mutant NAME        run only this mutant (a deliberately broken lock), which the checker must detect:
                        ${MUTANTS.map(({ name }) => name).join(', ')};
@@ -89,6 +93,7 @@ export function parseArguments(args: readonly string[]): RunOptions | undefined 
       object: { type: 'string' },
       client: { type: 'string' },
       acks: { type: 'string', multiple: true },
+      tokens: { type: 'string' },
       fault: { type: 'string', multiple: true },
       mutant: { type: 'string' },
       report: { type: 'string' },
@@ -109,6 +114,7 @@ export function parseArguments(args: readonly string[]): RunOptions | undefined 
     objects: lockKind === undefined ? LOCK_KINDS : [lockKind],
     client: parseChoice('client', values.client, ALL_CLIENTS),
     acks: values.acks?.flatMap(parseAcks) ?? (short ? SHORT_ACKS : DEFAULT_ACKS),
+    tokens: parseChoice('tokens', values.tokens, ['counter', 'clock'] as const),
     faults: values.fault ?? [],
     report: values.report,
     histories: values.histories,

@@ -31,6 +31,7 @@ export interface CoordinatorOptions {
   /** How many replicas must acknowledge a grant, on topologies with Redis replicas. */
   readonly acks: Acks | undefined
   readonly specs: readonly LockSpec[]
+  readonly clockTokens: boolean
   /** The clients, which are assigned to workers in rotation. */
   readonly clients: readonly ClientName[]
   readonly profile: WorkloadProfile
@@ -136,6 +137,7 @@ export class Coordinator implements AsyncDisposable {
       hasUnleasedPermits,
       counts: this.#options.topology !== 'zookeeper',
       releasesOnExit: this.#options.topology === 'sqlite',
+      clockTokens: this.#options.clockTokens,
       acks: this.#options.acks,
       replicas: this.#plan.replicas,
       redirects: this.#options.topology === 'cluster',
@@ -231,6 +233,7 @@ export class Coordinator implements AsyncDisposable {
       ...{
         // By default, the last worker's client is also used by an earlier worker.
         usesOriginalEntryPoints: workerNumber === workerCount,
+        clockTokens: this.#options.clockTokens,
         callersPerLock: CALLERS_PER_LOCK,
         hasUnleasedPermits: this.#plan.hasUnleasedPermits ?? true,
         watchdogMs: this.#options.watchdogMs ?? this.#plan.tuning.watchdogMs,
@@ -337,6 +340,7 @@ export class Coordinator implements AsyncDisposable {
       topology: this.#topology,
       specs: locksWithKeys(this.#options.specs),
       members: [...new Set([...targets, ...this.#topology.otherMemberPorts(targets)])],
+      clockTokens: this.#options.clockTokens,
       workers: this.#workers,
       random: this.#random,
       watchdogMs: this.#plan.tuning.watchdogMs,

@@ -17,7 +17,7 @@ import { Random } from '../random.js'
 import type { DeploymentResult } from '../report/report-page.js'
 import { printChecks, printCauses, printTotals } from '../report/console.js'
 import type { Fault } from '../faults/fault.js'
-import type { TopologyName } from '../topologies/topology.js'
+import { speaksRedis, type TopologyName } from '../topologies/topology.js'
 import { TOPOLOGY_PLANS } from '../topologies/plans.js'
 import { isShared, lockSpecsFor } from '../workloads/lock-specs.js'
 import { Coordinator, type CoordinatorOptions } from './coordinator.js'
@@ -96,9 +96,12 @@ function coordinatorOptionsOf({ topology, acks }: Deployment, options: RunOption
     spread: topology === 'cluster',
     mutexes: !excludedKinds.includes('mutex'),
   })
+  // Only the faults of Redis lose counters. The other deployments test the library's default.
+  const tokens = options.tokens ?? (speaksRedis(topology) && acks !== 'all' ? 'clock' : 'counter')
   return {
     topology,
     acks,
+    clockTokens: tokens === 'clock' && topology !== 'zookeeper',
     seed: options.seed,
     workerCount: options.workerCount ?? tuning.workerCount,
     specs,
@@ -256,7 +259,7 @@ export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Co
   const { name, description, kind, topology = 'single', fault, profile, detectedBy } = mutant
   const [deployment = { topology }] = deploymentsOf([topology], ['all'])
   await using coordinator = await Coordinator.open({
-    ...coordinatorOptionsOf(deployment, { ...options, objects: [kind] }),
+    ...coordinatorOptionsOf(deployment, { ...options, objects: [kind], tokens: undefined }),
     ...{ profile, source, watchdogMs: mutant.watchdogMs, startsCalm: false },
   })
   const startedAt = now()

@@ -24,11 +24,12 @@ const UNAVAILABLE_AFTER_MS = 4_000
 /** Creates a worker's instances, and resolves when they are connected. */
 export async function openInstances(library: typeof Library, config: WorkerConfig): Promise<Instances> {
   const { endpoint, otherPorts, usesOriginalEntryPoints } = config
-  const options = {
+  const options: HoldfastOptions = {
     lockWatchdogTimeout: config.watchdogMs,
     fairLockWaitTimeout: config.queueEntryTtlMs,
     commandTimeout: config.commandTimeoutMs,
     unavailableAfter: UNAVAILABLE_AFTER_MS,
+    fencingTokens: config.clockTokens ? 'clock' : undefined,
     // On SQLite, the checker expects this of every worker. It is the default of the other entry points.
     releaseOnExit: usesOriginalEntryPoints ? true : undefined,
   }

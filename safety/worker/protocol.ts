@@ -82,6 +82,7 @@ export interface WorkerConfig {
    * and `connect`.
    */
   readonly usesOriginalEntryPoints: boolean
+  readonly clockTokens: boolean
   readonly seed: string
   readonly specs: readonly LockSpec[]
   /** Whether the store supports semaphores without leases. */

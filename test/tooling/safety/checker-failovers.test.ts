@@ -95,6 +95,20 @@ describe('after a failover that lost recent writes, the safety checker', () => {
     expect(scenario.failedChecks.filter((check) => check !== 'update')).toEqual(found)
   })
 
+  test.each([
+    ['is reported although the grant was lost', 'alone', undefined, ['token']],
+    ['is reported if it preceded the second primary', 'split', 100, ['token']],
+    ['is excused while two primaries grant', 'split', 5, []],
+  ] as const)('a repeated clock token %s', (_what, why, takeoverAt, found) => {
+    const scenario = new Scenario([{ kind: 'fenced', name: LOCK }], { clockTokens: true })
+      .grantWith(10, '1.1#1', { owner: A, token: 7 })
+      .release(20, '1.1#1')
+      .coordinator(200, { is: 'rolled-back', from: 5, why, takeoverAt })
+      .grantWith(300, '2.1#1', { owner: B, token: 7 })
+      .release(400, '2.1#1')
+    expect(scenario.failedChecks).toEqual(found)
+  })
+
   test('allows an owner whose release was rolled back to stay on the server until the TTL expires', () => {
     const released = (from: number): Scenario =>
       newScenario()

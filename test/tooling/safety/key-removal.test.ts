@@ -50,6 +50,11 @@ test('flushAll() removes all keys except fencing counters, and records the holde
   expect(recorded.get('permits')).toEqual(['6964'])
 })
 
+test('flushAll() also removes the counters of clock tokens', async () => {
+  await flushAll(server.port, { ...context, clockTokens: true })
+  expect(await server.send('KEYS', '*')).toEqual([])
+})
+
 test('flushing one server of a red lock records which of the other servers still hold the lock', async () => {
   const other = await startRedis()
   const events: CoordinatorEvent[] = []

@@ -25,11 +25,11 @@ type Invoked = Extract<CallEvent, { readonly is: 'invoke' }>
 export class Scenario {
   readonly entries: Entry[] = []
   readonly #specs: readonly LockSpec[]
-  readonly #config: Pick<RunConfig, 'acks' | 'replicas' | 'redirects' | 'releasesOnExit'>
+  readonly #config: Pick<RunConfig, 'acks' | 'replicas' | 'redirects' | 'releasesOnExit' | 'clockTokens'>
 
   constructor(
     specs: readonly LockSpec[] = [{ kind: 'lock', name: LOCK }],
-    config: Pick<RunConfig, 'acks' | 'replicas' | 'redirects' | 'releasesOnExit'> = {},
+    config: Pick<RunConfig, 'acks' | 'replicas' | 'redirects' | 'releasesOnExit' | 'clockTokens'> = {},
   ) {
     this.#specs = specs
     this.#config = config
