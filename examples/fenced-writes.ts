@@ -12,7 +12,7 @@ const account = guard.value('account:42')
 
 /** Adds to the balance while holding the lock, and stalls for `stallMs` between the read and the write. */
 async function addToBalance(worker: string, amount: number, stallMs: number): Promise<boolean> {
-  const holdfast = createHoldfast(redis)
+  const holdfast = createHoldfast(redis, { fencingTokens: 'clock' })
   // A fixed `leaseTime` is not renewed, which simulates a stalled process missing its renewals.
   const lease = await holdfast.fencedLock('lock:account:42').acquire({ leaseTime: 500 })
   try {
@@ -33,7 +33,7 @@ async function addToBalance(worker: string, amount: number, stallMs: number): Pr
   }
 }
 
-const reader = createHoldfast(redis)
+const reader = createHoldfast(redis, { fencingTokens: 'clock' })
 try {
   const stalledUpdate = addToBalance('worker A', 10, 1_500)
   await sleep(100)
