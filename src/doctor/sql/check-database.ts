@@ -45,7 +45,7 @@ function unreachableFinding({ address, down: reason }: UnavailableServer, findin
     consequence: 'no lock can be acquired, and held locks are lost when their leases expire.',
     remedy: address.startsWith('sqlite:')
       ? 'check the file, its disk and the processes that use it.'
-      : 'start the server or promote a replica, and check the address, password and network.',
+      : 'check the address, password and network, and that the server is running. Promote a replica only once the old primary has stopped.',
   })
 }
 

@@ -33,7 +33,7 @@ function checkReadOnly(settings: InfoFields, finding: FindingFactory): readonly 
       what: 'default_transaction_read_only is on.',
       consequence: 'the server rejects writes, so no lock can be acquired.',
       remedy:
-        'ALTER ROLE … SET default_transaction_read_only = off. Also check the disk: some hosting providers turn this setting on when it is full.',
+        'if another server has replaced this one, connect to that. Otherwise, ALTER ROLE … SET default_transaction_read_only = off. Also check the disk: some hosting providers turn this setting on when it is full.',
     }),
   ]
 }
@@ -72,7 +72,8 @@ function checkStandbys(
     finding('error', 'replication-unmet', {
       what: `synchronous_standby_names is ${standbyNames}, so ${String(requiredCount)} of the replicas must confirm each commit, but ${ableCount} can.`,
       consequence: 'every commit waits for a missing replica, so no lock can be acquired.',
-      remedy: 'bring the replicas back, or remove them from synchronous_standby_names and reload.',
+      remedy:
+        'bring the replicas back. If none of them has been promoted, you can remove them from synchronous_standby_names and reload, but a failover to them can then lose locks.',
     }),
   ]
 }

@@ -1,5 +1,6 @@
 import type { SqliteFacts } from '../../engine/facts.js'
 import type { Finding, FindingFactory } from '../finding.js'
+import { MOVE_ADVICE } from '../remedies.js'
 
 /** Writers keep the log near 4 MiB, unless a reader prevents checkpoints. */
 const LARGE_LOG_BYTES = 64 * 1_024 * 1_024
@@ -19,7 +20,7 @@ export function checkSqlite(facts: SqliteFacts, finding: FindingFactory): readon
         what: `The lock file is on a ${sharedFileSystem} file system, which may be shared with another machine.`,
         consequence:
           'processes on two machines, or in a virtual machine and its host, can hold the same lock.',
-        remedy: 'put the file on a local disk.',
+        remedy: `put the file on a local disk. ${MOVE_ADVICE}`,
       }),
     facts.isMountedAlone &&
       finding('warning', 'file-sharing', {
@@ -38,7 +39,7 @@ export function checkSqlite(facts: SqliteFacts, finding: FindingFactory): readon
       finding('warning', 'file-sharing', {
         what: `The lock file also has tables of another program: ${otherTables.join(', ')}.`,
         consequence: "Holdfast's and that program's writes block each other, and can damage the file.",
-        remedy: 'give Holdfast a file of its own.',
+        remedy: `give Holdfast a file of its own. ${MOVE_ADVICE}`,
       }),
     logBytes > LARGE_LOG_BYTES &&
       finding('warning', 'table-grown', {

@@ -117,7 +117,7 @@ function unusableTableFinding(
   return finding('error', 'table-unfit', {
     what: `${name} is not usable as a lock table: ${why.replace(/\.$/, '')}.`,
     consequence: 'no lock can be acquired.',
-    remedy: `rename it, and create a new one: ${createStatement.replace(/\s+/g, ' ')}`,
+    remedy: `if it has held locks, alter it to match the statement below, because a new table forgets held locks, fencing tokens and the ticks of jobs. If it has other data, choose another name with the table option. ${createStatement.replace(/\s+/g, ' ')}`,
   })
 }
 
@@ -149,7 +149,7 @@ function rowSecurityFinding(name: string, finding: FindingFactory): Finding {
   return finding('error', 'table-row-security', {
     what: `Row-level security is active on ${name}, and its policies may hide or reject rows for this user.`,
     consequence: 'a held lock can look free, and acquiring, renewing or releasing it can fail.',
-    remedy: `ALTER TABLE ${name} DISABLE ROW LEVEL SECURITY; or CREATE POLICY holdfast ON ${name} TO … USING (true), without restrictive policies.`,
+    remedy: `CREATE POLICY holdfast ON ${name} TO … USING (true), without restrictive policies. Disabling row-level security would open the table to every role with a grant, such as those of a web API.`,
   })
 }
 
@@ -193,7 +193,7 @@ function bloatedTableFinding(
   return finding('note', 'table-grown', {
     what: `${name} uses ${formatSize(bytes)} for about ${String(rows)} rows.`,
     consequence: 'old row versions have accumulated, which slows every operation.',
-    remedy: `end long-running transactions, then run ${compactCommand} ${name} at a time of low load.`,
+    remedy: `end long-running transactions, then run ${compactCommand} ${name} while no lock is held, because it can block renewals.`,
   })
 }
 
