@@ -1,7 +1,7 @@
 /** Reads and advances the stored tick of a job. */
 import type { TickRecord } from '../engine/operations.js'
 import { tickNameOf } from '../engine/operations/tick.js'
-import { ManualClock } from '../util/clock.js'
+import { ManualClock, type Clock } from '../util/clock.js'
 import type { JobStore } from './job-store.js'
 
 /** How far a tick may be ahead of the store's clock. A wrong clock can suppress ticks for at most this long. */
@@ -22,14 +22,17 @@ export async function claimTick(store: JobStore, tick: TickRecord): Promise<bool
   const name = tickNameOf(job.name)
   const reply = await store.send({ op: 'tick.claim', name, ...tick, toleranceMs: TOLERANCE_MS })
   if (reply.outcome !== 'ahead') return reply.outcome === 'granted'
-  const { clock } = runtime
-  const advice =
-    clock instanceof ManualClock && tick.atMs - clock.wall() > TOLERANCE_MS
-      ? `The ManualClock is at ${new Date(clock.wall()).toJSON()}: start it with new ManualClock(Date.now()), or pass at: clock.wall()`
-      : 'Check the clocks of this host and of the store'
+  const advice = adviseOnEarlyTick(tick, runtime.clock)
   throw new RangeError(
     `The tick of '${job.displayName}' is ${String(reply.aheadMs)} ms ahead of the store's clock, but may be at most ${String(TOLERANCE_MS)} ms ahead. ${advice}`,
   )
+}
+
+function adviseOnEarlyTick({ atMs }: TickRecord, clock: Clock): string {
+  if (atMs - clock.wall() <= TOLERANCE_MS) return 'Check the clocks of this host and of the store'
+  return clock instanceof ManualClock
+    ? `The ManualClock is at ${new Date(clock.wall()).toJSON()}: start it with new ManualClock(Date.now()), or pass at: clock.wall()`
+    : `It is ${new Date(atMs).toJSON()}, which is in the future on this host too. Check its time zone: a date without a time means midnight UTC`
 }
 
 /** @throws RangeError if the stored tick is too far ahead, as after the store's clock was corrected */

@@ -5,6 +5,7 @@ import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { waitTimeOf, type AcquireOptions } from '../options/options.js'
 import type { TryUsingResult, UnderLease } from './lock.js'
 import { parseUsingArguments, runWithLease, type RunnableLease } from './run-with-lease.js'
+import { printAs } from '../util/print-as.js'
 
 /**
  * A lease that can cancel its minimum hold time (`minHold`). `using` does that when its callback fails and
@@ -95,3 +96,5 @@ export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
     })
   }
 }
+
+printAs(BaseLock.prototype, 'Lock', ({ name }) => ({ name }))

@@ -16,6 +16,8 @@ import {
 import { LoginWatch } from './leader-logins.js'
 import { parseUsingArguments } from './run-with-lease.js'
 import { sleepUnlessAborted } from '../lease/commands/sleep.js'
+import { printAs } from '../util/print-as.js'
+import { warnOfIgnoredCallback } from '../options/ignored-callback.js'
 
 /** The leader's work. It should stop when `term.signal` aborts. */
 export type UnderTerm<T> = (term: Term) => T | PromiseLike<T>
@@ -106,7 +108,8 @@ export class LeaderElection extends SingleLock<Term> implements Leader {
     this.#target = target
   }
 
-  async campaign(options?: WaitOptions): Promise<Term> {
+  async campaign(options?: WaitOptions, extraArgument?: unknown): Promise<Term> {
+    warnOfIgnoredCallback('campaign', extraArgument)
     const { waitTime, ...otherOptions } = this.#resolveOptions(options)
     return asTerm(this.leaseOrThrow(await this.acquireLease({ waitTime, ...otherOptions }, false), waitTime))
   }
@@ -167,6 +170,8 @@ export class LeaderElection extends SingleLock<Term> implements Leader {
     return { ...options, waitTime: options?.waitTime ?? Infinity }
   }
 }
+
+printAs(LeaderElection.prototype, 'Leader', ({ name }) => ({ name }))
 
 function asTerm(lease: HeldLease): Term {
   if (lease instanceof HeldTerm) return lease

@@ -3,7 +3,7 @@ import { ClosedError, LeaseLostError, type LossReason } from '../errors.js'
 import type { CallSite } from '../lease/commands/call-sites.js'
 import { startInScope } from '../lease/hold/callback-entry.js'
 import type { CallbackTraits } from '../lease/hold/lease.js'
-import { describeValue } from '../util/errors.js'
+import { describeValue, isThenable } from '../util/errors.js'
 import type { AcquireOptions, ResolvedHoldfastOptions } from '../options/options.js'
 import { checkLazyResult } from './lazy-result.js'
 
@@ -103,7 +103,9 @@ export function parseUsingArguments<C extends (...args: never[]) => unknown>(
     // Choose the argument to quote in the error. If the first argument is an options object, the second
     // should have been the callback.
     const invalidValue: unknown =
-      typeof optionsOrCallback === 'object' ? callbackAfterOptions : optionsOrCallback
+      typeof optionsOrCallback === 'object' && !isThenable(optionsOrCallback)
+        ? callbackAfterOptions
+        : optionsOrCallback
     throw new TypeError(`The callback must be a function, but is ${describeValue(invalidValue)}`)
   }
   return { options, callback, waiveMinHoldOnError: options?.minHoldOnError === false }

@@ -24,6 +24,7 @@ import { fetchHolder, type Holder } from './holder.js'
 import type { CountingLock } from './lock.js'
 import { acquireWithRole, requestRelease, supportsReleaseRequests } from '../lease/release-requests/calls.js'
 import { BaseLock } from './base-lock.js'
+import { warnOfIgnoredCallback } from '../options/ignored-callback.js'
 
 /** Whether and how a holder may re-enter a lock. */
 export interface Reentry {
@@ -92,7 +93,8 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
   }
 
   // This method is performance-critical, so it avoids helper calls and is not declared `async`.
-  acquire(options?: AcquireOptions): Promise<L> {
+  acquire(options?: AcquireOptions, extraArgument?: unknown): Promise<L> {
+    warnOfIgnoredCallback('acquire', extraArgument)
     const waitTimeMs = waitTimeOf(options, this.#runtime.settings)
     try {
       return acquire(this.#runtime, this.#buildManualRequest(options, false), (result) =>
@@ -105,7 +107,8 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
     }
   }
 
-  async tryAcquire(options?: AcquireOptions): Promise<L | null> {
+  async tryAcquire(options?: AcquireOptions, extraArgument?: unknown): Promise<L | null> {
+    warnOfIgnoredCallback('tryAcquire', extraArgument)
     return acquire(this.#runtime, this.#buildManualRequest(options, true), (result) =>
       result instanceof Busy ? null : this.#config.toPublicLease(result),
     )

@@ -3,6 +3,7 @@ import type { TryUsingResult } from '../locks/lock.js'
 import { runWithLease, type RunnableLease } from '../locks/run-with-lease.js'
 import { waitTimeOf, type ResolvedHoldfastOptions, type WaitOptions } from '../options/options.js'
 import { parsePermitArguments, parsePermitUsingArguments, type PermitArguments } from './call-arguments.js'
+import { printAs } from '../util/print-as.js'
 
 /** The result of a call that ended without its permits. */
 export class TooFewPermits {
@@ -71,3 +72,5 @@ export abstract class BaseSemaphore<Grant extends RunnableLease, Options extends
     throw new WaitTimeoutError(this.name, waitTimeMs, `Semaphore '${this.name}' ${problem}`)
   }
 }
+
+printAs(BaseSemaphore.prototype, 'Semaphore', ({ name }) => ({ name }))

@@ -14,6 +14,8 @@ import {
   type RequestTarget,
 } from '../lease/commands/request.js'
 import { resolveTtlMs, type TrySetOptions } from './call-arguments.js'
+import { printAs } from '../util/print-as.js'
+import { warnOfIgnoredCallback } from '../options/ignored-callback.js'
 
 /**
  * A shared counter that releases all waiters when it reaches zero, compatible with Redisson's
@@ -135,7 +137,8 @@ export class CountDownLatchImpl implements CountDownLatch {
     return reply.outcome === 'counted' ? Math.max(reply.count, 0) : 0
   }
 
-  async wait(options?: WaitOptions): Promise<void> {
+  async wait(options?: WaitOptions, extraArgument?: unknown): Promise<void> {
+    warnOfIgnoredCallback('wait', extraArgument)
     const waiter = this.#createWaiter(options, false)
     if (await this.#wait(waiter)) return
     const { waitTimeMs } = waiter.options
@@ -143,7 +146,8 @@ export class CountDownLatchImpl implements CountDownLatch {
     throw new WaitTimeoutError(this.name, waitTimeMs, `Latch '${this.name}' is still closed${remainingText}`)
   }
 
-  async tryWait(options?: WaitOptions): Promise<boolean> {
+  async tryWait(options?: WaitOptions, extraArgument?: unknown): Promise<boolean> {
+    warnOfIgnoredCallback('tryWait', extraArgument)
     return this.#wait(this.#createWaiter(options, true))
   }
 
@@ -200,5 +204,7 @@ export class CountDownLatchImpl implements CountDownLatch {
     reportIfPublishRefused(this.name, 'the count', outcome)
   }
 }
+
+printAs(CountDownLatchImpl.prototype, 'CountDownLatch', ({ name }) => ({ name }))
 
 type CountReader = ConstructorParameters<typeof LatchQueue>[1]['readCount']

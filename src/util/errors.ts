@@ -24,6 +24,11 @@ export function withoutSecrets(text: string): string {
     .replace(/([?&][^=&]*=|password=)[^&]*/gi, '$1…')
 }
 
+/** Whether a value can be awaited like a promise, as the queries of many ORMs can. */
+export function isThenable(value: unknown): value is PromiseLike<unknown> {
+  return typeof value === 'object' && value !== null && 'then' in value && typeof value.then === 'function'
+}
+
 /** Describes a value for an error message. */
 export function describeValue(value: unknown): string {
   if (value === null) return 'null'
@@ -36,7 +41,7 @@ export function describeValue(value: unknown): string {
     case 'undefined':
       return String(value)
     case 'object':
-      if (value instanceof Promise) return 'a promise'
+      if (isThenable(value)) return 'a promise'
       return Array.isArray(value) ? 'an array' : 'an object'
     default:
       return `a ${typeof value}`

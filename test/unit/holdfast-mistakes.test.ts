@@ -1,5 +1,6 @@
 /** Error messages that point out likely mistakes. */
-import { expect, it } from 'vitest'
+import { runInNewContext } from 'node:vm'
+import { expect, it, vi } from 'vitest'
 import { constantBackoff, Holdfast, ManualClock, type Lease } from '../../src/index.js'
 
 it('a call interrupted by close() rejects with a hint about a missing await', async () => {
@@ -81,4 +82,74 @@ it('an invalid time names the call that it was passed to, and the unit', async (
     await expect(async () => call()).rejects.toThrow(
       `${name} takes a time in milliseconds: ms must be a number`,
     )
+})
+
+it('a callback that was called instead of passed is named as a promise', async () => {
+  await using holdfast = await Holdfast.connect('memory:')
+  await using lease = await holdfast.lock('held').acquire()
+  const work = Promise.resolve() as never
+  const calls = [
+    holdfast.lock('x').using(work),
+    holdfast.lock('x').tryUsing(runInNewContext('Promise.resolve()') as never),
+    holdfast.leader('x').run(work),
+    holdfast.semaphore('x').using(work),
+    holdfast.once('x', { every: 60_000 }, work),
+    lease.run(work),
+  ]
+  await Promise.all(calls.map((call) => expect(call).rejects.toThrow(/must be a function.* a promise/)))
+})
+
+it('a method that takes no callback warns once if it gets one, and still works', async () => {
+  using emitWarning = vi.spyOn(process, 'emitWarning').mockReturnValue()
+  await using holdfast = await Holdfast.connect('memory:')
+  const group = holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')])
+  const factories = [
+    'lock',
+    'fairLock',
+    'fencedLock',
+    'spinLock',
+    'mutex',
+    'readWriteLock',
+    'semaphore',
+    'permitSemaphore',
+  ]
+  const calls: (readonly [object, string, ...unknown[]])[] = [
+    ...factories.map((method) => [holdfast, method, 'x', {}] as const),
+    [holdfast, 'leader', 'x'],
+    [holdfast, 'countDownLatch', 'x', 3],
+    [holdfast, 'multiLock', [group]],
+    [holdfast, 'redLock', 'x', [holdfast], {}],
+    [holdfast.lock('x'), 'acquire', {}],
+    [group, 'tryAcquire', {}],
+    [holdfast.leader('y'), 'campaign', {}],
+    [holdfast.countDownLatch('z'), 'wait', {}],
+  ]
+  for (const [object, method, ...args] of [...calls, ...calls]) {
+    const call = Reflect.get(object, method) as (...args: unknown[]) => Promise<Partial<Lease> | undefined>
+    await (await call.call(object, ...args, () => 0))?.[Symbol.asyncDispose]?.()
+  }
+  expect(emitWarning.mock.calls).toMatchObject(
+    calls.map(([, method]): unknown[] => [
+      expect.stringContaining(`${method}() takes no callback`),
+      { code: 'HOLDFAST_IGNORED_CALLBACK' },
+    ]),
+  )
+})
+
+it('a lock is acquired and released if Error.stackTraceLimit is read-only, as with --frozen-intrinsics', async () => {
+  await using holdfast = await Holdfast.connect('memory:')
+  Object.defineProperty(Error, 'stackTraceLimit', { writable: false })
+  const outcome = await holdfast
+    .lock('x')
+    .using(() => 'ran')
+    .catch(String)
+  Object.defineProperty(Error, 'stackTraceLimit', { writable: true })
+  expect([outcome, await holdfast.lock('x').isLocked()]).toEqual(['ran', false])
+})
+
+it('a tick that is in the future on this host too is quoted, and the clocks are not blamed', async () => {
+  await using holdfast = await Holdfast.connect('memory:')
+  await expect(holdfast.once('x', { at: new Date('2200-01-01') }, () => 0)).rejects.toThrow(
+    /ahead\. It is 2200-01-01T00:00:00.000Z, .* means midnight UTC$/,
+  )
 })

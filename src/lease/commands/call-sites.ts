@@ -11,10 +11,11 @@ export class CallSite {
   constructor(libraryFrames: number) {
     this.#libraryFrameCount = libraryFrames
     const originalStackTraceLimit = Error.stackTraceLimit
-    // Capture no more frames than needed, because each frame slows down the acquire.
-    Error.stackTraceLimit = libraryFrames + 1
+    // Capture no more frames than needed, because each frame slows down the acquire. An assignment would throw if
+    // `Error` is frozen.
+    Reflect.set(Error, 'stackTraceLimit', libraryFrames + 1)
     Error.captureStackTrace(this.#trace, CallSite)
-    Error.stackTraceLimit = originalStackTraceLimit
+    Reflect.set(Error, 'stackTraceLimit', originalStackTraceLimit)
   }
 
   /** Returns the user's stack frame as the stack trace prints it. */

@@ -7,11 +7,13 @@ import { groupBy } from '../../util/objects.js'
 import { startInScope } from '../hold/callback-entry.js'
 import { notDetachableError, unsupportedTypeReason } from '../hold/detach.js'
 import { LeaseLossReporter } from '../hold/lease-loss.js'
-import { checkExtendMs } from '../../options/option-checks.js'
+import { checkExtendMs, checkFunction } from '../../options/option-checks.js'
 import { HeldLease, type CallbackTraits } from '../hold/lease.js'
 import type { MemberLease } from './member.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { sameLock, type Target } from '../targets/target.js'
+import { printAs } from '../../util/print-as.js'
+import { printedFieldsOf } from '../hold/printed-fields.js'
 
 /** The identity and limits of a {@link GroupLease}. */
 export interface GroupLeaseConfig {
@@ -133,6 +135,11 @@ export abstract class GroupLease implements MemberLease {
       : 0
   }
 
+  peekRemainingMs(): number {
+    const quorumMs = this.#valueReachedByQuorum((member) => member.peekRemainingMs())
+    return this.live ? Math.max(0, Math.min(quorumMs, this.#maxHoldRemainingMs())) : 0
+  }
+
   get holdCount(): number {
     return this.held ? this.#valueReachedByQuorum((member) => member.holdCount) : 0
   }
@@ -189,7 +196,7 @@ export abstract class GroupLease implements MemberLease {
   }
 
   run<T>(callback: () => T | PromiseLike<T>): Promise<T> {
-    return this.runCallback(() => startInScope(callback()), {
+    return this.runCallback(() => startInScope(checkFunction(callback, 'The callback')()), {
       isAsync: isAsyncFunction(callback),
       reentrant: true,
     })
@@ -375,6 +382,8 @@ export abstract class GroupLease implements MemberLease {
     })
   }
 }
+
+printAs(GroupLease.prototype, 'Lease', printedFieldsOf)
 
 /** Finds the lease of `target`, which is either `lease` itself or one of its members. */
 export function findMemberLease(lease: object, runtime: LockRuntime, target: Target): HeldLease | undefined {

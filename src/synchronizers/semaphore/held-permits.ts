@@ -12,6 +12,7 @@ import {
   type Send,
   type RequestTarget,
 } from '../../lease/commands/request.js'
+import { printAs } from '../../util/print-as.js'
 
 /** How long a release is retried in the background while the server is unreachable. */
 const RELEASE_RETRY_WINDOW_MS = 300_000
@@ -183,6 +184,8 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
     }
   }
 }
+
+printAs(HeldPermits.prototype, 'SemaphoreGrant', (grant) => grant.toJSON())
 
 /**
  * Builds the command that releases permits. If `permits` is 0, the command instead cancels the original
