@@ -12,14 +12,19 @@ const USAGE_EXAMPLE = 'as in: holdfast run nightly -- ./report.sh'
  */
 export function checkSeparator(holdfast: Command, argv: readonly string[]): void {
   const [subcommand] = extractOperands(argv, holdfast.options)
-  const command = holdfast.commands.find((candidate) => candidate.name() === subcommand)
+  const command = holdfast.commands.find((candidate) => candidate.name() === subcommand?.text)
   if (command === undefined || !['run', 'elect'].includes(command.name())) return
-  const [, , extraOperand] = extractOperands(argv, [...holdfast.options, ...command.options])
-  if (extraOperand !== undefined)
-    throw new Exit(
-      EXIT_CODES.usage,
-      `Unexpected argument '${extraOperand}'. Put the command after --, ${USAGE_EXAMPLE}`,
-    )
+  const options = [...holdfast.options, ...command.options]
+  const [, , extraOperand] = extractOperands(argv, options)
+  if (extraOperand === undefined) return
+  // The value of an unknown option looks like an operand.
+  const unknownFlag = extraOperand.flagsBefore.find((flag) => !isKnown(flag, options))
+  throw new Exit(
+    EXIT_CODES.usage,
+    unknownFlag === undefined
+      ? `Unexpected argument '${extraOperand.text}'. Put the command after --, ${USAGE_EXAMPLE}`
+      : `Unknown option '${unknownFlag}' (see holdfast help ${command.name()})`,
+  )
 }
 
 /** Returns the command after `--`, or `/bin/sh -c LINE` if `-c` was given. @throws Exit */
@@ -40,26 +45,42 @@ export function commandOf(
   return [file, ...args]
 }
 
+interface Operand {
+  readonly text: string
+  readonly flagsBefore: readonly string[]
+}
+
 /** The arguments before `--` that are neither options nor their values. */
-function extractOperands(argv: readonly string[], options: readonly Option[]): readonly string[] {
-  const operands: string[] = []
+function extractOperands(argv: readonly string[], options: readonly Option[]): readonly Operand[] {
+  const operands: Operand[] = []
+  const flags: string[] = []
   let isOptionValue = false
   for (const arg of argv) {
     if (isOptionValue) isOptionValue = false
     else if (arg === '--') break
     // This pattern matches options but not negative numbers, which Commander treats as operands.
-    else if (/^-[^\d.]/.test(arg)) isOptionValue = takesNextArgument(arg, options)
-    else operands.push(arg)
+    else if (/^-[^\d.]/.test(arg)) {
+      const parsed = parseOption(arg, options)
+      flags.push(...parsed.flags)
+      isOptionValue = parsed.takesNext
+    } else operands.push({ text: arg, flagsBefore: [...flags] })
   }
   return operands
 }
 
-function takesNextArgument(arg: string, options: readonly Option[]): boolean {
+/** Returns the flags in an argument such as `--wait=5` or `-nw`, and whether the next argument is their value. */
+function parseOption(arg: string, options: readonly Option[]): { flags: string[]; takesNext: boolean } {
   const needsValue = (flag: string): boolean =>
     options.some(({ short, long, required }) => required && (flag === short || flag === long))
-  if (arg.startsWith('--')) return needsValue(arg)
+  if (arg.startsWith('--')) return { flags: arg.split('=', 1), takesNext: needsValue(arg) }
   // Combined short options take the next argument only if the first option that needs a value comes last.
   // `-nw 5` takes the next argument, whereas `-nw5` already contains the value.
-  const letters = arg.slice(1).split('')
-  return letters.findIndex((letter) => needsValue(`-${letter}`)) === letters.length - 1
+  const flags = Array.from(arg.slice(1), (letter) => `-${letter}`)
+  const index = flags.findIndex(needsValue)
+  return { flags: index < 0 ? flags : flags.slice(0, index + 1), takesNext: index === flags.length - 1 }
+}
+
+function isKnown(flag: string, options: readonly Option[]): boolean {
+  // Commander does not list its help option.
+  return ['-h', '--help'].includes(flag) || options.some(({ short, long }) => flag === short || flag === long)
 }

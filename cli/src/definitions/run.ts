@@ -129,6 +129,12 @@ function addWrapperCommand(holdfast: Command, subcommand: string, nameHelp: stri
           EXIT_CODES.usage,
           `${subcommand} cannot stop its command on Windows, so two could hold the lock. Run holdfast under WSL`,
         )
+      // The guardian needs Node's IPC channel, which Bun implements only in part.
+      if (process.versions['bun'] !== undefined)
+        throw new Exit(
+          EXIT_CODES.usage,
+          `${subcommand} cannot supervise its command on Bun. Run holdfast with Node.js; the command itself may use Bun`,
+        )
     })
 }
 

@@ -172,3 +172,13 @@ test('the CLI refuses a second positional argument before `--`, whatever options
     SEEDED,
   )
 })
+
+test.for([
+  ['run job --ttl 30 -- true', "Unknown option '--ttl'"],
+  ['elect --ttl 30 job -- true', "Unknown option '--ttl'"],
+  ['run job -nZ 30 -- true', "Unknown option '-Z'"],
+  ['run job --password=secret psql', "Unknown option '--password'"],
+  ['run job psql --ttl 30', "Unexpected argument 'psql'"],
+] as const)('names the first mistake in: %s', ([line, message]) => {
+  expect(() => checkSeparator(createProgram(), line.split(' '))).toThrow(message)
+})
