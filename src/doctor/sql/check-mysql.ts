@@ -1,5 +1,5 @@
 /** Checks crash and failover safety on MySQL and MariaDB. */
-import type { DatabaseFacts, InfoFields } from '../../engine/facts.js'
+import type { DatabaseFacts, InfoFields, ReplicaCounts } from '../../engine/facts.js'
 import type { FindingFactory, Finding } from '../finding.js'
 import { asyncReplicationFinding, noReplicaFinding } from './replica-findings.js'
 
@@ -111,7 +111,7 @@ function checkDurability(
 
 function checkReplicas(
   settings: InfoFields,
-  { count, synchronous }: { readonly count: number; readonly synchronous: number },
+  { count, synchronous }: ReplicaCounts,
   finding: FindingFactory,
 ): readonly Finding[] {
   const activeSemiSync = SEMI_SYNC_VARIABLES.find(({ prefix }) => settings.get(`${prefix}_status`) === 'ON')
