@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { treatSemaphoresAsBusy } from '../../../faults/databases/busy-semaphore-races.js'
 import { POSTGRES, openFixture } from '../../../faults/databases/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 
@@ -28,4 +29,44 @@ test('an acquire always waits for the synchronous standby, but a release waits o
   expect(await long.release()).toBe('unknown')
   await fixture.query('ALTER SYSTEM RESET synchronous_standby_names')
   await fixture.query('SELECT pg_reload_conf()')
+})
+
+/**
+ * Turns synchronous commit off before each write, as another client of a pooler may have done. A deferred trigger
+ * records the setting with which the write commits.
+ */
+const RECORD_COMMITS = `CREATE TABLE commits (setting text);
+  CREATE FUNCTION turn_off() RETURNS trigger LANGUAGE plpgsql AS
+    $$ BEGIN SET LOCAL synchronous_commit = off; RETURN NEW; END $$;
+  CREATE TRIGGER turn_off BEFORE INSERT OR UPDATE ON holdfast_locks FOR EACH ROW EXECUTE FUNCTION turn_off();
+  CREATE FUNCTION record_commit() RETURNS trigger LANGUAGE plpgsql AS
+    $$ BEGIN INSERT INTO commits VALUES (current_setting('synchronous_commit')); RETURN NULL; END $$;
+  CREATE CONSTRAINT TRIGGER record_commit AFTER INSERT OR UPDATE ON holdfast_locks
+    INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION record_commit()`
+
+test('every statement that grants or extends a lease commits synchronously', async () => {
+  await using fixture = await openFixture(POSTGRES)
+  await fixture.query(RECORD_COMMITS)
+  const holdfast = fixture.holdfast({ commandTimeout: 30_000, lockWatchdogTimeout: 3_600_000 })
+  const expectDurable = async <T>(what: string, call: () => Promise<T>): Promise<T> => {
+    await fixture.query('DELETE FROM commits')
+    const result = await call()
+    expect.soft(await fixture.query('SELECT DISTINCT setting FROM commits'), what).toEqual([['on']])
+    return result
+  }
+  const lease = await expectDurable('a free lock', () => holdfast.lock('free').acquire())
+  await expectDurable('a renewal', () => lease.extend(7_200_000))
+  await expectDurable('the release of a long lease', () => lease.release())
+
+  const multiLock = holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')])
+  for (const rows of ['new rows', 'used rows'])
+    await (await expectDurable(`a multi-lock on ${rows}`, () => multiLock.acquire())).release()
+
+  const semaphore = holdfast.semaphore('counted', { permits: 2 })
+  for (const row of ['an inserted row', 'an updated row']) await expectDurable(row, () => semaphore.acquire())
+
+  const permits = holdfast.permitSemaphore('leased', { permits: 2 })
+  await expectDurable('a first permit', () => permits.acquire())
+  treatSemaphoresAsBusy()
+  await expectDurable('a permit of a busy semaphore', () => permits.acquire())
 })
