@@ -65,6 +65,12 @@ const PARAMETERS: readonly SessionParameter[] = [
 /** Reads the backend process id and each parameter. A parameter that the server does not know is returned as NULL. */
 const READ_PARAMETERS_SQL = `SELECT pg_backend_pid(), ${PARAMETERS.map(({ name }) => `current_setting('${name}', true)`).join(', ')}`
 
+/**
+ * Makes PostgreSQL abort our transaction if it stays idle. It uses SET LOCAL, because a pooler would pass a
+ * session-level setting on to other clients.
+ */
+const SET_IDLE_TIMEOUT = `SET LOCAL idle_in_transaction_session_timeout = ${String(IDLE_TRANSACTION_TIMEOUT_MS)}`
+
 const EMPTY_RESULT: StatementResult = { rows: [], count: 0 }
 
 /**
@@ -115,9 +121,8 @@ export class PostgresSession {
     const overrides = parameters.flatMap(({ assignment, isUnsuitable, directOnly }) =>
       isUnsuitable && !directOnly ? assignment : [],
     )
-    const idleTimeoutAssignment = `idle_in_transaction_session_timeout = ${String(IDLE_TRANSACTION_TIMEOUT_MS)}`
     if (overrides.length > 0)
-      this.#beginSql = `BEGIN ISOLATION LEVEL READ COMMITTED; ${buildSetStatements('SET LOCAL', [...overrides, statementTimeoutAssignment, idleTimeoutAssignment])}`
+      this.#beginSql = `BEGIN ISOLATION LEVEL READ COMMITTED; ${buildSetStatements('SET LOCAL', [...overrides, statementTimeoutAssignment])}; ${SET_IDLE_TIMEOUT}`
   }
 
   /** Records server warnings. The adapter calls this for every notice that it receives. */
@@ -149,10 +154,10 @@ export class PostgresSession {
   #send(text: string, values: readonly SqlValue[]): Promise<StatementResult> {
     const [beginSql, wasInTransaction] = [this.#beginSql, this.#inTransaction]
     this.#inTransaction = text === 'BEGIN' || (wasInTransaction && text !== 'COMMIT' && text !== 'ROLLBACK')
+    if (text === 'BEGIN')
+      return this.#wire.sendScript(beginSql ?? `BEGIN; ${SET_IDLE_TIMEOUT}`).then(() => EMPTY_RESULT)
     if (beginSql === undefined || wasInTransaction) return this.#wire.send(text, values, wasInTransaction)
-    return text === 'BEGIN'
-      ? this.#wire.sendScript(beginSql).then(() => EMPTY_RESULT)
-      : this.#sendInTransaction(beginSql, text, values)
+    return this.#sendInTransaction(beginSql, text, values)
   }
 
   async #sendInTransaction(

@@ -1,13 +1,6 @@
 import { abandonedError, type Delivery, type EngineError } from '../../../engine/engine.js'
 import { setReplyTimer } from '../../../util/timeouts.js'
-import {
-  IDLE_TRANSACTION_TIMEOUT_MS,
-  type StatementResult,
-  type SqlConnection,
-  type SqlDriver,
-  type SqlStatement,
-  type DialectName,
-} from './driver.js'
+import type { StatementResult, SqlConnection, SqlDriver, SqlStatement, DialectName } from './driver.js'
 import { ConnectionPool, type PoolOptions } from './connection-pool.js'
 import { isUsableAfter, toEngineError, toPoolerLoginOutage } from './errors.js'
 import { selectOnPrimary } from './mysql-primary.js'
@@ -31,12 +24,6 @@ export type RunInTransaction = (
   values: SqlStatement['values'],
   script?: SqlStatement['script'],
 ) => Promise<StatementResult>
-
-/**
- * The statement that makes PostgreSQL abort our transaction if it stays idle. It uses SET LOCAL, because a
- * pooler would pass a session-level setting on to other clients. On MySQL, `wait_timeout` does this job.
- */
-const SET_IDLE_TIMEOUT = `SET LOCAL idle_in_transaction_session_timeout = ${String(IDLE_TRANSACTION_TIMEOUT_MS)}`
 
 interface OutgoingStatement extends SqlStatement {
   /** Whether the statement is inside a transaction, and so has no effect without a later COMMIT. */
@@ -102,7 +89,6 @@ export class Connections {
       onSend?.()
       try {
         await run('BEGIN', [])
-        if (this.#dialect === 'postgres') await run(SET_IDLE_TIMEOUT, [])
         const result = await work(run)
         // Throw if a statement failed, even if `work` caught the error. PostgreSQL would otherwise roll back
         // on COMMIT without reporting an error.

@@ -379,8 +379,6 @@ describe('the lifetime of a connection', () => {
 })
 
 describe('a transaction', () => {
-  /** The timeout prevents a dead connection from keeping its rows locked. */
-  const BEGUN = ['BEGIN', 'SET LOCAL idle_in_transaction_session_timeout = 5000']
   const transaction = <T>(work: Parameters<typeof connections.transaction<T>>[0], delivery = newDelivery()) =>
     connections.transaction(work, { delivery })
 
@@ -391,24 +389,24 @@ describe('a transaction', () => {
       return 'result'
     })
     await expect(work).resolves.toBe('result')
-    expect(driver.created[0]?.statements.map(({ text }) => text)).toEqual([...BEGUN, 'one', 'COMMIT'])
+    expect(driver.created[0]?.statements.map(({ text }) => text)).toEqual(['BEGIN', 'one', 'COMMIT'])
   })
 
   it('is rolled back if its callback rejects', async () => {
     const error = new Error('mine')
     await expect(transaction(() => Promise.reject(error))).rejects.toBe(error)
-    expect(driver.sentSql).toEqual([...BEGUN, 'ROLLBACK'])
+    expect(driver.sentSql).toEqual(['BEGIN', 'ROLLBACK'])
   })
 
   it('is rolled back after a failed statement, even if its callback catches the error', async () => {
     const work = watched(transaction((run) => run('later', []).catch(() => 'well')))
     await clock.advance(0)
-    driver.created[0]?.statements[2]?.fail(
+    driver.created[0]?.statements[1]?.fail(
       Object.assign(new Error('x'), { code: '40001', severity: 'ERROR' }),
     )
     await clock.advance(0)
     expect(work.result).toMatchObject({ name: 'SqlConflict', reason: 'write-conflict' })
-    expect(driver.sentSql).toEqual([...BEGUN, 'later', 'ROLLBACK'])
+    expect(driver.sentSql).toEqual(['BEGIN', 'later', 'ROLLBACK'])
   })
 
   it("fails as 'not-applied' if a statement times out, and as 'unknown' if COMMIT does", async () => {
@@ -429,7 +427,7 @@ describe('a transaction', () => {
       return run('one', [])
     }, delivery)
     await expect(work).rejects.toMatchObject({ kind: 'abandoned', outcome: 'not-applied' })
-    expect(driver.sentSql).toEqual([...BEGUN, 'one', 'ROLLBACK'])
+    expect(driver.sentSql).toEqual(['BEGIN', 'one', 'ROLLBACK'])
   })
 })
 
