@@ -122,8 +122,8 @@ const MUTANTS: readonly Mutant[] = [
   [
     'write/release publishes nothing on a downgrade',
     'write/release',
-    `if released == 1 and not notifyAll`,
-    `if redis.call('exists', lock) == 0 and released == 1 and not notifyAll`,
+    `status = released == 1 and not notifyAll`,
+    `status = redis.call('exists', lock) == 0 and released == 1 and not notifyAll`,
   ],
   [
     'write/force removes any writer, not only the observed one',

@@ -46,7 +46,7 @@ export interface BatchLimits {
 export interface ScriptDefinition<A, R> {
   readonly script: Script
   /** If undefined, each call is sent individually. */
-  readonly batch?: BatchLimits
+  readonly batch?: BatchLimits | undefined
   readonly encode: (args: A) => EncodedArguments
   /**
    * Decodes the script's reply. Throws if the reply is not one of those listed in the header comment of the

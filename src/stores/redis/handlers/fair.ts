@@ -2,6 +2,7 @@ import type { Delivery } from '../../../engine/engine.js'
 import type { FairOperation, Handlers, InspectReply, ReleaseReply } from '../../../engine/operations.js'
 import { fairDeadlinesKey, fairQueueKey, lockChannel, lockTombstoneKey } from '../names.js'
 import * as scripts from '../scripts.js'
+import { withDataWarning } from './data-in-lock.js'
 import { inspectLock } from './lock.js'
 import {
   releaseDuringMigration,
@@ -75,14 +76,14 @@ export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], tru
       tombstoneMs,
       nowMs: runner.now(),
     }
-    const pendingReply = runner.send(scripts.fairRelease, args, delivery)
+    const pendingReply = runner.send(withDataWarning(scripts.fairRelease, name, runner), args, delivery)
     if (!runner.cluster) return pendingReply
     // During slot migration the server rejects the fair release script if the queue keys are missing, as they
     // are when there are no waiters. The fallback uses the release script of the non-fair lock. That script
     // still wakes fair waiters, because they subscribe to its channel too.
     const release = (fallbackTombstoneArgs: TombstoneArgs): Promise<ReleaseReply> =>
       runner.send(
-        scripts.lockRelease,
+        withDataWarning(scripts.lockRelease, name, runner),
         { ...publishArgs(name, runner), lock: name, owner, keepMs, ...fallbackTombstoneArgs },
         delivery,
       )

@@ -2,6 +2,7 @@ import { EngineError, type Delivery } from '../../../engine/engine.js'
 import type { Handlers, MultiOperation, MultiReleaseReply } from '../../../engine/operations.js'
 import { lockChannel, lockTombstoneKey, reservationKey } from '../names.js'
 import * as scripts from '../scripts.js'
+import { warnOfDataInLock } from './data-in-lock.js'
 import { IGNORE_RESERVATIONS, type ScriptRunner } from './script-runner.js'
 
 type ReleaseResult = MultiReleaseReply['results'][number]
@@ -9,9 +10,12 @@ type ReleaseResult = MultiReleaseReply['results'][number]
 const RELEASE_RESULTS: Readonly<Record<number, ReleaseResult>> = {
   1: 'released',
   2: 'unannounced',
+  3: 'released',
+  4: 'unannounced',
   0: 'gone',
   [-1]: 'taken',
 }
+const FOUND_DATA_RESULTS: ReadonlySet<number | undefined> = new Set([3, 4])
 
 /** The handlers that acquire or release several re-entrant locks in one script. */
 export const multiHandlers: Handlers<MultiOperation, [ScriptRunner, Delivery], true> = {
@@ -36,9 +40,12 @@ export const multiHandlers: Handlers<MultiOperation, [ScriptRunner, Delivery], t
         },
         delivery,
       )
-      .then((reply) =>
-        'results' in reply ? { results: reply.results.map(resultOf) } : throwUnexpectedWrongType(),
-      )
+      .then((reply) => {
+        if (!('results' in reply)) return throwUnexpectedWrongType()
+        for (const [index, name] of names.entries())
+          if (FOUND_DATA_RESULTS.has(reply.results[index])) warnOfDataInLock(name, runner)
+        return { results: reply.results.map(resultOf) }
+      })
   },
 }
 

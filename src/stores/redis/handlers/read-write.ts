@@ -10,6 +10,7 @@ import type {
 } from '../../../engine/operations.js'
 import { lockTombstoneKey, readWriteChannel, reservationKey, waitlistKey } from '../names.js'
 import * as scripts from '../scripts.js'
+import { withDataWarning } from './data-in-lock.js'
 import {
   releaseWithFallback,
   tombstoneArgsFor,
@@ -44,7 +45,7 @@ export const readWriteHandlers: Handlers<ReadWriteOperation, [ScriptRunner, Deli
     const release = ({ tombstone, tombstoneMs }: TombstoneArgs): Promise<ReleaseReply> => {
       const { channel, publish } = publishArgs(name, runner)
       const args = { lock: name, tombstone, owner, channel, publish, keepMs, tombstoneMs }
-      return runner.send(scripts.readRelease, args, delivery)
+      return runner.send(withDataWarning(scripts.readRelease, name, runner), args, delivery)
     }
     return releaseWithFallback(tombstoneArgsFor(name, owner, tombstoneMs), release, {
       objectKey: name,
@@ -77,7 +78,7 @@ export const readWriteHandlers: Handlers<ReadWriteOperation, [ScriptRunner, Deli
     const release = ({ tombstone, tombstoneMs }: TombstoneArgs): Promise<ReleaseReply> => {
       const { channel, publish } = publishArgs(name, runner)
       const args = { lock: name, tombstone, owner, channel, publish, keepMs, tombstoneMs }
-      return runner.send(scripts.writeRelease, args, delivery)
+      return runner.send(withDataWarning(scripts.writeRelease, name, runner), args, delivery)
     }
     return releaseWithFallback(tombstoneArgsFor(name, writerField(owner), tombstoneMs), release, {
       objectKey: name,

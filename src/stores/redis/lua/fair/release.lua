@@ -4,9 +4,12 @@
 -- ARGV: owner:string, channel:string, publish:string, keepMs:integer, tombstoneMs:integer, nowMs:integer
 -- RETURNS 1: released
 -- RETURNS 2: unannounced
+-- RETURNS 3: foundData status:integer
 -- RETURNS 0: gone
 -- RETURNS -1: taken
 -- INCLUDE: release-owner
+-- INCLUDE: owners
+-- INCLUDE: has-data
 -- INCLUDE: tombstone
 -- INCLUDE: fair/queue
 -- INCLUDE: fair/notify
@@ -27,4 +30,5 @@ local published = notify(head, ARGV[2], ARGV[3])
 if found == 0 then
   return 0
 end
-return published and 1 or 2
+local status = published and 1 or 2
+return hasData(lock) and {3, status} or status

@@ -25,6 +25,7 @@ end
 -- Returns the first holder in a lock's hash, or nil if the hash is not a lock. A read/write lock (a hash with
 -- a 'mode' field) also gives nil unless allowMode is set. To bound the cost, the scan stops at the first
 -- HSCAN page that contains an owner. The loop is needed because HSCAN may return empty pages.
+-- The second result is true if the scan met unrelated data.
 local function firstOwner(lock, allowMode)
   if not allowMode and redis.call('hexists', lock, 'mode') == 1 then
     return nil
@@ -35,5 +36,5 @@ local function firstOwner(lock, allowMode)
     cursor = page[1]
     found, unrelated = findOwner(page[2])
   until found or unrelated or cursor == '0'
-  return found
+  return found, unrelated
 end

@@ -1,8 +1,11 @@
 -- Releases several locks of one owner and notifies the waiters of each. Returns one result per lock: 1 if released, 2
 -- if released but publishing failed, 0 if gone, -1 if held by another owner, -3 if the key has the wrong type.
+-- 3 and 4 replace 1 and 2 if the lock's hash has fields of the application.
 -- KEYS: keys...
 -- ARGV: owner:string, tombstoneMs:integer, publish:string, channels:string...
 -- RETURNS: results:integer...
+-- INCLUDE: owners
+-- INCLUDE: has-data
 -- INCLUDE: tombstone
 
 -- KEYS lists the locks, then their tombstones.
@@ -40,6 +43,9 @@ end
 for i = 1, size do
   if results[i] == 1 and type(redis.pcall(ARGV[3], ARGV[3 + i], '0')) == 'table' then
     results[i] = 2
+  end
+  if results[i] > 0 and hasData(KEYS[i]) then
+    results[i] = results[i] + 2
   end
 end
 return results

@@ -4,6 +4,7 @@
 -- RETURNS 1: freed
 -- RETURNS 2: unannounced
 -- RETURNS 0: none
+-- INCLUDE: owners
 -- INCLUDE: read-write/readers
 -- INCLUDE: read-write/update-expiry
 local lock = KEYS[1]

@@ -4,6 +4,7 @@
 -- RETURNS 1: kept
 -- RETURNS 0: gone
 -- RETURNS -1: taken
+-- INCLUDE: owners
 -- INCLUDE: read-write/readers
 local lock, owner = KEYS[1], ARGV[1]
 local count = tonumber(ARGV[2])

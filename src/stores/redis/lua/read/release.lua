@@ -4,17 +4,20 @@
 -- ARGV: owner:string, channel:string, publish:string, keepMs:integer, tombstoneMs:integer
 -- RETURNS 1: released
 -- RETURNS 2: unannounced
+-- RETURNS 3: foundData status:integer
 -- RETURNS 0: gone
 -- RETURNS -1: taken
 -- INCLUDE: tombstone
+-- INCLUDE: owners
 -- INCLUDE: read-write/readers
+-- INCLUDE: read-write/sample-has-data
 -- INCLUDE: read-write/minimum-hold
 -- INCLUDE: read-write/update-expiry
 -- BATCH: 32
 local lock, field = KEYS[1], ARGV[1]
 local keepMs = tonumber(ARGV[4])
 local minHoldField = field .. ':0'
-local shouldNotify, found = false, false
+local shouldNotify, found, foundData = false, false, false
 local fields = redis.call('hmget', lock, 'mode', field)
 local held = fields[2]
 if not held and keepMs == 0 then
@@ -30,6 +33,7 @@ local deleted = isOnlyHold and redis.pcall('del', lock, holdKey(lock, field, '1'
 if type(deleted) == 'number' then
   shouldNotify, found = true, deleted == 2
 elseif held then
+  foundData = sampleHasData(lock)
   local leaverMs = longestHoldMs(lock, field, held)
   found = leaverMs > 0
   if not found or keepMs == 0 or keepMinimumHold(lock, field, minHoldField, keepMs) then
@@ -44,7 +48,5 @@ local published = shouldNotify and redis.pcall(ARGV[3], ARGV[2], '0')
 if not found then
   return redis.call('exists', lock) == 1 and -1 or 0
 end
-if type(published) == 'table' then
-  return 2
-end
-return 1
+local status = type(published) == 'table' and 2 or 1
+return foundData and {3, status} or status

@@ -3,9 +3,12 @@
 -- KEYS: lock, tombstone
 -- ARGV: owner:string, keepMs:integer, tombstoneMs:integer
 -- RETURNS 1: released
+-- RETURNS 3: foundData status:integer
 -- RETURNS 0: gone
 -- RETURNS -1: taken
 -- INCLUDE: release-owner
+-- INCLUDE: owners
+-- INCLUDE: has-data
 -- INCLUDE: tombstone
 -- BATCH: 32
 local lock = KEYS[1]
@@ -14,4 +17,4 @@ writeTombstone(KEYS[2], ARGV[3])
 if found == 0 then
   return redis.call('exists', lock) == 1 and -1 or 0
 end
-return 1
+return hasData(lock) and {3, 1} or 1

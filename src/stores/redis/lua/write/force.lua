@@ -4,7 +4,9 @@
 -- RETURNS 1: freed
 -- RETURNS 2: unannounced
 -- RETURNS 0: none
+-- INCLUDE: owners
 -- INCLUDE: read-write/readers
+-- INCLUDE: read-write/sample-has-data
 -- INCLUDE: read-write/update-expiry
 -- INCLUDE: read-write/writers
 -- INCLUDE: read-write/is-writer

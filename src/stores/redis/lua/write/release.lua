@@ -4,10 +4,13 @@
 -- ARGV: owner:string, channel:string, publish:string, keepMs:integer, tombstoneMs:integer
 -- RETURNS 1: released
 -- RETURNS 2: unannounced
+-- RETURNS 3: foundData status:integer
 -- RETURNS 0: gone
 -- RETURNS -1: taken
 -- INCLUDE: tombstone
+-- INCLUDE: owners
 -- INCLUDE: read-write/readers
+-- INCLUDE: read-write/sample-has-data
 -- INCLUDE: read-write/update-expiry
 -- INCLUDE: read-write/writers
 -- BATCH: 32
@@ -17,7 +20,7 @@ local lock, keepMs = KEYS[1], tonumber(ARGV[4])
 local minHoldField = ARGV[1] .. ':00'
 -- Run HDEL first: a server that is out of memory accepts HDEL, and then accepts all later writes in the script.
 local found = redis.call('hdel', lock, ARGV[1] .. ':write')
-local released = found
+local released, foundData = found, false
 if keepMs > 0 and found == 0 then
   found = redis.call('hexists', lock, minHoldField)
 elseif found == 0 then
@@ -38,17 +41,15 @@ elseif keepMs > 0 then
     if redis.call('pttl', lock) < keepMs then
       redis.call('pexpire', lock, ARGV[4])
     end
-    downgradeOrFree(lock)
+    foundData = downgradeOrFree(lock)
   end
 end
 if released == 1 and keepMs == 0 then
-  downgradeOrFree(lock)
+  foundData = downgradeOrFree(lock)
 end
 writeTombstone(KEYS[2], ARGV[5])
 if found == 0 then
   return redis.call('exists', lock) == 1 and -1 or 0
 end
-if released == 1 and not notifyAll(ARGV[3], ARGV[2]) then
-  return 2
-end
-return 1
+local status = released == 1 and not notifyAll(ARGV[3], ARGV[2]) and 2 or 1
+return foundData and {3, status} or status

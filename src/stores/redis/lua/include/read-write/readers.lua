@@ -12,10 +12,14 @@ local function mayBeOnOtherNode(lock, key)
 end
 
 -- Returns the longest remaining lease among an owner's read holds, in ms; below 1 if all have expired. Returns
--- math.huge if a lease is unknown, e.g. because slot migration has put its key on another node.
+-- math.huge if a lease is unknown, e.g. because slot migration has put its key on another node. Include owners first.
 local function longestHoldMs(lock, owner, count)
-  local longestMs = -2
-  for i = tonumber(count) or 0, 1, -1 do
+  local longestMs, holds = -2, tonumber(count) or 0
+  -- A field of the application is no hold count. Counting down from a timestamp would block the server for days.
+  if holds > 1 and not isOwner(owner) then
+    return longestMs
+  end
+  for i = holds, 1, -1 do
     local key = holdKey(lock, owner, i)
     local remainingMs = redis.pcall('pttl', key)
     local unknown = type(remainingMs) ~= 'number' or remainingMs == -1 or (remainingMs == -2 and mayBeOnOtherNode(lock, key))

@@ -1,11 +1,14 @@
 -- Called after the writer has been removed. Switches the lock to read mode if read holds remain, or else deletes it.
+-- Returns whether it found fields of the application.
 local function downgradeOrFree(lock)
   if redis.call('hlen', lock) == 1 then
     redis.call('del', lock)
-    return
+    return false
   end
+  local foundData = sampleHasData(lock)
   redis.call('hset', lock, 'mode', 'read')
   updateExpiry(lock, math.huge)
+  return foundData
 end
 
 -- Wakes all waiters and returns whether publishing succeeded. Two messages are published because Redisson

@@ -1,0 +1,40 @@
+/** Warns when a release finds that the application has written its own fields into the lock's hash. */
+import { warn } from '../../../diagnostics.js'
+import type { ReleaseReply } from '../../../engine/operations.js'
+import { addIfNew } from '../../../util/objects.js'
+import type { RawReply } from '../clients/adapter.js'
+import type { ScriptDefinition } from '../script.js'
+import type { LockReleaseReply } from '../scripts.js'
+import type { Topology } from '../topology.js'
+import type { ScriptRunner } from './script-runner.js'
+
+const MAX_WARNED_KEYS = 10
+/** An engine has several runners, which share its topology. */
+const warnedKeysByEngine = new WeakMap<Topology, Set<string>>()
+
+/** Returns a release script that turns the reply `foundData` into a warning and the ordinary reply that it wraps. */
+export function withDataWarning<A>(
+  { script, batch, encode, decode }: ScriptDefinition<A, LockReleaseReply>,
+  key: string,
+  runner: ScriptRunner,
+): ScriptDefinition<A, ReleaseReply> {
+  const decodeAndWarn = (rawReply: RawReply): ReleaseReply => {
+    const reply = decode(rawReply)
+    if (reply.outcome !== 'foundData') return reply
+    warnOfDataInLock(key, runner)
+    return decodeAndWarn(reply.status)
+  }
+  return { script, batch, encode, decode: decodeAndWarn }
+}
+
+/** Warns once each for up to ten keys of an engine. */
+export function warnOfDataInLock(key: string, { topology }: ScriptRunner): void {
+  const warnedKeys = warnedKeysByEngine.get(topology) ?? new Set<string>()
+  warnedKeysByEngine.set(topology, warnedKeys)
+  if (warnedKeys.size >= MAX_WARNED_KEYS || !addIfNew(warnedKeys, key)) return
+  warn(
+    'HOLDFAST_DATA_IN_LOCK',
+    `The Redis key '${key}' is a lock, but other hash fields were written to it. That data expires or is deleted with the lock. Stop every process that uses this lock, because two names do not exclude each other. Then give the lock a name that no data has, such as one that begins with 'lock:'`,
+    key,
+  )
+}

@@ -1,0 +1,100 @@
+/** The warning for an application that writes its own hash to the key of a lock. */
+import { randomUUID } from 'node:crypto'
+import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest'
+import { connect, type Holdfast } from '../../../src/index.js'
+import { documentedAclRules } from '../../support/acl-rules.js'
+import { collectEvents } from '../../contract/events.js'
+import { startRedis, type RedisServer } from '../../support/server.js'
+
+const KEY = 'user:42'
+const MIN_HOLD = { minHold: 20_000 }
+const WARNING: unknown = expect.stringMatching(
+  /key 'user:42' .* Stop every process .* Then give the lock a name/,
+)
+
+type Use = (holdfast: Holdfast, work: () => Promise<unknown>) => Promise<unknown>
+const USES: Readonly<Record<string, Use>> = {
+  lock: (holdfast, work) => holdfast.lock(KEY).using(work),
+  'lock with minHold': (holdfast, work) => holdfast.lock(KEY).using(MIN_HOLD, work),
+  fencedLock: (holdfast, work) => holdfast.fencedLock(KEY).using(work),
+  fairLock: (holdfast, work) => holdfast.fairLock(KEY).using(work),
+  spinLock: (holdfast, work) => holdfast.spinLock(KEY).using(work),
+  multiLock: (holdfast, work) =>
+    holdfast.multiLock([holdfast.lock('user:1'), holdfast.lock(KEY)]).using(work),
+  'read lock': (holdfast, work) => holdfast.readWriteLock(KEY).read.using(work),
+  'read lock with minHold': (holdfast, work) => holdfast.readWriteLock(KEY).read.using(MIN_HOLD, work),
+  'write lock': (holdfast, work) => holdfast.readWriteLock(KEY).write.using(work),
+  'write lock with minHold': (holdfast, work) => holdfast.readWriteLock(KEY).write.using(MIN_HOLD, work),
+  once: (holdfast, work) => holdfast.once(KEY, { every: 3_600_000 }, work),
+}
+
+let server: RedisServer
+let warnings: unknown[]
+
+beforeAll(async () => {
+  server = await startRedis()
+  const rules = documentedAclRules(['fairLock', 'fencedLock', 'readWriteLock', 'once'], 'user:*')
+  const users = { all: rules, plain: documentedAclRules(['lock'], 'user:*'), mute: [...rules, '-publish'] }
+  for (const [user, userRules] of Object.entries(users))
+    await server.send('ACL', 'SETUSER', user, 'on', '>secret', ...userRules)
+})
+afterAll(() => server.stop())
+beforeEach(async () => {
+  await server.send('FLUSHALL')
+  warnings = []
+  const spy = vi.spyOn(process, 'emitWarning').mockImplementation((message, options) => {
+    if (options?.code === 'HOLDFAST_DATA_IN_LOCK') warnings.push(message)
+  })
+  return () => spy.mockRestore()
+})
+
+function connectAs(user: string): Promise<Holdfast> {
+  return connect(`redis://${user}:secret@127.0.0.1:${server.port}`, { identity: false })
+}
+
+const writeRecord = (key = KEY): Promise<unknown> => server.send('HSET', key, 'plan', 'paid')
+
+test.each(Object.entries(USES))('%s warns of data in its hash, and still releases', async (_, use) => {
+  await using holdfast = await connectAs('all')
+  await use(holdfast, () => writeRecord())
+  expect(warnings).toEqual([WARNING])
+  expect(holdfast.stats()).toMatchObject({ held: 0, compensating: 0 })
+})
+
+test.each(Object.entries(USES))("%s does not warn of Redisson's owners or its own fields", async (_, use) => {
+  await using holdfast = await connectAs('all')
+  await use(holdfast, () =>
+    server.send('HSET', KEY, `${randomUUID()}:-7`, '1', `${randomUUID()}:7:write:0a1b`, '1'),
+  )
+  expect(warnings).toEqual([])
+})
+
+test('a release that warns still publishes, and reports if that is refused', async () => {
+  await using holdfast = await connectAs('mute')
+  const diagnoses = collectEvents('holdfast:diagnosis', KEY)
+  await holdfast.lock(KEY).using(() => writeRecord())
+  expect(warnings).toEqual([WARNING])
+  expect(diagnoses).toMatchObject([{ kind: 'unannounced' }])
+})
+
+test('warns once for a key, and for at most ten keys', async () => {
+  await using holdfast = await connectAs('plain')
+  const use = (key: string): Promise<unknown> => holdfast.lock(key).using(() => writeRecord(key))
+  await use(KEY)
+  await server.send('DEL', KEY)
+  await use(KEY)
+  expect(warnings).toEqual([WARNING])
+  await Promise.all(Array.from({ length: 20 }, (_, id) => use(`user:${id}`)))
+  expect(warnings).toHaveLength(10)
+})
+
+test.each(['read', 'write'] as const)(
+  'a %s lock does not take a number in the data for a hold count',
+  async (side) => {
+    await using holdfast = await connectAs('all')
+    await server.send('CONFIG', 'RESETSTAT')
+    await holdfast.readWriteLock(KEY)[side].using(() => server.send('HSET', KEY, 'balance', '5000'))
+    const [, calls] = /cmdstat_pttl:calls=(\d+)/.exec(String(await server.send('INFO', 'commandstats'))) ?? []
+    expect(Number(calls)).toBeLessThan(10)
+  },
+)
