@@ -41,12 +41,15 @@ jobs:
         run: HOLDFAST_SEED=random npm test -- --project holdfast test/properties/
 
   portable:
-    name: tests on ${{ matrix.os }}
+    name: tests on ${{ matrix.os }} with Node ${{ matrix.node }}
     if: github.event_name != 'schedule'
     strategy:
       fail-fast: false
       matrix:
-        os: [macos-latest, windows-latest]
+        include:
+          - { os: ubuntu-latest, node: 26 }
+          - { os: macos-latest, node: 24 }
+          - { os: windows-latest, node: 24 }
     runs-on: ${{ matrix.os }}
     timeout-minutes: 45
     steps:
@@ -55,11 +58,15 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: ${{ matrix.node }}
           cache: npm
+      - if: matrix.node == 26
+        run: npm install --global npm@12
       # Redis has no Windows build, so Windows runs the tests that need no server.
       - if: runner.os == 'macOS'
         run: brew install redis
+      - if: runner.os == 'Linux'
+        run: sudo apt-get update && sudo apt-get install --yes redis-server
       - run: npm cit
       # Windows leaves out the tests that would build the package.
       - run: npm run build

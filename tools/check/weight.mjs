@@ -58,7 +58,10 @@ function median(values) {
 
 /** @returns {{ line: string, met: boolean }} */
 function checkInstalledSize() {
-  const [{ unpackedSize }] = runAndParseJson('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'])
+  // npm 11 prints an array, and npm 12 an object.
+  const [{ unpackedSize }] = Object.values(
+    runAndParseJson('npm', ['pack', '--dry-run', '--json', '--ignore-scripts']),
+  )
   const formatMegabytes = (bytes) => `${(bytes / 1_000_000).toFixed(2)} MB`
   return {
     line: `installed: ${formatMegabytes(unpackedSize)} (at most ${formatMegabytes(MAX_BYTES)})`,

@@ -2,6 +2,7 @@
 // costs about eight times as much CPU time, and the tests start hundreds of processes.
 //
 // Each program or computed `import()` gets a bundle of its own, with its own copy of the modules it imports.
+import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { basename, dirname, extname, join, resolve as resolvePath } from 'node:path'
@@ -24,11 +25,30 @@ const keepModuleUrlsPlugin = {
   },
 }
 
-/** @type {import('node:module').ResolveHook} */
+const PROGRAM_URL_PATTERN = /^file:.*\.ts$/
+
+/**
+ * The hook for `module.register()`.
+ * @type {import('node:module').ResolveHook}
+ */
 export async function resolve(specifier, context, nextResolve) {
   const resolved = await nextResolve(specifier, context)
-  if (!resolved.url.startsWith('file:') || !resolved.url.endsWith('.ts')) return resolved
+  if (!PROGRAM_URL_PATTERN.test(resolved.url)) return resolved
   return { url: await ensureBundle(resolved.url), format: 'module' }
+}
+
+/** The hook for `module.registerHooks()`. It bundles in a child process, because esbuild's synchronous API has no plugins. */
+export function resolveSync(specifier, context, nextResolve) {
+  const resolved = nextResolve(specifier, context)
+  if (!PROGRAM_URL_PATTERN.test(resolved.url)) return resolved
+  const bundle = bundlePathOf(fileURLToPath(resolved.url))
+  if (!isCurrent(bundle)) {
+    const program = 'import(process.argv[1]).then(({ ensureBundle }) => ensureBundle(process.argv[2]))'
+    execFileSync(process.execPath, ['-e', program, import.meta.url, resolved.url], {
+      env: { ...process.env, NODE_OPTIONS: '' },
+    })
+  }
+  return { url: pathToFileURL(bundle).href, format: 'module' }
 }
 
 /**

@@ -1,4 +1,7 @@
 // A faster replacement for `--import tsx` in the child processes of tests. See bundle-hooks.mjs.
-import { register } from 'node:module'
+import module from 'node:module'
+import { resolveSync } from './bundle-hooks.mjs'
 
-register('./bundle-hooks.mjs', import.meta.url)
+// Node 26 deprecates `register`, and Node 20 lacks its successor.
+if (module.registerHooks === undefined) module.register('./bundle-hooks.mjs', import.meta.url)
+else module.registerHooks({ resolve: resolveSync })

@@ -14,7 +14,10 @@ interface Manifest {
 test('the CLI package contains both executables and their bundle chunks, and declares exactly the dependencies they use', () => {
   const args = ['pack', '--dry-run', '--json', '--ignore-scripts']
   const { stdout } = spawnSync('npm', args, { cwd: folder, encoding: 'utf8' })
-  const [{ files }] = JSON.parse(stdout) as [{ files: readonly { readonly path: string }[] }]
+  // npm 11 prints an array, and npm 12 an object.
+  const [{ files }] = Object.values(JSON.parse(stdout) as object) as [
+    { files: readonly { readonly path: string }[] },
+  ]
   const built = readdirSync(`${folder}dist`)
     .map((file) => `dist/${file}`)
     .sort()

@@ -24,7 +24,10 @@ export default function pack(project: TestProject): () => void {
     ['pack', '--ignore-scripts', '--json', '--pack-destination', folder],
     project.config.root,
   )
-  const [{ filename, files }] = JSON.parse(report) as [{ filename: string; files: { path: string }[] }]
+  // npm 11 prints an array, and npm 12 an object.
+  const [{ filename, files }] = Object.values(JSON.parse(report) as object) as [
+    { filename: string; files: { path: string }[] },
+  ]
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ name: 'consumer', private: true }))
   npm(['install', `./${filename}`, '--offline', '--no-audit', '--no-fund'], folder)
   project.provide('installation', {
