@@ -19,8 +19,8 @@ export const TESTED_VERSIONS: Readonly<Record<string, readonly [from: string, be
   mariadb: ['3', '4'],
   mysql2: ['3', '4'],
   pg: ['8.7', '9'],
-  postgres: ['4', '5'],
-  redis: ['5', '7'],
+  postgres: ['4.1', '5'],
+  redis: ['4.6', '7'],
 }
 
 /** Returns the tested versions of a package as an npm range. */

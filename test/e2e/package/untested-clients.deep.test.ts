@@ -4,13 +4,23 @@ import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, inject, test } from 'vitest'
+import { createAdapter } from '../../../src/stores/redis/clients/detect.js'
 import { openSql } from '../../../src/stores/sql/clients/connect.js'
 import { freePort } from '../../support/ports.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 import { root } from './consumer.js'
 import { run } from './run.js'
 
-const PACKAGES = ['ioredis@4.31.0', 'redis@4.7.1', 'pg@8.3.3', 'postgres@3.4.12']
+const PACKAGES = [
+  'ioredis@4.31.0',
+  'redis@4.7.1',
+  'pg@8.3.3',
+  'postgres@3.4.12',
+  'postgres33@npm:postgres@3.3.5',
+  'redis3@npm:redis@3.1.2',
+  'redis45@npm:redis@4.5.1',
+  'mysql2@3.0.0',
+]
 
 let folder: string
 let server: RedisServer
@@ -42,9 +52,31 @@ test('an untested client that works is not refused', () => {
   expect(lockWith(`new Holdfast(new (require('ioredis'))('${server.url}'))`)).toBe('released')
 })
 
-test('connect() names the tested versions if every installed Redis client is too old, and otherwise skips those', () => {
+test.each([
+  "require('redis3').createClient(OPTIONS)",
+  "require('redis45').createClient(OPTIONS)",
+  "require('redis').createClient({ ...OPTIONS, legacyMode: true })",
+  "require('redis').createCluster({ rootNodes: [OPTIONS] })",
+])('%s is refused with the advice to install ioredis beside it', (client) => {
+  expect(lockWith(`new Holdfast(${client.replace('OPTIONS', `{ url: '${server.url}' }`)})`)).toMatch(
+    /^TypeError: Install the package ioredis beside it/,
+  )
+})
+
+test('the doctor recommends no timeout to node-redis 4, which has none', () => {
+  const { createClient } = createRequire(join(folder, 'app.js'))('redis') as { createClient: () => object }
+  expect(createAdapter(createClient()).harmfulSettings()).toMatchObject([{ problem: 'offline-queue' }])
+})
+
+test('mysql2 3.0 prints no warning about allowPublicKeyRetrieval', async () => {
+  const url = `mysql://user@127.0.0.1:${await freePort()}/app?allowPublicKeyRetrieval=true`
+  const output = lockWith(`(console.error = console.log, Holdfast.connect('${url}', IMPATIENT))`)
+  expect(output).toMatch(/^UnavailableError: .*ECONNREFUSED/)
+})
+
+test('connect() names another package if every installed Redis client is too old, and otherwise skips those', () => {
   const connect = `Holdfast.connect('${server.url}')`
-  expect(lockWith(connect)).toMatch(/^TypeError: .* install ioredis >=5.4 <7$/)
+  expect(lockWith(connect)).toMatch(/^TypeError: .* Install the package iovalkey beside it/)
   symlinkSync(join(root, 'node_modules/iovalkey'), join(folder, 'node_modules/iovalkey'), 'dir')
   expect(lockWith(connect)).toBe('released')
 })
@@ -62,13 +94,16 @@ test.for([
   },
 )
 
-test.each(['src', 'cjs/src'])(
-  'connect() refuses postgres.js 3 from %s, which could report a write before its commit',
-  async (build) => {
-    const path = join(folder, 'node_modules/postgres', build, 'index.js')
-    const library: unknown = build === 'src' ? await import(path) : createRequire(import.meta.url)(path)
-    const load = (name: string) => Promise.resolve(name === 'postgres' ? library : undefined)
-    const url = `postgres://user@127.0.0.1:${await freePort()}/app`
-    expect(await openSql(url, 5_000, load).catch(String)).toMatch(/^TypeError: .*Install version 4/)
-  },
-)
+const POSTGRES_3_REFUSAL = /^TypeError: .*Install the package pg beside it.*SqlGuard are unsafe/
+
+test.each(['postgres', 'postgres33'])('an instance of postgres.js 3 is refused (%s)', (name) => {
+  expect(lockWith(`new Holdfast(require('${name}')())`)).toMatch(POSTGRES_3_REFUSAL)
+})
+
+test.each(['src', 'cjs/src'])('connect() refuses postgres.js 3 from %s', async (build) => {
+  const path = join(folder, 'node_modules/postgres', build, 'index.js')
+  const library: unknown = build === 'src' ? await import(path) : createRequire(import.meta.url)(path)
+  const load = (name: string) => Promise.resolve(name === 'postgres' ? library : undefined)
+  const url = `postgres://user@127.0.0.1:${await freePort()}/app`
+  expect(await openSql(url, 5_000, load).catch(String)).toMatch(POSTGRES_3_REFUSAL)
+})

@@ -9,7 +9,7 @@ import { hasMethods } from '../../../util/objects.js'
 /** The part of a mariadb connection that Holdfast uses. */
 interface MariadbConnection {
   on(event: 'error' | 'end', listener: (error?: unknown) => void): unknown
-  query(query: object, values: readonly unknown[]): Promise<unknown>
+  query(sql: string, values: readonly unknown[]): Promise<unknown>
   end(): Promise<void>
 }
 
@@ -79,7 +79,7 @@ async function open(
   const { timeoutMs } = options
   const connection = new BaseConnection({
     send: withLateReplyRejection(
-      async (sql, values) => toResult(await (await pendingClient).query({ sql }, values)),
+      async (sql, values) => toResult(await (await pendingClient).query(sql, values)),
       timeoutMs,
     ),
     quit: async () => (await pendingClient).end(),

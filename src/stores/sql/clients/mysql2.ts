@@ -101,7 +101,11 @@ function open(
   const { timeoutMs } = options
   const settingNames = COPIED_SETTINGS.filter((name) => settings[name] !== undefined)
   const copiedSettings: UnknownObject = Object.fromEntries(settingNames.map((name) => [name, settings[name]]))
-  const client = library.createConnection({ ...copiedSettings, trace: false })
+  const clientSettings = { ...copiedSettings, trace: false }
+  // Before 3.25, mysql2 always retrieves the key, and prints a warning for each enumerable option that it does not know.
+  if (copiedSettings['allowPublicKeyRetrieval'] === true)
+    Object.defineProperty(clientSettings, 'allowPublicKeyRetrieval', { enumerable: false })
+  const client = library.createConnection(clientSettings)
   const connection = new BaseConnection({
     send: withLateReplyRejection((text, values) => send(client, text, values), timeoutMs),
     quit: () => new Promise<void>((resolve) => client.end(resolve)),

@@ -3,6 +3,7 @@ import { hasMethods } from '../../../../util/objects.js'
 /** The node-redis options that Holdfast reads. */
 export interface NodeRedisOptions {
   readonly RESP?: number | undefined
+  readonly legacyMode?: boolean | undefined
   readonly keyPrefix?: string | undefined
   readonly database?: number | undefined
   readonly socket?: object | undefined
@@ -36,7 +37,7 @@ interface NodeRedisBase {
   off(event: string | symbol, listener: (...args: never[]) => void): unknown
 }
 
-/** The members of a node-redis 5 or 6 single-server client that Holdfast uses. */
+/** The members of a node-redis single-server client that Holdfast uses. */
 export interface NodeRedisClient extends NodeRedisBase {
   readonly isPubSubActive: boolean
   readonly socketEpoch?: number | undefined
@@ -55,7 +56,9 @@ export interface NodeRedisClient extends NodeRedisBase {
   sUnsubscribe(channel: string, listener: MessageListener): Promise<unknown>
   duplicate(overrides: object): NodeRedisClient
   connect(): Promise<unknown>
-  destroy(): void
+  /** Missing in version 4, which has only `disconnect`. */
+  destroy?(): void
+  disconnect(): Promise<unknown>
   unref(): void
 }
 
@@ -128,17 +131,34 @@ export interface NodeRedisPool extends NodeRedisBase {
 /** Any kind of node-redis client that Holdfast supports. */
 export type AnyNodeRedis = NodeRedisClient | NodeRedisCluster | NodeRedisSentinel | NodeRedisPool
 
-/** Whether an object has the shape of a node-redis client, cluster, Sentinel client or pool. */
+/** Whether an object has the shape of a supported node-redis client, cluster, Sentinel client or pool. */
 export function isNodeRedis(client: object): client is AnyNodeRedis {
-  return hasNodeRedisShape(client) && hasMethods(client, ['destroy'])
+  return hasNodeRedisShape(client) && (hasMethods(client, ['destroy']) || isSupportedVersion4(client))
 }
 
 /**
- * Whether an object is a node-redis 4 client or cluster. That version has other reply formats and no
- * `destroy`.
+ * Only a single-server client has `executeIsolated`. `sSubscribe` marks version 4.6, which added the
+ * `reconnectStrategy: false` that Holdfast's own connections need. In `legacyMode`, commands return no promise.
  */
-export function isNodeRedis4(client: object): boolean {
+function isSupportedVersion4(client: Pick<NodeRedisBase, 'options'>): boolean {
+  return hasMethods(client, ['executeIsolated', 'sSubscribe']) && client.options?.legacyMode !== true
+}
+
+/** Whether an object is a client or cluster of node-redis 4 or older, supported or not. */
+export function isBeforeVersion5(client: object): boolean {
+  // Only versions before 4 have this method.
+  if (hasMethods(client, ['internal_send_command'])) return true
   return hasNodeRedisShape(client) && hasMethods(client, ['disconnect']) && !hasMethods(client, ['destroy'])
+}
+
+/** Closes a client at once, unless it is already closed. */
+export function destroyClient(client: Pick<NodeRedisClient, 'destroy' | 'disconnect'> | undefined): void {
+  try {
+    if (client?.destroy === undefined) client?.disconnect().catch(() => undefined)
+    else client.destroy()
+  } catch {
+    // node-redis 5 throws if the client is already closed.
+  }
 }
 
 function hasNodeRedisShape(client: object): boolean {

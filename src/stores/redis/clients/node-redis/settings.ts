@@ -1,4 +1,4 @@
-import { isCluster, isPool, isSentinel, type AnyNodeRedis } from './client.js'
+import { isBeforeVersion5, isCluster, isPool, isSentinel, type AnyNodeRedis } from './client.js'
 import type { HarmfulClientSetting } from '../adapter.js'
 
 /** The node-redis options that are checked here. */
@@ -23,8 +23,9 @@ export function harmfulNodeRedisSettings(
   if (settings === undefined) return [...harmfulSettings, UNKNOWN_SETTINGS]
   const { disableOfflineQueue, commandOptions, socket } = settings
   if (disableOfflineQueue !== true) harmfulSettings.push(OFFLINE_QUEUE_SETTING)
-  if (commandOptions?.timeout === undefined && socket?.socketTimeout === undefined)
-    harmfulSettings.push(NO_TIMEOUT_SETTING)
+  const hasTimeout = commandOptions?.timeout !== undefined || socket?.socketTimeout !== undefined
+  // Version 4 has no timeout to recommend.
+  if (!hasTimeout && !isBeforeVersion5(client)) harmfulSettings.push(NO_TIMEOUT_SETTING)
   if (socket?.reconnectStrategy === false) harmfulSettings.push(NO_RECONNECT_SETTING)
   return harmfulSettings
 }

@@ -3,7 +3,13 @@ import {
   unsubscribe as unsubscribeFromChannel,
 } from 'node:diagnostics_channel'
 import { errorMonitor } from 'node:events'
-import { isCluster, type AnyNodeRedis, type MessageListener, type NodeRedisClient } from './client.js'
+import {
+  destroyClient,
+  isCluster,
+  type AnyNodeRedis,
+  type MessageListener,
+  type NodeRedisClient,
+} from './client.js'
 import { duplicateClient } from './dedicated-connection.js'
 import { PLAIN_COMMAND } from './options.js'
 import type { ChannelKind, SubscriberEvents, SubscriberAdapter } from '../adapter.js'
@@ -70,13 +76,8 @@ class NodeRedisDedicatedSubscriber implements SubscriberConnection {
 
   close(): void {
     this.#closed = true
-    try {
-      // Destroy the client even if its connection failed. Otherwise node-redis keeps it in an internal
-      // registry.
-      this.#client?.destroy()
-    } catch {
-      // node-redis 5 throws if the client is already closed.
-    }
+    // Destroy the client even if its connection failed. Otherwise node-redis keeps it in an internal registry.
+    destroyClient(this.#client)
   }
 
   async #open(source: AnyNodeRedis, address: string | undefined): Promise<void> {
