@@ -4,7 +4,7 @@ import { defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 import { currentSources } from './test/compat/releases/current-sources.js'
 import { BINDINGS } from './test/contract/bindings.js'
-import { IS_FULL_MATRIX } from './test/support/matrix.js'
+import { IS_FULL_MATRIX, OTHER_CLIENTS } from './test/support/matrix.js'
 import { findUnmetRequirements } from './tools/test/absences.mjs'
 import { writeBindings } from './tools/test/write-bindings.mjs'
 
@@ -15,14 +15,12 @@ writeBindings(fileURLToPath(new URL('.', import.meta.url)), BINDINGS)
  */
 const withGeneratedTests = (pattern: string): string[] => [pattern, `.cache/${pattern}`]
 
-const jsonFromEnv = (name: string) => JSON.parse(process.env[name] ?? '{}') as Record<string, string>
-
 const resolveConfig = {
   alias: {
     'holdfast/otel': fileURLToPath(new URL('src/otel/index.ts', import.meta.url)),
     holdfast: fileURLToPath(new URL('src/index.ts', import.meta.url)),
     // Other versions of the client libraries, by import name: see tools/test/clients.mjs.
-    ...jsonFromEnv('HOLDFAST_CLIENTS'),
+    ...OTHER_CLIENTS,
   },
 }
 
@@ -152,6 +150,7 @@ export default defineConfig({
       // The SQL and ZooKeeper projects get longer timeouts, because their servers take seconds to start.
       ...Object.entries(serverProjects).map(([name, folder]) => ({
         extends: true as const,
+        resolve: { alias: OTHER_CLIENTS },
         test: {
           name,
           include: withGeneratedTests(`${folder}/**/*.test.ts`),

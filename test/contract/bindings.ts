@@ -26,6 +26,7 @@ export const BINDINGS = {
   },
   sql: {
     contract: { full: DATABASES },
+    'each-client': { deep: inMatrixRun('postgres', 'mariadb') },
     starvation: { full: ['postgres'], deep: ['mariadb', ...inMatrixRun('mysql')] },
     standby: { full: ['postgres', 'mariadb'] },
     batches: { full: DATABASES },

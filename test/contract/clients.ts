@@ -6,7 +6,7 @@ import * as iovalkey from 'iovalkey'
 import * as nodeRedis6 from 'redis'
 import { currentProcess } from '../sim/core/process.js'
 import { GLIDE_TIMEOUTS, GlideClient, GlideClusterClient, NodeDiscoveryMode } from '../support/glide.js'
-import { nodeRedis5 } from '../support/node-redis-5.js'
+import { IS_NODE_REDIS_4, nodeRedis5 } from '../support/node-redis-5.js'
 import { reuseNodeRedisClasses } from './node-redis-classes.js'
 import type { ClientName } from './plan.js'
 import type { Endpoint, Credentials } from './topologies.js'
@@ -27,7 +27,7 @@ export interface ClientKind {
 
 const HOST = '127.0.0.1'
 
-reuseNodeRedisClasses()
+if (!IS_NODE_REDIS_4) reuseNodeRedisClasses()
 
 /** The client kinds by name. */
 export const CLIENTS: Readonly<Record<ClientName, ClientKind>> = {
@@ -135,6 +135,7 @@ interface NodeRedisClient {
   readonly isOpen: boolean
   connect(): Promise<unknown>
   destroy(): unknown
+  disconnect?(): unknown
   on(event: 'error', listener: () => void): unknown
 }
 
@@ -142,7 +143,9 @@ async function connected(client: NodeRedisClient): Promise<OpenClient> {
   client.on('error', () => undefined)
   await client.connect()
   const destroy = (): void => {
-    if (client.isOpen) client.destroy()
+    if (!client.isOpen) return
+    if (IS_NODE_REDIS_4) client.disconnect?.()
+    else client.destroy()
   }
   return { raw: client, destroy }
 }

@@ -51,7 +51,7 @@ export function declareRedisContracts(
     describe(`${topology} topology with ${title}`, () => {
       const harness = redisHarness(client, topology, canBeSimulated(client) ? withoutTls : deployment)
       for (const object of objects)
-        SUITES[object](harness, IS_MATRIX_RUN ? 'complete' : depthOf(object, client.name))
+        SUITES[object](harness, IS_FULL_MATRIX ? 'complete' : depthOf(object, client.name))
     })
   }
 }

@@ -31,6 +31,8 @@ export interface SqlContractOptions {
   readonly time: 'simulated' | 'real'
   /** Set for MySQL and MariaDB. */
   readonly sharedPoll?: boolean
+  /** Set to false to omit the tests that depend on timing. */
+  readonly timedTests?: boolean
   readonly objects: readonly ObjectName[]
   /** The depth for the objects other than the plain lock, which always runs its complete suite. */
   readonly depth: Depth
@@ -42,9 +44,9 @@ export const SQL_OBJECTS = OBJECT_NAMES.filter((name) => name !== 'watch')
 /** Declares the contract suites on a database server or a SQLite file. Each Holdfast opens its own connections. */
 export function declareSqlContracts(
   deployment: () => SqlDeployment,
-  { time, sharedPoll, objects, depth }: SqlContractOptions,
+  { objects, depth, ...harnessOptions }: SqlContractOptions,
 ): void {
-  const harness = new Harness(() => sqlEnvironment(deployment()), { time, redis: false, sharedPoll })
+  const harness = new Harness(() => sqlEnvironment(deployment()), { ...harnessOptions, redis: false })
   for (const object of objects)
     SUITES[object](harness, object === 'lock' || IS_FULL_MATRIX ? 'complete' : depth)
 }

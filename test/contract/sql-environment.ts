@@ -9,7 +9,7 @@ import { Connections } from '../../src/stores/sql/connections/connections.js'
 import { FOREVER_MS } from '../../src/stores/sql/dialects/dialect.js'
 import { newVersion, rowIdOf, escapeName } from '../../src/stores/sql/dialects/names.js'
 import { SqlEngine } from '../../src/stores/sql/engine.js'
-import type { EngineDriver, SqliteDriver } from '../../src/stores/sql/sqlite-driver.js'
+import type { EngineDriver } from '../../src/stores/sql/sqlite-driver.js'
 import { Table } from '../../src/stores/sql/table.js'
 import { writeRow } from '../support/databases/write-row.js'
 import { pollUntil } from './concurrency.js'
@@ -17,11 +17,13 @@ import { toStoredEntry, heldValue } from './memory-environment.js'
 import { addCleanup, closeAfterTest, type Environment } from './harness.js'
 
 /** A database and a way to connect to it. */
-export type SqlDeployment = ServerDeployment | FileDeployment
+export type SqlDeployment = ServerDeployment | AddressDeployment
 
-interface FileDeployment {
+interface AddressDeployment {
   readonly url: string
-  openDriver(): Promise<SqliteDriver>
+  /** Selects the client library. */
+  readonly resolveFrom?: string
+  openDriver(): Promise<EngineDriver>
 }
 
 interface ServerDeployment {
@@ -39,7 +41,11 @@ export async function sqlEnvironment(deployment: SqlDeployment): Promise<Environ
   const env: Environment = {
     server: undefined,
     holdfast: async (options) => {
-      if ('url' in deployment) return closeAfterTest(env, await connect(deployment.url, options))
+      if ('url' in deployment)
+        return closeAfterTest(
+          env,
+          await connect(deployment.url, { resolveFrom: deployment.resolveFrom, ...options }),
+        )
       const { pool, end } = deployment.openPool()
       addCleanup(async () => {
         await end()

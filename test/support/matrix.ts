@@ -10,3 +10,6 @@ export const IS_MATRIX_RUN = IS_FULL_MATRIX || process.env['HOLDFAST_CLIENTS'] !
 export function inMatrixRun<const T>(...cases: readonly T[]): readonly T[] {
   return IS_MATRIX_RUN ? cases : []
 }
+
+/** The folders of the client libraries that `npm run test:clients` has installed, by import name. Empty in other runs. */
+export const OTHER_CLIENTS = JSON.parse(process.env['HOLDFAST_CLIENTS'] ?? '{}') as Record<string, string>

@@ -6,3 +6,6 @@ import * as library from 'redis5'
 const untyped: unknown = library
 
 export const nodeRedis5 = untyped as typeof nodeRedis6
+
+/** Whether `npm run test:clients` has put node-redis 4 in the place of versions 5 and 6. Test titles still name those. */
+export const IS_NODE_REDIS_4 = !('createSentinel' in library)

@@ -1,21 +1,28 @@
-// Runs the contract and adapter tests against each supported major version of the Redis client libraries,
-// using both its oldest and its newest release. To run only one of the two, use
-// `npm run test:clients -- oldest` or `-- newest`. `-- sqlite` runs only the SQLite tests on better-sqlite3 12
-// and 13, of which 12 needs a compiler. The clients are installed into the cache folder.
+// Tests the oldest and the newest release of each supported major version of the client libraries, which it installs
+// into the cache folder. Arguments select a part: `npm run test:clients -- databases oldest`.
 import { execFileSync } from 'node:child_process'
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { tsImport } from 'tsx/esm/api'
 import { ensureBetterSqlite3 } from '../servers/better-sqlite3.mjs'
+import { ensureDatabase } from '../servers/databases.mjs'
 import { cached } from '../servers/debian.mjs'
 import { ensureRuntime } from '../servers/runtimes.mjs'
 import { Tally } from './tally.mjs'
-import { runVitest } from './vitest.mjs'
+import { projectFlags, runVitest } from './vitest.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const { TESTED_VERSIONS, testedRangeOf } = await tsImport('../../src/util/client-library.ts', import.meta.url)
+const { testedRangeOf } = await tsImport('../../src/util/client-library.ts', import.meta.url)
 const { devDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 /** The client names, as used in test/contract/bindings.ts. */
 const CLIENTS = ['ioredis5', 'ioredis6', 'node-redis5', 'node-redis6', 'glide']
@@ -32,16 +39,30 @@ const COMMON_FILES = [
  * The test files to run with the oldest and with the newest release of each Redis client library. The oldest
  * releases get fewer tests, because they lack methods that the other tests call.
  */
-const TEST_FILES_BY_CLIENT_RELEASE = {
+const REDIS_FILES = {
   oldest: [...COMMON_FILES, 'test/stores/redis/clients/connecting.'],
   newest: [...COMMON_FILES, ...listSuiteFileFilters('no-connection'), 'test/stores/redis/clients/'],
 }
-const CLIENT_RELEASE_CHOICES = Object.keys(TEST_FILES_BY_CLIENT_RELEASE)
-const CHOICES = [...CLIENT_RELEASE_CHOICES, 'sqlite']
+const NODE_REDIS_4_FILES = [
+  'test/contract/related-clients.',
+  'node-redis5/adapter.',
+  ...readdirSync(join(root, 'test/faults'), { recursive: true, encoding: 'utf8' })
+    .filter((file) => file.endsWith('.test.ts') && !/cluster|sentinel/.test(file))
+    .map((file) => `test/faults/${file}`),
+]
+const DATABASE_FILES = ['/each-client.', '/connections.', '/address.', '/confirm.', '/sql-guard.']
 const SQLITE_FILES = ['/contract-1.', '/store.', '/bad-files.', '/dead-holders.', '/processes.']
-/** The Redis tests do not load these. */
-const SQLITE_PACKAGES = ['libsql', 'better-sqlite3']
-const GLIDE = '@valkey/valkey-glide'
+/** What the oldest releases cannot do, by a pattern for the titles of the tests. */
+const REDIS_GAPS = {
+  'secure topology with valkey-glide':
+    'its oldest release accepts no CA certificate, and needs permission for INFO',
+  'node-redis 5 pool': 'it is faulty before 5.9, which the gate uses',
+}
+const DATABASE_GAPS = {
+  'with pg uses TLS for channel binding': 'that needs pg 8.14',
+  'pg.* refuse two statements': 'pg before 8.12 sends a text without parameters as a script',
+  'with postgres connects to the same database': 'postgres.js before 4.3 refuses the parameter dbname',
+}
 
 function runNpm(args, cwd = root) {
   return execFileSync('npm', args, { cwd, encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] })
@@ -88,38 +109,76 @@ function install(name, version) {
   return folder
 }
 
-/** Installs the oldest or newest release of each client library. Returns the folders by import name. */
-function installClients(oldestOrNewest) {
+/** Installs the oldest or newest release of each major version of the packages. Returns the folders by import name. */
+function installClients(names, age, isWanted = (_importName) => true) {
   const folders = {}
-  for (const name of Object.keys(TESTED_VERSIONS).filter((peer) => !SQLITE_PACKAGES.includes(peer))) {
+  for (const name of names) {
     for (const [major, versions] of fetchSupportedReleases(name)) {
-      const version = oldestOrNewest === 'oldest' ? versions[0] : versions.at(-1)
-      folders[importNameOf(name, major)] = install(name, version)
+      const importName = importNameOf(name, major)
+      if (!isWanted(importName)) continue
+      const version = age === 'oldest' ? versions[0] : versions.at(-1)
+      folders[importName] = install(name, version)
       console.log(`${name} ${version}`)
     }
   }
   return folders
 }
 
-/** Returns vitest arguments that skip what old releases cannot do. docs/clients.md has these limits. */
-function argsToSkipUnsupported(folders) {
-  const require = createRequire(import.meta.url)
-  const titles = []
-  // These releases accept no custom CA certificate, and always send INFO, which the restricted user may not run.
-  if (require(folders[GLIDE]).NodeDiscoveryMode === undefined) {
-    tally.leaveOut('valkey-glide with TLS and a restricted user', 'its oldest release supports neither')
-    titles.push('secure topology with valkey-glide')
+async function runWithClients(folders, args) {
+  const env = {
+    HOLDFAST_CLIENTS: JSON.stringify(folders),
+    HOLDFAST_TEST_NODE: await ensureRuntime('node24'),
+    NODE_OPTIONS: `--import ${new URL('replace-clients.mjs', import.meta.url).href}`,
   }
-  if (require(folders.redis5).createClientPool === undefined) {
-    tally.leaveOut('the pool of the oldest node-redis 5', 'it is faulty before 5.9, which the gate uses')
-    titles.push('.*node-redis 5 pool')
-  }
-  return titles.length === 0 ? [] : ['-t', `^(?!${titles.join('|')})`]
+  tally.add(await runVitest([...args, '--hideSkippedTests'], env))
 }
 
-/** Runs the SQLite tests with node:sqlite hidden, so that Holdfast finds better-sqlite3 through `NODE_PATH`. */
-async function testBetterSqlite3(major) {
-  console.log(`\n== better-sqlite3 ${major}`)
+/** Returns vitest arguments that leave out what the oldest releases cannot do. */
+function argsToLeaveOut(gaps, age) {
+  if (age !== 'oldest') return []
+  for (const [title, reason] of Object.entries(gaps)) tally.leaveOut(`/${title}/`, reason)
+  return ['-t', `^(?!.*(${Object.keys(gaps).join('|')}))`]
+}
+
+async function testRedis(age) {
+  const names = ['ioredis', 'redis', '@valkey/valkey-glide', 'iovalkey', '@redis/client']
+  // redis 5 contains @redis/client 5.
+  const folders = installClients(names, age, (name) => name !== 'redis4' && name !== '@redis/client5')
+  await runWithClients(folders, [
+    '--project',
+    'holdfast',
+    ...REDIS_FILES[age],
+    ...argsToLeaveOut(REDIS_GAPS, age),
+  ])
+}
+
+/** Puts version 4 in the place of 5 and 6, and runs the tests of a user's client on a single server. */
+async function testNodeRedis4(age) {
+  const { redis4 } = installClients(['redis'], age, (name) => name === 'redis4')
+  await runWithClients({ redis: redis4, redis5: redis4 }, [
+    '--project',
+    'holdfast',
+    ...NODE_REDIS_4_FILES,
+    '-t',
+    'node-redis',
+  ])
+}
+
+async function testDatabases(age) {
+  const servers = ['postgres', 'mariadb']
+  for (const server of servers) await ensureDatabase(server)
+  const folders = installClients(['pg', 'postgres', 'mysql2', 'mariadb'], age)
+  await runWithClients(folders, [
+    ...projectFlags(servers),
+    ...DATABASE_FILES,
+    ...argsToLeaveOut(DATABASE_GAPS, age),
+  ])
+}
+
+/** Hides node:sqlite, so that Holdfast finds better-sqlite3 through `NODE_PATH`. Version 12 needs a compiler. */
+async function testSqlite(age) {
+  const major = age === 'oldest' ? 12 : 13
+  console.log(`better-sqlite3 ${major}`)
   const hasBuiltin = major === 13 || process.allowedNodeEnvironmentFlags.has('--experimental-sqlite')
   const env = {
     HOLDFAST_TEST_NODE: major === 13 ? await ensureRuntime('node24') : process.execPath,
@@ -130,24 +189,31 @@ async function testBetterSqlite3(major) {
   tally.add(await runVitest(['--project', 'sqlite', ...SQLITE_FILES], env))
 }
 
-const [choice] = process.argv.slice(2)
-if (choice !== undefined && !CHOICES.includes(choice)) {
-  console.error(`usage: npm run test:clients -- [${CHOICES.join(' | ')}]`)
+const PARTS = {
+  sqlite: testSqlite,
+  databases: testDatabases,
+  'node-redis-4': testNodeRedis4,
+  redis: testRedis,
+}
+const AGES = ['oldest', 'newest']
+const choices = process.argv.slice(2)
+
+/** Returns the names that the arguments select, or all if they select none. */
+function select(names) {
+  const chosen = names.filter((name) => choices.includes(name))
+  return chosen.length > 0 ? chosen : names
+}
+
+if (choices.some((choice) => !Object.hasOwn(PARTS, choice) && !AGES.includes(choice))) {
+  console.error(`usage: npm run test:clients -- [${Object.keys(PARTS).join(' | ')}] [${AGES.join(' | ')}]`)
   process.exit(2)
 }
 const tally = new Tally()
-const isChosen = (name) => choice === undefined || choice === name
-if (isChosen('sqlite')) for (const major of [12, 13]) await testBetterSqlite3(major)
-for (const age of CLIENT_RELEASE_CHOICES.filter(isChosen)) {
-  console.log(`\n== the ${age} releases`)
-  const folders = installClients(age)
-  const args = [
-    '--project',
-    'holdfast',
-    ...TEST_FILES_BY_CLIENT_RELEASE[age],
-    ...argsToSkipUnsupported(folders),
-  ]
-  tally.add(await runVitest(args, { HOLDFAST_CLIENTS: JSON.stringify(folders) }))
+for (const part of select(Object.keys(PARTS))) {
+  for (const age of select(AGES)) {
+    console.log(`\n== ${part}: the ${age} releases`)
+    await PARTS[part](age)
+  }
 }
 console.log(`\n${tally.summary().join('\n')}`)
 if (!tally.isGreen) process.exitCode = 1

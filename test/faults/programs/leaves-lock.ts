@@ -4,6 +4,7 @@
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { Holdfast } from '../../../src/index.js'
+import { destroyClient } from '../../../src/stores/redis/clients/node-redis/client.js'
 
 const [library, port] = process.argv.slice(2)
 
@@ -14,7 +15,7 @@ async function connect(): Promise<{ readonly client: object; readonly close: () 
   }
   const client = createClient({ url: `redis://127.0.0.1:${String(port)}` })
   await client.connect()
-  return { client, close: client.destroy.bind(client) }
+  return { client, close: () => destroyClient(client) }
 }
 
 const { client, close } = await connect()

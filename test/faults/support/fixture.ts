@@ -3,6 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { Redis, type RedisOptions as IoredisOptions } from 'ioredis'
 import { createClient } from 'redis'
 import { Holdfast, type HoldfastEvents, type HoldfastOptions } from '../../../src/index.js'
+import { destroyClient } from '../../../src/stores/redis/clients/node-redis/client.js'
 import type { SimProcess } from '../../sim/core/process.js'
 import { currentSimulation, outside } from '../../sim/core/simulation.js'
 import { eventually } from '../../support/eventually.js'
@@ -52,7 +53,7 @@ export class RedisFixture implements AsyncDisposable {
     client.on('error', () => undefined)
     await client.connect()
     this.defer(() => {
-      if (client.isOpen) client.destroy()
+      if (client.isOpen) destroyClient(client)
     })
     return client
   }

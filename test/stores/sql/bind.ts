@@ -1,5 +1,6 @@
 /** Declares the SQL entries of test/contract/bindings.ts. */
 import { describe } from 'vitest'
+import { loadSqlDriver } from '../../../src/stores/sql/clients/connect.js'
 import type { Binders } from '../../contract/bindings.js'
 import { latencyEnvironmentsOn } from '../../contract/latency-environment.js'
 import type { ObjectName } from '../../contract/plan.js'
@@ -21,7 +22,7 @@ import { MYSQL_CLIENTS, POSTGRES_CLIENTS } from '../../support/databases/clients
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { describeServer } from '../../support/databases/server.suite.js'
 import { deadConnectionTests } from '../../support/databases/dead-connection.suite.js'
-import { IS_FULL_MATRIX } from '../../support/matrix.js'
+import { IS_FULL_MATRIX, OTHER_CLIENTS } from '../../support/matrix.js'
 import { batchesOn } from './batches.suite.js'
 import { confirmSuite } from './confirm.suite.js'
 import { costsOn } from './costs.suite.js'
@@ -65,6 +66,27 @@ export const BINDERS: Binders<'sql'> = {
         depth: 'store',
       })
     }),
+  // Only `npm run test:clients` runs this.
+  'each-client': (db) => {
+    const server = startForSuite(fastServer(db))
+    describe.each(db === 'postgres' ? ['pg', 'postgres'] : ['mysql2', 'mariadb'])('over %s', (library) => {
+      // No other client is installed beside this one.
+      const resolveFrom = String(OTHER_CLIENTS[library])
+      const deployment = () => ({
+        url: server().url,
+        resolveFrom,
+        openDriver: () => loadSqlDriver(server().url),
+      })
+      declareSqlContracts(deployment, {
+        time: 'real',
+        timedTests: false,
+        sharedPoll: db !== 'postgres',
+        // A client sees only statements, which the objects share.
+        objects: ['lock', 'permits', 'once'],
+        depth: 'store',
+      })
+    })
+  },
   starvation: (db) =>
     starvationSuite({ open: latencyEnvironmentsOn(contractServer(db)), concurrent: db !== 'postgres' }),
   standby: (db) => standbySuite(contractServer(db)),

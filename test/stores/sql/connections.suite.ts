@@ -143,12 +143,16 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
       expect((await query(connections, 'DELETE FROM thing WHERE id > 5')).count).toBe(0)
     })
 
-    it('distinguish a write conflict, a missing table and an invalid statement', async () => {
+    it('distinguish a write conflict and a missing table', async () => {
       const connections = await open(name, server.url)
       const insert = 'INSERT INTO thing VALUES (1, NULL, 1)'
       await query(connections, insert)
       await expect(query(connections, insert)).rejects.toMatchObject({ reason: 'write-conflict' })
       await expect(query(connections, 'SELECT 1 FROM nothing')).rejects.toMatchObject({ reason: 'no-table' })
+    })
+
+    it('refuse two statements in one text', async () => {
+      const connections = await open(name, server.url)
       const refused = { kind: 'refused', outcome: 'not-applied' }
       await expect(query(connections, 'SELECT 1; SELECT 2')).rejects.toMatchObject(refused)
     })

@@ -7,10 +7,10 @@ import { connect, type Holdfast, type HoldfastOptions } from '../../../../src/in
 import { currentProcess } from '../../../sim/core/process.js'
 import { currentSimulation } from '../../../sim/core/simulation.js'
 import type { Connection } from '../../../sim/core/network.js'
+import { OTHER_CLIENTS } from '../../../support/matrix.js'
 
 export const SIMULATED_LIBRARIES = ['ioredis5', 'ioredis', 'redis5', 'redis'] as const
 export const GLIDE = '@valkey/valkey-glide'
-
 /** Returns the option `resolveFrom` for an application that has only this library, until the test ends. */
 export function applicationWith(library: string): string {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-only-'))
@@ -18,7 +18,7 @@ export function applicationWith(library: string): string {
   const link = join(folder, 'node_modules', library.replace(/5$/, ''))
   mkdirSync(dirname(link), { recursive: true })
   symlinkSync(
-    fileURLToPath(new URL(`../../../../node_modules/${library}`, import.meta.url)),
+    OTHER_CLIENTS[library] ?? fileURLToPath(new URL(`../../../../node_modules/${library}`, import.meta.url)),
     link,
     'junction',
   )

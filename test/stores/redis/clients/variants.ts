@@ -2,9 +2,10 @@
 import { Redis as Redis6 } from 'ioredis'
 import { Redis as Redis5 } from 'ioredis5'
 import { createClient as createClient6, type RedisClientOptions } from 'redis'
+import { destroyClient } from '../../../../src/stores/redis/clients/node-redis/client.js'
 import { eventually } from '../../../support/eventually.js'
 import { Decoder, GLIDE_TIMEOUTS, GlideClient, ProtocolVersion } from '../../../support/glide.js'
-import { nodeRedis5 } from '../../../support/node-redis-5.js'
+import { IS_NODE_REDIS_4, nodeRedis5 } from '../../../support/node-redis-5.js'
 
 /** Library-independent client options. */
 export interface Settings {
@@ -115,6 +116,7 @@ function ioredis(name: 'ioredis 5' | 'ioredis 6', module: string, Redis: typeof 
  * 50 ms, although only the RESP version affects the class here.
  */
 function withCachedClasses(createClient: typeof createClient6): typeof createClient6 {
+  if (IS_NODE_REDIS_4) return createClient
   type Create = (options: RedisClientOptions) => unknown
   const factories = new Map<unknown, Create>()
   const create: Create = (options) => {
@@ -154,9 +156,9 @@ function nodeRedis(
       subscribe: (channel) => client.subscribe(channel, () => undefined),
       connect: () => client.connect(),
       listeners: (event) => client.listenerCount(event),
-      quit: () => client.close(),
+      quit: () => (IS_NODE_REDIS_4 ? client.quit() : client.close()),
       destroy: () => {
-        if (client.isOpen) client.destroy()
+        if (client.isOpen) destroyClient(client)
       },
     }
   }
@@ -165,7 +167,7 @@ function nodeRedis(
     library: 'node-redis',
     module,
     resends: false,
-    runsCommandsWhileSubscribed: name === 'node-redis 6',
+    runsCommandsWhileSubscribed: name === 'node-redis 6' && !IS_NODE_REDIS_4,
     ...COMMON_TRAITS,
     create,
     idle: (port) => Promise.resolve(create(port)),

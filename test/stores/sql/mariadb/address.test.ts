@@ -58,8 +58,9 @@ describe.each(['mysql2', 'mariadb'])('a database URL opened with %s', (library) 
         await rowAt(`${secure.url}?${query}&ssl-ca=${files.ca}`, { library, sql: VERSION }),
         query,
       ).toMatch(/TLS/)
+    // mysql2 3.0 misspells "connection".
     const refusals = TLS_QUERY_STRINGS.map((query) =>
-      expectRefusal(`${plain.url}?${query}`, library, /secure connection|ssl not enabled/),
+      expectRefusal(`${plain.url}?${query}`, library, /secure conn+ection|ssl not enabled/),
     )
     await Promise.all(refusals)
   })

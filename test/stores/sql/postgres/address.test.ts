@@ -107,10 +107,13 @@ describe.each(['pg', 'postgres'])('a database URL opened with %s', (library) => 
       )
   })
 
-  it('uses TLS for every parameter that requests TLS, and refuses a server without TLS', async () => {
-    for (const query of [...TLS_QUERY_STRINGS, 'channel_binding=require'])
+  it.each([
+    ['every parameter that requests TLS', TLS_QUERY_STRINGS],
+    ['channel binding', ['channel_binding=require']],
+  ])('uses TLS for %s, and refuses a server without TLS', async (_, queries) => {
+    for (const query of queries)
       expect(await encrypted(`${secure.url}?${query}&sslrootcert=${files.ca}`), query).toBe('true')
-    const refusals = [...TLS_QUERY_STRINGS, 'channel_binding=require'].map((query) =>
+    const refusals = queries.map((query) =>
       expectRefusal(`${plain.url}?${query}`, library, /does not support SSL/),
     )
     await Promise.all(refusals)
