@@ -11,7 +11,7 @@ import { isatty } from 'node:tty'
 import { enableCompileCache } from './compile-cache.js'
 import { codeOfSignal } from './exit.js'
 import { INTERRUPT_SIGNALS } from './interruptible.js'
-import { log } from './output/print.js'
+import { isInteractive, log } from './output/print.js'
 import { FORWARDED_SIGNALS } from './running/protocol.js'
 
 const FULL_PIPE_RETRY_MS = 5
@@ -55,7 +55,9 @@ function writePartOfChunk(fd: number, chunk: Buffer, offset: number): number {
  * Prints a process warning as an ordinary holdfast message. Library options that the warning mentions are
  * replaced with the equivalent command-line flags.
  */
-function printWarning({ message }: Error): void {
+function printWarning({ code, message }: NodeJS.ErrnoException): void {
+  // The connection may still succeed, and cron mails any output.
+  if (code === 'HOLDFAST_SLOW_CONNECT' && !isInteractive()) return
   log(
     message
       .replace('given in the permits option', 'given in --permits')

@@ -1,10 +1,10 @@
-/**
- * Lets the owner of a background attempt to connect follow and stop it. The timers of such an attempt do not keep the
- * process alive: the calls that wait for it do.
- */
+/** Lets the owner of an attempt to connect follow it. */
 export interface ConnectMonitor {
-  /** Makes the attempt close its connections and reject. */
-  readonly signal: AbortSignal
+  /**
+   * Makes the attempt close its connections and reject. Only a background attempt has a signal. Its timers do not keep
+   * the process alive: the calls that wait for it do.
+   */
+  readonly signal?: AbortSignal
   /** Receives a function that returns why the attempt has not succeeded yet, or undefined if that is unknown. */
   trackErrors(getLastError: () => unknown): void
 }

@@ -1,8 +1,9 @@
-/** Tests `createHoldfast(address)` while its server cannot be reached. */
+/** Tests `connect()` and `createHoldfast(address)` while the server cannot be reached. */
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { inspect, promisify } from 'node:util'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { connect } from '../../src/index.js'
 import { UNRESPONSIVE_AFTER_MS } from '../../src/lease/waiting/outage.js'
 import { eventually } from '../support/eventually.js'
 import { startProxy } from '../support/proxy.js'
@@ -28,6 +29,25 @@ export function firstConnectionSuite(
     onTestFinished(() => proxy[Symbol.dispose]())
     return { proxy, url: server().url.replace(`:${String(server().port)}`, `:${String(proxy.port)}`) }
   }
+
+  test('a slow connect() warns of its cause without the login, and keeps trying', async () => {
+    using emitWarning = vi.spyOn(process, 'emitWarning').mockReturnValue()
+    const { proxy, url } = await throughProxy()
+    // Load the client first, so that the next attempt fails at once.
+    await (await connect(url, ENDLESS)).close()
+    emitWarning.mockClear()
+    proxy.refuse()
+    const connecting = connect(url, ENDLESS)
+    await vi.waitUntil(() => emitWarning.mock.calls.length > 0, 30_000)
+    await proxy.accept()
+    await (await connecting).close()
+    expect(emitWarning.mock.calls).toMatchObject([
+      [
+        expect.stringMatching(/^Still connecting to [^@]*ECONNREFUSED[^@]*$/),
+        { code: 'HOLDFAST_SLOW_CONNECT' },
+      ],
+    ])
+  })
 
   describe('the first connection of createHoldfast(address)', () => {
     test('is never opened by an unused instance, even after close()', async () => {

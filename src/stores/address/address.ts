@@ -46,6 +46,7 @@ const COMMON_MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/^["'`\u201C\u2018].*\s#/s, 'ends with a comment: put the comment on a line of its own'],
   [/^["'`\u201C\u2018]/, 'begins with a quote that is not closed at the end'],
   [/^(\$|%\w+%)/, 'is a reference to a variable that was not expanded'],
+  [/^[\w+]+[\r\n]+:/, 'has a line break after its scheme'],
   [/^prisma[+:]/i, "is for Prisma's own protocol: use the direct address of the database, postgres://…"],
   [
     /^[^:]*[\s=]["']?[\w+:]+:\/\//,

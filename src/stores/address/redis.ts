@@ -53,6 +53,8 @@ export type RedisAddress =
        * Whether a `host`, `port` or `path` parameter may make ioredis connect to a server other than `hosts`.
        */
       readonly redirected: boolean
+      /** The parameter `connectTimeout`. ioredis would read it from `url` as a string, and crash the process. */
+      readonly connectTimeoutMs: number | undefined
     })
   | (RedisAddressBase & { readonly kind: 'socket'; readonly path: string })
   | (RedisAddressBase & { readonly kind: 'cluster' })
@@ -119,10 +121,14 @@ export function parseRedisAddress(parts: AddressParts): RedisAddress {
   if (hosts.length > 1)
     throw invalidAddress('has several hosts, which need redis+sentinel:// or redis+cluster://')
   const caveats = caveatWarnings(others, REDIS_PARAMETERS, { ...hosts[0], database })
-  const url = buildClientUrl(
-    { ...parts, scheme, parameters: driverParameters(others, REDIS_PARAMETERS) },
-    commonFields,
+  const connectTimeout = parameterValue(others, 'connectTimeout')
+  const connectTimeoutMs = /^\d{1,9}$/.test(connectTimeout ?? '') ? Number(connectTimeout) : undefined
+  if (connectTimeout !== undefined && connectTimeoutMs === undefined)
+    caveats.push({ message: 'The parameter connectTimeout is ignored: write a number of milliseconds' })
+  const parameters = driverParameters(others, REDIS_PARAMETERS).filter(
+    ({ name }) => name !== 'connectTimeout',
   )
+  const url = buildClientUrl({ ...parts, scheme, parameters }, commonFields)
   const tlsWithServerName = commonFields.tls && withServerName(commonFields.tls, parts)
   const redirected = others.some(({ name }) => ['host', 'port', 'path'].includes(name))
   return {
@@ -131,6 +137,7 @@ export function parseRedisAddress(parts: AddressParts): RedisAddress {
     database,
     url,
     redirected,
+    connectTimeoutMs,
     tls: tlsWithServerName,
     warnings: [...commonFields.warnings, ...caveats],
   }

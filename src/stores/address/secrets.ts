@@ -40,6 +40,18 @@ export function plusSignHints(address: string, reason: string): string[] {
 }
 
 /**
+ * Returns advice if a login was refused, and the address has a line break before its end. The break is not removed from
+ * a password, because the server may have been set up from the same variable.
+ */
+export function lineBreakHints(address: string, reason: string): string[] {
+  return /[\r\n]/.test(address.trim()) && WRONG_PASSWORD_PATTERN.test(reason)
+    ? [
+        'The address contains a line break: check whether its variables come from a file with Windows line endings',
+      ]
+    : []
+}
+
+/**
  * Whether a value is an error, an array or a plain object, and so may be redacted in place. Other objects,
  * such as sockets, may still be in use and must not be modified.
  */
@@ -62,7 +74,9 @@ function secretsOf(address: string): string[] {
   const decodedSecrets = [password.replaceAll('+', '%2B').replaceAll('&', '%26'), ...secretValues].map(
     (text) => new URLSearchParams(`v=${text}`).get('v') ?? '',
   )
+  // A client that parses the URL itself drops tabs and line breaks.
   return [password, ...secretValues, ...decodedSecrets]
+    .flatMap((text) => [text, text.replace(/[\t\r\n]/g, '')])
     .filter((text) => text !== '')
     .sort((a, b) => b.length - a.length)
 }

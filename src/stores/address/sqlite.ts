@@ -39,7 +39,7 @@ export function parseSqliteAddress(text: string): SqliteAddress {
   const [, mistake] = MISTAKES.find(([pattern]) => pattern.test(text)) ?? []
   if (mistake !== undefined) throw invalidAddress(mistake)
   const literal = text.startsWith('///') ? percentDecode(text.slice(2)).replace(/^\/(?=[a-z]:)/i, '') : text
-  if (/\p{Cc}/u.test(literal)) throw invalidAddress('contains a control character')
+  if (/\p{Cc}/u.test(literal)) throw invalidAddress('contains a control character, such as a line break')
   const home = literal.startsWith('~') ? process.getBuiltinModule('node:os').homedir() : undefined
   const path = process
     .getBuiltinModule('node:path')

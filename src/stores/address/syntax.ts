@@ -104,7 +104,10 @@ export function splitAddress(text: string): AddressParts {
   return {
     scheme: scheme.toLowerCase(),
     login,
-    hosts: trimEnd(hosts).trim(),
+    // A variable from a file with Windows line endings ends in a carriage return, as in `${HOST}:${PORT}`.
+    hosts: trimEnd(hosts)
+      .trim()
+      .replace(/(?:\r\n?|\n)(?=[:.\]-])/g, ''),
     path,
     fullPath,
     parameters,
@@ -116,7 +119,11 @@ function parametersOf(query: string): Parameter[] {
   // secret contains an unencoded `&`, what looks like the next parameter's name is really the rest of the
   // secret.
   let followsSecret = false
-  const pairs = query.split('&').filter((raw) => raw !== '')
+  // A variable's line ending is dropped, except from a login: see `lineBreakHints`.
+  const pairs = query
+    .split('&')
+    .map((raw) => (/^\w*(user|pass)/i.test(raw) ? raw : raw.replace(/\r?\n?$/, '')))
+    .filter((raw) => raw !== '')
   return pairs.map((raw, i) => {
     const [name = '', value = ''] = [...new URLSearchParams(`&${raw}`)][0] ?? []
     const isNameSafeToLog = !followsSecret && raw.includes('=') && /^[\w.[\]-]{1,40}$/.test(name)

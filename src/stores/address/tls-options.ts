@@ -57,10 +57,27 @@ export function checkCertificates(tls: Tls | undefined): void {
     const [reason = ''] = (isError(error) ? error.message : '').split('. Received')
     const mayHaveLostPlusSign =
       reason.startsWith('error:') && String(tls?.options['passphrase']).includes(' ')
-    const hint = mayHaveLostPlusSign ? `. ${plusSignHint('sslpassword')}` : ''
+    const hints = [...fileFormatHints(tls), ...(mayHaveLostPlusSign ? [plusSignHint('sslpassword')] : [])]
     // oxlint-disable-next-line preserve-caught-error -- the cause may quote a private key
-    throw new TypeError(`The TLS settings of the address cannot be used: ${reason}${hint}`)
+    throw new TypeError(`The TLS settings of the address cannot be used: ${[reason, ...hints].join('. ')}`)
   }
+}
+
+/**
+ * Returns advice for each certificate or key file that is not PEM text. Node.js ignores such a CA file, and then trusts
+ * nobody. It is no reason to refuse the address, which works if the driver verifies nothing.
+ */
+export function fileFormatHints(tls: Tls | undefined): string[] {
+  const { ca, cert, key } = tls?.files ?? {}
+  return [ca, cert, key].flatMap((file) => {
+    try {
+      if (file === undefined || /-----BEGIN [A-Z\d ]+-----\s*\n/.test(String(readTlsFile(file)))) return []
+      return `The file named by ${file.label} is not in PEM format: convert a DER file with openssl, and save a text file as UTF-8 with its line breaks`
+    } catch {
+      // `checkCertificates` reports a file that cannot be read.
+      return []
+    }
+  })
 }
 
 function readTlsFile({ value, label }: Parameter): Buffer {

@@ -42,11 +42,11 @@ export async function connectOnFirstUse(
   monitor: ConnectMonitor,
 ): Promise<ConnectedBackend> {
   const driver = await loadSqlDriver(url, createPackageLoader(settings.resolveFrom))
-  monitor.signal.throwIfAborted()
+  monitor.signal?.throwIfAborted()
   const backend = createSqlBackend(driver, settings, false)
   const { engine } = backend
   monitor.trackErrors(() => engine.endpoint.lastError)
-  monitor.signal.addEventListener('abort', () => {
+  monitor.signal?.addEventListener('abort', () => {
     void engine.end()
     // Closing alone would wait for the statement.
     engine.reopen()

@@ -3,6 +3,7 @@ import type { MysqlAddress, PostgresAddress } from '../../address/sql.js'
 import { checkCertificates } from '../../address/tls-options.js'
 import { importOutsideJest, createLoadError, untestedVersionNote } from '../../../util/client-library.js'
 import { systemClock } from '../../../util/clock.js'
+import type { ConnectMonitor } from '../../../util/connect-monitor.js'
 import { isError } from '../../../util/errors.js'
 import { Connections } from '../connections/connections.js'
 import { mariadbDriver, type MariadbModule } from './mariadb.js'
@@ -75,9 +76,16 @@ export function loadSqlDriver(url: string, load: LoadPackage = loadInstalled): P
  * `timeoutMs`, unless the server rejects the login.
  * @throws TypeError if the address is invalid or no usable library is installed; EngineError if connecting fails
  */
-export async function openSql(url: string, timeoutMs: number, load?: LoadPackage): Promise<SqlDriver> {
+// oxlint-disable-next-line max-params -- the same form as the functions that connect to the other stores
+export async function openSql(
+  url: string,
+  timeoutMs: number,
+  load?: LoadPackage,
+  monitor?: ConnectMonitor,
+): Promise<SqlDriver> {
   const driver = await loadSqlDriver(url, load)
   const connections = new Connections(driver, { maxConnections: 1, timeoutMs, clock: systemClock })
+  monitor?.trackErrors(() => connections.lastError)
   // Keep the event loop alive between connection attempts.
   const keepAliveTimer = systemClock.setTimer(() => undefined, 2 * timeoutMs, true)
   try {

@@ -122,6 +122,14 @@ function cancel({ processID, secretKey }: Client, cancelClient: Client): Promise
   })
 }
 
+/** Without a password, pg gives up before the server can refuse the login. Reports that as the server would. */
+function rethrowLoginError(error: unknown): never {
+  if (!String(error).includes('client password must be a')) throw error
+  const message =
+    'the server requires a password, but it is missing or not a string (set it in the address, the pool or PGPASSWORD)'
+  throw Object.assign(new Error(message, { cause: error }), { severity: 'FATAL', code: '28P01' })
+}
+
 class PgConnection extends BaseConnection {
   readonly #client: Client
   readonly #session: PostgresSession
@@ -147,7 +155,9 @@ class PgConnection extends BaseConnection {
   }
 
   open(options: ConnectOptions): Promise<this> {
-    const sessionConfigured = this.#client.connect().then(() => this.#session.configure(options.timeoutMs))
+    const sessionConfigured = this.#client
+      .connect()
+      .then(() => this.#session.configure(options.timeoutMs), rethrowLoginError)
     return this.awaitHandshake(sessionConfigured, options)
   }
 

@@ -37,7 +37,7 @@ export async function openSession(
   let session = new ClientSession(config)
   const stop = (): void => void session.close()
   monitor?.trackErrors(() => session.lastError)
-  monitor?.signal.addEventListener('abort', stop)
+  monitor?.signal?.addEventListener('abort', stop)
   // If `keepAlive` is true, this timer keeps the process alive, which the session's sockets and timers do
   // not.
   const keepAliveTimer = clock.setTimer(() => undefined, Number.MAX_SAFE_INTEGER, keepAlive)
@@ -59,7 +59,7 @@ export async function openSession(
         }
       }
       await pause(clock, RETRY_DELAY_MS, false)
-      if (session.state === 'ended' && monitor?.signal.aborted !== true)
+      if (session.state === 'ended' && monitor?.signal?.aborted !== true)
         session = await replaceSession(session, config)
     }
   } catch (error) {
@@ -67,7 +67,7 @@ export async function openSession(
     throw error
   } finally {
     keepAliveTimer.cancel()
-    monitor?.signal.removeEventListener('abort', stop)
+    monitor?.signal?.removeEventListener('abort', stop)
   }
 }
 

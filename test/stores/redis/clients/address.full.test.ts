@@ -72,6 +72,12 @@ describe.each([...LIBRARIES, GLIDE])('connecting by URL with %s', (library) => {
     ).toBe('db3')
   })
 
+  it('accepts connectTimeout, and a carriage return after the host and port', async () => {
+    expect(await databaseOf(`redis://:pw@127.0.0.1\r:${plain.port}\r/3?connectTimeout=20000`, library)).toBe(
+      'db3',
+    )
+  })
+
   it('trusts the CA in `sslrootcert`, or any certificate with `ssl_cert_reqs=none`', async () => {
     const url = `valkeys://127.0.0.1:${secure.port}`
     await handOver(`${url}?sslrootcert=${files.ca}`, library, secure)
@@ -259,4 +265,10 @@ it('connect() omits the password from the error and its causes when the server r
   )
   expect(String(error)).toMatch(/WRONGPASS/)
   expect(inspect(error, { depth: null, showHidden: true })).not.toContain(password)
+})
+
+it('names the line break in a refused password', async () => {
+  await expect(Holdfast.connect(`redis://127.0.0.1:${plain.port}?password=pw\r&family=4`)).rejects.toThrow(
+    /WRONGPASS.*contains a line break/,
+  )
 })

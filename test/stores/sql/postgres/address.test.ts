@@ -1,5 +1,6 @@
 /** Tests connection URLs with both drivers, against one server with TLS and one without. */
-import { copyFileSync, writeFileSync } from 'node:fs'
+import { X509Certificate } from 'node:crypto'
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
@@ -198,3 +199,25 @@ it('a refused password with a + in its parameter gets a hint', async () => {
     /authentication failed.*A \+ in the parameter password is read as a space/,
   )
 })
+
+it('names a missing password without retrying', async () => {
+  const url = Object.assign(new URL(plain.url), { password: '' }).href
+  await expect(Holdfast.connect(url, { unavailableAfter: 600_000 })).rejects.toMatchObject({
+    code: 'HOLDFAST_UNAVAILABLE',
+    message: expect.stringContaining('the server requires a password') as string,
+  })
+})
+
+it.for(['DER', 'UTF-16'])(
+  'names a certificate file in %s, but only if the connection fails',
+  async (format) => {
+    const pem = readFileSync(files.ca, 'utf8')
+    const file = `${files.ca}.${format}`
+    writeFileSync(file, format === 'DER' ? new X509Certificate(pem).raw : Buffer.from(pem, 'utf16le'))
+    for (const name of ['sslrootcert', 'sslcert'])
+      await expect(
+        Holdfast.connect(`${secure.url}?${name}=${file}`, { commandTimeout: 200, unavailableAfter: 200 }),
+      ).rejects.toThrow(`the parameter ${name} is not in PEM format`)
+    await (await Holdfast.connect(`${secure.url}?sslmode=no-verify&sslrootcert=${file}`)).close()
+  },
+)

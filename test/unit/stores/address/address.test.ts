@@ -76,6 +76,10 @@ it.each([
       sentinel: { username: 's', password: 'p&w' },
     },
   ],
+  ['redis://a?connectTimeout=500&x=1', { url: 'redis://a?x=1', connectTimeoutMs: 500, warnings: [] }],
+  ['redis://a?connectTimeout=5s', { url: 'redis://a', connectTimeoutMs: undefined, warnings: [{}] }],
+  ['mysql://me\r@a?password=pw\r&x=1', { user: 'me\r', password: 'pw\r' }],
+  ['zookeeper://a\r\nb', { servers: [at('a', 2181), at('b', 2181)] }],
   ['valkey+cluster://a/2', { kind: 'cluster', database: 2 }],
   ['unix://me:pw@/run/my%20redis.sock?db=2', { path: '/run/my redis.sock', database: 2, password: 'pw' }],
   ['redis+unix:///run/r.sock', { kind: 'socket', path: '/run/r.sock', database: 0 }],
@@ -135,6 +139,7 @@ it.each([
   ['unix://run/redis.sock', /must have the form unix:\/\/\/path/],
   ['postgres:host', /must have :\/\/ after its scheme/],
   ['postgres://a/d\nOTHER=1', /line break/],
+  ['redis\r://a', /line break/],
   ['redis://a:0', /port from 1 to 65535/],
   ['mysql://a:65536', /port from 1 to 65535/],
   ['redis://::1:6379', /\[IPv6\]:port/],
@@ -217,3 +222,17 @@ it.each([
     expect(describeAddress(text)).toEqual({ store, display })
   },
 )
+
+it('parseAddress() ignores the line endings of the variables that an address was built from', () => {
+  const template = fc.constantFrom(
+    ...['redis://a~.b~:1~/2~?family=4~&x=1~', 'redis+cluster://a~:1~,[::1~]:2~', 'zookeeper://a~-1:1~/locks'],
+    ...['postgres://a~:1~/d~?sslrootcert=/ca~&sslmode=require~', 'mysql://a~:1~/d~'],
+  )
+  const endings = fc.array(fc.constantFrom('', '\r', '\n', '\r\n'), { minLength: 7 })
+  fc.assert(
+    fc.property(template, endings, (text, ends) => {
+      let i = 0
+      expect(parse(text.replaceAll('~', () => ends[i++] ?? ''))).toEqual(parse(text.replaceAll('~', '')))
+    }),
+  )
+})

@@ -94,3 +94,9 @@ it('removeSecrets() keeps an error message readable when the password is an ordi
 it('withoutSecrets() hides the login and all parameter values in a URL', () => {
   expect(withoutSecrets('redis://me:pw@a:1/2?api_key=k&token=t')).toBe('redis://…@a:1/2?api_key=…&token=…')
 })
+
+it('removeSecrets() finds a password from which the client has dropped a line break', () => {
+  const error = new Error("AUTH 'hidden' failed")
+  removeSecrets(error, 'redis://:hidden\r@a')
+  expect(error.message).toBe("AUTH '…' failed")
+})

@@ -21,7 +21,7 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/certificate has expired/, "renew the server's certificate"],
   [
     /certificate/,
-    'to trust the CA that issued the certificate, set NODE_EXTRA_CA_CERTS, ?sslrootcert= or, for ZooKeeper, zookeeper.tls.ca',
+    'to trust the CA that issued the certificate, set NODE_EXTRA_CA_CERTS, ?sslrootcert= or, for ZooKeeper, zookeeper.tls.ca; all need PEM format',
   ],
   [
     /ECONNRESET|EPIPE|Connection is closed|closed the connection|Socket closed|unexpectedly terminated/,
