@@ -1,7 +1,7 @@
 // Installs better-sqlite3 into the cache folder. It is not a development dependency, because version 12 may need a
 // compiler and version 13 needs Node 22. `node tools/servers/better-sqlite3.mjs 13` prints the package's folder.
 import { execFile } from 'node:child_process'
-import { existsSync, realpathSync, rmSync } from 'node:fs'
+import { existsSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -31,6 +31,8 @@ export async function ensureBetterSqlite3(major) {
   const errorContext = { displayName: 'better-sqlite3', advice: 'set HOLDFAST_CACHE to a writable folder' }
   const workFolder = createWorkFolder(dirname(target), errorContext)
   try {
+    // npm 12 runs no install script unless the project allows it.
+    writeFileSync(join(workFolder, 'package.json'), '{ "allowScripts": { "better-sqlite3": true } }')
     const args = [
       'install',
       `better-sqlite3@${version}`,
