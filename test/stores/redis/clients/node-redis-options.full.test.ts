@@ -59,7 +59,17 @@ describe.each(VERSIONS)('node-redis %s', (version, library) => {
   )
 
   test.each([
-    [{ defaults: { disableOfflineQueue: true }, commandOptions: { timeout: 5_000 } }, []],
+    [{ defaults: { disableOfflineQueue: true }, commandOptions: { timeout: 5_000 } }, ['client-no-timeout']],
+    [
+      {
+        defaults: {
+          disableOfflineQueue: true,
+          socket: { socketTimeout: 60_000, reconnectStrategy: 50 },
+          pingInterval: 10_000,
+        },
+      },
+      [],
+    ],
     [
       { defaults: { socket: { reconnectStrategy: false } } },
       ['client-no-reconnect', 'client-no-timeout', 'client-offline-queue'],

@@ -212,7 +212,11 @@ describe('doctor() checking the client', () => {
   })
 
   test('reports risky node-redis settings', async () => {
-    const bad = createClient({ url: good.url, socket: { reconnectStrategy: false } })
+    const bad = createClient({
+      url: good.url,
+      socket: { reconnectStrategy: false },
+      commandOptions: { timeout: 5_000 },
+    })
     bad.on('error', () => undefined)
     await bad.connect()
     expect(await codesOf(bad, () => bad.destroy())).toEqual([
@@ -223,7 +227,8 @@ describe('doctor() checking the client', () => {
     const fine = createClient({
       url: good.url,
       disableOfflineQueue: true,
-      commandOptions: { timeout: 5_000 },
+      socket: { socketTimeout: 60_000, reconnectStrategy: 50 },
+      pingInterval: 10_000,
     })
     fine.on('error', () => undefined)
     await fine.connect()

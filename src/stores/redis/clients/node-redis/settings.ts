@@ -4,7 +4,6 @@ import type { HarmfulClientSetting } from '../adapter.js'
 /** The node-redis options that are checked here. */
 interface NodeRedisSettings {
   readonly disableOfflineQueue?: unknown
-  readonly commandOptions?: { readonly timeout?: unknown } | undefined
   readonly socket?: { readonly reconnectStrategy?: unknown; readonly socketTimeout?: unknown } | undefined
 }
 
@@ -21,9 +20,10 @@ export function harmfulNodeRedisSettings(
   if (keyPrefix !== '') harmfulSettings.push({ ...prefixSetting, recommended: "Holdfast's own keyPrefix" })
   const settings = settingsOf(client)
   if (settings === undefined) return [...harmfulSettings, UNKNOWN_SETTINGS]
-  const { disableOfflineQueue, commandOptions, socket } = settings
+  const { disableOfflineQueue, socket } = settings
   if (disableOfflineQueue !== true) harmfulSettings.push(OFFLINE_QUEUE_SETTING)
-  const hasTimeout = commandOptions?.timeout !== undefined || socket?.socketTimeout !== undefined
+  // `commandOptions.timeout` does not count, because it ends only commands that are not yet written.
+  const hasTimeout = socket?.socketTimeout !== undefined
   // Version 4 has no timeout to recommend.
   if (!hasTimeout && !isBeforeVersion5(client)) harmfulSettings.push(NO_TIMEOUT_SETTING)
   if (socket?.reconnectStrategy === false) harmfulSettings.push(NO_RECONNECT_SETTING)
@@ -37,8 +37,9 @@ const OFFLINE_QUEUE_SETTING: HarmfulClientSetting = {
 }
 const NO_TIMEOUT_SETTING: HarmfulClientSetting = {
   problem: 'no-timeout',
-  setting: 'commandOptions.timeout: none',
-  recommended: 'commandOptions: { timeout: 5000 }',
+  setting: 'socket.socketTimeout: none',
+  recommended:
+    'socket.socketTimeout together with pingInterval and your own socket.reconnectStrategy: see "Links that die without a word" in docs/clients.md',
 }
 const NO_RECONNECT_SETTING: HarmfulClientSetting = {
   problem: 'no-reconnect',
@@ -50,14 +51,12 @@ const UNKNOWN_SETTINGS: HarmfulClientSetting = {
   problem: 'untold',
   setting:
     'settings that cannot be read, because the client is a pool, uses Sentinel or is an old cluster client',
-  recommended:
-    'disableOfflineQueue: true and commandOptions: { timeout: 5000 }, and leave socket.reconnectStrategy as it is',
+  recommended: `disableOfflineQueue: true, and ${NO_TIMEOUT_SETTING.recommended}`,
 }
 
 function settingsOf(client: AnyNodeRedis): NodeRedisSettings | undefined {
   if (isPool(client) || isSentinel(client)) return undefined
   if (!isCluster(client)) return client.options ?? {}
   if (client._options === undefined) return undefined
-  const { defaults, commandOptions } = client._options
-  return { ...defaults, ...(commandOptions && { commandOptions }) }
+  return client._options.defaults ?? {}
 }
