@@ -26,6 +26,16 @@ test('a lock is granted if a silent host and a standby are listed before the pri
   expect(await holdfast.lock('job').using({ waitTime: 25_000 }, () => 'done')).toBe('done')
 })
 
+test("the first attempt passes a silent host after the client's connect_timeout", async () => {
+  using silent = await startTcpProxy(database.primary.port)
+  silent.sever()
+  const client = clientOf(silent, database.primary)
+  client.options.connect_timeout = 4
+  const connection = await postgresDriverOf({ ...client })?.connect(25_000)
+  expect(connection).toBeDefined()
+  await connection?.end()
+})
+
 test('an old primary that was made read-only is skipped, and later connections do not try it first', async () => {
   await using old = await startPostgres({ fast: true, settings: { default_transaction_read_only: 'on' } })
   const driver = postgresDriverOf({ ...clientOf(old, database.primary) })
