@@ -20,15 +20,24 @@ export class Callers<C> {
     return this.#order.first?.call
   }
 
+  get second(): C | undefined {
+    return this.#order.first?.next?.call
+  }
+
   has(call: C): boolean {
     return this.#entries.has(call)
   }
 
-  /** Appends a caller, which must not be in the queue. */
-  add(call: C): void {
+  /**
+   * Adds a caller, which must not be in the queue. It passes those that `isYounger` selects, except the first caller,
+   * whose attempt may be in flight.
+   */
+  add(call: C, isYounger?: (other: C) => boolean): void {
     const entry: Entry<C> = { call, previous: undefined, next: undefined }
     this.#entries.set(call, entry)
-    this.#order.add(entry)
+    const previous = isYounger === undefined ? undefined : this.#lastOlder(isYounger)
+    if (previous === undefined) this.#order.add(entry)
+    else this.#order.insertAfter(previous, entry)
   }
 
   /** Returns false if the caller had already left. */
@@ -41,5 +50,16 @@ export class Callers<C> {
   /** The loop must not delete the current caller. */
   *[Symbol.iterator](): Iterator<C> {
     for (let entry = this.#order.first; entry !== undefined; entry = entry.next) yield entry.call
+  }
+
+  /** Searches from both ends, because in a long queue a caller is usually among the oldest or the youngest. */
+  #lastOlder(isYounger: (other: C) => boolean): Entry<C> | undefined {
+    let { first: front, last: back } = this.#order
+    while (front?.next !== undefined && back !== undefined && isYounger(back.call)) {
+      if (isYounger(front.next.call)) return front
+      front = front.next
+      back = back.previous
+    }
+    return back
   }
 }

@@ -35,6 +35,15 @@ export class LinkedList<T extends ListNode<T>> {
     this.#last = item
   }
 
+  /** Inserts an item behind `previous`, which must be in the list. */
+  insertAfter(previous: T, item: T): void {
+    item.previous = previous
+    item.next = previous.next
+    if (previous.next === undefined) this.#last = item
+    else previous.next.previous = item
+    previous.next = item
+  }
+
   /** Removes an item, which must be in the list. */
   remove(item: T): void {
     const { previous, next } = item

@@ -37,7 +37,8 @@ const failedRuntimes = new WeakSet<LockRuntime>()
  *
  * While a call holds nothing, it waits like any other caller, so the member's queue handles order and outages.
  * Afterwards it waits only for members that sort after all that it holds, so multi-locks form no cycle. Those
- * waits are short, because other callers may take the locks in another order.
+ * waits are short, because other callers may take the locks in another order. A call keeps its age when it
+ * retreats, and the local queues serve older calls first.
  */
 export class MultiLockRounds {
   readonly #runtime: LockRuntime
@@ -97,8 +98,7 @@ export class MultiLockRounds {
     const { leaseMs } = this.#call.options
     const extender =
       leaseMs === undefined ? undefined : new LeaseExtender(this.#runtime.clock, leaseMs, this.#leases)
-    const patienceMs =
-      backoffMs(this.#retreatCount, INITIAL_PATIENCE_MS, MAX_PATIENCE_MS) * (0.5 + Math.random() / 2)
+    const patienceMs = this.#patienceMs(members[firstIndex])
     try {
       return (
         (await this.#acquireInOrder(members.slice(0, firstIndex), 0)) ??
@@ -108,6 +108,17 @@ export class MultiLockRounds {
     } finally {
       extender?.stop()
     }
+  }
+
+  /**
+   * Returns how long to wait for each later member. The first wait is divided among the callers that want the held
+   * member, or a long queue of calls for stuck members would block it for the sum of their waits.
+   */
+  #patienceMs(held: GroupMember | undefined): number {
+    const fullMs =
+      backoffMs(this.#retreatCount, INITIAL_PATIENCE_MS, MAX_PATIENCE_MS) * (0.5 + Math.random() / 2)
+    const queue = held?.runtime.queues.find(held.target)
+    return this.#retreatCount === 0 && queue !== undefined ? Math.floor(fullMs / queue.size) : fullMs
   }
 
   async #retreat(blocker: GroupMember): Promise<void> {
@@ -180,9 +191,12 @@ export class MultiLockRounds {
     const isProbe = member === this.#postponed || call.failingSinceMs !== undefined
     this.#postponed = holdsOthers && failedRuntimes.has(member.runtime) && !call.overdue ? member : undefined
     if (this.#postponed !== undefined) return member
+    // An older call goes first, and may need the members that this one holds. A re-entry passes the queue.
+    const givesWay =
+      holdsOthers && !call.nested && member.runtime.queues.find(member.target)?.hasOlderHead(call) === true
     this.#outcomes.beginRequest()
     try {
-      const result = await member.acquire(this.#optionsFor(member, maxWaitMs), {
+      const result = await member.acquire(this.#optionsFor(member, givesWay ? 0 : maxWaitMs), {
         parent: call,
         owner: call.owner,
       })

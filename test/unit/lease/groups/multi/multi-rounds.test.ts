@@ -59,3 +59,11 @@ it('a multi-lock rejects without trying its members separately when the server r
   expect(String(acquiring.error)).toContain('no permission')
   expect(engine.requests.map(({ op }) => op)).toEqual(['multi.acquire'])
 })
+
+it('minHold does not keep a member that a multi-lock gives up', async () => {
+  const { engine, lock, runtime } = runtimeFixture()
+  Object.assign(engine, { maxNames: 1 })
+  await lock('y').acquire()
+  expect(await new MultiLockImpl(runtime, [lock('x'), lock('y')]).tryAcquire({ minHold: 5_000 })).toBeNull()
+  expect(await lock('x').isLocked()).toBe(false)
+})

@@ -80,6 +80,102 @@ describe.each(['lock', 'fenced', 'fair', 'write'] as const)('with members of the
   })
 })
 
+describe.each(['lock', 'fenced', 'write'] as const)('in the local queues of the type %s', (type) => {
+  it('a multi-lock that retreats goes ahead of later callers, but not of earlier ones', async () => {
+    const { clock, runtime } = runtimeFixture()
+    const [x, y] = [lockOf(runtime, 'x', type), lockOf(runtime, 'y', type)]
+    const holders = [await x.acquire(), await y.acquire()]
+    const order: number[] = []
+    for (let i = 0; i < 3; i++) void x.using(() => undefined)
+    for (const [i, lock] of [y, y, multiLockOf(runtime, ['x', 'y'], type), y, y].entries()) {
+      void lock.acquire().then((lease) => (order.push(i), lease.release()))
+      await clock.advance(1)
+    }
+    for (const holder of holders) {
+      await holder.release()
+      await clock.advance(100)
+    }
+    expect(order).toEqual([0, 1, 2, 3, 4])
+  })
+
+  it('a call that gives up one member stays ahead of an identical call that has queued behind it', async () => {
+    const { clock, runtime } = runtimeFixture()
+    const [x, y] = [await lockOf(runtime, 'x', type).acquire(), await lockOf(runtime, 'y', type).acquire()]
+    const multi = multiLockOf(runtime, ['x', 'y'], type)
+    const order: number[] = []
+    void multi.using(() => order.push(0))
+    await clock.advance(1)
+    await x.release()
+    await clock.advance(1)
+    void multi.using(() => order.push(1))
+    await clock.advance(100)
+    await y.release()
+    await clock.advance(100)
+    expect(order).toEqual([0, 1])
+  })
+
+  it('calls that wait for different stuck members leave their common member usable', async () => {
+    const { clock, runtime } = runtimeFixture()
+    const common = lockOf(runtime, 'a', type)
+    const holder = await common.acquire()
+    for (let i = 0; i < 40; i++) {
+      await lockOf(runtime, `z${i}`, type).acquire()
+      void multiLockOf(runtime, ['a', `z${i}`], type).acquire()
+    }
+    await clock.advance(1)
+    const call = trackPromise(common.acquire())
+    await holder.release()
+    // Forty full waits would take at least 500 ms.
+    await clock.advance(100)
+    expect(call.value?.held).toBe(true)
+  })
+
+  it('identical calls keep their order and leave a member usable, however often they retreat', async () => {
+    const { clock, runtime } = runtimeFixture()
+    let holder = await lockOf(runtime, 'x', type).acquire()
+    const order: number[] = []
+    for (let i = 0; i < 8; i++) {
+      void multiLockOf(runtime, ['x', 'y'], type).using(() => order.push(i))
+      await clock.advance(1)
+    }
+    for (const name of ['y', 'x', 'y', 'x']) {
+      const previous = holder
+      holder = await lockOf(runtime, name, type).acquire({ waitTime: 0 })
+      await previous.release()
+      await clock.advance(100)
+    }
+    await holder.release()
+    await clock.advance(100)
+    expect(order).toEqual([0, 1, 2, 3, 4, 5, 6, 7])
+  })
+})
+
+it.each([1, 3])(
+  'single locks in sorted order are granted among long transfers in %i processes',
+  async (count) => {
+    const fixture = runtimeFixture()
+    const { clock } = fixture
+    const runtime = connectTo(fixture)
+    const names = ['a', 'b', 'c', 'd', 'e', 'f']
+    const transfer = async (process: Runtime): Promise<never> => {
+      for (;;) {
+        const from = Math.floor(6 * Math.random())
+        const to = (from + 1 + Math.floor(5 * Math.random())) % 6
+        const pair = names.filter((_, i) => i === from || i === to)
+        await multiLockOf(process, pair).using(() => sleepOn(clock, 4_000 + 2_000 * Math.random()))
+      }
+    }
+    for (const process of [runtime, ...Array.from({ length: count - 1 }, () => connectTo(fixture))])
+      for (let i = 0; i < 12 / count; i++) void transfer(process)
+    await clock.advance(10_000)
+    const usingAll = async ([name, ...rest]: string[]): Promise<string> =>
+      name === undefined ? 'granted' : await lockOf(runtime, name).using(() => usingAll(rest))
+    const call = trackPromise(usingAll(names))
+    while (!call.settled && clock.now() < 120_000) await clock.advance(1_000)
+    expect(call.value).toBe('granted')
+  },
+)
+
 it('a new call joins the longest queue of its members without a command', async () => {
   const { clock, engine, lock, runtime } = runtimeFixture()
   for (const name of ['x', 'x', 'y', 'y', 'y']) void lock(name).acquire()
