@@ -111,6 +111,19 @@ export function waitlistSuite(spec: FleetSpec): void {
       await done
     })
 
+    if (spec.store === 'redis' && spec.kind === 'lock')
+      scenario('takes the release at its turn, even after hand-offs within the process', async (fleet) => {
+        const members = await fleet.addMany('w', 4)
+        const done = fleet.compete([...members, ...members, ...members], 1_200, 7)
+        await sleep(600)
+        fleet.grants.length = 0
+        await sleep(600)
+        expect(fleet.order).toContain('w1 w1')
+        // An ignored release adds a pause of three round trips to the usual two.
+        expect(longestFreeMs(fleet)).toBeLessThan(12)
+        await done
+      })
+
     scenario('has no waitlist for the callers of one process', async (fleet) => {
       const member = await fleet.add('w')
       await fleet.compete([member, member, member], 300, 20)

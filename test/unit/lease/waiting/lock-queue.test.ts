@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import {
   lockInOtherProcess,
   noConnection,
@@ -153,4 +153,16 @@ it('a lock is released, and not handed off, to a member of a multi-lock', async 
   await fixture.clock.advance(0)
   expect(engine.requests[0]?.op).toBe('lock.release')
   expect(waiter.value).toMatchObject({ held: true })
+})
+
+it('local hand-offs start no timer for each caller', async () => {
+  const { clock, lock } = runtimeFixture()
+  const holder = await lock().acquire()
+  const calls = Array.from({ length: 50 }, () =>
+    lock().using(() => new Promise((resolve) => setImmediate(resolve))),
+  )
+  await clock.advance(0)
+  const setTimer = vi.spyOn(clock, 'setTimer')
+  await Promise.all([holder.release(), ...calls])
+  expect(setTimer.mock.calls.length).toBeLessThan(10)
 })
