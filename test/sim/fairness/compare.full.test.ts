@@ -16,6 +16,8 @@ async function report(...filters: string[]): Promise<string[]> {
 test.each([
   ['grants', 30, 27, 11],
   ['served, %', 100, 95, 37],
+  ['timeouts, %', 0.5, 1, 4],
+  ['p99 wait, ms', 140, 200, 800],
   ['longest wait, ms', 20, 60, 5_000],
   ['commands a grant', 10, 11, 13],
   ['violations', 1, 1, 2],

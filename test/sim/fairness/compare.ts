@@ -1,4 +1,5 @@
 /** `npm run simulate -- --compare`: runs the same workloads on a release and on today's sources. */
+import { quantile } from '../../../bench/support/statistics.js'
 import type { Servers } from '../search/deployments.js'
 import type { Call, History } from '../search/history.js'
 import { libraryOf } from '../search/library.js'
@@ -11,7 +12,9 @@ export interface Service {
   readonly calls: number
   /** The share of the calls that got their lease while the workload was running. */
   readonly served: number
-  readonly longestWaitMs: number
+  /** The share of the calls whose `waitTime` ran out. */
+  readonly timedOut: number
+  readonly waitsMs: readonly number[]
 }
 
 /** Returns how each kind of caller fared. What happens after the last call has started does not count. */
@@ -24,6 +27,7 @@ export function serviceByCaller(
   const kindOf = ({ process, claim, waitTimeMs }: Call): string => {
     const role = roles[Number(process.name.slice(1))] as string
     if (role !== 'local') return role
+    if (claim.names.length > 1) return `${claim.names.length} locks`
     return claim.share > 0.5 ? 'large' : waitTimeMs === 0 ? 'probes' : 'small'
   }
   const { endMs } = spanOf(history, durationMs)
@@ -33,11 +37,12 @@ export function serviceByCaller(
   return Object.fromEntries(
     kinds.map((kind) => {
       const calls = started.filter((call) => kindOf(call) === kind)
-      const waits = calls.map(
+      const waitsMs = calls.map(
         ({ startedMs, waitEndedMs = endMs }) => Math.min(waitEndedMs, endMs) - startedMs,
       )
       const share = calls.filter((call) => served.has(call)).length / calls.length
-      return [kind, { calls: calls.length, served: share, longestWaitMs: Math.max(...waits) }]
+      const timedOut = calls.filter(({ wasRefused }) => wasRefused).length / calls.length
+      return [kind, { calls: calls.length, served: share, timedOut, waitsMs }]
     }),
   )
 }
@@ -53,8 +58,14 @@ function rowsOf(workload: Workload, history: History, durationMs: number): Recor
   const { startMs, endMs } = spanOf(history, durationMs)
   const rows: Record<string, Figures> = {}
   const services = Object.entries(serviceByCaller(workload, history, durationMs))
-  for (const [kind, { calls, served, longestWaitMs }] of services.filter(([each]) => each !== 'long'))
-    rows[kind] = { grants: calls * served, 'served, %': 100 * served, 'longest wait, ms': longestWaitMs }
+  for (const [kind, { calls, served, timedOut, waitsMs }] of services.filter(([each]) => each !== 'long'))
+    rows[kind] = {
+      grants: calls * served,
+      'served, %': 100 * served,
+      'timeouts, %': 100 * timedOut,
+      'p99 wait, ms': quantile(waitsMs, 0.99),
+      'longest wait, ms': Math.max(...waitsMs),
+    }
   const commands = history.timeline.filter(
     ({ isCommand, atMs }) => isCommand && atMs >= startMs && atMs < endMs,
   )

@@ -4,6 +4,8 @@
 const IS_WORSE = {
   grants: (before, now) => now < 0.8 * before - 3,
   'served, %': (before, now) => now < before - 15,
+  'timeouts, %': (before, now) => now > 1.5 * before + 2,
+  'p99 wait, ms': (before, now) => now > 1.5 * before + 50,
   'longest wait, ms': (before, now) => now > 1.5 * before + 250,
   'commands a grant': (before, now) => now > 1.2 * before,
   violations: (before, now) => now > before,

@@ -9,6 +9,8 @@ import { VARIATIONS, type Caller, type ObjectKind, type Variation } from './scen
 export interface Plan extends Readonly<Record<Variation, boolean>> {
   readonly object: ObjectKind
   readonly isLarge: boolean
+  /** The names of a multi-lock's members, if the caller chooses them. */
+  readonly members?: readonly string[] | undefined
   readonly pauseMs: number
   readonly holdMs: number
   readonly waitTimeMs: number
@@ -26,12 +28,19 @@ export function planCall(caller: Caller, random: Random): Plan {
     ...variations,
     object: caller.object,
     isLarge: caller.isLarge ?? false,
+    members: caller.members && drawMembers(caller.members, random),
     pauseMs: random.between(...caller.pauseMs),
     holdMs: random.between(...caller.holdMs),
     waitTimeMs: random.pick(caller.waitTimes ?? [Infinity]),
     fraction,
     pick: (name, items) => new Random(`${name} ${fraction}`).pick(items),
   }
+}
+
+function drawMembers({ count, total }: NonNullable<Caller['members']>, random: Random): string[] {
+  const names = new Set<string>()
+  while (names.size < count) names.add(`member ${1 + Math.floor(random.next() * total)}`)
+  return [...names]
 }
 
 export const WORK_ERROR = new Error('the work failed')

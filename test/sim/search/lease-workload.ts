@@ -25,7 +25,7 @@ export function lockOf(
   worker: Worker,
   object: ObjectKind,
   size: 'small' | 'large' | 'all',
-  fraction = 0,
+  { fraction, members }: Pick<Plan, 'fraction' | 'members'> = { fraction: 0 },
 ): { lock: Lock; claim: Claim } | undefined {
   const { holdfast } = worker
   const whole = { names: [object], share: 1 }
@@ -43,10 +43,11 @@ export function lockOf(
   }
   if (object === 'multiLock') {
     const first = Math.floor(fraction * MEMBERS.length)
-    const names = [...MEMBERS, ...MEMBERS].slice(first, first + { small: 1, large: 2, all: 3 }[size])
+    const names =
+      members ?? [...MEMBERS, ...MEMBERS].slice(first, first + { small: 1, large: 2, all: 3 }[size])
     const locks = names.map((name) => holdfast.lock(name))
     return {
-      lock: size === 'small' ? (locks[0] as Lock) : holdfast.multiLock(locks),
+      lock: locks.length === 1 ? (locks[0] as Lock) : holdfast.multiLock(locks),
       claim: { names, share: 1 },
     }
   }
@@ -63,7 +64,7 @@ export function lockOf(
 export async function useLock(run: Run, worker: Worker, plan: Plan): Promise<void> {
   const { requests } = run
   if (requests !== undefined && (await requests.stop(worker, plan))) return
-  const { lock, claim } = lockOf(worker, plan.object, plan.isLarge ? 'large' : 'small', plan.fraction) as {
+  const { lock, claim } = lockOf(worker, plan.object, plan.isLarge ? 'large' : 'small', plan) as {
     lock: Lock
     claim: Claim
   }

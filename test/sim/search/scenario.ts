@@ -52,6 +52,8 @@ export interface Caller {
   readonly burst?: number
   /** Writes instead of reading, takes two permits, takes two members of a multi-lock, or counts a latch down. */
   readonly isLarge?: boolean
+  /** Makes each call of a multi-lock take `count` random locks out of `total`. */
+  readonly members?: { readonly count: number; readonly total: number }
   /** Each call picks one. Defaults to waiting indefinitely. */
   readonly waitTimes?: readonly number[]
   /** The probability of each variation of a call. */
