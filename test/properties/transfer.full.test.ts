@@ -20,7 +20,12 @@ const MUTANTS = [
     `redis.call('pttl', lock) <= tonumber(ARGV[3])`,
     'true',
   ],
-  ['repeats the last token', 'fenced/transfer', `redis.call('incr', KEYS[4])`, 'last'],
+  [
+    'repeats the last token',
+    'fenced/transfer',
+    `issueToken(KEYS[4], ARGV[7])`,
+    'tostring(lastToken(KEYS[4]))',
+  ],
 ] as const
 
 describe('the model comparison detects a transfer that', () => {
