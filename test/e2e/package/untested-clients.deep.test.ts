@@ -1,12 +1,15 @@
-/** Runs the package with real releases of clients that are older than the tested ones. Needs the npm registry. */
+/** Runs the package with real releases of clients that are older than those of the gate. Needs the npm registry. */
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, inject, test } from 'vitest'
+import type * as nodeRedis from 'redis'
+import { afterAll, beforeAll, expect, inject, onTestFinished, test } from 'vitest'
 import { createAdapter } from '../../../src/stores/redis/clients/detect.js'
+import { destroyClient } from '../../../src/stores/redis/clients/node-redis/client.js'
 import { openSql } from '../../../src/stores/sql/clients/connect.js'
 import { freePort } from '../../support/ports.js'
+import { startProxy } from '../../support/proxy.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 import { root } from './consumer.js'
 import { run } from './run.js'
@@ -63,9 +66,39 @@ test.each([
   )
 })
 
+const nodeRedis4 = () => createRequire(join(folder, 'app.js'))('redis') as typeof nodeRedis
+
 test('the doctor recommends no timeout to node-redis 4, which has none', () => {
-  const { createClient } = createRequire(join(folder, 'app.js'))('redis') as { createClient: () => object }
-  expect(createAdapter(createClient()).harmfulSettings()).toMatchObject([{ problem: 'offline-queue' }])
+  expect(createAdapter(nodeRedis4().createClient()).harmfulSettings()).toMatchObject([
+    { problem: 'offline-queue' },
+  ])
+})
+
+test("no command gets another's reply after node-redis 4 has lost its connection in the middle of a reply", async () => {
+  using proxy = await startProxy({ port: server.port })
+  const client = await nodeRedis4()
+    .createClient({ url: proxy.url })
+    .on('error', () => undefined)
+    .connect()
+  onTestFinished(() => destroyClient(client))
+  const adapter = createAdapter(client)
+  const echo = (text: string) => adapter.query(['EVAL', 'return ARGV', '0', text], 'key').catch(String)
+  const reconnect = () =>
+    new Promise((resolve) => {
+      client.once('ready', resolve)
+      proxy.cutAll()
+    })
+  await reconnect()
+  expect(await echo('intact')).toEqual(['intact'])
+
+  // The complete reply shows that the half behind it has arrived.
+  proxy.loseReplies(/^PING/)
+  const ping = client.ping()
+  proxy.inject('+PONG\r\n*3\r\n:', /^EVAL/)
+  await ping
+  await reconnect()
+  const [, second] = ['first', 'second', 'third'].map(echo)
+  expect(await second).toEqual(expect.stringContaining('may have mixed up its replies'))
 })
 
 test('mysql2 3.0 prints no warning about allowPublicKeyRetrieval', async () => {

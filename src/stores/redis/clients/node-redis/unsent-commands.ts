@@ -19,9 +19,6 @@ interface SendContext {
  * with ones that use a Set, because `EventTarget` scans all listeners whenever one is added. Commands are
  * cancelled newest first, because node-redis 5 stops writing after several commands are removed from the
  * front of its queue.
- *
- * node-redis 4 ignores `abortSignal`, so its commands can arrive late. Its own option `signal` is unusable: it
- * throws if the command has already been written.
  */
 class UnsentCommands {
   readonly #client: NodeRedisClient
