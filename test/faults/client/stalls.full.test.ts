@@ -1,8 +1,10 @@
 /** Node runs timers before it reads sockets, so a stall of the event loop must not be blamed on the server. */
 import { describe, expect, test } from 'vitest'
-import { RedisGuard, type Holdfast } from '../../../src/index.js'
+import { connect, RedisGuard, type Holdfast } from '../../../src/index.js'
 import { currentSimulation } from '../../sim/core/simulation.js'
 import { simulateEachTest } from '../../sim/each-test.js'
+import { eventually } from '../../support/eventually.js'
+import { startProxy } from '../../support/proxy.js'
 import { openFixture } from '../support/fixture.js'
 import { openServers } from '../support/servers.js'
 
@@ -44,6 +46,17 @@ describe('a stall that outlasts the timeout', () => {
     await latch.trySetCount(1)
     await latch.tryWait({ waitTime })
     expect(await stallDuring(latch.tryWait({ waitTime }))).toBe(false)
+  })
+
+  test('does not fail connect()', async () => {
+    await using fixture = await openFixture()
+    using proxy = await startProxy({ port: fixture.port })
+    proxy.delayReplies(200)
+    const connecting = connect(`redis://127.0.0.1:${proxy.port}`)
+    await eventually(() => proxy.accepted > 0, 'the client connects')
+    currentSimulation().block(11_000)
+    await using holdfast = await connecting
+    expect(await holdfast.lock(NAME).isLocked()).toBe(false)
   })
 
   test('does not fail an attempt of a red lock', async () => {
