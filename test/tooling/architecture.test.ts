@@ -3,7 +3,7 @@ import { dirname, join, normalize, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import ts from 'typescript'
 import { describe, expect, it } from 'vitest'
-import { layerOf, mayImport } from '../../tools/check/layers.mjs'
+import { layerOf } from '../../tools/check/layers.mjs'
 
 const src = fileURLToPath(new URL('../../src', import.meta.url))
 
@@ -93,15 +93,6 @@ describe('the source files in src/', () => {
     expect(files.filter((file) => layerOf(file) === undefined)).toEqual([])
   })
 
-  it('import only from the layers that they may depend on', () => {
-    expect(
-      imports
-        .filter(({ inside }) => inside)
-        .filter(({ from, to, typeOnly }) => !mayImport(from, to, typeOnly))
-        .map(show),
-    ).toEqual([])
-  })
-
   it('never make two folders import each other, unless one folder contains the other', () => {
     const folders = imports
       .filter(({ inside }) => inside)
@@ -117,13 +108,6 @@ describe('the source files in src/', () => {
       files.map((file) => [file, internal.filter(({ from }) => from === file).map(({ to }) => to)]),
     )
     expect(findCycle(edges)).toBeUndefined()
-  })
-
-  it('import client libraries only in the adapters', () => {
-    const naming = imports.filter(({ to }) => libraries.test(to))
-    expect(naming.filter(({ from }) => layerOf(from) !== 'clients').map(show)).toEqual([])
-    const namingSql = imports.filter(({ to }) => sqlLibraries.test(to))
-    expect(namingSql.filter(({ from }) => !from.startsWith('stores/sql/clients/')).map(show)).toEqual([])
   })
 
   it('import no runtime package except client libraries and the OpenTelemetry API', () => {

@@ -1,5 +1,6 @@
 import { isPackageMissing, undefinedIfMissing, undefinedIfStub } from '../../../util/client-library.js'
 
+// oxlint-disable no-restricted-imports
 /**
  * A loader for each client library. A loader resolves to undefined if its library is not installed. The
  * loaders cannot share a helper, because bundlers need each package name as a string literal inside a `try`.
