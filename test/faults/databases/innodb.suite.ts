@@ -33,14 +33,15 @@ export function innodbFaults(profile: DatabaseProfile): void {
       expect(local).toEqual(['02:30', '02:30'])
     })
 
-    test('S14: 12 instances acquiring and releasing one lock cause no deadlock', async () => {
+    test('S14: 12 instances acquiring and releasing one lock cause no deadlock', async ({ signal }) => {
       const before = await fixture.queryNumber(profile.deadlocksQuery)
       const ended = performance.now() + 3_000
       let count = 0
       const turns = Array.from({ length: 12 }, async () => {
         const lock = fixture.holdfast().lock('S14')
-        // A slow machine takes longer, instead of testing too few grants.
+        // A slow machine takes longer, instead of testing too few grants. The test's timeout aborts the signal.
         while (performance.now() < ended || count < 50) {
+          signal.throwIfAborted()
           const lease = await lock.tryAcquire()
           if (lease !== null) count++
           await lease?.release()

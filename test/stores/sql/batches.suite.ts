@@ -8,6 +8,7 @@ import { recordEvents } from '../../faults/databases/events.js'
 import { openFixtureForEachTest } from '../../faults/databases/each-test.js'
 import type { DatabaseProfile, DatabaseFixture } from '../../faults/databases/fixture.js'
 import { eventually } from '../../support/eventually.js'
+import { isSweep } from './sweeps.js'
 
 const HOUR_MS = 3_600_000
 const LONG_TIMEOUTS = { commandTimeout: 30_000, lockWatchdogTimeout: HOUR_MS }
@@ -35,8 +36,7 @@ export function batchesOn(brand: DatabaseProfile): void {
     const statements = async (work: () => Promise<unknown>) => {
       const before = cable.sent.length
       await work()
-      // The sweeper starts at a random time.
-      return cable.sent.slice(before).filter((text) => !text.includes('ORDER BY id LIMIT')).length
+      return cable.sent.slice(before).filter((text) => !isSweep(text)).length
     }
     return { cable, holdfast, engine, statements }
   }

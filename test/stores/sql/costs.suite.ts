@@ -7,6 +7,7 @@ import { PreparedBackend } from '../../../src/engine/backend.js'
 import { createSqlBackend } from '../../../src/stores/sql/backend.js'
 import { type DatabaseProfile, openFixture, type DatabaseFixture } from '../../faults/databases/fixture.js'
 import { eventually } from '../../support/eventually.js'
+import { isSweep } from './sweeps.js'
 
 /** The statements of one acquire and of its release. */
 type Cost = readonly [acquire: number, release: number]
@@ -67,8 +68,7 @@ export function costsOn(brand: DatabaseProfile): void {
   async function openCounted(options: HoldfastOptions = {}) {
     let sent = 0
     const driver = countingDriver(fixture.openPool().pool, (text) => {
-      // The sweeper starts at a random time.
-      if (!text.includes('ORDER BY id LIMIT')) sent += 1
+      if (!isSweep(text)) sent += 1
     })
     const backend = new PreparedBackend((settings) => createSqlBackend(driver, settings, true))
     const holdfast = fixture.holdfastOn(backend, { commandTimeout: 30_000, ...options })
