@@ -1,7 +1,7 @@
 import type { Clock } from '../../util/clock.js'
 import { Line } from './line.js'
 
-/** The commands that one server has yet to answer. It tells a server that is behind from one that has stopped. */
+/** Tracks one server's unanswered commands, to distinguish a slow server from one that has stopped responding. */
 export class Backlog {
   /** Each line has its own window, so neither can starve the other. */
   readonly patient: Line
@@ -15,7 +15,10 @@ export class Backlog {
     this.urgent = new Line(clock, 'urgent')
   }
 
-  /** Returns whether a new command may be sent at once. It may pass those in the other line, except for its own name. */
+  /**
+   * Returns whether a new command may be sent at once. First sends the commands for the same name that wait in the
+   * other line, so that the new one cannot overtake them.
+   */
   admit(line: Line, name: string): boolean {
     const otherLine = line === this.patient ? this.urgent : this.patient
     otherLine.flush(name)
@@ -32,12 +35,15 @@ export class Backlog {
     this.#answeredAtMs = nowMs
   }
 
-  /** When the server last came closer to a sent command. `-Infinity` if it has passed it, as after a lost reply. */
+  /**
+   * Returns the time of the latest reply, if it was for a command sent before this one. Otherwise the server has
+   * skipped this command or its reply was lost, and the result is `-Infinity`.
+   */
   approachedAtMs(sequence: number): number {
     return this.#lastAnswered < sequence ? this.#answeredAtMs : -Infinity
   }
 
-  /** When the server last came closer to the commands that wait in a line. */
+  /** Returns when the server last answered a command of this line, or one sent before its oldest unanswered command. */
   movedAtMs({ repliedAtMs, oldestUnanswered }: Line): number {
     return Math.max(repliedAtMs, this.approachedAtMs(oldestUnanswered?.sequence ?? 0))
   }

@@ -15,7 +15,7 @@ export interface PendingCommand extends ListNode<PendingCommand> {
  * Times out pending commands with one shared timer. Commands that have the same timeout expire in the order
  * in which they were sent, so a plain list is enough.
  */
-export class Deadlines {
+export class CommandTimeouts {
   readonly #clock: Clock
   readonly #pendingCommands = new LinkedList<PendingCommand>()
   #keepAliveCount = 0

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { ManualClock, type Clock, type Timer } from '../../../../src/util/clock.js'
-import { Deadlines, type PendingCommand } from '../../../../src/lease/commands/deadlines.js'
+import { CommandTimeouts, type PendingCommand } from '../../../../src/lease/commands/command-timeouts.js'
 
 class Command implements PendingCommand {
   previous: PendingCommand | undefined = undefined
@@ -42,26 +42,26 @@ class KeepAliveTrackingClock extends ManualClock {
 }
 
 const make = (clock: Clock) => {
-  const deadlines = new Deadlines(clock)
+  const timeouts = new CommandTimeouts(clock)
   const ended: number[] = []
   const add = (deadlineMs: number, keepAlive = false) => {
     const command = new Command(deadlineMs, keepAlive, () => {
       ended.push(clock.now())
-      deadlines.remove(command)
+      timeouts.remove(command)
     })
-    deadlines.add(command)
+    timeouts.add(command)
     return command
   }
-  return { deadlines, ended, add }
+  return { timeouts, ended, add }
 }
 
-test('Deadlines times out unanswered commands at their deadline, but never a command that was answered', async () => {
+test('CommandTimeouts times out unanswered commands at their deadline, but never a command that was answered', async () => {
   // Each pair is the pause before a command is sent and the delay of its reply. The timeout is 100 ms.
   const histories = fc.array(fc.tuple(fc.nat(50), fc.nat(200)), { maxLength: 30 })
   await fc.assert(
     fc.asyncProperty(histories, async (history) => {
       const clock = new ManualClock()
-      const { deadlines, ended, add } = make(clock)
+      const { timeouts, ended, add } = make(clock)
       const expected: number[] = []
       for (const [pauseMs, answeredAfterMs] of history) {
         await clock.advance(pauseMs)
@@ -69,7 +69,7 @@ test('Deadlines times out unanswered commands at their deadline, but never a com
         if (answeredAfterMs >= 100) expected.push(command.deadlineMs)
         else
           clock.setTimer(() => {
-            deadlines.remove(command)
+            timeouts.remove(command)
           }, answeredAfterMs)
       }
       await clock.advance(1_000)
@@ -80,48 +80,48 @@ test('Deadlines times out unanswered commands at their deadline, but never a com
   )
 })
 
-test('Deadlines keeps the process alive only while a keepAlive command is pending', async () => {
+test('CommandTimeouts keeps the process alive only while a keepAlive command is pending', async () => {
   const clock = new KeepAliveTrackingClock()
-  const { deadlines, add } = make(clock)
+  const { timeouts, add } = make(clock)
   const background = add(100)
   expect(clock.alive.size).toBe(0)
   const foreground = add(110, true)
   expect(clock.alive.size).toBe(1)
   const other = add(120, true)
-  deadlines.remove(foreground)
+  timeouts.remove(foreground)
   expect(clock.alive.size).toBe(1)
-  deadlines.remove(other)
+  timeouts.remove(other)
   expect(clock.alive.size).toBe(0)
-  deadlines.remove(background)
+  timeouts.remove(background)
   await clock.advance(200)
   const again = add(300, true)
   expect(clock.alive.size).toBe(1)
-  deadlines.remove(again)
+  timeouts.remove(again)
   expect(clock.alive.size).toBe(0)
 })
 
-test('Deadlines.canAppend() refuses a deadline earlier than the last pending one', () => {
-  const { deadlines, add } = make(new ManualClock())
-  expect(deadlines.canAppend(5)).toBe(true)
+test('CommandTimeouts.canAppend() refuses a deadline earlier than the last pending one', () => {
+  const { timeouts, add } = make(new ManualClock())
+  expect(timeouts.canAppend(5)).toBe(true)
   const first = add(100)
-  expect([deadlines.canAppend(99), deadlines.canAppend(100), deadlines.canAppend(101)]).toEqual([
+  expect([timeouts.canAppend(99), timeouts.canAppend(100), timeouts.canAppend(101)]).toEqual([
     false,
     true,
     true,
   ])
-  deadlines.remove(first)
-  expect(deadlines.canAppend(5)).toBe(true)
+  timeouts.remove(first)
+  expect(timeouts.canAppend(5)).toBe(true)
 })
 
-test('Deadlines gives overdue commands one shared grace period after a blocked event loop', async () => {
+test('CommandTimeouts gives overdue commands one shared grace period after a blocked event loop', async () => {
   const clock = new ManualClock()
-  const { deadlines, ended, add } = make(clock)
+  const { timeouts, ended, add } = make(clock)
   const commands = [10, 20, 30, 200].map((deadlineMs) => add(deadlineMs))
   clock.block(50)
   await clock.advance(0)
   expect(ended).toEqual([])
   const [, answered] = commands
-  if (answered !== undefined) deadlines.remove(answered)
+  if (answered !== undefined) timeouts.remove(answered)
   await clock.advance(39)
   expect(ended).toEqual([])
   await clock.advance(61)
@@ -130,7 +130,7 @@ test('Deadlines gives overdue commands one shared grace period after a blocked e
   expect(ended).toEqual([90, 90, 200])
 })
 
-test('Deadlines limits the grace period after a blocked event loop to 100 ms', async () => {
+test('CommandTimeouts limits the grace period after a blocked event loop to 100 ms', async () => {
   const clock = new ManualClock()
   const { ended, add } = make(clock)
   add(10)
@@ -139,12 +139,12 @@ test('Deadlines limits the grace period after a blocked event loop to 100 ms', a
   expect(ended).toEqual([60_100])
 })
 
-test('Deadlines times out a command only once, even if the command does not remove itself', async () => {
+test('CommandTimeouts times out a command only once, even if the command does not remove itself', async () => {
   const clock = new ManualClock()
-  const deadlines = new Deadlines(clock)
+  const timeouts = new CommandTimeouts(clock)
   let ended = 0
-  deadlines.add(new Command(10, false, () => (ended += 1)))
-  deadlines.add(new Command(20, false, () => (ended += 1)))
+  timeouts.add(new Command(10, false, () => (ended += 1)))
+  timeouts.add(new Command(20, false, () => (ended += 1)))
   await clock.advance(100)
   expect(ended).toBe(2)
 })
