@@ -48,6 +48,16 @@ export class RequestGroup {
     this.#contention = pausedGroup.#contention
   }
 
+  /** Takes over the first requests of `nextGroup`, as far as they can join late, and returns them. */
+  takeFrom(nextGroup: RequestGroup, clockAgeMs: number): readonly RowRequest[] {
+    const end = nextGroup.#requests.findIndex(
+      (request, index) => !request.canJoinLate(clockAgeMs) || this.size + index >= MAX_GROUP_SIZE,
+    )
+    const requests = nextGroup.#requests.splice(0, end === -1 ? Infinity : end)
+    this.#requests = [...this.#requests, ...requests]
+    return requests
+  }
+
   /** Returns the requests that still need a reply, after rejecting those whose callers have given up. */
   pending(): readonly RowRequest[] {
     for (const request of this.#requests)
@@ -92,6 +102,16 @@ export class RowQueues {
     if (lastGroup?.rows.length === 1 && lastGroup.size < MAX_GROUP_SIZE && !lastGroup.isRunning)
       lastGroup.add(request)
     else this.#enqueue(new RequestGroup(request.rows, [request]))
+  }
+
+  /**
+   * Moves requests that have queued up behind a running group of one row into it, and returns them. Stops at the first
+   * that fails {@link RowRequest.canJoinLate}, so that the order is preserved.
+   */
+  admitQueued(group: RequestGroup, clockAgeMs: number): readonly RowRequest[] {
+    const id = singleRowIdOf(group)
+    const nextGroup = id === undefined ? undefined : this.#queues.get(id)?.[1]
+    return nextGroup === undefined ? [] : group.takeFrom(nextGroup, clockAgeMs)
   }
 
   #enqueue(group: RequestGroup): void {

@@ -50,10 +50,10 @@ export class SendTracker {
    * at that clock reading, which happens after the send. A holder that counts its lease from the send time
    * therefore never overestimates it. A batch of renewals keeps its earliest send time.
    */
-  recordClockRead(): void {
-    const nowMs = this.#clock.now()
+  recordClockRead(sentAtMs: number = this.#clock.now()): void {
     const keepsFirstSendTime = this.isRepeat || (this.isBatch && this.#hasSendTime)
-    recordSendTimes(this.#delivery, keepsFirstSendTime ? this.#delivery.firstSentAtMs : nowMs, nowMs)
+    const firstSentAtMs = keepsFirstSendTime ? Math.min(this.#delivery.firstSentAtMs, sentAtMs) : sentAtMs
+    recordSendTimes(this.#delivery, firstSentAtMs, sentAtMs)
     this.#hasSendTime = true
   }
 

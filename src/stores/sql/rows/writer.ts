@@ -1,7 +1,7 @@
 import type { Clock } from '../../../util/clock.js'
 import { EngineError, abandonedError } from '../../../engine/engine.js'
 import { SqlConflict, isContended } from '../connections/errors.js'
-import type { ChangedRow, RowsSnapshot } from '../dialects/dialect.js'
+import type { ChangedRow, RowId, RowsSnapshot } from '../dialects/dialect.js'
 import { newVersion, escapeName } from '../dialects/names.js'
 import type { Processes } from '../sqlite-driver.js'
 import type { RunStatement, Table } from '../table.js'
@@ -10,7 +10,8 @@ import { encode } from './codec.js'
 import { applyRequestsInMemory, isShared, type Decision, type RowOutcome } from './decision.js'
 import type { LockWaits } from './lock-waits.js'
 import { notificationsFor } from './snapshot-store.js'
-import type { RequestGroup } from './row-queues.js'
+import { RowCache, type CachedRow } from './row-cache.js'
+import type { RequestGroup, RowQueues } from './row-queues.js'
 import { StatementTracker } from './send-tracker.js'
 import { sortInLockOrder, type RowStatements } from './statements.js'
 
@@ -21,6 +22,7 @@ export interface WriterDependencies {
   readonly statements: RowStatements
   readonly answered: AnsweredRequests
   readonly waits: LockWaits
+  readonly queues: RowQueues
   readonly processes: Processes | undefined
 }
 
@@ -42,6 +44,13 @@ const LONG_WAIT_MS = 1_000
  * lock. Otherwise overlapping transactions could starve the writer.
  */
 const BLOCK_ON_ROW_LOCK_AFTER_MS = 50
+/**
+ * The row of a read lock or semaphore is busy if a transaction with this many requests finds that another process has
+ * just written it. With a smaller backlog, optimistic writes are as fast, and a stalled process blocks nobody.
+ */
+const BUSY_GROUP_SIZE = 8
+/** How long a busy row is locked without trying an optimistic write first. */
+const BUSY_MS = 250
 
 /**
  * Writes changed rows to the database with one compare-and-set. Under contention, it locks them in a transaction
@@ -49,6 +58,7 @@ const BLOCK_ON_ROW_LOCK_AFTER_MS = 50
  */
 export class RowWriter {
   readonly #deps: WriterDependencies
+  readonly #busyRows = new RowCache<Pick<CachedRow, 'cachedUntilMs'>>()
 
   constructor(deps: WriterDependencies) {
     this.#deps = deps
@@ -70,7 +80,9 @@ export class RowWriter {
     const hasRepeatedConflicts =
       (hasLongWaiter || conflicts >= MAX_CONFLICTS) && decision.outcomes.some(isShared)
     const pendingCommit =
-      isLocked || hasRepeatedConflicts ? this.#waitAndWrite(group, decision, snapshot) : undefined
+      isLocked || hasRepeatedConflicts
+        ? this.#waitAndWrite(group, decision, snapshot)
+        : this.#writeIfBusy(group, snapshot)
     if (pendingCommit !== undefined) return pendingCommit
     if (hasRepeatedConflicts && !isLocked) return this.#lockAndWrite(group, snapshot, 0)
     const rows = this.#buildRowsToWrite(decision)
@@ -105,6 +117,16 @@ export class RowWriter {
     )
   }
 
+  /** Waits for a busy row, and then writes it. This only saves time, so it claims no priority over other waits. */
+  #writeIfBusy(group: RequestGroup, snapshot: RowsSnapshot): Promise<CommittedWrite | undefined> | undefined {
+    const { clock, waits } = this.#deps
+    const id = group.rows[0]?.id
+    if (id === undefined || this.#busyRows.get(id, clock.now()) === undefined) return undefined
+    return waits.tryWait({ id, isRenewal: false, isShared: false }, () =>
+      this.#lockAndWrite(group, snapshot, waits.waitMs),
+    )
+  }
+
   /**
    * Locks the rows in a transaction, recomputes the requests' results, and writes them. No other writer can
    * change the rows in between.
@@ -116,8 +138,12 @@ export class RowWriter {
   ): Promise<CommittedWrite | undefined> {
     const ids = sortInLockOrder(group.rows).map(({ id }) => id)
     return this.#transaction(group, async (run) => {
-      new StatementTracker(group.pending(), 'read').recordSend()
-      const lockedSnapshot = await run((dialect) => dialect.lock(ids, waitMs))
+      const lockedSnapshot = await this.#lockAndAdmit(group, () =>
+        run((dialect) => dialect.lock(ids, waitMs)),
+      )
+      for (const id of ids)
+        if (lockedSnapshot.rows.get(id)?.version !== snapshot.rows.get(id)?.version)
+          this.#recordConflict(id, group)
       // A reservation row records which waiter is to be served next. These rows are not locked above, so take
       // them from the earlier read. A stale reservation can only change the order of the waiters.
       const reservationRows = [...snapshot.rows].filter(([id]) => !ids.includes(id))
@@ -127,6 +153,30 @@ export class RowWriter {
         processes: this.#deps.processes,
       })
     })
+  }
+
+  /**
+   * Locks the rows, and adds the requests that have queued up meanwhile to the group. Their leases start at the time
+   * that `lock` has read, so they too count from when it was sent.
+   */
+  async #lockAndAdmit(group: RequestGroup, lock: () => Promise<RowsSnapshot>): Promise<RowsSnapshot> {
+    const { clock, table, queues } = this.#deps
+    const [startMs, wallStartMs] = [clock.now(), clock.wall()]
+    new StatementTracker(group.pending(), 'read').recordSend()
+    const snapshot = await lock()
+    // Without a row lock, the snapshot may have been outdated before a later request was made.
+    if (snapshot.rows.size === 0 || table.dialectName === 'sqlite') return snapshot
+    // The monotonic clock misses a sleep of the machine, and a caller notices only one after its call began.
+    const sentAtMs = Math.min(startMs, clock.now() - (clock.wall() - wallStartMs))
+    for (const { tracker } of queues.admitQueued(group, clock.now() - sentAtMs))
+      tracker.recordClockRead(sentAtMs)
+    return snapshot
+  }
+
+  #recordConflict(id: RowId, group: RequestGroup): void {
+    const nowMs = this.#deps.clock.now()
+    if (group.pending().filter(({ isForSharedObject }) => isForSharedObject).length >= BUSY_GROUP_SIZE)
+      this.#busyRows.set(id, { cachedUntilMs: nowMs + BUSY_MS }, nowMs)
   }
 
   async #transaction(

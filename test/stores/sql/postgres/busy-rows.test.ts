@@ -1,0 +1,130 @@
+/** Which requests share the write to a contended row, and when it is locked at once, on simulated time. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { expect, test } from 'vitest'
+import { newDelivery, type Engine } from '../../../../src/engine/engine.js'
+import type { Operation } from '../../../../src/engine/operations.js'
+import { openFixtureForEachTest } from '../../../faults/databases/each-test.js'
+import { POSTGRES, type DatabaseFixture } from '../../../faults/databases/fixture.js'
+import { currentProcess } from '../../../sim/core/process.js'
+
+let fixture: DatabaseFixture
+let engine: Engine
+let name: string
+/** The first word of each statement. */
+let statements: string[] = []
+openFixtureForEachTest(POSTGRES, (opened) => {
+  fixture = opened
+  engine = opened.engine().engine
+  name = crypto.randomUUID()
+  if (opened.simulated !== undefined)
+    opened.simulated.onCommand = (_, [sql = '']) => {
+      // The sweeper starts at a random time.
+      if (!sql.includes('ORDER BY id LIMIT')) statements.push(...sql.split(/\W/, 1))
+    }
+})
+
+const send = (operation: Operation) => engine.execute(operation, newDelivery())
+const read = (owner: string, leaseMs = 60_000): Operation => ({
+  op: 'read.acquire',
+  name,
+  owner,
+  writer: '',
+  count: 1,
+  leaseMs,
+})
+const readers = (length: number) => Array.from({ length }, (_, i) => read(`reader ${i}`))
+const lock = (owner: string): Operation => ({ op: 'lock.acquire', name, owner, count: 1, leaseMs: 60_000 })
+const release = (keepMs: number): Operation => ({
+  op: 'read.release',
+  name,
+  owner: 'first',
+  keepMs,
+  tombstoneMs: 0,
+})
+const changeRow = () => `UPDATE holdfast_locks SET version = version + 1 ${fixture.where(name)}`
+
+/** Makes the `late` calls while a transaction waits for the row. Returns the statements that follow the wait. */
+async function whileWaiting(late: () => Promise<unknown>[], acquire = read): Promise<readonly string[]> {
+  await send(acquire('first'))
+  await fixture.query('BEGIN')
+  await fixture.query(changeRow())
+  const waiting = send(acquire('first'))
+  await sleep(500)
+  expect(await fixture.waitingCount()).toBe(1)
+  const calls = late()
+  statements = []
+  await fixture.query('COMMIT')
+  await Promise.all([waiting, ...calls])
+  return statements.slice(1)
+}
+
+async function statementsOf(operation: Operation): Promise<readonly string[]> {
+  statements = []
+  await send(operation)
+  return statements
+}
+
+test('a transaction serves the backlog, and the row is then locked at once for a while', async () => {
+  expect(await whileWaiting(() => [...readers(6), release(0)].map(send))).toEqual(['UPDATE', 'COMMIT'])
+  expect(await statementsOf(read('c'))).toEqual(['SELECT', 'BEGIN', 'SELECT', 'UPDATE', 'COMMIT'])
+  await sleep(250)
+  expect(await statementsOf(read('d'))).toEqual(['SELECT', 'UPDATE'])
+})
+
+test('after a small backlog, the next write is optimistic', async () => {
+  await whileWaiting(() => readers(6).map(send))
+  expect(await statementsOf(read('c'))).toEqual(['SELECT', 'UPDATE'])
+})
+
+test.each([0, 2_000])(
+  'a late request counts its lease from before the wait, and a sleep of %i ms',
+  async (sleptMs) => {
+    const delivery = newDelivery()
+    let calledAtMs = 0
+    await whileWaiting(() => {
+      const process = currentProcess()
+      if (process !== undefined) process.clockOffsetMs += sleptMs
+      calledAtMs = performance.now()
+      return [engine.execute(read('late'), delivery)]
+    })
+    expect(calledAtMs - delivery.firstSentAtMs - sleptMs).toBeGreaterThan(400)
+    expect(calledAtMs - delivery.firstSentAtMs - sleptMs).toBeLessThan(500)
+  },
+)
+
+test.each<[string, () => Operation]>([
+  ['a short lease', () => read('short', 1_000)],
+  ['a short renewal', () => ({ op: 'read.renew', holds: [{ name, owner: 'first' }], ttlMs: 1_000 })],
+  ['a release with a minHold', () => release(60_000)],
+  [
+    'a writer in the waitlist',
+    () => ({ op: 'write.acquire', name, owner: 'w', count: 1, leaseMs: 60_000, waiter: 'w' }),
+  ],
+])('%s waits for the next write, and is not overtaken', async (_, operation) => {
+  const behind = newDelivery()
+  let calledAtMs = Infinity
+  await whileWaiting(() => {
+    calledAtMs = performance.now()
+    return [send(operation()), engine.execute(read('behind'), behind)]
+  })
+  expect(behind.firstSentAtMs).toBeGreaterThan(calledAtMs)
+})
+
+test('requests for an exclusive lock do not join a transaction', async () => {
+  const sent = await whileWaiting(() => ['a', 'b', 'c'].map(lock).map(send), lock)
+  expect(sent).toEqual(['UPDATE', 'COMMIT', 'SELECT'])
+})
+
+test('the retry after a conflict also serves the requests that have queued up', async () => {
+  const { cable, url } = await fixture.cable()
+  engine = fixture.engine(url).engine
+  await send(read('first'))
+  const write = cable.holdRequest(/loser/)
+  const losing = send(read('loser'))
+  await write.reached
+  await fixture.query(changeRow())
+  const late = statementsOf(read('late'))
+  write.release()
+  await losing
+  expect(await late).toEqual(['UPDATE', 'SELECT', 'UPDATE'])
+})
