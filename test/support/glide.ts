@@ -1,15 +1,12 @@
 /** Re-exports valkey-glide for tests, with logging disabled and its socket file removed on exit. */
 import './require-glide.js'
-import { Logger } from '@valkey/valkey-glide'
+import * as glide from '@valkey/valkey-glide'
 import { removeGlideSocket } from './glide-socket.js'
 
-export {
-  Decoder,
-  GlideClient,
-  GlideClusterClient,
-  NodeDiscoveryMode,
-  ProtocolVersion,
-} from '@valkey/valkey-glide'
+export { Decoder, GlideClient, GlideClusterClient, ProtocolVersion } from '@valkey/valkey-glide'
+
+/** Undefined in the oldest release, where a named import would fail. */
+export const { NodeDiscoveryMode } = glide
 
 /** Client options that outlast a pause of two seconds, which the default timeouts do not. */
 export const GLIDE_TIMEOUTS = {
@@ -19,7 +16,7 @@ export const GLIDE_TIMEOUTS = {
   connectionBackoff: { factor: 100, exponentBase: 2, numberOfRetries: 2 },
 } as const
 
-Logger.init('off')
+glide.Logger.init('off')
 
 process.on('exit', () => {
   removeGlideSocket(process.pid)
