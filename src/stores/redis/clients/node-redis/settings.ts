@@ -39,7 +39,7 @@ const NO_TIMEOUT_SETTING: HarmfulClientSetting = {
   problem: 'no-timeout',
   setting: 'socket.socketTimeout: none',
   recommended:
-    'socket.socketTimeout together with pingInterval and your own socket.reconnectStrategy: see "Links that die without a word" in docs/clients.md',
+    'socket.socketTimeout together with pingInterval and your own socket.reconnectStrategy: see "Dead connections" in docs/clients.md',
 }
 const NO_RECONNECT_SETTING: HarmfulClientSetting = {
   problem: 'no-reconnect',
