@@ -8,7 +8,7 @@ import { tally } from './steps.mjs'
 import { projectFlags } from './vitest.mjs'
 
 /** The SQL servers to test. `needs` lists the programs to download. */
-const SQL_SERVERS = [
+export const SQL_SERVERS = [
   { title: 'PostgreSQL', project: 'postgres', needs: ['postgres'] },
   { title: 'PgBouncer', project: 'pgbouncer', needs: ['postgres', 'pgbouncer'] },
   { title: 'MySQL', project: 'mysql', needs: ['mysql'] },
