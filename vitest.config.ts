@@ -123,6 +123,7 @@ export default defineConfig({
       'test/support/restore-mocks.ts',
       'test/support/disable-storages.ts',
       'test/support/drop-extra-certificates.ts',
+      'test/support/exit-with-runner.ts',
     ],
     coverage: {
       provider: 'v8',

@@ -1,12 +1,19 @@
-import { writeFileSync } from 'node:fs'
+import { spawnSync } from 'node:child_process'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
 import { PASSWORD, binDirectoryOf, urlOf, USER } from './access.js'
 import { copyInitialData } from './initial-data.js'
 import { type DatabaseOptions, type DatabaseServer, startServer } from './server.js'
 
-// JIT is off because `tools/servers/databases.mjs` does not install the compiler.
-const DEFAULTS = { jit: 'off', listen_addresses: '127.0.0.1', unix_socket_directories: '' }
+const DEFAULTS = {
+  // `tools/servers/databases.mjs` does not install the compiler.
+  jit: 'off',
+  // Uses files in the data directory. A killed server would leave the default kind behind in /dev/shm.
+  dynamic_shared_memory_type: 'mmap',
+  listen_addresses: '127.0.0.1',
+  unix_socket_directories: '',
+}
 const FAST = { fsync: 'off', synchronous_commit: 'off', full_page_writes: 'off' }
 
 export interface PostgresOptions extends DatabaseOptions {
@@ -30,9 +37,18 @@ export function startPostgres(options: PostgresOptions = {}): Promise<DatabaseSe
     args: (dir: string, port: number) => ['-D', join(dir, 'data'), '-p', String(port), ...given],
     url: (port: number) => urlOf('postgres', port, 'postgres'),
     logIn,
+    onReady: freeSegmentOnExit,
     shutdownSignal: 'SIGINT' as const,
   }
   return startServer(spec, options)
+}
+
+/** Makes the kernel free the server's System V memory segment when its last process ends, even by SIGKILL. */
+function freeSegmentOnExit(dir: string): void {
+  // The seventh line has the segment's key and id.
+  const line = readFileSync(join(dir, 'data/postmaster.pid'), 'utf8').split('\n')[6]
+  const id = line?.trim().split(/\s+/)[1]
+  if (id !== undefined) spawnSync('ipcrm', ['-m', id])
 }
 
 function initCommand(programs: string) {

@@ -40,6 +40,8 @@ export interface ServerSpec {
   readonly url: (port: number) => string
   /** Rejects until the server accepts logins. */
   readonly logIn: (url: string) => Promise<void>
+  /** Called after each successful start. */
+  readonly onReady?: (dir: string) => void
   /** The signal for a clean shutdown that does not wait for clients. */
   readonly shutdownSignal: NodeJS.Signals
 }
@@ -113,6 +115,7 @@ export class DatabaseServer implements AsyncDisposable {
     child.once('exit', forget)
     child.once('error', forget)
     await this.#untilReady()
+    this.#spec.onReady?.(this.dir)
   }
 
   /** Kills the server and deletes its data. */
