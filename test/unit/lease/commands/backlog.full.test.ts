@@ -298,6 +298,18 @@ describe('a server that is working through earlier commands', () => {
     expect(sent('lock.renew')).toBe(1)
   })
 
+  it('gets a second release if the client may have resent the first', async () => {
+    const { clock, engine, lock, occupy, sent, served } = slowServer(10)
+    const lease = await served(lock().acquire())
+    const serve = engine.interceptor
+    engine.interceptor = (operation, run, delivery) =>
+      serve(operation, run, delivery).finally(() => (delivery.atMostOnce = false))
+    occupy(8)
+    void lease.release()
+    await clock.advance(12_000)
+    expect(sent('lock.release')).toBe(2)
+  })
+
   it('gets a copy of a command that it has passed over', async () => {
     const { burst, clock, occupy, sent, server } = slowServer(10)
     server.loses = ({ op }) => op === 'lock.acquire'

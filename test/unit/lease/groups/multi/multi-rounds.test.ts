@@ -1,7 +1,8 @@
 /** How the rounds of a multi-lock end when a member is lost, the server refuses, or the caller stops waiting. */
 import { expect, it } from 'vitest'
-import { EngineError } from '../../../../../src/engine/engine.js'
+import { EngineError, newDelivery } from '../../../../../src/engine/engine.js'
 import { MultiLockImpl } from '../../../../../src/locks/multi-lock.js'
+import type { AcquireOptions } from '../../../../../src/options/options.js'
 import { lockInOtherProcess, runtimeFixture, trackPromise } from '../../../../support/intercepting-engine.js'
 import { interceptOnce, requestsOf } from '../../../../support/interceptors.js'
 
@@ -65,5 +66,50 @@ it('minHold does not keep a member that a multi-lock gives up', async () => {
   Object.assign(engine, { maxNames: 1 })
   await lock('y').acquire()
   expect(await new MultiLockImpl(runtime, [lock('x'), lock('y')]).tryAcquire({ minHold: 5_000 })).toBeNull()
+  expect(await lock('x').isLocked()).toBe(false)
+})
+
+/** Acquires a multi-lock that holds `a` for 10 ms while it waits for `x`. */
+async function acquireAfterWait(options: AcquireOptions) {
+  const fixture = runtimeFixture()
+  const { clock, engine, lock, runtime } = fixture
+  Object.assign(engine, { maxNames: 1 })
+  const blocker = await lockInOtherProcess(fixture).acquire()
+  const acquiring = new MultiLockImpl(runtime, [lock('a'), lock('x')]).acquire(options)
+  await clock.advance(10)
+  await blocker.release()
+  await clock.advance(0)
+  return { clock, lease: await acquiring }
+}
+
+it.for(['maxHold', 'leaseTime'])(
+  '%s ends a multi-lock that long after its last member is granted',
+  async (option) => {
+    const { clock, lease } = await acquireAfterWait({ [option]: 100 })
+    await clock.advance(92)
+    expect(lease.held).toBe(true)
+    await clock.advance(8)
+    expect(lease.held).toBe(false)
+  },
+)
+
+it("a late copy of one round's release does not free a member of the next round", async () => {
+  const { clock, engine, lock, multi } = setUpLossInFirstRound()
+  const acquiring = trackPromise(multi.acquire({ leaseTime: 10_000 }))
+  await clock.advance(100)
+  const releases = requestsOf(engine, 'lock.release')
+  expect(releases.map(({ name }) => name)).toContain('y')
+  for (const release of releases) await engine.execute(release, newDelivery())
+  expect([acquiring.value?.held, await lock('y').isLocked()]).toEqual([true, true])
+})
+
+it('a multi-lock releases its first member when the server refuses the second', async () => {
+  const { clock, engine, lock, runtime } = runtimeFixture()
+  Object.assign(engine, { maxNames: 1 })
+  const refusal = new EngineError('no permission', { kind: 'refused', outcome: 'not-applied' })
+  engine.interceptor = (operation, run) =>
+    operation.op === 'lock.acquire' && operation.name === 'y' ? Promise.reject(refusal) : run()
+  await expect(new MultiLockImpl(runtime, [lock('x'), lock('y')]).acquire()).rejects.toThrow('no permission')
+  await clock.advance(0)
   expect(await lock('x').isLocked()).toBe(false)
 })
