@@ -1,7 +1,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { vi } from 'vitest'
-import type { ExclusiveLock, HoldfastEvents, WakeupEvent } from '../../src/index.js'
-import { SingleLock } from '../../src/locks/single-lock.js'
+import type { HoldfastEvents, WakeupEvent } from '../../src/index.js'
+import { LockQueue } from '../../src/lease/waiting/lock-queue.js'
 import { TrackedPromise } from './concurrency.js'
 import { addCleanup, type Environment } from './harness.js'
 
@@ -54,24 +54,18 @@ export async function untilAsleep(
   await env.settled(attempt())
 }
 
-/** Returns {@link untilAsleep} for a waiter that may join a waitlist. Call it before the waiter subscribes. */
-export function followWaiter(
-  env: Pick<Environment, 'until' | 'settled'>,
-  wakeups: readonly WakeupEvent[],
-  lock: ExclusiveLock,
-): () => Promise<void> {
-  const engine = lock instanceof SingleLock ? lock.asMember.runtime.commands.engine : undefined
-  const subscriptions = engine && vi.spyOn(engine, 'subscribe').mock
-  return async () => {
-    await untilAsleep(env, wakeups, () => lock.tryAcquire())
-    // In a waitlist, the first resync is that of the waiter's own channel. The one for the releases follows.
-    if (subscriptions?.calls[0]?.[0].waiter === undefined) return
-    await env.until(() => subscriptions.calls.length > 1, 'the waiter subscribes to the releases')
-    for (const result of subscriptions.results)
-      if (result.type === 'return') await env.settled(result.value.live)
-    // The waiter's next attempt is sent during the first of these calls, and answered before the second.
-    await env.settled(lock.isLocked().then(() => lock.isLocked()))
-  }
+/**
+ * Resolves once the local queue of a lock reports that its waiter sleeps until a release. Call it right after
+ * `acquire()`, with no `await` in between, and not in concurrent tests.
+ */
+export async function untilQueueSleeps(env: Pick<Environment, 'until'>, lock: string): Promise<void> {
+  // The spy only finds the queue, which each type of lock keeps in a different place.
+  using sleep = vi.spyOn(LockQueue.prototype, 'sleep')
+  const queues = sleep.mock.contexts as readonly LockQueue[]
+  await env.until(
+    () => queues.some(({ target, isAsleep }) => target.displayName === lock && isAsleep),
+    'the waiter sleeps',
+  )
 }
 
 /** Collects Holdfast's process warnings that mention a lock, until the test ends. */

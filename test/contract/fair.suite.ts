@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import type { FairLock, FairLockOptions, Lease } from '../../src/index.js'
-import { collectEvents, followWaiter, startWaiting } from './events.js'
+import { collectEvents, untilQueueSleeps, startWaiting } from './events.js'
 import { eventLoopTurns, type TrackedPromise } from './concurrency.js'
 import { commonLockTests } from './common-lock.suite.js'
 import { lockHarness, type Depth, type Harness } from './harness.js'
@@ -151,9 +151,9 @@ function leaving(harness: Harness): void {
         controller.abort(new Error('gone'))
         const [first] = await harness.env.settled(Promise.allSettled([head?.promise, released]))
         if (first.status === 'fulfilled') await (first.value as Lease).release()
-        await ((await harness.env.settled(next?.promise ?? Promise.resolve())) as Lease).release()
+        await ((await harness.woken(next?.promise ?? Promise.resolve())) as Lease).release()
       }
-      // On a manual clock, the elapsed time shows that no waiter needed a poll.
+      // In a simulation, the elapsed time shows that no waiter needed a poll.
       if (!harness.realTime) expect(harness.env.now() - startMs).toBeLessThanOrEqual(1_000)
     })
   })
@@ -261,9 +261,8 @@ function optionsAndInterop(harness: Harness): void {
         const [holder, waiting] = [await harness.env.holdfast(), await harness.env.holdfast()]
         const lease = await holder[one](name).acquire({ leaseTime: 600_000 })
         const wakeups = collectEvents('holdfast:wakeup', name)
-        const untilAsleep = followWaiter(harness.env, wakeups, waiting[other](name))
         const next = waiting[other](name).acquire()
-        await untilAsleep()
+        await untilQueueSleeps(harness.env, name)
         await lease.release()
         expect((await harness.env.settled(next)).held).toBe(true)
         expect(wakeups.at(-1)?.cause).toBe('message')

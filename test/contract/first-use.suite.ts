@@ -1,6 +1,8 @@
 /** Tests `createHoldfast(address)`, which connects on first use. Nothing here depends on timing. */
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { connect, createHoldfast, type Holdfast, type HoldfastOptions } from '../../src/index.js'
+import { eventually } from '../support/eventually.js'
+import { untilQueueSleeps } from './events.js'
 import { closeAfterTest, Harness, lockHarness, type Environment } from './harness.js'
 import { engineOf } from './latency-environment.js'
 import { names } from './names.suite.js'
@@ -108,6 +110,7 @@ export function firstUseSuite(url: () => string, { environment, sessions }: Firs
       const lease = await unconnected(url()).fencedLock('first:wake').acquire()
       const waiter = unconnected(url())
       const waiting = waiter.fencedLock('first:wake').acquire({ pollInterval: 600_000 })
+      await untilQueueSleeps({ until: eventually }, 'first:wake')
       expect(await waiter.fencedLock('first:wake').isLocked()).toBe(true)
       await lease.release()
       expect((await waiting).token).toBeGreaterThan(lease.token)

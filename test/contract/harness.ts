@@ -314,6 +314,17 @@ export class Harness {
     return this.env.until(isDone, 'the background cleanup has finished')
   }
 
+  /**
+   * Awaits a waiter that has just been notified. `env.settled()` alone would let time pass until a poll rescues it, so
+   * on the manual clock, where a notification takes no time, this asserts that none has passed.
+   */
+  async woken<T>(waiter: Promise<T>): Promise<T> {
+    const startMs = this.env.now()
+    const result = await this.env.settled(waiter)
+    if (this.time === 'manual') expect(this.env.now() - startMs, 'the time until the waiter woke').toBe(0)
+    return result
+  }
+
   /** Declares a test only if the store is Redis. */
   testOnRedis(name: string, body: () => Promise<void>): void {
     if (this.redis) test(name, body)

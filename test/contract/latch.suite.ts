@@ -111,7 +111,7 @@ function waiting(harness: Harness): void {
     await harness.env.advance(50)
     expect(waits.some(({ state }) => state !== 'pending')).toBe(false)
     await one.countDown()
-    await harness.env.settled(Promise.all(waits.map(({ promise }) => promise)))
+    await harness.woken(Promise.all(waits.map(({ promise }) => promise)))
   })
 
   harness.timed('deleting a latch wakes all waiters', async () => {
@@ -121,7 +121,7 @@ function waiting(harness: Harness): void {
     const waits = [one.wait(), other.wait(), other.tryWait({ waitTime: 60_000 })]
     await harness.env.advance(50)
     await other.delete()
-    expect(await harness.env.settled(Promise.all(waits))).toEqual([undefined, undefined, true])
+    expect(await harness.woken(Promise.all(waits))).toEqual([undefined, undefined, true])
   })
 
   harness.slow(

@@ -261,7 +261,7 @@ function totals(harness: Harness, semaphore: SemaphoreFactory): void {
         'one waiter has a permit',
       )
       await mine.add(1)
-      await harness.env.settled(Promise.all(waiters.map(({ promise }) => promise)))
+      await harness.woken(Promise.all(waiters.map(({ promise }) => promise)))
     })
   })
 }
@@ -552,7 +552,7 @@ function byId(harness: Harness, semaphore: SemaphoreFactory): void {
       })
       await harness.env.advance(50)
       await other.releaseAll(ids)
-      await harness.env.settled(gate.opened)
+      await harness.woken(gate.opened)
       await harness.env.settled(waiter)
     })
   })

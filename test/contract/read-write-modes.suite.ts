@@ -325,7 +325,7 @@ export function readWriteModes(harness: Harness): void {
       const writer = other.write.acquire()
       await harness.env.advance(40)
       expect(await read.forceRelease()).toBe(true)
-      expect((await harness.env.settled(writer)).held).toBe(true)
+      expect((await harness.woken(writer)).held).toBe(true)
       for (const reader of readers) expect(await reader.release()).toBe('stolen')
     })
 
@@ -339,7 +339,7 @@ export function readWriteModes(harness: Harness): void {
           await harness.env.advance(40)
           expect(await observer.read.forceRelease()).toBe(false)
           expect(await observer.write.forceRelease()).toBe(true)
-          await harness.env.settled(waiting)
+          await harness.woken(waiting)
           expect(await observer.read.isHeldBy(reading.owner)).toBe(true)
           expect(await reading.release()).toBe('released')
         }),

@@ -69,7 +69,7 @@ export function concurrentReaders(harness: Harness): void {
         // The readers are woken together and do not each poll.
         const polls = wakeups.filter(({ cause }) => cause === 'poll' || cause === 'expiry')
         // On a slow connection the head may poll once before its subscription is active.
-        expect(polls.length).toBeLessThanOrEqual(1)
+        expect(polls.length).toBeLessThanOrEqual(harness.time === 'manual' ? 0 : 1)
         // One release, one or two attempts by the head, and one attempt for each other reader.
         expect((await harness.env.operationCount()) - before).toBeLessThan(45)
         gate.open()

@@ -253,7 +253,7 @@ function waitingForPermits(harness: Harness): void {
     await harness.env.advance(50)
     expect(waiter.state).toBe('pending')
     await grant.release()
-    expect(await harness.env.settled(waiter.promise)).toMatchObject({ permits: 1 })
+    expect(await harness.woken(waiter.promise)).toMatchObject({ permits: 1 })
   })
 
   harness.timed('a waiter for several permits is served once enough have been released', async () => {
@@ -266,12 +266,12 @@ function waitingForPermits(harness: Harness): void {
     await harness.env.advance(20)
     expect(waiter.state).toBe('pending')
     await grants[2].release()
-    const taken = await harness.env.settled(waiter.promise)
+    const taken = await harness.woken(waiter.promise)
     const again = new TrackedPromise(other.acquire(4))
     await harness.env.advance(20)
     await taken.release()
     await grants[0].release()
-    expect(await harness.env.settled(again.promise)).toMatchObject({ permits: 4 })
+    expect(await harness.woken(again.promise)).toMatchObject({ permits: 4 })
   })
 
   harness.timed('a small semaphore request overtakes a larger one that cannot be served yet', async () => {
@@ -304,11 +304,11 @@ function waitingForPermits(harness: Harness): void {
     const waiter = other.acquire(3)
     await harness.env.advance(50)
     await one.add(3)
-    await (await harness.env.settled(waiter)).release()
+    await (await harness.woken(waiter)).release()
     const bare = other.acquire(4)
     await harness.env.advance(20)
     await one.release()
-    expect(await harness.env.settled(bare)).toMatchObject({ permits: 4 })
+    expect(await harness.woken(bare)).toMatchObject({ permits: 4 })
   })
 
   harness.slow('acquire() rejects after waitTime and reports how many permits were free', async () => {

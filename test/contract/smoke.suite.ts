@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { createHoldfast, type Holdfast } from '../../src/index.js'
 import { eventually } from '../support/eventually.js'
 import type { OpenClient } from './clients.js'
-import { collectEvents } from './events.js'
+import { untilQueueSleeps } from './events.js'
 import { LONG_MEMBER_TIMEOUT } from './harness.js'
 
 const OPTIONS = { commandTimeout: 20_000, replication: { timeout: 10_000 } }
@@ -21,9 +21,8 @@ export function smokeTest(title: string, open: () => Promise<OpenClient>): void 
     await lease.extend(600_000)
     expect(await waiter.fencedLock(name).remainingTime()).toBeGreaterThan(60_000)
 
-    const wakeups = collectEvents('holdfast:wakeup', name)
     const waiting = waiter.fencedLock(name).acquire({ pollInterval: 600_000 })
-    await eventually(() => wakeups.some(({ cause }) => cause === 'resync'), 'the waiter has subscribed')
+    await untilQueueSleeps({ until: eventually }, name)
     expect(await lease.release()).toBe('released')
     const next = await waiting
     expect(next.token).toBeGreaterThan(lease.token)

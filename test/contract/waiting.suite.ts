@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import type { ExclusiveLock, Holdfast, Lease, WakeupEvent } from '../../src/index.js'
-import { wakeupCauseIgnoringPolls, collectEvents, followWaiter } from './events.js'
+import type { Holdfast, Lease, WakeupEvent } from '../../src/index.js'
+import { wakeupCauseIgnoringPolls, collectEvents, untilQueueSleeps } from './events.js'
 import { eventLoopTurns, Gate, TrackedPromise } from './concurrency.js'
 import { SHORT_TTL_MS, lockOf, TRAITS, type LockHarness } from './harness.js'
 import { engineOf } from './latency-environment.js'
@@ -22,18 +22,22 @@ function isWokenByMessage({ harness, kind }: LockHarness): boolean {
 /**
  * Resolves when the waiter is asleep, so that the next release wakes it by message if the store sends one.
  */
-async function untilWaiterSleeps(locks: LockHarness, wakeups: readonly WakeupEvent[], mine: ExclusiveLock) {
+async function untilWaiterSleeps(locks: LockHarness, wakeups: readonly WakeupEvent[], name: string) {
   const { harness, kind } = locks
-  const untilAsleep = followWaiter(harness.env, wakeups, mine)
   if (kind === 'mutex' && !harness.sharedPoll)
     await harness.env.until(() => wakeups.length >= MUTEX_POLLS, 'the poll interval has grown')
-  if (isWokenByMessage(locks)) await untilAsleep()
+  if (isWokenByMessage(locks)) await untilQueueSleeps(harness.env, name)
   else await harness.env.until(() => wakeups.length > 0, 'the waiter has polled')
 }
 
 /** Whether this lock type's waiters subscribe to release messages in this environment. */
 function subscribes({ harness, kind }: LockHarness): boolean {
   return harness.messages && kind !== 'spin'
+}
+
+/** Awaits a waiter whose lock has just been released. Only one that does not subscribe may need a poll. */
+function afterRelease<T>(locks: LockHarness, waiter: Promise<T>): Promise<T> {
+  return subscribes(locks) ? locks.harness.woken(waiter) : locks.harness.env.settled(waiter)
 }
 
 /**
@@ -206,9 +210,9 @@ export function waiting(locks: LockHarness): void {
       const wakeups = collectEvents('holdfast:wakeup', name)
       const mine = await newLock(name)
       const waiter = mine.acquire()
-      await untilWaiterSleeps(locks, wakeups, mine)
+      await untilWaiterSleeps(locks, wakeups, name)
       await lease.release()
-      await harness.env.settled(waiter)
+      await afterRelease(locks, waiter)
       if (isWokenByMessage(locks)) expect(wakeups.at(-1)).toEqual(wakeupEvent(name, 'message'))
       else expect(['message', 'poll']).toContain(wakeups.at(-1)?.cause)
     })
@@ -219,9 +223,9 @@ export function waiting(locks: LockHarness): void {
       const wakeups = collectEvents('holdfast:wakeup', name)
       const mine = await newLock(name)
       const waiter = mine.acquire()
-      await untilWaiterSleeps(locks, wakeups, mine)
+      await untilWaiterSleeps(locks, wakeups, name)
       await (await newLock(name)).forceRelease()
-      await harness.env.settled(waiter)
+      await afterRelease(locks, waiter)
       if (isWokenByMessage(locks)) expect(wakeups.at(-1)?.cause).toBe('message')
     })
 
@@ -320,7 +324,7 @@ export function waiting(locks: LockHarness): void {
       const next = waiter.acquire()
       await eventLoopTurns(i % 5)
       await lease.release()
-      await (await harness.env.settled(next)).release()
+      await (await afterRelease(locks, next)).release()
     }
   })
 
@@ -381,7 +385,7 @@ export function subscribing(locks: LockHarness): void {
     const holdfast = await harness.env.holdfast({ subscriber })
     const mine = lockOf(kind, holdfast, name)
     const waiter = mine.acquire()
-    await untilWaiterSleeps(locks, wakeups, mine)
+    await untilWaiterSleeps(locks, wakeups, name)
     expect(await subscribers(name)).toBe(1)
     await lease.release()
     await (await waiter).release()

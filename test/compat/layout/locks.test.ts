@@ -5,7 +5,7 @@ import type { CountingLock, Holdfast, Lease } from '../../../src/index.js'
 import { PeerFencedLock, PeerLock, PeerNonReentrantLock, PeerSpinLock } from '../imitation/lock.js'
 import { hash, text, type KeySnapshot } from '../imitation/snapshot.js'
 import { prefixed } from '../imitation/wire.js'
-import { followWaiter } from '../../contract/events.js'
+import { untilQueueSleeps } from '../../contract/events.js'
 import { eventually } from '../../support/eventually.js'
 import type { Raw } from '../../support/raw.js'
 import { A, B, openHoldfast, setUpLayoutFixture, collectEvents } from './fixture.js'
@@ -250,11 +250,10 @@ function testReleaseMessages({ Peer, create }: Kind): void {
     const lock = create(await openHoldfast(fixture), 'n')
     const wakeups = collectEvents('holdfast:wakeup', 'n')
     await new Peer(fixture.raw, 'n', A).tryAcquire(LONG_MS)
-    const untilAsleep = followWaiter({ until: eventually, settled: (promise) => promise }, wakeups, lock)
     const waiting = lock.acquire({ pollInterval: 100 })
     const causes = () => wakeups.map(({ cause }) => cause)
     // The attempts that follow the subscriptions must not be the ones that find the lock free.
-    await untilAsleep()
+    await untilQueueSleeps({ until: eventually }, 'n')
     await eventually(() => causes().at(-1) === 'poll', 'the waiter is polling')
     await fixture.raw.command('DEL', 'n')
     await waiting

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { Redis } from 'ioredis'
 import { expect, test } from 'vitest'
 import { Holdfast, ManualClock, type ExclusiveLock } from '../../../src/index.js'
-import { collectEvents, followWaiter } from '../../contract/events.js'
+import { collectEvents, untilQueueSleeps } from '../../contract/events.js'
 import { eventually } from '../../support/eventually.js'
 import { startRedis } from '../../support/server.js'
 
@@ -38,9 +38,8 @@ async function expectManualRelease(
   try {
     const { owner } = await of(holder).acquire()
     const lock = of(waiter)
-    const untilAsleep = followWaiter({ until: eventually, settled: (promise) => promise }, wakeups, lock)
     const next = lock.acquire()
-    await untilAsleep()
+    await untilQueueSleeps({ until: eventually }, 'lock:orders:42')
     await type(admin, owner)
     await (await next).release()
     expect(wakeups.at(-1)?.cause).toBe('message')

@@ -5,7 +5,7 @@ import pg from 'pg'
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import type { WakeNotification } from '../../../../src/engine/engine.js'
 import { channelOf } from '../../../../src/stores/sql/dialects/names.js'
-import { followWaiter } from '../../../contract/events.js'
+import { untilQueueSleeps } from '../../../contract/events.js'
 import { recordEvents } from '../../../faults/databases/events.js'
 import { openFixture, POSTGRES, type DatabaseFixture } from '../../../faults/databases/fixture.js'
 import { eventually } from '../../../support/eventually.js'
@@ -117,9 +117,8 @@ test('S7: notifications wake a waiter again after a server restart', async () =>
   )
   const { settledResults: replies } = vi.spyOn(engine, 'execute').mock
   const lock = holdfast.lock('S7')
-  const untilAsleep = followWaiter({ until: eventually, settled: (promise) => promise }, wakeups, lock)
   const waiting = lock.acquire()
-  await untilAsleep()
+  await untilQueueSleeps({ until: eventually }, 'S7')
   await fixture.server.restart()
   await fixture.reconnect()
   await eventually(() => resyncs === 2, 'the waiter has resubscribed to its own channel and to the releases')
