@@ -220,6 +220,52 @@ void test('the API page describes every export, and lists the functions and clas
     assert.deepEqual(namesOf(withoutTask), [], 'Give each function and class a @category from typedoc.json.')
   }))
 
+void test('the API reference shows added methods as required, and options as optional', () => {
+  const markdownOf = (name) => readFileSync(join(built, `api/holdfast/interfaces/${name}.md`), 'utf8')
+  for (const name of ['Lease', 'FencedLease', 'JobLease']) {
+    assert.match(markdownOf(name), /^### confirm\(\)$/m)
+    assert.match(markdownOf(name), /^### detach\(\)$/m)
+    assert.match(markdownOf(name), /`releaseRequested` \| `AbortSignal` \|/)
+  }
+  assert.match(markdownOf('FencedLock'), /^### holder\(\)$/m)
+  assert.match(markdownOf('AcquireOptions'), /`waitTime\?`/)
+  assert.deepEqual(
+    pages.filter((page) => page.startsWith('api/') && htmlOf(page).includes('AddedMethods')),
+    [],
+  )
+})
+
+void test('every error code has an anchor', () =>
+  withTab({ viewport: LAPTOP }, async (tab) => {
+    const codes = new Set(readFileSync(join(root, 'src/errors.ts'), 'utf8').match(/HOLDFAST_\w+/g))
+    assert.ok(codes.has('HOLDFAST_CLOSED'))
+    for (const code of codes) {
+      await visit(tab, `/docs/errors.html#${code.toLowerCase()}`)
+      await tab.waitForFunction(isOnScreen, await tab.locator(`#${code.toLowerCase()}`).elementHandle())
+    }
+    await screenshot(tab, 'errors')
+  }))
+
+void test('the diagrams are drawn, and drawn again when the theme changes', () =>
+  withTab({ colorScheme: 'light', viewport: { ...LAPTOP, height: 1_400 } }, async (tab) => {
+    const { length } = readFileSync(join(root, 'docs/architecture.md'), 'utf8').match(/^```mermaid$/gm)
+    const diagrams = Array.from({ length }, (_, i) => tab.locator('.diagram').nth(i))
+    await visit(tab, '/docs/architecture.html')
+    for (const theme of ['light', 'dark']) {
+      if (theme === 'dark') await tab.locator('.VPNavBarAppearance').getByRole('switch').click()
+      for (const [i, diagram] of diagrams.entries()) {
+        await tab.waitForFunction(
+          ([node, isLight]) => {
+            const label = node.querySelector('svg .node .nodeLabel')
+            return label !== null && getComputedStyle(label).color.match(/\d+/)[0] < 128 === isLight
+          },
+          [await diagram.elementHandle(), theme === 'light'],
+        )
+        await screenshot(diagram, `${theme}-diagram-${i}`)
+      }
+    }
+  }))
+
 for (const [theme, colorScheme] of [
   ['light', 'dark'],
   ['dark', 'light'],

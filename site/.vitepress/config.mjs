@@ -27,14 +27,20 @@ export default defineConfig({
     config(markdown) {
       const render = markdown.renderer.rules.code_inline
       markdown.renderer.rules.code_inline = (...args) => render(...args).replace('<code', '<code v-pre')
+      const renderFence = markdown.renderer.rules.fence
+      markdown.renderer.rules.fence = (tokens, i, ...rest) =>
+        tokens[i].info === 'mermaid'
+          ? `<MermaidDiagram source="${markdown.utils.escapeHtml(tokens[i].content)}" />`
+          : renderFence(tokens, i, ...rest)
     },
     languageAlias: { mjs: 'js', cjs: 'js', crontab: 'sh' },
   },
   // Pictures stay files, and the search index is large but loads only on demand.
   vite: { build: { assetsInlineLimit: 0, chunkSizeWarningLimit: 2_000 } },
-  // Code and the wide tables of events need the room more than an outline does.
+  // Code, diagrams and the wide tables of events need the room more than an outline does.
   transformPageData({ relativePath, frontmatter }) {
-    if (/^(index\.md|examples\/|docs\/(tutorial|metrics))/.test(relativePath)) frontmatter.aside = false
+    if (/^(index\.md|examples\/|docs\/(tutorial|metrics|architecture))/.test(relativePath))
+      frontmatter.aside = false
   },
   themeConfig: {
     nav: [

@@ -1,5 +1,6 @@
 import { onContentUpdated } from 'vitepress'
 import DefaultTheme from 'vitepress/theme'
+import { MermaidDiagram } from './diagram.mjs'
 import './style.css'
 
 /** The sidebar is several screens long, and VitePress does not scroll it to the current page. */
@@ -13,6 +14,7 @@ function revealCurrentPage() {
 
 export default {
   extends: DefaultTheme,
+  enhanceApp: ({ app }) => app.component('MermaidDiagram', MermaidDiagram),
   // The link becomes active only after the page is mounted.
   setup: () => onContentUpdated(() => requestAnimationFrame(revealCurrentPage)),
 }
