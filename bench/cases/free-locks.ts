@@ -4,6 +4,7 @@ import { ensureServer } from '../../tools/servers/redis-versions.mjs'
 import {
   LOCK,
   LOCK_ON_NODE_REDIS,
+  LOCK_USING,
   NODE_REDISSON,
   REDIS_SEMAPHORE,
   REDLOCK,
@@ -65,16 +66,14 @@ iteration into shared commands, and bypasses the automatic pipelining of ioredis
 export const variants: Case = {
   name: 'variants',
   title: 'Callbacks and mutexes',
-  description: `One caller runs an empty callback with \`using\`. Its \`AsyncLocalStorage\` is disabled while the peer runs,
+  description: `Each caller runs an empty callback with \`using\`. Its \`AsyncLocalStorage\` is disabled while the peer runs,
 because before Node 24 it slows down every promise of the process. The mutex, which stores the same key as the peer, has a
 new name for each call.`,
   workloads: [
     {
       title: 'a callback',
       measure: (bench) =>
-        measurePairs(bench, [{ ...LOCK, name: 'Holdfast lock.using', setting: 'using' }, REDIS_SEMAPHORE], {
-          callers: [1],
-        }),
+        measurePairs(bench, [LOCK_USING, ...withPipelining(REDIS_SEMAPHORE)], { callers: [1, 64] }),
     },
     {
       title: 'a mutex on Redis 8.6',

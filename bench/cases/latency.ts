@@ -1,5 +1,12 @@
 /** Measures free locks on servers that are a millisecond away, where round trips decide the speed. */
-import { LOCK, onDatabase, REDIS_SEMAPHORE, withPipelining, type Contender } from '../contenders/index.mjs'
+import {
+  LOCK,
+  LOCK_USING,
+  onDatabase,
+  REDIS_SEMAPHORE,
+  withPipelining,
+  type Contender,
+} from '../contenders/index.mjs'
 import type { BenchContext, Case } from '../support/case.js'
 import { DATABASES, urlOf, type Database } from '../support/databases.js'
 import { measurePairs } from '../support/pairs.js'
@@ -25,7 +32,12 @@ async function measureThroughRelay(
 async function measureDatabase(bench: BenchContext, { client, start }: Database): Promise<Table> {
   await using server = await start()
   const { lock, sessionLock, verrou } = onDatabase(client)
-  return await measureThroughRelay(bench, urlOf(server), [lock, sessionLock, verrou])
+  return await measureThroughRelay(bench, urlOf(server), [
+    lock,
+    { ...LOCK_USING, client },
+    sessionLock,
+    verrou,
+  ])
 }
 
 export const latency: Case = {
@@ -36,12 +48,12 @@ pipeline both take one round trip, which is most of the time. The databases have
 default of three connections to them and the others have 16, which limits the built-in locks to 16 holders.`,
   workloads: [
     {
-      title: 'Redis',
+      title: `Redis, ${ROUND_TRIP_MS} ms away`,
       measure: (bench) =>
-        measureThroughRelay(bench, bench.server.url, [LOCK, ...withPipelining(REDIS_SEMAPHORE)]),
+        measureThroughRelay(bench, bench.server.url, [LOCK, LOCK_USING, ...withPipelining(REDIS_SEMAPHORE)]),
     },
     ...DATABASES.map((database) => ({
-      title: database.name,
+      title: `${database.name}, ${ROUND_TRIP_MS} ms away`,
       measure: (bench: BenchContext) => measureDatabase(bench, database),
     })),
   ],

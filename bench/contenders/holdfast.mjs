@@ -7,7 +7,7 @@ const SPIN_BACKOFF = constantBackoff(10)
 /** Maps each setting name to a function that creates the lock or semaphore to measure. */
 export const settings = {
   lock: (holdfast, name) => holdfast.lock(name),
-  /** A lock that the uncontended cases take with `using`. */
+  /** A lock that is taken with `using`. */
   using: (holdfast, name) => holdfast.lock(name),
   mutex: (holdfast, name) => holdfast.mutex(name),
   fair: (holdfast, name) => holdfast.fairLock(name),
@@ -74,7 +74,7 @@ export async function createLocks({ redis, send, url, label, setting, ttlMs }) {
         if (outcome !== 'released' && outcome !== undefined) throw new Error(`${name}: ${outcome}`)
       }
     },
-    pair: setting === settings.using ? (name) => runUsing(name) : undefined,
+    pair: setting === settings.using ? runUsing : undefined,
     listen: (name) => listen(holdfast.countDownLatch(name)),
     async verify(name) {
       const object = setting(holdfast, name, holders)
@@ -88,7 +88,8 @@ export async function createLocks({ redis, send, url, label, setting, ttlMs }) {
         )
       }
       await lease.release()
-      if (setting === settings.using) await runUsing(name, () => verifyKey(send, name, label, object))
+      if (setting === settings.using)
+        await runUsing(name, async () => verify(await object.isLocked(), `using should hold ${name}`))
       await verifyHolders(() => object.tryAcquire(), { attempts: holders + 1, holders })
     },
     close: () => holdfast.close({ drain: 0 }),

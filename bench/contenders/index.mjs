@@ -25,6 +25,12 @@ export const LOCK = {
 }
 
 /**
+ * The call that the README teaches. The other contenders acquire and release in two calls.
+ * @type {Contender}
+ */
+export const LOCK_USING = { ...LOCK, name: 'Holdfast lock.using', setting: 'using' }
+
+/**
  * `connect` prefers ioredis, so node-redis has to be passed in.
  * @type {Contender}
  */

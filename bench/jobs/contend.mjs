@@ -1,7 +1,7 @@
 // A worker job in which callers contend for the same locks. Each caller records the times of its requests,
 // acquisitions and releases.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { commandsSent, openContender } from '../contenders/open.mjs'
+import { commandsSent, disableAsyncStorages, openContender } from '../contenders/open.mjs'
 
 /** Pauses vary by this fraction, so that a polling waiter does not synchronise with the releases. */
 const PAUSE_JITTER_FRACTION = 0.3
@@ -19,16 +19,23 @@ function now() {
   return Number(process.hrtime.bigint()) / 1e6
 }
 
+/** Runs `work` under the lock, as a callback if that is the contender's setting. */
+async function withLock(name, work) {
+  if (contender.pair !== undefined) return await contender.pair(name, work)
+  const release = await contender.acquire(name)
+  await work()
+  return await release()
+}
+
 export async function open({ contender: label, url, listens = false }) {
+  // Before Node.js 24, the previous contender's storage would slow down the promises of this one.
+  disableAsyncStorages()
   contender = await openContender(label, url)
   // Warm up on a fresh lock name. The previously measured library may have left a Redis key of a different
   // type under the old name.
   const name = `bench:warm-up:${process.pid}:${++openCount}`
   // Trigger lazy initialisation before the measurement: scripts and JIT compilation.
-  for (let i = 0; i < 20; i++) {
-    const release = await contender.acquire(name)
-    await release()
-  }
+  for (let i = 0; i < 20; i++) await withLock(name, () => undefined)
   stopListening = listens ? await contender.listen?.(`${name}:listen`) : undefined
 }
 
@@ -76,16 +83,16 @@ export async function run({ names, callers, beginAt, endAt, holdMs, pauseMs, dra
     while (now() < endAt) {
       const requestedAt = now()
       requestTimeByCaller.set(index, requestedAt)
-      const release = await contender.acquire(name)
-      const acquiredAt = now()
-      holderCount += 1
-      requestTimeByCaller.delete(index)
-      if (holdMs > 0) await sleep(holdMs)
-      grants.caller.push(index)
-      grants.requestedAt.push(requestedAt)
-      grants.acquiredAt.push(acquiredAt)
-      grants.releasedAt.push(now())
-      await release()
+      await withLock(name, async () => {
+        const acquiredAt = now()
+        holderCount += 1
+        requestTimeByCaller.delete(index)
+        if (holdMs > 0) await sleep(holdMs)
+        grants.caller.push(index)
+        grants.requestedAt.push(requestedAt)
+        grants.acquiredAt.push(acquiredAt)
+        grants.releasedAt.push(now())
+      })
       holderCount -= 1
       if (pauseMs > 0) await sleep(pauseMs * (1 + PAUSE_JITTER_FRACTION * (2 * Math.random() - 1)))
     }
