@@ -169,6 +169,8 @@ of the same calls on a new server and new processes, so it includes most of the 
   of the transfers that do not need it. It also sorts first, which is the best case for sorted locks.
 - **The semaphore** has 20 permits and is 2 ms away. Holds last about 100 ms, or 250 ms at 56 calls a second, so the calls need
   about 70 % of the permits. Utilisation is the share that they really held. The BLPOP queue has no leases.
+- **A busy row** is that semaphore with four processes, or a read/write lock with eight. The lock is 1 ms away, its holds
+  last about 20 ms, and one call in 100 writes.
 - **A burst** comes from one process, which already holds five leases. SQLite runs on Node 24.
 
 A wait runs from the planned arrival until the grant or the failure. A call is unfinished if it has not ended a minute after
@@ -201,6 +203,17 @@ npm run bench -- traffic --workload '4 processes' --set stores=MySQL --set rate=
     }),
     workload('semaphore, 12 processes, 56 calls/s', { ...SEMAPHORE, processes: 12, rate: 56, holdMs: 250 }),
     workload('semaphore, 12 processes, 140 calls/s', { ...SEMAPHORE, processes: 12 }),
+    workload('busy row: semaphore, 140 calls/s', { ...SEMAPHORE, stores: 'MySQL,MariaDB', processes: 4 }),
+    workload('busy row: read lock, 200 calls/s', {
+      stores: 'Redis,PostgreSQL,MySQL',
+      objects: 'readLock',
+      processes: 8,
+      names: 1,
+      delayMs: 1,
+      rate: 200,
+      holdMs: 20,
+      writeEvery: 100,
+    }),
     workload('burst of 50,000 free locks', { burst: 50_000 }),
     workload('burst of 30,000 free locks', { stores: 'PostgreSQL,SQLite', burst: 30_000 }),
     workload('burst of 5,000 free locks', { stores: 'MySQL,ZooKeeper', burst: 5_000 }),

@@ -2,15 +2,15 @@
 
 /**
  * Each setting acquires what one call needs, and resolves with its leases.
- * @type {Record<string, (holdfast: import('holdfast').Holdfast, call: { names: string[], waitTime: number, permits: number }) => Promise<object[]>>}
+ * @type {Record<string, (holdfast: import('holdfast').Holdfast, call: { names: string[], waitTime: number, permits: number, isWrite?: boolean }) => Promise<object[]>>}
  */
 export const settings = {
   lock: async (holdfast, { names, waitTime }) => [await holdfast.lock(names[0]).acquire({ waitTime })],
   fairLock: async (holdfast, { names, waitTime }) => [
     await holdfast.fairLock(names[0]).acquire({ waitTime }),
   ],
-  readLock: async (holdfast, { names, waitTime }) => [
-    await holdfast.readWriteLock(names[0]).read.acquire({ waitTime }),
+  readLock: async (holdfast, { names, waitTime, isWrite }) => [
+    await holdfast.readWriteLock(names[0])[isWrite ? 'write' : 'read'].acquire({ waitTime }),
   ],
   permitSemaphore: async (holdfast, { names, waitTime, permits }) => [
     await holdfast.permitSemaphore(names[0], { permits }).acquire({ waitTime }),
@@ -44,8 +44,13 @@ export async function createLocks({ url, label, setting }) {
   const { connect } = await import(label.build ?? '../holdfast.mjs')
   const holdfast = await connect(url)
   return {
-    async acquire(name, waitTime = Infinity, secondName = `${name}:second`) {
-      const leases = await setting(holdfast, { names: [name, secondName], waitTime, permits: label.holders })
+    async acquire(name, waitTime = Infinity, { secondName = `${name}:second`, isWrite } = {}) {
+      const leases = await setting(holdfast, {
+        names: [name, secondName],
+        waitTime,
+        permits: label.holders,
+        isWrite,
+      })
       return () => Promise.all(leases.map(release))
     },
     close: () => holdfast.close({ drain: 0 }),

@@ -48,7 +48,7 @@ export async function holdMostPopular(count) {
 async function makeCall(call, now) {
   try {
     const [name, secondName] = call.names.map(nameOf)
-    const release = await contender.acquire(name, call.waitMs, secondName)
+    const release = await contender.acquire(name, call.waitMs, { secondName, isWrite: call.isWrite })
     call.grantedAt = now()
     if (call.holdMs > 0) await sleep(call.holdMs)
     call.releasedAt = now()

@@ -29,6 +29,8 @@ export const DEFAULT_TRAFFIC = {
   /** The exponent of Zipf's distribution of the names. With 0, they are equally popular. */
   skew: 0,
   permits: 20,
+  /** One call in this many takes the write lock instead of `readLock`. With 0, none does. */
+  writeEvery: 0,
   /** How many holds of the most popular name another process keeps throughout. */
   stuck: 0,
   /** A call is unfinished if it has not ended this long after its process's last arrival. */
@@ -46,6 +48,7 @@ export interface Call {
   readonly names: readonly number[]
   readonly holdMs: number
   readonly waitMs: number
+  readonly isWrite?: boolean
 }
 
 export interface Outcome extends Call {
@@ -105,24 +108,28 @@ export function planCalls(traffic: Traffic, namesPerCall: number): readonly Call
   const calls = Array.from({ length: traffic.burst }, () => drawCall(0, traffic.burstWaitMs))
   for (let at = drawGapMs(0); at < traffic.seconds * 1_000; at += drawGapMs(at))
     calls.push(drawCall(at, traffic.waitMs))
-  return calls
+  return calls.map((call, i) => ((i + 1) % traffic.writeEvery === 0 ? { ...call, isWrite: true } : call))
 }
 
-/** Throws if a name had more than `limit` holders at once, including the stuck ones. */
+/** Throws if a name had more than `limit` holders at once, including the stuck ones, or a writer was not alone. */
 export function verifyLimit(outcomes: readonly Outcome[], { stuck }: Traffic, limit: number): void {
-  const changes = outcomes.flatMap(({ names, grantedAt, releasedAt }) =>
+  const changes = outcomes.flatMap(({ names, grantedAt, releasedAt, isWrite = false }) =>
     grantedAt === undefined || releasedAt === undefined
       ? []
       : [
-          { names, at: grantedAt, by: 1 },
-          { names, at: releasedAt, by: -1 },
+          { names, at: grantedAt, by: 1, isWrite },
+          { names, at: releasedAt, by: -1, isWrite },
         ],
   )
   const holdersByName = new Map([[0, stuck]])
-  for (const { names, by } of changes.sort((a, b) => a.at - b.at))
+  const writtenNames = new Set<number>()
+  for (const { names, by, isWrite } of changes.sort((a, b) => a.at - b.at))
     for (const name of names) {
       const holders = (holdersByName.get(name) ?? 0) + by
       verify(holders <= limit, `expected at most ${limit} simultaneous holders, but found ${holders}`)
+      if (isWrite) writtenNames.add(name)
+      verify(holders <= 1 || !writtenNames.has(name), 'a writer should be the only holder')
+      if (holders === 0) writtenNames.delete(name)
       holdersByName.set(name, holders)
     }
 }

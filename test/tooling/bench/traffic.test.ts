@@ -46,6 +46,18 @@ test('a run fails if a name had too many holders', () => {
   expect(() => verifyLimit([first], { ...DEFAULT_TRAFFIC, stuck: 1 }, 1)).toThrow('found 2')
 })
 
+test('a plan has its share of writers, and a run fails if one was not alone', () => {
+  const calls = planCalls({ ...DEFAULT_TRAFFIC, burst: 6, writeEvery: 3 }, 1)
+  expect(calls.filter(({ isWrite }) => isWrite)).toHaveLength(2)
+  const writer = { ...CALL, isWrite: true, grantedAt: 2, releasedAt: 4 }
+  const verifyWithReaders = (grantedAt: number) => {
+    const reader = { ...CALL, grantedAt, releasedAt: 9 }
+    verifyLimit([writer, reader, reader], DEFAULT_TRAFFIC, Infinity)
+  }
+  verifyWithReaders(5)
+  for (const grantedAt of [1, 3]) expect(() => verifyWithReaders(grantedAt)).toThrow('the only holder')
+})
+
 test('--set replaces settings, and refuses unknown names and invalid numbers', () => {
   expect(applySettings(DEFAULT_TRAFFIC, ['rate=5', 'stores=MySQL'])).toMatchObject({
     rate: 5,
