@@ -5,12 +5,12 @@ import { abandonedError } from '../../../engine/engine.js'
 import type { SqlConnection } from './driver.js'
 
 /**
- * A request for a pooled connection. `urgent` requests are served first. The request is cancelled if the
+ * A request for a pooled connection. Those with priority are served first. The request is cancelled if the
  * caller gives up on the operation that `delivery` tracks.
  */
 export interface ConnectionRequest {
   readonly delivery?: Delivery | undefined
-  readonly urgent?: boolean | undefined
+  readonly hasPriority?: boolean | undefined
 }
 
 /** The callbacks that settle a request for a connection. */
@@ -26,10 +26,10 @@ export interface QueueOptions {
   readonly timeoutError: () => Error
 }
 
-/** The requests that wait for a connection, urgent ones first. A request leaves when it times out or is abandoned. */
+/** The requests that wait for a connection, those with priority first. A request leaves when it times out or is abandoned. */
 export class ConnectionQueue {
   readonly #options: QueueOptions
-  readonly #urgentWaiters = new Set<ConnectionWaiter>()
+  readonly #priorityWaiters = new Set<ConnectionWaiter>()
   readonly #normalWaiters = new Set<ConnectionWaiter>()
 
   constructor(options: QueueOptions) {
@@ -37,18 +37,18 @@ export class ConnectionQueue {
   }
 
   get size(): number {
-    return this.#urgentWaiters.size + this.#normalWaiters.size
+    return this.#priorityWaiters.size + this.#normalWaiters.size
   }
 
   /** The first waiter. Calling its `take` or `reject` removes it from the queue. */
   get next(): ConnectionWaiter | undefined {
     if (this.size === 0) return undefined
-    const [next] = this.#urgentWaiters.size > 0 ? this.#urgentWaiters : this.#normalWaiters
+    const [next] = this.#priorityWaiters.size > 0 ? this.#priorityWaiters : this.#normalWaiters
     return next
   }
 
-  add({ delivery, urgent }: ConnectionRequest, { take, reject }: ConnectionWaiter): void {
-    const queue = urgent ? this.#urgentWaiters : this.#normalWaiters
+  add({ delivery, hasPriority }: ConnectionRequest, { take, reject }: ConnectionWaiter): void {
+    const queue = hasPriority ? this.#priorityWaiters : this.#normalWaiters
     const leaveQueue = (): void => {
       queue.delete(waiter)
       timer.cancel()
@@ -72,6 +72,6 @@ export class ConnectionQueue {
   }
 
   rejectAll(error: Error): void {
-    for (const waiter of [...this.#urgentWaiters, ...this.#normalWaiters]) waiter.reject(error)
+    for (const waiter of [...this.#priorityWaiters, ...this.#normalWaiters]) waiter.reject(error)
   }
 }

@@ -13,7 +13,7 @@ export interface StatementRequest extends SqlStatement {
    */
   readonly delivery?: Delivery | undefined
   /** Set for renewals, which have priority when waiting for a connection. */
-  readonly urgent?: boolean | undefined
+  readonly hasPriority?: boolean | undefined
   /** Called right before the statement is sent. */
   readonly onSend?: (() => void) | undefined
 }
@@ -77,7 +77,7 @@ export class Connections {
   /** Runs `work` in one transaction and commits it. If `work` or any statement fails, rolls back and rethrows. */
   transaction<T>(
     work: (run: RunInTransaction) => Promise<T>,
-    { onSend, ...request }: Pick<StatementRequest, 'delivery' | 'urgent' | 'onSend'>,
+    { onSend, ...request }: Pick<StatementRequest, 'delivery' | 'hasPriority' | 'onSend'>,
   ): Promise<T> {
     return this.#pool.use(request, async (connection) => {
       const failures: unknown[] = []

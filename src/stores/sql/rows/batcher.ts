@@ -24,7 +24,7 @@ interface Batch {
   readonly statement: BatchedStatement<unknown, unknown>
   readonly jobs: Job[]
   bytes: number
-  urgent: boolean
+  hasPriority: boolean
 }
 
 const MAX_BATCH_ITEMS = 100
@@ -71,11 +71,11 @@ export class Batcher {
     tracker: StatementTracker,
   ): Promise<Result | undefined> {
     const batch = this.#getOrCreateBatch(statement, statement.sizeOf(item))
-    batch.urgent ||= tracker.urgent
+    batch.hasPriority ||= tracker.hasPriority
     const result = new Promise<Result | undefined>((resolve, reject) => {
       batch.jobs.push({ item, tracker, resolve: resolve as Job['resolve'], reject })
     })
-    if (batch.jobs.length === EARLY_DISPATCH_ITEMS && this.#freeConnectionCount > 1 && !batch.urgent)
+    if (batch.jobs.length === EARLY_DISPATCH_ITEMS && this.#freeConnectionCount > 1 && !batch.hasPriority)
       this.#dispatch()
     else this.#scheduleDispatch()
     return result
@@ -88,7 +88,7 @@ export class Batcher {
       batch.jobs.length === MAX_BATCH_ITEMS ||
       batch.bytes + bytes > MAX_BATCH_BYTES
     ) {
-      batch = { statement, jobs: [], bytes: 0, urgent: false }
+      batch = { statement, jobs: [], bytes: 0, hasPriority: false }
       this.#openBatches.set(statement, batch)
       this.#waitingBatches.push(batch)
     }
@@ -108,9 +108,9 @@ export class Batcher {
 
   #dispatch(): void {
     while (this.#freeConnectionCount > 0) {
-      const urgentIndex = this.#waitingBatches.findIndex((batch) => batch.urgent)
+      const priorityIndex = this.#waitingBatches.findIndex((batch) => batch.hasPriority)
       const batch =
-        urgentIndex > 0 ? this.#waitingBatches.splice(urgentIndex, 1)[0] : this.#waitingBatches.shift()
+        priorityIndex > 0 ? this.#waitingBatches.splice(priorityIndex, 1)[0] : this.#waitingBatches.shift()
       if (batch === undefined) return
       if (this.#openBatches.get(batch.statement) === batch) this.#openBatches.set(batch.statement, undefined)
       void this.#send(batch)
@@ -130,7 +130,7 @@ export class Batcher {
     const startedAtMs = this.#clock.now()
     try {
       const items = jobs.map(({ item }) => item)
-      const result = await batch.statement.send(items, { urgent: batch.urgent, onSend })
+      const result = await batch.statement.send(items, { hasPriority: batch.hasPriority, onSend })
       for (const { resolve } of jobs) resolve(result)
     } catch (error) {
       this.#handleBatchFailure({ ...batch, jobs }, error, this.#clock.now() - startedAtMs >= SLOW_FAILURE_MS)

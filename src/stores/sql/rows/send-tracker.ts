@@ -10,7 +10,7 @@ export class SendTracker {
   /** Whether this is a retry of an operation whose earlier attempt may have taken effect. */
   readonly isRepeat: boolean
   /** Whether the operation is a renewal, which has priority when waiting for a connection. */
-  readonly urgent: boolean
+  readonly hasPriority: boolean
   /** Whether the operation renews several leases at once. */
   readonly isBatch: boolean
   readonly startedAtMs: number
@@ -24,7 +24,7 @@ export class SendTracker {
     this.#delivery = delivery
     this.#clock = clock
     this.isRepeat = delivery.sends > 0
-    this.urgent = holdCount > 0
+    this.hasPriority = holdCount > 0
     this.isBatch = holdCount > 1
     this.startedAtMs = clock.now()
   }
@@ -89,8 +89,8 @@ export class StatementTracker {
     this.#role = role
   }
 
-  get urgent(): boolean {
-    return this.#trackers.some(({ urgent }) => urgent)
+  get hasPriority(): boolean {
+    return this.#trackers.some(({ hasPriority }) => hasPriority)
   }
 
   /**

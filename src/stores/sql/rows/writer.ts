@@ -202,7 +202,7 @@ export class RowWriter {
     try {
       const onSend = (): void => throwIfAbandoned(groupTracker)
       return await table
-        .transaction(work, { urgent: groupTracker.urgent, onSend })
+        .transaction(work, { hasPriority: groupTracker.hasPriority, onSend })
         .catch((error: unknown) => statements.rethrow(error, rows))
     } catch (error) {
       if (error instanceof EngineError && error.outcome === 'unknown') throw error

@@ -179,12 +179,12 @@ describe('SQL connections', () => {
     expect(onSend).toHaveBeenCalledOnce()
   })
 
-  it('run urgent statements first, and the others in order', async () => {
+  it('run priority statements first, and the others in order', async () => {
     connections = new Connections(driver, { maxConnections: 1, timeoutMs: TIMEOUT_MS, clock })
     send('later')
     await clock.advance(0)
     for (const text of ['a', 'b']) send(text)
-    for (const text of ['renew 1', 'renew 2']) void connections.run({ text, values: [], urgent: true })
+    for (const text of ['renew 1', 'renew 2']) void connections.run({ text, values: [], hasPriority: true })
     driver.created[0]?.statements[0]?.answer()
     await clock.advance(0)
     expect(driver.sentSql).toEqual(['later', 'renew 1', 'renew 2', 'a', 'b'])
