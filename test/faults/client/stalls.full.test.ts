@@ -1,5 +1,5 @@
 /** Node runs timers before it reads sockets, so a stall of the event loop must not be blamed on the server. */
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { connect, RedisGuard, type Holdfast } from '../../../src/index.js'
 import { currentSimulation } from '../../sim/core/simulation.js'
 import { simulateEachTest } from '../../sim/each-test.js'
@@ -57,6 +57,17 @@ describe('a stall that outlasts the timeout', () => {
     currentSimulation().block(11_000)
     await using holdfast = await connecting
     expect(await holdfast.lock(NAME).isLocked()).toBe(false)
+  })
+
+  test('does not make connect() warn of a slow server', async () => {
+    using emitWarning = vi.spyOn(process, 'emitWarning').mockReturnValue()
+    await using fixture = await openFixture()
+    using proxy = await startProxy({ port: fixture.port })
+    proxy.delayReplies(200)
+    const connecting = connect(`redis://127.0.0.1:${proxy.port}`)
+    currentSimulation().block(4_000)
+    await (await connecting).close()
+    expect(emitWarning).not.toHaveBeenCalled()
   })
 
   test('does not fail an attempt of a red lock', async () => {
