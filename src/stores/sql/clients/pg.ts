@@ -26,6 +26,7 @@ interface Client {
   unref(): void
   /** Connects to the server and asks it to cancel `query`, which is running on the other `client`. */
   cancel(client: object, query: object): void
+  readonly password?: unknown
   readonly processID: number
   readonly secretKey: number
   readonly connection: {
@@ -122,9 +123,16 @@ function cancel({ processID, secretKey }: Client, cancelClient: Client): Promise
   })
 }
 
-/** Without a password, pg gives up before the server can refuse the login. Reports that as the server would. */
-function rethrowLoginError(error: unknown): never {
+/**
+ * Without a password, pg gives up before the server can refuse the login. Reports that as the server would, unless the
+ * password comes from a function, which may have one for the next attempt.
+ */
+function rethrowLoginError(error: unknown, password: unknown): never {
   if (!String(error).includes('client password must be a')) throw error
+  if (typeof password === 'function')
+    throw new Error('the server requires a password, but the password function returned none', {
+      cause: error,
+    })
   const message =
     'the server requires a password, but it is missing or not a string (set it in the address, the pool or PGPASSWORD)'
   throw Object.assign(new Error(message, { cause: error }), { severity: 'FATAL', code: '28P01' })
@@ -155,9 +163,12 @@ class PgConnection extends BaseConnection {
   }
 
   open(options: ConnectOptions): Promise<this> {
-    const sessionConfigured = this.#client
-      .connect()
-      .then(() => this.#session.configure(options.timeoutMs), rethrowLoginError)
+    // pg replaces a function with its result during the login.
+    const { password } = this.#client
+    const sessionConfigured = this.#client.connect().then(
+      () => this.#session.configure(options.timeoutMs),
+      (error: unknown) => rethrowLoginError(error, password),
+    )
     return this.awaitHandshake(sessionConfigured, options)
   }
 

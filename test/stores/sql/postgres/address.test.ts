@@ -208,6 +208,20 @@ it('names a missing password without retrying', async () => {
   })
 })
 
+it("outlasts a pool's password function that has no password yet", async () => {
+  const { hostname: host, port, username: user, password, pathname } = new URL(plain.url)
+  const fetchPassword = vi.fn().mockReturnValueOnce(undefined).mockReturnValue(decodeURIComponent(password))
+  const pool = new pg.Pool({
+    host,
+    port: Number(port),
+    user,
+    database: pathname.slice(1),
+    password: fetchPassword,
+  })
+  await using holdfast = new Holdfast(pool)
+  expect(await holdfast.lock('late-password').using(() => 'ran')).toBe('ran')
+})
+
 it.for(['DER', 'UTF-16'])(
   'names a certificate file in %s, but only if the connection fails',
   async (format) => {
