@@ -114,7 +114,13 @@ function checkReplicas(
   { count, synchronous }: ReplicaCounts,
   finding: FindingFactory,
 ): readonly Finding[] {
-  const activeSemiSync = SEMI_SYNC_VARIABLES.find(({ prefix }) => settings.get(`${prefix}_status`) === 'ON')
+  // MariaDB reports the status ON even if commits wait for nobody.
+  const activeSemiSync = SEMI_SYNC_VARIABLES.find(
+    ({ prefix, waitSuffix }) =>
+      settings.get(`${prefix}_status`) === 'ON' &&
+      settings.get('log_bin') !== 'OFF' &&
+      (synchronous !== 0 || settings.get(`${prefix}_${waitSuffix}`) !== 'OFF'),
+  )
   if (activeSemiSync !== undefined)
     return [
       ...(synchronous === 0 ? [noSemiSyncReplicaFinding(finding)] : []),

@@ -1,3 +1,5 @@
+import { expect, test } from 'vitest'
+import { connect } from '../../../../src/index.js'
 import { doctorOn } from '../doctor.suite.js'
 import { PASSWORD, USER } from '../../../support/databases/access.js'
 import { startMariadb } from '../../../support/databases/mysql.js'
@@ -11,3 +13,20 @@ doctorOn({
     'START SLAVE',
   ],
 })
+
+test.for([
+  ['without a binary log', { rpl_semi_sync_master_wait_no_slave: 'ON' }],
+  ['that waits only for connected replicas', { log_bin: 'log', rpl_semi_sync_master_wait_no_slave: 'OFF' }],
+] as const)(
+  'the doctor accepts a lone semi-synchronous server %s, which grants locks',
+  async ([, settings]) => {
+    await using server = await startMariadb({
+      fast: true,
+      settings: { rpl_semi_sync_master_enabled: 'ON', rpl_semi_sync_master_timeout: 3_600_000, ...settings },
+    })
+    await using holdfast = await connect(server.url)
+    await holdfast.lock('job').using(() => undefined)
+    const { findings } = await holdfast.doctor()
+    expect(findings.filter(({ severity }) => severity === 'error')).toEqual([])
+  },
+)

@@ -238,3 +238,12 @@ test('too few replicas are an error even if their state is hidden', () => {
     { code: 'not-told' },
   ])
 })
+
+test.for([
+  { settings: { synchronous_standby_names: '' } },
+  { ...mysql, settings: { rpl_semi_sync_source_status: 'OFF' } },
+])('for data that fails over with the lock, the doctor recommends confirm and not fencing: %j', (facts) => {
+  const [finding] = findingsFor(facts)
+  expect(finding?.remedy).toContain('protect data in this database with lease.confirm()')
+  expect(finding?.remedy).toContain('Fencing protects only data that does not fail over with the lock')
+})
