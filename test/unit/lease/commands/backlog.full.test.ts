@@ -152,6 +152,15 @@ describe('beside a burst', () => {
     expect(successes(calls)).toBe(300)
   })
 
+  it('newer calls take at most a quarter of the turns from a burst', async () => {
+    const { burst, clock, engine } = slowServer(500)
+    burst(WINDOW + 90)
+    burst(100)
+    await clock.advance(3_000)
+    const names = engine.requests.filter(({ op }) => op === 'lock.acquire').map(nameOf)
+    expect(names.slice(WINDOW, WINDOW + 120)).toContain(`item:${WINDOW + 89}`)
+  })
+
   it('a short call does not pass an earlier call for its own lock', async () => {
     const { burst, clock, fairLock } = slowServer(500)
     burst(300)
