@@ -95,6 +95,8 @@ test.each([0, 2_000])(
 test.each<[string, () => Operation]>([
   ['a short lease', () => read('short', 1_000)],
   ['a short renewal', () => ({ op: 'read.renew', holds: [{ name, owner: 'first' }], ttlMs: 1_000 })],
+  ['an inspection', () => ({ op: 'read.inspect', name })],
+  ['updateLeaseTime()', () => ({ op: 'permits.update', name, id: 'p', leaseMs: 60_000, request: 'r' })],
   ['a release with a minHold', () => release(60_000)],
   [
     'a writer in the waitlist',
