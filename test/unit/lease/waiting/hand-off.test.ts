@@ -365,13 +365,26 @@ describe('while local callers hand a lock to each other, other processes', () =>
       const fixture = runtimeFixture()
       const served = { count: 0 }
       startLoopingCallers(fixture, 5, served, options)
-      await fixture.clock.advance(20)
+      // Arrive during the first series. Each timer that fired here would give the callers more event-loop turns.
+      await fixture.clock.advance(0)
       const otherProcess = trackPromise(lockInOtherProcess(fixture).acquire())
       const before = served.count
       while (!otherProcess.settled) await fixture.clock.advance(1)
       expect(served.count - before).toBeLessThanOrEqual(12)
     },
   )
+
+  it('wait for a longer series, of up to 64 hand-offs, if nobody was waiting after the last one', async () => {
+    const fixture = runtimeFixture()
+    const served = { count: 0 }
+    startLoopingCallers(fixture, 5, served, {})
+    while (served.count < 10) await fixture.clock.advance(0)
+    const otherProcess = trackPromise(lockInOtherProcess(fixture).acquire())
+    const before = served.count
+    while (!otherProcess.settled) await fixture.clock.advance(0)
+    expect(served.count - before).toBeGreaterThan(12)
+    expect(served.count - before).toBeLessThanOrEqual(64)
+  })
 
   it('acquire the lock in round-robin order', async () => {
     const fixture = runtimeFixture()
