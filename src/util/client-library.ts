@@ -10,7 +10,7 @@ import { isError } from './errors.js'
  */
 export const TESTED_VERSIONS: Readonly<Record<string, readonly [from: string, below: string]>> = {
   '@opentelemetry/api': ['1.9', '2'],
-  '@redis/client': ['5', '7'],
+  '@redis/client': ['1.5', '7'],
   '@valkey/valkey-glide': ['2', '3'],
   'better-sqlite3': ['12', '14'],
   ioredis: ['5.4', '7'],

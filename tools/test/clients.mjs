@@ -142,8 +142,8 @@ function argsToLeaveOut(gaps, age) {
 
 async function testRedis(age) {
   const names = ['ioredis', 'redis', '@valkey/valkey-glide', 'iovalkey', '@redis/client']
-  // redis 5 contains @redis/client 5.
-  const folders = installClients(names, age, (name) => name !== 'redis4' && name !== '@redis/client5')
+  // redis 4 and 5 contain @redis/client 1 and 5.
+  const folders = installClients(names, age, (name) => !/^(redis4|@redis\/client[15])$/.test(name))
   await runWithClients(folders, [
     '--project',
     'holdfast',
