@@ -2,7 +2,10 @@
 import { generateKeyPairSync } from 'node:crypto'
 import { once } from 'node:events'
 import { connect as connectSocket, createServer, type AddressInfo } from 'node:net'
+import { inspect } from 'node:util'
+import { Redis } from 'ioredis5'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { createHoldfast } from '../../../../src/index.js'
 import { startForSuite } from '../../../contract/servers.js'
 import '../../../support/glide.js'
 import { startRedis } from '../../../support/server.js'
@@ -39,6 +42,21 @@ describe.each(['ioredis', 'redis', GLIDE])('a server that answers HELLO with NOA
     })
     await expect(connecting).rejects.toThrow(/WRONGPASS/)
   })
+})
+
+test("the error of a user's own ioredis 5 client does not contain its refused password", async () => {
+  const client = new Redis({ host: '127.0.0.1', port: server().port, password: 'mistyped' })
+  client.on('error', () => undefined)
+  onTestFinished(() => client.disconnect())
+  const holdfast = createHoldfast(client)
+  const error = await holdfast
+    .lock('x')
+    .tryAcquire()
+    .catch((reason: unknown) => reason)
+  client.disconnect()
+  await holdfast.close({ drain: 0 })
+  expect(String(error)).toContain('WRONGPASS')
+  expect(inspect(error, { depth: Infinity })).not.toContain('mistyped')
 })
 
 test('a + in ?password= is a space, and a refusal says so', async () => {
