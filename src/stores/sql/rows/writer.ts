@@ -48,9 +48,12 @@ const BLOCK_ON_ROW_LOCK_AFTER_MS = 50
  * The row of a read lock or semaphore is busy if a transaction with this many requests finds that another process has
  * just written it. With a smaller backlog, optimistic writes are as fast, and a stalled process blocks nobody.
  */
-const BUSY_GROUP_SIZE = 8
-/** How long a busy row is locked without trying an optimistic write first. */
-const BUSY_MS = 250
+const BUSY_GROUP_SIZE = 4
+/**
+ * How long a busy row is locked without trying an optimistic write first. Locking shrinks the backlog, so this must span
+ * many writes. Otherwise processes return to optimistic writes, which fail while the others lock the row.
+ */
+const BUSY_MS = 1_000
 
 /**
  * Writes changed rows to the database with one compare-and-set. Under contention, it locks them in a transaction

@@ -65,14 +65,15 @@ async function statementsOf(operation: Operation): Promise<readonly string[]> {
 }
 
 test('a transaction serves the backlog, and the row is then locked at once for a while', async () => {
-  expect(await whileWaiting(() => [...readers(6), release(0)].map(send))).toEqual(['UPDATE', 'COMMIT'])
+  expect(await whileWaiting(() => [...readers(2), release(0)].map(send))).toEqual(['UPDATE', 'COMMIT'])
+  await sleep(750)
   expect(await statementsOf(read('c'))).toEqual(['SELECT', 'BEGIN', 'SELECT', 'UPDATE', 'COMMIT'])
   await sleep(250)
   expect(await statementsOf(read('d'))).toEqual(['SELECT', 'UPDATE'])
 })
 
 test('after a small backlog, the next write is optimistic', async () => {
-  await whileWaiting(() => readers(6).map(send))
+  await whileWaiting(() => readers(2).map(send))
   expect(await statementsOf(read('c'))).toEqual(['SELECT', 'UPDATE'])
 })
 
