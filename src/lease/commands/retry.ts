@@ -56,6 +56,10 @@ export async function retry<T>(timer: RetryTimer, options: RetryOptions<T>): Pro
     attemptAtMs = nowMs + delayMs
     if (!shouldRetry(error, attemptAtMs) || attemptAtMs >= deadlineMs) throw error
     await timer.pause(delayMs, keepAlive)
+    // After a stall during the pause, the next attempt would otherwise have no time left.
+    const stallMs = stalledMs(timer.clock.now() - attemptAtMs, 0)
+    deadlineMs += stallMs
+    attemptAtMs += stallMs
   }
   if ('initialError' in options) await backOff(options.initialError)
   for (;;) {

@@ -1,6 +1,7 @@
 /** A blocked event loop makes the pending command time out, although the store is healthy. */
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { recordSend } from '../../../../src/engine/delivery.js'
+import { EngineError } from '../../../../src/engine/engine.js'
 import { createHoldfast, ManualClock, type Holdfast } from '../../../../src/index.js'
 import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
 import { pause } from '../../../../src/util/clock.js'
@@ -11,12 +12,13 @@ const STALL_MS = 11_000
 /** Each request takes two round trips, as on a database, so a stall leaves it unfinished. */
 function distantStore() {
   const clock = new ManualClock()
-  const network = { isUp: true, stallsAt: (_op: string) => false }
+  const network = { isUp: true, refuses: false, stallsAt: (_op: string) => false }
   const execute = Reflect.get(MemoryEngine.prototype, 'execute')
   vi.spyOn(MemoryEngine.prototype, 'execute').mockImplementation(async function (
     this: MemoryEngine,
     ...args
   ) {
+    if (network.refuses) throw new EngineError('Refused', { kind: 'unavailable', outcome: 'not-applied' })
     recordSend(args[1], clock.now())
     await pause(clock, 10, false)
     if (network.stallsAt(args[0].op)) clock.block(STALL_MS)
@@ -64,6 +66,18 @@ describe('after a stall of the process', () => {
     await runFor(5)
     expect([call.settled, call.error]).toEqual([true, undefined])
     expect(attempts).toBeGreaterThan(0)
+  })
+
+  it('calls that were backing off try again', async () => {
+    const { clock, network, holdfast, runFor } = distantStore()
+    network.refuses = true
+    const query = trackPromise(holdfast.lock('x').isLocked())
+    const change = trackPromise(holdfast.countDownLatch('y').trySetCount(1))
+    await runFor(1)
+    network.refuses = false
+    clock.block(STALL_MS)
+    await runFor(2)
+    expect([query.value, change.value]).toEqual([false, true])
   })
 
   it('a call outlasts a second stall', async () => {
