@@ -59,7 +59,10 @@ const PACKAGE_MISSING =
  * @throws TypeError for a PoolCluster, or if the `stream` setting is an object rather than a function
  */
 export function mysql2DriverOf(client: UnknownObject): SqlDriver | undefined {
-  if (hasMethods(client, ['getConnection', 'of', 'add']) || isObject(client['_cluster']))
+  if (
+    hasMethods(client, ['getConnection', 'of', 'add']) ||
+    isObject(client['_cluster'] ?? client['poolNamespace'])
+  )
     throw new TypeError(UNSUPPORTED_CLUSTER)
   if (!hasMethods(client, ['query', 'execute', 'end', 'escapeId'])) return undefined
   const { pool, connection } = client
