@@ -1,4 +1,4 @@
-/** Measures many processes, with one caller each, that compete for one lock over a network. */
+/** Measures many processes that compete for one lock over a network. */
 import { BLPOP_QUEUE, LOCK, onDatabase, REDIS_SEMAPHORE, type Contender } from '../contenders/index.mjs'
 import { interleave, type BenchContext, type Case } from '../support/case.js'
 import { FLEET_STORES, measureRoundTrip, type FleetServer, type FleetStore } from '../support/fleet-stores.js'
@@ -32,6 +32,9 @@ const CONTENDERS: readonly Contender[] = [
 
 interface Load {
   readonly processes: number
+  /** The callers in each process. Defaults to 1. */
+  readonly callers?: number
+  readonly relayDelayMs?: number
   readonly holdMs: number
   /** Whether each process blocks its event loop for a quarter of the time. */
   readonly isBusy?: boolean
@@ -48,6 +51,9 @@ const LOADS: readonly Load[] = [
   // Serving everybody once takes three seconds, so short rounds would cut off the long waits.
   { processes: 50, holdMs: 50, slices: 20, roundDivisor: 5 },
 ]
+
+/** Here hand-offs within a process alternate with turns in the waitlist. */
+const TWO_CALLERS: Load = { processes: 8, callers: 2, relayDelayMs: 1, holdMs: 5, slices: 4, roundDivisor: 3 }
 
 /** The JIT warm-up. It bypasses the relay, and leaves out large fleets, whose long holds hide slow code. */
 const WARM_UP = { processes: 16, holdMs: 0, slices: 3 }
@@ -72,7 +78,7 @@ let lockCount = 0
 /** Runs one round. Rejects if holds overlapped, a connection was refused or a caller was never served. */
 async function runRound(
   { bench, workers, server, url }: Fleet,
-  { processes, holdMs, isBusy, slices }: Omit<Load, 'roundDivisor'>,
+  { processes, callers = 1, holdMs, isBusy, slices }: Omit<Load, 'roundDivisor'>,
   contender: Contender,
 ): Promise<RoundResult> {
   const sliceMs = bench.sliceMs * slices
@@ -81,7 +87,7 @@ async function runRound(
   const beginAt = Number(process.hrtime.bigint()) / 1e6 + START_DELAY_MS
   const from = beginAt + sliceMs * LEAD_IN_FRACTION
   const to = from + sliceMs
-  const load = { callers: 1, holdMs, pauseMs: 0 }
+  const load = { callers, holdMs, pauseMs: 0 }
   const names = [`bench:fleet:${++lockCount}`]
   const [timelines, commandCounts] = await Promise.all([
     workers.run(processes, { ...load, names, beginAt, endAt: to, drainMs: DRAIN_TIMEOUT_MS }),
@@ -137,14 +143,15 @@ async function measureFleet(bench: BenchContext, store: FleetStore, load: Load):
   if (bench.withRelease) contenders.push(buildReleased({ ...LOCK, client: store.client }))
   await using workers = new Workers(load.processes)
   await using server = await store.start(load.processes)
-  using relay = await startRelay(server.url, RELAY_DELAY_MS)
-  const warmUp = { ...WARM_UP, processes: Math.min(WARM_UP.processes, load.processes) }
+  const { callers = 1, relayDelayMs = RELAY_DELAY_MS } = load
+  using relay = await startRelay(server.url, relayDelayMs)
+  const warmUp = { ...WARM_UP, callers, processes: Math.min(WARM_UP.processes, load.processes) }
   await interleave(contenders, { ...bench, rounds: 1 }, (contender) =>
     runRound({ bench, workers, server, url: server.url }, warmUp, contender),
   )
   // Only now, because processes that are starting would inflate it.
   const roundTripMs = await measureRoundTrip(store, relay.url)
-  verify(roundTripMs >= RELAY_DELAY_MS, `a round trip should take ${RELAY_DELAY_MS} ms, not ${roundTripMs}`)
+  verify(roundTripMs >= relayDelayMs, `a round trip should take ${relayDelayMs} ms, not ${roundTripMs}`)
   const rounds = Math.ceil(bench.rounds / load.roundDivisor)
   const all = await interleave(contenders, { ...bench, rounds }, (contender) =>
     runRound({ bench, workers, server, url: relay.url }, load, contender),
@@ -155,11 +162,17 @@ async function measureFleet(bench: BenchContext, store: FleetStore, load: Load):
   }
 }
 
+function describeLoad({ processes, callers, isBusy, holdMs }: Load): string {
+  const each = callers === undefined ? '' : ` × ${callers} callers`
+  return `${processes} ${isBusy === true ? 'busy ' : ''}processes${each}, holds of ${holdMs} ms`
+}
+
 export const fleet: Case = {
   name: 'fleet',
   title: 'A fleet of processes',
-  description: `Processes with one caller each compete for one lock, and ask for it again at once. A relay delays every
-reply and notification by ${RELAY_DELAY_MS} ms. A busy process blocks its event loop for 50 ms about every 200 ms, except
+  description: `Processes compete for one lock, and ask for it again at once. Each has one caller, and a relay delays every
+reply and notification by ${RELAY_DELAY_MS} ms. In the table with two callers, the delay is ${TWO_CALLERS.relayDelayMs} ms.
+A busy process blocks its event loop for 50 ms about every 200 ms, except
 while it holds the lock. Add \`--with-release\` to measure the latest release beside the current code.
 
 - **Commands** are those that the clients send for each grant, including subscriptions.
@@ -174,8 +187,8 @@ while it holds the lock. Add \`--with-release\` to measure the latest release be
 - **The processes share the cores** with the relay and the server. That overstates the time lost when many waiters wake
   or poll at once.`,
   workloads: FLEET_STORES.flatMap((store) =>
-    LOADS.map((load) => ({
-      title: `${store.name}, ${load.processes} ${load.isBusy === true ? 'busy ' : ''}processes, holds of ${load.holdMs} ms`,
+    (store.name === 'Redis' ? [...LOADS, TWO_CALLERS] : LOADS).map((load) => ({
+      title: `${store.name}, ${describeLoad(load)}`,
       measure: (bench: BenchContext) => measureFleet(bench, store, load),
     })),
   ),
