@@ -1,5 +1,12 @@
 /** Measures many processes that compete for one lock over a network. */
-import { BLPOP_QUEUE, LOCK, onDatabase, REDIS_SEMAPHORE, type Contender } from '../contenders/index.mjs'
+import {
+  BLPOP_QUEUE,
+  LOCK,
+  LOCK_USING,
+  onDatabase,
+  REDIS_SEMAPHORE,
+  type Contender,
+} from '../contenders/index.mjs'
 import { interleave, type BenchContext, type Case } from '../support/case.js'
 import { FLEET_STORES, measureRoundTrip, type FleetServer, type FleetStore } from '../support/fleet-stores.js'
 import { Workers } from '../support/processes.js'
@@ -20,6 +27,7 @@ const FAIR_LOCK: Contender = { ...LOCK, name: 'Holdfast fairLock', setting: 'fai
 const ON_POSTGRES = onDatabase('pg')
 const CONTENDERS: readonly Contender[] = [
   LOCK,
+  LOCK_USING,
   FAIR_LOCK,
   { ...LOCK, name: 'Holdfast spinLock', setting: 'spin', retryMs: 10 },
   { ...REDIS_SEMAPHORE, retryMs: 10 },
