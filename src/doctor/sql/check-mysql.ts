@@ -118,8 +118,8 @@ function checkReplicas(
   const activeSemiSync = SEMI_SYNC_VARIABLES.find(
     ({ prefix, waitSuffix }) =>
       settings.get(`${prefix}_status`) === 'ON' &&
-      settings.get('log_bin') !== 'OFF' &&
-      (synchronous !== 0 || settings.get(`${prefix}_${waitSuffix}`) !== 'OFF'),
+      (synchronous !== 0 ||
+        (settings.get('log_bin') !== 'OFF' && settings.get(`${prefix}_${waitSuffix}`) !== 'OFF')),
   )
   if (activeSemiSync !== undefined)
     return [
