@@ -38,8 +38,10 @@ test('fault 13: 2,000 locks are renewed in time, in batches of at most 100', asy
   const lost = fixture.record('holdfast:lost')
   const holdfast = fixture.holdfast({ lockWatchdogTimeout: 1_500 }, fixture.ioredis({ port: proxy.port }))
   const leases = await acquireAll(holdfast, names(2_000))
+  // A burst is granted in any order, and a round of renewals ends with the latest grant.
+  const latest = leases.reduce((a, b) => (a.remaining > b.remaining ? a : b))
   for (let period = 0; period < 4; period++) {
-    await untilMoreEvents(renewed, 'name:1999', 1)
+    await untilMoreEvents(renewed, latest.lock, 1)
     expect(await shortestTtl(fixture)).toBeGreaterThan(0)
   }
   expect(lost).toEqual([])
