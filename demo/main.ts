@@ -7,6 +7,12 @@ import { NoServerError, openStore } from './store.js'
 import { showStory } from './story.js'
 import { createWorkers } from './workers.js'
 
+// The demo stops connecting soon after the warning of a slow connection, and its error gives the same cause.
+for (const print of process.listeners('warning'))
+  process.off('warning', print).on('warning', (warning: NodeJS.ErrnoException) => {
+    if (warning.code !== 'HOLDFAST_SLOW_CONNECT') print(warning)
+  })
+
 const EXIT_CODES = { success: 0, failed: 1, usage: 64, noServer: 69, signalBase: 128 } as const
 
 /** Aborts with the name of the signal that interrupted the demo. A closed stdout counts as SIGPIPE. */
