@@ -58,8 +58,9 @@ function mutexSpecifics(harness: Harness): void {
       await harness.env.remove(name)
       expect((await harness.env.settled(waiter)).held).toBe(true)
       expect(harness.causesAfterDeletion).toContain(wakeups.at(-1)?.cause)
-      // The bound holds only on a manual clock: four poll intervals, starting at 20 ms.
-      if (!harness.realTime) expect(harness.env.now() - startMs).toBeLessThanOrEqual(400)
+      // Four poll intervals, which grow from 20 ms. The attempt after each subscription uses up one more interval.
+      const boundMs = wakeups.filter(({ cause }) => cause === 'resync').length > 1 ? 470 : 400
+      if (!harness.realTime) expect(harness.env.now() - startMs).toBeLessThanOrEqual(boundMs)
     },
   )
 
