@@ -96,7 +96,7 @@ function buildUpdate(table: string, id: RowId, update: WaitlistUpdate): Query<nu
           FROM stored, abs(new_end - gone_ms) AS quiet, listed WHERE waiter = $4::text),
         result AS (SELECT *, CASE WHEN state = 'heard' THEN place ELSE 1 END AS start,
             CASE WHEN state IS NULL THEN gone_ms ELSE new_end END AS end_ms FROM decided),
-        written AS (INSERT INTO ${table} (id, name, version, until_ms, gone_ms, doc)
+        written AS (INSERT INTO ${table} AS t (id, name, version, until_ms, gone_ms, doc)
           SELECT ${ID_PARAMETER}, $2::text, $3::bigint, 0, end_ms, coalesce('${WAITLIST_FORMAT}' || end_ms || ' '
               || coalesce(state, CASE WHEN is_asked THEN 'asked' ELSE 'heard' END) || ' '
               || (SELECT string_agg(entry, ' ' ORDER BY n) FROM listed WHERE n >= start AND (stays OR n <> place)), '')

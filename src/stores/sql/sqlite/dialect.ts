@@ -27,6 +27,7 @@ import type { SweptRow } from '../sweeper.js'
 const NOW = "CAST(round(unixepoch('subsec') * 1000) AS INTEGER)"
 const LEASE_END = `min(${NOW} + ?, ${String(MAX_EXPIRY_MS)})`
 const COLUMNS = '(id, name, version, until_ms, gone_ms, doc)'
+/** The INSERT must give the table an alias. Otherwise, a table named `excluded` would keep its old values. */
 const OVERWRITE = `ON CONFLICT (id) DO UPDATE SET version = excluded.version,
   until_ms = excluded.until_ms, gone_ms = excluded.gone_ms, doc = excluded.doc`
 const IF_HELD = `WHERE id = ? AND version = ? AND until_ms > ${NOW}`
@@ -73,7 +74,7 @@ export function sqliteDialect(table: string): Dialect {
       combine(rows.map((row) => ('expected' in row ? writes.update([row]) : writes.insert([row])))),
     upsert: ({ id, name, version, doc }, ttlMs) =>
       toCommand({
-        text: `INSERT INTO ${table} ${COLUMNS} VALUES (?, ?, ?, ${LEASE_END}, ${LEASE_END}, ?) ${OVERWRITE}`,
+        text: `INSERT INTO ${table} AS t ${COLUMNS} VALUES (?, ?, ?, ${LEASE_END}, ${LEASE_END}, ?) ${OVERWRITE}`,
         values: [id, name, version, ttlMs, ttlMs, doc],
       }),
     listNames: (afterId) => ({
@@ -166,7 +167,7 @@ function combine(writes: readonly Query<WriteResult>[]): Query<WriteResult> {
 function buildGrantSql(table: string): string {
   const isEmpty = `NOT EXISTS (SELECT 1 FROM ${table} WHERE id = ? AND gone_ms > ${NOW})`
   const isUnchanged = `EXISTS (SELECT 1 FROM ${table} WHERE id = ? AND doc = ? AND until_ms = ?)`
-  return `INSERT OR IGNORE INTO ${table} ${COLUMNS}
+  return `INSERT OR IGNORE INTO ${table} AS t ${COLUMNS}
       VALUES (iif(${isEmpty} AND iif(? = '', ${isEmpty}, ${isUnchanged}), ?, NULL), ?, ?,
         max(?, ${LEASE_END}), max(?, ${LEASE_END}), replace(?, '${LEASE_END_MARK}', CAST(${LEASE_END} AS INTEGER))) ${OVERWRITE}`
 }
@@ -187,7 +188,7 @@ export const SQLITE_NOTIFICATIONS: NotificationStatements = {
     ({ id, name, version }) =>
     ({ table }) => ({
       ...toCommand({
-        text: `INSERT INTO ${table} (id, name, version, until_ms, gone_ms, wait_ms, doc)
+        text: `INSERT INTO ${table} AS t (id, name, version, until_ms, gone_ms, wait_ms, doc)
             VALUES (?, ?, ?, 0, 0, ${NOW} + ${String(WAITER_FLAG_TTL_MS)}, '') ON CONFLICT (id)
             DO UPDATE SET wait_ms = excluded.wait_ms WHERE wait_ms < ${NOW} + ${String(WAITER_FLAG_TTL_MS / 2)}`,
         values: [id, name, version],

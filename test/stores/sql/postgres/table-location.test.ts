@@ -5,6 +5,7 @@ import postgres from 'postgres'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { Holdfast, type HoldfastOptions } from '../../../../src/index.js'
 import { postgresDialect } from '../../../../src/stores/sql/dialects/postgres.js'
+import { updateWaitlist } from '../../../faults/databases/waitlist-races.js'
 import { findingCodes, findingText } from '../doctor.js'
 import { collectWarnings } from '../warnings.js'
 import { PASSWORD, USER } from '../../../support/databases/access.js'
@@ -115,6 +116,19 @@ describe.each([
   })
 })
 
+test.each(['v', 'excluded'])('the table can be named %s, like an alias in the statements', async (table) => {
+  const open = () => openHoldfast(new pg.Pool({ connectionString: server.url }), { table })
+  const holdfast = open()
+  await holdfast.lock('other').acquire()
+  const lease = await holdfast.lock('job').acquire()
+  const waiting = open().lock('job').acquire()
+  const awaited = `SELECT FROM ${table} WHERE name = 'job' AND wait_ms > 0`
+  await expect.poll(async () => (await admin.query(awaited)).rowCount, { timeout: 10_000 }).toBe(1)
+  await lease.release()
+  expect((await waiting).held).toBe(true)
+  expect(await updateWaitlist(holdfast, 'other', ['busy', '1'])).toEqual({ outcome: 'updated', ahead: 0 })
+})
+
 describe('the lock table that Holdfast finds through search_path', () => {
   const open = async (path: string, options: HoldfastOptions) =>
     openHoldfast(new pg.Pool({ connectionString: await userWithPath(path) }), options)
@@ -180,6 +194,8 @@ describe('the lock table that Holdfast finds through search_path', () => {
     await (await open('b', { table })).lock('job').acquire()
     expect(await schemasWith(table)).toEqual(['b'])
     expect(warnings).toEqual([expect.stringContaining('cannot be determined')])
+    const shadowed = await open('b', { table: 'seen' })
+    await expect(shadowed.lock('job').acquire()).rejects.toThrow("table: 'public.seen'")
   })
 
   test('cannot be created if search_path contains no schema', async () => {

@@ -32,6 +32,14 @@ import { connect, lockFileForTest, openRaw } from './lock-file.js'
 
 const NEVER_MS = 600_000
 
+test('the table can be named excluded, like an alias in the statements', async () => {
+  const { url } = lockFileForTest()
+  const [one, two] = [await connect(url, { table: 'excluded' }), await connect(url, { table: 'excluded' })]
+  await one.lock('job').using(() => undefined)
+  await using _lease = await one.lock('job').acquire()
+  expect((await two.lock('job').tryAcquire())?.held).toBeUndefined()
+})
+
 test('a file is closed after its last user, so that it can be backed up or deleted', async () => {
   setFlagsFromString('--expose-gc')
   const collectGarbage = runInNewContext('gc') as () => void
