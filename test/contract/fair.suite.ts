@@ -103,7 +103,7 @@ function leaving(harness: Harness): void {
       await expect(waiters[gone]?.promise).rejects.toThrow('gone')
       await lease?.release()
       const rest = [0, 1, 2].filter((i) => i !== gone)
-      await harness.env.settled(Promise.all(rest.map((i) => waiters[i]?.promise)))
+      await harness.woken(Promise.all(rest.map((i) => waiters[i]?.promise)))
       expect(served).toEqual(rest)
       await harness.untilCleanedUp()
       // The queue is empty.

@@ -33,7 +33,7 @@ function terms(harness: Harness): void {
     await harness.env.advance(30)
     expect([first.held, second.state]).toEqual([true, 'pending'])
     expect(await first.resign()).toBe('released')
-    const next = await harness.env.settled(second.promise)
+    const next = await harness.woken(second.promise)
     expect(next.token).toBeGreaterThan(first.token)
     expect([first.held, next.held]).toEqual([false, true])
   })

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { startWaiting } from './events.js'
 import { lockOf, type LockHarness } from './harness.js'
+import { afterRelease } from './waiting.suite.js'
 
 const UNUSUAL_NAMES: readonly (readonly [what: string, name: string])[] = [
   ['non-Latin letters', 'замок/鎖/قفل'],
@@ -22,7 +23,8 @@ const UNUSUAL_NAMES: readonly (readonly [what: string, name: string])[] = [
 const BAD_IN_CLUSTERS: ReadonlySet<string> = new Set(['{}orders', 'orders{42', '}orders{'])
 
 /** Tests which lock names are accepted and how they map to keys. */
-export function names({ harness, kind, newLock }: LockHarness): void {
+export function names(locks: LockHarness): void {
+  const { harness, kind, newLock } = locks
   describe.for(UNUSUAL_NAMES)('a lock name with %s', ([, name]) => {
     test('can be acquired, waited for and released, unless Redis Cluster does not allow the name', async () => {
       if (harness.cluster && BAD_IN_CLUSTERS.has(name)) {
@@ -36,7 +38,7 @@ export function names({ harness, kind, newLock }: LockHarness): void {
       const waiter = await startWaiting(harness.env, name, () => other.acquire())
       expect(waiter.state).toBe('pending')
       expect(await lease.release()).toBe('released')
-      const next = await harness.env.settled(waiter.promise)
+      const next = await afterRelease(locks, waiter.promise)
       expect(await other.isHeldBy(next.owner)).toBe(true)
       expect(await next.release()).toBe('released')
       expect(await harness.env.read(name)).toBeUndefined()
@@ -79,7 +81,7 @@ export function names({ harness, kind, newLock }: LockHarness): void {
     expect(await plain.tryAcquire()).toBeNull()
     const waiter = await startWaiting(harness.env, plain.name, () => plain.acquire())
     await lease.release()
-    expect((await harness.env.settled(waiter.promise)).held).toBe(true)
+    expect((await afterRelease(locks, waiter.promise)).held).toBe(true)
   })
 
   test('an invalid lock name returned by nameMapper is rejected', async () => {

@@ -289,7 +289,7 @@ function waiting(harness: Harness, semaphore: SemaphoreFactory): void {
       const both = new TrackedPromise((await semaphore(name)).acquire(2, { pollInterval: 600_000 }))
       await harness.env.advance(60)
       for (const lease of leases) await lease.release()
-      expect((await harness.env.settled(both.promise)).ids).toHaveLength(2)
+      expect((await harness.woken(both.promise)).ids).toHaveLength(2)
     })
 
     harness.timed('are served in arrival order within one process', async () => {
@@ -335,7 +335,7 @@ function waiting(harness: Harness, semaphore: SemaphoreFactory): void {
         const waiters = Array.from({ length: 5 }, () => mine.acquire({ pollInterval: 600_000 }))
         await harness.env.advance(60)
         await all.release()
-        expect(await harness.env.settled(Promise.all(waiters))).toHaveLength(5)
+        expect(await harness.woken(Promise.all(waiters))).toHaveLength(5)
       },
     )
 

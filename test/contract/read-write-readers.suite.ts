@@ -87,7 +87,7 @@ export function concurrentReaders(harness: Harness): void {
         await harness.env.advance(40)
         const released = writer.release()
         const first = one.read.acquire()
-        const leases = await harness.env.settled(Promise.all([first, ...waiting]))
+        const leases = await harness.woken(Promise.all([first, ...waiting]))
         await released
         expect(leases.map(({ held }) => held)).toEqual([true, true, true, true, true])
       },
@@ -131,7 +131,7 @@ export function concurrentReaders(harness: Harness): void {
             'gone',
           )
           await writer.release()
-          const rest = await harness.env.settled(Promise.all(readers.filter((_, i) => i !== gone)))
+          const rest = await harness.woken(Promise.all(readers.filter((_, i) => i !== gone)))
           expect(rest.map(({ held }) => held)).toEqual([true, true])
         },
       )

@@ -36,7 +36,7 @@ function subscribes({ harness, kind }: LockHarness): boolean {
 }
 
 /** Awaits a waiter whose lock has just been released. Only one that does not subscribe may need a poll. */
-function afterRelease<T>(locks: LockHarness, waiter: Promise<T>): Promise<T> {
+export function afterRelease<T>(locks: LockHarness, waiter: Promise<T>): Promise<T> {
   return subscribes(locks) ? locks.harness.woken(waiter) : locks.harness.env.settled(waiter)
 }
 
@@ -166,7 +166,7 @@ export function waiting(locks: LockHarness): void {
       controller.abort(new Error('gone'))
       await expect(head.promise).rejects.toThrow('gone')
       await released
-      expect((await harness.env.settled(next)).held).toBe(true)
+      expect((await afterRelease(locks, next)).held).toBe(true)
     })
 
     harness.timed('leave no local state after timing out or aborting', async () => {

@@ -110,6 +110,16 @@ export function watchSuite(harness: Harness): void {
 function reporting(fixture: WatchFixture): void {
   const { harness, mode } = fixture
 
+  if (mode === 'notifications')
+    test('a notification wakes a watch before its next poll', async () => {
+      const key = harness.uniqueName()
+      const { log } = await fixture.watch(key, { interval: 3_600_000 })
+      await fixture.put(key, 'one')
+      await fixture.expectLog(log, `create ${key}`)
+      await harness.env.remove(key)
+      await fixture.expectLog(log, `create ${key}`, `delete ${key}`)
+    })
+
   harness.timed('a watch reports changed, deleted, created and expired keys', async () => {
     const key = harness.uniqueName()
     await fixture.put(key, 'one')

@@ -1,10 +1,11 @@
 /** The count-down latch: waking every waiter, even if the message is missed. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import * as scripts from '../../src/stores/redis/scripts.js'
 import { simulateEachTest } from '../sim/each-test.js'
 import { eventually } from '../support/eventually.js'
 import { openFixture, trackSettled } from './support/fixture.js'
-import { eventsFor, IDLE, untilSubscribed } from './support/helpers.js'
+import { eventsFor, IDLE, untilSubscribed, promptly } from './support/helpers.js'
 
 simulateEachTest()
 
@@ -27,7 +28,7 @@ test('fault 91: a latch that reaches zero wakes every waiter of every instance',
   await fixture.holdfast().countDownLatch(NAME).countDown()
   expect(states.some(({ settled }) => settled)).toBe(false)
   await fixture.holdfast().countDownLatch(NAME).countDown()
-  await Promise.all(waits)
+  await promptly(Promise.all(waits))
   // No waiter or local queue remains.
   for (const holdfast of holdfasts) expect(holdfast.stats()).toEqual(IDLE)
 })
@@ -79,8 +80,10 @@ test('fault I19: waiters on a latch resume when the latch is deleted, and a nega
   await latch.trySetCount(5)
   const wait = latch.wait({ pollInterval: 600_000 })
   await untilSubscribed(fixture, CHANNEL)
+  // Let the attempt that follows the subscription fail.
+  await sleep(100)
   await fixture.holdfast().countDownLatch(NAME).delete()
-  await wait
+  await promptly(wait)
   await fixture.command('SET', NAME, '-3')
   await latch.wait()
   expect(await latch.countDown()).toBe(0)

@@ -8,7 +8,7 @@ import { simulateEachTest } from '../sim/each-test.js'
 import { eventually } from '../support/eventually.js'
 import { raw } from '../support/raw.js'
 import { openFixture, type RedisFixture } from './support/fixture.js'
-import { markHandled, IDLE, SHORT_LEASE_MS } from './support/helpers.js'
+import { markHandled, IDLE, SHORT_LEASE_MS, promptly } from './support/helpers.js'
 
 simulateEachTest()
 
@@ -95,6 +95,8 @@ test.each(['one step', 'two steps'])(
     const mine = fixture.holdfast().permitSemaphore(NAME)
     const waiter = mine.acquire(2, { pollInterval: LONG_MS })
     await untilSubscribed(fixture)
+    // Let the attempt that follows the subscription fail.
+    await sleep(100)
     const wakeups = fixture.record('holdfast:wakeup')
     for (const [i, lease] of held.entries()) {
       await lease.release()
@@ -103,7 +105,7 @@ test.each(['one step', 'two steps'])(
       // This read follows the waiter's attempt on the same connection.
       expect(await mine.available()).toBe(1)
     }
-    expect((await waiter).ids).toHaveLength(2)
+    expect((await promptly(waiter)).ids).toHaveLength(2)
   },
 )
 

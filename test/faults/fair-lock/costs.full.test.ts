@@ -54,6 +54,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
     await held?.release()
     await Promise.all(waiters)
     expect(served).toEqual([0, 1, 2, 3, 4])
+    expect(woken.at(-1)?.cause).toBe('message')
     // The holder's release, then an attempt and a release for each of the five waiters.
     await sleep(50)
     expect(await fixture.scriptCount()).toBe(11)

@@ -1,5 +1,6 @@
 /** Constants and waiting helpers shared by the Redis fault tests. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { expect } from 'vitest'
 import type { Holdfast, HoldfastEvents, HoldfastStats, ManualClock } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
 import { trackSettled, type RecordedEvents, type RedisFixture } from './fixture.js'
@@ -85,6 +86,14 @@ export function untilSubscribed(fixture: RedisFixture, channel: string, subscrib
     const [, count] = (await fixture.command('PUBSUB', 'NUMSUB', channel)) as [string, number]
     return count >= subscribers
   }, `${channel} has ${subscribers} or more subscribers`)
+}
+
+/** Awaits a waiter that has just been notified. In a simulation, a plain `await` would skip ahead to its next poll. */
+export async function promptly<T>(waiter: Promise<T>): Promise<T> {
+  const startMs = performance.now()
+  const result = await waiter
+  expect(performance.now() - startMs, 'the simulated time until the waiter woke').toBeLessThan(100)
+  return result
 }
 
 /** Advances the manual clock in small steps until the promise settles. */

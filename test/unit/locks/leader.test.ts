@@ -141,6 +141,19 @@ it("leader.current() reports the new term's token if the leader changes between 
   expect(await leader.current()).toMatchObject({ owner: second.owner, token: first.token + 1 })
 })
 
+it('leader.observe() is woken by a resignation', async () => {
+  const { clock, leader, operator } = election()
+  const term = await operator.campaign()
+  const changes = leader.observe()
+  await changes.next()
+  const next = trackPromise(changes.next())
+  await clock.advance(100)
+  expect(next.settled).toBe(false)
+  await term.resign()
+  await clock.advance(0)
+  expect(next.value).toEqual({ done: false, value: undefined })
+})
+
 it('leader.observe() yields nothing during an outage, and then the new leader', async () => {
   const { clock, engine, leader, operator } = election()
   const first = await operator.campaign()
