@@ -47,8 +47,6 @@ const DIALECTS = {
   mysql: { quote: '`', dialectFor: mysqlDialect, locate: locateOnMysql },
 }
 const INSUFFICIENT_PRIVILEGE = '42501'
-/** The CTEs after which a PostgreSQL statement reads the table. They would hide a table name that has no schema. */
-const SHADOWING_CTES: ReadonlySet<string> = new Set(['v', 'seen', 'reservation', 'wanted', 'written'])
 const MAX_LISTED_TABLES = 3
 
 /**
@@ -111,11 +109,6 @@ export class TableLocator {
       return this.#location ?? this.#buildLocation(this.#configuredName)
     const { schema: defaultSchema, candidates, database } = await this.#query(DIALECTS[dialect].locate(name))
     const schema = candidates.find((candidate) => candidate === this.#location?.table.schema) ?? defaultSchema
-    if (dialect === 'postgres' && schema === undefined && SHADOWING_CTES.has(name))
-      throw new EngineError(
-        `the schema of the lock table ${name} cannot be determined. Name it, as in table: 'public.${name}'`,
-        { kind: 'refused', outcome: 'not-applied' },
-      )
     const otherSchemas = candidates.filter((candidate) => candidate !== schema)
     return {
       ...this.#buildLocation({ schema, name }),

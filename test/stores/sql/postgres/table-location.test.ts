@@ -194,8 +194,6 @@ describe('the lock table that Holdfast finds through search_path', () => {
     await (await open('b', { table })).lock('job').acquire()
     expect(await schemasWith(table)).toEqual(['b'])
     expect(warnings).toEqual([expect.stringContaining('cannot be determined')])
-    const shadowed = await open('b', { table: 'seen' })
-    await expect(shadowed.lock('job').acquire()).rejects.toThrow("table: 'public.seen'")
   })
 
   test('cannot be created if search_path contains no schema', async () => {
