@@ -46,6 +46,8 @@ export async function holdMostPopular(count) {
 
 /** Makes a call, and records its outcome in it. */
 async function makeCall(call, now) {
+  // Like a request, a call has its own async context. In the loop's, a read would count as nested in the earlier ones.
+  if (call.at > 0) await Promise.resolve()
   try {
     const [name, secondName] = call.names.map(nameOf)
     const release = await contender.acquire(name, call.waitMs, { secondName, isWrite: call.isWrite })
