@@ -1,7 +1,12 @@
 /** Faults specific to MySQL and MariaDB. */
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { createConnection } from 'mysql2/promise'
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { newDelivery } from '../../../src/engine/engine.js'
 import { rowIdOf } from '../../../src/stores/sql/dialects/names.js'
+import { SqlEngine } from '../../../src/stores/sql/engine.js'
+import { PollingListeners } from '../../../src/stores/sql/notifications/polling-listeners.js'
+import { untilQueueSleeps } from '../../contract/events.js'
 import { eventually } from '../../support/eventually.js'
 import { recordEvents } from './events.js'
 import { CriticalSection } from './critical-section.js'
@@ -32,6 +37,48 @@ export function innodbFaults(profile: DatabaseProfile): void {
       expect(seen).toEqual(times)
       expect(local).toEqual(['02:30', '02:30'])
     })
+
+    test('a cached version does not change the column names of a read', async () => {
+      const { text } = profile.dialect.read(
+        [rowIdOf('a')],
+        new Map([[rowIdOf('a'), { version: 1, doc: '' }]]),
+      )
+      const connection = await createConnection({ uri: fixture.server.url, ...profile.firstLoginOptions })
+      fixture.defer(() => connection.end())
+      const [, columns] = await connection.query(text)
+      expect(columns.map(({ name }) => name)).toContain('doc')
+    })
+
+    test.each([
+      ['read', [0, 2, 0]],
+      ['write', [0, 0, 0]],
+    ] as const)(
+      'only readers try together, and only at the first wake-up for all: %s',
+      async (mode, expected) => {
+        const name = `together ${mode}`
+        const writing = await fixture.holdfast().readWriteLock(name).write.acquire()
+        const lock = fixture.holdfast().readWriteLock(name)[mode]
+        using subscribe = vi.spyOn(PollingListeners.prototype, 'add')
+        const calls = [lock.using(() => undefined)]
+        await untilQueueSleeps({ until: eventually }, name)
+        calls.push(...[1, 2].map(() => lock.using({ leaseTime: 77_000 }, () => undefined)))
+        const followerAttempts = []
+        for (const notification of ['one', 'all', 'all'] as const) {
+          using execute = vi.spyOn(SqlEngine.prototype, 'execute')
+          subscribe.mock.lastCall?.[1](notification)
+          await nextTurn()
+          // This reply follows those to the attempts.
+          await lock.isLocked()
+          await nextTurn()
+          followerAttempts.push(
+            execute.mock.calls.filter(([op]) => 'leaseMs' in op && op.leaseMs === 77_000).length,
+          )
+        }
+        await writing.release()
+        await Promise.all(calls)
+        expect(followerAttempts).toEqual(expected)
+      },
+    )
 
     test('S14: 12 instances acquiring and releasing one lock cause no deadlock', async ({ signal }) => {
       const before = await fixture.queryNumber(profile.deadlocksQuery)

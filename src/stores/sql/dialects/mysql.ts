@@ -72,10 +72,11 @@ class MysqlDialect implements Dialect {
       cached,
       ([id, { version }]) => `(${idLiteral(id)}, ${literal(version)})`,
     )
+    // mysql2 compiles and keeps a parser for each new list of column names, so the expression needs an alias.
     const docColumnSql =
       cachedVersionTuples.length === 0
         ? 'doc'
-        : `IF((id, version) IN (${cachedVersionTuples.join(', ')}), NULL, doc)`
+        : `IF((id, version) IN (${cachedVersionTuples.join(', ')}), NULL, doc) AS doc`
     return {
       text: selectOnPrimary(`${ROW_COLUMNS}, ${docColumnSql}`, this.#fromRows(ids)),
       values: [],

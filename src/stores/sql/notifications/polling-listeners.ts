@@ -1,5 +1,6 @@
 import type { WakeNotification, Subscription, Topic } from '../../../engine/engine.js'
 import { FREE, withoutExpired, type KeyState } from '../../../engine/model/state.js'
+import { ALL_PERMITS } from '../../../engine/operations/reservation.js'
 import type { Clock } from '../../../util/clock.js'
 import { PeriodicCheck } from '../../../util/periodic-check.js'
 import type { Row, RowId, RowsSnapshot } from '../dialects/dialect.js'
@@ -118,6 +119,9 @@ export class PollingListeners implements Listeners {
     if (waiters.length === 0) return
     if (object.row?.doc === '') this.#deps.onNotification(object.name)
     const { value, fair } = stateOf(id, snapshot)
+    const hasWriter =
+      (value?.kind === 'read-write' && value.mode === 'write') ||
+      stateOf(reservationIdOf(id), snapshot).reservation?.permits === ALL_PERMITS
     for (const waiter of waiters) {
       const { owner, seen, listener } = waiter
       waiter.seen = summary
@@ -125,7 +129,7 @@ export class PollingListeners implements Listeners {
       const mayBeServed = owner === undefined || (value === undefined && (fair?.owners[0] ?? owner) === owner)
       if (confirm(waiter, true)) continue
       if (seen === undefined) listener('resync')
-      else if (mayBeServed) listener('all')
+      else if (mayBeServed) listener(hasWriter ? 'one' : 'all')
     }
   }
 }

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Topic, WakeNotification } from '../../../../src/engine/engine.js'
 import { FREE, type KeyState } from '../../../../src/engine/model/state.js'
+import { ALL_PERMITS } from '../../../../src/engine/operations/reservation.js'
 import { ManualClock } from '../../../../src/index.js'
 import type { Row, RowId } from '../../../../src/stores/sql/dialects/dialect.js'
 import { newVersion, reservationIdOf, rowIdOf } from '../../../../src/stores/sql/dialects/names.js'
@@ -80,6 +81,23 @@ test.each<KeyState['value']>([HELD.value, { kind: 'mutex', owner: 'holder' }])(
     expect(waiter.take()).toEqual(['all'])
   },
 )
+
+test('a change wakes only one waiter while a writer has reserved or holds the lock', async () => {
+  const { write, subscribe, poll } = setUp()
+  const waiter = subscribe({ name: 'a' })
+  await poll()
+  const reservation = { id: 'writer', waitedMs: 50, permits: ALL_PERMITS, endMs: 1e13 }
+  for (const [mode, reserved] of [
+    ['read', { ...FREE, reservation }],
+    ['write', FREE],
+    ['read', FREE],
+  ] as const) {
+    write(rowIdOf('a'), { ...FREE, value: { kind: 'read-write', mode, counts: new Map([['holder', 1]]) } })
+    write(reservationIdOf(rowIdOf('a')), reserved)
+    await poll()
+  }
+  expect(waiter.take()).toEqual(['resync', 'one', 'one', 'all'])
+})
 
 test('the end of a reservation wakes a waiter, but its refresh does not', async () => {
   const { clock, write, subscribe, poll } = setUp()
