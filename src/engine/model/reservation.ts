@@ -42,7 +42,7 @@ const LONG_WAIT_MS = 6_000
 const LONG_WAIT_TAKEOVER_MARGIN_MS = 1_300
 /** How long an overtaken caller waits before it reserves the lock or permits. */
 export const PATIENCE_MS = 1_000
-/** A writer is less patient behind readers, which would let each other in for as long as their holds overlap. */
+/** A writer reserves sooner behind readers, which would let each other in for as long as their holds overlap. */
 const WRITER_PATIENCE_MS = 50
 /** A hold-back lasts at least this long after each release. */
 export const MIN_HOLD_BACK_MS = 1_000

@@ -1,7 +1,7 @@
 /** Which requests share the write to a contended row, and when it is locked at once, on simulated time. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { newDelivery, type Engine } from '../../../../src/engine/engine.js'
+import { abandon, newDelivery, type Engine } from '../../../../src/engine/engine.js'
 import type { Operation } from '../../../../src/engine/operations.js'
 import { openFixtureForEachTest } from '../../../faults/databases/each-test.js'
 import { POSTGRES, type DatabaseFixture } from '../../../faults/databases/fixture.js'
@@ -70,6 +70,22 @@ test('a transaction serves the backlog, and the row is then locked at once for a
   expect(await statementsOf(read('c'))).toEqual(['SELECT', 'BEGIN', 'SELECT', 'UPDATE', 'COMMIT'])
   await sleep(250)
   expect(await statementsOf(read('d'))).toEqual(['SELECT', 'UPDATE'])
+})
+
+test('a caller that gives up inside the transaction does not keep the others from waiting for the row', async () => {
+  const { cable, url } = await fixture.cable()
+  engine = fixture.engine(url).engine
+  const delivery = newDelivery()
+  const write = cable.holdRequest(/quitter/)
+  const sent = await whileWaiting(() => [
+    ...readers(3).map(send),
+    expect(engine.execute(read('quitter'), delivery)).rejects.toMatchObject({ outcome: 'not-applied' }),
+    write.reached.then(() => {
+      abandon(delivery)
+      write.release()
+    }),
+  ])
+  expect(sent).toEqual(['UPDATE', 'ROLLBACK', 'SELECT', 'BEGIN', 'SELECT', 'UPDATE', 'COMMIT'])
 })
 
 test('after a small backlog, the next write is optimistic', async () => {
