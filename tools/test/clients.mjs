@@ -60,6 +60,8 @@ const REDIS_GAPS = {
 }
 const DATABASE_GAPS = {
   'with pg uses TLS for channel binding': 'that needs pg 8.14',
+  'names a missing password|has no password yet':
+    'pg before 8.9 throws an uncaught exception without a password',
   'pg.* refuse two statements': 'pg before 8.12 sends a text without parameters as a script',
   'with postgres connects to the same database': 'postgres.js before 4.3 refuses the parameter dbname',
 }
