@@ -253,6 +253,27 @@ test('a job keeps its lock until its end is recorded, so that a slow write does 
   expect(await status()).toMatchObject({ attempt: 1, outcome: 'succeeded' })
 })
 
+test('a caller reports done if its tick starts between its reads of the tick and the run record', async () => {
+  const { engine, clock, run } = interceptedJob()
+  const [claim, finish] = [new Gate(), new Gate()]
+  interceptOnce(engine, 'tick.claim', (_, send) => claim.opened.then(send))
+  const winner = run({ at: 1 }, () => finish.opened)
+  await clock.advance(0)
+  const loser = run({ at: 1 })
+  await clock.advance(0)
+  const slowRead = new Gate()
+  interceptOnce(engine, 'record.inspect', (_, send) => slowRead.opened.then(send))
+  await clock.advance(100)
+  for (const gate of [claim, slowRead]) {
+    gate.open()
+    await clock.advance(0)
+  }
+  await clock.advance(500)
+  finish.open()
+  await winner
+  expect(await loser).toEqual(DONE)
+})
+
 test('a job does not fail because its lease expires while its end is being recorded', async () => {
   const { engine, clock, run, status } = interceptedJob()
   const startOutage = () => {
