@@ -1,6 +1,6 @@
 /** Failovers managed by Redis Sentinel. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { afterEach, beforeEach, expect, test } from 'vitest'
 import { Redis } from 'ioredis'
 import { Redis as Redis5 } from 'ioredis5'
 import { Holdfast, LeaseLostError } from '../../../src/index.js'
@@ -16,10 +16,11 @@ const HOST = '127.0.0.1'
 const WORK_MS = 5
 
 let servers: SentinelGroup
-beforeAll(async () => {
+// Each test has its own servers, because the Sentinels may not have settled after the previous failover.
+beforeEach(async () => {
   servers = await startSentinelGroup()
 }, TEST_TIMEOUT_MS)
-afterAll(() => servers[Symbol.asyncDispose]())
+afterEach(() => servers[Symbol.asyncDispose]())
 
 function entry(): Endpoint {
   return { kind: 'sentinel', ports: servers.sentinels.map(({ port }) => port), name: PRIMARY_NAME }
@@ -124,11 +125,9 @@ test(
   TEST_TIMEOUT_MS,
 )
 
-// Runs last, because it leaves a server down.
 test(
   "fault 108: locks are still written to the client's selected Redis database after the primary is killed under load",
   async () => {
-    await (await servers.primary()).send('FLUSHALL')
     const sentinels = servers.sentinels.map(({ port }) => ({ host: HOST, port }))
     const client = new Redis({ sentinels, name: PRIMARY_NAME, db: 1 })
     client.on('error', () => undefined)
