@@ -9,6 +9,13 @@ export const EDITS: Readonly<Record<string, readonly (readonly [from: string, to
   [`${LATEST_RELEASE} contract/zookeeper-contracts.ts`]: [
     ["time: 'real',", "time: 'real', timedTests: false,"],
   ],
+  // The release's own helper leaves the server's shared memory behind.
+  [`${LATEST_RELEASE} support/databases/postgres.ts`]: [
+    [
+      'export function startPostgres(',
+      "export { startPostgres } from '/test/support/databases/postgres.ts'\nfunction unused(",
+    ],
+  ],
   [`${LATEST_RELEASE} e2e/cli/stores.deep.test.ts`]: [
     ["import { root } from '../package/consumer.js'", 'const root = process.cwd()'],
   ],
