@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { requirePosix } from '../support/requirements.js'
+import { requireLinux, requirePosix } from '../support/requirements.js'
 
 test('SIGTERM ends the current step of a test run, and no further step starts', () => {
   requirePosix()
@@ -9,4 +10,13 @@ test('SIGTERM ends the current step of a test run, and no further step starts', 
     console.log('next step')`
   const result = spawnSync(process.execPath, ['--input-type=module', '-e', driver], { encoding: 'utf8' })
   expect(result).toMatchObject({ status: 143, stdout: '' })
+})
+
+test('a killed test process leaves no folder in shared memory', async () => {
+  requireLinux()
+  const program = `console.log(require('./test/support/tmpfs.ts').makeTmpfsFolder())
+    process.kill(process.pid, 'SIGKILL')`
+  const { stdout } = spawnSync(process.execPath, ['--import', 'tsx', '-e', program], { encoding: 'utf8' })
+  expect(stdout).toMatch(/^\/dev\/shm\//)
+  await expect.poll(() => existsSync(stdout.trim())).toBe(false)
 })

@@ -9,7 +9,11 @@ export const EDITS: Readonly<Record<string, readonly (readonly [from: string, to
   [`${LATEST_RELEASE} contract/zookeeper-contracts.ts`]: [
     ["time: 'real',", "time: 'real', timedTests: false,"],
   ],
-  // The release's own helper leaves the server's shared memory behind.
+  // These two helpers of the release leave shared memory behind.
+  [`${LATEST_RELEASE} stores/sql/sqlite/lock-file.ts`]: [
+    ['const PARENT_FOLDER', "import { makeTmpfsFolder } from '/test/support/tmpfs.ts'\nconst unused"],
+    ["mkdtempSync(join(PARENT_FOLDER, 'holdfast-sqlite-'))", 'makeTmpfsFolder()'],
+  ],
   [`${LATEST_RELEASE} support/databases/postgres.ts`]: [
     [
       'export function startPostgres(',

@@ -1,6 +1,5 @@
 /** Lock files in temporary folders, and ways to reach them. */
-import { existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { realpathSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { Holdfast, type HoldfastOptions } from '../../../../src/index.js'
@@ -9,13 +8,11 @@ import { parseAddressOf } from '../../../../src/stores/address/address.js'
 import type { SqliteDriver } from '../../../../src/stores/sql/sqlite-driver.js'
 import { openSqlite } from '../../../../src/stores/sql/sqlite/driver.js'
 import { loadLibrary, type NativeDatabase } from '../../../../src/stores/sql/sqlite/library.js'
-
-/** A tmpfs if there is one, because an fsync on a busy disk would stall all tests in this process. */
-const PARENT_FOLDER = existsSync('/dev/shm') ? '/dev/shm' : tmpdir()
+import { makeTmpfsFolder } from '../../../support/tmpfs.js'
 
 /** A lock file that does not exist yet, in a new folder. Disposing it deletes the folder. */
 export class TempLockFile implements AsyncDisposable {
-  readonly folder = realpathSync(mkdtempSync(join(PARENT_FOLDER, 'holdfast-sqlite-')))
+  readonly folder = realpathSync(makeTmpfsFolder())
   readonly path = join(this.folder, 'locks.db')
   readonly url = `sqlite:${this.path}`
 
