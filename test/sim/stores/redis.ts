@@ -46,12 +46,12 @@ function isMessage(frame: Frame): boolean {
   return /^[ps]?message$/.test(argumentsOf(frame)[0] ?? '')
 }
 
-/** Matches the keyspace and keyevent notifications of a new TTL. */
-function isTtlNotification(frame: Frame): boolean {
-  const [channel = '', payload] = argumentsOf(frame).slice(-2)
-  return (
-    /^__keyevent@\d+__:expire$/.test(channel) || (channel.startsWith('__keyspace@') && payload === 'expire')
-  )
+/** Matches the keyspace and keyevent notifications of a SET with a TTL. */
+function isSetNotification(frame: Frame): boolean {
+  const [channel = '', payload = ''] = argumentsOf(frame).slice(-2)
+  return channel.startsWith('__keyspace@')
+    ? /^(set|expire)$/.test(payload)
+    : /^__keyevent@\d+__:(set|expire)$/.test(channel)
 }
 
 function withoutWaitTimeout(request: Frame): Frame {
@@ -284,9 +284,10 @@ export class SimulatedRedis implements Listener {
   /** Only a real expiry causes an `expired` notification. The keys expire in turn, to keep their order. */
   async #expireAndNotify(keys: readonly Expiry[]): Promise<void> {
     for (const key of keys) {
-      await this.#sendAsAdmin('PEXPIRE', [key], '1')
+      // With PEXPIRE, Redis 7.0 sends `del` instead if the millisecond ends during the command.
+      await this.#sendAsAdmin('SET', [key], '', 'PX', '1')
       while ((await this.#sendAsAdmin('EXISTS', [key])).includes(1));
-      for (const session of this.#keySubscribers()) await this.#flush(session, [], isTtlNotification)
+      for (const session of this.#keySubscribers()) await this.#flush(session, [], isSetNotification)
     }
   }
 
