@@ -9,6 +9,12 @@ export const EDITS: Readonly<Record<string, readonly (readonly [from: string, to
   [`${LATEST_RELEASE} contract/zookeeper-contracts.ts`]: [
     ["time: 'real',", "time: 'real', timedTests: false,"],
   ],
+  // The release's simulator sometimes sends `del` for an expired key.
+  [`${LATEST_RELEASE} sim/stores/redis.ts`]: [
+    ["'PEXPIRE', [key], '1'", "'SET', [key], '', 'PX', '1'"],
+    [':expire$/', ':(set|expire)$/'],
+    ["payload === 'expire'", '/^(set|expire)$/.test(payload)'],
+  ],
   // These two helpers of the release leave shared memory behind.
   [`${LATEST_RELEASE} stores/sql/sqlite/lock-file.ts`]: [
     ['const PARENT_FOLDER', "import { makeTmpfsFolder } from '/test/support/tmpfs.ts'\nconst unused"],
