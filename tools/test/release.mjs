@@ -7,7 +7,16 @@ import { fileURLToPath } from 'node:url'
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
 /** The released commits, oldest first. Programs written for any of them must keep working. */
-export const RELEASES = ['c336cac', 'c80bc81', '6cf754c3', 'e1316e93', 'fdbc0f2f', 'd53ebd30', '54dc6e1f']
+export const RELEASES = [
+  'c336cac',
+  'c80bc81',
+  '6cf754c3',
+  'e1316e93',
+  'fdbc0f2f',
+  'd53ebd30',
+  '54dc6e1f',
+  'be4d7287',
+]
 
 /** The release that shares objects with today's version in the gate, and whose own tests still run. */
 export const LATEST_RELEASE = String(RELEASES.at(-1))
