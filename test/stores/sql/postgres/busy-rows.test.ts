@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { abandon, newDelivery, type Engine } from '../../../../src/engine/engine.js'
 import type { Operation } from '../../../../src/engine/operations.js'
+import type { Holdfast } from '../../../../src/index.js'
 import { openFixtureForEachTest } from '../../../faults/databases/each-test.js'
 import { POSTGRES, type DatabaseFixture } from '../../../faults/databases/fixture.js'
 import { currentProcess } from '../../../sim/core/process.js'
@@ -72,20 +73,96 @@ test('a transaction serves the backlog, and the row is then locked at once for a
   expect(await statementsOf(read('d'))).toEqual(['SELECT', 'UPDATE'])
 })
 
-test('a caller that gives up inside the transaction does not keep the others from waiting for the row', async () => {
+/** Gives `engine` a proxy, and calls `onWrite` while the first statement that matches `pattern` is on its way. */
+async function duringWrite(pattern: RegExp, onWrite: () => void): Promise<Holdfast> {
+  const { cable, url } = await fixture.cable()
+  const opened = fixture.engine(url)
+  engine = opened.engine
+  const write = cable.holdRequest(pattern)
+  void write.reached.then(onWrite).then(() => write.release())
+  return opened.holdfast
+}
+
+test('a transaction commits although one of its callers gives up during the update', async () => {
+  const delivery = newDelivery()
+  await duringWrite(/quitter/, () => abandon(delivery))
+  expect(await whileWaiting(() => [engine.execute(read('quitter'), delivery)])).toEqual(['UPDATE', 'COMMIT'])
+})
+
+test('a transaction leaves out a caller that gives up before the update', async () => {
+  const delivery = newDelivery()
+  const sent = await whileWaiting(() => {
+    const call = engine.execute(read('quitter'), delivery)
+    abandon(delivery)
+    return [expect(call).rejects.toMatchObject({ outcome: 'not-applied' })]
+  })
+  expect(sent).toEqual(['UPDATE', 'COMMIT'])
+  expect(delivery.sends).toBe(0)
+  expect((await fixture.row(name))?.doc).not.toContain('quitter')
+})
+
+test('a transaction is rolled back if all its writers give up, and the next one may still wait for the row', async () => {
+  const delivery = newDelivery()
+  await duringWrite(/quitter/, () => abandon(delivery))
+  await whileWaiting(() => readers(3).map(send))
+  await expect(engine.execute(read('quitter'), delivery)).rejects.toMatchObject({ outcome: 'not-applied' })
+  expect(statements.slice(-2)).toEqual(['UPDATE', 'ROLLBACK'])
+  expect(delivery.sends).toBe(0)
+  expect(await statementsOf(read('c'))).toEqual(['SELECT', 'BEGIN', 'SELECT', 'UPDATE', 'COMMIT'])
+})
+
+test.each([0, 10_000])(
+  'close() with a drain of %i ms returns the permit that was committed for an aborted call',
+  async (drain) => {
+    const controller = new AbortController()
+    let closing: Promise<void> | undefined
+    const holdfast = await duringWrite(/bystander/, () => {
+      controller.abort()
+      closing = holdfast.close({ drain })
+    })
+    const add = (request: string, permits = 0): Operation => ({
+      op: 'semaphore.add',
+      name,
+      request,
+      requestMs: 60_000,
+      permits,
+      initial: 5,
+    })
+    const sent = await whileWaiting(
+      () => [
+        send(add('bystander', 10)),
+        expect(holdfast.semaphore(name).acquire({ signal: controller.signal })).rejects.toThrow(/abort/),
+      ],
+      add,
+    )
+    await closing
+    expect(sent.slice(0, 2)).toEqual(['UPDATE', 'COMMIT'])
+    expect(await fixture.holdfast().semaphore(name).available()).toBe(15)
+  },
+)
+
+test('repeated conflicts lead to a transaction even if a caller gives up during each write', async () => {
   const { cable, url } = await fixture.cable()
   engine = fixture.engine(url).engine
-  const delivery = newDelivery()
-  const write = cable.holdRequest(/quitter/)
-  const sent = await whileWaiting(() => [
-    ...readers(3).map(send),
-    expect(engine.execute(read('quitter'), delivery)).rejects.toMatchObject({ outcome: 'not-applied' }),
-    write.reached.then(() => {
-      abandon(delivery)
-      write.release()
-    }),
+  await send(read('first'))
+  const deliveries = [newDelivery(), newDelivery(), newDelivery()]
+  let write = cable.holdRequest(/patient/)
+  const calls = Promise.allSettled([
+    // This runs alone, so that the others form one group behind it.
+    send({ op: 'read.inspect', name }),
+    send(read('patient')),
+    ...deliveries.map((delivery, i) => engine.execute(read(`quitter ${i}`), delivery)),
   ])
-  expect(sent).toEqual(['UPDATE', 'ROLLBACK', 'SELECT', 'BEGIN', 'SELECT', 'UPDATE', 'COMMIT'])
+  for (const delivery of deliveries) {
+    await write.reached
+    await fixture.query(changeRow())
+    abandon(delivery)
+    statements = []
+    write.release()
+    write = cable.holdRequest(/quitter/)
+  }
+  await calls
+  expect(statements).toEqual(['UPDATE', 'SELECT', 'BEGIN', 'SELECT', 'UPDATE', 'COMMIT'])
 })
 
 test('after a small backlog, the next write is optimistic', async () => {
