@@ -1,4 +1,4 @@
-/** Runs the shell recipes of docs/cli.md and docs/jobs.md as written, with simulated hosts. */
+/** Runs the shell recipes of the manual as written, with simulated hosts. */
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { spawn } from 'node:child_process'
 import { tmpdir } from 'node:os'
@@ -12,6 +12,7 @@ import { PROGRAM, RunningProcess } from './shell.js'
 
 const page = readFileSync(new URL('../../../docs/cli.md', import.meta.url), 'utf8')
 const jobsPage = readFileSync(new URL('../../../docs/jobs.md', import.meta.url), 'utf8')
+const migrationsPage = readFileSync(new URL('../../../docs/migrations.md', import.meta.url), 'utf8')
 const HOSTS = [1, 2, 3]
 
 let server: RedisServer
@@ -77,7 +78,7 @@ test('the alert recipe calls its script until the job has succeeded', async () =
 })
 
 test('the migration recipe runs one migration at a time and then starts every container', async () => {
-  writeProgram('entry', recipe('A migration when containers start').replace(/^#!.*\n/, ''))
+  writeProgram('entry', recipe("In a container's entrypoint", migrationsPage).replace(/^#!.*\n/, ''))
   writeProgram('npm', 'echo "begin $*" >>journal; sleep 0.2; echo "end $*" >>journal')
   const containers = HOSTS.map(() => start(join(folder, 'entry')))
   for (const { ended } of containers) expect(await ended).toMatchObject({ code: 0 })

@@ -141,7 +141,7 @@ test('every code block in the README and the manual type-checks', { timeout: 120
   // The tutorial's files import each other. tutorial.deep.test.ts runs them. The TypeScript of the ORMs and
   // frameworks needs their packages, so test/e2e/package/guides type-checks it for those that are tested.
   const pages = readdirSync(join(ROOT, 'docs')).filter(
-    (file) => file.endsWith('.md') && !['tutorial.md', 'orms.md'].includes(file),
+    (file) => file.endsWith('.md') && !['tutorial.md', 'orms.md', 'migrations.md'].includes(file),
   )
   // One block shows a program before it moves from redlock, which is not installed.
   const blocks = ['README.md', ...pages.map((page) => `docs/${page}`)]

@@ -46,6 +46,11 @@ function campaigns({ text }: Program): boolean {
   return text.includes('.leader(')
 }
 
+/** Whether the program declares functions for the reader to supply. recipes.deep.test.ts runs those. */
+function isRecipe({ text }: Program): boolean {
+  return /^declare function/m.test(text)
+}
+
 function opens({ text }: Pick<Program, 'text'>): boolean {
   return /new Redis\(|(?<![.\w])connect\(/.test(text)
 }
@@ -79,6 +84,7 @@ const onRedis = programs.filter(
   (program) =>
     !program.text.includes('zookeeper://') &&
     !campaigns(program) &&
+    !isRecipe(program) &&
     !/^docs\/(tutorial|frameworks|orms)\.md/.test(program.title),
 )
 
@@ -104,7 +110,7 @@ describe.concurrent('a complete program in the documentation', () => {
 test('the leader election example in the documentation exits cleanly on SIGTERM, both as standby and as leader', async ({
   onTestFinished,
 }) => {
-  const [program, ...others] = programs.filter(campaigns)
+  const [program, ...others] = programs.filter((each) => campaigns(each) && !isRecipe(each))
   if (program === undefined) throw new Error('the documents show no leader')
   expect(others).toEqual([])
   const file = join(folder, 'leader.mjs')

@@ -12,7 +12,8 @@ type Dialect = 'postgres' | 'mysql'
 
 // TypeORM and Sequelize are not installed, and the page does not call them tested.
 const blocks = codeBlocksOf('docs/orms.md').filter((code) => !/from '(typeorm|sequelize)'/.test(code))
-const [deposit, prisma, drizzle, kysely, knex, mikro, fenced = '', migrate, ...others] = blocks
+const [deposit, prisma, drizzle, kysely, knex, mikro, fenced = '', ...others] = blocks
+const [startup = '', migrate = ''] = codeBlocksOf('docs/migrations.md')
 const IMPORTS = `
   import { accounts, db, knex, kysely, prisma } from './database.mjs'
   import { Account, computeInterest, holdfast } from './shared.mjs'`
@@ -36,9 +37,18 @@ async function writeProject(app: Application, dialect: Dialect): Promise<void> {
     'kysely.ts': [kysely],
     'knex.ts': [knex],
     'mikro.ts': [mikro],
-    'migrate.ts': ["import { migrator } from './migrator.mjs'", migrate],
   }
   for (const [file, parts] of Object.entries(files)) app.write(file, [IMPORTS, ...parts].join('\n'))
+  const [migrateImport, ...calls] = migrate.split('\n')
+  app.write(
+    'migrate.ts',
+    `import { db, knex } from './database.mjs'
+    import { migrator } from './migrator.mjs'
+    ${migrateImport}
+    ${startup
+      .replace(/^declare .*/m, `async function runMigrations() {${calls.join('\n')}}`)
+      .replace(/'postgres:[^']*'/, "process.env.DATABASE_URL ?? ''")}`,
+  )
   app.write(
     'schema.prisma',
     `generator client {
