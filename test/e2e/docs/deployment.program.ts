@@ -27,6 +27,7 @@ const scope = {
     })
     return new Cron(pattern, { paused: true }, run)
   },
+  findUser: (id: string) => ({ id }),
   chargeCustomer: () => sleep(20, 'paid'),
   sendReport: async () => {
     await holdfast.lock('item:1').using(() => console.log(`begun ${tick.at}`))

@@ -35,8 +35,11 @@ async function work(id: string): Promise<string> {
   return `${id} is paid`
 }
 
+/** Like a database, accepts a number with leading zeros. */
+const findRow = (id: string) => ({ id: id.replace(/^0+/, '') })
+
 const payHandler: RequestHandler = async ({ params }, response) => {
-  response.json(await work(String(params['id'])))
+  response.json(await work(findRow(String(params['id'])).id))
 }
 
 beforeAll(async () => {
@@ -53,6 +56,8 @@ beforeAll(async () => {
     express: () => Object.assign(app, { listen: () => server }),
     chargeCustomer: ({ id }: { id: string }) => work(id),
     pay: payHandler,
+    findUser: findRow,
+    findOrder: findRow,
   }
   const run = runInThisContext(`async ({ ${Object.keys(scope).join()} }) => {${source}}`) as (
     variables: typeof scope,
@@ -85,8 +90,8 @@ describe.each([
 ])('the recipe with a lock per %s', (kind, route) => {
   const pay = (id: string): Promise<string> => post(route.replace(':id', id))
 
-  test('serialises requests for one id without blocking other ids', async () => {
-    const answers = Promise.all([pay('1'), pay('1'), pay('2')])
+  test('serialises requests for one id, however it is spelled, without blocking other ids', async () => {
+    const answers = Promise.all([pay('1'), pay('01'), pay('2')])
     await expect.poll(() => holdfast.stats()).toMatchObject({ held: 2, waiting: 1 })
     expect([...events].sort()).toEqual(['begin 1', 'begin 2'])
     gate.open()

@@ -19,6 +19,7 @@ const OWN_FILES = {
     @Injectable()
     export class Shop {
       constructor(private readonly orm: MikroORM, private readonly holdfast: Holdfast) {}
+      async findUser(id: string) { return { id: id.replace(/^0+/, '') } }
       async charge(id: string, _lease: Lease) {
         if (id !== 'slow') return
         const mayFinish = once(process, 'SIGWINCH')
@@ -111,7 +112,7 @@ beforeAll(() => untilPrinted('listening'), SETUP_TIMEOUT_MS)
 
 test('a busy user gets 409, while another pays', async () => {
   await using _lease = await holdfast.lock('lock:user:1').acquire()
-  expect(await Promise.all([post('/users/1/pay'), post('/users/2/pay')])).toEqual([409, 201])
+  expect(await Promise.all([post('/users/01/pay'), post('/users/2/pay')])).toEqual([409, 201])
 })
 
 test('on SIGTERM, accepted payments finish, and a job can still take locks and use its database', async () => {

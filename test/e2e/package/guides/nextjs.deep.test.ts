@@ -21,6 +21,8 @@ const GUIDE = filesOf('docs/frameworks.md', /^(lib|app|hono)\b/)
 const OWN_FILES = {
   'lib/shop.ts': `
     const call = (path: string, init: RequestInit) => fetch(process.env.SHOP_URL + path, { method: 'POST', ...init })
+    export const findUser = async (id: string) => ({ id })
+    export const findChat = findUser
     export const chargeCustomer = async (id: string, signal: AbortSignal) => (await call('/charge/' + id, { signal })).text()
     export const sendReport = async (signal: AbortSignal) => (await call('/report', { signal })).text()
     export const saveAnswer = async (id: string, body: string) => (await call('/save/' + id, { body })).text()
