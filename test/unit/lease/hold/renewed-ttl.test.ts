@@ -126,6 +126,8 @@ describe('leases that share a hold', () => {
     [900, 120_000],
     [120_000, 900],
     [900, 900],
+    [30_000, 54_000],
+    [30_000, 29_850],
   ] as const)('a hand-off from a TTL of %d ms gives the next caller its %d ms', async ([firstMs, nextMs]) => {
     const { lock, clock } = runtimeFixture()
     const first = await lock().acquire(renewed(firstMs))
