@@ -263,6 +263,14 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect(await harness.env.read(name)).toBeUndefined()
     })
 
+    test('does not hide that the lock was stolen', async () => {
+      const name = harness.uniqueName()
+      const [mine, rival] = [await newLock(name), await newLock(name)]
+      const work = mine.using({ minHold: 40_000 }, () => rival.forceRelease())
+      await expect(work).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
+      expect(await mine.tryAcquire()).not.toBeNull()
+    })
+
     test('applies even if the using() callback fails', async () => {
       const name = harness.uniqueName()
       const mine = await newLock(name)
