@@ -2,7 +2,7 @@ import { createInterface } from 'node:readline/promises'
 import type { Holdfast, LockInUse } from 'holdfast'
 import { withInspection } from '../connection.js'
 import { EXIT_CODES, Exit } from '../exit.js'
-import { findLock, notHeldError } from '../find-lock.js'
+import { findLock, lockNamed, notHeldError } from '../find-lock.js'
 import { formatElapsed, describeProcess } from '../output/locks.js'
 import { print, log } from '../output/print.js'
 import { formatJson, quoted } from '../output/text.js'
@@ -20,9 +20,19 @@ export async function free(name: string, options: OutputOptions & { readonly yes
         throw new Exit(EXIT_CODES.busy, `${quoted(name)} has a new holder: nothing was changed`)
     }
     const wasReleased = await forceRelease(holdfast, lock)
-    if (options.json === true) print(formatJson({ name, freed: wasReleased, holders: lock.holders }))
-    else log(wasReleased ? `${quoted(name)} is free` : `${quoted(name)} had already been released`)
+    // A writer's own read lock survives, as do permits beyond those listed. Freeing again could evict a new holder.
+    const lockNow = await lockNamed(holdfast, name).catch(() => null)
+    const result = `${quoted(name)} ${wasReleased ? 'was' : 'had already been'} released`
+    if (options.json === true)
+      print(formatJson({ name, freed: wasReleased, holders: lock.holders, heldBy: lockNow?.holders }))
+    else if (lockNow) log(`${result}, but ${describeHolders(lockNow)}`)
+    else log(wasReleased && lockNow === undefined ? `${quoted(name)} is free` : result)
   })
+}
+
+function describeHolders({ type, holders }: LockInUse): string {
+  const processes = [...new Set(holders.map(describeProcess))].join('; ')
+  return `${type === 'readLock' ? 'its read lock' : 'it'} is now held by ${processes}`
 }
 
 async function confirm({ name, holders, queue }: LockInUse): Promise<void> {

@@ -90,6 +90,11 @@ test('with --json, the output of every command matches its documented format, an
   expect(await linesOf('wait', 'fair', '-w', '0')).toEqual([{ name: 'fair', held: true }])
   await linesOf('free', 'java', '--yes')
   expect(await holdfast(server.url, '--json', 'show', 'java')).toMatchObject({ code: 1, out: '' })
+  const { read, write } = holder.readWriteLock('nested')
+  await read.acquire({ within: await write.acquire() })
+  expect(await linesOf('free', 'nested', '--yes')).toMatchObject([
+    { freed: true, heldBy: [{ holdCount: 1 }] },
+  ])
   await linesOf('latch set', 'parts', '2')
   await linesOf('latch down', 'parts')
   await linesOf('latch show', 'parts')

@@ -100,6 +100,15 @@ test('`holdfast free --yes` releases every lock type without a prompt', async ()
   expect(await type('free', '--yes', 'free:lock')).toMatchObject({ code: 1 })
 })
 
+test("`holdfast free` reports a writer's read lock that remains, and frees it when repeated", async () => {
+  const { read, write } = holder.readWriteLock('nested')
+  await read.acquire({ within: await write.acquire() })
+  const { code, err } = await type('free', '--yes', 'nested')
+  expect(code).toBe(0)
+  expect(err).toContain("'nested' was released, but its read lock is now held by ")
+  expect((await type('free', '--yes', 'nested')).err).toContain("'nested' is free")
+})
+
 test('`holdfast wait` and `holdfast show` exit with 69 for a key that holds unrelated data', async () => {
   await server.send('SET', 'theirs', 'cron on host-3', 'NX', 'EX', '60')
   const refused = {
