@@ -23,6 +23,11 @@ it('an instance and its objects print as one line, without the password', async 
   ])
 })
 
+it('a watch prints its keys and mode', async () => {
+  await using holdfast = await connect('memory:')
+  expect(inspect(holdfast.watch(['a']))).toBe("Watch { keys: [ 'a' ], mode: 'starting' }")
+})
+
 it('a lease prints its name, state, time left and token', async () => {
   await using holdfast = await connect('memory:', { clock: new ManualClock() })
   const lease = await holdfast.fencedLock('a').acquire()

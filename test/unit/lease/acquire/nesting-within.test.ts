@@ -230,3 +230,11 @@ it.each(['with', true, null])('the invalid option nesting: %j is rejected', asyn
   expect(() => holdfast.mutex('x', options)).toThrow(message)
   expect(() => holdfast.redLock('x', [holdfast], options)).toThrow(message)
 })
+
+it("explains why a job with overlap cannot re-enter the lock of the job's name", async () => {
+  await using holdfast = await Holdfast.connect('memory:')
+  const run = holdfast.once('x', { every: 60_000, overlap: true }, (within) =>
+    holdfast.lock('x').acquire({ within }),
+  )
+  await expect(run).rejects.toThrow('one run of a job with overlap')
+})
