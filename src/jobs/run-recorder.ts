@@ -115,8 +115,6 @@ export class RunRecorder {
     const { runtime, job, retryMs } = this.#store
     const ended = Math.round(runtime.clock.wall())
     const success = outcome === 'succeeded' ? { tick: own.tick, ended } : undefined
-    // Like a release, this write delays `close()`.
-    runtime.beginRelease()
     const deadlineMs = runtime.clock.now() + Math.max(retryMs, leaseMs)
     await this.#startWrite
     await this.#write(new JobStore(runtime, job, deadlineMs - runtime.clock.now()), (run) => {
@@ -125,7 +123,6 @@ export class RunRecorder {
       // The job has been reset, or a later run has started. A success still counts, and ends the attempts.
       return run && success && run.success?.tick !== run.tick ? { ...run, success } : undefined
     })
-    runtime.endRelease()
   }
 
   async #startIf(

@@ -209,7 +209,10 @@ export abstract class GroupLease implements MemberLease {
     try {
       return await HeldLease.runCallbackInAll(leases, callback, config)
     } finally {
-      for (const group of groups) group.#runningCallbackCount -= 1
+      for (const group of groups) {
+        group.#runningCallbackCount -= 1
+        for (const member of group.members) if (member instanceof HeldLease) member.onCallbackEnded()
+      }
     }
   }
 

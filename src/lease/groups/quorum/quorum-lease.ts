@@ -82,10 +82,12 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, Recoverab
    */
   addVote(vote: HeldLease, index: number): void {
     this.#recoveryByMemberIndex.delete(index)
-    if (!this.addMember(vote, this.#leaseByMemberIndex.get(index))) {
+    const lostVote = this.#leaseByMemberIndex.get(index)
+    if (!this.addMember(vote, lostVote)) {
       this.releaseUncountedVote(vote)
       return
     }
+    lostVote?.location.runtime.lostLeasesInUse.delete(lostVote)
     this.#leaseByMemberIndex.set(index, vote)
     this.#registerMemberLease(vote, index)
     if (this.renewalStopped) vote.letExpire()
