@@ -16,7 +16,7 @@ export interface Holder {
   readonly owner: string
   /** How many times the owner has entered the lock. */
   readonly holdCount: number
-  /** Milliseconds until the lock expires; `Infinity` if its key has no TTL. */
+  /** Milliseconds until the lock expires; `Infinity` if its key has no TTL. For permits, until the first expires. */
   readonly remaining: number
   /** The holder's process; undefined if it has exited or publishes no identity (e.g. Java). */
   readonly process: Identity | undefined
