@@ -24,11 +24,16 @@ export async function duplicateClient(source: AnyNodeRedis, address = ''): Promi
   const original = await clientToDuplicate(source, address === '' ? undefined : address)
   // `url` would take precedence over the socket's host and port.
   const urlOverride = address === '' ? {} : { url: undefined }
+  const socket = socketOptionsFor(source, original, address)
+  // Versions 4 and 5 do not close a socket that is still connecting.
+  const ended = new AbortController()
+  const inherited = 'signal' in socket && socket.signal instanceof AbortSignal ? [socket.signal] : []
   const client = original.duplicate({
     ...OPTION_OVERRIDES,
     ...urlOverride,
-    socket: socketOptionsFor(source, original, address),
+    socket: { ...socket, signal: AbortSignal.any([ended.signal, ...inherited]) },
   })
+  client.on('end', () => ended.abort())
   client.unref()
   return client
 }
