@@ -153,3 +153,21 @@ it('a tick that is in the future on this host too is quoted, and the clocks are 
     /ahead\. It is 2200-01-01T00:00:00.000Z, .* means midnight UTC$/,
   )
 })
+
+it.for([false, true])(
+  'a deposed leader is warned unless it has read its signal (%s)',
+  async (readsSignal) => {
+    using emitWarning = vi.spyOn(process, 'emitWarning').mockReturnValue()
+    const clock = new ManualClock()
+    await using holdfast = await Holdfast.connect('memory:', { clock })
+    await holdfast.leader('x').run(async (term) => {
+      if (term.token > 1) return
+      if (readsSignal) term.signal.throwIfAborted()
+      await holdfast.lock('x').forceRelease()
+      await clock.advance(30_000)
+    })
+    expect(emitWarning.mock.calls.map(([, options]) => options)).toMatchObject(
+      readsSignal ? [] : [{ code: 'HOLDFAST_LEASE_LOST' }],
+    )
+  },
+)

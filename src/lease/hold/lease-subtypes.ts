@@ -99,6 +99,10 @@ export class HeldTerm extends HeldFencedLease implements Term {
     return this.#termSignal
   }
 
+  override muteLossWarning(): void {
+    // `run` never rejects for a lost term, so only the warning tells a leader that ignores its signal.
+  }
+
   override readonly release = (): Promise<ReleaseOutcome> => this.releaseBy(endHold)
 
   /** Aborts the signal first, so that work tied to it stops before the next leader can start. */
