@@ -240,6 +240,9 @@ export interface ReadWriteLock {
    * The shared lock, which many readers can hold at once. Each reader checks its lease with the server every
    * third of `lockWatchdogTimeout`, even if it has a fixed `leaseTime`. That is necessary because all readers
    * share one TTL, which another reader's renewal may shorten.
+   *
+   * In a message or event handler, call `read.using()`. Handlers can share one async context, where overlapping calls
+   * of `read.acquire()` count as nested reads, and can starve a writer.
    */
   readonly read: CountingLock
   /** The exclusive lock: one writer and no readers. */

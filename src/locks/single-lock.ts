@@ -3,6 +3,7 @@ import type { AcquireRequest } from '../lease/acquire/request.js'
 import type { BackoffPolicy } from '../lease/targets/backoff.js'
 import { Busy } from '../lease/waiting/lock-call.js'
 import type { HeldLease, Lease } from '../lease/hold/lease.js'
+import { warnOfChainedReads } from '../lease/warnings/chained-reads.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { forceRelease, inspectHolders } from '../lease/acquire/holders.js'
 import type { GroupMember } from '../lease/groups/member.js'
@@ -165,7 +166,9 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
 
   /** Builds the request for `acquire` and `tryAcquire`, whose caller releases the lease manually. */
   #buildManualRequest(options: AcquireOptions | undefined, isTryCall: boolean): AcquireRequest {
-    return this.#buildRequest(options, isTryCall, typeOf(this.#target).isReadLock)
+    const request = this.#buildRequest(options, isTryCall, typeOf(this.#target).isReadLock)
+    if (request.readStep !== undefined) warnOfChainedReads(this.#runtime, request.readStep)
+    return request
   }
 
   #buildRequest(options: AcquireOptions | undefined, isTryCall: boolean, tracksRead = false): AcquireRequest {
