@@ -60,3 +60,10 @@ export function nameWarnings(env: NodeJS.ProcessEnv): readonly string[] {
     return `${intendedName} is not set, and the variable ${quoted(name)} is ignored. ${remedy}`
   })
 }
+
+/** Returns a warning if `HOLDFAST_KEY_PREFIX`, a likely guess from the option `keyPrefix`, differs from the prefix in use. */
+export function keyPrefixWarning(env: NodeJS.ProcessEnv, prefix: string): string | undefined {
+  const ignored = env['HOLDFAST_KEY_PREFIX'] ?? ''
+  if (ignored === '' || ignored === prefix) return undefined
+  return 'HOLDFAST_KEY_PREFIX is ignored, so programs with that prefix do not see these locks. Set HOLDFAST_PREFIX, on all hosts at once'
+}

@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Holder, Holdfast } from 'holdfast'
 import { lockNamed } from '../find-lock.js'
 import { describeProcess } from '../output/locks.js'
+import { quoted } from '../output/text.js'
 import { selectLock, type LockKindOptions } from './lock-options.js'
 
 /**
@@ -75,6 +76,21 @@ export async function isHeldByOwners(
   // Waiting deadlocks only if parent processes hold every acquired permit. Any other holder will eventually
   // release its permit.
   return permitCount > 0 && permitCount === (await semaphore.acquired().catch(() => undefined))
+}
+
+/** Says which flags to use if a plain run meets a read/write lock, or the reverse. */
+export async function adviseOnLockKind(
+  holdfast: Holdfast,
+  name: string,
+  { read, write }: LockKindOptions,
+): Promise<string | undefined> {
+  const wantsReadWrite = read ?? write ?? false
+  const otherLocks = blockingLocks(holdfast, name, wantsReadWrite ? {} : { write: true })
+  const areLocked = await Promise.all(otherLocks.map((lock) => lock.isLocked().catch(() => false)))
+  if (!areLocked.includes(true)) return undefined
+  return wantsReadWrite
+    ? `${quoted(name)} is held as a plain lock. Leave out -s and -x, or use them in every run with this name`
+    : `${quoted(name)} is held as a read/write lock. Use -x for an exclusive run, or choose another name`
 }
 
 /**

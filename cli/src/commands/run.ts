@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { WaitTimeoutError, type Holdfast } from 'holdfast'
+import { WaitTimeoutError, WrongTypeError, type Holdfast } from 'holdfast'
 import { withConnection, type StoreOptions } from '../connection.js'
 import { EXIT_CODES, Exit } from '../exit.js'
 import { interruptible, unlessAborted } from '../interruptible.js'
@@ -8,7 +8,7 @@ import { quoted } from '../output/text.js'
 import { enclosingOwners, ParentWatch } from '../running/nesting.js'
 import { monotonicMs } from '../running/protocol.js'
 import { supervise, wasAskedToEnd } from '../running/supervise.js'
-import { describeHolders, isHeldByOwners } from './holders.js'
+import { adviseOnLockKind, describeHolders, isHeldByOwners } from './holders.js'
 import { acquireSelected, type AnyLease, type LockKindOptions } from './lock-options.js'
 import { runTick, type TickOptions } from './run-tick.js'
 import { exitCodeOf, prepareCommand, type HolderOptions, type CommandArgv } from './wrapped-command.js'
@@ -61,6 +61,10 @@ export async function run(name: string, argv: CommandArgv, options: RunOptions):
       if (stay === true && !commandOutcome.lost && !wasAskedToEnd(commandOutcome))
         await stayUntil(stayUntilMs)
       return commandOutcome
+    }).catch(async (error: unknown) => {
+      const advice =
+        error instanceof WrongTypeError ? await adviseOnLockKind(holdfast, name, options) : undefined
+      throw advice === undefined ? error : new Exit(EXIT_CODES.unavailable, advice)
     }),
   )
   return exitCodeOf(name, outcome)

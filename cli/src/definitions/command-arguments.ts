@@ -17,6 +17,13 @@ export function checkSeparator(holdfast: Command, argv: readonly string[]): void
   const options = [...holdfast.options, ...command.options]
   const [, , extraOperand] = extractOperands(argv, options)
   if (extraOperand === undefined) return
+  const beforeSeparator = argv[argv.indexOf('--') - 1] ?? ''
+  const { flags, takesNext } = parseOption(beforeSeparator, options)
+  if (beforeSeparator.startsWith('-') && takesNext)
+    throw new Exit(
+      EXIT_CODES.usage,
+      `Option '${String(flags.at(-1))}' needs a value (see holdfast help ${command.name()})`,
+    )
   // The value of an unknown option looks like an operand.
   const unknownFlag = extraOperand.flagsBefore.find((flag) => !isKnown(flag, options))
   throw new Exit(

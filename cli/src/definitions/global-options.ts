@@ -1,11 +1,12 @@
-import { Option, type Command } from 'commander'
-import { cleanTable, nameWarnings, prefixWarning } from '../env-files.js'
+import { InvalidArgumentError, Option, type Command } from 'commander'
+import { cleanTable, keyPrefixWarning, nameWarnings, prefixWarning } from '../env-files.js'
 import { EXIT_CODES, Exit } from '../exit.js'
 import { log } from '../output/print.js'
 import { escapeLines } from '../output/text.js'
 import { readUrlFile } from '../url-file.js'
 
 const DEFAULT_URL = 'redis://127.0.0.1:6379'
+const TOKEN_SOURCES = ['counter', 'clock']
 
 /** Adds the options that every command accepts. Call it before adding commands, which inherit the output settings. */
 export function addGlobalOptions(holdfast: Command): void {
@@ -23,7 +24,8 @@ export function addGlobalOptions(holdfast: Command): void {
     .addOption(new Option('--table <name>', 'SQL lock table, as name or schema.name').env('HOLDFAST_TABLE'))
     .addOption(
       new Option('--fencing-tokens <source>', 'with clock, tokens keep rising if the store loses data')
-        .choices(['counter', 'clock'])
+        .choices(TOKEN_SOURCES)
+        .argParser(parseTokenSource)
         .env('HOLDFAST_FENCING_TOKENS'),
     )
     .option('--json', 'print JSON')
@@ -56,6 +58,17 @@ function resolveOptions(holdfast: Command): void {
     holdfast.setOptionValue('table', cleanTable(table)).setOptionValue('tableFromEnv', true)
   // Print these warnings even without a terminal. A host with a wrong address or prefix uses different locks
   // from the other hosts, so it is not excluded by theirs.
-  for (const warning of [...nameWarnings(process.env), prefixWarning(prefix, isFromEnv('prefix'))])
-    if (warning !== undefined) log(`Warning: ${warning}`)
+  const warnings = [
+    ...nameWarnings(process.env),
+    prefixWarning(prefix, isFromEnv('prefix')),
+    keyPrefixWarning(process.env, prefix),
+  ]
+  for (const warning of warnings) if (warning !== undefined) log(`Warning: ${warning}`)
+}
+
+/** Accepts the same leftovers of an env file as `HOLDFAST_TABLE`. */
+function parseTokenSource(text: string): string {
+  const source = cleanTable(text) ?? 'counter'
+  if (TOKEN_SOURCES.includes(source)) return source
+  throw new InvalidArgumentError(`Allowed choices are ${TOKEN_SOURCES.join(', ')}.`)
 }

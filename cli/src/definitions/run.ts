@@ -1,6 +1,8 @@
 import { InvalidArgumentError, Option, type Command } from 'commander'
 import type { TickOptions } from '../commands/run-tick.js'
+import type { RunOptions } from '../commands/run.js'
 import { EXIT_CODES, Exit } from '../exit.js'
+import { log } from '../output/print.js'
 import { preforkGuardian } from '../running/guardian-process.js'
 import { commandOf } from './command-arguments.js'
 import { parseTime } from './time.js'
@@ -91,6 +93,7 @@ export function addRun(holdfast: Command): void {
   command.action(
     async (name: string, operands: string[], { command: line }: { readonly command?: string }) => {
       const argv = commandOf(process.argv, operands, line)
+      warnOfUnusedClockTokens(command)
       preforkGuardian()
       const { run } = await import('../commands/run.js')
       process.exitCode = await run(name, argv, command.optsWithGlobals())
@@ -113,6 +116,14 @@ export function addElect(holdfast: Command): void {
       process.exitCode = await elect(name, argv, command.optsWithGlobals())
     },
   )
+}
+
+/** The variable causes no warning, because it also serves the host's other commands. */
+function warnOfUnusedClockTokens(command: Command): void {
+  const { fencingTokens, fenced } = command.optsWithGlobals<RunOptions>()
+  const isFlag = command.getOptionValueSourceWithGlobals('fencingTokens') === 'cli'
+  if (isFlag && fencingTokens === 'clock' && fenced !== true)
+    log('Warning: --fencing-tokens is ignored without --fenced, so the command gets no token')
 }
 
 function addWrapperCommand(holdfast: Command, subcommand: string, nameHelp: string): Command {

@@ -148,6 +148,24 @@ describe('holdfast run', () => {
     expect(err).toMatch(/^holdfast: Key 'text' does not hold a lock .*\n$/)
   })
 
+  test.for([
+    ['-s', '-n', 'Use -x'],
+    ['-x', '--every=1h', 'Use -x'],
+    ['-n', '-x', 'Leave out -s and -x'],
+  ] as const)(
+    'if a name is held with %s, a run with %s says which flags share it',
+    async ([held, flag, advice]) => {
+      const name = `kind${held}`
+      const holder = startHoldfast(url, 'run', name, held, '--', 'sh', '-c', 'echo in; read -r line')
+      await holder.waitForOutput('in')
+      const { code, err } = await run(name, flag, '--', 'true')
+      holder.type('\n')
+      await holder.ended
+      expect(code).toBe(69)
+      expect(err).toContain(advice)
+    },
+  )
+
   test('stops waiting on SIGTERM and leaves the lock available to others', async () => {
     const holder = startHoldfast(url, 'run', 'wait', '--fair', '--', 'sh', '-c', 'echo in; read -r line')
     await holder.waitForOutput('in')

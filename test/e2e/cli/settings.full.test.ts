@@ -183,3 +183,20 @@ test('--fencing-tokens and HOLDFAST_FENCING_TOKENS select clock tokens, which Zo
   expect(refused.code).toBe(64)
   expect(refused.err).toContain('not supported on ZooKeeper, whose tokens')
 })
+
+test.for([
+  [{}, '--fencing-tokens clock', /^holdfast: Warning: .* without --fenced/, /^\n$/],
+  [{ HOLDFAST_FENCING_TOKENS: 'clock' }, '-n', /^$/, /^\n$/],
+  [{ HOLDFAST_FENCING_TOKENS: '' }, '--fenced', /^$/, /^1\n$/],
+  [{ HOLDFAST_FENCING_TOKENS: '"clock"\r' }, '--fenced', /^$/, /^\d{16}\n$/],
+  [{ HOLDFAST_KEY_PREFIX: 'app:' }, '-n', /HOLDFAST_KEY_PREFIX is ignored/, /^\n$/],
+  [{ HOLDFAST_KEY_PREFIX: 'app:' }, '--prefix app:', /^$/, /^\n$/],
+] as const)(
+  'with %j, `run %s` warns only of a setting that it lacks',
+  async ([env, flags, err, out], { task }) => {
+    const answer = await withEnv(env, 'run', `x${task.id}`, ...flags.split(' '), '-c', 'echo $HOLDFAST_TOKEN')
+    expect(answer.code).toBe(0)
+    expect(answer.err).toMatch(err)
+    expect(answer.out).toMatch(out)
+  },
+)

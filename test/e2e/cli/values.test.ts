@@ -178,6 +178,8 @@ test.for([
   ['elect --ttl 30 job -- true', "Unknown option '--ttl'"],
   ['run job -nZ 30 -- true', "Unknown option '-Z'"],
   ['run job --password=secret psql', "Unknown option '--password'"],
+  ['run job --fenced --fencing-tokens -- true', "Option '--fencing-tokens' needs a value"],
+  ['run job -nw -- true', "Option '-w' needs a value"],
   ['run job psql --ttl 30', "Unexpected argument 'psql'"],
 ] as const)('names the first mistake in: %s', ([line, message]) => {
   expect(() => checkSeparator(createProgram(), line.split(' '))).toThrow(message)
