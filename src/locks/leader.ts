@@ -5,7 +5,7 @@ import { HeldTerm, type Term } from '../lease/hold/lease-subtypes.js'
 import type { HeldLease } from '../lease/hold/lease.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import type { Target } from '../lease/targets/target.js'
-import { resolveWaitOptions, type WaitOptions } from '../options/options.js'
+import { resolveWaitOptions, type ResolvedHoldfastOptions, type WaitOptions } from '../options/options.js'
 import { SingleLock } from './single-lock.js'
 import {
   observeLeader,
@@ -96,14 +96,19 @@ export interface Leader {
 
 type CampaignOptions = WaitOptions & { readonly waitTime: number }
 
+/** A leader may keep its term indefinitely, so these replace the default time limits that are configured for locks. */
+export const NO_TIME_LIMITS: Pick<ResolvedHoldfastOptions, 'leaseTime' | 'waitTime' | 'maxHold'> = {
+  leaseTime: undefined,
+  waitTime: Infinity,
+  maxHold: Infinity,
+}
+
 /** Implements `Leader` as a fenced lock with no default time limits. */
 export class LeaderElection extends SingleLock<Term> implements Leader {
   readonly #target: Target
 
   constructor(runtime: LockRuntime, target: Target) {
-    // A leader may keep its term indefinitely, so ignore the default time limits that are configured for
-    // locks.
-    const defaults = { ...runtime.settings, leaseTime: undefined, waitTime: undefined, maxHold: Infinity }
+    const defaults = { ...runtime.settings, ...NO_TIME_LIMITS }
     super(runtime, { target, reentrant: true, defaults, toPublicLease: asTerm })
     this.#target = target
   }

@@ -14,8 +14,8 @@ export interface Caveat {
   readonly effect: string
   /** How to get the intended effect with every driver. */
   readonly remedy: string
-  /** The part of the store's address that the parameter appears to set. */
-  readonly selects: 'host' | 'port' | 'database' | 'schema' | 'table'
+  /** The part of the store's address that the parameter appears to set, or the option that has its name. */
+  readonly selects: 'host' | 'port' | 'database' | 'schema' | 'table' | 'option'
 }
 
 /** How the query parameters of one store are handled. */
@@ -35,6 +35,8 @@ export interface AddressWarning {
    * names a schema.
    */
   readonly aboutSchema?: boolean
+  /** The option that the address tries to set. The warning is unnecessary if the option has that value. */
+  readonly option?: Pick<Parameter, 'name' | 'value'>
 }
 
 const IGNORED_EFFECT = 'is ignored'
@@ -57,6 +59,13 @@ const TABLE_CAVEAT = {
   effect: IGNORED_EFFECT,
   remedy: 'use the table option, or --table in the CLI',
 } as const
+const OPTION_CAVEAT = { selects: 'option', effect: IGNORED_EFFECT } as const
+const TOKENS_CAVEAT = { ...OPTION_CAVEAT, remedy: 'use the option, or --fencing-tokens in the CLI' } as const
+const SQL_OPTION_CAVEATS = {
+  table: TABLE_CAVEAT,
+  fencingTokens: TOKENS_CAVEAT,
+  keyPrefix: { ...OPTION_CAVEAT, remedy: 'use the option, or --prefix in the CLI' },
+} as const
 
 /** The recognised parameters of Redis and Valkey addresses. */
 export const REDIS_PARAMETERS: ParameterTable = {
@@ -70,6 +79,7 @@ export const REDIS_PARAMETERS: ParameterTable = {
       remedy: 'write unix:///path/to/redis.sock',
     },
     database: { ...DATABASE_CAVEAT, effect: IGNORED_EFFECT },
+    fencingTokens: TOKENS_CAVEAT,
   },
 }
 
@@ -79,14 +89,8 @@ export const REDIS_PARAMETERS: ParameterTable = {
  */
 export const POSTGRES_PARAMETERS: ParameterTable = {
   consumed: [
-    ...[
-      'table',
-      'uselibpqcompat',
-      'keepalives',
-      'keepalives_idle',
-      'keepalives_interval',
-      'keepalives_count',
-    ],
+    ...Object.keys(SQL_OPTION_CAVEATS),
+    ...['uselibpqcompat', 'keepalives', 'keepalives_idle', 'keepalives_interval', 'keepalives_count'],
     // Parameters of Prisma and Supabase.
     ...['schema', 'pgbouncer', 'connection_limit', 'pool_timeout', 'socket_timeout', 'statement_cache_size'],
     ...['max_connection_lifetime', 'max_idle_connection_lifetime', 'supa', 'workaround', 'pool_mode'],
@@ -116,7 +120,7 @@ export const POSTGRES_PARAMETERS: ParameterTable = {
     schema: { ...SCHEMA_CAVEAT, effect: IGNORED_EFFECT },
     currentSchema: { ...SCHEMA_CAVEAT, effect: IGNORED_EFFECT },
     schema_search_path: { ...SCHEMA_CAVEAT, effect: IGNORED_EFFECT },
-    table: TABLE_CAVEAT,
+    ...SQL_OPTION_CAVEATS,
   },
 }
 
@@ -125,14 +129,14 @@ export const POSTGRES_PARAMETERS: ParameterTable = {
  * other tools.
  */
 export const MYSQL_PARAMETERS: ParameterTable = {
-  consumed: ['user', 'password', 'database', 'host', 'port', 'socket', 'table'],
+  consumed: ['user', 'password', 'database', 'host', 'port', 'socket', ...Object.keys(SQL_OPTION_CAVEATS)],
   caveats: {
     host: { ...HOST_CAVEAT, effect: IGNORED_EFFECT },
     port: { ...PORT_CAVEAT, effect: IGNORED_EFFECT },
     database: { ...DATABASE_CAVEAT, effect: IGNORED_EFFECT },
     socket: { ...MYSQL_SOCKET_CAVEAT, effect: IGNORED_EFFECT },
     socketPath: { ...MYSQL_SOCKET_CAVEAT, effect: describeSingleDriverEffect('mysql2') },
-    table: TABLE_CAVEAT,
+    ...SQL_OPTION_CAVEATS,
   },
 }
 
@@ -159,6 +163,10 @@ export function caveatWarnings(
     // Do not warn about `schema=public` either, because Prisma adds it to the address of every new project.
     const isRedundant = value === String(selected[selects] ?? '') || (name === 'schema' && value === 'public')
     if (value === '' || isRedundant) return []
-    return { message: `The parameter ${name} ${effect}: ${remedy}`, aboutSchema: selects === 'schema' }
+    return {
+      message: `The parameter ${name} ${effect}: ${remedy}`,
+      aboutSchema: selects === 'schema',
+      ...(selects === 'option' && { option: { name, value } }),
+    }
   })
 }
