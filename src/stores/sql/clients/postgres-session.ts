@@ -62,14 +62,14 @@ const PARAMETERS: readonly SessionParameter[] = [
   { name: 'jit', value: 'off', unsuitable: /^on$/, directOnly: true },
 ]
 
-/** Reads the backend process id and each parameter. A parameter that the server does not know is returned as NULL. */
-const READ_PARAMETERS_SQL = `SELECT pg_backend_pid(), ${PARAMETERS.map(({ name }) => `current_setting('${name}', true)`).join(', ')}`
-
 /**
- * Makes PostgreSQL abort our transaction if it stays idle. It uses SET LOCAL, because a pooler would pass a
- * session-level setting on to other clients.
+ * Reads the backend process id, whether the server is read-only, and each parameter. A parameter that the server does
+ * not know is returned as NULL.
  */
-const SET_IDLE_TIMEOUT = `SET LOCAL idle_in_transaction_session_timeout = ${String(IDLE_TRANSACTION_TIMEOUT_MS)}`
+const READ_PARAMETERS_SQL = `SELECT pg_backend_pid(), current_setting('transaction_read_only'), ${PARAMETERS.map(({ name }) => `current_setting('${name}', true)`).join(', ')}`
+
+/** Makes PostgreSQL abort our transaction if it stays idle. */
+const IDLE_TIMEOUT_ASSIGNMENT = `idle_in_transaction_session_timeout = ${String(IDLE_TRANSACTION_TIMEOUT_MS)}`
 
 const EMPTY_RESULT: StatementResult = { rows: [], count: 0 }
 
@@ -85,6 +85,8 @@ export class PostgresSession {
   readonly #wire: PostgresWire
   /** The SQL that begins a transaction and sets our parameters. Undefined if the session's parameters are suitable. */
   #beginSql: string | undefined
+  #isDirect = false
+  #seemsReadOnly = false
   #inTransaction = false
   #warning: Notice | undefined
 
@@ -98,7 +100,9 @@ export class PostgresSession {
    */
   async configure(timeoutMs: number): Promise<void> {
     const { rows } = await this.#wire.send(READ_PARAMETERS_SQL, [], false)
-    const [processId, ...currentValues] = rows[0] ?? []
+    const [processId, readOnly, ...currentValues] = rows[0] ?? []
+    this.#isDirect = Number(processId) === this.#wire.processId()
+    this.#seemsReadOnly = readOnly === 'on'
     const parameters = PARAMETERS.flatMap(({ name, value, unsuitable, directOnly }, i) => {
       const currentValue = currentValues[i]
       if (typeof currentValue !== 'string') return []
@@ -106,15 +110,12 @@ export class PostgresSession {
       return [{ assignment: `${name} = '${isUnsuitable ? value : currentValue}'`, isUnsuitable, directOnly }]
     })
     // The server-side timeout stops an overdue statement even if our cancel request never arrives.
-    const statementTimeoutAssignment = `statement_timeout = ${String(serverTimeoutMs(timeoutMs))}`
-    if (Number(processId) === this.#wire.processId()) {
-      // This is a direct connection. Set every parameter, even one that already has a suitable value, so that
-      // reloading the server's configuration cannot change it.
+    const timeouts = [`statement_timeout = ${String(serverTimeoutMs(timeoutMs))}`, IDLE_TIMEOUT_ASSIGNMENT]
+    if (this.#isDirect) {
+      // Set every parameter, even one that already has a suitable value, so that reloading the server's
+      // configuration cannot change it.
       await this.#wire.sendScript(
-        buildSetStatements('SET', [
-          ...parameters.map(({ assignment }) => assignment),
-          statementTimeoutAssignment,
-        ]),
+        buildSetStatements('SET', [...parameters.map(({ assignment }) => assignment), ...timeouts]),
       )
       return
     }
@@ -122,7 +123,19 @@ export class PostgresSession {
       isUnsuitable && !directOnly ? assignment : [],
     )
     if (overrides.length > 0)
-      this.#beginSql = `BEGIN ISOLATION LEVEL READ COMMITTED; ${buildSetStatements('SET LOCAL', [...overrides, statementTimeoutAssignment])}; ${SET_IDLE_TIMEOUT}`
+      this.#beginSql = `BEGIN ISOLATION LEVEL READ COMMITTED; ${buildSetStatements('SET LOCAL', [...overrides, ...timeouts])}`
+  }
+
+  /** Whether the server is a standby, or its sessions are read-only by default. Call it after `configure`. */
+  async isReadOnly(): Promise<boolean> {
+    if (!this.#seemsReadOnly) return false
+    // Pgpool-II may have asked a standby. It sends a statement with a volatile function to the primary.
+    const { rows } = await this.#wire.send(
+      "SELECT current_setting('transaction_read_only'), random()",
+      [],
+      false,
+    )
+    return rows[0]?.[0] === 'on'
   }
 
   /** Records server warnings. The adapter calls this for every notice that it receives. */
@@ -154,10 +167,20 @@ export class PostgresSession {
   #send(text: string, values: readonly SqlValue[]): Promise<StatementResult> {
     const [beginSql, wasInTransaction] = [this.#beginSql, this.#inTransaction]
     this.#inTransaction = text === 'BEGIN' || (wasInTransaction && text !== 'COMMIT' && text !== 'ROLLBACK')
-    if (text === 'BEGIN')
-      return this.#wire.sendScript(beginSql ?? `BEGIN; ${SET_IDLE_TIMEOUT}`).then(() => EMPTY_RESULT)
+    if (text === 'BEGIN') return this.#begin()
     if (beginSql === undefined || wasInTransaction) return this.#wire.send(text, values, wasInTransaction)
     return this.#sendInTransaction(beginSql, text, values)
+  }
+
+  /**
+   * Sends BEGIN in a message of its own. Pgpool-II 4.3.5 passes a longer message only to the primary, but COMMIT to a
+   * standby too, which then warns. Overrides still share the message, because every statement would pay for another.
+   */
+  async #begin(): Promise<StatementResult> {
+    await this.#wire.sendScript(this.#beginSql ?? 'BEGIN')
+    if (this.#beginSql === undefined && !this.#isDirect)
+      await this.#wire.sendScript(`SET LOCAL ${IDLE_TIMEOUT_ASSIGNMENT}`)
+    return EMPTY_RESULT
   }
 
   async #sendInTransaction(

@@ -7,6 +7,7 @@ import { postgresReplication } from '../../../support/databases/postgres-replica
 import { startPostgres } from '../../../support/databases/postgres.js'
 import { ReplicatedDatabase } from '../../../support/databases/replicated.js'
 import { startTcpProxy } from '../../../support/databases/tcp-proxy.js'
+import { freePort } from '../../../support/ports.js'
 
 let database: ReplicatedDatabase
 beforeAll(async () => {
@@ -38,17 +39,26 @@ test("the first attempt passes a silent host after the client's connect_timeout"
 
 test('an old primary that was made read-only is skipped, and later connections do not try it first', async () => {
   await using old = await startPostgres({ fast: true, settings: { default_transaction_read_only: 'on' } })
-  const driver = postgresDriverOf({ ...clientOf(old, database.primary) })
+  using proxy = await startTcpProxy(old.port)
+  const driver = postgresDriverOf({ ...clientOf(proxy, database.primary) })
   const connectedPort = async (signal?: AbortSignal): Promise<unknown> => {
     const connection = await driver?.connect(30_000, signal)
     const result = await connection?.run('SELECT inet_server_port()', [])
     await connection?.end()
     return result?.rows[0]?.[0]
   }
-  await Promise.all([1, 2].map(() => expect(connectedPort()).rejects.toThrow('no writable primary')))
   expect(await connectedPort()).toBe(database.primary.port)
   await expect(connectedPort(AbortSignal.abort())).rejects.toThrow('no longer needed')
   expect(await connectedPort()).toBe(database.primary.port)
+  expect(proxy.count(/user\0/)).toBe(1)
+})
+
+test('a host that is down does not hide a wrong password', async () => {
+  const client = clientOf(database.primary, { port: await freePort() })
+  Object.assign(client.options, { pass: 'wrong' })
+  const driver = postgresDriverOf({ ...client })
+  await expect(driver?.connect(30_000)).rejects.toThrow('ECONNREFUSED')
+  await expect(driver?.connect(30_000)).rejects.toThrow('password authentication failed')
 })
 
 test('the error names the cause if all hosts are standbys', async () => {
