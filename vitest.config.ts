@@ -30,6 +30,7 @@ const serverProjects = {
   mysql: 'test/stores/sql/mysql',
   mariadb: 'test/stores/sql/mariadb',
   pgbouncer: 'test/stores/sql/pgbouncer',
+  pgpool: 'test/stores/sql/pgpool',
   sqlite: 'test/stores/sql/sqlite',
   zookeeper: 'test/stores/zookeeper',
 }

@@ -16,6 +16,7 @@ const DATABASE_KINDS = {
   mariadb: { programs: ['mariadbd'], variable: 'HOLDFAST_MARIADB', defaultVersion: 'mariadb-10.11' },
   mysql: { programs: ['mysqld'], variable: 'HOLDFAST_MYSQL', defaultVersion: 'mysql-9' },
   pgbouncer: { programs: ['pgbouncer'], variable: 'HOLDFAST_PGBOUNCER', defaultVersion: 'pgbouncer-1' },
+  pgpool: { programs: ['pgpool'], variable: 'HOLDFAST_PGPOOL', defaultVersion: 'pgpool-4.3' },
 }
 
 /**
@@ -37,6 +38,7 @@ const VERSIONS = {
     sources: [debianSource('mysql-server-core', 'sid'), condaSource('mysql-server=9')],
   },
   'pgbouncer-1': { versionPattern: /PgBouncer 1\./, sources: [debianSource('pgbouncer', 'trixie')] },
+  'pgpool-4.3': { versionPattern: /version 4\.3\./, sources: [debianSource('pgpool2', 'bookworm')] },
 }
 
 /**
@@ -60,7 +62,7 @@ function condaSource(spec) {
 /**
  * Returns the folder of a database's executables, or undefined if they are not on this machine.
  *
- * For `postgres`, `mysql`, `mariadb` and `pgbouncer`, tries the environment variable, then the PATH, then the
+ * For a name without a version, such as `mysql`, tries the environment variable, then the PATH, then the
  * default version in the cache folder. For a specific version, tries only the cache folder.
  * @param {string} name
  * @param {NodeJS.ProcessEnv} [env]

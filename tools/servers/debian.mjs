@@ -270,7 +270,8 @@ function libraryFolders(root) {
 /** Throws unless `program --version` succeeds and its output matches `pattern`. */
 export function checkRuns(program, { displayName, advice, pattern }) {
   const { status, stdout, stderr } = spawnSync(program, ['--version'], { encoding: 'utf8' })
-  if (status === 0 && pattern.test(stdout)) return
+  // Pgpool-II prints its version to stderr.
+  if (status === 0 && pattern.test(stdout + stderr)) return
   const cause = String(status === 0 ? stdout : stderr)
     .trim()
     .split('\n')[0]

@@ -67,7 +67,7 @@ export const LEFT_TO_DEEP_RUN = [
 
 /** Suites that are too slow even for the deep run, or draw new seeds, with the command that runs each. */
 export const RUN_SEPARATELY = {
-  'other versions of Redis and Valkey, and every combination of object, client, topology and database':
+  'other versions of Redis and Valkey, Pgpool-II, and every combination of object, client, topology and database':
     'npm run test:matrix',
   'the search with new seeds': 'npm run simulate',
   'other versions of the clients': 'npm run test:clients',

@@ -23,7 +23,7 @@ async function ensureServers(files) {
   const filesOf = (name) => files.filter(({ project }) => project.name === name)
   // If a download fails, only the tests on that server fail.
   const report = (error) => console.error(`holdfast: ${error.message}`)
-  for (const { project, needs } of SQL_SERVERS)
+  for (const { project, needs } of [...SQL_SERVERS, { project: 'pgpool', needs: ['postgres', 'pgpool'] }])
     if (filesOf(project).length > 0) for (const name of needs) await ensureDatabase(name).catch(report)
   if (filesOf('zookeeper').length > 0) await ensureZookeeper().catch(report)
   if (filesOf('zookeeper').some(({ moduleId }) => readFileSync(moduleId, 'utf8').includes('3.9')))

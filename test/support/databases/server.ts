@@ -44,6 +44,8 @@ export interface ServerSpec {
   readonly onReady?: (dir: string) => void
   /** The signal for a clean shutdown that does not wait for clients. */
   readonly shutdownSignal: NodeJS.Signals
+  /** Set if a killed server would leave shared memory or semaphores behind. */
+  readonly needsCleanShutdown?: boolean
 }
 
 const READY_WITHIN_MS = 25_000
@@ -118,8 +120,9 @@ export class DatabaseServer implements AsyncDisposable {
     this.#spec.onReady?.(this.dir)
   }
 
-  /** Kills the server and deletes its data. */
+  /** Ends the server and deletes its data. */
   async stop(): Promise<void> {
+    if (this.#spec.needsCleanShutdown === true) await this.#shutDown()
     await this.kill()
     started.delete(this)
     rmSync(this.dir, { recursive: true, force: true })

@@ -36,7 +36,8 @@ const RESULT_MARKER = 'holdfast'
  * two statements and compares their transaction ids, which are equal only inside one transaction.
  */
 async function lockOnPostgres(query: SqlQuery, table: string, id: RowId): Promise<LockedRow | undefined> {
-  const [firstTransactionId] = await select(query, ['txid_current()'])
+  // Without a volatile function such as `random()`, Pgpool-II could send this to a standby.
+  const [firstTransactionId] = await select(query, ['txid_current()', 'random() < 1'])
   const [secondTransactionId, database = '', filtered, ...row] = await select(query, [
     'coalesce(txid_current_if_assigned(), 0)',
     "encode(convert_to(current_database(), 'UTF8'), 'hex')",

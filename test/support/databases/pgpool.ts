@@ -1,0 +1,42 @@
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { freePort } from '../ports.js'
+import { PASSWORD, binDirectoryOf, urlOf, USER } from './access.js'
+import { logIn } from './postgres.js'
+import type { ReplicatedDatabase } from './replicated.js'
+import { type DatabaseServer, type ServerOptions, startServer } from './server.js'
+
+/** Starts Pgpool-II, which sends every statement that it takes for a read to the standby. */
+export async function startPgpool(
+  { primary, standby }: ReplicatedDatabase,
+  options: ServerOptions = {},
+): Promise<DatabaseServer> {
+  const adminPort = await freePort()
+  const spec = {
+    name: 'pgpool',
+    prepare: (dir: string) => {
+      writeFileSync(join(dir, 'pool_passwd'), `${USER}:TEXT${PASSWORD}\n`)
+      writeFileSync(join(dir, 'pcp.conf'), '')
+    },
+    program: join(binDirectoryOf('pgpool', undefined), 'pgpool'),
+    args: (dir: string, port: number) => {
+      const settings = {
+        ...{ listen_addresses: '127.0.0.1', port, pcp_listen_addresses: '127.0.0.1', pcp_port: adminPort },
+        ...{ socket_dir: dir, pcp_socket_dir: dir, logdir: dir, pid_file_name: join(dir, 'pid') },
+        ...{ backend_clustering_mode: 'streaming_replication', load_balance_mode: 'on' },
+        ...{ backend_hostname0: '127.0.0.1', backend_port0: primary.port, backend_weight0: 0 },
+        ...{ backend_hostname1: '127.0.0.1', backend_port1: standby.port, backend_weight1: 1 },
+        ...{ sr_check_user: USER, sr_check_password: PASSWORD, num_init_children: 48 },
+        ...options.settings,
+      }
+      const lines = Object.entries(settings).map(([name, value]) => `${name} = '${value}'\n`)
+      writeFileSync(join(dir, 'pgpool.conf'), lines.join(''))
+      return ['--dont-detach', '-f', join(dir, 'pgpool.conf'), '-F', join(dir, 'pcp.conf')]
+    },
+    url: (port: number) => urlOf('postgres', port, 'postgres'),
+    logIn,
+    shutdownSignal: 'SIGINT' as const,
+    needsCleanShutdown: true,
+  }
+  return startServer(spec, options)
+}
