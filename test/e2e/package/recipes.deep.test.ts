@@ -64,7 +64,11 @@ class Instance {
   }
 
   untilPrinted(word: string, count = 1): Promise<void> {
-    return until(() => expect(this.printed(word).length, this.stderr).toBeGreaterThanOrEqual(count))
+    return until(() =>
+      expect(this.printed(word).length, [...this.#lines, this.stderr].join('\n')).toBeGreaterThanOrEqual(
+        count,
+      ),
+    )
   }
 
   /** Calls an export of the recipe, and returns a function that awaits its result or the name of its error. */

@@ -8,7 +8,7 @@ import { createRequire } from 'node:module'
 import type * as Package from '../../../src/index.js'
 
 const [recipeUrl = '', address = ''] = process.argv.slice(2)
-const { createHoldfast } = createRequire(recipeUrl)('holdfast') as typeof Package
+const { connect } = createRequire(recipeUrl)('holdfast') as typeof Package
 const commands = new EventEmitter()
 
 async function work(name: string | number, signal?: AbortSignal): Promise<void> {
@@ -21,7 +21,7 @@ async function work(name: string | number, signal?: AbortSignal): Promise<void> 
 }
 
 Object.assign(globalThis, {
-  holdfast: createHoldfast(address),
+  holdfast: await connect(address),
   async runMigrations() {
     if (existsSync('migrated')) return
     await work('migration')
