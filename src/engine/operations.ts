@@ -96,3 +96,10 @@ export type Handlers<O extends Operation, ExtraArgs extends readonly unknown[], 
     ...extraArgs: ExtraArgs
   ) => Async extends true ? Promise<Replies[Op]> : Replies[Op]
 }
+
+/** Returns the names of the objects that an operation works on, in its own order. */
+export function namesOf(operation: Operation): readonly string[] {
+  if ('name' in operation) return [operation.name]
+  if ('names' in operation) return operation.names
+  return 'holds' in operation ? operation.holds.map(({ name }) => name) : []
+}
