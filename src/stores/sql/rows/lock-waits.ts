@@ -61,12 +61,12 @@ export class LockWaits {
 
   /**
    * Calls `wait`, which blocks on a row lock, if `candidate` may block now. Otherwise returns undefined.
-   * `wait` must resolve to undefined if it fails.
+   * `wait` must resolve to `contended` if it fails.
    */
   tryWait<T>(
     candidate: RowLockWaitRequest,
-    wait: () => Promise<T | undefined>,
-  ): Promise<T | undefined> | undefined {
+    wait: () => Promise<T | 'contended'>,
+  ): Promise<T | 'contended'> | undefined {
     const nowMs = this.#clock.now()
     for (const [id, retryAtMs] of this.#retryAtMsByRowId)
       if (retryAtMs + LOW_PRIORITY_DURATION_MS < nowMs) this.#retryAtMsByRowId.delete(id)
@@ -83,17 +83,17 @@ export class LockWaits {
     return canWaitNow ? this.#run(id, wait) : undefined
   }
 
-  async #run<T>(id: RowId, wait: () => Promise<T | undefined>): Promise<T | undefined> {
+  async #run<T>(id: RowId, wait: () => Promise<T | 'contended'>): Promise<T | 'contended'> {
     const startedAtMs = this.#clock.now()
     this.#currentRowId = id
-    let result: T | undefined
+    let result: T | 'contended' = 'contended'
     try {
       result = await wait()
       return result
     } finally {
       const nowMs = this.#clock.now()
       this.#currentRowId = undefined
-      if (result === undefined) {
+      if (result === 'contended') {
         this.#retryAtMsByRowId.set(id, nowMs + (nowMs - startedAtMs))
         this.#cooldownEndMs = nowMs + this.#cooldownMs
       } else this.#retryAtMsByRowId.delete(id)

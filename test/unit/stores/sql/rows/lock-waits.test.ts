@@ -7,7 +7,7 @@ function open(connections = 3) {
   const waits = new LockWaits({ clock, connections, timeoutMs: 3_000 })
   /** Starts a wait if that is allowed, and returns a function that lets it fail after `ms`. */
   const start = (id: string, isRenewal = false) => {
-    let fail: (result: undefined) => void = () => undefined
+    let fail: (result: 'contended') => void = () => undefined
     const waiting = waits.tryWait(
       { id, isRenewal, isShared: false },
       () => new Promise((resolve) => (fail = resolve)),
@@ -15,7 +15,7 @@ function open(connections = 3) {
     if (waiting === undefined) return undefined
     return async (ms: number) => {
       clock.block(ms)
-      fail(undefined)
+      fail('contended')
       await waiting
     }
   }
