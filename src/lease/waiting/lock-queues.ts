@@ -1,4 +1,5 @@
 import type { CallRuntime } from '../commands/call-runtime.js'
+import { Callers } from '../commands/callers.js'
 import type { LockCall } from './lock-call.js'
 import { LockQueue } from './lock-queue.js'
 import { typeOf, type Target } from '../targets/target.js'
@@ -14,6 +15,8 @@ type QueuesByName = Map<string, LockQueue | LockCall>
 export class LockQueues {
   readonly #runtime: CallRuntime
   readonly #queuesByLockType = new Map<LockTypeName, QueuesByName>()
+  /** The queues of each fair lock's callers, by the lock's name. */
+  readonly #fairQueues = new Map<string, Callers<LockQueue>>()
 
   constructor(runtime: CallRuntime) {
     this.#runtime = runtime
@@ -60,7 +63,8 @@ export class LockQueues {
     const queues = this.#queuesOfType(target)
     // A fair lock notifies each waiter on a separate pub/sub channel. A local queue has only one
     // subscription, so each such waiter gets its own queue.
-    const key = typeOf(target).engineQueue === true && caller !== undefined ? caller.owner : target.name
+    const isFair = typeOf(target).engineQueue === true && caller !== undefined
+    const key = isFair ? caller.owner : target.name
     const queueOrCall = queues.get(key)
     if (queueOrCall instanceof LockQueue) return queueOrCall
     const queue = new LockQueue(target, {
@@ -68,14 +72,31 @@ export class LockQueues {
       pubSub: this.#runtime.commands,
       topic: typeOf(target).topic(target, caller?.owner),
       wakeReaders: () => this.find({ type: 'read', name: target.name })?.wakeHead(),
-      onEmpty: () => queues.delete(key),
+      onEmpty: () => {
+        queues.delete(key)
+        if (isFair) this.#removeFairQueue(queue)
+      },
     })
     queues.set(key, queue)
+    if (isFair) this.#addFairQueue(queue)
     if (queueOrCall !== undefined) {
       queue.join(queueOrCall)
       queue.beginAttempt()
     }
     return queue
+  }
+
+  #addFairQueue(queue: LockQueue): void {
+    const queues = this.#fairQueues.get(queue.target.name) ?? new Callers()
+    this.#fairQueues.set(queue.target.name, queues)
+    queues.add(queue)
+  }
+
+  #removeFairQueue(queue: LockQueue): void {
+    const queues = this.#fairQueues.get(queue.target.name)
+    if (queues?.first === queue) queues.second?.continueFrom(queue)
+    queues?.delete(queue)
+    if (queues?.size === 0) this.#fairQueues.delete(queue.target.name)
   }
 
   #queuesOfType({ type }: Target): QueuesByName {

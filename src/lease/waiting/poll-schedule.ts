@@ -12,6 +12,8 @@ export const DEFAULT_MAX_POLL_MS = 5_000
  */
 const UNSUBSCRIBED_INITIAL_POLL_MS = 20
 const UNSUBSCRIBED_MAX_POLL_MS = 500
+/** After a grant, the interval starts again at this fraction of the time for which the queue polled for it. */
+const RESTART_FRACTION = 1 / 4
 /**
  * The minimum delay before a poll that checks whether the holder's TTL has expired. The delay doubles each
  * time such a poll finds the lock still held with almost no TTL left.
@@ -78,6 +80,8 @@ export class PollSchedule {
   readonly #isSubscribed: () => boolean
   #delayLimits = DEFAULT_DELAY_LIMITS
   #unsubscribedPollIntervalMs = UNSUBSCRIBED_INITIAL_POLL_MS
+  /** When the queue began to wait for its next grant. */
+  #waitingSinceMs: number | undefined
   #minExpiryDelayMs = MIN_EXPIRY_DELAY_MS
   #expiryAtMs = Infinity
   /** The delay until the next poll. Cleared when the engine replies. */
@@ -120,6 +124,22 @@ export class PollSchedule {
     this.#lastPollCause = undefined
   }
 
+  /**
+   * Shortens the interval, or a queue that never empties would get only two grants a second. The next hold is probably
+   * as long as the last one, so long holds cause no further polls.
+   */
+  recordGrant(nowMs: number): void {
+    if (this.#waitingSinceMs === undefined) return
+    this.#shortenInterval((nowMs - this.#waitingSinceMs) * RESTART_FRACTION)
+    this.#waitingSinceMs = undefined
+  }
+
+  /** Continues at the pace of the queue that was ahead of this one. Returns true if that is faster. */
+  continueFrom(previous: PollSchedule, nowMs: number): boolean {
+    this.#waitingSinceMs = previous.#waitingSinceMs ?? nowMs
+    return this.#shortenInterval(previous.#unsubscribedPollIntervalMs)
+  }
+
   /** Restarts fast polling, because the subscription is down. */
   recordSubscriptionDown(): void {
     this.#unsubscribedPollIntervalMs = UNSUBSCRIBED_INITIAL_POLL_MS
@@ -151,6 +171,7 @@ export class PollSchedule {
 
   #planDelay(startMs: number, backoff: BackoffDelays | undefined): PollDelay {
     if (backoff !== undefined) return { startMs, intervalMs: backoff.next(), maxDelayMs: Infinity }
+    this.#waitingSinceMs ??= startMs
     const { maxDelayMs, minDelayMs, jitter } = this.#delayLimits
     // Without jitter, waiters that were woken together would keep polling together. A waiter that was last
     // woken by its own poll timer is already out of step with the others, and needs no jitter.
@@ -160,6 +181,12 @@ export class PollSchedule {
       intervalMs: this.#isSubscribed() ? Infinity : Math.max(this.#nextPollIntervalMs(), minDelayMs),
       maxDelayMs: maxDelayMs * jitterFactor,
     }
+  }
+
+  #shortenInterval(intervalMs: number): boolean {
+    if (intervalMs >= this.#unsubscribedPollIntervalMs) return false
+    this.#unsubscribedPollIntervalMs = Math.max(intervalMs, UNSUBSCRIBED_INITIAL_POLL_MS)
+    return true
   }
 
   #nextPollIntervalMs(): number {
