@@ -11,13 +11,22 @@ export interface ObservedHolder {
  * notification.
  */
 export class MissedReleaseDetector {
-  #holderClientId = ''
+  #holderClientId: string | undefined
   #expiresAtMs = -Infinity
 
   /** Records the current holder. A notification is expected when that holder releases the lock. */
   expect({ holder, ttlMs }: ObservedHolder, nowMs: number): void {
     this.#holderClientId = clientIdOf(holder)
     this.#expiresAtMs = ttlMs < 0 ? Infinity : nowMs + ttlMs
+  }
+
+  /**
+   * Records a holder in this process, with its owner ID if known. Its TTL is ignored, or callers with short leases would
+   * take each lost notification for an expiry. A lease that does expire costs one needless check.
+   */
+  expectLocal(holder: string | undefined): void {
+    this.#holderClientId = holder === undefined ? undefined : clientIdOf(holder)
+    this.#expiresAtMs = Infinity
   }
 
   /** Stops expecting a release notification. Called when one has arrived, or when the holder is unknown. */
@@ -30,8 +39,10 @@ export class MissedReleaseDetector {
    * current owner ID, or undefined if the lock is free.
    */
   wasMissed(nowMs: number, holder: string | undefined): boolean {
+    if (nowMs >= this.#expiresAtMs) return false
+    if (holder === undefined) return true
     // Ignore a new holder from the same client, because a hand-off within one process sends no notification.
-    return nowMs < this.#expiresAtMs && (holder === undefined || clientIdOf(holder) !== this.#holderClientId)
+    return this.#holderClientId !== undefined && clientIdOf(holder) !== this.#holderClientId
   }
 }
 
