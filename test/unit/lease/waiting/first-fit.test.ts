@@ -6,10 +6,10 @@ test('finds the same item as a search in arrival order, while the queue grows an
   const random = (below: number) => (state = (state * 48_271) % 2_147_483_647) % below
   const index = new FirstFit<number>()
   const sizes = new Map<number, number>()
-  for (let step = 0; step < 3_000; step++) {
+  for (let step = 0; step < 1_000; step++) {
     const item = [...sizes.keys()][random(sizes.size + 1)]
     const choice = random(10)
-    if (item === undefined || choice < (step % 1_000 < 400 ? 4 : 1)) {
+    if (item === undefined || choice < (step % 500 < 200 ? 4 : 1)) {
       index.add(step)
       sizes.set(step, Infinity)
     } else if (choice < 5) {

@@ -21,8 +21,7 @@ const OBJECTS: Record<string, Acquire> = {
   'write lock': (holdfast, options) => holdfast.readWriteLock('x').write.acquire(options),
   'multi-lock': (holdfast, options) =>
     holdfast.multiLock([holdfast.lock('x'), holdfast.lock('y')]).acquire(options),
-  'red lock': (holdfast, options, servers) =>
-    holdfast.redLock(servers.map((each) => each.lock('x'))).acquire(options),
+  'red lock': (holdfast, options, servers) => holdfast.redLock('x', servers).acquire(options),
   semaphore: (holdfast) => holdfast.semaphore('x', { permits: 1 }).acquire(),
   'permit semaphore': (holdfast, options) =>
     holdfast.permitSemaphore('x', { permits: 1 }).acquire(1, options),
