@@ -74,7 +74,7 @@ test('a transaction serves the backlog, and the row is then locked at once for a
 })
 
 /** Gives `engine` a proxy, and calls `onWrite` while the first statement that matches `pattern` is on its way. */
-async function duringWrite(pattern: RegExp, onWrite: () => void): Promise<Holdfast> {
+async function duringWrite(pattern: RegExp, onWrite: () => unknown): Promise<Holdfast> {
   const { cable, url } = await fixture.cable()
   const opened = fixture.engine(url)
   engine = opened.engine
@@ -163,6 +163,27 @@ test('repeated conflicts lead to a transaction even if a caller gives up during 
   }
   await calls
   expect(statements).toEqual(['UPDATE', 'SELECT', 'BEGIN', 'SELECT', 'UPDATE', 'COMMIT'])
+})
+
+test('a timeout ends the exchanges on a semaphore even if the caller has given up meanwhile', async () => {
+  const permit = (owner: string): Operation => ({
+    op: 'permits.acquire',
+    name,
+    owner,
+    total: 9,
+    leaseMs: 60_000,
+  })
+  await duringWrite(/loser/, () => fixture.query(changeRow()))
+  await send(permit('first'))
+  await send(permit('loser'))
+  expect(await statementsOf(permit('by exchange'))).toHaveLength(1)
+  await fixture.query('BEGIN')
+  await fixture.query(changeRow())
+  const delivery = newDelivery()
+  setTimeout(() => abandon(delivery), 50)
+  await expect(engine.execute(permit('quitter'), delivery)).rejects.toMatchObject({ kind: 'abandoned' })
+  await fixture.query('COMMIT')
+  expect(await statementsOf(permit('next'))).toContain('UPDATE')
 })
 
 test('after a small backlog, the next write is optimistic', async () => {
