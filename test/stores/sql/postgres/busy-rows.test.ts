@@ -212,6 +212,11 @@ test.each<[string, () => Operation]>([
   ['a short renewal', () => ({ op: 'read.renew', holds: [{ name, owner: 'first' }], ttlMs: 1_000 })],
   ['an inspection', () => ({ op: 'read.inspect', name })],
   ['updateLeaseTime()', () => ({ op: 'permits.update', name, id: 'p', leaseMs: 60_000, request: 'r' })],
+  ['a release by id', () => ({ op: 'permits.releaseByIds', name, ids: ['p'], all: true })],
+  [
+    'trySet() with a TTL',
+    () => ({ op: 'semaphore.set', name, permits: 1, ttlMs: 400, request: 'r', requestMs: 60_000 }),
+  ],
   ['a release with a minHold', () => release(60_000)],
   [
     'a writer in the waitlist',
