@@ -6,7 +6,7 @@ import { Redis } from 'ioredis'
 import { createHoldfast } from 'holdfast'
 
 const url = process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379'
-const ITEMS = Array.from({ length: 20 }, (_, i) => `price:${String(i)}`)
+const ITEMS = Array.from({ length: 20 }, (_, i) => `example:price:${String(i)}`)
 let isRebuilding = true
 let activeReaders = 0
 let maxReaders = 0
@@ -46,7 +46,7 @@ async function rebuildPrices(versionCount: number): Promise<void> {
       // Downgrade: take the read lock, then release the write lock. No writer can get in between.
       await read.using({ within: writeLease }, async () => {
         await writeLease.release()
-        const storedPrice = await redis.get('price:0')
+        const storedPrice = await redis.get('example:price:0')
         console.log(`rebuilt and read back: ${String(storedPrice)}`)
       })
     })

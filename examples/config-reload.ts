@@ -5,7 +5,7 @@ import { Redis } from 'ioredis'
 import { createHoldfast } from 'holdfast'
 
 const url = process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379'
-const KEY = 'config:limits'
+const KEY = 'example:config:limits'
 const DEFAULTS = { requestsPerSecond: 10 }
 const log: string[] = []
 

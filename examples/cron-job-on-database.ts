@@ -10,7 +10,7 @@ let runCount = 0
 async function runHost(name: string): Promise<void> {
   const holdfast = await connect(url)
   try {
-    const run = await holdfast.once('cron:nightly-report', { at: scheduledTime }, async () => {
+    const run = await holdfast.once('example:cron:nightly-report', { at: scheduledTime }, async () => {
       runCount += 1
     })
     console.log(`${name}: ${run.ran ? 'ran the job' : 'skipped the job'}`)
@@ -21,7 +21,7 @@ async function runHost(name: string): Promise<void> {
 
 // Forget earlier runs of this example.
 const operator = await connect(url)
-await operator.resetJob('cron:nightly-report').finally(() => operator.close())
+await operator.resetJob('example:cron:nightly-report').finally(() => operator.close())
 
 await Promise.all([runHost('host A'), runHost('host B')])
 if (runCount !== 1) throw new Error(`The job ran ${String(runCount)} times`)

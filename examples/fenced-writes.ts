@@ -8,7 +8,7 @@ import { createHoldfast, RedisGuard, StaleTokenError } from 'holdfast'
 const url = process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379'
 const redis = new Redis(url)
 const guard = new RedisGuard(redis)
-const account = guard.value('account:42')
+const account = guard.value('example:account:42')
 
 /** Adds to the balance while holding the lock, and stalls for `stallMs` between the read and the write. */
 async function addToBalance(worker: string, amount: number, stallMs: number): Promise<boolean> {

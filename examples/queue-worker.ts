@@ -14,7 +14,7 @@ const connection = new Redis(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379
   maxRetriesPerRequest: null,
 })
 const holdfast = createHoldfast(connection)
-const queue = new Queue<ExportJob>('exports', {
+const queue = new Queue<ExportJob>('example-exports', {
   connection,
   defaultJobOptions: { attempts: 10, backoff: { type: 'exponential', delay: 200 }, removeOnComplete: true },
 })
@@ -61,7 +61,7 @@ async function runExport(job: Job<ExportJob>): Promise<void> {
   }
 }
 
-const worker = new Worker('exports', runExport, { connection, autorun: false })
+const worker = new Worker('example-exports', runExport, { connection, autorun: false })
 try {
   const answers = [await requestExport('42'), await requestExport('42')]
   const completed = once(worker, 'completed')

@@ -6,7 +6,7 @@ import { createHoldfast, exponentialBackoff } from 'holdfast'
 const url = process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379'
 const INITIAL_TICKET_COUNT = 40
 const store = new Redis(url)
-await store.set('tickets', INITIAL_TICKET_COUNT).finally(() => {
+await store.set('example:tickets', INITIAL_TICKET_COUNT).finally(() => {
   store.disconnect()
 })
 
@@ -19,9 +19,9 @@ async function sellTickets(): Promise<number> {
     for (let remaining = INITIAL_TICKET_COUNT; remaining > 0;) {
       remaining = await lock.using({ leaseTime: 2_000 }, async () => {
         // The read and the write are separate commands, so without the lock two services could sell the same ticket.
-        const inStock = Number(await redis.get('tickets'))
+        const inStock = Number(await redis.get('example:tickets'))
         if (inStock === 0) return 0
-        await redis.set('tickets', inStock - 1)
+        await redis.set('example:tickets', inStock - 1)
         soldCount += 1
         return inStock - 1
       })

@@ -6,7 +6,7 @@ import { createHoldfast } from 'holdfast'
 const redis = new Redis(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379')
 const holdfast = createHoldfast(redis)
 
-const balanceKey = (account: string): string => `balance:${account}`
+const balanceKey = (account: string): string => `example:balance:${account}`
 const accountLock = (account: string) => holdfast.lock(`lock:account:${account}`)
 
 async function transfer(from: string, to: string, amount: number): Promise<boolean> {

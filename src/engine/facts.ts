@@ -79,6 +79,7 @@ export type ClientProblem =
   | 'endless-retries'
   | 'key-prefix'
   | 'no-reconnect'
+  | 'timeout-closes'
   | 'no-resubscribe'
   | 'untold'
 
@@ -118,6 +119,8 @@ export interface ReplicaFacts {
   readonly clock: ProbeResult<ClockReading>
   /** The `replica-priority` setting. Sentinel never promotes a replica with priority 0. */
   readonly priority: ProbeResult<number>
+  /** The reply to INFO, if there was one. */
+  readonly info?: InfoFields
 }
 
 /** The facts about a Redis primary or standalone server. */
@@ -207,6 +210,10 @@ export interface ApiAccess {
 export interface TableFacts {
   /** The table name qualified by its schema (on MySQL and MariaDB, its database). */
   readonly name: string
+  /** The qualified name as a statement needs it. */
+  readonly quotedName: string
+  /** The schema's quoted name on PostgreSQL, where a schema has privileges of its own. */
+  readonly quotedSchema?: string | undefined
   /** The statements that create the table, and its schema if that is missing. */
   readonly createStatement: string
   /**

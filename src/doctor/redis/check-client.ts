@@ -25,6 +25,10 @@ const CLIENT_PROBLEMS: Readonly<
     'warning',
     'the client never reconnects: after the first disconnect every lease is lost, and this process can no longer acquire locks.',
   ],
+  'timeout-closes': [
+    'note',
+    'the client does not reconnect after that timeout: every lease is then lost, and this process can no longer acquire locks.',
+  ],
   'no-resubscribe': [
     'note',
     'your own subscriptions on this client end at the first disconnect. The subscriptions of Holdfast are not affected.',

@@ -1,9 +1,8 @@
 import type { InfoFields } from '../../engine/facts.js'
 import type { FindingFactory, Finding } from '../finding.js'
-import { configRemedy, MOVE_ADVICE } from '../remedies.js'
+import { NO_EVICTION_REMEDY } from '../remedies.js'
 
 const NEARLY_FULL_RATIO = 0.9
-const NO_EVICTION_REMEDY = configRemedy('maxmemory-policy noeviction')
 
 /** Checks whether the server can evict locks or is about to run out of memory. */
 export function checkMemory(info: InfoFields, finding: FindingFactory): readonly Finding[] {
@@ -26,7 +25,7 @@ function evictionFinding(finding: FindingFactory, policy: string, maxMemoryBytes
     what: `maxmemory is ${formatMegabytes(maxMemoryBytes)} and maxmemory-policy is ${policy}.`,
     consequence:
       'when memory is full the server evicts keys, including locks, so a second process can acquire a lock that is still held. All lock keys have a TTL, so the volatile policies evict them first.',
-    remedy: `${NO_EVICTION_REMEDY} If this server is a cache, keep locks on another. ${MOVE_ADVICE}`,
+    remedy: NO_EVICTION_REMEDY,
   })
 }
 

@@ -1,6 +1,7 @@
 /** Checks for missing permissions and commands. */
 import type { MissingPermissions, PrimaryFacts } from '../../engine/facts.js'
 import type { FindingFactory, Finding } from '../finding.js'
+import { KEEP_ACL_ADVICE } from '../remedies.js'
 
 /**
  * Checks the Redis user's ACL permissions. A missing permission is normally a warning. It is an error if the
@@ -43,7 +44,7 @@ function scriptsDeniedFinding(reason: string, finding: FindingFactory): Finding 
 }
 
 const NAME_OPTION_ADVICE =
-  '; or, if your ACL allows only certain names, set the name option of the doctor to an allowed name'
+  ' Or, if your ACL allows only certain names, set the name option of the doctor to an allowed name.'
 
 function missingPermissionsFinding(
   { object, commands, keys }: MissingPermissions,
@@ -57,7 +58,7 @@ function missingPermissionsFinding(
   return finding(objectsExplicit ? 'error' : 'warning', 'acl-object', {
     what: `${user} lacks permissions for ${object}: ${deniedItemTexts.join('; ')}.`,
     consequence: OPTIONAL_FEATURE_CONSEQUENCES[object] ?? defaultConsequence(object),
-    remedy: `ACL SETUSER … ${aclRules.join(' ')}${keys.includes('<your names>') ? NAME_OPTION_ADVICE : ''}.`,
+    remedy: `ACL SETUSER … ${aclRules.join(' ')}. ${KEEP_ACL_ADVICE}${keys.includes('<your names>') ? NAME_OPTION_ADVICE : ''}`,
   })
 }
 
@@ -83,7 +84,7 @@ function channelDeniedFinding(
   return finding('warning', 'acl-channel', {
     what: `${user} may not publish on the channels for ${object}: ${channels.join(', ')}.`,
     consequence: `waiters are not notified when a ${object} is released: they poll, and can be seconds late.`,
-    remedy: `ACL SETUSER … +publish +subscribe +unsubscribe ${channels.map((channel) => `&${channel}`).join(' ')} (in a cluster also +spublish +ssubscribe +sunsubscribe).`,
+    remedy: `ACL SETUSER … +publish +subscribe +unsubscribe (in a cluster also +spublish +ssubscribe +sunsubscribe). Unless the user has &*, add ${channels.map((channel) => `&${channel}`).join(' ')} too. ${KEEP_ACL_ADVICE}`,
   })
 }
 

@@ -1,7 +1,7 @@
 /** Checks whether a Redis server's persistence settings keep locks through a restart. */
 import type { ProbeResult, InfoFields } from '../../engine/facts.js'
 import type { FindingFactory, Finding } from '../finding.js'
-import { configRemedy } from '../remedies.js'
+import { configRemedy, ENABLE_AOF_REMEDY } from '../remedies.js'
 
 /** A server's persistence state and settings. */
 export interface PersistenceFacts {
@@ -78,12 +78,12 @@ function checkAppendFsync(
       what: `appendonly is yes and appendfsync is ${appendfsync.value}.`,
       consequence:
         'if the machine crashes, locks granted in the last one or two seconds are lost and can be granted again. Restarting only the server process loses nothing.',
-      remedy: `if that risk is unacceptable, ${configRemedy('appendfsync always')} It costs a disk write per operation.`,
+      remedy: `if that risk is unacceptable, ${configRemedy('appendfsync always')} Every application's writes then wait for the disk.`,
     }),
   ]
 }
 
-const ENABLE_AOF_REMEDY = `${configRemedy('appendonly yes')} On the members of a red lock, also set appendfsync always, which costs a disk write per operation.`
+const PERSISTENCE_REMEDY = `${ENABLE_AOF_REMEDY} On the members of a red lock, also set appendfsync always, which costs a disk write per operation.`
 
 function checkSnapshots(
   saveSetting: ProbeResult<string> | undefined,
@@ -97,7 +97,7 @@ function checkSnapshots(
         what: 'appendonly is no, and there are no snapshots (save is empty).',
         consequence:
           'a restart frees every lock while its holder is still working, and deletes all semaphores and latches. A primary that restarts empty also empties its replicas.',
-        remedy: ENABLE_AOF_REMEDY,
+        remedy: PERSISTENCE_REMEDY,
       }),
     ]
   return [
@@ -105,7 +105,7 @@ function checkSnapshots(
       what: `appendonly is no, so data is saved only in periodic snapshots (save ${saveSetting.value}).`,
       consequence:
         'a restart can load data that is minutes old: newer locks are freed while their holders are still working, and semaphores and latches have wrong counts.',
-      remedy: ENABLE_AOF_REMEDY,
+      remedy: PERSISTENCE_REMEDY,
     }),
   ]
 }

@@ -11,7 +11,7 @@ import { MOVE_ADVICE } from '../remedies.js'
 import { checkMemory } from './check-memory.js'
 import { checkKeyspaceEvents, checkShardedPubSub } from './check-pubsub.js'
 import { checkPersistence } from './check-persistence.js'
-import { checkReplicaPriorities, checkReplicaClocks } from './check-replicas.js'
+import { checkReplicaPriorities, checkReplicaClocks, checkReplicaSettings } from './check-replicas.js'
 import { checkReplication } from './check-replication.js'
 import { checkMissingCommands, checkPermissions } from './check-permissions.js'
 
@@ -55,6 +55,7 @@ export function checkPrimary(
       finding,
     ),
     ...checkReplicaClocks(primary, options.clockToleranceMs, finding),
+    ...primary.replicas.flatMap((replica) => checkReplicaSettings(replica, finding)),
     ...(facts.cluster ? checkCluster(primary, finding) : checkReplicaPriorities(primary, finding)),
     ...checkShardedPubSub(facts, primary, finding),
     ...checkClock(primary, options.clockToleranceMs, finding),

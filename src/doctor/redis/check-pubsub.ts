@@ -1,6 +1,7 @@
 /** Checks that release messages reach waiters. */
 import type { RedisFacts, PrimaryFacts } from '../../engine/facts.js'
 import { findingFactory, type FindingFactory, type Finding } from '../finding.js'
+import { configRemedy } from '../remedies.js'
 
 /** Checks that the subscriber connection is enabled and can subscribe. */
 export function checkSubscriber({ subscriber }: RedisFacts, subscriberOff: boolean): readonly Finding[] {
@@ -74,7 +75,7 @@ export function checkKeyspaceEvents({ settings }: PrimaryFacts, finding: Finding
     finding('note', 'keyspace-events', {
       what: `notify-keyspace-events is ${keyspaceEventsSetting.value === '' ? 'empty' : keyspaceEventsSetting.value}.`,
       consequence: 'watches miss some or all write notifications, and poll instead. Locks are not affected.',
-      remedy: 'CONFIG SET notify-keyspace-events KA, if watches are in use.',
+      remedy: `if watches are in use, ${configRemedy(`notify-keyspace-events ${keyspaceEventsSetting.value}KA`)}`,
     }),
   ]
 }

@@ -1,5 +1,6 @@
 import type { ClockReading, PrimaryFacts, ReplicaFacts } from '../../engine/facts.js'
 import { formatMs, type FindingFactory, type Finding } from '../finding.js'
+import { ENABLE_AOF_REMEDY, NO_EVICTION_REMEDY } from '../remedies.js'
 
 /**
  * Compares each replica's clock with the primary's. After a failover, the replica's clock decides when leases
@@ -33,7 +34,7 @@ function checkUnreachableReplicas(
   return [
     finding('note', 'not-told', {
       what: `These replicas could not be queried from this host: ${unreachableReplicas.join(', ')}.`,
-      consequence: "the doctor could not compare their clocks with the primary's.",
+      consequence: "the doctor could not check their settings, or compare their clocks with the primary's.",
       remedy: 'run the doctor on a host that can reach them, or compare the output of TIME on each server.',
     }),
   ]
@@ -70,6 +71,28 @@ function checkReplicaClock(
   ]
 }
 
+/** Checks a replica's eviction and persistence. These are notes, because it may never be promoted. */
+export function checkReplicaSettings(
+  { address, info }: ReplicaFacts,
+  finding: FindingFactory,
+): readonly Finding[] {
+  const policy = info?.get('maxmemory_policy') ?? 'noeviction'
+  return [
+    policy !== 'noeviction' &&
+      finding('note', 'replica-settings', {
+        what: `maxmemory-policy is ${policy} on the replica ${address}.`,
+        consequence: 'if it takes over and reaches maxmemory, it evicts locks that are still held.',
+        remedy: NO_EVICTION_REMEDY,
+      }),
+    info?.get('aof_enabled') === '0' &&
+      finding('note', 'replica-settings', {
+        what: `appendonly is no on the replica ${address}.`,
+        consequence: 'if it takes over and then restarts, it can lose locks that are still held.',
+        remedy: ENABLE_AOF_REMEDY,
+      }),
+  ].filter((item) => item !== false)
+}
+
 /** Checks that Sentinel may promote at least one replica. */
 export function checkReplicaPriorities(
   { replicas }: Pick<PrimaryFacts, 'replicas'>,
@@ -87,7 +110,8 @@ export function checkReplicaPriorities(
       what: `replica-priority is 0 on ${knownPriorities.length === 1 ? 'the only replica' : `each of the ${String(knownPriorities.length)} replicas`}.`,
       consequence:
         'Sentinel cannot promote a replica: no lock can be acquired while the primary is down, and SENTINEL FAILOVER fails (NOGOODSLAVE).',
-      remedy: 'CONFIG SET replica-priority 100 on the replicas that may take over.',
+      remedy:
+        'CONFIG SET replica-priority 100 on the replicas that may take over, and put the same in their configuration.',
     }),
   ]
 }

@@ -75,7 +75,7 @@ function minReplicasOffFinding(finding: FindingFactory): Finding {
     what: 'min-replicas-to-write or min-replicas-max-lag is 0.',
     consequence:
       'a primary that is cut off from its replicas keeps granting locks to clients that still reach it, while a promoted replica grants the same locks.',
-    remedy: `${configRemedy('min-replicas-to-write 1', 'min-replicas-max-lag 10')} A primary then rejects writes after 10 seconds without a replica, even if the replicas are merely down.`,
+    remedy: `${configRemedy('min-replicas-to-write 1', 'min-replicas-max-lag 10')} A primary then rejects every application's writes while it has no replica, even if the replicas are merely down. Run two, so that one is left after a failover.`,
   })
 }
 

@@ -72,7 +72,7 @@ function checkFailedProbes(facts: DatabaseFacts, finding: FindingFactory): reado
     finding('note', 'not-told', {
       what: `The database did not report to user ${facts.user}: ${failedProbes.map(({ topic, why }) => `${topic} (${why.replace(/\.$/, '')})`).join('; ')}.`,
       consequence: 'these checks were skipped; locks do not need this information.',
-      remedy: `run the doctor once with more privileges (${MONITORING_GRANTS[facts.dialect]}), or check on the server or with your provider.`,
+      remedy: `run the doctor once as a separate user who may see other applications' queries (${MONITORING_GRANTS[facts.dialect]}), or check on the server or with your provider.`,
     }),
   ]
 }

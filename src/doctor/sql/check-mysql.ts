@@ -48,7 +48,8 @@ function readOnlyFinding(setting: string, sourceAddress: string, finding: Findin
     return finding('error', 'read-only', {
       what: `${setting} is on.`,
       consequence,
-      remedy: 'connect to the primary, or SET GLOBAL read_only = OFF if this is the primary.',
+      remedy:
+        'connect to the primary, or SET GLOBAL read_only = OFF if this is the primary and no other has replaced it. Then correct its configuration too.',
     })
   return finding('error', 'not-primary', {
     what: `The client is connected to a replica (of ${sourceAddress}), and ${setting} is on.`,
@@ -161,7 +162,7 @@ function checkSemiSyncFallback(
       what: `Semi-synchronous replication stops waiting for replicas ${fallbackTimeText}.`,
       consequence:
         'once the server stops waiting for replicas, a failover can lose locks and reuse fencing tokens.',
-      remedy: `set ${prefix}_timeout longer than any expected outage, and ${prefix}_${waitSuffix} = ON. Writes then stop while no replica answers.`,
+      remedy: `set ${prefix}_timeout longer than any expected outage, and ${prefix}_${waitSuffix} = ON. Every application's writes then stop while no replica answers.`,
     }),
   ]
 }

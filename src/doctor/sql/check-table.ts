@@ -30,7 +30,9 @@ export function checkTable(
     ...(table.skippedHooks.length > 0 ? [skippedHooksFinding(table, finding)] : []),
     ...(table.missingPrivileges.length > 0 ? [missingPrivilegesFinding(table, facts.user, finding)] : []),
     ...(table.unusableReason === '' ? [] : [unusableTableFinding(table, finding)]),
-    ...(storage !== undefined && 'value' in storage ? checkStorage(table.name, storage.value, finding) : []),
+    ...(storage !== undefined && 'value' in storage
+      ? checkStorage(table.quotedName, storage.value, finding)
+      : []),
   ]
 }
 
@@ -90,23 +92,24 @@ function missingTableFinding(
   return finding('error', 'table-missing', {
     what: `There is no table ${name}, and it will not be created: ${reason.replace(/\.$/, '')}.`,
     consequence: 'no lock can be acquired.',
-    remedy: `create it once, as a user who may create tables: ${createStatement.replace(/\s+/g, ' ')}`,
+    remedy: `create it once, as a user who may create tables, and run the doctor again for the privileges to grant: ${createStatement.replace(/\s+/g, ' ')}`,
   })
 }
 
 function missingPrivilegesFinding(
-  { name, missingPrivileges }: TableFacts,
+  { name, quotedName, quotedSchema, missingPrivileges }: TableFacts,
   user: string,
   finding: FindingFactory,
 ): Finding {
   const privileges = missingPrivileges.join(', ')
   const lacksOnlyDelete = privileges === 'DELETE'
+  const schemaGrant = quotedSchema === undefined ? '' : `GRANT USAGE ON SCHEMA ${quotedSchema} TO …; `
   return finding(lacksOnlyDelete ? 'warning' : 'error', 'table-rights', {
     what: `${user} lacks privileges on ${name}: ${privileges}.`,
     consequence: lacksOnlyDelete
       ? 'the rows of unused locks cannot be deleted.'
       : 'locks cannot be acquired, or cannot be renewed and released.',
-    remedy: `GRANT ${privileges} ON ${name} TO …`,
+    remedy: `${schemaGrant}GRANT ${privileges} ON ${quotedName} TO …`,
   })
 }
 
@@ -149,7 +152,7 @@ function rowSecurityFinding(name: string, finding: FindingFactory): Finding {
   return finding('error', 'table-row-security', {
     what: `Row-level security is active on ${name}, and its policies may hide or reject rows for this user.`,
     consequence: 'a held lock can look free, and acquiring, renewing or releasing it can fail.',
-    remedy: `CREATE POLICY holdfast ON ${name} TO … USING (true), without restrictive policies. Disabling row-level security would open the table to every role with a grant, such as those of a web API.`,
+    remedy: `CREATE POLICY holdfast_… ON ${name} TO … USING (true) for each user, without restrictive policies. Disabling row-level security would open the table to every role with a grant, such as those of a web API.`,
   })
 }
 

@@ -84,7 +84,7 @@ function missingPermissionFinding(
       permission === 'CREATE'
         ? 'a lock cannot be acquired unless its znode already exists.'
         : 'connect() and holdfast.locks() fail.',
-    remedy: `Use setAcl to grant the user in the address all permissions (crdwa) on ${path}, or log in as the owner of the path.`,
+    remedy: `Use setAcl to grant the user in the address all permissions (crdwa) on ${path}, or log in as the owner of the path. setAcl replaces the whole list, so repeat the entries that getAcl shows.`,
   })
 }
 

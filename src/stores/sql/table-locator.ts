@@ -184,7 +184,8 @@ export class TableLocator {
   }
 }
 
-function quoteIdentifier(name: string, quote: string): string {
+/** Quotes one part of a name for a statement. */
+export function quoteIdentifier(name: string, quote: string): string {
   return quote + name.replaceAll(quote, quote + quote) + quote
 }
 

@@ -4,7 +4,7 @@ import { runInThisContext } from 'node:vm'
 import { Queue, Worker, type Processor } from 'bullmq'
 import ts from 'typescript'
 import { expect, test } from 'vitest'
-import type { Holdfast, JobLease } from '../../../src/index.js'
+import type { Holdfast } from '../../../src/index.js'
 import { openFixture } from '../../faults/support/fixture.js'
 import { eventually } from '../../support/eventually.js'
 
@@ -12,25 +12,31 @@ const manual = readFileSync(new URL('../../../docs/jobs.md', import.meta.url), '
 const recipe = /^async function processJob.*?^}$/ms.exec(manual)?.[0] ?? ''
 const createProcessor = runInThisContext(
   ts.transpile(`(holdfast, sendReport) => ${recipe}`, { target: ts.ScriptTarget.ESNext }),
-) as (holdfast: Holdfast, sendReport: (lease: JobLease) => void) => Processor
+) as (holdfast: Holdfast, sendReport: () => void) => Processor
 
 test.for([
-  { failures: 2, state: 'completed' },
-  { failures: 3, state: 'failed' },
-])('a job that fails $failures times ends as $state', async ({ failures, state }) => {
-  await using fixture = await openFixture()
-  const connection = { host: '127.0.0.1', port: fixture.port }
-  const processJob = createProcessor(fixture.holdfast(), ({ tick }) => {
-    if (tick.attempt <= failures) throw new Error('The report failed')
-  })
-  const queue = new Queue('reports', { connection })
-  const worker = new Worker('reports', processJob, { connection })
-  fixture.defer(() => queue.close())
-  fixture.defer(() => worker.close())
-  // The second job delivers the same tick again.
-  for (let delivery = 1; delivery <= 2; delivery++) {
-    const job = await queue.add('report', {}, { attempts: 5, timestamp: 1_000 })
-    await eventually(async () => ['completed', 'failed'].includes(await job.getState()), 'the job ends')
-    expect(await job.getState()).toBe(state)
-  }
-})
+  { failures: 2, completed: 5 },
+  { failures: Infinity, completed: 0 },
+])(
+  'of jobs from one millisecond, only those that ran are completed ($failures failures)',
+  async ({ failures, completed }) => {
+    await using fixture = await openFixture()
+    const connection = { host: '127.0.0.1', port: fixture.port }
+    let [calls, sent] = [0, 0]
+    const processJob = createProcessor(fixture.holdfast(), () => {
+      if (++calls <= failures) throw new Error('The report failed')
+      sent++
+    })
+    const queue = new Queue('reports', { connection })
+    const worker = new Worker('reports', processJob, { connection })
+    fixture.defer(() => queue.close())
+    fixture.defer(() => worker.close())
+    const job = { name: 'report', data: {}, opts: { attempts: 3, timestamp: Date.now() } }
+    await queue.addBulk(Array.from({ length: 5 }, () => job))
+    await eventually(
+      async () => (await queue.getJobCountByTypes('completed', 'failed')) === 5,
+      'all jobs end',
+    )
+    expect([sent, await queue.getCompletedCount()]).toEqual([completed, completed])
+  },
+)

@@ -139,7 +139,13 @@ export function doctorOn({ start, product, replicateFrom, semiSync }: DoctorSuit
       const url = await newUser('reader', 'SELECT, INSERT ON test.guarded')
       const report = await diagnose({ table: 'guarded' }, url)
       expect(problemCodes(report)).toEqual(['table-rights (error)'])
-      expect(findingText(report, 'table-rights')).toContain('GRANT UPDATE, DELETE ON test.guarded')
+      expect(findingText(report, 'table-rights')).toContain('GRANT UPDATE, DELETE ON `test`.`guarded`')
+    })
+
+    it('does not advise rebuilding a table that the user cannot see', async () => {
+      await diagnose({ takeLockFirst: true, table: 'hidden' })
+      const url = await newUser('stranger', 'CREATE ON test.another')
+      expect(problemCodes(await diagnose({ table: 'hidden' }, url))).toEqual(['table-rights (error)'])
     })
   })
 

@@ -150,6 +150,7 @@ describe('the doctor, checking the root path,', () => {
     const report = await holdfast.doctor()
     expect(findingCodes(report)).toEqual([...STANDALONE_FINDINGS, 'path-rights (error)'])
     expect(findingText(report, 'path-rights')).toMatch(/lacks a permission on \/shut: CREATE\./)
+    expect(findingText(report, 'path-rights')).toContain('repeat the entries that getAcl shows')
     await expect(holdfast.lock('any').acquire()).rejects.toThrow('NoAuth')
 
     const below = `${server.url}/shut/team/locks`

@@ -7,6 +7,7 @@ import type { Connections } from '../connections/connections.js'
 import { findPublications } from '../dialects/surroundings.js'
 import type { Table } from '../table.js'
 import { createStatementsOf } from '../table-creation.js'
+import { quoteIdentifier } from '../table-locator.js'
 import { probeAccess } from './table-access.js'
 import { toProbeResult, createQueryRunner, errorMessageOf, type RunQuery } from './query.js'
 import { readClock, probeNotifications } from './probes.js'
@@ -92,6 +93,8 @@ async function collectTableFacts(
       : undefined
   return {
     name: formatTableName(tableName),
+    quotedName: dialect.table,
+    quotedSchema: driver.dialect === 'postgres' && schema !== '' ? quoteIdentifier(schema, '"') : undefined,
     createStatement: createStatementsOf(location),
     ...access,
     storage,

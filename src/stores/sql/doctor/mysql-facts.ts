@@ -85,6 +85,7 @@ export const MYSQL_FACT_QUERIES: FactQueries = {
         [schema, name],
       ),
     )
+    if (bytes === undefined) throw new Error('the table is hidden from a user without privileges on it')
     const requiredColumnRows = await query(REQUIRED_COLUMNS_SQL, [schema, name, schema, name])
     // Column names are case-insensitive.
     const requiredColumns = requiredColumnRows.flat().map((column) => column.toLowerCase())

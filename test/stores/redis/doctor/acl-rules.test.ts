@@ -116,7 +116,9 @@ test("with fencingTokens: 'clock', a user without +time gets no lock, and the er
   const lock = holdfast.fencedLock('app:x')
   await expect(lock.acquire()).rejects.toThrow('needs TIME; grant the user +time')
   expect([await lock.isLocked(), await lock.token()]).toEqual([false, 0])
-  expect(await remedies()).toEqual(['ACL SETUSER … +time.'])
+  expect(await remedies()).toEqual([
+    expect.stringMatching(/^ACL SETUSER … \+time\. .* a restart undoes it\.$/),
+  ])
   await server.send('ACL', 'SETUSER', 'clock', '+time')
   expect(await lock.using(({ token }) => token)).toBeGreaterThan(1e15)
   expect(await remedies()).toEqual([])

@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { connect } from 'holdfast'
 import { Redis } from 'ioredis'
+import { createClient } from 'redis'
 import { eventually } from '../../../support/eventually.js'
 import { startProxy } from '../../../support/proxy.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
@@ -37,6 +38,21 @@ test('with the recommended settings, ioredis does not resend a write after an ou
   await write
   expect(await after.holdfast.lock('update').using(() => client.get('balance'))).toBe('new')
 })
+
+test.for([
+  { socket: { socketTimeout: 60_000 }, expected: [{ severity: 'note' }] },
+  { socket: { socketTimeout: 60_000, reconnectStrategy: 50 }, expected: [] },
+  { socket: {}, expected: [] },
+])(
+  'the doctor notes whether a timeout closes node-redis for good with $socket',
+  async ({ socket, expected }) => {
+    const client = await createClient({ url: server.url, socket }).connect()
+    await using instance = instanceOver(client, () => client.destroy())
+    expect(findingsWithCode(await instance.holdfast.doctor(), 'client-timeout-closes')).toMatchObject(
+      expected,
+    )
+  },
+)
 
 test("moving a client's prefix to Holdfast's keyPrefix keeps its locks and tokens", async () => {
   await using before = await openInstance(IOREDIS_6, server.port, { client: { keyPrefix: 'app:' } })

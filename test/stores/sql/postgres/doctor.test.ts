@@ -226,7 +226,7 @@ describe("the doctor, checking the user's privileges,", () => {
     await admin.query('GRANT SELECT, INSERT ON guarded TO reader')
     const report = await diagnose({ table: 'guarded' }, url)
     expect(findingCodes(report)).toEqual([...HEALTHY_FINDINGS, UNDISCLOSED_NOTE, 'table-rights (error)'])
-    expect(findingText(report, 'table-rights')).toContain('GRANT UPDATE, DELETE ON public.guarded')
+    expect(findingText(report, 'table-rights')).toContain('GRANT UPDATE, DELETE ON "public"."guarded"')
     await admin.query('GRANT UPDATE ON guarded TO reader')
     expect(findingCodes(await diagnose({ table: 'guarded' }, url))).toContain('table-rights (warning)')
     await admin.query('GRANT DELETE ON guarded TO reader')
@@ -241,7 +241,9 @@ describe("the doctor, checking the user's privileges,", () => {
     await diagnose({ takeLockFirst: true, table: 'secret.locks' })
     const report = await diagnose({ table: 'secret.locks' }, await newUser('stranger'))
     expect(findingCodes(report)).toContain('table-rights (error)')
-    expect(findingText(report, 'table-rights')).toContain('SELECT, INSERT, UPDATE, DELETE ON secret.locks')
+    expect(findingText(report, 'table-rights')).toContain(
+      'SELECT, INSERT, UPDATE, DELETE ON "secret"."locks"',
+    )
   })
 
   it('reports a missing table if `createTable` is false', async () => {

@@ -47,6 +47,7 @@ function factsOf({ settings = {}, table = {}, storage = {}, ...others }: FactOve
     table: {
       value: {
         name: 'public.holdfast_locks',
+        quotedName: '"public"."holdfast_locks"',
         createStatement: 'CREATE TABLE …',
         state: 'exists',
         missingPrivileges: [],

@@ -26,6 +26,7 @@ export function harmfulNodeRedisSettings(
   const hasTimeout = socket?.socketTimeout !== undefined
   // Version 4 has no timeout to recommend.
   if (!hasTimeout && !isBeforeVersion5(client)) harmfulSettings.push(NO_TIMEOUT_SETTING)
+  if (hasTimeout && socket.reconnectStrategy === undefined) harmfulSettings.push(TIMEOUT_CLOSES_SETTING)
   if (socket?.reconnectStrategy === false) harmfulSettings.push(NO_RECONNECT_SETTING)
   return harmfulSettings
 }
@@ -41,10 +42,15 @@ const NO_TIMEOUT_SETTING: HarmfulClientSetting = {
   recommended:
     'socket.socketTimeout together with pingInterval and your own socket.reconnectStrategy: see "Dead connections" in docs/clients.md',
 }
+const TIMEOUT_CLOSES_SETTING: HarmfulClientSetting = {
+  problem: 'timeout-closes',
+  setting: 'socket.socketTimeout without a socket.reconnectStrategy',
+  recommended: NO_TIMEOUT_SETTING.recommended,
+}
 const NO_RECONNECT_SETTING: HarmfulClientSetting = {
   problem: 'no-reconnect',
   setting: 'socket.reconnectStrategy: false',
-  recommended: 'the default socket.reconnectStrategy',
+  recommended: 'a socket.reconnectStrategy that returns a delay',
 }
 
 const UNKNOWN_SETTINGS: HarmfulClientSetting = {

@@ -1,0 +1,46 @@
+/** Runs the manual's catch-up and retries off the full hour, in a time zone with a 45-minute offset. */
+import { readFileSync } from 'node:fs'
+import { runInNewContext } from 'node:vm'
+import { Cron } from 'croner'
+import { expect, test, vi } from 'vitest'
+import { connect, ManualClock } from '../../../src/index.js'
+
+const HOUR_MS = 3_600_000
+const ZONE = 'Asia/Kathmandu'
+const read = (page: string): string => readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8')
+
+test.for(['every', 'at'])('the catch-up runs only a missed tick of a job that uses `%s`', async (option) => {
+  const [, recipe = ''] = /## Catching up.*?```ts\n(.*?)```/s.exec(read('jobs.md')) ?? []
+  const source = option === 'at' ? recipe.replace('3_600_000', '1') : recipe
+  const schedule = new Cron('15 3 * * *', { timezone: ZONE })
+  const clock = new ManualClock(Number(schedule.nextRun()))
+  await using holdfast = await connect('memory:', { clock, identity: false })
+  const sendReport = vi.fn()
+  const scope = {
+    holdfast,
+    sendReport,
+    Cron: class {
+      previousRuns = (count: number) => schedule.previousRuns(count, new Date(clock.wall()))
+    },
+  }
+  await holdfast.once('report', option === 'at' ? { at: clock.wall() } : { every: HOUR_MS }, sendReport)
+  for (const runs of [1, 2]) {
+    clock.block(20 * HOUR_MS)
+    await runInNewContext(`(async () => {${source}})()`, scope)
+    expect(sendReport).toHaveBeenCalledTimes(runs)
+  }
+})
+
+test("Nest's retries do not repeat a success", async () => {
+  const [, pattern = '', timezone = ZONE] =
+    /@Cron\('(\d+,.*?)'(?:, \{ timeZone: '(.*?)')?/.exec(read('frameworks.md')) ?? []
+  const noon = new Date(new Date().setUTCHours(12))
+  const clock = new ManualClock(Number(noon))
+  await using holdfast = await connect('memory:', { clock, identity: false })
+  const sendReport = vi.fn()
+  for (const time of new Cron(pattern, { timezone }).nextRuns(3, noon)) {
+    clock.block(Number(time) - clock.wall())
+    await holdfast.once('report', { every: HOUR_MS, attempts: 3 }, sendReport)
+  }
+  expect(sendReport).toHaveBeenCalledOnce()
+})

@@ -1,0 +1,58 @@
+/** Carries out the advice for operators, on a PostgreSQL server with several users. */
+import { readFileSync } from 'node:fs'
+import pg from 'pg'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { Holdfast } from '../../../../src/index.js'
+import { POOLS } from '../../../contract/sql-contracts.js'
+import { PASSWORD, USER } from '../../../support/databases/access.js'
+import { POSTGRES_CLIENTS } from '../../../support/databases/clients.js'
+import { startPostgres } from '../../../support/databases/postgres.js'
+import type { DatabaseServer } from '../../../support/databases/server.js'
+import { eventually } from '../../../support/eventually.js'
+import { findingText, problemCodes, runDoctor } from '../doctor.js'
+
+let server: DatabaseServer
+beforeAll(async () => {
+  server = await startPostgres()
+})
+afterAll(() => server.stop())
+
+const asAdmin = (statement: string) => POSTGRES_CLIENTS.pg(server.url, statement)
+
+test.for(['locks', 'Locks'])(
+  "the doctor's statements let two more users lock in the schema %s",
+  async (schema) => {
+    const table = `${schema}.held`
+    await runDoctor(POOLS.pg, server.url, { table, takeLockFirst: true })
+    await asAdmin(`ALTER TABLE "${schema}".held ENABLE ROW LEVEL SECURITY`)
+    for (const user of ['shop', 'billing']) {
+      await asAdmin(`CREATE ROLE ${user} LOGIN PASSWORD '${PASSWORD}'`)
+      const url = server.url.replace(`${USER}:`, `${user}:`)
+      for (const code of ['table-rights', 'table-row-security']) {
+        const advice = findingText(await Holdfast.doctor(url, {}, { table }), code)
+        for (const [statement] of advice.matchAll(/GRANT .*?…|CREATE POLICY .*?\)/g))
+          await asAdmin(statement.replaceAll('…', user))
+      }
+      expect(problemCodes(await runDoctor(POOLS.pg, url, { table, takeLockFirst: true }))).toEqual([])
+    }
+    await asAdmin('DROP OWNED BY shop, billing; DROP ROLE shop, billing')
+  },
+)
+
+test("the call in docs/stuck.md keeps a dead holder's statement from committing", async () => {
+  const page = readFileSync(new URL('../../../../docs/stuck.md', import.meta.url), 'utf8')
+  const [call = ''] = /pg_\w+\(pid\)/.exec(page) ?? []
+  const [blocker, holder] = [new pg.Client(server.url), new pg.Client(server.url)]
+  for (const client of [blocker, holder]) await client.on('error', () => undefined).connect()
+  await blocker.query('CREATE TABLE account AS SELECT 100 AS balance; SELECT pg_advisory_lock(1)')
+  const write = Promise.allSettled([holder.query('UPDATE account SET balance = 0 FROM pg_advisory_lock(1)')])
+  const sessions = "FROM pg_stat_activity WHERE query LIKE 'UPDATE account%'"
+  const isRunning = async () => (await asAdmin(`SELECT ${sessions}`)).length > 0
+  await eventually(isRunning, 'the statement hangs')
+  holder.connection.stream.destroy()
+  await write
+  await asAdmin(`SELECT ${call} ${sessions}`)
+  await blocker.end()
+  await eventually(async () => !(await isRunning()), 'the session has ended')
+  expect(await asAdmin('SELECT balance FROM account')).toEqual([{ balance: 100 }])
+})
