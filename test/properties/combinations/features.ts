@@ -1,4 +1,4 @@
-/** The objects, options and ways to obtain a lease that `combinations.test.ts` crosses. */
+/** The objects, options and ways to obtain a lease that `combinations.full.test.ts` crosses. */
 import assert from 'node:assert/strict'
 import {
   constantBackoff,

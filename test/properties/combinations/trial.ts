@@ -171,6 +171,14 @@ export class Trial {
     assert.equal(clock.pendingTimers, 0, 'no timer is left')
   }
 
+  /** After a failure, open instances would slow down every later promise in the process. */
+  async abandon(): Promise<void> {
+    const { clock, own, rival } = this.setup
+    this.#endWork?.(true)
+    for (const holdfast of [...own, ...rival]) void holdfast.close({ drain: 0 })
+    await clock.advance(10_000)
+  }
+
   async #rivalEnters(): Promise<boolean> {
     const lease = await this.setup.subject.opponent(this.setup.rival).tryAcquire()
     await lease?.release()

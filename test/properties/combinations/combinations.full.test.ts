@@ -47,11 +47,12 @@ it.for(Object.entries(OBJECTS))('%s keeps its promises in every pair of features
     const rows = options.filter((option) => pair.includes(option))
     const [wayName, way] = pick(ways)
     const steps = stages.map(pick)
+    const trial = await setUp(subject, way, rows)
     try {
-      const trial = await setUp(subject, way, rows)
       for (const [, run] of steps) await run(trial)
       await trial.assertNothingLeft()
     } catch (error) {
+      await trial.abandon()
       const given = JSON.stringify(rows.map(({ call, instance }) => ({ ...call, instance })))
       const story = `${wayName} with ${given} ${steps.map(([name]) => name).join(', ')}`
       if (!firstFailureByRule.has(String(error))) firstFailureByRule.set(String(error), story)
