@@ -31,8 +31,8 @@ test.for(['every', 'at'])('the catch-up runs only a missed tick of a job that us
   }
 })
 
-test("Nest's retries do not repeat a success", async () => {
-  const [, pattern = '', timezone = ZONE] =
+test.for([ZONE, 'Asia/Kolkata'])("Nest's retries do not repeat a success in %s", async (hostZone) => {
+  const [, pattern = '', timezone = hostZone] =
     /@Cron\('(\d+,.*?)'(?:, \{ timeZone: '(.*?)')?/.exec(read('frameworks.md')) ?? []
   const noon = new Date(new Date().setUTCHours(12))
   const clock = new ManualClock(Number(noon))
