@@ -12,7 +12,7 @@ export const ENABLE_AOF_REMEDY =
   "CONFIG SET appendonly yes, on replicas too. Wait until INFO persistence shows aof_rewrite_scheduled:0, aof_rewrite_in_progress:0 and aof_last_bgrewrite_status:ok. Only then put the setting in each server's configuration, or the server restarts empty."
 
 /** A cache must keep evicting, so that case comes first. */
-export const NO_EVICTION_REMEDY = `if this server is a cache, keep locks on another. ${MOVE_ADVICE} Otherwise, ${configRemedy('maxmemory-policy noeviction')} A full server then refuses every application's new data.`
+export const NO_EVICTION_REMEDY: string = `if this server is a cache, keep locks on another. ${MOVE_ADVICE} Otherwise, ${configRemedy('maxmemory-policy noeviction')} A full server then refuses every application's new data.`
 
 /** Returns the remedy that changes Redis settings. CONFIG SET reaches no replica, and a restart undoes it. */
 export function configRemedy(...settings: readonly string[]): string {
