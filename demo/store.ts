@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { connect, describeAddress, type HoldfastOptions } from '../src/index.js'
 import { resolveHoldfastOptions } from '../src/options/options.js'
 import { parseAddress } from '../src/stores/address/address.js'
-import { openSql } from '../src/stores/sql/index.js'
+import { loadSqlDriver } from '../src/stores/sql/clients/connect.js'
 import { openSqlite } from '../src/stores/sql/sqlite/index.js'
 import { startRedis } from '../test/support/server.js'
 import { summarize } from './output.js'
@@ -108,7 +108,7 @@ async function dropTable(url: string, table: string): Promise<void> {
     const address = parseAddress(url)
     const driver = await (address.store === 'sqlite'
       ? openSqlite(address, resolveHoldfastOptions({}), CONNECT_TIMEOUT_MS)
-      : openSql(url, CONNECT_TIMEOUT_MS))
+      : loadSqlDriver(url))
     const connection = await driver.connect(CONNECT_TIMEOUT_MS)
     await connection.run(`DROP TABLE IF EXISTS ${table}`, []).finally(() => connection.end())
   } catch (error) {

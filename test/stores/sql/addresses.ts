@@ -1,7 +1,7 @@
 /** Helpers that open a database URL with a given driver, using the current code or release c80bc81. */
 import { join } from 'node:path'
 import { expect } from 'vitest'
-import { openSql } from '../../../src/stores/sql/clients/connect.js'
+import { openSql } from '../../support/databases/open-sql.js'
 import { ensureRelease } from '../../../tools/test/release.mjs'
 import { onlyInstalled } from '../../support/addresses.js'
 

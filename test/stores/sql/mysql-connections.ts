@@ -1,6 +1,6 @@
 import mysql, { type PoolOptions } from 'mysql2'
 import mysqlPromised from 'mysql2/promise'
-import { openSql } from '../../../src/stores/sql/clients/connect.js'
+import { openSql } from '../../support/databases/open-sql.js'
 import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.js'
 import type { SqlDriver } from '../../../src/stores/sql/connections/driver.js'
 import type { DatabaseProfile, UserClient } from './connections.suite.js'

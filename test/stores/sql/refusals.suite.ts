@@ -1,10 +1,11 @@
 /** Tests the logins of an instance on a real database. */
 import { expect, test } from 'vitest'
-import { connect, createHoldfast } from '../../../src/index.js'
+import { connect, createHoldfast, ManualClock } from '../../../src/index.js'
 import { expectToOutlast, PATIENT } from '../../contract/refusals.js'
 import { PASSWORD, USER } from '../../support/databases/access.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import type { RunQuery } from '../../support/databases/server.suite.js'
+import { freePort } from '../../support/ports.js'
 import { startProxy } from '../../support/proxy.js'
 
 /** The statements for the user `rotated`. */
@@ -22,19 +23,27 @@ export function refusalsSuite(server: () => DatabaseServer, query: RunQuery, use
     const setPassword = (password: string) => query(server().url, user.setPassword(password))
     for (const statement of user.create) await query(server().url, statement)
     await setPassword(PASSWORD)
-    await using holdfast = await connect(server().url.replace(`//${USER}`, '//rotated'), PATIENT)
-    // `connect()` leaves no connection open.
+    using proxy = await startProxy({ port: server().port, opaque: true })
+    await using holdfast = await connect(urlThrough(proxy.port).replace(`//${USER}`, '//rotated'), PATIENT)
     await expectToOutlast(holdfast, 'refused', {
-      begin: () => setPassword('another'),
+      begin: () => setPassword('another').then(() => proxy.cutAll()),
       end: () => setPassword(PASSWORD),
       reason: user.reason,
     })
   })
 
-  test('the first call of createHoldfast(address) runs on the connection of its first login', async () => {
-    using proxy = await startProxy({ port: server().port, opaque: true })
-    // A larger pool also opens a connection for the presence record, which the call does not wait for.
-    await using holdfast = createHoldfast(urlThrough(proxy.port), { commandTimeout: 20_000, connections: 1 })
-    expect(await holdfast.lock('first').using(() => proxy.accepted)).toBe(1)
+  test('connect() gives up after unavailableAfter on real time, whatever commandTimeout and the clock are', async () => {
+    const options = { commandTimeout: 50, unavailableAfter: 300, clock: new ManualClock() }
+    await expect(connect(urlThrough(await freePort()), options)).rejects.toThrow('database within 300 ms')
   })
+
+  test.for(Object.entries({ connect, createHoldfast }))(
+    'the first call after %s(address) runs on the connection of its first login',
+    async ([, open]) => {
+      using proxy = await startProxy({ port: server().port, opaque: true })
+      // A larger pool also opens a connection for the presence record, which the call does not wait for.
+      await using holdfast = await open(urlThrough(proxy.port), { commandTimeout: 20_000, connections: 1 })
+      expect(await holdfast.lock('first').using(() => proxy.accepted)).toBe(1)
+    },
+  )
 }

@@ -1,6 +1,6 @@
 /** Locks work whatever session defaults the server gives to their user. */
 import { expect, onTestFinished, test } from 'vitest'
-import { openSql } from '../../../src/stores/sql/clients/connect.js'
+import { openSql } from '../../support/databases/open-sql.js'
 import type { SqlDriver } from '../../../src/stores/sql/connections/driver.js'
 import { Holdfast } from '../../../src/index.js'
 import { PreparedBackend } from '../../../src/engine/backend.js'

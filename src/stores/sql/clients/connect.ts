@@ -2,10 +2,7 @@ import { parseAddressOf } from '../../address/address.js'
 import type { MysqlAddress, PostgresAddress } from '../../address/sql.js'
 import { checkCertificates } from '../../address/tls-options.js'
 import { importOutsideJest, createLoadError, untestedVersionNote } from '../../../util/client-library.js'
-import { systemClock } from '../../../util/clock.js'
-import type { ConnectMonitor } from '../../../util/connect-monitor.js'
 import { isError } from '../../../util/errors.js'
-import { Connections } from '../connections/connections.js'
 import { mariadbDriver, type MariadbModule } from './mariadb.js'
 import { mysql2Driver, type Mysql2Module } from './mysql2.js'
 import { PACKAGE_LOADERS } from './packages.js'
@@ -69,34 +66,6 @@ export function loadSqlDriver(url: string, load: LoadPackage = loadInstalled): P
   return address.store === 'postgres'
     ? loadDriver(POSTGRES_LIBRARIES, address, load)
     : loadDriver(MYSQL_LIBRARIES, address, load)
-}
-
-/**
- * Like {@link loadSqlDriver}, but resolves once the server responds, and leaves no connection open. Retries for up to
- * `timeoutMs`, unless the server rejects the login.
- * @throws TypeError if the address is invalid or no usable library is installed; EngineError if connecting fails
- */
-// oxlint-disable-next-line max-params -- the same form as the functions that connect to the other stores
-export async function openSql(
-  url: string,
-  timeoutMs: number,
-  load?: LoadPackage,
-  monitor?: ConnectMonitor,
-): Promise<SqlDriver> {
-  const driver = await loadSqlDriver(url, load)
-  const connections = new Connections(driver, { maxConnections: 1, timeoutMs, clock: systemClock })
-  monitor?.trackErrors(() => connections.lastError)
-  // Keep the event loop alive between connection attempts.
-  const keepAliveTimer = systemClock.setTimer(() => undefined, 2 * timeoutMs, true)
-  try {
-    await connections.ping()
-    return driver
-  } catch (error) {
-    throw toFirstLoginError(error, driver)
-  } finally {
-    await connections.close()
-    keepAliveTimer.cancel()
-  }
 }
 
 /** Blames the client library for a failed first login, if its version is too old or untested. */

@@ -11,6 +11,15 @@ import type { SqlConnection } from './driver.js'
 export interface ConnectionRequest {
   readonly delivery?: Delivery | undefined
   readonly hasPriority?: boolean | undefined
+  /** Replaces the queue's own limit. */
+  readonly wait?: ConnectionWait | undefined
+}
+
+/** How long a request may wait for a connection, and whether it keeps the process alive meanwhile. */
+export interface ConnectionWait {
+  readonly clock: Clock
+  readonly timeoutMs: number
+  readonly keepAlive?: boolean
 }
 
 /** The callbacks that settle a request for a connection. */
@@ -20,10 +29,8 @@ export interface ConnectionWaiter {
 }
 
 /** The options of the queue: how long a request may wait for a connection, and the error for a timeout. */
-export interface QueueOptions {
-  readonly clock: Clock
-  readonly timeoutMs: number
-  readonly timeoutError: () => Error
+export interface QueueOptions extends ConnectionWait {
+  readonly timeoutError: (timeoutMs: number) => Error
 }
 
 /** The requests that wait for a connection, those with priority first. A request leaves when it times out or is abandoned. */
@@ -47,7 +54,7 @@ export class ConnectionQueue {
     return next
   }
 
-  add({ delivery, hasPriority }: ConnectionRequest, { take, reject }: ConnectionWaiter): void {
+  add({ delivery, hasPriority, wait }: ConnectionRequest, { take, reject }: ConnectionWaiter): void {
     const queue = hasPriority ? this.#priorityWaiters : this.#normalWaiters
     const leaveQueue = (): void => {
       queue.delete(waiter)
@@ -64,8 +71,9 @@ export class ConnectionQueue {
         reject(error)
       },
     }
-    const { clock, timeoutMs, timeoutError } = this.#options
-    const timer = setReplyTimer(() => waiter.reject(timeoutError()), timeoutMs, { clock, keepAlive: false })
+    const { clock, timeoutMs, keepAlive = false } = wait ?? this.#options
+    const onTimeout = (): void => waiter.reject(this.#options.timeoutError(timeoutMs))
+    const timer = setReplyTimer(onTimeout, timeoutMs, { clock, keepAlive })
     queue.add(waiter)
     if (delivery) delivery.onAbandon = () => waiter.reject(abandonedError())
     if (delivery?.abandoned) waiter.reject(abandonedError())

@@ -2,6 +2,7 @@ import { abandonedError, type Delivery, type EngineError } from '../../../engine
 import { setReplyTimer } from '../../../util/timeouts.js'
 import type { StatementResult, SqlConnection, SqlDriver, SqlStatement, DialectName } from './driver.js'
 import { ConnectionPool, type PoolOptions } from './connection-pool.js'
+import type { ConnectionWait } from './connection-queue.js'
 import { isUsableAfter, toEngineError, toPoolerLoginOutage } from './errors.js'
 import { selectOnPrimary } from './mysql-primary.js'
 
@@ -63,8 +64,8 @@ export class Connections {
   }
 
   /** Resolves once the server has answered a statement that does nothing. */
-  ping(): Promise<unknown> {
-    return this.run(pingOf(this.#dialect))
+  ping(wait?: ConnectionWait): Promise<unknown> {
+    return this.#pool.use({ wait }, (connection) => this.#send(connection, pingOf(this.#dialect)))
   }
 
   run(request: StatementRequest): Promise<StatementResult> {

@@ -4,7 +4,7 @@ import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
-import { openSql } from '../../../../src/stores/sql/clients/connect.js'
+import { openSql } from '../../../support/databases/open-sql.js'
 import { Holdfast } from '../../../../src/index.js'
 import { expectRefusal, releasedOpenSql, rowAt } from '../addresses.js'
 import {
