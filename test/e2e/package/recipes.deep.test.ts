@@ -36,6 +36,13 @@ beforeAll(async () => {
   return () => operator.close().finally(() => redis.stop())
 })
 
+let databaseUrl: string
+beforeAll(async () => {
+  const server = await startPostgres({ fast: true })
+  databaseUrl = server.url
+  return () => server.stop()
+}, 180_000)
+
 /** One process of recipes.program.ts. */
 class Instance {
   readonly exitCode: Promise<number | null>
@@ -124,8 +131,7 @@ test('each recipe compiles by itself in strict TypeScript', () => {
 
 describe.concurrent('through a crash and a lost lease', () => {
   test('replicas migrate in turn, and none starts before the migration has finished', async () => {
-    await using server = await startPostgres({ fast: true })
-    const start = deploy('migrations', server.url)
+    const start = deploy('migrations', databaseUrl)
     await using killed = await start()
     await killed.untilPrinted('begin')
     await using a = await start()
@@ -133,7 +139,7 @@ describe.concurrent('through a crash and a lost lease', () => {
     await killed.kill()
     const [loser, last] = await holderFirst(a, b)
 
-    await using holdfast = await connect(server.url, { table: 'locks.holdfast_locks' })
+    await using holdfast = await connect(databaseUrl, { table: 'locks.holdfast_locks' })
     await holdfast.lock('migrate').forceRelease()
     await last.untilPrinted('begin')
     await using late = await start()

@@ -31,8 +31,8 @@ Object.assign(globalThis, {
   markHandled: (eventId: string) => writeFileSync(eventId, ''),
   fulfil: work,
   loadTokens: (): unknown => JSON.parse(readFileSync('tokens', 'utf8')),
-  async requestTokens(refresh: string, signal: AbortSignal) {
-    await work(refresh, signal)
+  async requestTokens(refresh: string) {
+    await work(refresh)
     const next = String(Number(refresh) + 1)
     return { access: `access-${next}`, refresh: next, expiresAt: Date.now() + 3_600_000 }
   },
