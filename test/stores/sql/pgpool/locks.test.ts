@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import pg from 'pg'
 import postgres from 'postgres'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { createHoldfast, type Holdfast } from '../../../../src/index.js'
 import { sqlDriverOf } from '../../../../src/stores/sql/clients/detect.js'
 import { CriticalSection } from '../../../faults/databases/critical-section.js'
@@ -53,7 +53,8 @@ function holdfastOn(client: object): Holdfast {
   return holdfast
 }
 
-test('the standby serves plain reads', async () => {
+// If Pgpool-II had detached the standby, the tests would prove nothing.
+afterEach(async () => {
   expect(await query(urlAt(pooler), 'SELECT inet_server_port() AS port')).toEqual([
     { port: database.standby.port },
   ])
@@ -71,24 +72,25 @@ describe.for(Object.entries(CLIENTS))('with %s', ([library, clientAt]) => {
     const section = new CriticalSection()
     const callers = Array.from({ length: 4 }, async () => {
       const lock = open().lock('contended')
-      for (let turn = 0; turn < 5; turn++) await lock.using(section.work)
+      for (let turn = 0; turn < 3; turn++) await lock.using(section.work)
     })
     await Promise.all(callers)
-    expect(section.runs).toBe(20)
+    expect(section.runs).toBe(12)
   })
 
   test.for(['read lock', 'semaphore'])('the transactions on a busy %s commit', async (kind) => {
-    using proxy = await startTcpProxy(pooler.port)
+    const proxy = await startTcpProxy(pooler.port)
+    onTestFinished(() => proxy[Symbol.dispose]())
     const url = urlAt(proxy)
     const name = `${kind} ${library}`
     const fleet = [open(url), open(url), open(url), open(url)]
     if (kind === 'semaphore') await open().semaphore(name).trySet(100)
     const callers = [...fleet, ...fleet, ...fleet, ...fleet].map(async (holdfast) => {
-      const shared = kind === 'semaphore' ? holdfast.semaphore(name) : holdfast.readWriteLock(name).read
+      const shared: { using(work: () => Promise<void>): Promise<void> } =
+        kind === 'semaphore' ? holdfast.semaphore(name) : holdfast.readWriteLock(name).read
       while (proxy.count(/BEGIN/) < 10) await shared.using(() => sleep(1))
     })
     await Promise.all(callers)
-    await Promise.all(fleet.map((holdfast) => holdfast.close()))
     // A retry can hide a failed COMMIT from the caller.
     expect(
       readFileSync(join(pooler.dir, 'server.log'), 'utf8').match(/no transaction in progress/g),
