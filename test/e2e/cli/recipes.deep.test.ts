@@ -11,7 +11,8 @@ import { startRedis, type RedisServer } from '../../support/server.js'
 import { PROGRAM, RunningProcess } from './shell.js'
 
 const page = readFileSync(new URL('../../../docs/cli.md', import.meta.url), 'utf8')
-const jobsPage = readFileSync(new URL('../../../docs/jobs.md', import.meta.url), 'utf8')
+const jobsPage = readFileSync(new URL('../../../docs/shell-jobs.md', import.meta.url), 'utf8')
+const statusPage = readFileSync(new URL('../../../docs/job-status.md', import.meta.url), 'utf8')
 const migrationsPage = readFileSync(new URL('../../../docs/migrations.md', import.meta.url), 'utf8')
 const HOSTS = [1, 2, 3]
 
@@ -68,7 +69,7 @@ test('the crontab recipe runs the job on only one of three hosts', async () => {
 
 test('the alert recipe calls its script until the job has succeeded', async () => {
   writeProgram('alert.sh', 'echo alert >>journal')
-  const [path = '', , entry = ''] = recipe('An alert', jobsPage).split('\n')
+  const [path = '', , entry = ''] = recipe('An alert', statusPage).split('\n')
   expect(path).toMatch(/^PATH=/)
   const line = entry.replace(/^(\S+ ){5}/, '').replace('/srv/app', folder)
   const runJob = (command: string): string => `holdfast run report --at 1000000000 --attempts 2 -- ${command}`
