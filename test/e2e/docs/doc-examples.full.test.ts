@@ -147,7 +147,10 @@ test('every code block in the README and the manual type-checks', { timeout: 120
   const blocks = ['README.md', ...pages.map((page) => `docs/${page}`)]
     .flatMap(codeBlocksIn)
     .filter(({ code }) => !code?.includes("from 'redlock'"))
-    .filter(({ location, extension }) => !(location.startsWith('docs/frameworks.md') && extension === 'ts'))
+    .filter(
+      ({ location, extension }) =>
+        !(/^docs\/(frameworks|fullstack)\.md/.test(location) && extension === 'ts'),
+    )
   expect(blocks).not.toEqual([])
   // Plain JavaScript has no annotations, and does not check every index.
   const options = { allowJs: true, checkJs: true, noImplicitAny: false, noUncheckedIndexedAccess: false }

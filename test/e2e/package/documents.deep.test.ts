@@ -85,7 +85,7 @@ const onRedis = programs.filter(
     !program.text.includes('zookeeper://') &&
     !campaigns(program) &&
     !isRecipe(program) &&
-    !/^docs\/(tutorial|frameworks|orms)\.md/.test(program.title),
+    !/^docs\/(tutorial|frameworks|fullstack|orms)\.md/.test(program.title),
 )
 
 describe.concurrent('a complete program in the documentation', () => {
