@@ -1,4 +1,4 @@
-// `npm run bench:sizing`: measures the CPU time and memory that locks cost a server, for docs/redis.md.
+// `npm run bench:sizing`: measures the CPU time and memory that locks cost a server, for bench/page/sizing.md.
 // Server configurations are compared in interleaved rounds.
 import { Redis } from 'ioredis'
 import { Holdfast, type HoldfastOptions } from '../src/index.js'
