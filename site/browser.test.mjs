@@ -118,6 +118,7 @@ void test('the first search result is the page about the subject', () =>
       ['singleton', '/docs/singleton-worker.html'],
       ['partitions', '/docs/partitions.html'],
       ['production', '/docs/production.html'],
+      ['graceful shutdown', '/docs/shutdown.html'],
       ['cron', '/docs/jobs.html'],
       ['HOLDFAST_WRONG_TYPE', '/docs/errors.html'],
       ['LeaseLostError', '/classes/LeaseLostError.html'],
@@ -302,6 +303,25 @@ for (const [theme, colorScheme] of [
       )
     }))
 }
+
+void test("the manual's JavaScript and TypeScript fit a laptop, without wrapping or scrolling", () =>
+  withTab({ viewport: LAPTOP }, async (tab) => {
+    const tooLong = []
+    for (const page of MANUAL) {
+      await tab.goto(page.replace(/md$/, 'html'))
+      const lines = await tab.locator(':is(.language-js, .language-ts) .line').evaluateAll((nodes) =>
+        nodes
+          .filter((line) => {
+            const { right, height } = line.getBoundingClientRect()
+            const wraps = height > parseFloat(getComputedStyle(line).lineHeight)
+            return wraps || right > line.closest('pre').getBoundingClientRect().right
+          })
+          .map((line) => line.textContent),
+      )
+      tooLong.push(...lines.map((line) => `${page}: ${line}`))
+    }
+    assert.deepEqual(tooLong, [])
+  }))
 
 void test('no page of the manual is wider than a phone, and the menu opens', () =>
   withTab({ viewport: PHONE }, async (tab) => {
