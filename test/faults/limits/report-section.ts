@@ -11,15 +11,17 @@ export interface LimitResult {
 }
 
 const INTRODUCTION =
-  'Each [known limit of Redis](../docs/known-limits.md#redis) was reproduced with two holders, then repeated with a remedy, whose result follows.'
+  'Each [known limit of Redis](../docs/known-limits.md#redis) was tried without a remedy, and then with each remedy.'
 
-/** Returns a Markdown list of the limits and the result of each remedy, or an empty string if none was run. */
+/** Returns Markdown that lists the unexpected results, or an empty string if no limit was tried. */
 export function renderKnownLimits(results: readonly LimitResult[]): string {
   if (results.length === 0) return ''
-  const lines = results.map(({ limit, withoutRemedy, withRemedies: seen }) => {
-    const surprise = withoutRemedy === 'two holders' ? '' : ` (not reproduced: ${withoutRemedy})`
-    const remedies = limit.remedies.map(({ what }, index) => `${what}: ${seen[index] ?? ''}.`)
-    return `- **${limit.title}${surprise}.** ${remedies.join(' ')}`
-  })
-  return `${INTRODUCTION}\n\n${lines.join('\n')}`
+  const surprises = results.flatMap(({ limit, withoutRemedy, withRemedies }) => [
+    ...(withoutRemedy === 'two holders' ? [] : [`- ${limit.title}, without a remedy: ${withoutRemedy}`]),
+    ...limit.remedies.flatMap(({ what, then }, i) =>
+      withRemedies[i] === then ? [] : `- ${limit.title}, with ${what}: ${withRemedies[i] ?? 'not tried'}`,
+    ),
+  ])
+  if (surprises.length === 0) return `${INTRODUCTION} All results were as documented.`
+  return `${INTRODUCTION} **These results were not as documented:**\n\n${surprises.join('\n')}`
 }

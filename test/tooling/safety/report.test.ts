@@ -1,7 +1,8 @@
 /** Tests the report of the safety run on synthetic histories. */
 import { expect, test } from 'vitest'
 import { renderReport, type DeploymentResult } from '../../../safety/report/report-page.js'
-import { renderKnownLimits, type LimitResult } from '../../faults/limits/report-section.js'
+import type { Verdict } from '../../faults/limits/fixture.js'
+import { renderKnownLimits } from '../../faults/limits/report-section.js'
 import { KNOWN_LIMITS } from '../../faults/limits/known-limits.js'
 import { A, B, Scenario, LOCK } from './scenario.js'
 
@@ -71,13 +72,14 @@ test('the safety report names each failed check and its deployment', () => {
   expect(page).not.toContain('passed on every deployment')
 })
 
-test('the safety report lists each known limitation with its remedies, and marks those not reproduced', () => {
-  const pageWith = (withoutRemedy: LimitResult['withoutRemedy']): string =>
+test('the safety report names only the known limits and remedies that gave an unexpected result', () => {
+  const pageWith = (withoutRemedy: Verdict, withRemedy: Verdict): string =>
     renderKnownLimits(
-      KNOWN_LIMITS.slice(0, 1).map((limit) => ({ limit, withoutRemedy, withRemedies: ['refused'] })),
+      KNOWN_LIMITS.slice(0, 1).map((limit) => ({ limit, withoutRemedy, withRemedies: [withRemedy] })),
     )
-  expect(pageWith('two holders')).toMatch(
-    /^- \*\*A primary dies .* grant\.\*\* `replication` .*: refused\.$/m,
+  expect(pageWith('two holders', 'refused')).toMatch(/All results were as documented\.$/)
+  expect(pageWith('one holder', 'refused')).toMatch(/\n\n- A primary dies .*, without a remedy: one holder$/)
+  expect(pageWith('two holders', 'two holders')).toMatch(
+    /\n\n- A primary dies .*, with `replication` .*: two holders$/,
   )
-  expect(pageWith('one holder')).toContain('(not reproduced: one holder)')
 })
