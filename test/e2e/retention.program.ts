@@ -1,6 +1,8 @@
 /** Prints what an instance on the given address keeps of a finished request, and of loops that schedule themselves. */
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { randomUUID } from 'node:crypto'
 import { subscribe } from 'node:diagnostics_channel'
+import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createHoldfast, type Holdfast } from '../../src/index.js'
 
@@ -73,6 +75,14 @@ const rounds: Record<string, Round> = {
     await using lease = await locks().readWriteLock('r').read.acquire()
     onLease(lease)
   },
+  hanging: (onLease) =>
+    locks()
+      .lock(randomUUID())
+      .using({ maxHold: 20 }, async (lease) => {
+        if (!lease.signal.aborted) await once(lease.signal, 'abort')
+        onLease(lease)
+        await new Promise(() => undefined)
+      }),
 }
 const leakingLoops = []
 for (const [name, round] of Object.entries(rounds))

@@ -8,7 +8,9 @@ import { lockInOtherProcess, runtimeFixture, trackPromise } from '../../support/
 import { lateGrants, quorumFixture, sleepOn } from '../../support/quorum-fixture.js'
 import { suspendRealTimeLimits } from '../../support/real-time-limits.js'
 
-const hang = (_signal?: AbortSignal) => new Promise<never>(() => undefined)
+/** Keeps hanging callbacks reachable, because `close()` does not wait for one that was garbage collected. */
+const resolvers: unknown[] = []
+const hang = (_signal?: AbortSignal) => new Promise<never>((resolve) => void resolvers.push(resolve))
 
 it.for([
   { readsSignal: true, finish: false, waits: true },
@@ -80,12 +82,12 @@ it('forgets a lost lease that is never released after lease.run', async () => {
   const { clock, lock, runtime } = runtimeFixture()
   const lease = await lock().acquire({ maxHold: 100 })
   await Promise.all([lease.run(() => once(lease.signal, 'abort')), clock.advance(100)])
-  expect(runtime.lostLeasesInUse.size).toBe(0)
+  expect(runtime.lostLeasesInUse.list()).not.toContain(lease)
 })
 
 it("forgets a red lock's lost votes after lease.run, also late and replaced ones", async () => {
   const { clock, engines, red, runtimes } = quorumFixture({ separateServers: true })
-  const counts = () => runtimes.map(({ lostLeasesInUse }) => lostLeasesInUse.size)
+  const counts = () => runtimes.map(({ lostLeasesInUse }) => lostLeasesInUse.list().length)
   engines[2].interceptor = lateGrants(clock)
   const lease = await red.acquire({ maxHold: 20_000 })
   void lease.run(() => once(lease.signal, 'abort').then(() => sleepOn(clock, 100)))
