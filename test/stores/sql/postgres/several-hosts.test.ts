@@ -8,6 +8,7 @@ import { startPostgres } from '../../../support/databases/postgres.js'
 import { ReplicatedDatabase } from '../../../support/databases/replicated.js'
 import { startTcpProxy } from '../../../support/databases/tcp-proxy.js'
 import { freePort } from '../../../support/ports.js'
+import { startProxy } from '../../../support/proxy.js'
 
 let database: ReplicatedDatabase
 beforeAll(async () => {
@@ -57,8 +58,17 @@ test('a host that is down does not hide a wrong password', async () => {
   const client = clientOf(database.primary, { port: await freePort() })
   Object.assign(client.options, { pass: 'wrong' })
   const driver = postgresDriverOf({ ...client })
-  await expect(driver?.connect(30_000)).rejects.toThrow('ECONNREFUSED')
   await expect(driver?.connect(30_000)).rejects.toThrow('password authentication failed')
+})
+
+test('a primary that was down is tried first again, before a host that may be silent', async () => {
+  const port = await freePort()
+  using standby = await startTcpProxy(database.standby.port)
+  const driver = postgresDriverOf({ ...clientOf({ port }, standby) })
+  await expect(driver?.connect(30_000)).rejects.toThrow('no writable primary')
+  using _ = await startProxy({ port: database.primary.port, listen: port, opaque: true })
+  await (await driver?.connect(30_000))?.end()
+  expect(standby.count(/user\0/)).toBe(1)
 })
 
 test('the error names the cause if all hosts are standbys', async () => {
