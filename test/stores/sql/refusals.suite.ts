@@ -37,6 +37,24 @@ export function refusalsSuite(server: () => DatabaseServer, query: RunQuery, use
     await expect(connect(urlThrough(await freePort()), options)).rejects.toThrow('database within 300 ms')
   })
 
+  test('connect() waits for a login that takes longer than commandTimeout', async () => {
+    using proxy = await startProxy({ port: server().port, opaque: true })
+    proxy.delayRequests(3_000, (request) => request === proxy.requests[0])
+    await using _ = await connect(urlThrough(proxy.port), { commandTimeout: 2_500, unavailableAfter: 20_000 })
+    expect(proxy.accepted).toBe(1)
+  })
+
+  test('connect() retries a failed login although the clock does not advance', async () => {
+    using proxy = await startProxy({ port: server().port, opaque: true })
+    proxy.blackHole()
+    const connecting = connect(urlThrough(proxy.port), { commandTimeout: 20_000, clock: new ManualClock() })
+    await expect.poll(() => proxy.accepted, { timeout: 20_000 }).toBe(1)
+    await proxy.pass()
+    proxy.cutAll()
+    await using _ = await connecting
+    expect(proxy.accepted).toBe(2)
+  })
+
   test.for(Object.entries({ connect, createHoldfast }))(
     'the first call after %s(address) runs on the connection of its first login',
     async ([, open]) => {

@@ -34,6 +34,7 @@ export function serverTimeoutMs(timeoutMs: number): number {
 export interface ConnectOptions {
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
+  readonly loginTimeoutMs?: number | undefined
 }
 
 /**
@@ -117,7 +118,10 @@ export class BaseConnection implements SqlConnection {
   }
 
   /** Awaits the adapter's handshake, and destroys the connection if that fails, times out or is aborted. */
-  async awaitHandshake(handshake: Promise<unknown>, { timeoutMs, signal }: ConnectOptions): Promise<this> {
+  async awaitHandshake(
+    handshake: Promise<unknown>,
+    { timeoutMs, signal, loginTimeoutMs = timeoutMs }: ConnectOptions,
+  ): Promise<this> {
     let abort = (): void => undefined
     const abortPromise = new Promise<never>((_resolve, reject) => {
       abort = () => reject(new Error('The connection is no longer needed'))
@@ -125,7 +129,7 @@ export class BaseConnection implements SqlConnection {
     if (signal?.aborted) abort()
     signal?.addEventListener('abort', abort)
     try {
-      await withTimeout(timeoutMs, Promise.race([handshake, abortPromise]), false)
+      await withTimeout(loginTimeoutMs, Promise.race([handshake, abortPromise]), false)
       if (this.#statementRejectCallbacks.size === 0) this.#rawConnection.keepAlive(false)
       return this
     } catch (error) {

@@ -38,14 +38,14 @@ export function mariadbDriver(
     name: 'mariadb',
     dialect: 'mysql',
     address: formatAddress('mysql', address),
-    connect: async (timeoutMs = CONNECT_TIMEOUT_MS, signal) => {
+    connect: async (timeoutMs = CONNECT_TIMEOUT_MS, signal, loginTimeoutMs) => {
       const userSettings = settings()
       const socket = host.startsWith('/') ? connect(host) : connect({ host, port, noDelay: true })
       const pendingClient = library.createConnection({
         ...userSettings,
         ...buildOverrides(socket),
       })
-      return open(pendingClient, socket, { timeoutMs, signal })
+      return open(pendingClient, socket, { timeoutMs, signal, loginTimeoutMs })
     },
   }
 }

@@ -85,8 +85,8 @@ export function mysql2Driver(loadLibrary: () => Promise<Mysql2Module>, settings:
       port: settingToString(port),
       database: settingToString(database),
     }),
-    connect: async (timeoutMs = CONNECT_TIMEOUT_MS, signal) =>
-      open(await loadLibrary(), settings, { timeoutMs, signal }),
+    connect: async (timeoutMs = CONNECT_TIMEOUT_MS, signal, loginTimeoutMs) =>
+      open(await loadLibrary(), settings, { timeoutMs, signal, loginTimeoutMs }),
   }
 }
 

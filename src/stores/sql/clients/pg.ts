@@ -101,11 +101,11 @@ export function pgDriver(Client: ClientClass, settings: UnknownObject): SqlDrive
     dialect: 'postgres',
     address: addressOf(settings),
     poolLifetimeMs: () => secondsToLimitMs(settings['maxLifetimeSeconds']),
-    connect: (timeoutMs = CONNECT_TIMEOUT_MS, signal) => {
+    connect: (timeoutMs = CONNECT_TIMEOUT_MS, signal, loginTimeoutMs) => {
       // Copy `password` explicitly: a pool makes it non-enumerable, so the spread omits it.
       const createClient = (): Client =>
         new Client({ ...settings, password: settings['password'], ...OVERRIDES })
-      return new PgConnection(createClient, statements).open({ timeoutMs, signal })
+      return new PgConnection(createClient, statements).open({ timeoutMs, signal, loginTimeoutMs })
     },
   }
 }

@@ -11,7 +11,7 @@ import type { SqlConnection } from './driver.js'
 export interface ConnectionRequest {
   readonly delivery?: Delivery | undefined
   readonly hasPriority?: boolean | undefined
-  /** Replaces the queue's own limit. */
+  /** Replaces the pool's limit and clock, also for the logins that this request waits for. */
   readonly wait?: ConnectionWait | undefined
 }
 
@@ -23,7 +23,7 @@ export interface ConnectionWait {
 }
 
 /** The callbacks that settle a request for a connection. */
-export interface ConnectionWaiter {
+export interface ConnectionWaiter extends Pick<ConnectionRequest, 'wait'> {
   readonly take: (connection: SqlConnection) => void
   readonly reject: (error: Error) => void
 }
@@ -62,6 +62,7 @@ export class ConnectionQueue {
       if (delivery) delivery.onAbandon = undefined
     }
     const waiter: ConnectionWaiter = {
+      wait,
       take(connection) {
         leaveQueue()
         take(connection)

@@ -65,7 +65,7 @@ export class Connections {
 
   /** Resolves once the server has answered a statement that does nothing. */
   ping(wait?: ConnectionWait): Promise<unknown> {
-    return this.#pool.use({ wait }, (connection) => this.#send(connection, pingOf(this.#dialect)))
+    return this.#pool.use({ wait }, (connection) => this.#send(connection, pingOf(this.#dialect), wait))
   }
 
   run(request: StatementRequest): Promise<StatementResult> {
@@ -139,8 +139,8 @@ export class Connections {
   async #send(
     connection: SqlConnection,
     { text, values, script, uncommitted = false }: OutgoingStatement,
+    { clock, timeoutMs }: ConnectionWait = this.#options,
   ): Promise<StatementResult> {
-    const { clock, timeoutMs } = this.#options
     let timeoutError: Error | undefined
     const onTimeout = (): void => {
       timeoutError = new Error(`The database has not answered within ${String(timeoutMs)} ms`)

@@ -80,10 +80,10 @@ export interface SqlDriver<Name extends DialectName = 'postgres' | 'mysql'> {
   /** The lifetime that the user's pool gives a new connection; undefined if it has no limit. */
   readonly poolLifetimeMs?: () => number | undefined
   /**
-   * Opens and configures a connection. `timeoutMs` (default 10 s) limits the wait for the connection, and later for
-   * each result. On an error, a timeout or an abort, rejects and leaves nothing open.
+   * Opens and configures a connection. `timeoutMs` (default 10 s) limits the wait for each result, and is the default
+   * of `loginTimeoutMs`. On an error, a timeout or an abort, rejects and leaves nothing open.
    */
-  connect(timeoutMs?: number, signal?: AbortSignal): Promise<SqlConnection>
+  connect(timeoutMs?: number, signal?: AbortSignal, loginTimeoutMs?: number): Promise<SqlConnection>
 }
 
 const MAX_LIFETIME_MS = 60_000
