@@ -59,6 +59,19 @@ test('100 concurrent permit acquires need at most 6 script calls, and so do thei
   expect(await semaphore.available()).toBe(200)
 })
 
+test('the first call of a tick joins a batch only if the previous tick had several calls', async () => {
+  await using fixture = await openFixture()
+  await loadScripts(fixture)
+  const holdfast = fixture.holdfast()
+  await holdfast.lock('first').using(() => undefined)
+  const scriptsFor = async (names: readonly string[]): Promise<number> => {
+    await fixture.resetCallCounts()
+    await Promise.all(names.map((name) => holdfast.lock(name).acquire()))
+    return fixture.scriptCount()
+  }
+  expect([await scriptsFor(['a', 'b', 'c']), await scriptsFor(['d', 'e', 'f'])]).toEqual([2, 1])
+})
+
 test('the first batch of fair lock acquires that a server sees is not overtaken by a later single call', async () => {
   await using fixture = await openFixture()
   const lock = fixture.holdfast().fairLock('printer')

@@ -493,6 +493,21 @@ export function waitlistSuite(spec: FleetSpec): void {
       expect(causes).toEqual(new Set(['message', 'resync']))
     })
 
+    if (spec.store === 'redis')
+      scenario('makes only one attempt when a waiter becomes first', async (fleet) => {
+        const { release } = await fleet.hold()
+        const [first, second] = (await fleet.addMany('w', 2)) as [Member, Member]
+        const calls = [first.call(4 * HAND_OVER_MS)]
+        await sleep(100)
+        calls.push(...(await fleet.lineUp([second])))
+        fleet.commands.length = 0
+        await release()
+        await sleep(HAND_OVER_MS)
+        // The other one is the grant to the waiter ahead.
+        expect(waitlistCommands(fleet)).toHaveLength(2)
+        await Promise.all(calls)
+      })
+
     describe('with very short holds', () => {
       /** Returns the mean time between two holds, and the messages for each grant. */
       async function compete(fleet: Fleet, random: number) {

@@ -4,7 +4,9 @@ import { ManualClock, type Holdfast, type HoldfastOptions } from '../../../src/i
 import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.js'
 import type { SqlDriver } from '../../../src/stores/sql/connections/driver.js'
 import { PreparedBackend } from '../../../src/engine/backend.js'
+import { newDelivery } from '../../../src/engine/engine.js'
 import { createSqlBackend } from '../../../src/stores/sql/backend.js'
+import { engineOf } from '../../contract/latency-environment.js'
 import { type DatabaseProfile, openFixture, type DatabaseFixture } from '../../faults/databases/fixture.js'
 import { eventually } from '../../support/eventually.js'
 import { isSweep } from './sweeps.js'
@@ -130,6 +132,32 @@ export function costsOn(brand: DatabaseProfile): void {
       [null, isPostgres ? 1 : 2],
       [null, 1],
     ])
+  })
+
+  if (isPostgres)
+    test('a waiter that has not heard of the release takes the lock with one statement', async () => {
+      const name = 'awaited'
+      const lease = await fixture.holdfast().lock(name).acquire()
+      const { holdfast, count } = await openCounted({ clock: new ManualClock() })
+      const operation = {
+        op: 'lock.acquire',
+        name,
+        owner: 'a:1',
+        count: 1,
+        leaseMs: 30_000,
+        waiter: 'a',
+      } as const
+      const attempt = () => count(() => engineOf(holdfast).execute(operation, newDelivery()))
+      expect(await attempt()).toMatchObject([{ outcome: 'busy' }, 1])
+      await lease.release()
+      expect(await attempt()).toMatchObject([{ outcome: 'granted' }, 1])
+    })
+
+  test('the renewal of a lock takes one statement', async () => {
+    const { holdfast, count } = await openCounted({ clock: new ManualClock() })
+    const lease = await holdfast.lock('renewed').acquire({ leaseTime: 60_000 })
+    const [, sent] = await count(() => lease.extend(120_000))
+    expect(sent).toBe(1)
   })
 
   test('the renewals of 30 readers of one lock are batched, so they need fewer statements than renewing each reader separately', async () => {

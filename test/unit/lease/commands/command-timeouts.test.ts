@@ -1,7 +1,8 @@
 import fc from 'fast-check'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { ManualClock, type Clock, type Timer } from '../../../../src/util/clock.js'
 import { CommandTimeouts, type PendingCommand } from '../../../../src/lease/commands/command-timeouts.js'
+import { runtimeFixture } from '../../../support/intercepting-engine.js'
 
 class Command implements PendingCommand {
   previous: PendingCommand | undefined = undefined
@@ -147,4 +148,11 @@ test('CommandTimeouts times out a command only once, even if the command does no
   timeouts.add(new Command(20, false, () => (ended += 1)))
   await clock.advance(100)
   expect(ended).toBe(2)
+})
+
+test('the commands of an instance share one timer', async () => {
+  const { clock, lock } = runtimeFixture()
+  const setTimer = vi.spyOn(clock, 'setTimer')
+  for (let i = 0; i < 10; i++) await lock().isLocked()
+  expect(setTimer).toHaveBeenCalledOnce()
 })

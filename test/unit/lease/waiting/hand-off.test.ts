@@ -270,6 +270,17 @@ describe('hand-off between callers with different leaseTimes', () => {
     expect(commandNames(fixture)).toEqual(['pass', 'pass'])
   })
 
+  it('does not pass the lock back and forth between two callers', async () => {
+    const { fixture, lease, next } = await heldWithWaiters(1, { options, leaseStepMs: 1 })
+    await lease.release()
+    await fixture.clock.advance(0)
+    const returningCaller = fixture.lock().acquire(options)
+    await fixture.clock.advance(0)
+    await next[0]?.value?.release()
+    await returningCaller
+    expect(commandNames(fixture).filter((name) => name !== 'acquire')).toEqual(['pass', 'release'])
+  })
+
   it("reports 'stolen' to a holder that lost the lock, and the waiter still acquires the lock", async () => {
     const { fixture, lease, next } = await heldWithWaiters(1, { options, leaseStepMs: 1 })
     fixture.store.write('x', { ...fixture.store.read('x'), value: undefined })

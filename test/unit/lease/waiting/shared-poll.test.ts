@@ -1,17 +1,22 @@
 /** Waiters on a store whose subscription reads the stored objects, as MySQL's shared poll does. */
 import { expect, test } from 'vitest'
-import { createFixture } from './reserver-fixture.js'
+import type { InterceptingEngine } from '../../../support/intercepting-engine.js'
+import { createFixture, read, write } from './reserver-fixture.js'
+
+function useSharedPoll(engine: InterceptingEngine): void {
+  const subscribe = engine.subscribe.bind(engine)
+  engine.subscribe = (topic, listener) => {
+    const subscription = subscribe(topic, listener)
+    return { live: subscription.live, close: () => subscription.close(), readsStore: true }
+  }
+}
 
 test.each(['lock', 'mutex'] as const)(
   'staggered waiters for a %s poll rarely and at the same time, so that their polls can share a statement',
   async (kind) => {
     const { clock, start } = createFixture()
     const [holder, { engine, holdfast }] = [start().holdfast, start()]
-    const subscribe = engine.subscribe.bind(engine)
-    engine.subscribe = (topic, listener) => {
-      const subscription = subscribe(topic, listener)
-      return { live: subscription.live, close: () => subscription.close(), readsStore: true }
-    }
+    useSharedPoll(engine)
     await clock.advance(1_000 - (clock.now() % 1_000))
     for (const name of ['a', 'b', 'c']) {
       await holder[kind](name).acquire({ leaseTime: 600_000 })
@@ -30,3 +35,15 @@ test.each(['lock', 'mutex'] as const)(
     await holdfast.close({ drain: 0 })
   },
 )
+
+test('queued readers do not wait for the first of them, so that they can share a write', async () => {
+  const { clock, start, inUnrelatedContext, timeToSettle } = createFixture()
+  const delayMs = 10
+  const writer = await inUnrelatedContext(() => write(start().holdfast))
+  const { engine, holdfast } = start(delayMs)
+  useSharedPoll(engine)
+  const readers = Array.from({ length: 3 }, () => inUnrelatedContext(() => read(holdfast)))
+  await clock.advance(200)
+  await writer.release()
+  expect(await timeToSettle(Promise.all(readers), 400)).toBeLessThan(2 * delayMs)
+})
