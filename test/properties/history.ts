@@ -139,6 +139,21 @@ function fencedActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operat
   ]
 }
 
+/** Instances with either kind of token share a counter, which may be ahead of the clock, or nearly used up. */
+function clockTokenActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
+  const withClock = (operation: Operation): Operation =>
+    operation.op === 'fenced.acquire' || operation.op === 'fenced.pass' || operation.op === 'lock.transfer'
+      ? { ...operation, fencingTokens: 'clock' }
+      : operation
+  const operation = fc.oneof(...transferActions(owner))
+  const floor = fc.constantFrom(100, 1).map((tokensLeft) => Number.MAX_SAFE_INTEGER - tokensLeft)
+  return [
+    { weight: 30, arbitrary: operation.map(withClock) },
+    { weight: 10, arbitrary: operation },
+    { weight: 2, arbitrary: fc.record({ op: fc.constant('fenced.raise' as const), name, floor }) },
+  ]
+}
+
 /** Spin and plain locks with one name are the same lock, but only a plain release notifies waiters. */
 function spinActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
   const op = <const O extends string>(word: O) => fc.constant(word)
@@ -232,6 +247,9 @@ export const fencedHistories = history(fencedActions(ownerOf(LOCK_OWNERS)))
 
 /** Histories of fenced and plain locks that are detached and adopted. */
 export const transferHistories = history(transferActions(ownerOf(LOCK_OWNERS)))
+
+/** The same, with most tokens taken from the store's clock. */
+export const clockTokenHistories = history(clockTokenActions(ownerOf(LOCK_OWNERS)))
 
 /** Histories of spin locks, and of plain ones under the same names. */
 export const spinHistories = history(spinActions(ownerOf(LOCK_OWNERS)))

@@ -138,7 +138,9 @@ export class RedisHarness implements AsyncDisposable {
     const model = new Model(view)
     const steps: PendingStep[] = []
     for (const actions of batched ? batchesOf(history) : history.map((act) => [act])) {
+      const startUs = actions.some((act) => 'fencingTokens' in act) ? this.#serverTimeUs() : undefined
       const replies = Promise.all(actions.map((act) => this.#act(engine, act).catch(errorAsReply)))
+      if (startUs !== undefined) await this.#followServerClock(model, await startUs, await replies)
       // A batch may fall back to a second command, which must precede the snapshot.
       if (batched) await replies
       const outcome = this.#server.after(replies)
@@ -149,6 +151,22 @@ export class RedisHarness implements AsyncDisposable {
       steps.push({ actions, outcome, expected })
     }
     return steps
+  }
+
+  /**
+   * Sets the model's wall clock to the time that a single script has read. Only its token reveals that time, so the
+   * token is believed as far as it lies between the server's times before and after the script.
+   */
+  async #followServerClock(model: Model, startUs: number, [reply]: readonly unknown[]): Promise<void> {
+    const { token = 0 } = reply as { readonly token?: number }
+    const timeUs = Math.min(Math.max(token, startUs), await this.#serverTimeUs())
+    // The model rounds down, so the half absorbs the error of the division.
+    model.clock.wall = () => (timeUs + 0.5) / 1_000
+  }
+
+  async #serverTimeUs(): Promise<number> {
+    const [seconds, microseconds] = await this.#server.redis.time()
+    return Number(seconds) * 1_000_000 + Number(microseconds)
   }
 
   #act(engine: RedisEngine, act: Action): Promise<unknown> {
