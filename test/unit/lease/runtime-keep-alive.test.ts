@@ -3,6 +3,7 @@ import { describe, expect, test, vi } from 'vitest'
 import { runOnce } from '../../../src/jobs/once.js'
 import type { Clock } from '../../../src/util/clock.js'
 import {
+  lockInOtherProcess,
   neverReply,
   runtimeFixture,
   trackPromise,
@@ -73,4 +74,18 @@ describe.each(Object.entries(OUTAGES))('with a %s store', (_, outage) => {
       await clock.advance(500)
     }
   })
+})
+
+test.each(['granted', 'aborted'])('a wait keeps the process alive only until it is %s', async (end) => {
+  const fixture = runtimeFixture()
+  const referenced = trackTimers(fixture.clock)
+  const lease = await lockInOtherProcess(fixture).acquire()
+  const controller = new AbortController()
+  const call = trackPromise(fixture.lock().acquire({ signal: controller.signal }))
+  await fixture.clock.advance(100)
+  expect(referenced.size).toBeGreaterThan(0)
+  if (end === 'granted') await lease.release()
+  else controller.abort()
+  await fixture.clock.advance(0)
+  expect([call.settled, referenced.size]).toEqual([true, 0])
 })

@@ -22,3 +22,19 @@ test.for([
   send()
   expect(delivery).toMatchObject({ firstSentAtMs: startMs + expectedMs, lastSentAtMs: startMs + 500 })
 })
+
+test('a retry that joins a transaction counts from its clock read, if that was before the first send', () => {
+  const delivery = { ...newDelivery(), sends: 1, firstSentAtMs: 500 }
+  new SendTracker(delivery, new ManualClock()).recordClockRead(200)
+  expect(delivery.firstSentAtMs).toBe(200)
+})
+
+test.for([
+  ['a batch of renewals counts from the earliest', 2, 200],
+  ['a single renewal counts from the last', 1, 700],
+] as const)('%s of its clock reads', ([, holdCount, expectedMs]) => {
+  const delivery = newDelivery()
+  const tracker = new SendTracker(delivery, new ManualClock(), holdCount)
+  for (const sentAtMs of [500, 200, 700]) tracker.recordClockRead(sentAtMs)
+  expect(delivery.firstSentAtMs).toBe(expectedMs)
+})
