@@ -6,6 +6,7 @@ import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import type { WakeNotification } from '../../../../src/engine/engine.js'
 import { channelOf } from '../../../../src/stores/sql/dialects/names.js'
 import { untilQueueSleeps } from '../../../contract/events.js'
+import { treatSemaphoresAsBusy } from '../../../faults/databases/busy-semaphore-races.js'
 import { recordEvents } from '../../../faults/databases/events.js'
 import { openFixture, POSTGRES, type DatabaseFixture } from '../../../faults/databases/fixture.js'
 import { eventually } from '../../../support/eventually.js'
@@ -47,7 +48,12 @@ test("a release succeeds even if PostgreSQL's notification queue is full", async
   const settings = { options: '-c search_path=full_queue,pg_catalog' }
   const open = () => fixture.holdfast({ table: 'public.holdfast_locks' }, undefined, settings)
   const [single, several] = [open(), open()]
-  const locks = [single.lock('full'), several.multiLock([several.lock('full 1'), several.lock('full 2')])]
+  const locks = [
+    single.lock('full'),
+    several.multiLock([several.lock('full 1'), several.lock('full 2')]),
+    open().permitSemaphore('full permits', { permits: 1 }),
+  ]
+  treatSemaphoresAsBusy()
   for (const lock of locks) {
     const lease = await lock.acquire()
     await fixture.query("UPDATE holdfast_locks SET wait_ms = 2 * until_ms WHERE name LIKE 'full%'")
