@@ -250,3 +250,50 @@ test('the retry after a conflict also serves the requests that have queued up', 
   await losing
   expect(await late).toEqual(['UPDATE', 'SELECT', 'UPDATE'])
 })
+
+test.each([
+  ['commit', /COMMIT/, 'unknown', 1],
+  ['update', /unanswered/, 'not-applied', 0],
+])(
+  'a transaction that gets no reply to its %s tells whether an undo is needed',
+  async (_, pattern, outcome, sends) => {
+    const { cable, url } = await fixture.cable()
+    engine = fixture.engine(url).engine
+    await whileWaiting(() => readers(3).map(send))
+    void cable.holdReply(pattern).reached.then(() => cable.cutClients())
+    const delivery = newDelivery()
+    await expect(engine.execute(read('unanswered'), delivery)).rejects.toMatchObject({ outcome })
+    expect(delivery.sends).toBe(sends)
+  },
+)
+
+test('a transaction that finds no row to lock admits nobody, and grants nothing if another creates the row', async () => {
+  const other = engine
+  const writer = { op: 'write.acquire', name, owner: 'writer', count: 1, leaseMs: 60_000 } as const
+  const { cable, url } = await fixture.cable()
+  engine = fixture.engine(url).engine
+  await whileWaiting(() => readers(3).map(send))
+  await fixture.query(`DELETE FROM holdfast_locks ${fixture.where(name)}`)
+  const [begin, insert] = [cable.holdRequest(/BEGIN/), cable.holdRequest(/overtaken/)]
+  const overtaken = send(read('overtaken'))
+  await begin.reached
+  const delivery = newDelivery()
+  const late = engine.execute(read('late'), delivery)
+  begin.release()
+  await insert.reached
+  expect(delivery.sends).toBe(0)
+  expect(await other.execute(writer, newDelivery())).toMatchObject({ outcome: 'granted' })
+  insert.release()
+  expect(await Promise.all([overtaken, late])).toMatchObject([{ outcome: 'busy' }, { outcome: 'busy' }])
+})
+
+test('a query is answered afresh if the write ahead of it is rolled back', async () => {
+  const delivery = newDelivery()
+  await duringWrite(/quitter/, () => abandon(delivery))
+  await whileWaiting(() => readers(3).map(send))
+  const inspect = () => send({ op: 'read.inspect', name })
+  // The first runs alone, so that the others form one group behind it.
+  const results = await Promise.allSettled([inspect(), engine.execute(read('quitter'), delivery), inspect()])
+  expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled'])
+  expect(statements.slice(-2)).toEqual(['ROLLBACK', 'SELECT'])
+})

@@ -38,3 +38,12 @@ test.for([
   for (const sentAtMs of [500, 200, 700]) tracker.recordClockRead(sentAtMs)
   expect(delivery.firstSentAtMs).toBe(expectedMs)
 })
+
+test.for([
+  ['a write is dropped, because nobody would undo it', 'write', true],
+  ['a read is still sent', 'read', false],
+] as const)('if one of its callers gives up, %s', ([, role, wasDropped]) => {
+  const deliveries = [newDelivery(), { ...newDelivery(), abandoned: true }]
+  const requests = deliveries.map((delivery) => ({ tracker: new SendTracker(delivery, new ManualClock()) }))
+  expect(new StatementTracker(requests, role).wasDropped).toBe(wasDropped)
+})
