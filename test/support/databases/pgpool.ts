@@ -1,8 +1,10 @@
-import { writeFileSync } from 'node:fs'
+import { spawnSync } from 'node:child_process'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePort } from '../ports.js'
 import { PASSWORD, binDirectoryOf, urlOf, USER } from './access.js'
 import { logIn } from './postgres.js'
+import { processTree } from './processes.js'
 import type { ReplicatedDatabase } from './replicated.js'
 import { type DatabaseServer, type ServerOptions, startServer } from './server.js'
 
@@ -35,8 +37,24 @@ export async function startPgpool(
     },
     url: (port: number) => urlOf('postgres', port, 'postgres'),
     logIn,
+    onReady: freeSegmentsOnExit,
     shutdownSignal: 'SIGINT' as const,
     needsCleanShutdown: true,
   }
   return startServer(spec, options)
+}
+
+/** Makes the kernel free the server's System V memory segments when its last process ends, even by SIGKILL. */
+function freeSegmentsOnExit(_dir: string, pid: number): void {
+  for (const id of new Set(processTree(pid).flatMap(segmentsOf))) spawnSync('ipcrm', ['-m', id])
+}
+
+function segmentsOf(pid: number): string[] {
+  try {
+    // A segment's id is listed as its inode.
+    return readFileSync(`/proc/${pid}/maps`, 'utf8').match(/\d+(?= +\/SYSV)/g) ?? []
+  } catch {
+    // The process has exited, or this is not Linux.
+    return []
+  }
 }

@@ -41,10 +41,10 @@ export interface ServerSpec {
   /** Rejects until the server accepts logins. */
   readonly logIn: (url: string) => Promise<void>
   /** Called after each successful start. */
-  readonly onReady?: (dir: string) => void
+  readonly onReady?: (dir: string, pid: number) => void
   /** The signal for a clean shutdown that does not wait for clients. */
   readonly shutdownSignal: NodeJS.Signals
-  /** Set if a killed server would leave shared memory or semaphores behind. */
+  /** Set if a killed server would leave semaphores behind. */
   readonly needsCleanShutdown?: boolean
 }
 
@@ -117,7 +117,7 @@ export class DatabaseServer implements AsyncDisposable {
     child.once('exit', forget)
     child.once('error', forget)
     await this.#untilReady()
-    this.#spec.onReady?.(this.dir)
+    this.#spec.onReady?.(this.dir, this.pid)
   }
 
   /** Ends the server and deletes its data. */
