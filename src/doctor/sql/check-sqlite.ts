@@ -27,13 +27,13 @@ export function checkSqlite(facts: SqliteFacts, finding: FindingFactory): readon
         what: 'The lock file is mounted without its folder, so its -wal and -shm files are not shared.',
         consequence:
           'processes inside and outside this container can hold the same lock, and damage the file.',
-        remedy: 'mount the folder instead.',
+        remedy: `mount the folder instead. ${MOVE_ADVICE}`,
       }),
     linkCount > 1 &&
       finding('warning', 'file-sharing', {
         what: `The lock file has ${String(linkCount)} hard links.`,
         consequence: 'processes that use different links do not share locks, and can damage the file.',
-        remedy: 'use one path, or symbolic links.',
+        remedy: `use one path, or symbolic links. ${MOVE_ADVICE}`,
       }),
     otherTables.length > 0 &&
       finding('warning', 'file-sharing', {
@@ -51,7 +51,7 @@ export function checkSqlite(facts: SqliteFacts, finding: FindingFactory): readon
       finding('note', 'no-persistence', {
         what: 'The lock file is in memory (tmpfs).',
         consequence: 'after a reboot, fencing counters start again from 1.',
-        remedy: "if you use fenced locks, put the file on a disk or set fencingTokens: 'clock'.",
+        remedy: `if you use fenced locks, set fencingTokens: 'clock' or put the file on a disk. ${MOVE_ADVICE}`,
       }),
     facts.lacksReleaseOnExit === true &&
       finding('note', 'no-release-on-exit', {

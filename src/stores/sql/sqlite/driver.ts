@@ -163,12 +163,12 @@ class FileDriver implements SqliteDriver {
   #warnOfSeparateLogs({ realPath }: LockFile): void {
     if (isMountedAlone(realPath))
       this.#warnOnce(
-        'the lock file is mounted without its folder. Processes inside and outside this container can hold the same lock and damage the file. Mount the folder instead',
+        'the lock file is mounted without its folder. Processes inside and outside this container can hold the same lock and damage the file. Stop them all, then mount the folder instead',
       )
     const linkCount = statSync(realPath, { throwIfNoEntry: false })?.nlink ?? 0
     if (linkCount > 1)
       this.#warnOnce(
-        `the lock file has ${String(linkCount)} hard links. Processes that use different links can hold the same lock and damage the file. Use one path, or symbolic links`,
+        `the lock file has ${String(linkCount)} hard links. Processes that use different links can hold the same lock and damage the file. Stop them all, then use one path, or symbolic links`,
       )
   }
 

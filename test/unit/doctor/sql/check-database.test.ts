@@ -214,7 +214,7 @@ test('the doctor does not compare the databases of red lock members that are dow
   expect(checkMembers(databases.map((database) => toMemberFacts({ database })))).toEqual([])
 })
 
-test('the doctor warns about a SQLite lock file that is mounted without its folder', () => {
+test('the doctor warns about a SQLite lock file that is mounted without its folder, and says to stop before any move', () => {
   const facts = {
     address: 'sqlite:/locks.db',
     dialect: 'sqlite',
@@ -228,8 +228,14 @@ test('the doctor warns about a SQLite lock file that is mounted without its fold
     missingTable: undefined,
   } as const
   expect(checkDatabase(facts, DEFAULT_OPTIONS)).toMatchObject([
-    { code: 'file-sharing', severity: 'warning', remedy: 'mount the folder instead.' },
+    {
+      code: 'file-sharing',
+      severity: 'warning',
+      remedy: expect.stringMatching(/^mount the folder instead/) as unknown,
+    },
   ])
+  const moves = checkDatabase({ ...facts, linkCount: 2, isInMemory: true }, DEFAULT_OPTIONS)
+  expect(moves.filter(({ remedy }) => remedy.includes('stop all programs'))).toHaveLength(3)
 })
 
 test('too few replicas are an error even if their state is hidden', () => {
