@@ -33,6 +33,8 @@ export interface RedisOptions {
   readonly access?: Access | undefined
   /** Runs the server as a Sentinel, with these lines as its config file. */
   readonly sentinel?: readonly string[] | undefined
+  /** The lines of a config file, which CONFIG REWRITE needs. Defaults to no file. */
+  readonly config?: readonly string[] | undefined
   /** A fixed port. Defaults to a free one. */
   readonly port?: number | undefined
   /** A working directory, which is kept. Defaults to a temporary one that `stop` removes. */
@@ -101,7 +103,8 @@ export class RedisServer implements AsyncDisposable {
     this.#keepDir = options.dir !== undefined
     this.dir = options.dir ?? mkdtempSync(join(tmpdir(), 'holdfast-redis-'))
     this.#args = options.args ?? []
-    if (options.sentinel !== undefined) writeFileSync(this.#configFile(), options.sentinel.join('\n'))
+    const config = options.sentinel ?? options.config
+    if (config !== undefined) writeFileSync(this.#configFile(), config.join('\n'))
     this.#isSentinel = options.sentinel !== undefined
   }
 
@@ -252,7 +255,7 @@ export class RedisServer implements AsyncDisposable {
     const network = [...accessArgs(this.access, this.port, this.dir), '--bind', '127.0.0.1']
     if (this.#isSentinel) return [this.#configFile(), '--sentinel', ...network, ...this.#args]
     const defaults = ['--dir', this.dir, '--save', '', '--daemonize', 'no', '--enable-debug-command', 'yes']
-    return [...network, ...defaults, ...this.#args]
+    return [...[this.#configFile()].filter(existsSync), ...network, ...defaults, ...this.#args]
   }
 
   async #untilReady(child: ChildProcess): Promise<void> {
@@ -283,7 +286,7 @@ export class RedisServer implements AsyncDisposable {
   }
 
   #configFile(): string {
-    return join(this.dir, 'sentinel.conf')
+    return join(this.dir, 'server.conf')
   }
 
   #logFile(): string {

@@ -1,14 +1,16 @@
 /** Carries out the advice for a server's settings, on a server that another application uses. */
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { Holdfast, type FindingCode } from 'holdfast'
 import { eventually } from '../../../support/eventually.js'
-import { startReplicas } from '../../../support/replicas.js'
+import { startReplicas, waitForReplicas } from '../../../support/replicas.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { findingsWithCode } from './fixture.js'
 
-const page = readFileSync(new URL('../../../../docs/redis.md', import.meta.url), 'utf8')
-const [, steps = '', settings = ''] = /## Settings of the server(.*?)```text\n(.*?)\n```/s.exec(page) ?? []
+const page = (name: string) => readFileSync(new URL(`../../../../docs/${name}.md`, import.meta.url), 'utf8')
+const [, steps = '', settings = ''] =
+  /## Settings of the server(.*?)```text\n(.*?)\n```/s.exec(page('redis')) ?? []
 
 async function remedyOf(url: string, code: FindingCode): Promise<string> {
   return findingsWithCode(await Holdfast.doctor(url), code)[0]?.remedy ?? ''
@@ -60,4 +62,35 @@ test("a replica's eviction and persistence are noted until their remedies are ap
   expect(findings.map(({ severity }) => severity)).toEqual(['note', 'note'])
   for (const replica of group.replicas) for (const { remedy } of findings) await follow(remedy, replica)
   expect(await check()).toEqual([])
+})
+
+test.for([
+  ['redis.conf', '', /persist them with\s+`(.+?)`/],
+  ['an aclfile', 'aclfile users.acl', /`([A-Z ]+)`\s+if you use an `aclfile`/],
+] as const)(
+  'a user that is saved to %s as the manual says survives a restart',
+  async ([, config, advice]) => {
+    await using server = await startRedis()
+    writeFileSync(join(server.dir, 'users.acl'), '')
+    await using configured = await startRedis({ dir: server.dir, config: [config] })
+    await configured.send('ACL', 'SETUSER', 'orders', 'on', '>secret')
+    const [, command = ''] = advice.exec(page('redis-security')) ?? []
+    await configured.send(...command.split(' '))
+    await configured.restart({ keepData: true })
+    expect(await configured.send('AUTH', 'orders', 'secret')).toBe('OK')
+  },
+)
+
+test('the remedy for replica-priority survives a restart', async () => {
+  await using primary = await startRedis({ args: ['--repl-diskless-sync-delay', '0'] })
+  await using replica = await startRedis({
+    config: [`replicaof 127.0.0.1 ${primary.port}`, 'replica-priority 0'],
+  })
+  await waitForReplicas(primary, 1)
+  const remedy = await remedyOf(primary.url, 'replica-priority')
+  await follow(remedy, replica)
+  if (remedy.includes('configuration')) await replica.send('CONFIG', 'REWRITE')
+  await replica.kill()
+  await replica.start()
+  expect(await replica.send('CONFIG', 'GET', 'replica-priority')).toContain('100')
 })
