@@ -7,7 +7,7 @@ import { createHoldfast } from 'holdfast'
 
 const url = process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379'
 // A unique name keeps the leftovers of a crashed run from affecting this one.
-const REPORT_KEY = `report:${randomUUID()}`
+const REPORT_KEY = `example:report:${randomUUID()}`
 const HOUR_MS = 3_600_000
 const PARTS = ['sales', 'costs', 'stock', 'staff', 'forecast']
 

@@ -14,7 +14,7 @@ const account = guard.value('example:account:42')
 async function addToBalance(worker: string, amount: number, stallMs: number): Promise<boolean> {
   const holdfast = createHoldfast(redis, { fencingTokens: 'clock' })
   // A fixed `leaseTime` is not renewed, which simulates a stalled process missing its renewals.
-  const lease = await holdfast.fencedLock('lock:account:42').acquire({ leaseTime: 500 })
+  const lease = await holdfast.fencedLock('lock:example:account:42').acquire({ leaseTime: 500 })
   try {
     // The read records this token, so the guard rejects all lower tokens from now on.
     const balance = Number((await account.read(lease.token)) ?? 0)
@@ -42,7 +42,9 @@ try {
 
   // Worker A retries with a new lease.
   await addToBalance('worker A', 10, 0)
-  const finalBalance = await reader.fencedLock('lock:account:42').using((lease) => account.read(lease.token))
+  const finalBalance = await reader
+    .fencedLock('lock:example:account:42')
+    .using((lease) => account.read(lease.token))
   console.log(`final balance: ${String(finalBalance)}`)
   if (finalBalance !== '15') throw new Error('An update was lost')
 } finally {

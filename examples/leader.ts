@@ -11,7 +11,7 @@ const terms: { readonly name: string; readonly token: number }[] = []
 async function runScheduler(name: string): Promise<void> {
   const holdfast = createHoldfast(redis, { identity: { name } })
   try {
-    await holdfast.leader('schedule').run(async ({ token, signal }) => {
+    await holdfast.leader('example:schedule').run(async ({ token, signal }) => {
       terms.push({ name, token })
       // To end its term, the leader closes its Holdfast instance after 100 ms. A real service would do that
       // on SIGTERM.
@@ -25,7 +25,7 @@ async function runScheduler(name: string): Promise<void> {
 
 async function watchLeaders(): Promise<void> {
   await using holdfast = createHoldfast(redis)
-  for await (const leader of holdfast.leader('schedule').observe()) {
+  for await (const leader of holdfast.leader('example:schedule').observe()) {
     if (leader !== undefined)
       console.log(`${leader.process?.name ?? leader.owner} leads, term ${String(leader.token)}`)
     else if (terms.length === 3) return

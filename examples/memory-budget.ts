@@ -25,7 +25,7 @@ async function convert(gigabytes: number): Promise<void> {
 async function runWorker(): Promise<void> {
   const redis = new Redis(url)
   const holdfast = createHoldfast(redis)
-  const memorySemaphore = holdfast.semaphore('converter:memory', { permits: TOTAL_GIGABYTES })
+  const memorySemaphore = holdfast.semaphore('example:converter:memory', { permits: TOTAL_GIGABYTES })
   try {
     for (let file = files.shift(); file !== undefined; file = files.shift()) {
       const { gigabytes } = file
@@ -43,9 +43,9 @@ await Promise.all(Array.from({ length: 6 }, () => runWorker()))
 const redis = new Redis(url)
 const holdfast = createHoldfast(redis)
 try {
-  await holdfast.semaphore('converter:memory').add(4)
+  await holdfast.semaphore('example:converter:memory').add(4)
   console.log(`${String(convertedCount)} films, at most ${String(peakGigabytes)} GB at once`)
-  console.log(`now ${String(await holdfast.semaphore('converter:memory').available())} GB are free`)
+  console.log(`now ${String(await holdfast.semaphore('example:converter:memory').available())} GB are free`)
 } finally {
   await holdfast.close()
   redis.disconnect()

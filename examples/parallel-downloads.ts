@@ -28,7 +28,7 @@ const { port } = partnerServer.address() as AddressInfo
 async function downloadFiles(fileCount: number): Promise<number> {
   const redis = new Redis(url)
   const holdfast = createHoldfast(redis)
-  const downloadSemaphore = holdfast.permitSemaphore('partner:downloads', {
+  const downloadSemaphore = holdfast.permitSemaphore('example:partner:downloads', {
     permits: MAX_CONCURRENT_DOWNLOADS,
   })
   try {
@@ -56,7 +56,7 @@ async function downloadFiles(fileCount: number): Promise<number> {
 async function crash(): Promise<void> {
   const redis = new Redis(url)
   const lease = await createHoldfast(redis, { lockWatchdogTimeout: 1_000 })
-    .permitSemaphore('partner:downloads', { permits: MAX_CONCURRENT_DOWNLOADS })
+    .permitSemaphore('example:partner:downloads', { permits: MAX_CONCURRENT_DOWNLOADS })
     .acquire()
   console.log(
     `a process dies with ${String(lease.ids.length)} of ${String(MAX_CONCURRENT_DOWNLOADS)} permits`,
@@ -75,7 +75,7 @@ if (maxRunning > MAX_CONCURRENT_DOWNLOADS) throw new Error('The download limit w
 
 const redis = new Redis(url)
 const holdfast = createHoldfast(redis)
-const downloads = holdfast.permitSemaphore('partner:downloads')
+const downloads = holdfast.permitSemaphore('example:partner:downloads')
 try {
   while ((await downloads.available()) < MAX_CONCURRENT_DOWNLOADS) await sleep(50)
   console.log(`all ${String(await downloads.total())} permits are back`)

@@ -29,7 +29,7 @@ async function exportAccount(account: string, token: number): Promise<void> {
 }
 
 async function requestExport(account: string): Promise<'accepted' | 'already running'> {
-  const lease = await holdfast.fencedLock(`lock:export:${account}`).tryAcquire()
+  const lease = await holdfast.fencedLock(`lock:example:export:${account}`).tryAcquire()
   if (lease === null) return 'already running'
   const ticket = await lease.detach(QUEUED)
   try {
@@ -47,7 +47,8 @@ async function runExport(job: Job<ExportJob>): Promise<void> {
   // The ticket gives null if it has expired, or if a worker died after adopting it.
   const adopted = await holdfast.adopt(ticket)
   // If the lock is busy, fail and let BullMQ retry. A newer ticket may hold it, whose job needs this worker.
-  const lease = adopted ?? (await holdfast.fencedLock(`lock:export:${account}`).acquire({ waitTime: 0 }))
+  const lease =
+    adopted ?? (await holdfast.fencedLock(`lock:example:export:${account}`).acquire({ waitTime: 0 }))
   try {
     await exportAccount(account, lease.token ?? 0)
   } catch (error) {

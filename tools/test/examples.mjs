@@ -42,10 +42,10 @@ async function startDatabase() {
 }
 
 /**
- * Runs an example, and resolves with its exit code and output.
+ * Runs an example, and resolves with its exit code, its output and, on Redis, the keys that it leaves for good.
  * @param {string} file
  * @param {string} [folder]
- * @returns {Promise<{ readonly code: number | null, readonly output: string }>}
+ * @returns {Promise<{ readonly code: number | null, readonly output: string, readonly keys?: readonly string[] }>}
  */
 export async function runExample(file, folder = EXAMPLES_FOLDER) {
   if (readFileSync(join(folder, file), 'utf8').includes("connect('sqlite:"))
@@ -53,10 +53,19 @@ export async function runExample(file, folder = EXAMPLES_FOLDER) {
   const usesDatabase = needsDatabase(file, folder)
   const server = await (usesDatabase ? startDatabase() : startRedis())
   try {
-    return await run(join(folder, file), { [usesDatabase ? 'DATABASE_URL' : 'REDIS_URL']: server.url })
+    const result = await run(join(folder, file), {
+      [usesDatabase ? 'DATABASE_URL' : 'REDIS_URL']: server.url,
+    })
+    return usesDatabase ? result : { ...result, keys: await permanentKeysOf(server) }
   } finally {
     await server.stop()
   }
+}
+
+async function permanentKeysOf(server) {
+  const keys = await server.send('KEYS', '*')
+  const ttls = await Promise.all(keys.map((key) => server.send('TTL', key)))
+  return keys.filter((_, index) => ttls[index] === -1)
 }
 
 /** Runs an example with a temporary working and home folder, where it can create its SQLite file. */

@@ -11,9 +11,10 @@ export function examples(share: 'sample' | 'rest'): void {
   const others = EXAMPLES.filter((file) => !SAMPLE.includes(file) && !needsDatabase(file))
   const files = share === 'sample' ? SAMPLE : others
   describe.concurrent('example', () => {
-    test.for(files)('%s exits with 0', async (file, { expect }) => {
-      const { code, output } = await runExample(file)
+    test.for(files)('%s exits with 0, and leaves only keys named as examples', async (file, { expect }) => {
+      const { code, output, keys = [] } = await runExample(file)
       expect(code, output).toBe(0)
+      expect(keys.filter((key) => !key.includes('example'))).toEqual([])
     })
   })
 }
