@@ -37,7 +37,9 @@ export async function startPgpool(
     },
     url: (port: number) => urlOf('postgres', port, 'postgres'),
     logIn,
-    onReady: freeSegmentsOnExit,
+    // The large segment exists for seconds before the first login, and a child adds a small one.
+    whileStarting: (pid: number) => freeSegmentsOnExit([pid]),
+    onReady: (_dir: string, pid: number) => freeSegmentsOnExit(processTree(pid)),
     shutdownSignal: 'SIGINT' as const,
     needsCleanShutdown: true,
   }
@@ -45,8 +47,8 @@ export async function startPgpool(
 }
 
 /** Makes the kernel free the server's System V memory segments when its last process ends, even by SIGKILL. */
-function freeSegmentsOnExit(_dir: string, pid: number): void {
-  for (const id of new Set(processTree(pid).flatMap(segmentsOf))) spawnSync('ipcrm', ['-m', id])
+function freeSegmentsOnExit(pids: readonly number[]): void {
+  for (const id of new Set(pids.flatMap(segmentsOf))) spawnSync('ipcrm', ['-m', id])
 }
 
 function segmentsOf(pid: number): string[] {

@@ -40,6 +40,8 @@ export interface ServerSpec {
   readonly url: (port: number) => string
   /** Rejects until the server accepts logins. */
   readonly logIn: (url: string) => Promise<void>
+  /** Called repeatedly until the server accepts logins. */
+  readonly whileStarting?: (pid: number) => void
   /** Called after each successful start. */
   readonly onReady?: (dir: string, pid: number) => void
   /** The signal for a clean shutdown that does not wait for clients. */
@@ -116,7 +118,10 @@ export class DatabaseServer implements AsyncDisposable {
     }
     child.once('exit', forget)
     child.once('error', forget)
-    await this.#untilReady()
+    const timer = setInterval(() => {
+      if (this.running) this.#spec.whileStarting?.(this.pid)
+    }, 50)
+    await this.#untilReady().finally(() => clearInterval(timer))
     this.#spec.onReady?.(this.dir, this.pid)
   }
 
