@@ -1,8 +1,7 @@
 import type { Topic } from '../../../engine/engine.js'
 import { beginWait } from '../../commands/call-events.js'
 import type { LockRuntime } from '../lock-runtime.js'
-import type { PermitWaiter } from './permit-callers.js'
-import { PermitQueue, type PermitAvailability } from './permit-queue.js'
+import { PermitQueue, type PermitAvailability, type PermitWaiter } from './permit-queue.js'
 
 /** The result of one attempt to acquire permits. */
 export interface PermitAttemptResult<G extends object> extends PermitAvailability {
