@@ -16,7 +16,7 @@ interface Chain {
 }
 
 const chains = new WeakMap<InheritedLease, Chain>()
-const warnedRuntimes = new WeakSet<object>()
+const warnedRuntimes = new WeakSet()
 
 /**
  * Warns once if calls of `read.acquire()` keep counting as nested, and so pass waiting writers, long after the
