@@ -56,3 +56,15 @@ test("the call in docs/stuck.md keeps a dead holder's statement from committing"
   await eventually(async () => !(await isRunning()), 'the session has ended')
   expect(await asAdmin('SELECT balance FROM account')).toEqual([{ balance: 100 }])
 })
+
+test("a new user for Holdfast shares the application's locks if the table's schema is named and granted", async () => {
+  const urlOf = (user: string) => server.url.replace(`${USER}:`, `${user}:`)
+  for (const user of ['app', 'locker'])
+    await asAdmin(`CREATE ROLE ${user} LOGIN PASSWORD '${PASSWORD}'; CREATE SCHEMA AUTHORIZATION ${user}`)
+  await using before = await Holdfast.connect(urlOf('app'))
+  await using _ = await before.lock('x').acquire()
+  await asAdmin('GRANT USAGE ON SCHEMA app TO locker')
+  await asAdmin('GRANT SELECT, INSERT, UPDATE, DELETE ON app.holdfast_locks TO locker')
+  await using after = await Holdfast.connect(urlOf('locker'), { table: 'app.holdfast_locks' })
+  expect(await after.lock('x').tryUsing(() => 0)).toMatchObject({ acquired: false })
+})
