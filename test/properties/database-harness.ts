@@ -217,7 +217,9 @@ export class DatabaseHarness implements AsyncDisposable {
     const { state, nowMs, version } = await this.#read(name)
     const row = { id: rowIdOf(name), name: escapeName(name), version: newVersion() }
     const cells = encode({ ...state, waitlist: undefined, ...update(nowMs) })
-    const isWritten = await writeRow(this.#table, { ...row, ...cells }, version)
+    // An empty row needs the current time, as in the engine's writes. Otherwise a sweep could delete it at any moment.
+    const goneMs = Math.max(cells.goneMs, nowMs)
+    const isWritten = await writeRow(this.#table, { ...row, ...cells, goneMs }, version)
     if (!isWritten) throw new Error('The row was modified concurrently')
     return null
   }
