@@ -1,4 +1,4 @@
-// An HTTP handler that waits at most 300 ms for a lock, and stops waiting if the client disconnects. Each kind of
+// An HTTP handler that waits at most 3 s for a lock, and stops waiting if the client disconnects. Each kind of
 // failure maps to its own status code.
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
@@ -29,7 +29,7 @@ async function pay(request: IncomingMessage, response: ServerResponse): Promise<
   try {
     await holdfast
       .lock('lock:payment:order-42')
-      .using({ waitTime: 300, signal: disconnectController.signal }, () => sleep(500))
+      .using({ waitTime: 3_000, signal: disconnectController.signal }, () => sleep(4_000))
     response.writeHead(200).end('paid')
   } catch (error) {
     const status = error instanceof HoldfastError ? HTTP_STATUS_BY_ERROR_CODE[error.code] : undefined
