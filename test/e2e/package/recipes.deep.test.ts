@@ -4,7 +4,7 @@
  */
 import { fork, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { pathToFileURL } from 'node:url'
@@ -104,9 +104,9 @@ class Instance {
 }
 
 /** Returns a function that starts one more process of the recipe. */
-function deploy(recipe: string, address = redis.url): () => Promise<Instance> {
+function deploy(recipe: string, address = redis.url, source = codeOf(recipe)): () => Promise<Instance> {
   const file = join(folder, `${recipe}.mjs`)
-  const code = codeOf(recipe).replace(/\w+:\/\/localhost[^']*/, address)
+  const code = source.replace(/\w+:\/\/localhost[^']*/, address)
   writeFileSync(file, transformSync(code, { loader: 'ts' }).code)
   return async () => {
     const instance = new Instance(file, address)
@@ -127,6 +127,28 @@ test('each recipe compiles by itself in strict TypeScript', () => {
   for (const recipe of RECIPES) writeFileSync(join(folder, `${recipe}.ts`), codeOf(recipe))
   const files = RECIPES.map((recipe) => `${recipe}.ts`)
   expect(compileErrors(folder, files, { module: 'nodenext', moduleResolution: 'nodenext' })).toEqual([])
+})
+
+test('two webhook events fulfil their order once if the lock is named after the order', async () => {
+  expect(readFileSync(join(root, 'docs/webhooks.md'), 'utf8')).toMatch(/name\s+the\s+lock[^.]*the\s+order/)
+  // The page asks for these two changes.
+  const source = codeOf('webhooks')
+    .replace('lock:webhook:${eventId}', 'lock:webhook:order')
+    .replace('await fulfil(eventId', "await fulfilOrder('order'")
+  const start = deploy('order-webhooks', redis.url, source)
+  await using a = await start()
+  await using b = await start()
+  const first = a.begin('handleWebhook', 'checkout-completed')
+  await a.untilPrinted('begin')
+  const second = b.begin('handleWebhook', 'invoice-paid')
+  await until(() => expect([...begunBy(b), ...b.printed('result-1')]).not.toEqual([]))
+  expect(begunBy(a, b)).toEqual(['order'])
+  expect(await second()).toBe('503')
+
+  a.finishWork()
+  expect(await first()).toBe('200')
+  expect(await b.call('handleWebhook', 'invoice-paid')).toBe('200')
+  expect(begunBy(a, b)).toEqual(['order'])
 })
 
 describe.concurrent('through a crash and a lost lease', () => {

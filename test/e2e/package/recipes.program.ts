@@ -30,6 +30,11 @@ Object.assign(globalThis, {
   isHandled: existsSync,
   markHandled: (eventId: string) => writeFileSync(eventId, ''),
   fulfil: work,
+  async fulfilOrder(orderId: string, signal: AbortSignal) {
+    if (existsSync(orderId)) return
+    await work(orderId, signal)
+    writeFileSync(orderId, '')
+  },
   loadTokens: (): unknown => JSON.parse(readFileSync('tokens', 'utf8')),
   async requestTokens(refresh: string) {
     await work(refresh)

@@ -78,7 +78,6 @@ function start(flavor: Flavor, programName: string, options: DatabaseOptions): P
   const program = join(binDirectoryOf(flavor.name, options.version), programName)
   // `--no-defaults` must be the first argument.
   const common = ['--no-defaults', `--basedir=${baseOf(program)}`, ...argsOf(flavor.defaults)]
-  const given = argsOf({ ...(options.fast === true ? FAST : {}), ...options.settings })
   const spec = {
     name: flavor.name,
     prepare: async (dir: string) => {
@@ -94,7 +93,8 @@ function start(flavor: Flavor, programName: string, options: DatabaseOptions): P
       `--pid-file=${join(dir, 'pid')}`,
       `--port=${port}`,
       '--bind-address=127.0.0.1',
-      ...given,
+      // Read at each start, so that a test can change the configuration before a restart.
+      ...argsOf({ ...(options.fast === true ? FAST : {}), ...options.settings }),
     ],
     url: (port: number) => urlOf(flavor.name, port, DATABASE),
     logIn,

@@ -3,6 +3,8 @@ import { cpSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
 import { beforeAll, describe, expect, test } from 'vitest'
+import { connect } from '../../../../src/index.js'
+import { MYSQL_CLIENTS } from '../../../support/databases/clients.js'
 import { startMariadb } from '../../../support/databases/mysql.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
 import { root } from '../consumer.js'
@@ -26,6 +28,11 @@ const forEachOrm = (value: unknown) => ({
   MikroORM: value,
 })
 
+const startupWith = (calls: readonly string[]): string =>
+  startup
+    .replace(/^declare .*/m, `async function runMigrations() {${calls.join('\n')}\n}`)
+    .replace(/'postgres:[^']*'/, "process.env.DATABASE_URL ?? ''")
+
 async function writeProject(app: Application, dialect: Dialect): Promise<void> {
   cpSync(join(import.meta.dirname, 'orms'), app.folder, { recursive: true })
   app.write('database.mjs', `export * from './${dialect}.mjs'`)
@@ -45,9 +52,7 @@ async function writeProject(app: Application, dialect: Dialect): Promise<void> {
     `import { db, knex } from './database.mjs'
     import { migrator } from './migrator.mjs'
     ${migrateImport}
-    ${startup
-      .replace(/^declare .*/m, `async function runMigrations() {${calls.join('\n')}}`)
-      .replace(/'postgres:[^']*'/, "process.env.DATABASE_URL ?? ''")}`,
+    ${startupWith(calls)}`,
   )
   app.write(
     'schema.prisma',
@@ -117,6 +122,41 @@ describe.each(['postgres', 'mysql'] as const)('with the dialect %s', (dialect) =
   test('the fenced example writes, unless a newer holder has sealed meanwhile', () => {
     expect(results['interest']).toEqual({ stale: 'HOLDFAST_STALE_TOKEN', balance: 110 })
   })
+
+  if (dialect === 'mysql')
+    test("after a crash in a schema change, Knex migrates again only after the page's remedy", async () => {
+      const env = { DATABASE_URL: url.replace(/^mariadb/, 'mysql') }
+      app.write('knexfile.js', "export default { client: 'mysql2', connection: process.env.DATABASE_URL }")
+      app.write(
+        'migrations/first.js',
+        `export async function up(knex) {
+          await knex.raw('CREATE TABLE orders (id int)')
+          if (process.env.CRASH) process.kill(process.pid, 'SIGKILL')
+          await knex.raw('ALTER TABLE orders ADD total int')
+        }
+        export function down() {}`,
+      )
+      app.write(
+        'replica.ts',
+        `import createKnex from 'knex'
+        import config from './knexfile.js'
+        const knex = createKnex(config)
+        ${startupWith(migrate.match(/^await knex.*/m) ?? [])}
+        await knex.destroy()`,
+      )
+      await app.start(['replica.ts'], { ...env, CRASH: '1' }).ended
+      // This saves the wait for the lease to expire.
+      await using holdfast = await connect(url, { table: 'locks.holdfast_locks', commandTimeout: 20_000 })
+      await holdfast.lock('migrate').forceRelease()
+      await MYSQL_CLIENTS.mysql2(env.DATABASE_URL, 'DROP TABLE orders')
+      await expect(app.run(['replica.ts'], env)).rejects.toThrow('Migration table is already locked')
+
+      const page = readFileSync(join(root, 'docs/migrations.md'), 'utf8')
+      for (const [, command = ''] of page.matchAll(/run\s+`knex (\S+)`/g))
+        await app.run(['../node_modules/knex/bin/cli.js', command], env)
+      await app.run(['replica.ts'], env)
+      expect(await MYSQL_CLIENTS.mysql2(env.DATABASE_URL, 'SELECT total FROM orders')).toEqual([])
+    })
 
   if (dialect !== 'postgres') return
 

@@ -1,6 +1,11 @@
+import { readFileSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { connect } from '../../../../src/index.js'
 import { replicationFaults } from '../../../faults/databases/replication.suite.js'
 import { MYSQL } from '../../../faults/databases/fixture.js'
+import { MYSQL_CLIENTS } from '../../../support/databases/clients.js'
 import { semiSynchronous } from '../../../support/databases/mysql-replication.js'
+import { startMysql } from '../../../support/databases/mysql.js'
 
 for (const waitPoint of ['AFTER_COMMIT', 'AFTER_SYNC'] as const)
   replicationFaults({
@@ -10,3 +15,27 @@ for (const waitPoint of ['AFTER_COMMIT', 'AFTER_SYNC'] as const)
     // MySQL keeps waiting after KILL QUERY, so those calls time out.
     endings: waitPoint === 'AFTER_COMMIT' ? ['cancel', 'terminate'] : ['terminate'],
   })
+
+test('a primary that is demoted as the manual says grants no lock after a restart, until it is promoted', async () => {
+  const page = readFileSync(new URL('../../../../docs/database-failover.md', import.meta.url), 'utf8')
+  const [, setting = ''] = /set\s+MySQL's\s+`(\w+)`/.exec(page) ?? []
+  expect(page).toMatch(/change\s+the\s+configuration\s+too/)
+  const settings: Record<string, string> = {}
+  await using server = await startMysql({ fast: true, settings })
+  const setInBothPlaces = async (name: string, value: string) => {
+    await MYSQL_CLIENTS.mysql2(server.url, `SET GLOBAL ${name} = ${value}`)
+    settings[name] = value
+  }
+  const lockAsAdministrator = async () => {
+    await using holdfast = await connect(server.url, { commandTimeout: 20_000 })
+    return await holdfast.lock('demoted').using({ waitTime: 0 }, () => 'granted')
+  }
+  expect(await lockAsAdministrator()).toBe('granted')
+
+  await setInBothPlaces(setting, 'ON')
+  await server.restart()
+  await expect(lockAsAdministrator()).rejects.toThrow('read-only')
+
+  for (const name of [setting, 'read_only']) await setInBothPlaces(name, 'OFF')
+  expect(await lockAsAdministrator()).toBe('granted')
+}, 180_000)
