@@ -20,14 +20,17 @@ export interface Command {
   readonly input?: string | undefined
   /** The location of the program's support files, if they are not next to the executable. */
   readonly files?: string | undefined
+  /** The signal that the program gets when this process ends. Defaults to SIGKILL. */
+  readonly deathSignal?: NodeJS.Signals
 }
 
 /**
  * Starts a program as {@link SERVER_USER}. The program dies with this process, even if this process is
  * killed.
  */
-export function launch({ program, args, dir, log, input, files = program }: Command): ChildProcess {
-  const [file, ...before] = prefixFor(program, files)
+export function launch(command: Command): ChildProcess {
+  const { program, args, dir, log, input, files = program, deathSignal = 'SIGKILL' } = command
+  const [file, ...before] = prefixFor(program, files, deathSignal)
   const user =
     SETPRIV === undefined && SERVER_USER !== undefined ? { uid: SERVER_USER, gid: SERVER_USER } : {}
   const output = openSync(log, 'a')
@@ -40,7 +43,7 @@ export function launch({ program, args, dir, log, input, files = program }: Comm
   }
 }
 
-function prefixFor(program: string, files: string): [string, ...string[]] {
+function prefixFor(program: string, files: string, deathSignal: string): [string, ...string[]] {
   if (SETPRIV === undefined) return [program]
   const user =
     SERVER_USER === undefined ? [] : ['--reuid', SERVER_USER, '--regid', SERVER_USER, '--clear-groups']
@@ -54,7 +57,7 @@ function prefixFor(program: string, files: string): [string, ...string[]] {
     '+no_setuid_fixup',
   ]
   const capabilities = SERVER_USER === undefined || isWorldAccessible(realpathSync(files)) ? [] : reading
-  return [SETPRIV, ...user.map(String), ...capabilities, '--pdeathsig', 'KILL', '--', program]
+  return [SETPRIV, ...user.map(String), ...capabilities, '--pdeathsig', deathSignal, '--', program]
 }
 
 function isWorldAccessible(path: string): boolean {

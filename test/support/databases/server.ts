@@ -110,8 +110,10 @@ export class DatabaseServer implements AsyncDisposable {
   /** Starts the server again after `kill`, with its data. */
   async start(): Promise<void> {
     if (this.running) throw new Error(`${this.#spec.name} is running already`)
-    const { program, args, files } = this.#spec
-    const child = launch({ program, args: args(this.dir, this.port), dir: this.dir, log: this.#log, files })
+    const { program, files, needsCleanShutdown, shutdownSignal } = this.#spec
+    const args = this.#spec.args(this.dir, this.port)
+    const deathSignal = needsCleanShutdown === true ? shutdownSignal : 'SIGKILL'
+    const child = launch({ program, args, dir: this.dir, log: this.#log, files, deathSignal })
     this.#process = child
     const forget = () => {
       if (this.#process === child) this.#process = undefined
@@ -169,9 +171,10 @@ export class DatabaseServer implements AsyncDisposable {
     signal(processTree(this.pid), 'SIGCONT')
   }
 
-  /** Kills the server synchronously, for use in an `exit` handler. */
+  /** Ends the server without waiting, for use in an `exit` handler. */
   reap(): void {
-    if (this.running) signal(this.#freeze(), 'SIGKILL')
+    if (this.#spec.needsCleanShutdown === true) this.#process?.kill(this.#spec.shutdownSignal)
+    else if (this.running) signal(this.#freeze(), 'SIGKILL')
     rmSync(this.dir, { recursive: true, force: true })
   }
 
