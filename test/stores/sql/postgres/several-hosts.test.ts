@@ -1,6 +1,6 @@
 /** Tests that a postgres.js client with several hosts leads Holdfast to the primary. */
 import postgres from 'postgres'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { createHoldfast } from '../../../../src/index.js'
 import { postgresDriverOf } from '../../../../src/stores/sql/clients/postgres-js.js'
 import { postgresReplication } from '../../../support/databases/postgres-replication.js'
@@ -52,6 +52,19 @@ test('an old primary that was made read-only is skipped, and later connections d
   await expect(connectedPort(AbortSignal.abort())).rejects.toThrow('no longer needed')
   expect(await connectedPort()).toBe(database.primary.port)
   expect(proxy.count(/user\0/)).toBe(1)
+})
+
+test('a host at its connection limit is passed at once, and is reported if no other is left', async () => {
+  await using full = await startPostgres({ fast: true, settings: { max_connections: 4 } })
+  const crowd = postgres(full.url, { max: 4 })
+  onTestFinished(() => crowd.end({ timeout: 0 }))
+  await Promise.all([1, 2, 3, 4].map(() => crowd.reserve()))
+  using proxy = await startTcpProxy(full.port)
+  await (await postgresDriverOf({ ...clientOf(proxy, database.primary) })?.connect(10_000))?.end()
+  expect(proxy.count(/user\0/)).toBe(1)
+  await expect(postgresDriverOf({ ...clientOf(database.standby, full) })?.connect(10_000)).rejects.toThrow(
+    'too many clients',
+  )
 })
 
 test('a host that is down does not hide a wrong password', async () => {
