@@ -66,9 +66,9 @@ function resolveOptions(holdfast: Command): void {
   for (const warning of warnings) if (warning !== undefined) log(`Warning: ${warning}`)
 }
 
-/** Accepts the same leftovers of an env file as `HOLDFAST_TABLE`. */
+/** The variable may have the same leftovers of an env file as `HOLDFAST_TABLE`. The flag may not. */
 function parseTokenSource(text: string): string {
-  const source = cleanTable(text) ?? 'counter'
+  const source = text === process.env['HOLDFAST_FENCING_TOKENS'] ? (cleanTable(text) ?? 'counter') : text
   if (TOKEN_SOURCES.includes(source)) return source
   throw new InvalidArgumentError(`Allowed choices are ${TOKEN_SOURCES.join(', ')}.`)
 }

@@ -184,6 +184,11 @@ test('--fencing-tokens and HOLDFAST_FENCING_TOKENS select clock tokens, which Zo
   expect(refused.err).toContain('not supported on ZooKeeper, whose tokens')
 })
 
+test('an empty --fencing-tokens is refused, because a script may have meant clock', async () => {
+  const { code, err } = await withEnv({}, 'run', 'x', '--fencing-tokens', '', '--fenced', '-c', 'true')
+  expect([code, err]).toEqual([64, expect.stringContaining('counter, clock')])
+})
+
 test.for([
   [{}, '--fencing-tokens clock', /^holdfast: Warning: .* without --fenced/, /^\n$/],
   [{ HOLDFAST_FENCING_TOKENS: 'clock' }, '-n', /^$/, /^\n$/],
