@@ -46,7 +46,7 @@ export function ensureExtras() {
   if (!ensureDependencies()) return false
   const extras = join(root, 'tools/extras')
   const missingNames = Object.entries(readJson(join(extras, 'package.json')).devDependencies)
-    .filter(([name, version]) => installedVersionOf(name) !== version)
+    .filter(([name, version]) => installedVersionOf(name) !== version.replace(/^npm:.*@/, ''))
     .map(([name]) => name)
   if (missingNames.length === 0) return true
   if (!ensureDependencies(extras)) return false

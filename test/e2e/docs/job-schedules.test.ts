@@ -2,12 +2,27 @@
 import { readFileSync } from 'node:fs'
 import { runInNewContext } from 'node:vm'
 import { Cron } from 'croner'
-import { expect, test, vi } from 'vitest'
+import { Cron as Cron10 } from 'croner10'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { connect, ManualClock } from '../../../src/index.js'
 
 const HOUR_MS = 3_600_000
 const ZONE = 'Asia/Kathmandu'
 const read = (page: string): string => readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8')
+
+test.for(Object.entries({ 10: Cron10, 11: Cron }))(
+  'the recipe for croner %s passes the current tick',
+  ([, Job]) => {
+    const [, source = ''] = /const \[at\] = (.*)/.exec(read('jobs.md')) ?? []
+    const job = new Job('15 3 * * *', { timezone: ZONE })
+    const tick = job.nextRun()
+    onTestFinished(() => void vi.useRealTimers())
+    for (const lateMs of [0, 5, 999, 1_500]) {
+      vi.setSystemTime(Number(tick) + lateMs)
+      expect(runInNewContext(source, { job, Date })).toEqual([tick])
+    }
+  },
+)
 
 test.for(['every', 'at'])('the catch-up runs only a missed tick of a job that uses `%s`', async (option) => {
   const [, recipe = ''] = /## Catching up.*?```ts\n(.*?)```/s.exec(read('jobs.md')) ?? []

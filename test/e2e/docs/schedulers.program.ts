@@ -70,7 +70,7 @@ const tasks = ['short', 'long'].flatMap((length) => {
   return [
     cron.schedule(SCHEDULE, () => work(name), { name, distributed: true }),
     new Cron(SCHEDULE, { catch: console.error }, async (job) => {
-      const [at] = job.previousRuns(1, new Date(Date.now() + 1))
+      const [at] = job.previousRuns(1, new Date(new Date().setUTCMilliseconds(1_000)))
       await holdfast.once(cronerName, { at }, () => work(cronerName))
     }),
   ]
