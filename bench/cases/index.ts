@@ -8,6 +8,7 @@ import { handOver } from './hand-over.js'
 import { held } from './held.js'
 import { latency } from './latency.js'
 import { permits } from './permits.js'
+import { service } from './service.js'
 import { sql } from './sql.js'
 import { sqlite } from './sqlite.js'
 import { traffic } from './traffic.js'
@@ -15,6 +16,7 @@ import { zookeeper } from './zookeeper.js'
 
 /** In the order of docs/benchmarks.md. */
 export const CASES: readonly Case[] = [
+  service,
   sequential,
   concurrent,
   variants,

@@ -1,14 +1,13 @@
 // A worker job that makes planned calls on time, whether or not earlier ones have ended.
 import { subscribe } from 'node:diagnostics_channel'
 import { setInterval } from 'node:timers'
-import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { commandsSent, openContender } from '../contenders/open.mjs'
+import { startCalls } from '../support/arrivals.mjs'
 
 const WARM_UP_CALLERS = 10
 const WARM_UP_PAIRS = 10
 const STANDING_LEASES = 5
-/** A process that is behind its plan reads replies after this many calls. */
-const CALLS_PER_TURN = 10
 
 let contender
 let lostCount = 0
@@ -67,16 +66,7 @@ export async function run({ calls, beginAt, callers, drainMs }) {
   await sleep(Math.max(0, -now()))
   const peakBytes = trackPeakBytes()
   const [sentBefore, cpuBefore, bytesBefore] = [commandsSent(), process.cpuUsage(), peakBytes()]
-  const burst = calls.filter(({ at }) => at === 0)
-  const remaining = burst.values()
-  const running = Array.from({ length: Math.min(callers, burst.length) }, async () => {
-    for (const call of remaining) await makeCall(call, now)
-  })
-  for (const [i, call] of calls.slice(burst.length).entries()) {
-    if (i % CALLS_PER_TURN === 0) await nextTurn()
-    while (call.at > now()) await sleep(Math.ceil(call.at - now()))
-    running.push(makeCall(call, now))
-  }
+  const running = await startCalls(calls, { now, callers }, makeCall)
   await Promise.race([Promise.all(running), sleep(drainMs)])
   const { user, system } = process.cpuUsage(cpuBefore)
   return {

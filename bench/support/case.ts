@@ -42,14 +42,14 @@ export interface Workload {
 export async function interleave<Result>(
   contenders: readonly Contender[],
   { rounds, isSelected, showProgress }: Pick<BenchContext, 'rounds' | 'isSelected' | 'showProgress'>,
-  run: (contender: Contender) => Promise<Result>,
+  run: (contender: Contender, round: number) => Promise<Result>,
 ): Promise<readonly Measured<Result>[]> {
   const allSeries = contenders.filter(isSelected).map((contender) => ({ contender, rounds: [] as Result[] }))
   for (let round = 0; round < rounds; round++) {
     showProgress(`round ${round + 1} of ${rounds}`)
     for (const series of shuffled(allSeries, round)) {
       try {
-        series.rounds.push(await run(series.contender))
+        series.rounds.push(await run(series.contender, round))
       } catch (cause) {
         throw new Error(`${labelOf(series.contender)} failed in round ${round + 1}`, { cause })
       }

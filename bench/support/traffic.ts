@@ -72,8 +72,11 @@ export interface TrafficSummary {
 }
 
 /** Applies assignments such as `rate=56`. */
-export function applySettings(traffic: Traffic, assignments: readonly string[]): Traffic {
-  const settings: Record<string, string | number> = { ...traffic }
+export function applySettings<Settings extends Record<string, string | number>>(
+  defaults: Settings,
+  assignments: readonly string[],
+): Settings {
+  const settings: Record<string, string | number> = { ...defaults }
   for (const assignment of assignments) {
     const [name = '', text = ''] = assignment.split('=')
     const isNumber = typeof settings[name] === 'number'
@@ -83,7 +86,7 @@ export function applySettings(traffic: Traffic, assignments: readonly string[]):
       throw new Error(`--set ${assignment}: expected a value such as ${settings[name]}`)
     settings[name] = isNumber ? Number(text) : text
   }
-  return { ...traffic, ...settings }
+  return { ...defaults, ...settings }
 }
 
 /** Returns the calls in order of arrival. They depend only on the arguments. */

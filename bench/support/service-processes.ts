@@ -1,0 +1,51 @@
+import { execFileSync } from 'node:child_process'
+import type { Contender } from '../contenders/index.mjs'
+import { Worker } from './processes.js'
+import type { Payment, ServiceSettings, Turn } from './service.js'
+import { sum } from './statistics.js'
+
+/** The processes of the service benchmark: several for each contender, and one that sends the requests. */
+export class Services implements AsyncDisposable {
+  readonly #url: string
+  readonly #node: string
+  readonly #client: Worker
+  readonly #services = new Map<Contender, { readonly workers: Worker[]; readonly ports: unknown[] }>()
+
+  constructor(url: string, node: string) {
+    this.#url = url
+    this.#node = node
+    this.#client = new Worker([], node)
+  }
+
+  get contenders(): readonly Contender[] {
+    return [...this.#services.keys()]
+  }
+
+  get nodeVersion(): string {
+    return execFileSync(this.#node, ['--print', 'process.versions.node'], { encoding: 'utf8' }).trim()
+  }
+
+  /** Starts one process at a time, because PostgreSQL refuses to create a table twice at once. */
+  async start(contender: Contender, { processes, workMs }: ServiceSettings): Promise<void> {
+    const workers = Array.from({ length: processes }, () => new Worker([], this.#node))
+    const ports: unknown[] = []
+    this.#services.set(contender, { workers, ports })
+    for (const worker of workers)
+      ports.push(await worker.call('service', 'listen', { contender, url: this.#url, workMs }))
+  }
+
+  async play(contender: Contender, payments: readonly Payment[]): Promise<Turn> {
+    const { workers = [], ports } = this.#services.get(contender) ?? {}
+    const answers = (await this.#client.call('payments', 'send', { payments, ports })) as Turn['answers']
+    const cpuMs = (await Promise.all(
+      workers.map((worker) => worker.call('service', 'takeCpuMs')),
+    )) as number[]
+    const balances = (await this.#client.call('payments', 'takeBalances', this.#url)) as number[]
+    return { answers, cpuMs: sum(cpuMs), stored: sum(balances) }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    const all = [this.#client, ...[...this.#services.values()].flatMap(({ workers }) => workers)]
+    await Promise.all(all.map((worker) => worker[Symbol.asyncDispose]()))
+  }
+}
