@@ -69,9 +69,9 @@ export async function runDeployment(
   const serverVersion = await coordinator.version()
   const startedAt = now()
   for (const step of stepsOf(coordinator, topology, options)) await step()
-  // Reading a long history blocks the proxies between the ZooKeeper servers for longer than `syncLimit`, which
-  // causes an election that no fault explains. Such a run needs no extension.
-  if (topology !== 'zookeeper' || now() - startedAt < LONG_RUN_MS) await runUntilCovered(coordinator)
+  // Reading a long history blocks the proxies for many seconds, which is an outage that no fault explains. Such a
+  // run needs no extension. The short form has a short history, however slow the machine is.
+  if (options.seconds === undefined || now() - startedAt < LONG_RUN_MS) await runUntilCovered(coordinator)
   const history = await coordinator.finish()
   keepHistory(coordinator, deployment, options)
   if (options.concurrency > 1) console.log(`\nresults of ${titleOf(deployment)}`)
