@@ -1,13 +1,24 @@
-/** Faults that hit a worker while it has the write lock of a SQLite file. They block all other writers. */
+/** Faults that depend on the write lock of a SQLite file. A worker that is stopped with it blocks all other writers. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { now } from '../history/journal.js'
 import type { WorkerSlot } from '../runner/worker-slot.js'
 import type { SqliteTopology } from '../topologies/sqlite.js'
-import { longFaultDurationMs, topologyFault, type FaultContext } from './fault.js'
+import { longFaultDurationMs, topologyFault, type Fault, type FaultContext } from './fault.js'
 
 /** No running worker keeps the write lock for this long. */
 const LONGEST_WRITE_MS = 150
 const CATCH_TIMEOUT_MS = 30_000
+
+/** Affects only its victim, so it excuses no other worker's expired lease. */
+export const stopBetweenWrites: Fault = {
+  name: 'worker stopped between writes',
+  on: 'worker',
+  inject: async (context, victim) => {
+    await stopOutsideWrite(context.topology as SqliteTopology, victim)
+    await sleep(longFaultDurationMs(context))
+    victim.resume()
+  },
+}
 
 const stopWriter = topologyFault(
   'sqlite',
@@ -43,6 +54,18 @@ async function stopDuringWrite(file: SqliteTopology, { workers, random }: FaultC
     worker.resume()
   }
   throw new Error('no worker could be stopped in the middle of a write')
+}
+
+async function stopOutsideWrite(file: SqliteTopology, worker: WorkerSlot): Promise<void> {
+  for (const endAt = now() + CATCH_TIMEOUT_MS; now() < endAt;) {
+    worker.stop()
+    // The worker can still begin a write until the signal arrives.
+    await sleep(1)
+    if (!(await staysWriteLocked(file))) return
+    worker.resume()
+    await sleep(LONGEST_WRITE_MS)
+  }
+  throw new Error('the worker could not be stopped between writes')
 }
 
 async function staysWriteLocked(file: SqliteTopology): Promise<boolean> {

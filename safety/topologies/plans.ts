@@ -7,7 +7,7 @@ import { MASTERS_FAULTS } from '../faults/masters.js'
 import { REPLICAS_FAULTS } from '../faults/replicas.js'
 import { SENTINEL_FAULTS } from '../faults/sentinel.js'
 import { SINGLE_FAULTS } from '../faults/single.js'
-import { SQLITE_FAULTS } from '../faults/sqlite.js'
+import { SQLITE_FAULTS, stopBetweenWrites } from '../faults/sqlite.js'
 import { STANDBY_FAULTS } from '../faults/standby.js'
 import { ZOOKEEPER_FAULTS } from '../faults/zookeeper.js'
 import {
@@ -239,8 +239,8 @@ export const TOPOLOGY_PLANS: Readonly<Record<TopologyName, TopologyPlan>> = {
     open: () => SqliteTopology.open(),
     replicas: 0,
     own: SQLITE_FAULTS,
-    shared: { ...WORKER_FAULTS, force: COMMAND_FAULTS.force },
-    short: [WORKER_FAULTS.stopWorker, WORKER_FAULTS.killWorker, ...Object.values(SQLITE_FAULTS)],
+    shared: { ...WORKER_FAULTS, stopWorker: stopBetweenWrites, force: COMMAND_FAULTS.force },
+    short: [stopBetweenWrites, WORKER_FAULTS.killWorker, ...Object.values(SQLITE_FAULTS)],
     clients: SQLITE_CLIENTS,
     tuning: { ...SQL_TUNING, workerCount: 4, pauseMs: 500 },
     excludedKinds: [],
