@@ -56,7 +56,10 @@ async function stopDuringWrite(file: SqliteTopology, { workers, random }: FaultC
   throw new Error('no worker could be stopped in the middle of a write')
 }
 
-async function stopOutsideWrite(file: SqliteTopology, worker: WorkerSlot): Promise<void> {
+export async function stopOutsideWrite(
+  file: SqliteTopology,
+  worker: Pick<WorkerSlot, 'stop' | 'resume'>,
+): Promise<void> {
   for (const endAt = now() + CATCH_TIMEOUT_MS; now() < endAt;) {
     worker.stop()
     // The worker can still begin a write until the signal arrives.

@@ -1,21 +1,28 @@
+import assert from 'node:assert/strict'
 import { expect, onTestFinished, test } from 'vitest'
-import { Random } from '../../../safety/random.js'
-import { TOPOLOGY_PLANS } from '../../../safety/topologies/plans.js'
+import { stopOutsideWrite } from '../../../safety/faults/sqlite.js'
+import { SqliteTopology } from '../../../safety/topologies/sqlite.js'
 import { loadLibrary } from '../../../src/stores/sql/sqlite/library.js'
 
 test('the fault that stops one SQLite worker first lets it finish its write', async () => {
-  const { open, shared } = TOPOLOGY_PLANS.sqlite
-  await using topology = await open()
-  const connection = (await loadLibrary(undefined)).open(topology.endpoint().url.replace('sqlite:', ''))
-  onTestFinished(() => connection.close())
+  await using file = await SqliteTopology.open()
+  const endpoint = file.endpoint()
+  assert.ok(endpoint.kind === 'address')
+  const connection = (await loadLibrary(undefined)).open(endpoint.url.replace('sqlite:', ''))
+  onTestFinished(() => {
+    connection.close()
+  })
   connection.exec('BEGIN IMMEDIATE')
-  const lockedAtStops = []
-  const victim = {
-    stop: () => lockedAtStops.push(topology.isWriteLocked()),
-    resume: () => topology.isWriteLocked() && connection.exec('COMMIT'),
-  }
+  const lockedAtStops: boolean[] = []
 
-  await shared.stopWorker.inject({ topology, random: new Random('stop'), watchdogMs: 1 }, victim)
+  await stopOutsideWrite(file, {
+    stop() {
+      lockedAtStops.push(file.isWriteLocked())
+    },
+    resume() {
+      connection.exec('COMMIT')
+    },
+  })
 
   expect(lockedAtStops).toEqual([true, false])
 })
