@@ -149,6 +149,9 @@ async function connectGlide(endpoint: RedisEndpoint): Promise<Connection> {
   const client = await GlideClient.createClient({
     addresses: toLocalAddresses([endpoint.port]),
     requestTimeout: GLIDE_TIMEOUT_MS,
+    // Up to about 300 ms between attempts, as in `reconnectDelayMs`. The default grows to 3.2 s, but the checks
+    // expect a worker back within a second after a fault.
+    connectionBackoff: { factor: 75, exponentBase: 2, numberOfRetries: 2 },
   })
   return {
     client,
