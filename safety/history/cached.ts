@@ -1,9 +1,6 @@
 import type { History } from './history.js'
 
-/**
- * Wraps `compute` so that it runs only once for each history. The report is rewritten after every deployment,
- * and would otherwise analyse the histories of all earlier deployments again.
- */
+/** Wraps `compute` so that it runs only once for each history. */
 export function cachePerHistory<T>(compute: (history: History) => T): (history: History) => T {
   const results = new WeakMap<History, T>()
   return (history) => {

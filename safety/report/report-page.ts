@@ -1,13 +1,10 @@
 /** Renders the Markdown report of a run, which is kept in `safety/report.md`. */
 import { titleOf, type Deployment } from '../runner/deployments.js'
-import { inapplicableChecks } from '../checks/checker.js'
-import { summariseCauses } from './cause-summary.js'
 import { CHECKS, type Check, type Finding } from '../checks/findings.js'
-import { totals } from './totals.js'
-import { overlapsOf, totalMs, type Overlap } from '../checks/overlaps.js'
+import { totalMs, type Overlap } from '../checks/overlaps.js'
 import { CAUSES } from '../checks/causes.js'
 import type { TopologyName } from '../topologies/topology.js'
-import type { History } from '../history/history.js'
+import type { HistorySummary } from './history-summary.js'
 
 /** The inputs of the report other than the deployments' results. */
 export interface ReportInputs {
@@ -28,11 +25,10 @@ export interface UnfinishedDeployment extends Deployment {
   readonly reason: string
 }
 
-/** The history and findings of one deployment. */
-export interface DeploymentResult extends Deployment {
+/** The figures and findings of one deployment. */
+export interface DeploymentResult extends Deployment, HistorySummary {
   readonly description: string
   readonly server: string
-  readonly history: History
   readonly findings: readonly Finding[]
 }
 
@@ -50,7 +46,7 @@ export function renderReport(results: readonly DeploymentResult[], inputs: Repor
     '# Safety report',
     INTRODUCTION,
     `These are the results of \`${inputs.command}\` on ${inputs.date}, with ${new Intl.ListFormat('en-GB').format([...servers, `Node ${process.versions.node}`])}.`,
-    `**Overlaps: ${formatOverlapCounts(results.flatMap(({ history }) => overlapsOf(history)))}.** ${OVERLAP_DEFINITION}`,
+    `**Overlaps: ${formatOverlapCounts(results.flatMap(({ overlaps }) => overlaps))}.** ${OVERLAP_DEFINITION}`,
     renderUnfinished(inputs),
     renderChecks(results, inputs),
     '## Deployments',
@@ -79,16 +75,14 @@ function groupByLine(results: readonly DeploymentResult[]): ReadonlyMap<string, 
 
 function renderDeployments(results: readonly DeploymentResult[]): string {
   const lines = [...groupByLine(results)].map(([name, deployments]) => {
-    const totalsPerDeployment = deployments.map(({ history }) => totals(history))
-    const holdCount = totalsPerDeployment.reduce((sum, { sections, nested }) => sum + sections + nested, 0)
+    const holdCount = deployments.reduce((sum, result) => sum + result.holdCount, 0)
     return `- **${name}** (${holdCount.toLocaleString('en')} holds): ${deployments[0]?.description ?? ''}${describeInapplicableChecks(deployments)}`
   })
   return lines.join('\n')
 }
 
 function describeInapplicableChecks([firstResult]: readonly DeploymentResult[]): string {
-  const inapplicableCheckNames =
-    firstResult === undefined ? [] : inapplicableChecks(firstResult.history.config)
+  const inapplicableCheckNames = firstResult?.inapplicableChecks ?? []
   return inapplicableCheckNames.length === 0
     ? ''
     : `. Checks that do not apply: ${inapplicableCheckNames.map((name) => `\`${name}\``).join(', ')}`
@@ -100,7 +94,7 @@ function describeInapplicableChecks([firstResult]: readonly DeploymentResult[]):
  */
 function renderCauses(results: readonly DeploymentResult[]): string {
   const summaries = results.flatMap((result) =>
-    summariseCauses(result.history).map((summary) => ({ title: titleOf(result), ...summary })),
+    result.causes.map((summary) => ({ title: titleOf(result), ...summary })),
   )
   if (summaries.length === 0) return 'None were seen.'
   return [...new Set(summaries.map(({ why }) => why))]

@@ -7,7 +7,6 @@ import { once } from 'node:events'
 import type { Deployment } from './deployments.js'
 import type { RunOptions } from './arguments.js'
 import { MUTANTS } from '../mutants.js'
-import { History } from '../history/history.js'
 import { runMutant, runDeployment, type Outcome } from './trials.js'
 
 export type Job = { readonly options: RunOptions } & (
@@ -15,10 +14,7 @@ export type Job = { readonly options: RunOptions } & (
   | { readonly mutant: string }
 )
 
-/**
- * The message that a job's child process sends back. The `History` in the outcome arrives without its
- * methods, so the parent has to rebuild it.
- */
+/** The message that a job's child process sends back. */
 export type JobReply = { readonly outcome: Outcome | undefined } | { readonly error: unknown }
 
 /** Runs a job, in a child process if jobs run in parallel. Resolves to undefined if there was nothing to run. */
@@ -42,8 +38,5 @@ async function runInChild(job: Job): Promise<Outcome | undefined> {
   if (reply === undefined)
     throw new Error(`the job's process exited without a result (${String(signal ?? code)})`)
   if ('error' in reply) throw reply.error
-  const { outcome } = reply
-  if (outcome?.result === undefined) return outcome
-  const { entries, config } = outcome.result.history
-  return { ...outcome, result: { ...outcome.result, history: new History(entries, config) } }
+  return reply.outcome
 }

@@ -14,6 +14,7 @@ import { now } from '../history/journal.js'
 import type { ClientName, WorkloadProfile } from '../worker/protocol.js'
 import { MutatedSource, type Mutant } from '../mutants.js'
 import { Random } from '../random.js'
+import { summariseHistory } from '../report/history-summary.js'
 import type { DeploymentResult } from '../report/report-page.js'
 import { printChecks, printCauses, printTotals } from '../report/console.js'
 import type { Fault } from '../faults/fault.js'
@@ -42,7 +43,7 @@ export interface Counts {
 
 /** The check counts and results of one deployment. */
 export interface Outcome extends Counts {
-  /** The deployment's history and findings. Undefined if the deployment produced no history. */
+  /** The deployment's figures and findings. Undefined if the deployment produced no history. */
   readonly result?: DeploymentResult | undefined
   /** Why the deployment did not finish. */
   readonly failure?: string | undefined
@@ -84,7 +85,7 @@ export async function runDeployment(
   return {
     ...counts,
     failure,
-    result: { topology, acks, description, history, findings, server: serverVersion },
+    result: { topology, acks, description, findings, server: serverVersion, ...summariseHistory(history) },
   }
 }
 

@@ -4,6 +4,7 @@ import { parseArguments } from '../../../safety/runner/arguments.js'
 import { summariseCauses } from '../../../safety/report/cause-summary.js'
 import { measureRegrants } from '../../../safety/checks/liveness.js'
 import type { RollbackCause } from '../../../safety/checks/causes.js'
+import { summariseHistory } from '../../../safety/report/history-summary.js'
 import { renderReport } from '../../../safety/report/report-page.js'
 import { TOPOLOGIES } from '../../../safety/topologies/topology.js'
 import { A, B, Scenario, LOCK, TTL } from './scenario.js'
@@ -268,7 +269,7 @@ test('the safety report lists each cause of overlapping holds with its remedy', 
   const failedChecks = grantsAcrossRollback(5, 200, 'alone')
     .fault(4, 250)
     .release(400, '1.1#1', 'stolen').history
-  const parts = { server: 'Redis 7', findings: [], history: failedChecks }
+  const parts = { server: 'Redis 7', findings: [], ...summariseHistory(failedChecks) }
   const page = renderReport(
     [
       { topology: 'single', description: 'one server', ...parts },

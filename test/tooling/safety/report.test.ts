@@ -1,5 +1,7 @@
 /** Tests the report of the safety run on synthetic histories. */
+import { serialize } from 'node:v8'
 import { expect, test } from 'vitest'
+import { summariseHistory } from '../../../safety/report/history-summary.js'
 import { renderReport, type DeploymentResult } from '../../../safety/report/report-page.js'
 import type { Verdict } from '../../faults/limits/fixture.js'
 import { renderKnownLimits } from '../../faults/limits/report-section.js'
@@ -19,9 +21,18 @@ function sharedOverlaps(): Scenario {
 
 const result: DeploymentResult = {
   ...{ topology: 'single', description: 'one server', server: 'Redis 7', findings: [] },
-  history: new Scenario().grant(10, '1.1#1', A).release(20, '1.1#1').history,
+  ...summariseHistory(new Scenario().grant(10, '1.1#1', A).release(20, '1.1#1').history),
 }
 const inputs = { command: 'npm run test:safety', date: '2026-01-31', knownLimits: '' }
+
+test('the summary of a history does not grow with the number of holds', () => {
+  const sizeWith = (holds: number): number => {
+    const scenario = sharedOverlaps()
+    for (let i = 1; i <= holds; i++) scenario.grant(i * 100, `1.1#${i}`, A).release(i * 100 + 10, `1.1#${i}`)
+    return serialize(summariseHistory(scenario.history)).length
+  }
+  expect(sizeWith(50)).toBe(sizeWith(1))
+})
 
 test('the safety report adds up the holds of each topology, and of all databases', () => {
   const topologies = ['single', 'replicas', 'replicas', 'postgres', 'mysql'] as const
@@ -44,7 +55,7 @@ test('the safety report counts overlapping holds in its headline, and lists the 
     .fault(130, 140, null, 'SCRIPT FLUSH')
     .grant(150, '2.1#1', B)
     .release(250, '1.1#1', 'stolen').history
-  const page = renderReport([{ ...result, history }], inputs)
+  const page = renderReport([{ ...result, ...summariseHistory(history) }], inputs)
   expect(page).toContain('**Overlaps: 2 unexplained (20.0 ms in all), 1 explained (100 ms in all).**')
   expect(page).toMatch(/^- \*\*removed\*\*: .*\(single: 1 overlap, 100 ms\)$/m)
 })
@@ -59,7 +70,7 @@ test('the safety report names the deployments that did not finish', () => {
 
 test('the safety report names the checks that do not apply to a deployment', () => {
   const history = new Scenario([{ kind: 'red', name: LOCK }]).history
-  expect(renderReport([{ ...result, topology: 'masters', history }], inputs)).toContain(
+  expect(renderReport([{ ...result, topology: 'masters', ...summariseHistory(history) }], inputs)).toContain(
     'Checks that do not apply: `server`, `confirmed`, `token`, `fence`, `order`, `starvation`, `takeover`, `ghost`, `count`',
   )
 })

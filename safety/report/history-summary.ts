@@ -1,0 +1,27 @@
+/**
+ * Reduces a history to what the report needs. A full run must not keep its histories: they fill 2 GB, and a
+ * garbage collection of such a heap slows the workers' proxies for longer than a lease lasts.
+ */
+import { inapplicableChecks } from '../checks/checker.js'
+import type { Check } from '../checks/findings.js'
+import { overlapsOf, type Overlap } from '../checks/overlaps.js'
+import type { History } from '../history/history.js'
+import { summariseCauses, type CauseSummary } from './cause-summary.js'
+import { totals } from './totals.js'
+
+export interface HistorySummary {
+  readonly holdCount: number
+  readonly overlaps: readonly Overlap[]
+  readonly causes: readonly CauseSummary[]
+  readonly inapplicableChecks: readonly Check[]
+}
+
+export function summariseHistory(history: History): HistorySummary {
+  const { sections, nested } = totals(history)
+  return {
+    holdCount: sections + nested,
+    overlaps: overlapsOf(history),
+    causes: summariseCauses(history),
+    inapplicableChecks: inapplicableChecks(history.config),
+  }
+}
