@@ -16,6 +16,7 @@ export const RELEASES = [
   'd53ebd30',
   '54dc6e1f',
   'be4d7287',
+  '657a6045',
 ]
 
 /** The release that shares objects with today's version in the gate, and whose own tests still run. */

@@ -9,13 +9,6 @@ export const EDITS: Readonly<Record<string, readonly (readonly [from: string, to
   [`${LATEST_RELEASE} contract/zookeeper-contracts.ts`]: [
     ["time: 'real',", "time: 'real', timedTests: false,"],
   ],
-  // The last second of `close()` must pass in simulated time.
-  [`${LATEST_RELEASE} sim/core/builtins.ts`]: [
-    [
-      '[timerPromises.scheduler, {',
-      '[Object.getPrototypeOf(timerPromises.scheduler), { wait: (process, ms, options) => sleep(process, ms, undefined, options?.signal),',
-    ],
-  ],
   [`${LATEST_RELEASE} e2e/cli/stores.deep.test.ts`]: [
     ["import { root } from '../package/consumer.js'", 'const root = process.cwd()'],
   ],
