@@ -1,9 +1,9 @@
-import { setMaxListeners } from 'node:events'
 import { warn } from '../diagnostics.js'
 import { toUnavailableError, withEndpoint } from '../lease/commands/failures.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { abortReason } from '../util/errors.js'
 import { PeriodicCheck } from '../util/periodic-check.js'
+import { allowManyListeners } from '../util/signals.js'
 
 const CHECK_INTERVAL_MS = 1_000
 const GIVE_UP_AFTER_MS = 60_000
@@ -61,7 +61,7 @@ export class LoginWatch {
     const onAbort = (): void => controller.abort(signal && abortReason(signal))
     if (signal?.aborted === true) onAbort()
     // Many standbys may share one signal.
-    if (signal instanceof EventTarget) setMaxListeners(0, signal)
+    if (signal !== undefined) allowManyListeners(signal)
     signal?.addEventListener('abort', onAbort)
     checks.start()
     try {

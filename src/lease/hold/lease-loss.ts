@@ -1,8 +1,8 @@
 import { AsyncResource } from 'node:async_hooks'
-import { setMaxListeners } from 'node:events'
 import { warn } from '../../diagnostics.js'
 import { LeaseLostError, type Loss, type LossReason } from '../../errors.js'
 import type { CallSite } from '../commands/call-sites.js'
+import { allowManyListeners } from '../../util/signals.js'
 
 /**
  * The call site that acquired a lease. Undefined if none was recorded, for example for a member of a group
@@ -133,7 +133,7 @@ class LossSignal {
   constructor() {
     // Disable Node's listener leak warning: many tasks may listen, and the signal is discarded with the
     // lease.
-    setMaxListeners(0, this.#controller.signal)
+    allowManyListeners(this.#controller.signal)
   }
 
   /** The signal exposed as `lease.signal`. */

@@ -1,9 +1,9 @@
-import { setMaxListeners } from 'node:events'
 import type { ReleaseOutcome } from '../../diagnostics.js'
 import { NotHeldError } from '../../errors.js'
 import { HeldLease, type Lease, type LeaseInit, type LeaseRuntime } from './lease.js'
 import { endHold } from './release.js'
 import { typeOf } from '../targets/target.js'
+import { allowManyListeners } from '../../util/signals.js'
 
 /**
  * A lease with a fencing token: a number that increases with every grant of the lock, so that a data store
@@ -94,7 +94,7 @@ export class HeldTerm extends HeldFencedLease implements Term {
       ])
       // Disable Node's listener leak warning. Many tasks may listen, and the signal lasts only as long as
       // this leadership.
-      setMaxListeners(0, this.#termSignal)
+      allowManyListeners(this.#termSignal)
     }
     return this.#termSignal
   }

@@ -1,5 +1,4 @@
 import { AsyncResource } from 'node:async_hooks'
-import { setMaxListeners } from 'node:events'
 import type { WakeNotification } from '../../engine/engine.js'
 import { printable } from '../../identity.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
@@ -13,6 +12,7 @@ import { DEFAULT_MAX_POLL_MS, PollSchedule } from '../waiting/poll-schedule.js'
 import { WakeupSubscription } from '../waiting/wakeup-subscription.js'
 import type { ReleaseRequestRole } from '../../options/options.js'
 import type { Timer } from '../../util/clock.js'
+import { allowManyListeners } from '../../util/signals.js'
 import { NO_REQUEST, RequestRecord, type Limits } from './record.js'
 
 /** The limits of a call's first command, and its `pollInterval` option. */
@@ -152,7 +152,7 @@ export class RequestChannel {
     if (!listens || interrupt.fired) return undefined
     const controller = new AbortController()
     // Many tasks may listen, and the signal lasts only as long as its lease.
-    setMaxListeners(0, controller.signal)
+    allowManyListeners(controller.signal)
     // Abort in the async context of this call. The asker's context may be inside leases of its own.
     const listener = {
       startId,
