@@ -131,3 +131,9 @@ test.for(Object.entries(RUNNERS))("users' tests pass in %s", { timeout: 600_000 
   expect(testResults).toHaveLength(clientCount + 1)
   expect(status, stderr).toBe(0)
 })
+
+test("users' tests on the memory store pass in Jest's jsdom environment", () => {
+  const args = [...jestOn(RUNNERS.Jest.file), '--env', require.resolve('jest-environment-jsdom')]
+  const { status, stderr } = run(process.execPath, args, join(parent, 'none'))
+  expect(status, stderr).toBe(0)
+})

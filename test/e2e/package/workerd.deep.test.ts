@@ -25,25 +25,28 @@ export default {
 }`
 
 /** The Worker can reach only this machine. */
-const configFor = (redisUrl: string): string => `
+const configFor = (redisUrl: string, date: string): string => `
 using Workerd = import "/workerd/workerd.capnp";
 const config :Workerd.Config = (services = [
   (name = "smoke", worker = (
     modules = [(name = "bundle.mjs", esModule = embed "bundle.mjs")],
-    compatibilityDate = "2026-04-01",
+    compatibilityDate = "${date}",
     compatibilityFlags = ["nodejs_compat"],
     bindings = [(name = "REDIS_URL", text = "${redisUrl}")],
   )),
   (name = "internet", network = (allow = ["local"])),
 ]);`
 
-test('on workerd, a lock and a read lock work on Redis, and close() releases what is held', async () => {
+/** With the older date, `setTimeout` returns a number. */
+const DATES = ['2025-09-15', '2026-04-01']
+
+test.for(DATES)('a Worker dated %s takes locks on Redis, and close() releases them', async (date) => {
   const executable = await ensureRuntime('workerd')
   await using server = await startRedis()
   using packed = new PackedPackage()
   const project = packed.project('workerd', { ioredis: 'ioredis' })
   project.write('worker.mjs', WORKER)
-  project.write('config.capnp', configFor(server.url))
+  project.write('config.capnp', configFor(server.url, date))
   await build({
     absWorkingDir: project.folder,
     entryPoints: ['worker.mjs'],
@@ -51,6 +54,8 @@ test('on workerd, a lock and a read lock work on Redis, and close() releases wha
     bundle: true,
     format: 'esm',
     platform: 'node',
+    // Otherwise a dependency of ioredis requires node:tty, which the older date lacks.
+    mainFields: ['browser', 'main'],
     // ioredis is CommonJS, and requires Node's modules.
     banner: { js: "const require = process.getBuiltinModule('node:module').createRequire('/')" },
   })

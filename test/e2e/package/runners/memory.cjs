@@ -34,6 +34,17 @@ module.exports = ({ test, expect, afterEach, timers, Holdfast, ManualClock }) =>
         for (const holdfast of instances) await holdfast.close()
       })
 
+  test('signals end a wait, a term and a callback', async () => {
+    const holdfast = await Holdfast.connect('memory:')
+    const untilAborted = ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve))
+    const term = await holdfast.leader('b').campaign()
+    const ends = Promise.allSettled([holdfast.lock('a').using(untilAborted), untilAborted(term)])
+    const signal = AbortSignal.timeout(1)
+    await expect(holdfast.lock('a').acquire({ signal })).rejects.toMatchObject({ name: 'TimeoutError' })
+    await holdfast.close({ drain: 0 })
+    expect(await ends).toMatchObject([{ reason: { code: 'HOLDFAST_LEASE_LOST' } }, { status: 'fulfilled' }])
+  })
+
   test('a ManualClock advances under fake timers', async () => {
     timers.useFakeTimers()
     const clock = new ManualClock()
