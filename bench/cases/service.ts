@@ -21,6 +21,7 @@ import { verify } from '../support/verify.mjs'
 const TURNS_PER_ROUND = 6
 /** A process has the application's pool and the library's, so it counts as this many in the server's limit. */
 const CONNECTION_SHARES = 3
+const DECIMALS: Record<keyof ServiceSummary, number> = { p50: 1, p99: 1, collision: 1, cpu: 2, memoryMb: 0 }
 
 const NO_LOCK: Contender = { ...LOCK, name: 'no lock', kind: 'baseline', file: 'none' }
 
@@ -52,7 +53,7 @@ async function playTraffic(
   bench: BenchContext,
   services: Services,
   settings: ServiceSettings,
-): Promise<Record<'unique' | 'duplicated', Series>> {
+): Promise<Record<'burst' | 'unique' | 'duplicated', Series>> {
   const length = bench.rounds * TURNS_PER_ROUND
   let { seed } = settings
   const play = (changes: Partial<ServiceSettings>, burst = 0): Promise<Series> =>
@@ -61,10 +62,10 @@ async function playTraffic(
       services,
       Array.from({ length }, () => planPayments({ ...settings, ...changes, seed: seed++ }, burst)),
     )
-  await play({ seconds: 0 }, settings.warmUp / length)
+  const burst = await play({ seconds: 0 }, settings.warmUp / length)
   // The heaps and connection pools need this to recover from the bursts.
   await play({})
-  return { unique: await play({ duplicateEvery: Infinity }), duplicated: await play({}) }
+  return { burst, unique: await play({ duplicateEvery: Infinity }), duplicated: await play({}) }
 }
 
 function unlockedTurnsOf(all: Series): readonly Turn[] {
@@ -78,7 +79,7 @@ function tabulateAdded(all: Series, columns: Readonly<Record<string, keyof Servi
     all.filter(({ contender }) => contender !== NO_LOCK),
     Object.entries(columns).map(([name, field]) => ({
       name,
-      decimals: field === 'cpu' ? 2 : 1,
+      decimals: DECIMALS[field],
       better: 'lower',
       of: (turns) => summariseTurns(turns)[field] - unlocked[field],
     })),
@@ -112,16 +113,18 @@ async function measureService(bench: BenchContext, store: FleetStore): Promise<T
   const { url } = relay ?? server
   await using services = new Services(url, await ensureRuntime('node24'))
   for (const contender of contenders) await services.start(contender, settings)
-  const { unique, duplicated } = await playTraffic(bench, services, settings)
+  const { burst, unique, duplicated } = await playTraffic(bench, services, settings)
   verify(!(await server.hasRefusedConnection()), 'the server should accept every connection')
   const roundTripMs = await measureRoundTrip(store, url)
   return {
     ...joinTables([
       tabulateAdded(unique, { p50: 'p50', p99: 'p99', CPU: 'cpu' }),
+      tabulateAdded(burst, { 'memory, MB': 'memoryMb' }),
       tabulateAdded(duplicated, { 'duplicates: p50': 'p50', p99: 'p99', collision: 'collision', CPU: 'cpu' }),
     ]),
     note: [
       describeUnlocked(unique, duplicated),
+      `Memory is a process's highest RSS in the warm-up at full speed, which was ${summariseTurns(unlockedTurnsOf(burst)).memoryMb.toFixed(0)} MB without a lock.`,
       `Added CPU time in each third of the turns without duplicates: ${describeTrend(unique).join('; ')}.`,
       `A round trip took ${roundTripMs.toFixed(1)} ms. The processes ran on Node ${services.nodeVersion}.`,
     ].join(' '),

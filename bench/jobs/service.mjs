@@ -39,3 +39,8 @@ export function takeCpuMs() {
   lastUsage = process.cpuUsage()
   return (user + system) / 1_000
 }
+
+/** @returns {number} The resident memory. */
+export function readMemoryMb() {
+  return process.memoryUsage.rss() / 1e6
+}

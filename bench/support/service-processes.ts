@@ -37,11 +37,12 @@ export class Services implements AsyncDisposable {
   async play(contender: Contender, payments: readonly Payment[]): Promise<Turn> {
     const { workers = [], ports } = this.#services.get(contender) ?? {}
     const answers = (await this.#client.call('payments', 'send', { payments, ports })) as Turn['answers']
-    const cpuMs = (await Promise.all(
-      workers.map((worker) => worker.call('service', 'takeCpuMs')),
-    )) as number[]
+    const sumOf = async (name: string): Promise<number> =>
+      sum((await Promise.all(workers.map((worker) => worker.call('service', name)))) as number[])
+    const cpuMs = await sumOf('takeCpuMs')
+    const memoryMb = (await sumOf('readMemoryMb')) / workers.length
     const balances = (await this.#client.call('payments', 'takeBalances', this.#url)) as number[]
-    return { answers, cpuMs: sum(cpuMs), stored: sum(balances) }
+    return { answers, cpuMs, memoryMb, stored: sum(balances) }
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -43,9 +43,11 @@ export interface Turn {
   /** The sum of the balances. Each request should have added 1. */
   readonly stored: number
   readonly cpuMs: number
+  /** The mean resident memory of the processes, after the turn. */
+  readonly memoryMb: number
 }
 
-/** All in ms. */
+/** Times are in ms. */
 export interface ServiceSummary {
   readonly p50: number
   readonly p99: number
@@ -53,6 +55,8 @@ export interface ServiceSummary {
   readonly collision: number
   /** For each request. */
   readonly cpu: number
+  /** The most after any turn. */
+  readonly memoryMb: number
 }
 
 /** Each payment has its own user, also across seeds, so only duplicates collide. */
@@ -98,5 +102,6 @@ export function summariseTurns(turns: readonly Turn[]): ServiceSummary {
     p99: quantile(latencies, 0.99),
     collision: median(payments.filter(({ length }) => length > 1).map((pair) => Math.max(...pair))),
     cpu: sum(turns.map(({ cpuMs }) => cpuMs)) / latencies.length,
+    memoryMb: Math.max(...turns.map(({ memoryMb }) => memoryMb)),
   }
 }

@@ -7,7 +7,7 @@ import {
 } from '../../../bench/support/service.js'
 
 const served = (...latencies: number[]) => latencies.map((latencyMs) => ({ status: '200', latencyMs }))
-const TURN = { answers: [served(10), served(30, 12)], stored: 3, cpuMs: 6 }
+const TURN = { answers: [served(10), served(30, 12)], stored: 3, cpuMs: 6, memoryMb: 90 }
 
 test('only duplicates share a user, and they go to different processes', () => {
   const payments = [1, 2].flatMap((seed) => planPayments({ ...DEFAULT_SERVICE, seed, seconds: 0 }, 50))
@@ -15,8 +15,14 @@ test('only duplicates share a user, and they go to different processes', () => {
   expect(payments.filter(({ processes }) => new Set(processes).size === 2)).toHaveLength(4)
 })
 
-test('a collision counts with its slower request, and CPU time is per request', () => {
-  expect(summariseTurns([TURN, TURN])).toEqual({ p50: 12, p99: 30, collision: 30, cpu: 2 })
+test('a collision counts with its slower request, CPU time is per request, and memory is the peak', () => {
+  expect(summariseTurns([{ ...TURN, memoryMb: 120 }, TURN])).toEqual({
+    p50: 12,
+    p99: 30,
+    collision: 30,
+    cpu: 2,
+    memoryMb: 120,
+  })
 })
 
 test.each([
