@@ -1,10 +1,12 @@
 /** What the async context records about read locks, and the warnings for self-waits and lost leases. */
+import { AsyncResource } from 'node:async_hooks'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { afterEach, expect, it } from 'vitest'
 import type { HeldLease, Lease } from '../../../../src/lease/hold/lease.js'
-import { holdsReadLease, Scope } from '../../../../src/lease/hold/scope.js'
+import { holdsReadLease, inheritedLeases, Scope } from '../../../../src/lease/hold/scope.js'
 import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
 import { Runtime } from '../../../../src/lease/runtime.js'
+import { MultiLockImpl } from '../../../../src/locks/multi-lock.js'
 import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
 import { resolveHoldfastOptions } from '../../../../src/options/options.js'
 import {
@@ -147,3 +149,38 @@ it('a lease lost inside lease.run() emits a warning, and run() still resolves', 
   await new Promise(setImmediate)
   expect(warnings).toEqual(['HOLDFAST_LEASE_LOST'])
 })
+
+it.each([
+  ['one lease', [['a']]],
+  ['a group lease', [['a', 'b']]],
+  ['several leases in turn', [['a'], ['b', 'c'], ['d']]],
+])(
+  'a loop that schedules itself inside run() of %s keeps a bounded context with every lease',
+  async (_, groups) => {
+    const fixture = runtimeFixture()
+    const { runtime } = fixture
+    const lockOf = (names: string[]) =>
+      names.length === 1
+        ? fixture.lock(names[0])
+        : new MultiLockImpl(
+            runtime,
+            names.map((name) => fixture.lock(name)),
+          )
+    const leases = await Promise.all(groups.map((names) => lockOf(names).acquire()))
+    const contexts: AsyncResource[] = []
+    let context = new AsyncResource('round')
+    for (let round = 0; round < 100; round++) {
+      // The inner callback starts while the outer one is running, as when rounds overlap.
+      for (const lease of leases)
+        context = await context.runInAsyncScope(() =>
+          lease.run(() => lease.run(() => new AsyncResource('round'))),
+        )
+      contexts.push(context)
+    }
+    for (const each of contexts) {
+      const inherited = each.runInAsyncScope(() => [...inheritedLeases(runtime.scope.current?.entered)])
+      expect(inherited.length).toBeLessThan(40)
+      expect(new Set(inherited.map(({ target }) => target.name))).toEqual(new Set(groups.flat()))
+    }
+  },
+)
