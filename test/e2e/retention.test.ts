@@ -6,15 +6,24 @@ import { expect, test } from 'vitest'
 import { startRedis } from '../support/server.js'
 import { TS_LOADER } from '../support/ts-loader.js'
 
+async function runProgram(name: string, ...addresses: string[]): Promise<unknown> {
+  const args = ['--expose-gc', '--import', TS_LOADER, join(import.meta.dirname, name), ...addresses]
+  const { stdout } = await promisify(execFile)(process.execPath, args)
+  return JSON.parse(stdout)
+}
+
 test('an instance keeps neither the request that created it nor the leases of a loop', async () => {
   await using server = await startRedis()
-  const args = [
-    '--expose-gc',
-    '--import',
-    TS_LOADER,
-    join(import.meta.dirname, 'retention.program.ts'),
-    server.url,
-  ]
-  const { stdout } = await promisify(execFile)(process.execPath, args)
-  expect(JSON.parse(stdout)).toEqual({ renewsInRequest: false, keepsRequest: false, leakingLoops: [] })
+  expect(await runProgram('retention.program.ts', server.url)).toEqual({
+    renewsInRequest: false,
+    keepsRequest: false,
+    leakingLoops: [],
+  })
+}, 90_000)
+
+test('no object keeps the data of a caller whose call has failed or whose lease is released', async () => {
+  await using server = await startRedis()
+  await using refusingServer = await startRedis()
+  await refusingServer.send('CONFIG', 'SET', 'min-replicas-to-write', '1')
+  expect(await runProgram('caller-data.program.ts', server.url, refusingServer.url)).toEqual([])
 }, 90_000)

@@ -5,7 +5,15 @@ import { LockQueue } from './lock-queue.js'
 import { typeOf, type Target } from '../targets/target.js'
 import type { LockTypeName } from '../targets/lock-type.js'
 
-type QueuesByName = Map<string, LockQueue | LockCall>
+/**
+ * Emptied when it leaves its map. The tables that a long-lived `Map` has discarded keep their values until a full
+ * garbage collection, which would move every call into the old generation.
+ */
+interface SoleCaller {
+  call: LockCall | undefined
+}
+
+type QueuesByName = Map<string, LockQueue | SoleCaller>
 
 /**
  * Tracks the callers in this process that are acquiring each lock. Usually a lock has a single caller whose
@@ -43,7 +51,8 @@ export class LockQueues {
   addSoleCaller(call: LockCall): void {
     // Do not register the call if the store keeps its own queue of waiters, as for a fair lock. Each such
     // caller waits independently.
-    if (typeOf(call.target).engineQueue !== true) this.#queuesOfType(call.target).set(call.target.name, call)
+    if (typeOf(call.target).engineQueue !== true)
+      this.#queuesOfType(call.target).set(call.target.name, { call })
   }
 
   /**
@@ -54,6 +63,7 @@ export class LockQueues {
     const queues = this.#queuesOfType(target)
     const queueOrCall = queues.get(target.name)
     if (queueOrCall instanceof LockQueue) return queueOrCall
+    if (queueOrCall !== undefined) queueOrCall.call = undefined
     queues.delete(target.name)
     return undefined
   }
@@ -79,8 +89,9 @@ export class LockQueues {
     })
     queues.set(key, queue)
     if (isFair) this.#addFairQueue(queue)
-    if (queueOrCall !== undefined) {
-      queue.join(queueOrCall)
+    if (queueOrCall?.call !== undefined) {
+      queue.join(queueOrCall.call)
+      queueOrCall.call = undefined
       queue.beginAttempt()
     }
     return queue

@@ -1,5 +1,6 @@
 import { diagnose } from '../../diagnostics.js'
 import type { Engine, WakeNotification, Subscription, Topic } from '../../engine/engine.js'
+import { inRootContext } from '../../util/root-context.js'
 
 /** A connection that opens faster than this costs its waiter less than early reservations would cost all others. */
 const SLOW_CONNECTION_MS = 100
@@ -71,7 +72,7 @@ export class WakeupSubscription {
     const topic = this.#topic
     if (this.#subscription !== undefined || topic === undefined) return
     const { pubSub, displayName, about } = this.#config
-    const subscription = pubSub.subscribe(topic, this.#onNotification)
+    const subscription = inRootContext(() => pubSub.subscribe(topic, this.#onNotification))
     this.#subscription = subscription
     this.#state = 'opening'
     // A silent subscription stands for polling, and has no connection to wait for.

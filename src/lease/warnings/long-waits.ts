@@ -100,6 +100,7 @@ export class WaitMonitor {
     const [first] = group
     if (first === undefined) return
     const { objectKind, displayName } = first
+    const sites = [...new Set(group.map(({ site }) => String(site ?? SITE_NOT_CAPTURED)))]
     this.#keysWithPendingWarning.add(keyOf(first))
     const pendingDescription =
       first instanceof LockCall ? describeHolders(this.#runtime, first) : first.describeBlocker(this.#runtime)
@@ -111,7 +112,6 @@ export class WaitMonitor {
     // about the other calls in the group, if they are still waiting.
     if (first.ended || first.fired) return
     for (const call of group) call.markWarned()
-    const sites = [...new Set(group.map(({ site }) => String(site ?? SITE_NOT_CAPTURED)))]
     const callCountSuffix = group.length > 1 ? ` (${String(group.length)} calls in this process)` : ''
     const waitedSeconds = String(Math.round(first.waitedMs / 1_000))
     const message =
