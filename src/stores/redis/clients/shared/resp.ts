@@ -8,6 +8,10 @@ export type RespReply = null | number | string | ReplyError | readonly RespReply
 
 const LINE_END = Buffer.from('\r\n')
 const EMPTY_BUFFER = Buffer.alloc(0)
+/** No real reply comes near these limits. They keep a damaged one from exhausting the stack or the memory. */
+const MAX_DEPTH = 64
+const MAX_LINE_BYTES = 2 ** 16
+const MAX_LENGTH = 2 ** 29
 
 /** Encodes a command as a RESP array of bulk strings. */
 export function encodeCommand(args: readonly string[]): string {
@@ -88,28 +92,30 @@ export class ReplyReader {
       case '-':
         return new ReplyError(lineContent)
       case ':':
-        return Number(lineContent)
+        return integerOf(line)
       case '$': {
-        const text = this.#readBulkString(Number(lineContent))
+        const text = this.#readBulkString(lengthOf(line))
         if (text === undefined) this.#offset = start
         return text
       }
       case '*': {
-        const length = Number(lineContent)
+        const length = lengthOf(line)
         if (length <= 0) return length === 0 ? [] : null
+        if (this.#partialArrays.length === MAX_DEPTH) throw protocolError('its arrays are nested too deeply')
         this.#partialArrays.push({ items: [], length })
         return this.#readValue()
       }
       default:
-        throw new Error(
-          `The server's response is not in the Redis protocol: ${JSON.stringify(line.slice(0, 40))}`,
-        )
+        throw invalidLine(line)
     }
   }
 
   #readLine(): string | undefined {
     const endOffset = this.#bytes.indexOf(LINE_END, this.#offset)
-    if (endOffset === -1) return undefined
+    if (endOffset === -1) {
+      if (this.#bytes.length - this.#offset > MAX_LINE_BYTES) throw protocolError('a line does not end')
+      return undefined
+    }
     const line = this.#bytes.toString('utf8', this.#offset, endOffset)
     this.#offset = endOffset + LINE_END.length
     return line
@@ -122,8 +128,30 @@ export class ReplyReader {
       this.#neededBytes = endOffset + LINE_END.length
       return undefined
     }
+    if (this.#bytes.indexOf(LINE_END, endOffset) !== endOffset)
+      throw protocolError('a string has the wrong length')
     const text = this.#bytes.toString('utf8', this.#offset, endOffset)
     this.#offset = endOffset + LINE_END.length
     return text
   }
+}
+
+function integerOf(line: string): number {
+  if (!/^.[+-]?\d+$/.test(line)) throw invalidLine(line)
+  return Number(line.slice(1))
+}
+
+/** Returns the length in the header of a string or an array, where -1 stands for null. */
+function lengthOf(line: string): number {
+  const length = integerOf(line)
+  if (length < -1 || length > MAX_LENGTH) throw invalidLine(line)
+  return length
+}
+
+function invalidLine(line: string): Error {
+  return protocolError(JSON.stringify(line.slice(0, 40)))
+}
+
+function protocolError(detail: string): Error {
+  return new Error(`The server's response is not in the Redis protocol: ${detail}`)
 }
