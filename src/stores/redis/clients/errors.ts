@@ -2,6 +2,7 @@ import { isError } from '../../../util/errors.js'
 import { glideErrorMessage } from './glide/errors.js'
 import { withAdvice } from './shared/advice.js'
 import { AdapterError, type AdapterErrorKind } from './adapter.js'
+import { withoutLogin } from './login-secrets.js'
 
 /** A failed call, with the context needed to classify its error. */
 export interface FailedCall {
@@ -109,7 +110,6 @@ export function isTooManyRedirections(error: unknown): boolean {
 /** Classifies a failed call by its kind and by whether the server may have executed it. */
 export function toAdapterError(call: FailedCall): AdapterError {
   if (call.error instanceof AdapterError) return call.error
-  redactLogin(call.error)
   const code = replyCode(call.error)
   return code === undefined ? classifyClientError(call.error) : classifyServerError(code, call)
 }
@@ -220,13 +220,6 @@ function isRedirection(code: string): boolean {
   return code === 'MOVED' || code === 'ASK'
 }
 
-/** ioredis 5 attaches a refused command to its error, password included. That error becomes the cause of ours. */
-function redactLogin(error: unknown): void {
-  if (!isError(error)) return
-  const name: unknown = Reflect.get(Object(Reflect.get(error, 'command')), 'name')
-  if (name === 'auth' || name === 'hello') Reflect.set(error, 'command', { name, args: [] })
-}
-
 function messageOf(error: unknown): string {
   const message = isError(error) ? (glideErrorMessage(error) ?? error.message) : String(error)
   return message.replace(TOO_MANY_REDIRECTIONS, '')
@@ -251,11 +244,11 @@ const SENTINEL_PREFIX = /^All sentinels are unreachable.* Last error: |^obseve c
  * Extracts the underlying reason from a client's connection error. An error without a message, such as Node's
  * AggregateError after trying several IP addresses, is described by its `code`.
  */
-export function connectionErrorOf(error: unknown): Error {
+export function connectionErrorOf(clientError: unknown): Error {
+  const error = withoutLogin(clientError)
   if (typeof error === 'string' || (isError(error) && SENTINEL_PREFIX.test(error.message)))
     return new Error(messageOf(error).replace(SENTINEL_PREFIX, ''), { cause: error })
-  const nodeError = nodeErrorOf(error)
-  redactLogin(nodeError ?? error)
+  const nodeError = withoutLogin(nodeErrorOf(clientError))
   if (isError(nodeError) && nodeError.message !== '') return nodeError
   if (isError(error) && error.message !== '') return error
   const code: unknown = typeof error === 'object' && error !== null ? Reflect.get(error, 'code') : undefined
