@@ -35,8 +35,10 @@ function patternOf(name: string): string {
   return name.replace(/[\\*?[\]^]/g, '\\$&')
 }
 
+/** The command may be pasted into a shell. A name may come from an end user, so only a plain one is included. */
 function jobHint(name: string): string {
-  return `See its last run with "holdfast jobs ${quoted(name)}", or add --reset to let it run again`
+  const argument = /^(?!-)[\w:./-]+$/.test(name) ? quoted(name) : 'NAME'
+  return `See its last run with "holdfast jobs ${argument}", or add --reset to let it run again`
 }
 
 /**

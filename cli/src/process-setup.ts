@@ -61,7 +61,7 @@ function printWarning({ code, message }: NodeJS.ErrnoException): void {
   log(
     message
       .replace('given in the permits option', 'given in --permits')
-      .replace(/call set\((\d+)\)(?= to change the total)/, 'run "holdfast semaphore set <name> $1"'),
+      .replace(/call set\((\d+)\)(?= to change the total)/, 'run "holdfast semaphore set NAME $1"'),
   )
 }
 

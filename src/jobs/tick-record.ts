@@ -41,6 +41,11 @@ export async function rejectFutureTick(store: JobStore, { atMs }: TickRecord): P
   const { aheadMs } = await store.send({ op: 'clock.inspect', name: tickNameOf(name) })
   if (aheadMs > TOLERANCE_MS)
     throw new RangeError(
-      `The stored tick of '${displayName}' is in the future (${new Date(atMs).toJSON()}), so the job cannot run until then. If the store's clock is right, call resetJob() or run: holdfast jobs '${displayName}' --reset`,
+      `The stored tick of '${displayName}' is in the future (${new Date(atMs).toJSON()}), so the job cannot run until then. If the store's clock is right, call resetJob() or run: ${resetCommand(displayName)}`,
     )
+}
+
+/** Returns the shell command that resets a job. A name may come from an end user, so only a plain one is included. */
+export function resetCommand(name: string): string {
+  return `holdfast jobs ${/^(?!-)[\w:./-]+$/.test(name) ? `'${name}'` : 'NAME'} --reset`
 }

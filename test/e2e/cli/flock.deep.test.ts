@@ -389,7 +389,7 @@ test('--max-hold ends even a command that ignores TERM, and releases the lock', 
 test('holdfast run explains how to change the number of permits when --permits differs from the stored total', async () => {
   await run('seats', '--permits', '1', '--', 'true')
   const { err } = await run('seats', '--permits', '3', '--', 'true')
-  expect(err).toMatch(/^holdfast: .* in --permits.*"holdfast semaphore set <name> 3".*\n$/)
+  expect(err).toMatch(/^holdfast: .* in --permits.*"holdfast semaphore set NAME 3".*\n$/)
 })
 
 test('holdfast run loads only the client library that its URL needs, and no table-formatting code', async () => {

@@ -57,6 +57,12 @@ test('retries a failed command, tells it the tick and attempt, and lists, checks
   expect(await attempt(AT, 0)).toMatchObject({ out: containing('Z 1\n') })
 })
 
+test('leaves a name that is not plain out of the suggested command', async () => {
+  const name = "report:'$(id)'"
+  await cli('run', name, '--at', AT, '--', 'true')
+  expect(await cli('show', name)).toMatchObject({ err: containing('"holdfast jobs NAME"') })
+})
+
 test('fails even with -E 0 when a failed tick has no attempts left', async () => {
   const attempt = () => cli('run', 'doomed', '--at', AT, '--attempts', '2', '-E', '0', '--', 'false')
   await attempt()

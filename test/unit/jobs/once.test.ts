@@ -322,20 +322,30 @@ test('the job gets one argument, a lease that is renewed to its own `leaseTime`'
   expect(run).toEqual({ ran: true, value: [1, true, 1] })
 })
 
-test('a stored tick from the future is an error that names the reset', async () => {
-  const clock = new ManualClock(DAY_MS)
-  let offsetMs = 365 * DAY_MS
-  const wall = clock.wall.bind(clock)
-  vi.spyOn(clock, 'wall').mockImplementation(() => wall() + offsetMs)
-  const holdfast = await inMemory({ clock })
-  await holdfast.once('x', { every: 1_000 }, job)
-  offsetMs = 0
-  await expect(holdfast.once('x', { every: 1_000 }, job)).rejects.toThrow(
-    /is in the future \(1971-01-02T00:00:00.000Z\).* resetJob\(\) or run: holdfast jobs 'x' --reset/,
-  )
-  await holdfast.resetJob('x')
-  expect(await holdfast.once('x', { every: 1_000 }, job)).toEqual(RAN)
-})
+test.for([
+  ['app:a_1/b-2.c', "'app:a_1/b-2.c'"],
+  ["a'$(id)'", 'NAME'],
+  ['--url', 'NAME'],
+  ['a\n', 'NAME'],
+] as const)(
+  'a stored tick from the future is an error that names the reset of %j',
+  async ([name, argument]) => {
+    const clock = new ManualClock(DAY_MS)
+    let offsetMs = 365 * DAY_MS
+    const wall = clock.wall.bind(clock)
+    vi.spyOn(clock, 'wall').mockImplementation(() => wall() + offsetMs)
+    const holdfast = await inMemory({ clock })
+    await holdfast.once(name, { every: 1_000 }, job)
+    offsetMs = 0
+    await expect(holdfast.once(name, { every: 1_000 }, job)).rejects.toThrow(
+      new RegExp(
+        String.raw`is in the future \(1971-01-02T00:00:00.000Z\).* resetJob\(\) or run: holdfast jobs ${argument} --reset`,
+      ),
+    )
+    await holdfast.resetJob(name)
+    expect(await holdfast.once(name, { every: 1_000 }, job)).toEqual(RAN)
+  },
+)
 
 test.for([
   ['inside the new window', 8],
