@@ -2,7 +2,7 @@
 // `import()`, and an ESM bundle may have no `require`. Each call names its package with a string literal
 // inside a `try`, so that bundlers include the installed packages and tolerate the missing ones.
 import { isDeepStrictEqual } from 'node:util'
-import { isError } from './errors.js'
+import { isError, quoteValue } from './errors.js'
 
 /**
  * The tested versions of each optional package. The peer ranges in package.json accept every version, because
@@ -144,9 +144,7 @@ export function createPackageLoader(
 ): ((name: string) => Promise<unknown>) | undefined {
   if (location === undefined) return undefined
   if (!location.startsWith('file:') && !process.getBuiltinModule('node:path').isAbsolute(location))
-    throw new TypeError(
-      `resolveFrom must be an absolute path or a file URL, but is ${JSON.stringify(location)}`,
-    )
+    throw new TypeError(`resolveFrom must be an absolute path or a file URL, but is ${quoteValue(location)}`)
   const requireFromLocation = process.getBuiltinModule('node:module').createRequire(location)
   // Only resolving shows that a package is missing. Loading fails with the same code if its add-on is missing.
   return (name) =>

@@ -168,8 +168,14 @@ function isPlainObject(value: object): boolean {
 /** Removes passwords in URLs, and the arguments that Redis quotes when it rejects a command such as `HELLO`. */
 function redact(message: string): string {
   return message
-    .replace(/\S+/g, (word) =>
-      /:\/\/[^/:]*:.*@|password=|:\/\/.*\?.*=/i.test(word) ? withoutSecrets(word) : word,
-    )
+    .replace(/\S+/g, (word) => (mayContainSecret(word) ? withoutSecrets(word) : word))
     .replace(/(with args beginning with:).*/g, '$1 …')
+}
+
+/** Whether a word has a password or a URL's query. It may come from an end user, so this must take linear time. */
+function mayContainSecret(word: string): boolean {
+  const urlIndex = word.indexOf('://')
+  const queryIndex = urlIndex < 0 ? -1 : word.indexOf('?', urlIndex)
+  const hasLogin = /:\/\/[^/:]*:/.test(word.slice(0, word.lastIndexOf('@') + 1))
+  return hasLogin || /password=/i.test(word) || (queryIndex >= 0 && word.includes('=', queryIndex))
 }

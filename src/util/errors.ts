@@ -19,9 +19,13 @@ export function abortReason(signal: AbortSignal): unknown {
 
 /** Redacts the user name, the password and all query parameter values in a URL or URL-like string. */
 export function withoutSecrets(text: string): string {
+  // Searching beyond the last `@` would take quadratic time.
+  const loginEnd = text.lastIndexOf('@') + 1
   return text
+    .slice(0, loginEnd)
     .replace(/^[^/]*@|\/\/.*@/s, (secret) => (secret.startsWith('//') ? '//…@' : '…@'))
-    .replace(/([?&][^=&]*=|password=)[^&]*/gi, '$1…')
+    .concat(text.slice(loginEnd))
+    .replace(/([?&][^=&?]*=|password=)[^&]*/gi, '$1…')
 }
 
 /** Whether a value can be awaited like a promise, as the queries of many ORMs can. */
@@ -29,12 +33,28 @@ export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof value === 'object' && value !== null && 'then' in value && typeof value.then === 'function'
 }
 
+/** Matches a URL, `user:password@host`, and a list of settings with a password. */
+const ADDRESS_PATTERN = /:\/\/|^[^:]*:.*@|(?:password|pwd)\s*=/is
+
+/**
+ * Quotes an option or argument for an error message. Of an address, only the scheme is kept: it may be malformed, so
+ * its password could be anywhere.
+ */
+export function quoteValue(text: string): string {
+  return JSON.stringify(ADDRESS_PATTERN.test(text) ? `${/^[\w+]+:\/\//.exec(text)?.[0] ?? ''}…` : text)
+}
+
+/** Describes a value that may be a secret, by its type alone. */
+export function describeSecret(value: unknown): string {
+  return ['string', 'number', 'bigint'].includes(typeof value) ? `a ${typeof value}` : describeValue(value)
+}
+
 /** Describes a value for an error message. */
 export function describeValue(value: unknown): string {
   if (value === null) return 'null'
   switch (typeof value) {
     case 'string':
-      return `the string ${JSON.stringify(value)}`
+      return `the string ${quoteValue(value)}`
     case 'number':
     case 'boolean':
     case 'bigint':

@@ -2,6 +2,7 @@
 import type { Command, Option } from 'commander'
 import type { CommandArgv } from '../commands/wrapped-command.js'
 import { EXIT_CODES, Exit } from '../exit.js'
+import { withoutPassword } from '../output/text.js'
 
 const USAGE_EXAMPLE = 'as in: holdfast run nightly -- ./report.sh'
 
@@ -29,7 +30,7 @@ export function checkSeparator(holdfast: Command, argv: readonly string[]): void
   throw new Exit(
     EXIT_CODES.usage,
     unknownFlag === undefined
-      ? `Unexpected argument '${extraOperand.text}'. Put the command after --, ${USAGE_EXAMPLE}`
+      ? `Unexpected argument '${withoutPassword(extraOperand.text)}'. Put the command after --, ${USAGE_EXAMPLE}`
       : `Unknown option '${unknownFlag}' (see holdfast help ${command.name()})`,
   )
 }

@@ -31,9 +31,9 @@ export function addGlobalOptions(holdfast: Command): void {
     .option('--json', 'print JSON')
     .configureOutput({
       // Commander's error messages quote the invalid argument, which may be a URL with a password. Hide
-      // everything after `=` or `://` in the quoted argument.
+      // everything after `=`, `://` or the user of `user:password@host` in the quoted argument.
       outputError: (message, write) => {
-        write(escapeLines(message.replace(/(=|:\/\/).*(?=')/s, '$1…')))
+        write(escapeLines(message.replace(/(=|:\/\/|:(?=\S*@)).*(?=')/s, '$1…')))
       },
     })
     .hook('preAction', (_, command) => {

@@ -11,6 +11,11 @@ export function quoted(text: string): string {
   return `'${escapeUnprintable(text)}'`
 }
 
+/** Cuts a command-line argument where a password may begin: in a URL, in `NAME=value` or in `user:password@host`. */
+export function withoutPassword(argument: string): string {
+  return argument.replace(argument.includes('@') ? /(=|:\/*).*/s : /(=|:\/\/).*/s, '$1…')
+}
+
 /** Like `escapeUnprintable`, but keeps line breaks. */
 export function escapeLines(text: string): string {
   return text.split('\n').map(escapeUnprintable).join('\n')

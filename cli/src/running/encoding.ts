@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
 import { EXIT_CODES, Exit } from '../exit.js'
-import { quoted } from '../output/text.js'
+import { quoted, withoutPassword } from '../output/text.js'
 
 /** What Node substitutes for bytes that are not UTF-8. */
 const REPLACEMENT_CHARACTER = '\uFFFD'
@@ -21,7 +21,7 @@ export function checkEncoding(argv: readonly string[]): void {
   if (invalidArg !== undefined)
     throw new Exit(
       EXIT_CODES.usage,
-      `The argument ${quoted(invalidArg)} is not valid UTF-8 and cannot be passed on unchanged. Put it in a script, or read it from a file`,
+      `The argument ${quoted(withoutPassword(invalidArg))} is not valid UTF-8 and cannot be passed on unchanged. Put it in a script, or read it from a file`,
     )
   const variables = Object.entries(process.env).map(([name, value = '']) => `${name}=${value}`)
   const [name] = findNonUtf8Entries('environ', variables).map((entry) => entry.split('=')[0])

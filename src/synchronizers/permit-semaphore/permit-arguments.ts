@@ -1,4 +1,4 @@
-import { describeValue } from '../../util/errors.js'
+import { describeValue, quoteValue } from '../../util/errors.js'
 import { assertString, rejectUnknownKeys } from '../../options/option-checks.js'
 import { type AcquireOptions } from '../../options/options.js'
 import type { PermitArguments } from '../call-arguments.js'
@@ -38,7 +38,7 @@ export function checkPermitArguments<Arguments extends LeasedPermitArguments>(ar
 export function checkPermitId(value: unknown): string {
   assertString(value, "A permit's id")
   if (/^[0-9a-f]{32}$/i.test(value)) return value.toLowerCase()
-  throw new RangeError(`A permit's id must be 32 hex characters, but is ${JSON.stringify(value)}`)
+  throw new RangeError(`A permit's id must be 32 hex characters, but is ${quoteValue(value)}`)
 }
 
 /** Validates permit ids. @throws TypeError or RangeError, also for an empty list or duplicates */

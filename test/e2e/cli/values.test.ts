@@ -180,6 +180,9 @@ test.for([
   ['run job --password=secret psql', "Unknown option '--password'"],
   ['run job --fenced --fencing-tokens -- true', "Option '--fencing-tokens' needs a value"],
   ['run job -nw -- true', "Option '-w' needs a value"],
+  ['run job redis://app:secret@host -- true', "Unexpected argument 'redis://…'"],
+  ['run job app:secret@host -- true', "Unexpected argument 'app:…'"],
+  ['run job PGPASSWORD=secret psql', "Unexpected argument 'PGPASSWORD=…'"],
   ['run job psql --ttl 30', "Unexpected argument 'psql'"],
 ] as const)('names the first mistake in: %s', ([line, message]) => {
   expect(() => checkSeparator(createProgram(), line.split(' '))).toThrow(message)

@@ -11,7 +11,7 @@ test.for(['digest', 'sasl'] as const)('`zookeeper.login` accepts %s', (login) =>
 })
 
 test.for<[object, string]>([
-  [{ login: 'kerberos' }, `zookeeper.login must be 'digest' or 'sasl', but is the string "kerberos"`],
+  [{ login: 'kerberos' }, `zookeeper.login must be 'digest' or 'sasl', but is another string`],
   [{ acl: true }, `zookeeper.acl must be 'open' or 'creator', but is true`],
   [{ createRoot: 'false' }, 'zookeeper.createRoot must be a boolean, but is the string "false"'],
   [{ tls: { ca: Promise.resolve('authority') } }, 'zookeeper.tls.ca must be text or bytes, but is a promise'],

@@ -73,6 +73,12 @@ describe('a Holdfast error serialised as JSON', () => {
     expect(JSON.stringify(causedBy(cause))).not.toContain('hunter2')
   })
 
+  // At this length, quadratic time exceeds the test's timeout.
+  test.each(['://?', '://:', '/', '?'])('redacts a message with a million times %j', (text) => {
+    const json = JSON.stringify(causedBy(`${text.repeat(1_000_000)}&password=hunter2`))
+    expect(json.slice(-20)).toContain('&password=…')
+  })
+
   test('does not redact a lock name that looks like a URL or an email address', () => {
     const error = new LeaseLostError('ann@example.com https://example.com/@ann', 'stolen')
     expect(logged(error)['message']).toBe(error.message)
