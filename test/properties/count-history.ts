@@ -4,6 +4,7 @@ import type { LatchRound } from '../../src/engine/model/state.js'
 import type { Operation } from '../../src/engine/operations.js'
 import { TIME_UNIT_MS, NAMES, type Action, type UnrelatedValueType } from './history.js'
 import { LOCKS, toRedisValue, type KeyEntry, type StateView } from './redis-harness.js'
+import { operation, withoutWait } from './operation.js'
 
 /** Few request IDs, so that duplicates are as frequent as first requests. */
 const REQUESTS = [
@@ -32,21 +33,20 @@ const base = { name, request, requestMs }
 const semaphoreActions: fc.WeightedArbitrary<Operation>[] = [
   {
     weight: 6,
-    arbitrary: fc.record({
-      op: op('semaphore.acquire'),
+    arbitrary: operation('semaphore.acquire', {
       ...base,
       permits: smallCount,
       initial: fc.constantFrom(-1, -1, 0, 1, 5),
+      ...withoutWait,
     }),
   },
   {
     weight: 5,
-    arbitrary: fc.record({ op: op('semaphore.end'), ...base, permits: fc.constantFrom(0, 0, 1, 2, 3) }),
+    arbitrary: operation('semaphore.end', { ...base, permits: fc.constantFrom(0, 0, 1, 2, 3) }),
   },
   {
     weight: 4,
-    arbitrary: fc.record({
-      op: op('semaphore.add'),
+    arbitrary: operation('semaphore.add', {
       ...base,
       permits: fc.oneof(
         { weight: 6, arbitrary: fc.constantFrom(-5, -1, 1, 2, 3) },
@@ -57,36 +57,30 @@ const semaphoreActions: fc.WeightedArbitrary<Operation>[] = [
   },
   {
     weight: 2,
-    arbitrary: fc.record({ op: op('semaphore.drain'), ...base, initial: fc.constantFrom(0, 0, 5) }),
+    arbitrary: operation('semaphore.drain', { ...base, initial: fc.constantFrom(0, 0, 5) }),
   },
   {
     weight: 2,
-    arbitrary: fc.record({
-      op: op('semaphore.set'),
-      ...base,
-      permits: fc.integer({ min: 0, max: 5 }),
-      ttlMs,
-    }),
+    arbitrary: operation('semaphore.set', { ...base, permits: fc.integer({ min: 0, max: 5 }), ttlMs }),
   },
-  { weight: 1, arbitrary: fc.record({ op: op('semaphore.delete'), ...base }) },
-  { weight: 1, arbitrary: fc.record({ op: op('semaphore.inspect'), name }) },
+  { weight: 1, arbitrary: operation('semaphore.delete', { ...base }) },
+  { weight: 1, arbitrary: operation('semaphore.inspect', { name }) },
 ]
 
 const latchActions: fc.WeightedArbitrary<Operation>[] = [
   {
     weight: 3,
-    arbitrary: fc.record({
-      op: op('latch.set'),
+    arbitrary: operation('latch.set', {
       ...base,
       count: fc.integer({ min: 0, max: 3 }),
       ttlMs,
       overwrites: fc.boolean(),
     }),
   },
-  { weight: 6, arbitrary: fc.record({ op: op('latch.countDown'), ...base }) },
-  { weight: 2, arbitrary: fc.record({ op: op('latch.cancel'), ...base }) },
-  { weight: 1, arbitrary: fc.record({ op: op('latch.delete'), ...base }) },
-  { weight: 1, arbitrary: fc.record({ op: op('latch.inspect'), name }) },
+  { weight: 6, arbitrary: operation('latch.countDown', { ...base }) },
+  { weight: 2, arbitrary: operation('latch.cancel', { ...base }) },
+  { weight: 1, arbitrary: operation('latch.delete', { ...base }) },
+  { weight: 1, arbitrary: operation('latch.inspect', { name }) },
 ]
 
 const externalActions: fc.WeightedArbitrary<Action>[] = [
@@ -122,28 +116,28 @@ export const roundHistories = fc.array(
   fc.oneof<fc.WeightedArbitrary<Action>[]>(
     {
       weight: 3,
-      arbitrary: fc.record({
-        op: op('latch.set'),
+      arbitrary: operation('latch.set', {
         ...base,
         name: fc.constant(NAMES[0]),
         request: fc.constantFrom('s:1', 's:2', 's:3', 's:4', 's:5'),
         count: fc.integer({ min: 1, max: 3 }),
         ttlMs,
+        overwrites: fc.constantFrom(undefined, undefined, true),
       }),
     },
     {
       weight: 4,
-      arbitrary: fc.record({
-        op: fc.constantFrom('latch.countDown' as const, 'latch.cancel' as const),
-        ...base,
-        name: fc.constant(NAMES[0]),
-        request: fc.constantFrom('c:6', 'c:7', 'c:8'),
-      }),
+      arbitrary: fc.constantFrom('latch.countDown', 'latch.cancel').chain((word) =>
+        operation(word, {
+          ...base,
+          name: fc.constant(NAMES[0]),
+          request: fc.constantFrom('c:6', 'c:7', 'c:8'),
+        }),
+      ),
     },
     {
       weight: 1,
-      arbitrary: fc.record({
-        op: op('latch.delete'),
+      arbitrary: operation('latch.delete', {
         ...base,
         name: fc.constant(NAMES[0]),
         request: fc.constantFrom('d:9', 'd:10'),
@@ -152,8 +146,7 @@ export const roundHistories = fc.array(
     {
       // Simulates another library setting the count, which records no round.
       weight: 1,
-      arbitrary: fc.record({
-        op: op('semaphore.add'),
+      arbitrary: operation('semaphore.add', {
         ...base,
         name: fc.constant(NAMES[0]),
         request: fc.constantFrom('a:11', 'a:12'),

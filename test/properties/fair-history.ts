@@ -4,6 +4,7 @@
 import fc from 'fast-check'
 import type { Operation } from '../../src/engine/operations.js'
 import { TIME_UNIT_MS } from './history.js'
+import { operation, withoutWaiter } from './operation.js'
 
 /** A lock operation, or the passing of time. */
 type UserAction = Operation | { readonly op: 'time'; readonly ms: number }
@@ -45,58 +46,49 @@ function waitOf(ownerId: string): number {
   return (2 + (FAIR_OWNERS.indexOf(ownerId) % 3) * 3) * TIME_UNIT_MS
 }
 
-const acquire = fc
-  .record({
-    op: op('fair.acquire'),
-    name,
-    owner,
-    leaseMs,
-    join: fc.boolean(),
-    wasQueued: fc.boolean(),
-    pollMs,
-  })
-  .map((act) => ({ ...act, waitMs: waitOf(act.owner) }))
+/** Replaced with that of the generated owner. */
+const waitMs = fc.constant(0)
 
-const abandon = fc
-  .record({ op: op('fair.abandon'), name, owner, tombstoneMs: leaseMsOrZero, pollMs })
-  .map((act) => ({ ...act, waitMs: waitOf(act.owner) }))
+const acquire = operation('fair.acquire', {
+  name,
+  owner,
+  leaseMs,
+  join: fc.boolean(),
+  wasQueued: fc.boolean(),
+  waitMs,
+  pollMs,
+}).map((act) => ({ ...act, waitMs: waitOf(act.owner) }))
+
+const abandon = operation('fair.abandon', { name, owner, tombstoneMs: leaseMsOrZero, waitMs, pollMs }).map(
+  (act) => ({ ...act, waitMs: waitOf(act.owner) }),
+)
 
 const userActions: fc.WeightedArbitrary<UserAction>[] = [
-  { weight: 2, arbitrary: fc.record({ op: op('fair.skip'), name, owner }) },
+  { weight: 2, arbitrary: operation('fair.skip', { name, owner }) },
   { weight: 14, arbitrary: acquire },
   { weight: 4, arbitrary: abandon },
   {
     weight: 5,
-    arbitrary: fc.record({
-      op: op('fair.release'),
-      name,
-      owner,
-      keepMs: leaseMsOrZero,
-      tombstoneMs: leaseMsOrZero,
-    }),
+    arbitrary: operation('fair.release', { name, owner, keepMs: leaseMsOrZero, tombstoneMs: leaseMsOrZero }),
   },
   {
     weight: 1,
-    arbitrary: fc.record({ op: op('fair.force'), name, owners: fc.subarray(FAIR_OWNERS, { minLength: 1 }) }),
+    arbitrary: operation('fair.force', { name, owners: fc.subarray(FAIR_OWNERS, { minLength: 1 }) }),
   },
   {
     weight: 1,
-    arbitrary: fc.record({
-      op: op('lock.acquire'),
+    arbitrary: operation('lock.acquire', {
       name,
       owner,
       count: fc.integer({ min: 1, max: 3 }),
       leaseMs,
+      ...withoutWaiter,
     }),
   },
-  { weight: 1, arbitrary: fc.record({ op: op('lock.leave'), name, owner, count: fc.constant(1) }) },
+  { weight: 1, arbitrary: operation('lock.leave', { name, owner, count: fc.constant(1) }) },
   {
     weight: 2,
-    arbitrary: fc.record({
-      op: op('lock.renew'),
-      ttlMs: leaseMs,
-      holds: fc.tuple(fc.record({ name, owner })),
-    }),
+    arbitrary: operation('lock.renew', { ttlMs: leaseMs, holds: fc.tuple(fc.record({ name, owner })) }),
   },
   { weight: 5, arbitrary: fc.record({ op: op('time'), ms: units(1, 2) }) },
 ]

@@ -1,6 +1,7 @@
 /** Random histories of locks: operations by several owners, writes by other programs, and the passing of time. */
 import fc from 'fast-check'
 import type { HoldId, Operation } from '../../src/engine/operations.js'
+import { operation, withoutTokenKind, withoutWait, withoutWaiter } from './operation.js'
 
 /** Leases and time steps are multiples of this, so that the test's own run time cannot change what expires. */
 export const TIME_UNIT_MS = 10_000
@@ -68,73 +69,76 @@ function observedOwners(owner: fc.Arbitrary<string>, maxLength: number): fc.Arbi
 }
 
 function lockActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
-  const op = <const O extends string>(word: O) => fc.constant(word)
   return [
     {
       weight: 6,
-      arbitrary: fc.record({ op: op('lock.acquire'), name, owner, count, leaseMs: ttlMs }),
+      arbitrary: operation('lock.acquire', { name, owner, count, leaseMs: ttlMs, ...withoutWaiter }),
     },
     {
       weight: 2,
-      arbitrary: fc.record({ op: op('lock.leave'), name, owner, count: fc.integer({ min: 1, max: 3 }) }),
+      arbitrary: operation('lock.leave', { name, owner, count: fc.integer({ min: 1, max: 3 }) }),
     },
     {
       weight: 3,
-      arbitrary: fc.record({
-        op: op('lock.release'),
-        name,
-        owner,
-        keepMs: ttlMsOrZero,
-        tombstoneMs: ttlMsOrZero,
-      }),
+      arbitrary: operation('lock.release', { name, owner, keepMs: ttlMsOrZero, tombstoneMs: ttlMsOrZero }),
     },
-    { weight: 2, arbitrary: fc.record({ op: op('lock.renew'), ttlMs, holds: holds(owner) }) },
-    { weight: 1, arbitrary: fc.record({ op: op('lock.inspect'), name }) },
+    { weight: 2, arbitrary: operation('lock.renew', { ttlMs, holds: holds(owner) }) },
+    { weight: 1, arbitrary: operation('lock.inspect', { name }) },
     {
       weight: 1,
-      arbitrary: fc.record({ op: op('lock.force'), name, owners: observedOwners(owner, 3) }),
+      arbitrary: operation('lock.force', { name, owners: observedOwners(owner, 3) }),
     },
   ]
 }
 
 function handOffActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
-  const pass = fc.record({
-    op: fc.constant('lock.pass' as const),
-    name,
-    owner,
-    nextOwner: owner,
-    leaseMs: ttlMs,
-  })
+  const pass = operation('lock.pass', { name, owner, nextOwner: owner, leaseMs: ttlMs, ...withoutWait })
   return [...lockActions(owner), { weight: 5, arbitrary: pass }]
 }
 
 function transferActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
-  const transfer = fc.record({
-    op: fc.constant('lock.transfer' as const),
+  const transfer = operation('lock.transfer', {
     name,
     owner,
     nextOwner: owner,
     leaseMs: ttlMs,
     tombstoneMs: ttlMsOrZero,
     issuesToken: fc.boolean(),
+    ...withoutTokenKind,
   })
   return [...fencedActions(owner), { weight: 20, arbitrary: transfer }]
 }
 
 /** Fenced and plain locks with one name are the same lock, but only fenced grants issue tokens. */
 function fencedActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
-  const op = <const O extends string>(word: O) => fc.constant(word)
   return [
     ...lockActions(owner),
-    { weight: 12, arbitrary: fc.record({ op: op('fenced.acquire'), name, owner, count, leaseMs: ttlMs }) },
+    {
+      weight: 12,
+      arbitrary: operation('fenced.acquire', {
+        name,
+        owner,
+        count,
+        leaseMs: ttlMs,
+        ...withoutWaiter,
+        ...withoutTokenKind,
+      }),
+    },
     {
       weight: 4,
-      arbitrary: fc.record({ op: op('fenced.pass'), name, owner, nextOwner: owner, leaseMs: ttlMs }),
+      arbitrary: operation('fenced.pass', {
+        name,
+        owner,
+        nextOwner: owner,
+        leaseMs: ttlMs,
+        ...withoutWait,
+        ...withoutTokenKind,
+      }),
     },
-    { weight: 1, arbitrary: fc.record({ op: op('fenced.token'), name }) },
+    { weight: 1, arbitrary: operation('fenced.token', { name }) },
     {
       weight: 1,
-      arbitrary: fc.record({ op: op('fenced.raise'), name, floor: fc.integer({ min: 1, max: 9 }) }),
+      arbitrary: operation('fenced.raise', { name, floor: fc.integer({ min: 1, max: 9 }) }),
     },
   ]
 }
@@ -145,55 +149,46 @@ function clockTokenActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Op
     operation.op === 'fenced.acquire' || operation.op === 'fenced.pass' || operation.op === 'lock.transfer'
       ? { ...operation, fencingTokens: 'clock' }
       : operation
-  const operation = fc.oneof(...transferActions(owner))
+  const step = fc.oneof(...transferActions(owner))
   const floor = fc.constantFrom(100, 1).map((tokensLeft) => Number.MAX_SAFE_INTEGER - tokensLeft)
   return [
-    { weight: 30, arbitrary: operation.map(withClock) },
-    { weight: 10, arbitrary: operation },
-    { weight: 2, arbitrary: fc.record({ op: fc.constant('fenced.raise' as const), name, floor }) },
+    { weight: 30, arbitrary: step.map(withClock) },
+    { weight: 10, arbitrary: step },
+    { weight: 2, arbitrary: operation('fenced.raise', { name, floor }) },
   ]
 }
 
 /** Spin and plain locks with one name are the same lock, but only a plain release notifies waiters. */
 function spinActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
-  const op = <const O extends string>(word: O) => fc.constant(word)
   const keepMs = ttlMsOrZero
   const tombstoneMs = ttlMsOrZero
   return [
     ...lockActions(owner),
-    { weight: 4, arbitrary: fc.record({ op: op('spin.release'), name, owner, keepMs, tombstoneMs }) },
-    { weight: 2, arbitrary: fc.record({ op: op('spin.force'), name, owners: observedOwners(owner, 3) }) },
+    { weight: 4, arbitrary: operation('spin.release', { name, owner, keepMs, tombstoneMs }) },
+    { weight: 2, arbitrary: operation('spin.force', { name, owners: observedOwners(owner, 3) }) },
   ]
 }
 
 function multiActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
   const names = fc.constantFrom([...NAMES], [...NAMES].reverse(), [NAMES[0]])
-  const op = <const O extends string>(word: O) => fc.constant(word)
   return [
-    { weight: 8, arbitrary: fc.record({ op: op('multi.acquire'), names, owner, leaseMs: ttlMs }) },
-    { weight: 5, arbitrary: fc.record({ op: op('multi.release'), names, owner, tombstoneMs: ttlMsOrZero }) },
+    { weight: 8, arbitrary: operation('multi.acquire', { names, owner, leaseMs: ttlMs, ...withoutWait }) },
+    { weight: 5, arbitrary: operation('multi.release', { names, owner, tombstoneMs: ttlMsOrZero }) },
   ]
 }
 
 function mutexActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
-  const op = <const O extends string>(word: O) => fc.constant(word)
   return [
-    { weight: 6, arbitrary: fc.record({ op: op('mutex.acquire'), name, owner, leaseMs: ttlMs }) },
+    { weight: 6, arbitrary: operation('mutex.acquire', { name, owner, leaseMs: ttlMs, ...withoutWaiter }) },
     {
       weight: 4,
-      arbitrary: fc.record({
-        op: op('mutex.release'),
-        name,
-        owner,
-        keepMs: ttlMsOrZero,
-        tombstoneMs: ttlMsOrZero,
-      }),
+      arbitrary: operation('mutex.release', { name, owner, keepMs: ttlMsOrZero, tombstoneMs: ttlMsOrZero }),
     },
-    { weight: 2, arbitrary: fc.record({ op: op('mutex.renew'), ttlMs, holds: holds(owner) }) },
-    { weight: 1, arbitrary: fc.record({ op: op('mutex.inspect'), name }) },
+    { weight: 2, arbitrary: operation('mutex.renew', { ttlMs, holds: holds(owner) }) },
+    { weight: 1, arbitrary: operation('mutex.inspect', { name }) },
     {
       weight: 1,
-      arbitrary: fc.record({ op: op('mutex.force'), name, owners: observedOwners(owner, 1) }),
+      arbitrary: operation('mutex.force', { name, owners: observedOwners(owner, 1) }),
     },
   ]
 }

@@ -1,6 +1,7 @@
 /** Random histories of a permit semaphore: operations by several owners, writes by other programs, and clock skew. */
 import fc from 'fast-check'
 import type { PermitsOperation, ReservationSet } from '../../src/engine/operations.js'
+import { operation, withoutWait } from './operation.js'
 
 /** Leases and time steps are multiples of this, so that the test's own run time cannot change what expires. */
 export const TIME_UNIT_MS = 10_000
@@ -69,28 +70,26 @@ const permits = fc.oneof(
 
 /** Semaphore operations, and the passing of time. */
 const userActions: fc.WeightedArbitrary<PermitsOperation | TimeStep>[] = [
-  { weight: 12, arbitrary: fc.record({ op: op('permits.acquire'), name, owner, total, leaseMs }) },
+  { weight: 12, arbitrary: operation('permits.acquire', { name, owner, total, leaseMs, ...withoutWait }) },
   {
     weight: 4,
-    arbitrary: fc.record({
-      op: op('permits.release'),
+    arbitrary: operation('permits.release', {
       name,
       owner,
       keepMs: fc.constant(0),
       tombstoneMs: fc.constantFrom(0, 0, 2 * TIME_UNIT_MS),
     }),
   },
-  { weight: 3, arbitrary: fc.record({ op: op('permits.renew'), ttlMs: leaseMs, holds }) },
-  { weight: 3, arbitrary: fc.record({ op: op('permits.releaseByIds'), name, ids, all: fc.boolean() }) },
-  { weight: 2, arbitrary: fc.record({ op: op('permits.update'), name, id, leaseMs, request }) },
-  { weight: 1, arbitrary: fc.record({ op: op('permits.ttl'), name, id }) },
-  { weight: 3, arbitrary: fc.record({ op: op('permits.count'), name }) },
-  { weight: 1, arbitrary: fc.record({ op: op('permits.set'), name, permits, request }) },
-  { weight: 2, arbitrary: fc.record({ op: op('permits.try-set'), name, permits, request }) },
+  { weight: 3, arbitrary: operation('permits.renew', { ttlMs: leaseMs, holds }) },
+  { weight: 3, arbitrary: operation('permits.releaseByIds', { name, ids, all: fc.boolean() }) },
+  { weight: 2, arbitrary: operation('permits.update', { name, id, leaseMs, request }) },
+  { weight: 1, arbitrary: operation('permits.ttl', { name, id }) },
+  { weight: 3, arbitrary: operation('permits.count', { name }) },
+  { weight: 1, arbitrary: operation('permits.set', { name, permits, request }) },
+  { weight: 2, arbitrary: operation('permits.try-set', { name, permits, request }) },
   {
     weight: 1,
-    arbitrary: fc.record({
-      op: op('permits.add'),
+    arbitrary: operation('permits.add', {
       name,
       permits: fc.constantFrom(-2, -1, 1, 3, Number(MAX_SAFE), -Number(MAX_SAFE)),
       total,

@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import type { Operation } from '../../src/engine/operations.js'
 import { TIME_UNIT_MS, TRANSACTION_OWNER, NAMES, type Action, type UnrelatedValueType } from './history.js'
 import { toRedisValue, type KeyEntry, type StateView } from './redis-harness.js'
+import { operation, withoutWait, withoutWaiter } from './operation.js'
 
 const CLIENT = '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d'
 const OWNERS = [`${CLIENT}:1`, `${CLIENT}:2`, `${CLIENT}:3`, '1c6e9b0a-0d7c-4f55-8a56-0f6c1f1f2f3f:57']
@@ -22,6 +23,7 @@ const owner = fc.oneof(
 )
 const writer = fc.oneof({ weight: 2, arbitrary: fc.constant('') }, { weight: 1, arbitrary: owner })
 const holds = fc.array(fc.record({ name, owner }), { minLength: 1, maxLength: 3 })
+const alreadyReading = fc.constantFrom(undefined, true)
 const lowerCount = fc.integer({ min: 1, max: 3 })
 
 /** The holders observed before a forced release, including `minHold` markers of owners that have released. */
@@ -42,11 +44,11 @@ function op<const O extends string>(word: O): fc.Arbitrary<O> {
 function sideActions(word: 'read' | 'write'): fc.WeightedArbitrary<Operation>[] {
   const releaseFields = { name, owner, keepMs: ttlMsOrZero, tombstoneMs: ttlMsOrZero }
   return [
-    { weight: 2, arbitrary: fc.record({ op: op(`${word}.leave`), name, owner, count: lowerCount }) },
-    { weight: 4, arbitrary: fc.record({ op: op(`${word}.release`), ...releaseFields }) },
-    { weight: 2, arbitrary: fc.record({ op: op(`${word}.renew`), ttlMs, holds }) },
-    { weight: 1, arbitrary: fc.record({ op: op(`${word}.inspect`), name }) },
-    { weight: 1, arbitrary: fc.record({ op: op(`${word}.force`), name, owners: observedOwners }) },
+    { weight: 2, arbitrary: operation(`${word}.leave`, { name, owner, count: lowerCount }) },
+    { weight: 4, arbitrary: operation(`${word}.release`, { ...releaseFields }) },
+    { weight: 2, arbitrary: operation(`${word}.renew`, { ttlMs, holds }) },
+    { weight: 1, arbitrary: operation(`${word}.inspect`, { name }) },
+    { weight: 1, arbitrary: operation(`${word}.force`, { name, owners: observedOwners }) },
   ]
 }
 
@@ -59,28 +61,51 @@ function plainLockActions(): fc.WeightedArbitrary<Operation>[] {
   return [
     {
       weight: 9,
-      arbitrary: fc.record({ op: op('lock.acquire'), name, owner: plainOwner, count, leaseMs: ttlMs }),
+      arbitrary: operation('lock.acquire', {
+        name,
+        owner: plainOwner,
+        count,
+        leaseMs: ttlMs,
+        ...withoutWaiter,
+      }),
     },
-    { weight: 1, arbitrary: fc.record({ op: op('lock.leave'), name, owner: plainOwner, count: lowerCount }) },
-    { weight: 5, arbitrary: fc.record({ op: op('lock.release'), ...releaseFields }) },
-    { weight: 1, arbitrary: fc.record({ op: op('lock.renew'), ttlMs, holds: plainHolds }) },
-    { weight: 2, arbitrary: fc.record({ op: op('lock.inspect'), name }) },
-    { weight: 2, arbitrary: fc.record({ op: op('lock.force'), name, owners }) },
+    { weight: 1, arbitrary: operation('lock.leave', { name, owner: plainOwner, count: lowerCount }) },
+    { weight: 5, arbitrary: operation('lock.release', { ...releaseFields }) },
+    { weight: 1, arbitrary: operation('lock.renew', { ttlMs, holds: plainHolds }) },
+    { weight: 2, arbitrary: operation('lock.inspect', { name }) },
+    { weight: 2, arbitrary: operation('lock.force', { name, owners }) },
   ]
 }
 
 const acquires: fc.WeightedArbitrary<Operation>[] = [
   {
     weight: 9,
-    arbitrary: fc.record({ op: op('read.acquire'), name, owner, writer, count, leaseMs: ttlMs }),
+    arbitrary: operation('read.acquire', {
+      name,
+      owner,
+      writer,
+      count,
+      leaseMs: ttlMs,
+      alreadyReading,
+      ...withoutWait,
+    }),
   },
-  { weight: 5, arbitrary: fc.record({ op: op('write.acquire'), name, owner, count, leaseMs: ttlMs }) },
+  {
+    weight: 5,
+    arbitrary: operation('write.acquire', { name, owner, count, leaseMs: ttlMs, ...withoutWaiter }),
+  },
   {
     // A read inside the write of the same owner.
     weight: 3,
-    arbitrary: fc
-      .record({ op: op('read.acquire'), name, owner, count, leaseMs: ttlMs })
-      .map((read) => ({ ...read, writer: read.owner })),
+    arbitrary: operation('read.acquire', {
+      name,
+      owner,
+      writer,
+      count,
+      leaseMs: ttlMs,
+      alreadyReading,
+      ...withoutWait,
+    }).map((read) => ({ ...read, writer: read.owner })),
   },
 ]
 

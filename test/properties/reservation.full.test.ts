@@ -27,6 +27,7 @@ import {
   type KeyEntry,
   type StateView,
 } from './redis-harness.js'
+import { operation } from './operation.js'
 
 type Family = Exclude<Topic['family'], 'latch'>
 
@@ -42,8 +43,7 @@ function withReservationSteps<A extends { readonly op: string }>(
   family: Family,
   name: string = NAMES[0],
 ): fc.Arbitrary<(A | ReservationSet)[]> {
-  const set: fc.Arbitrary<ReservationSet> = fc.record({
-    op: fc.constant('reservation.set' as const),
+  const set: fc.Arbitrary<ReservationSet> = operation('reservation.set', {
     family: fc.constant(family),
     name: fc.constant(name),
     id: fc.constantFrom('queue:1', 'queue:2'),

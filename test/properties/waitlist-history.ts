@@ -35,7 +35,7 @@ function withWaitlistSteps(histories: fc.Arbitrary<Action[]>, family: Family): f
       event: fc.constantFrom('busy', 'busy', 'busy', 'reserved', 'granted', 'left'),
       waitedMs,
     })
-    .map((step): Action => ({ op: 'waitlist.update', name, ...termsOf(family), ...step }))
+    .map((step): Required<WaitlistUpdate> => ({ op: 'waitlist.update', name, ...termsOf(family), ...step }))
   const pause = fc
     .constantFrom(1, 1, 1, 2, 2, WAITLIST_TTL_MS / TIME_UNIT_MS - 1)
     .map((units): Action => ({ op: 'time', ms: units * TIME_UNIT_MS }))

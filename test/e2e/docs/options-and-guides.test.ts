@@ -40,6 +40,25 @@ test('docs/options.md lists every acquire option', () => {
   )
 })
 
+test('docs/options.md lists every option of a lock or semaphore', async () => {
+  await using holdfast = createHoldfast('memory:')
+  const factories = [
+    'lock',
+    'mutex',
+    'fairLock',
+    'fencedLock',
+    'spinLock',
+    'readWriteLock',
+    'semaphore',
+    'permitSemaphore',
+  ] as const
+  const names = [
+    ...factories.flatMap((factory) => known((options) => holdfast[factory]('a', options))),
+    ...known((options) => holdfast.redLock([], options)),
+  ]
+  expect(new Set(listed('`holdfast.lock(name, { reentrant: false })`:'))).toEqual(new Set(names))
+})
+
 /** Variables that the guides' examples use without declaring them. */
 const EXAMPLE_GLOBALS = {
   doWork: () => undefined,
