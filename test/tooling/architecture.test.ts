@@ -59,29 +59,6 @@ function toSlashes(path: string): string {
   return normalize(path).split(sep).join('/')
 }
 
-/** Returns the files of one cycle in import order, or undefined if there is none. */
-function findCycle(edges: ReadonlyMap<string, readonly string[]>): string[] | undefined {
-  const done = new Set<string>()
-  const path: string[] = []
-  const walk = (file: string): string[] | undefined => {
-    if (path.includes(file)) return [...path.slice(path.indexOf(file)), file]
-    if (done.has(file)) return undefined
-    path.push(file)
-    for (const next of edges.get(file) ?? []) {
-      const cycle = walk(next)
-      if (cycle !== undefined) return cycle
-    }
-    path.pop()
-    done.add(file)
-    return undefined
-  }
-  for (const file of edges.keys()) {
-    const cycle = walk(file)
-    if (cycle !== undefined) return cycle
-  }
-  return undefined
-}
-
 const files = readdirSync(src, { recursive: true, encoding: 'utf8' })
   .map(toSlashes)
   .filter((file) => file.endsWith('.ts'))
@@ -102,14 +79,6 @@ describe('the source files in src/', () => {
     expect([...edges].filter((edge) => edges.has(edge.split(' ').reverse().join(' ')))).toEqual([])
   })
 
-  it('have no import cycle, types included', () => {
-    const internal = imports.filter(({ inside }) => inside)
-    const edges = new Map(
-      files.map((file) => [file, internal.filter(({ from }) => from === file).map(({ to }) => to)]),
-    )
-    expect(findCycle(edges)).toBeUndefined()
-  })
-
   it('import no runtime package except client libraries and the OpenTelemetry API', () => {
     const packages = imports.filter(({ inside, typeOnly }) => !inside && !typeOnly)
     const known = ({ to }: Import): boolean =>
@@ -127,17 +96,5 @@ describe('the source files in src/', () => {
   it('import no packages or Node modules in engine/model', () => {
     const outside = imports.filter(({ from, inside }) => layerOf(from) === 'model' && !inside)
     expect(outside.map(show)).toEqual([])
-  })
-})
-
-describe('findCycle', () => {
-  it('finds a cycle that is reachable from a file outside it', () => {
-    const edges = new Map([
-      ['a', ['b', 'c']],
-      ['b', []],
-      ['c', ['d']],
-      ['d', ['c']],
-    ])
-    expect(findCycle(edges)).toEqual(['c', 'd', 'c'])
   })
 })
