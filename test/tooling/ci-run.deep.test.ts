@@ -38,13 +38,28 @@ test('.ci/run sums the results of all steps, and prints the duration of each', (
 
 test('.ci/run counts a failed check, a non-zero exit code and a missing summary as failures', () => {
   const { status, lines } = runCi({
-    test: `${reports('100 passed, 0 failed')}; exit 3`,
-    check: branchOn('--except', `${reports('7 passed, 1 failed')}; exit 1`, reports('2 passed, 0 failed')),
+    test: reports('100 passed, 0 failed'),
+    check: branchOn(
+      '--except',
+      `${reports('7 passed, 1 failed')}; exit 1`,
+      `${reports('2 passed, 0 failed')}; exit 3`,
+    ),
     'test:full': 'echo 23 passed, 0 failed',
   })
-  expect(lines).toContain('FAILED: npm cit exited with code 3')
+  expect(lines).toContain('FAILED: npm run check -- build weight exited with code 3')
   expect(lines).toContain('FAILED: npm run test:full ended without a summary')
   expect(lines.at(-1)).toBe('109 passed, 3 failed, 0 skipped')
+  expect(status).toBe(1)
+})
+
+test('.ci/run stops after a failed npm cit, with its totals', () => {
+  const passed = reports('1 passed, 0 failed')
+  const { status, lines } = runCi({
+    test: `${reports('98 passed, 2 failed')}; exit 1`,
+    check: passed,
+    'test:full': passed,
+  })
+  expect(lines.at(-1)).toBe('98 passed, 2 failed, 0 skipped')
   expect(status).toBe(1)
 })
 
