@@ -20,7 +20,11 @@ export const BINDINGS = {
     'red-lock-contract': { integration: ['independent'], full: ['independent'] },
     adapter: { full: ['ioredis6', 'node-redis6', 'glide'], deep: ['ioredis5', 'node-redis5'] },
     'moving-slot': { full: ['ioredis6', 'node-redis6', 'glide', ...inMatrixRun('ioredis5', 'node-redis5')] },
-    'no-connection': { integration: ['ioredis6'], full: ['ioredis5', 'node-redis5', 'node-redis6', 'glide'] },
+    'no-connection': {
+      integration: ['ioredis6'],
+      full: ['node-redis6', 'glide'],
+      deep: ['ioredis5', 'node-redis5'],
+    },
     // The integration tests cover waiters for a plain lock, the full run all other waiters.
     starvation: { integration: ['ioredis6'], full: ['ioredis6'] },
   },

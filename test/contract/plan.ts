@@ -95,7 +95,7 @@ export const SAMPLE: Readonly<Record<ObjectName, ClientName>> = {
 }
 
 /**
- * The further clients that run each object: the first in the full run, and the others in the deep run. Together with
+ * The further clients that run each object in the deep run. Together with
  * {@link SAMPLE}, every object runs on each library, on a cluster, with replicas and as a restricted user, and every
  * client runs on each topology that it supports.
  */

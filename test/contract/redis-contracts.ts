@@ -60,8 +60,7 @@ function plannedObjects(client: ClientName, topology: TopologyName, run: Run): r
   return OBJECT_NAMES.filter((object) => {
     const isPlanned = PLAN[object][CLIENT_NAMES.indexOf(client)] === topology
     if (isPlanned && SAMPLE[object] === client) return run === 'integration'
-    const place = FURTHER_CLIENTS[object].indexOf(client)
-    if (isPlanned && place >= 0) return run === (place === 0 ? 'full' : 'deep')
+    if (isPlanned && FURTHER_CLIENTS[object].includes(client)) return run === 'deep'
     return run === 'full' && (IS_FULL_MATRIX || (isPlanned && IS_MATRIX_RUN))
   })
 }

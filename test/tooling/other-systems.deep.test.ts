@@ -15,7 +15,7 @@ function runTests(files: readonly string[], env: NodeJS.ProcessEnv) {
 
 describe.each([
   ['macOS', { HOLDFAST_PLATFORM: 'darwin' }, 'test/e2e/cli/processes.test', 'Linux'],
-  ['Windows', { HOLDFAST_PLATFORM: 'win32' }, 'test/tooling/ts-loader.test', 'a POSIX system'],
+  ['Windows', { HOLDFAST_PLATFORM: 'win32' }, 'test/tooling/ts-loader.deep.test', 'a POSIX system'],
   [
     'a system without valkey-glide',
     { HOLDFAST_MISSING: '@valkey/valkey-glide' },

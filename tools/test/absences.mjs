@@ -23,7 +23,7 @@ const FOLDER_REQUIREMENTS = [
       'test/stores/{redis,zookeeper}/**',
       'test/stores/sql/!(sqlite)/**',
       '.cache/test/stores/**',
-      'test/tooling/{manual-links,redis-server-tool,support-*,test-record,ts-loader}.test.ts',
+      'test/tooling/{manual-links,redis-server-tool,support-*,test-record,ts-loader}{,.deep}.test.ts',
       'test/unit/stores/address/sqlite.test.ts',
       'test/unit/stores/zookeeper/clients/**',
     ],
@@ -59,8 +59,8 @@ export function canLoad(name) {
 /** What the gate leaves to the deep run. */
 export const LEFT_TO_DEEP_RUN = [
   'the tests of the checkers and of the tools, and the mutants',
-  'the safety run on replicas, Sentinels, a cluster, five masters, a PostgreSQL standby, MySQL, MariaDB and ZooKeeper',
-  "the older releases, the releases' own tests on real servers, and Java's Redisson",
+  'the safety run on every store and topology but a single Redis',
+  "the older releases, the releases' own contracts, and Java's Redisson",
   'repetitions on more clients, topologies, databases, bundlers and runtimes',
   "the slowest tests of single features, such as a ZooKeeper ensemble, Curator, proxies and most of the manual's programs",
 ]

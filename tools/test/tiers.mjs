@@ -1,7 +1,6 @@
 // The tiers of tests: the quick run, the integration run, the full run that completes the gate, and the deep run.
 import { resolve } from 'node:path'
 import { REDISSON_VERSIONS } from '../servers/redisson-peer.mjs'
-import { ensureRuntime } from '../servers/runtimes.mjs'
 import { LEFT_TO_DEEP_RUN, RUN_SEPARATELY } from './absences.mjs'
 import {
   provideInteropRun,
@@ -9,7 +8,6 @@ import {
   provideRuntimes,
   provideStores,
   selectServerProjects,
-  tryProvide,
   unpackEarlierReleases,
 } from './provide.mjs'
 import { IS_CI, runProgramStep, runVitestLanes, runVitestStep, tally } from './steps.mjs'
@@ -29,9 +27,11 @@ const DEEP_SHAPES = [
   'sentinel',
   'cluster',
   'masters',
+  'postgres',
   'postgres-standby',
   'mysql',
   'mariadb',
+  'sqlite',
   'zookeeper',
 ]
 
@@ -57,7 +57,7 @@ export async function runIntegrationTests() {
 export async function runFullTests(parts) {
   const stores = await provideStores()
   // The safety run comes first, because the static checks of .ci/run use the processor time that it leaves.
-  if (parts.includes('safety')) await runGateSafety(stores)
+  if (parts.includes('safety')) await runShortSafety(['single'])
   if (parts.includes('tests')) {
     await runIntegrationTests()
     await runGateLanes(stores)
@@ -70,17 +70,15 @@ export async function runDeepTests(parts) {
   const stores = await provideStores()
   if (parts.includes('tests')) await runDeepLanes(stores)
   if (parts.includes('safety')) {
-    await runProgramStep('safety run, short form', [[...SHORT_SAFETY_RUN, ...shapeFlags(DEEP_SHAPES)]])
+    await runShortSafety(DEEP_SHAPES)
     await runProgramStep('mutants', [['safety/run.ts', '--short', '--mutant', 'all']])
   }
   for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
 }
 
-async function runGateSafety(stores) {
-  const shapes = ['single']
-  if (stores.some(({ project }) => project === 'postgres')) shapes.push('postgres')
-  if (await tryProvide('the safety run on SQLite', () => ensureRuntime('node24'))) shapes.push('sqlite')
-  await runProgramStep('safety run, short form', [[...SHORT_SAFETY_RUN, ...shapeFlags(shapes)]])
+/** @param {readonly string[]} shapes */
+function runShortSafety(shapes) {
+  return runProgramStep('safety run, short form', [[...SHORT_SAFETY_RUN, ...shapeFlags(shapes)]])
 }
 
 async function runGateLanes(stores) {

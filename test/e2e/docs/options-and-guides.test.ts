@@ -54,7 +54,7 @@ test('docs/options.md lists every option of a lock or semaphore', async () => {
   ] as const
   const names = [
     ...factories.flatMap((factory) => known((options) => holdfast[factory]('a', options))),
-    ...known((options) => holdfast.redLock([], options)),
+    ...known((options) => holdfast.redLock('a', [holdfast], options)),
   ]
   expect(new Set(listed('`holdfast.lock(name, { reentrant: false })`:'))).toEqual(new Set(names))
 })

@@ -1,5 +1,3 @@
 import { waitlistSuite } from './waitlist.suite.js'
 
 waitlistSuite({ store: 'postgres', kind: 'lock' })
-waitlistSuite({ store: 'redis', kind: 'mutex' })
-waitlistSuite({ store: 'redis', kind: 'write' })

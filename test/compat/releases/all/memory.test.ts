@@ -1,6 +1,8 @@
-/** Runs the contracts on the memory store that ../contracts.test.ts leaves out. */
+/** Runs the contracts of two releases on the memory store of the current sources. */
 import { suiteOfRelease } from '../suites-of-release.js'
 
-suiteOfRelease('contract/memory.full')
-// The last release whose contracts all use the defaults of `Holdfast.connect` and `new Holdfast`.
-for (const file of ['contract/memory', 'contract/memory.full']) suiteOfRelease(file, { commit: 'e1316e93' })
+for (const file of ['contract/memory', 'contract/memory.full']) {
+  suiteOfRelease(file)
+  // The last release whose contracts all use the defaults of `Holdfast.connect` and `new Holdfast`.
+  suiteOfRelease(file, { commit: 'e1316e93' })
+}

@@ -39,7 +39,7 @@ module.exports = ({ test, expect, afterEach, timers, Holdfast, ManualClock }) =>
     const untilAborted = ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve))
     const term = await holdfast.leader('b').campaign()
     const ends = Promise.allSettled([holdfast.lock('a').using(untilAborted), untilAborted(term)])
-    const signal = AbortSignal.timeout(1)
+    const signal = globalThis.AbortSignal.timeout(1)
     await expect(holdfast.lock('a').acquire({ signal })).rejects.toMatchObject({ name: 'TimeoutError' })
     await holdfast.close({ drain: 0 })
     expect(await ends).toMatchObject([{ reason: { code: 'HOLDFAST_LEASE_LOST' } }, { status: 'fulfilled' }])
