@@ -1,8 +1,9 @@
 /** Prints the objects and outcomes after which an instance on the given address still keeps a caller's data. */
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { subscribe } from 'node:diagnostics_channel'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { createHoldfast, type Holdfast } from '../../src/index.js'
+import { createHoldfast, type AcquireWaitEvent, type Holdfast } from '../../src/index.js'
 
 interface Options {
   readonly signal?: AbortSignal
@@ -96,7 +97,12 @@ class Scene {
 
   /** Adds callers that never finish, and so keep the queue and the subscription that the watched call has created. */
   async addLaterCallers(): Promise<void> {
-    await sleep(500)
+    await new Promise<void>((resolve) =>
+      subscribe('holdfast:acquire:wait', (event) => {
+        if ((event as AcquireWaitEvent).lock.includes(this.#name)) resolve()
+      }),
+    )
+    await sleep(100)
     for (let i = 0; i < 2; i++) void this.use(PATIENT, () => new Promise(() => undefined))
   }
 }
